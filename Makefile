@@ -1,5 +1,5 @@
 # What people type. `make` alone checks and tests.
-.PHONY: all generate check test bench demo fuzz sim replay year mutants chaos model
+.PHONY: all generate check test bench demo fuzz sim replay year mutants chaos drills hostile vuln model release
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -12,11 +12,11 @@ generate: ## protobuf code from proto/
 check: ## formatting, vet, staticcheck, generated code, modules, wording
 	tools/check
 
-test:
-	go test -race -shuffle=on -timeout=5m ./...
+test: ## all tests; the longest packages begin first
+	go test -race -shuffle=on -timeout=10m ./test/cluster ./cmd/raftlease/... ./...
 
 bench:
-	go test -run '^$$' -bench . -benchmem ./...
+	go test -run '^$$' -bench . -benchmem ./... ./cmd/raftlease/...
 
 demo: ## three nodes on loopback, crashed, frozen and cut off
 	go run ./cmd/raftlease demo --once
@@ -26,6 +26,15 @@ fuzz: ## every fuzz target there is, FUZZTIME each
 
 chaos: ## RUNS faults of real processes, one after another
 	go test ./test/cluster -run TestProcesses_Chaos -timeout 4h -v -chaos.rounds=$(RUNS)
+
+hostile: ## attacks on three real nodes with full force; quiet renewals are the measure
+	go test ./test/hostile -timeout 1h -v -hostile.full
+
+vuln: ## known vulnerabilities in what the module uses; asks vuln.go.dev
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
+drills: ## RUNS clusters lost under load and restored from a backup, and as many recovered from one disk
+	go test ./test/cluster -run TestDrill -timeout 4h -v -drill.runs=$(RUNS)
 
 mutants: ## each rule of docs/DESIGN.md left out in turn; simulated clusters or a test have to notice
 	go -C tools run ./mutants
@@ -42,3 +51,6 @@ replay: ## RUNS simulated clusters from SEED on, each of which does the same aga
 
 model: ## the models of leases (with spin) and of membership, also within wider bounds; tells what each mutant does
 	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
+
+release: ## the command for all systems, with checksums and SBOM, in dist/
+	tools/release

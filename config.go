@@ -1,17 +1,20 @@
 package raftlease
 
 import (
+	"cmp"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/access"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Config says how to open a Node. It may be the same in every replica of a service.
@@ -38,29 +41,50 @@ type Config struct {
 	// Defaults to 3, which survive the loss of one.
 	Voters int
 
-	// Insecure allows an address that is not loopback. Traffic is not
-	// encrypted and peers are not authenticated: only for a network in which
-	// every host is trusted.
+	// Secret encrypts everything and proves who belongs to the cluster: what "raftlease
+	// secret" prints, the same on all nodes. Take it from the environment or a file
+	// that nobody else can read. Two of them with a space between are for the time in
+	// which one replaces the other, see SetSecret.
+	Secret string
+
+	// TLS does the same with certificates: it returns the configuration for the next
+	// connection. See secure.Certificates for what it needs, and secure.Files.
+	TLS func() (*tls.Config, error)
+
+	// Insecure allows an address that is not loopback without Secret and TLS. Whoever
+	// reaches it can do everything, and read and change what is sent.
 	Insecure bool
+
+	// Rules is the path of a file that says which clients may do what with which leases; see
+	// docs/OPERATIONS.md. It is read again when it has changed, and has to be the same on all nodes.
+	// Without one every client may use all leases. Nodes and operators may in any case.
+	Rules string
 
 	// Limits bound the ttl of leases. The zero value means 1 s to 24 h. All
 	// nodes should have the same.
 	Limits lease.Limits
+
+	// Quota bounds what clients can make the cluster keep. All nodes should have the same.
+	Quota Quota
 
 	// Timing sets how soon a dead leader is noticed. Defaults to
 	// TimingDefault. All nodes should have the same.
 	Timing Timing
 
 	// DiskTimeout is the longest time one write may take. A disk that is slower
-	// is treated as failed: the node stops leading and closes. Defaults to 4 s.
+	// is treated as failed: the node stops leading and closes. At least 100 ms. Defaults
+	// to 4 s.
 	DiskTimeout time.Duration
 
 	// DrainTimeout bounds how long Close waits for running jobs to return
 	// (lease.Drainer). Defaults to 10 s.
 	DrainTimeout time.Duration
 
-	// Logger takes the node's log. Defaults to none.
-	Logger hclog.Logger
+	// Logger takes the node's log: a *slog.Logger or an hclog.Logger. At level Info it has
+	// a few lines when something changes: who leads, who is silent, why a node waits or
+	// stops. Nothing is at Error unless the node has to stop or a call has panicked. Defaults
+	// to slog.Default().
+	Logger Logger
 }
 
 // Cluster says to which cluster a node belongs.
@@ -72,6 +96,18 @@ func Founders(addresses ...string) Cluster { return cluster.Founders(addresses..
 
 // Alone is a cluster of one process. It must never have a second replica.
 func Alone() Cluster { return cluster.Alone() }
+
+// Quota bounds what clients can make every node keep, in memory and on disk. An acquire or a put
+// beyond it is refused with a *lease.FullError. Renewals, releases and puts of no more data
+// than before always work.
+type Quota struct {
+	// Names is how many names may have a grant or data. Each takes about half a kilobyte.
+	// Defaults to 100,000.
+	Names int
+	// Data is how many bytes of data all names may keep together. They take up to four times
+	// as much. Defaults to 16 MiB.
+	Data int
+}
 
 // Timing is a set of raft's timeouts.
 type Timing int
@@ -85,17 +121,22 @@ const (
 	TimingFast
 )
 
+// timeouts gives an election more time than the start of one: a vote takes two writes on
+// two disks, one after the other, and those may all be slow at once.
 func (t Timing) timeouts() replica.Timeouts {
 	const ms = time.Millisecond
 	if t == TimingFast {
-		return replica.Timeouts{Heartbeat: 200 * ms, Election: 200 * ms, LeaderLease: 100 * ms, Commit: 20 * ms}
+		return replica.Timeouts{Heartbeat: 200 * ms, Election: 600 * ms, LeaderLease: 100 * ms, Commit: 20 * ms}
 	}
-	return replica.Timeouts{Heartbeat: 500 * ms, Election: 500 * ms, LeaderLease: 500 * ms, Commit: 50 * ms}
+	return replica.Timeouts{Heartbeat: 500 * ms, Election: 1500 * ms, LeaderLease: 500 * ms, Commit: 50 * ms}
 }
 
 const (
 	maxIDLen            = 64
 	defaultVoters       = 3
+	defaultNames        = 100_000
+	defaultData         = 16 << 20
+	leastDiskTimeout    = 100 * time.Millisecond
 	defaultDiskTimeout  = 4 * time.Second
 	defaultDrainTimeout = 10 * time.Second
 )
@@ -111,14 +152,56 @@ func (c Config) Validate() error {
 		f.Add("Dir", c.Dir, "the path of a directory of this node's own")
 	}
 	checkAddress(&f, "Listen", c.Listen, true)
+	open := c.Secret == "" && c.TLS == nil && !c.Insecure
+	if _, _, err := net.SplitHostPort(c.Listen); err == nil && open && !secure.Loopback(c.Listen) {
+		f.Add("Listen", c.Listen, `an address that only this machine can reach, such as 127.0.0.1:7400; or set Secret ("raftlease secret" `+
+			`prints one), or Insecure if everybody is trusted who reaches this one`)
+	}
 	c.checkCluster(&f)
+	if _, err := secure.Choose(true, c.Secret, c.TLS, nil); err != nil {
+		bad, _ := errors.AsType[*secure.ConfigError](err)
+		f.Add(bad.Field, bad.Is, bad.Want)
+	}
+	c.checkRules(&f)
 	f.Limits(c.Limits)
+	for _, q := range []struct {
+		field string
+		value int
+	}{{"Quota.Names", c.Quota.Names}, {"Quota.Data", c.Quota.Data}} {
+		if q.value < 0 {
+			f.Add(q.field, q.value, "1 or more, or 0 for the default")
+		}
+	}
 	if c.Timing != TimingDefault && c.Timing != TimingFast {
 		f.Add("Timing", int(c.Timing), "TimingDefault or TimingFast")
 	}
-	f.NotNegative("DiskTimeout", c.DiskTimeout)
+	if c.DiskTimeout != 0 && c.DiskTimeout < leastDiskTimeout {
+		f.Add("DiskTimeout", c.DiskTimeout, fmt.Sprintf("at least %v, or 0 for the default", leastDiskTimeout))
+	}
 	f.NotNegative("DrainTimeout", c.DrainTimeout)
 	return f.Err()
+}
+
+// Format implements fmt.Formatter, so that no log shows the Secret. Package fmt does not
+// call it for a Config in an unexported field of something else: keep no Config there.
+func (c Config) Format(f fmt.State, verb rune) {
+	type plain Config
+	if c.Secret != "" {
+		c.Secret = "…"
+	}
+	fmt.Fprintf(f, fmt.FormatString(f, verb), plain(c))
+}
+
+func (c Config) checkRules(f *lease.Faults) {
+	if c.Rules == "" {
+		return
+	}
+	if _, err := access.Open(c.Rules); err != nil {
+		f.Add("Rules", c.Rules, "access rules without a mistake: "+err.Error())
+	}
+	if c.Secret == "" && c.TLS == nil {
+		f.Add("Rules", c.Rules, "Secret or TLS beside it: without them nobody proves who calls")
+	}
 }
 
 func (c Config) checkCluster(f *lease.Faults) {
@@ -151,6 +234,8 @@ func (c Config) withDefaults() Config {
 		c.ID = hostName()
 	}
 	c.Limits = c.Limits.WithDefaults()
+	c.Quota.Names = cmp.Or(c.Quota.Names, defaultNames)
+	c.Quota.Data = cmp.Or(c.Quota.Data, defaultData)
 	if c.Voters == 0 {
 		c.Voters = defaultVoters
 	}
@@ -159,9 +244,6 @@ func (c Config) withDefaults() Config {
 	}
 	if c.DrainTimeout == 0 {
 		c.DrainTimeout = defaultDrainTimeout
-	}
-	if c.Logger == nil {
-		c.Logger = hclog.NewNullLogger()
 	}
 	return c
 }

@@ -1,17 +1,21 @@
 package raftlease
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/loopback"
+	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // faultyDisk is a data directory whose writes can be made to hang or to fail.
@@ -19,6 +23,7 @@ type faultyDisk struct {
 	raftstore.Directory
 	hang  atomic.Pointer[chan struct{}] // writes wait for it
 	fail  atomic.Pointer[error]
+	slow  time.Duration // that each write takes
 	step  time.Duration // that each piece of a snapshot takes
 	wrote atomic.Int32  // pieces begun
 }
@@ -38,6 +43,7 @@ func (v faultyVolume) Write(r raftstore.Records) error {
 	if hang := v.d.hang.Load(); hang != nil {
 		<-*hang
 	}
+	<-time.After(v.d.slow)
 	if err := v.d.fail.Load(); err != nil {
 		return *err
 	}
@@ -48,6 +54,34 @@ func (v faultyVolume) Append(file string, data []byte) error {
 	v.d.wrote.Add(1)
 	<-time.After(v.d.step)
 	return v.Volume.Append(file, data)
+}
+
+// G7: a caller may use its buffer again as soon as Put has returned, also when that was given
+// up and is still written. The race detector tells; not in virtual time, which orders too much.
+func TestNode_PutKeepsNoBuffer(t *testing.T) {
+	t.Parallel()
+	on := host.Machine("")
+	on.Disk = &faultyDisk{Directory: raftstore.Directory(t.TempDir()), slow: 300 * time.Millisecond}
+	n, err := OpenOn(Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: Alone(), Logger: testLogger(t)}, on)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	g := acquire(t, n, "job", "owner")
+	var puts sync.WaitGroup
+	for range 4 { // those that wait for the first one's write
+		puts.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+			data := make([]byte, 1024)
+			if err := n.Put(ctx, g, data); err == nil {
+				t.Error("put is quicker than the disk")
+			}
+			copy(data, "the next")
+		})
+		<-time.After(10 * time.Millisecond) // so that they share no log entry
+	}
+	puts.Wait()
 }
 
 // A large snapshot on a slow disk takes minutes. A node that closes does not wait for
@@ -80,27 +114,101 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 
 // A leader does not wait either for a member whose slow disk takes a large snapshot.
 func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b")
-	n := c.leader()
-	for i := range 200 {
-		g := acquire(t, n, fmt.Sprint("job ", i), "owner")
-		if err := n.Put(testContext(t), g, make([]byte, 64<<10)); err != nil {
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		n := c.leader()
+		for i := range 20 {
+			g := acquire(t, n, fmt.Sprint("job ", i), "owner")
+			if err := n.Put(testContext(t), g, make([]byte, 64<<10)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.replica.Snapshot(0) // a new node gets it
+		d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), step: time.Second}
+		cfg := c.config("d")
+		cfg.Listen = c.addr("d")
+		on := c.host(cfg)
+		on.Disk = d
+		slow, err := OpenOn(cfg, on)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), step: time.Second}
-	on := host.Machine("")
-	on.Disk = d
-	cfg := c.config("c")
-	cfg.Listen = loopback.Addr(t)
-	slow, err := OpenOn(cfg, on)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { slow.Close() })
-	c.eventually("the new node gets a snapshot", func() bool { return d.wrote.Load() > 0 })
-	c.close(n)
+		t.Cleanup(func() { slow.Close() })
+		c.eventually("the new node gets a snapshot", func() bool { return d.wrote.Load() > 0 })
+		c.close(n)
+	})
+}
+
+// catchingUp calls f while a leads, and c, which was away, stores a snapshot for 20 s before it
+// can follow again.
+func catchingUp(t *testing.T, f func(t *testing.T, c *testCluster, d *faultyDisk)) {
+	synctest.Test(t, func(t *testing.T) {
+		network, c := memnet.New(), prepare(t, "a", "b", "c")
+		for id := range c.peers {
+			c.peers[id] = id + ":7400"
+		}
+		for id := range c.peers {
+			c.startOn(network, id)
+		}
+		c.ready()
+		if _, err := c.nodes["a"].Transfer(testContext(t), "a"); err != nil {
+			t.Fatal(err)
+		}
+		c.close(c.nodes["c"])
+		for i := range 100 {
+			g := acquire(t, c.nodes["a"], fmt.Sprint("job ", i), "owner")
+			if err := c.nodes["a"].Put(testContext(t), g, make([]byte, 64<<10)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(5 * time.Second) // a leaves out of its log what is in its snapshot
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, "c")), step: 3 * time.Second}
+		on := host.Machine("")
+		on.Network, on.Disk = network.Host("c"), d
+		var err error
+		if c.nodes["c"], err = OpenOn(c.config("c"), on); err != nil {
+			t.Fatal(err)
+		}
+		c.eventually("it gets a snapshot", func() bool { return d.wrote.Load() > 0 })
+		f(t, c, d)
+		for _, n := range c.nodes {
+			c.close(n)
+		}
+	})
+}
+
+// While a leader waits for a voter that has to catch up, raft refuses every entry, and the
+// leader could end neither that nor itself.
+func TestNode_TransferToOneThatHasToCatchUp(t *testing.T) {
+	catchingUp(t, func(t *testing.T, c *testCluster, d *faultyDisk) {
+		leads := make(chan error, 1)
+		go func() {
+			_, err := c.nodes["a"].Transfer(testContext(t), "c")
+			leads <- err
+		}()
+		for i := 0; len(leads) == 0; i++ {
+			began := time.Now()
+			acquire(t, c.nodes["b"], fmt.Sprint("another job ", i), "owner")
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("acquire took %v during a transfer", took)
+			}
+			time.Sleep(3500 * time.Millisecond)
+		}
+		if err := <-leads; err != nil || d.wrote.Load() < 5 {
+			t.Errorf("transfer after %d pieces of a snapshot: %v", d.wrote.Load(), err)
+		}
+	})
+}
+
+// A leader that closes does not wait either for what a member has still to store of a
+// snapshot that was sent.
+func TestNode_ClosesWhileASnapshotIsStored(t *testing.T) {
+	catchingUp(t, func(t *testing.T, c *testCluster, _ *faultyDisk) {
+		began := time.Now()
+		c.close(c.nodes["a"])
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("closed after %v", took)
+		}
+	})
 }
 
 // Case 28, G5: the leader's disk hangs or fails. It stops leading and closes, the
@@ -108,89 +216,131 @@ func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
 func TestNode_LeaderWithABadDisk(t *testing.T) {
 	for _, what := range []string{"hangs", "fails"} {
 		t.Run("that "+what, func(t *testing.T) {
-			c := prepare(t, "a", "b", "c")
-			disks := map[*Node]*faultyDisk{}
-			for id := range c.peers {
-				cfg := c.config(id)
-				cfg.DiskTimeout = 2 * time.Second
-				d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, id))}
-				on := host.Machine("")
-				on.Disk = d
-				n, err := OpenOn(cfg, on)
+			inMemory(t, abc, func(t *testing.T, c *testCluster) {
+				disks := map[*Node]*faultyDisk{}
+				for id := range c.peers {
+					cfg := c.config(id)
+					cfg.DiskTimeout = 2 * time.Second
+					d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, id))}
+					on := c.host(cfg)
+					on.Disk = d
+					n, err := OpenOn(cfg, on)
+					if err != nil {
+						t.Fatal(err)
+					}
+					c.nodes[id], disks[n] = n, d
+				}
+				c.ready()
+				ctx := testContext(t)
+				n := c.leader()
+				held := acquire(t, n, "held", "somebody")
+				var other *Node
+				for id := range c.nodes {
+					if c.nodes[id] != n {
+						other = c.nodes[id]
+					}
+				}
+				hang := make(chan struct{})
+				t.Cleanup(func() { close(hang) })
+				if what == "hangs" {
+					disks[n].hang.Store(&hang)
+				} else {
+					full := errors.New("no space left on device")
+					disks[n].fail.Store(&full)
+				}
+				delete(c.nodes, n.ID())
+				start := time.Now()
+				g, err := other.Acquire(ctx, "next", "owner", ttl)
 				if err != nil {
-					t.Fatal(err)
+					t.Fatalf("acquire while the leader's disk %s: %v", what, err)
 				}
-				c.nodes[id], disks[n] = n, d
-			}
-			c.ready()
-			ctx := testContext(t)
-			n := c.leader()
-			held := acquire(t, n, "held", "somebody")
-			var other *Node
-			for id := range c.nodes {
-				if c.nodes[id] != n {
-					other = c.nodes[id]
+				t.Logf("the others went on after %v", time.Since(start).Round(time.Millisecond))
+				if g.Token <= held.Token {
+					t.Errorf("G2: token %d after %d", g.Token, held.Token)
 				}
-			}
-			hang := make(chan struct{})
-			t.Cleanup(func() { close(hang) })
-			if what == "hangs" {
-				disks[n].hang.Store(&hang)
-			} else {
-				full := errors.New("no space left on device")
-				disks[n].fail.Store(&full)
-			}
-			delete(c.nodes, n.ID())
-			start := time.Now()
-			g, err := other.Acquire(ctx, "next", "owner", ttl)
-			if err != nil {
-				t.Fatalf("acquire while the leader's disk %s: %v", what, err)
-			}
-			t.Logf("the others went on after %v", time.Since(start).Round(time.Millisecond))
-			if g.Token <= held.Token {
-				t.Errorf("G2: token %d after %d", g.Token, held.Token)
-			}
-			stopped(t, n, ErrDisk)
-			if r, err := other.Get(ctx, "held"); err != nil || r.Token != held.Token {
-				t.Errorf("G5: after the disk failed: %+v, %v", r, err)
-			}
+				stopped(t, n, ErrDisk)
+				if r, err := other.Get(ctx, "held"); err != nil || r.Token != held.Token {
+					t.Errorf("G5: after the disk failed: %+v, %v", r, err)
+				}
+			})
 		})
 	}
 }
 
+// All disks are slow at once, as on one network storage: somebody leads, and stays, and
+// leases are granted.
+func TestNode_AllDisksAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, c := memnet.New(), prepare(t, "a", "b", "c")
+		for id := range c.peers {
+			c.peers[id] = id + ":7400"
+		}
+		for id := range c.peers {
+			on := host.Machine("")
+			on.Network = network.Host(id)
+			on.Disk = &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, id)), slow: 700 * time.Millisecond}
+			n, err := OpenOn(c.config(id), on)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.nodes[id] = n
+		}
+		c.ready()
+		term := c.leader().Status().Term
+		for i := range 20 {
+			began := time.Now()
+			acquire(t, c.follower(), fmt.Sprint("job ", i), "owner")
+			if took := time.Since(began); took > 3*time.Second {
+				t.Errorf("acquire took %v, want no more than four writes", took)
+			}
+			time.Sleep(10 * time.Second)
+		}
+		if now := c.leader().Status().Term; now != term {
+			t.Errorf("leadership went from term %d to %d, and no disk is quicker", term, now)
+		}
+		for id, n := range c.nodes {
+			if err := n.Close(); err != nil {
+				t.Errorf("close node %s: %v", id, err)
+			}
+		}
+	})
+}
+
 // A follower's bad disk stops that follower and nobody else.
 func TestNode_FollowerWithABadDisk(t *testing.T) {
-	t.Parallel()
-	c := prepare(t, "a", "b", "c")
-	c.start("a")
-	c.start("b")
-	d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, "c"))}
-	on := host.Machine("")
-	on.Disk = d
-	n, err := OpenOn(Config{ID: "c", Dir: "c", Listen: c.peers["c"], Cluster: c.founders(), DiskTimeout: time.Second}, on)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Close() })
-	if err := n.Ready(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	if n.replica.Serves() {
-		if _, err := n.Transfer(testContext(t), ""); err != nil {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		c.start("a")
+		c.start("b")
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, "c"))}
+		cfg := c.config("c")
+		cfg.DiskTimeout = time.Second
+		on := c.host(cfg)
+		on.Disk = d
+		n, err := OpenOn(cfg, on)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	c.eventually("c has a vote", func() bool { return isVoter(c.leader(), "c") })
-	full := errors.New("no space left on device")
-	d.fail.Store(&full)
-	for i := range 3 {
-		acquire(t, c.leader(), fmt.Sprint("job ", i), "owner")
-	}
-	stopped(t, n, ErrDisk, "no space left")
-	if err := c.leader().RemoveMember(testContext(t), "c"); err != nil {
-		t.Error(err)
-	}
-	if _, err := c.leader().Acquire(testContext(t), "last", "owner", ttl); errors.Is(err, lease.ErrClosed) {
-		t.Error(err)
-	}
+		t.Cleanup(func() { n.Close() })
+		if err := n.Ready(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		if n.replica.Serves() {
+			if _, err := n.Transfer(testContext(t), ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.eventually("c has a vote", func() bool { return isVoter(c.leader(), "c") })
+		full := errors.New("no space left on device")
+		d.fail.Store(&full)
+		for i := range 3 {
+			acquire(t, c.leader(), fmt.Sprint("job ", i), "owner")
+		}
+		stopped(t, n, ErrDisk, "no space left")
+		if err := c.leader().RemoveMember(testContext(t), "c"); err != nil {
+			t.Error(err)
+		}
+		if _, err := c.leader().Acquire(testContext(t), "last", "owner", ttl); errors.Is(err, lease.ErrClosed) {
+			t.Error(err)
+		}
+	})
 }

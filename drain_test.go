@@ -12,66 +12,66 @@ import (
 // Case 17: Close waits for jobs, whose leases are released when they have
 // returned and not before.
 func TestNode_CloseDrainsJobs(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	n := c.follower()
-	started, asked, finish := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	result := make(chan error, 1)
-	go func() {
-		result <- lease.Run(context.Background(), n, lease.Job{Name: "job", TTL: ttl, Require: lease.Exclusive},
-			func(ctx context.Context, _ lease.Grant) error {
-				close(started)
-				<-ctx.Done()
-				if !errors.Is(context.Cause(ctx), lease.ErrClosed) {
-					t.Errorf("cause %v, want %v", context.Cause(ctx), lease.ErrClosed)
-				}
-				close(asked)
-				<-finish
-				return nil
-			})
-	}()
-	<-started
-	closed := make(chan error, 1)
-	go func() { closed <- n.Close() }()
-	<-asked
-	if _, err := c.leader().Acquire(testContext(t), "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
-		t.Errorf("acquire while the job stops: %v, want %v", err, lease.ErrHeld)
-	}
-	select {
-	case err := <-closed:
-		t.Fatalf("closed before the job has returned: %v", err)
-	default:
-	}
-	close(finish)
-	if err := <-closed; err != nil {
-		t.Error(err)
-	}
-	<-result
-	delete(c.nodes, n.ID())
-	acquire(t, c.leader(), "job", "another") // released, long before its ttl
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		n := c.follower()
+		started, asked, finish := make(chan struct{}), make(chan struct{}), make(chan struct{})
+		result := make(chan error, 1)
+		go func() {
+			result <- lease.Run(context.Background(), n, lease.Job{Name: "job", TTL: ttl, Require: lease.Exclusive},
+				func(ctx context.Context, _ lease.Grant) error {
+					close(started)
+					<-ctx.Done()
+					if !errors.Is(context.Cause(ctx), lease.ErrClosed) {
+						t.Errorf("cause %v, want %v", context.Cause(ctx), lease.ErrClosed)
+					}
+					close(asked)
+					<-finish
+					return nil
+				})
+		}()
+		<-started
+		closed := make(chan error, 1)
+		go func() { closed <- n.Close() }()
+		<-asked
+		if _, err := c.leader().Acquire(testContext(t), "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
+			t.Errorf("acquire while the job stops: %v, want %v", err, lease.ErrHeld)
+		}
+		select {
+		case err := <-closed:
+			t.Fatalf("closed before the job has returned: %v", err)
+		default:
+		}
+		close(finish)
+		if err := <-closed; err != nil {
+			t.Error(err)
+		}
+		<-result
+		delete(c.nodes, n.ID())
+		acquire(t, c.leader(), "job", "another") // released, long before its ttl
+	})
 }
 
 // A service that stops does not wait for connections on which nobody asks anything.
 func TestNode_CloseOfAnIdleFollower(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	fastest := time.Hour
-	for range 5 { // a busy machine may hold up any of them
-		n := c.follower()
-		begun := time.Now()
-		eventually(t, "nobody reads an answer any more", func() bool { return time.Since(begun) > 1100*time.Millisecond })
-		begun = time.Now()
-		if err := n.Close(); err != nil {
-			t.Error(err)
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		fastest := time.Hour
+		for range 5 { // a busy machine may hold up any of them
+			n := c.follower()
+			begun := time.Now()
+			eventually(t, "nobody reads an answer any more", func() bool { return time.Since(begun) > 1100*time.Millisecond })
+			begun = time.Now()
+			if err := n.Close(); err != nil {
+				t.Error(err)
+			}
+			fastest = min(fastest, time.Since(begun))
+			c.start(n.ID())
+			c.ready()
+			if fastest < 500*time.Millisecond {
+				return
+			}
 		}
-		fastest = min(fastest, time.Since(begun))
-		c.start(n.ID())
-		c.ready()
-		if fastest < 500*time.Millisecond {
-			return
-		}
-	}
-	t.Errorf("took %v and more, want half a second at most", fastest)
+		t.Errorf("took %v and more, want half a second at most", fastest)
+	})
 }
 
 func TestNode_CloseDoesNotWaitForEver(t *testing.T) {

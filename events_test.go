@@ -1,6 +1,7 @@
 package raftlease
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -98,5 +99,22 @@ func TestEventLog_RemembersReasonsWithinBounds(t *testing.T) {
 	}
 	if why, ok := l.ended(6); !ok || why != lease.ReasonBroken {
 		t.Errorf("token 6 ended as %q, %v", why, ok)
+	}
+}
+
+// The log of a cluster that follows a lost one begins anew, and whoever kept an index would hear
+// nothing until it has as many entries.
+func TestNode_WatchFromBeyondTheLog(t *testing.T) {
+	n := openOne(t, lease.Limits{})
+	acquire(t, n, "job", "owner")
+	enough := errors.New("enough")
+	err := n.Watch(testContext(t), "", 50_000, func(e lease.Event) error {
+		if e.Kind != lease.EventState || e.Record.Name != "job" {
+			t.Errorf("got %+v, want the present state", e)
+		}
+		return enough
+	})
+	if err != enough {
+		t.Errorf("got %v, want what is there", err)
 	}
 }

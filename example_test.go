@@ -13,12 +13,11 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// What every replica of a service does. There is no encryption yet, so Insecure says
-// that the network is trusted.
+// What every replica of a service does.
 func Example() {
 	replica := func(ctx context.Context) error { // ctx ends with SIGTERM: signal.NotifyContext
 		node, err := raftlease.Open(raftlease.Config{
-			Dir: "/var/lib/orders", Listen: ":7400", Insecure: true,
+			Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
 			Cluster: raftlease.Founders("10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"),
 		})
 		if err != nil {

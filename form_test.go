@@ -17,7 +17,6 @@ import (
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/loopback"
 )
 
 // refused opens a node that must not open, and checks what the error says.
@@ -62,56 +61,60 @@ func stopped(t testing.TB, n *Node, want ...any) {
 }
 
 func TestNode_FormsOnceAllFoundersAreThere(t *testing.T) {
-	t.Parallel()
-	c := prepare(t, "a", "b", "c")
-	a := c.start("a")
-	c.start("b")
-	c.eventually("a knows whom it waits for", func() bool { return strings.Contains(a.members.Waiting(), "waiting for "+c.peers["c"]) })
-	if s := a.Status(); s.State != stateForming || s.Cluster != "" || !strings.Contains(s.Waiting, c.peers["c"]) {
-		t.Errorf("status %+v", s)
-	}
-	ctx, cancel := contextWithTimeout(50 * time.Millisecond)
-	defer cancel()
-	if _, err := a.Acquire(ctx, "job", "owner", ttl); !errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), "waiting for "+c.peers["c"]) {
-		t.Errorf("acquire before the cluster formed: %v", err)
-	}
-	c.start("c")
-	c.ready()
-	for _, n := range c.nodes {
-		if got := n.Status(); got.Cluster != a.Status().Cluster || len(got.Members) != 3 {
-			t.Errorf("node %s: %+v", n.ID(), got)
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		a := c.start("a")
+		c.start("b")
+		c.eventually("a knows whom it waits for", func() bool { return strings.Contains(a.members.Waiting(), "waiting for "+c.peers["c"]) })
+		if s := a.Status(); s.State != stateForming || s.Cluster != "" || !strings.Contains(s.Waiting, c.peers["c"]) {
+			t.Errorf("status %+v", s)
 		}
-	}
+		ctx, cancel := contextWithTimeout(50 * time.Millisecond)
+		defer cancel()
+		if _, err := a.Acquire(ctx, "job", "owner", ttl); !errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), "waiting for "+c.peers["c"]) {
+			t.Errorf("acquire before the cluster formed: %v", err)
+		}
+		c.start("c")
+		c.ready()
+		for _, n := range c.nodes {
+			if got := n.Status(); got.Cluster != a.Status().Cluster || len(got.Members) != 3 {
+				t.Errorf("node %s: %+v", n.ID(), got)
+			}
+		}
+	})
 }
 
 // A founder that missed the forming finds its own disk in what the others say.
 func TestNode_FounderComesLate(t *testing.T) {
-	t.Parallel()
-	c := prepare(t, "a", "b", "c")
-	for _, id := range []string{"a", "b", "c"} {
-		c.start(id)
-	}
-	c.ready()
-	// c's disk as it was before it entered the cluster.
-	n := c.nodes["c"]
-	c.close(n)
-	store, err := raftstore.Open(raftstore.Directory(filepath.Join(c.dir, "c")), raftstore.Options{Node: "c"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	before := raftstore.Identity{Node: "c", Disk: store.Identity().Disk, Incarnation: 1}
-	if err := errors.Join(store.Close(), os.RemoveAll(filepath.Join(c.dir, "c"))); err != nil {
-		t.Fatal(err)
-	}
-	if store, err = raftstore.Open(raftstore.Directory(filepath.Join(c.dir, "c")), raftstore.Options{Node: "c"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(store.SetIdentity(before), store.Close()); err != nil {
-		t.Fatal(err)
-	}
-	late := c.start("c")
-	c.ready()
-	c.eventually("the late founder has the log", func() bool { return late.Status().AppliedIndex > 0 })
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		for _, id := range []string{"a", "b", "c"} {
+			c.start(id)
+		}
+		c.ready()
+		// c's disk as it was before it entered the cluster. The others have forgotten by their own
+		// restart what it may have told them since.
+		for _, n := range c.nodes {
+			c.close(n)
+		}
+		c.start("a")
+		c.start("b")
+		store, err := raftstore.Open(raftstore.Directory(filepath.Join(c.dir, "c")), raftstore.Options{Node: "c"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		before := raftstore.Identity{Node: "c", Disk: store.Identity().Disk, Incarnation: 1}
+		if err := errors.Join(store.Close(), os.RemoveAll(filepath.Join(c.dir, "c"))); err != nil {
+			t.Fatal(err)
+		}
+		if store, err = raftstore.Open(raftstore.Directory(filepath.Join(c.dir, "c")), raftstore.Options{Node: "c"}); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(store.SetIdentity(before), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		late := c.start("c")
+		c.ready()
+		c.eventually("the late founder has the log", func() bool { return late.Status().AppliedIndex > 0 })
+	})
 }
 
 // A crash in the middle of a bootstrap, after the term and before the log.
@@ -138,43 +141,43 @@ func TestNode_FormingIsFinishedAfterACrash(t *testing.T) {
 // Case 29: an empty disk is another server, so a wiped one never votes again. The
 // node joins by itself, and takes the place of its former disk.
 func TestNode_WipedDiskIsAnotherServer(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	n := c.follower()
-	old := n.store.Identity().Disk
-	c.close(n)
-	if err := os.RemoveAll(filepath.Join(c.dir, n.ID())); err != nil {
-		t.Fatal(err)
-	}
-	again := c.start(n.ID())
-	c.eventually("the new disk has the vote of the old one", func() bool {
-		return len(c.leader().Status().Members) == 3 && isVoter(again, n.ID())
-	})
-	for _, s := range c.leader().members.Members() {
-		if s.Disk == old {
-			t.Errorf("the lost disk is still a member: %+v", s)
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		n := c.follower()
+		old := n.store.Identity().Disk
+		c.close(n)
+		if err := os.RemoveAll(filepath.Join(c.dir, n.ID())); err != nil {
+			t.Fatal(err)
 		}
-	}
-	acquire(t, again, "job", "owner")
+		again := c.start(n.ID())
+		c.eventually("the new disk has the vote of the old one", func() bool {
+			return len(c.leader().Status().Members) == 3 && isVoter(again, n.ID())
+		})
+		for _, s := range c.leader().members.Members() {
+			if s.Disk == old {
+				t.Errorf("the lost disk is still a member: %+v", s)
+			}
+		}
+		acquire(t, again, "job", "owner")
+	})
 }
 
 // Case 10: two nodes with one id are two servers, which nobody takes for one another.
 func TestNode_TwoNodesWithOneID(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	cfg := c.config(c.follower().ID())
-	cfg.Dir, cfg.Listen = t.TempDir(), loopback.Addr(t)
-	twin, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer twin.Close()
-	c.eventually("the twin is a member without a vote", func() bool {
-		m := c.leader().members.Members()
-		at := slices.IndexFunc(m, func(m membership.Member) bool { return m.Disk == twin.store.Identity().Disk })
-		return len(m) == 4 && at >= 0 && !m[at].Voter
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		cfg := c.config(c.follower().ID())
+		cfg.Dir, cfg.Listen = t.TempDir(), c.addr("twin")
+		twin, err := c.openAs(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer twin.Close()
+		c.eventually("the twin is a member without a vote", func() bool {
+			m := c.leader().members.Members()
+			at := slices.IndexFunc(m, func(m membership.Member) bool { return m.Disk == twin.store.Identity().Disk })
+			return len(m) == 4 && at >= 0 && !m[at].Voter
+		})
+		acquire(t, twin, "job", "owner")
 	})
-	acquire(t, twin, "job", "owner")
 }
 
 func isVoter(n *Node, id string) bool {
@@ -188,7 +191,7 @@ func TestOpen_Refuses(t *testing.T) {
 	}
 
 	t.Run("every bad field at once", func(t *testing.T) {
-		refused(t, Config{ID: "a b", Listen: "nowhere", Cluster: Founders("x"), DiskTimeout: -1, Limits: lease.Limits{MinTTL: 5, MaxTTL: 1}},
+		refused(t, Config{ID: "a b", Listen: "nowhere", Cluster: Founders("x"), DiskTimeout: 1, Limits: lease.Limits{MinTTL: 5, MaxTTL: 1}},
 			"ID", "Dir", "Listen", "Cluster", "DiskTimeout", "Limits")
 	})
 	t.Run("a port in use", func(t *testing.T) {
@@ -233,8 +236,11 @@ func TestOpen_Refuses(t *testing.T) {
 	})
 	t.Run("an address that others can reach", func(t *testing.T) {
 		cfg := valid(t)
-		cfg.Listen = "0.0.0.0:0"
-		refused(t, cfg, "without encryption", "Insecure")
+		cfg.Listen, cfg.Dir = "0.0.0.0:0", filepath.Join(cfg.Dir, "new")
+		refused(t, cfg, "invalid argument: Listen", "Secret", "Insecure")
+		if _, err := os.Stat(cfg.Dir); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("it has made its directory all the same: %v", err)
+		}
 	})
 	t.Run("a founder twice", func(t *testing.T) {
 		cfg := valid(t)
@@ -263,93 +269,93 @@ func TestNode_FoundersThatDoNotAgree(t *testing.T) {
 			}
 		}
 		c.start("a")
-		refused(t, c.config("b"), ErrDirectory, `founder "a"`, "runs on a copy")
+		refused(t, c.config("b"), ErrDirectory, c.peers["a"], "or on a copy")
 	})
 }
 
 // Two clusters never mix, even when an address of one comes to belong to the
 // other.
 func TestNode_AnotherClusterAtAnAddress(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	n := c.follower()
-	c.close(n)
-	stranger, err := Open(Config{ID: n.ID(), Dir: t.TempDir(), Listen: n.Addr(), Cluster: Alone()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stranger.Close()
-	if err := stranger.Ready(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	acquire(t, c.leader(), "job", "one")
-	acquire(t, stranger, "job", "another") // it is a cluster of its own
-	if got := len(stranger.Status().Members); got != 1 {
-		t.Errorf("the other cluster has %d members, want 1", got)
-	}
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		n := c.follower()
+		c.close(n)
+		stranger, err := c.openAs(Config{ID: n.ID(), Dir: t.TempDir(), Listen: n.Addr(), Cluster: Alone()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stranger.Close()
+		if err := stranger.Ready(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		acquire(t, c.leader(), "job", "one")
+		acquire(t, stranger, "job", "another") // it is a cluster of its own
+		if got := len(stranger.Status().Members); got != 1 {
+			t.Errorf("the other cluster has %d members, want 1", got)
+		}
+	})
 }
 
 // At a founder's address another service answers, when the cluster is to form. The founders
 // wait for their own, and do not join that service.
 func TestNode_FormsNotWithAnotherService(t *testing.T) {
-	t.Parallel()
-	c := prepare(t, "a", "b", "c")
-	stranger, err := Open(Config{ID: "x", Dir: t.TempDir(), Listen: c.peers["c"], Cluster: Alone()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stranger.Close()
-	for _, id := range []string{"a", "b"} {
-		n := c.start(id)
-		c.eventually(id+" waits", func() bool { return strings.Contains(n.members.Waiting(), stranger.Status().Cluster) })
-	}
-	if err := stranger.Close(); err != nil {
-		t.Fatal(err)
-	}
-	c.start("c")
-	c.ready()
-	if got := c.nodes["a"].Status().Cluster; got == stranger.Status().Cluster {
-		t.Errorf("the founders are in cluster %s, which is another service's", got)
-	}
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		stranger, err := c.openAs(Config{ID: "x", Dir: t.TempDir(), Listen: c.peers["c"], Cluster: Alone()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stranger.Close()
+		for _, id := range []string{"a", "b"} {
+			n := c.start(id)
+			c.eventually(id+" waits", func() bool { return strings.Contains(n.members.Waiting(), stranger.Status().Cluster) })
+		}
+		if err := stranger.Close(); err != nil {
+			t.Fatal(err)
+		}
+		c.start("c")
+		c.ready()
+		if got := c.nodes["a"].Status().Cluster; got == stranger.Status().Cluster {
+			t.Errorf("the founders are in cluster %s, which is another service's", got)
+		}
+	})
 }
 
 // Two of three disks were lost at once, and an operator replaces the last one, too, while the
 // others run. That is a first start.
 func TestNode_FormsAnewWhenAllDisksWereLostOneByOne(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	old := c.nodes["a"].Status().Cluster
-	replace := func(ids ...string) {
-		for _, id := range ids {
-			c.close(c.nodes[id])
-		}
-		for _, id := range ids {
-			if err := os.RemoveAll(filepath.Join(c.dir, id)); err != nil {
-				t.Fatal(err)
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		old := c.nodes["a"].Status().Cluster
+		replace := func(ids ...string) {
+			for _, id := range ids {
+				c.close(c.nodes[id])
 			}
-			c.start(id)
-		}
-	}
-	replace("a", "b")
-	for _, id := range []string{"a", "b"} {
-		c.eventually(id+" waits for the old cluster", func() bool { return c.nodes[id].Status().Cluster == old })
-	}
-	replace("c")
-	c.eventually("another cluster serves", func() bool {
-		for id, n := range maps.Clone(c.nodes) {
-			select {
-			case <-n.Done(): // the process ends, and is started again
+			for _, id := range ids {
+				if err := os.RemoveAll(filepath.Join(c.dir, id)); err != nil {
+					t.Fatal(err)
+				}
 				c.start(id)
-			default:
 			}
 		}
-		ctx, cancel := contextWithTimeout(100 * time.Millisecond)
-		defer cancel()
-		return c.nodes["a"].Ready(ctx) == nil && c.nodes["b"].Ready(ctx) == nil && c.nodes["c"].Ready(ctx) == nil
+		replace("a", "b")
+		for _, id := range []string{"a", "b"} {
+			c.eventually(id+" waits for the old cluster", func() bool { return c.nodes[id].Status().Cluster == old })
+		}
+		replace("c")
+		c.eventually("another cluster serves", func() bool {
+			for id, n := range maps.Clone(c.nodes) {
+				select {
+				case <-n.Done(): // the process ends, and is started again
+					c.start(id)
+				default:
+				}
+			}
+			ctx, cancel := contextWithTimeout(100 * time.Millisecond)
+			defer cancel()
+			return c.nodes["a"].Ready(ctx) == nil && c.nodes["b"].Ready(ctx) == nil && c.nodes["c"].Ready(ctx) == nil
+		})
+		if now := c.nodes["a"].Status().Cluster; now == old {
+			t.Errorf("cluster %s goes on, whose disks are lost", now)
+		}
 	})
-	if now := c.nodes["a"].Status().Cluster; now == old {
-		t.Errorf("cluster %s goes on, whose disks are lost", now)
-	}
 }
 
 // Two names in the list lead to one node. Nobody forms a cluster in which it votes twice, and
@@ -381,49 +387,45 @@ func TestNode_OneFounderTwice(t *testing.T) {
 }
 
 func TestNode_FirstConfigurationIsTheSameEverywhere(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	first := map[string]string{}
-	for id, n := range c.nodes {
-		var l raft.Log
-		if err := n.store.Logs.GetLog(1, &l); err != nil {
-			t.Fatal(err)
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		first := map[string]string{}
+		for id, n := range c.nodes {
+			var l raft.Log
+			if err := n.store.Logs.GetLog(1, &l); err != nil {
+				t.Fatal(err)
+			}
+			first[id] = string(l.Data)
 		}
-		first[id] = string(l.Data)
-	}
-	if first["a"] != first["b"] || first["a"] != first["c"] {
-		t.Errorf("the first entries differ: %q", first)
-	}
+		if first["a"] != first["b"] || first["a"] != first["c"] {
+			t.Errorf("the first entries differ: %q", first)
+		}
+	})
 }
 
 // G1: the address of a member comes to belong to another cluster. A client stays
 // with its own.
 func TestClient_StaysWithItsCluster(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	down := c.follower()
-	cl, err := client.Dial(down.Addr(), c.leader().Addr()) // it asks the first one as long as that answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	ctx := testContext(t)
-	if _, err := cl.Acquire(ctx, "job", "one", time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	c.close(down)
-	stranger, err := Open(Config{ID: "x", Dir: t.TempDir(), Listen: down.Addr(), Cluster: Alone()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stranger.Close()
-	if _, err := cl.Acquire(ctx, "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
-		t.Errorf("acquire what another has: %v, want %v", err, lease.ErrHeld)
-	}
-	if n := stranger.Status().Leases; n != 0 {
-		t.Errorf("the other cluster has granted %d leases", n)
-	}
-	if s, err := cl.Status(ctx, down.Addr()); err != nil || s.ID != "x" {
-		t.Errorf("status of anybody: %+v, %v", s, err)
-	}
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		down := c.follower()
+		cl := c.client(client.Config{Addrs: []string{down.Addr(), c.leader().Addr()}}) // it asks the first one as long as that answers
+		ctx := testContext(t)
+		if _, err := cl.Acquire(ctx, "job", "one", time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		c.close(down)
+		stranger, err := c.openAs(Config{ID: "x", Dir: t.TempDir(), Listen: down.Addr(), Cluster: Alone()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stranger.Close()
+		if _, err := cl.Acquire(ctx, "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
+			t.Errorf("acquire what another has: %v, want %v", err, lease.ErrHeld)
+		}
+		if n := stranger.Status().Leases; n != 0 {
+			t.Errorf("the other cluster has granted %d leases", n)
+		}
+		if s, err := cl.Status(ctx, down.Addr()); err != nil || s.ID != "x" {
+			t.Errorf("status of anybody: %+v, %v", s, err)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/history"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
@@ -23,7 +24,8 @@ import (
 type fsm struct {
 	state  *state.Machine
 	events *eventLog
-	broken func(error) // asks the node to stop; must not block
+	past   *history.Log // for people
+	broken func(error)  // asks the node to stop; must not block
 
 	// mu orders an apply with the readers that must see state, granter and
 	// events at one index.
@@ -33,8 +35,8 @@ type fsm struct {
 	risen   chan struct{}    // closed when the index has risen; nil while nobody waits
 }
 
-func newFSM(cluster string, broken func(error)) *fsm {
-	return &fsm{state: state.New(cluster), events: newEventLog(), broken: broken}
+func newFSM(cluster string, past *history.Log, broken func(error)) *fsm {
+	return &fsm{state: state.New(cluster), events: newEventLog(), past: past, broken: broken}
 }
 
 // Follow implements replica.Machine.
@@ -44,6 +46,9 @@ func (f *fsm) Follow(g *granter.Granter) {
 	g.TakeOver(f.state)
 	f.granter = g
 }
+
+// Index implements replica.Machine.
+func (f *fsm) Index() uint64 { return f.state.Index() }
 
 // NextToken implements replica.Machine.
 func (f *fsm) NextToken() uint64 { return f.state.NextToken() }
@@ -100,6 +105,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 	results := f.state.ApplyEntry(log.Index, log.Term, e)
 	// Before the granter answers anybody: its answers say why a grant ended.
 	f.events.record(log.Index, e.Commands, results)
+	f.past.Add(past(log.Index, log.AppendedAt, e.Commands, results)...)
 	if f.granter != nil {
 		f.granter.Applied(log.Term, e, results)
 	}
@@ -114,7 +120,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	return fsmSnapshot{f.state.Snapshot()}, nil
+	return fsmSnapshot{f.state.Snapshot(), f.past.Holdings("")}, nil
 }
 
 // Restore implements raft.FSM. A damaged snapshot is refused whole.
@@ -138,15 +144,20 @@ func (f *fsm) restore(r io.Reader) error {
 	}
 	f.err = nil
 	f.events.reset(f.state.Index())
+	f.past.Skip(s.Notes)
 	f.rise()
 	return nil
 }
 
 // fsmSnapshot is a consistent copy on its way to disk.
-type fsmSnapshot struct{ *state.Snapshot }
+type fsmSnapshot struct {
+	*state.Snapshot
+	past history.Holdings
+}
 
 // Persist implements raft.FSMSnapshot.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	s.Notes = s.past.Notes()
 	if err := s.Write(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}

@@ -3,6 +3,8 @@ package raftlease
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,7 +71,7 @@ func (now tenure) asked(t testing.TB, to string) {
 		t.Fatal("the job is not asked to finish")
 	}
 	var h *lease.HandoverError
-	if err := context.Cause(now.ctx); !errors.As(err, &h) || h.To != to || h.Token != now.grant.Token {
+	if err := context.Cause(now.ctx); !errors.As(err, &h) || !strings.HasPrefix(h.To, to) || h.Token != now.grant.Token {
 		t.Errorf("cause %v, want a handover to %q", err, to)
 	}
 	if err := now.grant.Check(); err != nil {
@@ -82,14 +84,20 @@ type handedOver struct {
 	err   error
 }
 
-// handover hands the lease over in the background, as soon as to waits for it.
+// handover hands the lease over in the background, as soon as one waits for it whose owner begins
+// with to.
 func handover(t testing.TB, n *Node, to string) <-chan handedOver {
 	done := make(chan handedOver, 1)
 	ctx := testContext(t)
 	go func() {
 		for {
-			token, err := n.Handover(ctx, "job", to)
-			if !errors.Is(err, lease.ErrInvalid) || ctx.Err() != nil {
+			line, err := n.Waiters(ctx, "job")
+			i := slices.IndexFunc(line, func(w lease.Waiting) bool { return strings.HasPrefix(w.Owner, to) })
+			if err != nil || i >= 0 {
+				var token uint64
+				if err == nil {
+					token, err = n.Handover(ctx, "job", line[i].Owner)
+				}
 				done <- handedOver{token, err}
 				return
 			}
@@ -119,82 +127,91 @@ func inLine(t testing.TB, n *Node, owner string) (got <-chan lease.Grant, leave 
 // The heir is chosen from those who wait, and the former holder comes back behind
 // it. One node has no elections, after which the line forms anew.
 func TestNode_HandoverOfARunningJob(t *testing.T) {
-	n := openOne(t, lease.Limits{})
-	holder := competitor(t, n, "holder")
-	first := next(t, holder)
-	got, leave := inLine(t, n, "another")
-	heir := competitor(t, n, "heir")
+	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+		n := c.start("a")
+		c.ready()
+		holder := competitor(t, n, "holder")
+		first := next(t, holder)
+		got, leave := inLine(t, n, "another")
+		heir := competitor(t, n, "heir")
 
-	done := handover(t, n, "heir")
-	first.asked(t, "heir")
-	select {
-	case r := <-done:
-		t.Fatalf("handed over while the job still runs: %+v", r)
-	case now := <-heir:
-		t.Fatalf("the heir begins with token %d while the job still runs", now.grant.Token)
-	default:
-	}
-	close(first.end)
-	second := next(t, heir)
-	if r := <-done; r.err != nil || r.token != second.grant.Token || r.token <= first.grant.Token {
-		t.Errorf("handover: %+v, want token %d of the heir, after %d", r, second.grant.Token, first.grant.Token)
-	}
-	leave()
-	if len(got) > 0 {
-		t.Error("another one of those who waited was granted the lease")
-	}
-	back := handover(t, n, "holder") // which has come back, or will have
-	second.asked(t, "holder")
-	close(second.end)
-	third := next(t, holder)
-	if r := <-back; r.err != nil || r.token != third.grant.Token || r.token <= second.grant.Token {
-		t.Errorf("handed back: %+v, want token %d of the holder, after %d", r, third.grant.Token, second.grant.Token)
-	}
+		done := handover(t, n, "heir")
+		first.asked(t, "heir")
+		select {
+		case r := <-done:
+			t.Fatalf("handed over while the job still runs: %+v", r)
+		case now := <-heir:
+			t.Fatalf("the heir begins with token %d while the job still runs", now.grant.Token)
+		default:
+		}
+		close(first.end)
+		second := next(t, heir)
+		if r := <-done; r.err != nil || r.token != second.grant.Token || r.token <= first.grant.Token {
+			t.Errorf("handover: %+v, want token %d of the heir, after %d", r, second.grant.Token, first.grant.Token)
+		}
+		leave()
+		if len(got) > 0 {
+			t.Error("another one of those who waited was granted the lease")
+		}
+		back := handover(t, n, "holder") // which has come back, or will have
+		second.asked(t, "holder")
+		close(second.end)
+		third := next(t, holder)
+		if r := <-back; r.err != nil || r.token != third.grant.Token || r.token <= second.grant.Token {
+			t.Errorf("handed back: %+v, want token %d of the holder, after %d", r, third.grant.Token, second.grant.Token)
+		}
+	})
 }
 
 // An heir that leaves before its turn inherits nothing: the operator is told, and
 // the one who was asked has the lease again.
 func TestNode_HandoverToOneWhoLeaves(t *testing.T) {
-	n := openOne(t, lease.Limits{})
-	holder := competitor(t, n, "holder")
-	first := next(t, holder)
-	got, leave := inLine(t, n, "heir")
-	ctx := testContext(t)
-	told := make(chan error, 1)
-	go func() {
-		for asked := false; ; { // until it waits, and then until it has left
-			_, err := n.Handover(ctx, "job", "heir")
-			if asked = first.ctx.Err() != nil; asked || ctx.Err() != nil {
-				told <- err
-				return
+	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+		n := c.start("a")
+		c.ready()
+		holder := competitor(t, n, "holder")
+		first := next(t, holder)
+		got, leave := inLine(t, n, "heir")
+		ctx := testContext(t)
+		told := make(chan error, 1)
+		go func() {
+			for asked := false; ; { // until it waits, and then until it has left
+				_, err := n.Handover(ctx, "job", "heir")
+				if asked = first.ctx.Err() != nil; asked || ctx.Err() != nil {
+					told <- err
+					return
+				}
 			}
+		}()
+		first.asked(t, "heir")
+		leave()
+		if err := <-told; !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("handover: %v, want %v", err, lease.ErrInvalid)
 		}
-	}()
-	first.asked(t, "heir")
-	leave()
-	if err := <-told; !errors.Is(err, lease.ErrInvalid) {
-		t.Errorf("handover: %v, want %v", err, lease.ErrInvalid)
-	}
-	close(first.end)
-	if again := next(t, holder); again.grant.Token <= first.grant.Token || len(got) > 0 {
-		t.Errorf("token %d after %d, grants to the heir: %d", again.grant.Token, first.grant.Token, len(got))
-	}
+		close(first.end)
+		if again := next(t, holder); again.grant.Token <= first.grant.Token || len(got) > 0 {
+			t.Errorf("token %d after %d, grants to the heir: %d", again.grant.Token, first.grant.Token, len(got))
+		}
+	})
 }
 
 // An heir that dies with the lease loses it like any holder, with its ttl.
 func TestNode_HandoverToOneWhoDies(t *testing.T) {
-	n := openOne(t, lease.Limits{})
-	holder := competitor(t, n, "holder")
-	first := next(t, holder)
-	got, _ := inLine(t, n, "heir")
-	done := handover(t, n, "heir")
-	first.asked(t, "heir")
-	close(first.end)
-	r := <-done
-	if g := <-got; r.err != nil || r.token != g.Token {
-		t.Fatalf("handover: %+v, the heir has token %d", r, g.Token)
-	}
-	if again := next(t, holder); again.grant.Token <= r.token {
-		t.Errorf("token %d after %d", again.grant.Token, r.token)
-	}
+	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+		n := c.start("a")
+		c.ready()
+		holder := competitor(t, n, "holder")
+		first := next(t, holder)
+		got, _ := inLine(t, n, "heir")
+		done := handover(t, n, "heir")
+		first.asked(t, "heir")
+		close(first.end)
+		r := <-done
+		if g := <-got; r.err != nil || r.token != g.Token {
+			t.Fatalf("handover: %+v, the heir has token %d", r, g.Token)
+		}
+		if again := next(t, holder); again.grant.Token <= r.token {
+			t.Errorf("token %d after %d", again.grant.Token, r.token)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package raftlease
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,19 @@ func (n *Node) acquire(ctx context.Context, r granter.Request) (lease.Grant, err
 	return sent.Grant(r.Name, r.Owner, a.Token, a.TTL, a.Parked), nil
 }
 
+// AcquireAll implements lease.MultiStore, by one entry of the log.
+func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	a, sent, err := n.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: names, Owner: owner, TTL: ttl})
+	if err != nil {
+		return nil, err
+	}
+	grants := make([]lease.Grant, len(names))
+	for i, name := range names {
+		grants[i] = sent.Grant(name, owner, a.Tokens[i], a.TTL, 0)
+	}
+	return grants, nil
+}
+
 // Renew implements lease.Store. It writes nothing to any disk: the leader moves
 // the deadline and a majority confirms that it still leads.
 func (n *Node) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
@@ -56,7 +70,8 @@ func (n *Node) Release(ctx context.Context, g lease.Grant) error {
 
 // Put implements lease.DataStore.
 func (n *Node) Put(ctx context.Context, g lease.Grant, data []byte) error {
-	_, _, err := n.do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data})
+	own := bytes.Clone(data) // an attempt that was given up may still be written
+	_, _, err := n.do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: own})
 	return err
 }
 
@@ -87,10 +102,19 @@ func (n *Node) List(ctx context.Context, prefix string) ([]lease.Record, error) 
 	}
 }
 
+// Waiters returns who waits for name, in the order in which they came to the present leader:
+// each owner once, the first 4096. The next of them gets the lease, unless a Handover names
+// another. Empty when nobody waits; soon after a change of leader some may be missing.
+func (n *Node) Waiters(ctx context.Context, name string) ([]lease.Waiting, error) {
+	a, _, err := n.do(ctx, granter.Request{Verb: granter.Waiters, Name: name})
+	return a.Waiting, err
+}
+
 // attempts say in errors what was tried, before the name.
 var attempts = map[granter.Verb]string{
 	granter.Acquire: "acquire lease", granter.Renew: "renew lease", granter.Release: "release lease", granter.Put: "put data of lease",
 	granter.Get: "get lease", granter.List: "list leases with prefix", granter.Break: "break lease", granter.Handover: "hand over lease",
+	granter.Waiters: "list who waits for lease", granter.AcquireAll: "acquire leases",
 }
 
 // do checks the arguments of r and has it carried out at the leader. The anchor is
@@ -114,7 +138,11 @@ func (n *Node) do(ctx context.Context, r granter.Request) (granter.Answer, lease
 		err = context.Cause(call)
 	}
 	if err != nil {
-		return granter.Answer{}, lease.Anchor{}, fmt.Errorf("%s %q: %w", attempts[r.Verb], r.Name, err)
+		of := fmt.Sprintf("%q", r.Name)
+		if r.Verb == granter.AcquireAll {
+			of = fmt.Sprintf("%q", r.Names)
+		}
+		return granter.Answer{}, lease.Anchor{}, fmt.Errorf("%s %s: %w", attempts[r.Verb], of, err)
 	}
 	// What was parked was under way: a leader that says more must not make the
 	// holder believe for longer (G4).
@@ -128,6 +156,8 @@ func check(r granter.Request, limits lease.Limits) error {
 	switch r.Verb {
 	case granter.Acquire:
 		return lease.CheckAcquire(r.Name, r.Owner, r.TTL, limits)
+	case granter.AcquireAll:
+		return lease.CheckAcquireAll(r.Names, r.Owner, r.TTL, limits)
 	case granter.Renew:
 		return lease.CheckRenew(g, r.TTL, limits)
 	case granter.Release:
@@ -153,8 +183,12 @@ func (n *Node) while(ctx context.Context) (context.Context, context.CancelFunc) 
 func (n *Node) part(ctx context.Context) (*replica.Replica, error) {
 	select {
 	case <-n.formed:
-		return n.replica, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %s: %w", lease.ErrUnavailable, n.members.Waiting(), context.Cause(ctx))
+		select {
+		case <-n.formed: // then it is not to blame
+		default:
+			return nil, fmt.Errorf("%w: %s: %w", lease.ErrUnavailable, n.members.Waiting(), context.Cause(ctx))
+		}
 	}
+	return n.replica, nil
 }

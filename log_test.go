@@ -2,6 +2,7 @@ package raftlease
 
 import (
 	"fmt"
+	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -51,6 +53,69 @@ func (l *lines) expect(t *testing.T, when string, want ...string) {
 	if len(more) > 0 {
 		t.Errorf("%s: the log also says\n%s", when, strings.Join(more, ""))
 	}
+}
+
+// A node that has no logger of its own logs to that of the process, with its keys, and
+// what matters alone.
+func TestNode_LogsToSlog(t *testing.T) {
+	log, before := &lines{}, slog.Default()
+	slog.SetDefault(slog.New(slog.NewTextHandler(log, nil)))
+	defer slog.SetDefault(before)
+	n, err := Open(Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Ready(testContext(t)); err != nil {
+		t.Error(err)
+	}
+	if err := n.Close(); err != nil {
+		t.Error(err)
+	}
+	got := log.take()
+	if want := `level=INFO msg="node listens" node=a addr=` + n.Addr() + " owner=" + n.Owner() + "\n"; !strings.HasSuffix(got[0], want) {
+		t.Errorf("the log begins %q, want %q", got[0], want)
+	}
+	if len(got) > 5 || strings.Contains(strings.Join(got, ""), "level=ERROR") {
+		t.Errorf("a start and a stop are logged as\n%s", strings.Join(got, ""))
+	}
+}
+
+// What only a person can mend is one line when it has lasted, and one when it is over.
+func TestNode_LogOfTroubles(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		log := &lines{}
+		s.log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn, DisableTime: true})
+		s.begin("a")
+		s.ready()
+		log.take()
+		s.places["a"].SetLink(clustertest.Link{Cut: true})
+		time.Sleep(5 * time.Minute)
+		log.expect(t, "the record is away", `\[WARN\]  the record of the cluster cannot be written, .*: node=a err=".*" for=1\ds`)
+		s.places["a"].SetLink(clustertest.Link{})
+		time.Sleep(time.Minute)
+		s.close(s.nodes["a"])
+
+		lists := map[string]Cluster{"b": Founders("b:7400", "c:7400"), "c": Founders("b:7400", "c:7400")}
+		open := func(id string) {
+			n, err := s.openAt(id, id, lists[id])
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.nodes[id] = n
+		}
+		open("b")
+		open("c")
+		s.ready()
+		time.Sleep(time.Minute)
+		log.expect(t, "all have the same founders")
+		lists["c"] = Founders("b:7400", "c:7400", "slip:7400")
+		s.close(s.nodes["c"])
+		open("c")
+		s.ready()
+		time.Sleep(5 * time.Minute)
+		differ := `\[WARN\]  members have different founders, .*: node=%s err="node \\"%s\\" has .*" for=1\ds`
+		log.expect(t, "one has another list", fmt.Sprintf(differ, "b", "c"), fmt.Sprintf(differ, "c", "b"))
+	})
 }
 
 // A member that stops, or that nobody reaches, is one line of each other member, and one
@@ -114,4 +179,104 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 			c.close(n)
 		}
 	})
+}
+
+// A logger that is slower than what comes takes some of it, and hears once where lines are missing.
+func TestLogQueue_SlowLogger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &lines{}
+		h, _ := loggerOf(slog.New(slog.NewTextHandler(slowly{log}, nil)))
+		const all = 8 * maxLines
+		for range all {
+			h.Info("something")
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Hour) // all lines have gone through
+		missing := 0
+		got := log.take()
+		for _, line := range got {
+			if strings.Contains(line, "lines are missing") {
+				missing++
+			}
+		}
+		if len(got) < all/2 || missing == 0 || missing > all/maxLines {
+			t.Errorf("%d of %d lines came, of which %d say that some are missing", len(got), all, missing)
+		}
+	})
+}
+
+// slowly takes 2 ms for each line.
+type slowly struct{ *lines }
+
+func (s slowly) Write(line []byte) (int, error) {
+	time.Sleep(2 * time.Millisecond)
+	return s.lines.Write(line)
+}
+
+// pipe is a log that takes nothing while there is something in it. It is no lock, for which
+// virtual time would wait.
+type pipe chan struct{}
+
+func (p pipe) Write(line []byte) (int, error) {
+	p <- struct{}{}
+	<-p
+	return len(line), nil
+}
+
+// A leader whose log nobody takes, because a pipe is full or a terminal stopped, goes on
+// serving: also when it has much to tell, and when it leads for a second time.
+func TestNode_LoggerThatHangs(t *testing.T) {
+	for what, logger := range map[string]func(pipe) Logger{
+		"slog":  func(p pipe) Logger { return slog.New(slog.NewTextHandler(p, nil)) },
+		"hclog": func(p pipe) Logger { return hclog.New(&hclog.LoggerOptions{Output: p, Level: hclog.Debug}) },
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				network, c, log := memnet.New(), prepare(t, "a", "b", "c"), make(pipe, 1)
+				for id := range c.peers {
+					c.peers[id] = id + ":7400"
+				}
+				for _, id := range []string{"b", "c"} {
+					c.startOn(network, id)
+				}
+				others := c.log
+				c.log = logger(log)
+				n := c.startOn(network, "a")
+				c.log = others
+				c.ready()
+				lead := func(id string) {
+					t.Helper()
+					if _, err := c.nodes["b"].Transfer(testContext(t), id); err != nil {
+						t.Fatal(err)
+					}
+					acquire(t, c.nodes["b"], "job", "owner")
+				}
+				lead("a")
+				log <- struct{}{}
+				c.close(c.nodes["c"])
+				time.Sleep(time.Minute) // it says that c is silent
+				acquire(t, c.nodes["b"], "job", "owner")
+				c.startOn(network, "c")
+				c.ready()
+				lead("b")
+				lead("a")
+				closed := make(chan error, 1)
+				go func() { closed <- n.Close() }()
+				time.Sleep(5 * time.Second)
+				select {
+				case err := <-closed:
+					if err != nil {
+						t.Error(err)
+					}
+				default:
+					t.Error("it does not close")
+				}
+				delete(c.nodes, "a")
+				<-log
+				for _, n := range c.nodes {
+					c.close(n)
+				}
+			})
+		})
+	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/raftlease/raftlease/internal/access"
+	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/raftstore"
@@ -21,6 +23,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/rpc"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 const (
@@ -38,13 +41,16 @@ type Node struct {
 	cfg    Config
 	host   host.Host
 	log    hclog.Logger
-	addr   string // at which this node listens
+	lines  *logQueue // behind log
+	addr   string    // at which this node listens
 	jobs   jobs
+	rules  rules
 	writer uint64        // names this process in what it puts
 	puts   atomic.Uint64 // calls so far
 
 	// What it is made of, from the disk up.
 	store   *raftstore.Store
+	proof   secure.Credentials // nil for none
 	mux     *transport.Mux
 	clients *rpc.Clients
 	peers   *service.Peers
@@ -53,6 +59,8 @@ type Node struct {
 	machine *fsm
 	stream  *transport.Raft
 	replica *replica.Replica // set before formed is closed
+
+	observer *observer // what people are told
 
 	ctx        context.Context // ends when the node closes; its cause is ErrClosed
 	cancel     context.CancelCauseFunc
@@ -80,6 +88,9 @@ func Open(cfg Config) (*Node, error) {
 // OpenOn is Open on another network, disk and other clocks than the machine's.
 // It is for this module's own simulation: nobody else can name a Host.
 func OpenOn(cfg Config, on host.Host) (*Node, error) {
+	if on.Network != transport.TCP() { // which nobody else reaches
+		cfg.Insecure = true
+	}
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open node: %w", err)
 	}
@@ -92,8 +103,9 @@ func OpenOn(cfg Config, on host.Host) (*Node, error) {
 }
 
 func open(cfg Config, on host.Host) (*Node, error) {
+	log, lines := loggerOf(cfg.Logger)
 	n := &Node{
-		cfg: cfg, host: on, log: cfg.Logger.With("node", cfg.ID), writer: rand.Uint64(),
+		cfg: cfg, host: on, log: log.With("node", cfg.ID), lines: lines, writer: rand.Uint64(), observer: newObserver(),
 		opened: make(chan struct{}), formed: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
@@ -118,14 +130,25 @@ func (n *Node) start() error {
 		return err
 	}
 	n.jobs.owner = n.cfg.ID + "/" + n.store.Identity().Session()
+	n.proof, err = secure.Choose(true, n.cfg.Secret, n.cfg.TLS, func(err error) { n.log.Warn("certificates stay as they were", "err", err) })
+	n.cfg.Secret = "" // fmt would show it: it calls no method of a field that is not exported
+	if err != nil {
+		return err
+	}
+	if n.cfg.Rules != "" {
+		if n.rules.file, err = access.Open(n.cfg.Rules); err != nil {
+			return fmt.Errorf("access rules: %w", err)
+		}
+		n.background.Go(n.followRules)
+	}
 	n.mux, err = transport.Listen(transport.Config{
-		Network: n.host.Network, Addr: n.cfg.Listen, Insecure: n.cfg.Insecure, Logger: n.log,
+		Network: n.host.Network, Addr: n.cfg.Listen, Credentials: n.proof, Insecure: n.cfg.Insecure, Logger: n.log,
 	})
 	if err != nil {
 		return err
 	}
 	n.addr = n.mux.Addr().String()
-	n.clients = rpc.NewClients(n.host.Network.Dial)
+	n.clients = rpc.NewClients(n.mux.Dial)
 	n.peers = service.NewPeers(n.clients)
 	n.members = membership.New(membership.Config{
 		Store: n.store, Listen: n.addr, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters, Calls: n.peers, Logger: n.log,
@@ -195,12 +218,13 @@ func (n *Node) enter() (entered bool, err error) {
 	id := n.members.Identity()
 	n.stream = transport.NewRaft(n.mux, transport.RaftConfig{
 		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
+		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm,
 	})
 	n.peers.Open(n.mux, transport.LinkConfig{Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: n.log.Named("link")})
-	n.machine = newFSM(id.Cluster, n.fail)
+	n.machine = newFSM(id.Cluster, n.observer.log, n.fail)
 	r, err := replica.Open(replica.Config{
 		Self: id.Disk, Store: n.store, Transport: n.stream, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
-		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Server: n.members.Server, Found: n.members.Founding(), Cover: n.members.Cover, SnapshotEvery: n.host.SnapshotEvery,
+		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server, Found: n.members.Founding(), Cover: n.members.Cover, SnapshotEvery: n.host.SnapshotEvery,
 	}, id.Founders)
 	if err != nil {
 		return false, err
@@ -214,6 +238,7 @@ func (n *Node) enter() (entered bool, err error) {
 			n.started.Store(true)
 		}
 	})
+	n.background.Go(func() { n.remember(r) })
 	n.background.Go(func() {
 		if err := n.members.Keep(n.ctx, r); err != nil {
 			n.fail(err)
@@ -283,7 +308,8 @@ func (n *Node) Err() error {
 // hands leadership over and stops. If the cluster's registry says that this process will
 // not come back with its disk, its vote goes to another node meanwhile. Calls under way return ErrClosed. Grants that
 // were acquired by hand and not released stay until their ttl. Holders on other
-// nodes notice nothing. Idempotent; it returns when everything has stopped.
+// nodes notice nothing. Idempotent; it returns when everything has stopped. A job that
+// calls it would wait for itself: let it return first.
 func (n *Node) Close() error {
 	var left sync.WaitGroup
 	n.onceFormed(func(r *replica.Replica) {
@@ -293,7 +319,7 @@ func (n *Node) Close() error {
 			n.members.Leave(ctx, r)
 		})
 	})
-	if !n.jobs.finish(n.ctx, n.cfg.DrainTimeout, errors.New("node is about to close")) {
+	if !n.jobs.finish(n.ctx, n.cfg.DrainTimeout, errors.New("node is about to close")) && n.ctx.Err() == nil {
 		n.log.Warn("jobs have not returned, closing all the same", "waited", n.cfg.DrainTimeout)
 	}
 	left.Wait()
@@ -357,6 +383,7 @@ func (n *Node) shutdown(cause error) error {
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
 	}
+	n.lines.flush()
 	n.closeErr = errors.Join(errs...)
 	close(n.done)
 	return n.closeErr

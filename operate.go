@@ -7,14 +7,33 @@ import (
 
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
 )
+
+// SetSecret replaces Config.Secret while the node runs. To change the secret of a cluster
+// without a pause, give all nodes both, the new one first; then clients theirs; then all
+// nodes the new one alone. Connections that rest on a secret that is taken out end at
+// once, and are opened anew.
+func (n *Node) SetSecret(secret string) error {
+	if err := secure.Replace(n.proof, secret); err != nil {
+		return fmt.Errorf("set secret of node %q: %w", n.cfg.ID, err)
+	}
+	n.log.Info("secret set")
+	return nil
+}
 
 // Break ends the grant of name, whoever has it, and returns it as it was. Its
 // holder may still be at work. ErrNotFound when nobody has it. Unlike the other
 // calls it is not repeated after an unknown outcome, because the name may have a
 // new holder by then.
 func (n *Node) Break(ctx context.Context, name string) (lease.Record, error) {
-	a, _, err := n.do(ctx, granter.Request{Verb: granter.Break, Name: name})
+	return n.BreakGrant(ctx, name, 0)
+}
+
+// BreakGrant is Break for the grant with this token only: ErrLost when another one is
+// live by now. So the holder is hit that somebody has looked at, and no other.
+func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease.Record, error) {
+	a, _, err := n.do(ctx, granter.Request{Verb: granter.Break, Name: name, Token: token})
 	if err != nil {
 		return lease.Record{}, err
 	}
@@ -51,7 +70,7 @@ func (n *Node) RemoveMember(ctx context.Context, id string) error {
 }
 
 // Transfer hands leadership to the voter with this id, or with "" to the first
-// one that answers, and returns who leads then.
+// one that follows the log, and returns who leads then.
 func (n *Node) Transfer(ctx context.Context, to string) (leader string, err error) {
 	if to != "" {
 		if err := checkMember("to", to); err != nil {

@@ -20,6 +20,7 @@ import (
 func openOn(t testing.TB, network *memnet.Network, ids ...string) *testCluster {
 	t.Helper()
 	c := prepare(t, ids...)
+	c.network = network
 	for id := range c.peers {
 		c.peers[id] = id + ":7400"
 	}
@@ -33,7 +34,7 @@ func openOn(t testing.TB, network *memnet.Network, ids ...string) *testCluster {
 func (c *testCluster) startOn(network *memnet.Network, id string) *Node {
 	c.t.Helper()
 	on := host.Machine(filepath.Join(c.dir, id))
-	on.Network = network.Host(id)
+	on.Network, on.Holder = network.Host(id), virtual{}
 	on.SnapshotEvery = 16 // who was away for longer gets one
 	n, err := OpenOn(c.config(id), on)
 	if err != nil {

@@ -95,8 +95,11 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 	ctx, cancel := n.while(ctx)
 	defer cancel()
 	f, err := n.local(ctx)
-	if err == nil && after == 0 {
+	if err == nil && (after == 0 || after > f.state.Index()) {
 		err = n.catchUp(ctx)
+	}
+	if err == nil && after > f.state.Index() { // it is of a cluster that was lost, whose log was longer
+		after = 0
 	}
 	for resume := after > 0; err == nil; resume = true {
 		events, index, changed := f.since(prefix, after, resume)

@@ -1,6 +1,7 @@
 package raftlease
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -169,5 +170,195 @@ func TestRecord_RestartsWithoutIt(t *testing.T) {
 		}
 		s.lost()
 		s.votes(3)
+	})
+}
+
+// G1: the record is set back to one from before a rolling update, all of whose voters are gone.
+func TestRecord_SetBackToBeforeAnUpdate(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		for _, id := range []string{"a", "b", "c"} {
+			s.begin(id)
+		}
+		s.ready()
+		s.votes(3)
+		old := s.memory.Record()
+		for _, id := range []string{"a", "b", "c"} {
+			s.begin(id + "2")
+			s.nodes[id+"2"].Ready(testContext(t))
+			s.retire(id)
+		}
+		s.votes(3)
+		time.Sleep(7 * time.Second)
+		now := s.memory.Record()
+		g := acquire(t, s.leader(), "job", "owner")
+		s.memory.SetRecord(old)
+		late := s.begin("late")
+		s.ready()
+		if got := late.Status().Cluster; got != now.Cluster {
+			t.Errorf("the new replica is in cluster %s, want %s", got, now.Cluster)
+		}
+		if _, err := s.leader().Renew(testContext(t), g, ttl); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// G2, G3: a service had a list of founders, and has a record since. Then all disks are lost.
+func TestRecord_OfAClusterThatHadFounders(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens begin at the time of day
+		ids := []string{"a", "b", "c"}
+		for _, id := range ids {
+			n, err := s.openAt(id, id, Founders("a:7400", "b:7400", "c:7400"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.nodes[id] = n
+		}
+		s.ready()
+		for _, id := range ids {
+			s.close(s.nodes[id])
+			s.begin(id)
+			s.ready()
+		}
+		s.votes(3)
+		time.Sleep(10 * time.Second)
+		g := acquire(t, s.leader(), "job", "owner")
+		began := time.Now()
+		s.lost()
+		next, err := s.nodes["next1"].AcquireWait(testContext(t), "job", "another", ttl)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); next.Token <= g.Token || took < ttl {
+			t.Errorf("token %d after %d, granted %v after the last one was lost, whose ttl was %v", next.Token, g.Token, took, ttl)
+		}
+	})
+}
+
+// G5: a service tried a record once, has had a list of founders since, and comes back to the
+// record. Its cluster goes on, and no disk is given up for one that is no more.
+func TestRecord_OfAnEarlierTrial(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		s.begin("trial")
+		s.ready()
+		trial := s.memory.Record()
+		s.lose("trial")
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens begin at the time of day
+		ids := []string{"a", "b", "c"}
+		for _, id := range ids {
+			n, err := s.openAt(id, id, Founders("a:7400", "b:7400", "c:7400"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.nodes[id] = n
+		}
+		s.ready()
+		was := s.leader().Status().Cluster
+		for _, id := range ids {
+			s.close(s.nodes[id])
+			s.begin(id)
+			s.ready()
+			time.Sleep(10 * time.Second)
+			for _, n := range s.nodes {
+				if got := n.Status().Cluster; got != was || n.Err() != nil {
+					t.Errorf("when node %s has the record, node %s is in cluster %s, want %s; %v", id, n.ID(), got, was, n.Err())
+				}
+			}
+		}
+		for _, r := range []cluster.Record{{}, trial} { // as the log says; and set back
+			s.memory.SetRecord(r)
+			s.eventually("the record names the cluster", func() bool { return s.memory.Record().Cluster == was })
+		}
+	})
+}
+
+// slowFinder takes longer to say where others are than they would take to answer.
+type slowFinder struct{ cluster.Registry }
+
+func (f slowFinder) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
+	select {
+	case <-time.After(2 * time.Second):
+		return f.Registry.Find(ctx, self)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// A database is far away. Replicas find each other all the same.
+func TestRecord_FindsSlowly(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		for _, id := range []string{"a", "b", "c"} {
+			s.slowly(id)
+		}
+		s.ready()
+		s.votes(3)
+	})
+}
+
+// G1: the record is deleted, and before the leader writes it again a new replica starts, which
+// hears late where the others are.
+func TestRecord_DeletedBeforeASlowStart(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		for _, id := range []string{"a", "b", "c"} {
+			s.begin(id)
+		}
+		s.ready()
+		s.votes(3)
+		for i := range 5 { // the leader looks at the record every 5 s
+			time.Sleep(11 * time.Second)
+			s.memory.SetRecord(cluster.Record{})
+			s.slowly(fmt.Sprint("late", i))
+			s.ready()
+		}
+		for id, n := range s.nodes {
+			if got, want := n.Status().Cluster, s.nodes["a"].Status().Cluster; got != want || n.Err() != nil {
+				t.Errorf("node %s is in cluster %s, want %s; %v", id, got, want, n.Err())
+			}
+		}
+	})
+}
+
+// slowly starts a replica with a slowFinder.
+func (s *replicas) slowly(id string) {
+	s.places[id] = s.memory.Start(id)
+	n, err := s.openAt(id, id, cluster.Recorded(slowFinder{s.places[id]}))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.nodes[id] = n
+}
+
+// G2: all disks are lost and the record, too. Tokens rise all the same, with the time of day.
+func TestRecord_LostWithAllDisks(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
+		s.begin("a")
+		s.ready()
+		last := acquire(t, s.leader(), "job", "owner")
+		s.lose("a")
+		s.memory.SetRecord(cluster.Record{})
+		s.begin("b")
+		s.ready()
+		if next := acquire(t, s.leader(), "job", "another"); next.Token <= last.Token {
+			t.Errorf("token %d after %d", next.Token, last.Token)
+		}
+	})
+}
+
+// G2: the record says from its first moment on to which generation the tokens belong. So those of the
+// next cluster are larger whatever its clock says, also when this one was lost within a second.
+func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
+		s.begin("a")
+		for s.memory.Record().Cluster == "" {
+			time.Sleep(time.Millisecond)
+		}
+		first := s.memory.Record().Generation
+		s.ready()
+		if g := acquire(t, s.leader(), "job", "owner"); g.Token > first<<40 {
+			t.Errorf("token %d, and the next generation begins with %d", g.Token, first<<40+1)
+		}
 	})
 }

@@ -1,9 +1,11 @@
 package raftlease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -56,12 +58,15 @@ func (w watched) Swap(ctx context.Context, from, to cluster.Record) error {
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	ours := from.Equal(w.s.written) && from.Cluster == to.Cluster // nobody else has changed it
-	if ours && len(from.Voters) == 1 && len(to.Voters) == 1 && !slices.Equal(from.Voters[0], to.Voters[0]) {
+	if ours && len(from.Voters) == 1 && len(to.Voters) == 1 && !slices.EqualFunc(from.Voters[0], to.Voters[0], sameServer) {
 		w.s.t.Errorf("the record goes from voters %v to %v at once", from.Voters, to.Voters)
 	}
 	w.s.written = to
 	return nil
 }
+
+// sameServer leaves out the place, which may become known later.
+func sameServer(a, b cluster.Voter) bool { return a.Server == b.Server }
 
 // inReplicas calls f in a bubble with virtual time, and closes all nodes.
 func inReplicas(t *testing.T, f func(t *testing.T, s *replicas)) {
@@ -96,8 +101,8 @@ func (s *replicas) begin(id string) *Node {
 // openAt opens the node of a replica that has this address now.
 func (s *replicas) openAt(id, address string, in Cluster) (*Node, error) {
 	on := host.Machine(filepath.Join(s.dir, id))
-	on.Network, on.SnapshotEvery = s.network.Host(address), 16
-	return OpenOn(Config{ID: id, Dir: id, Listen: address + ":7400", Cluster: in, Logger: testLogger(s.t)}, on)
+	on.Network, on.Holder, on.SnapshotEvery = s.network.Host(address), virtual{}, 16
+	return OpenOn(Config{ID: id, Dir: id, Listen: address + ":7400", Cluster: in, Logger: cmp.Or[Logger](s.log, testLogger(s.t))}, on)
 }
 
 // retire stops a replica that does not come back.
@@ -213,6 +218,30 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 	})
 }
 
+// Five replicas become three, and a registry that does not know whether they come back: two
+// voters that stop at once leave their votes to those who stay.
+func TestRegistry_VotersThatStopLeaveTheirVotes(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		for _, id := range []string{"a", "b", "c", "d", "e"} {
+			s.begin(id)
+		}
+		s.ready()
+		s.votes(3)
+		var stopping sync.WaitGroup
+		for _, m := range s.leader().Status().Members {
+			if n := s.nodes[m.ID]; m.Voter && len(s.nodes) > 3 {
+				delete(s.nodes, m.ID)
+				stopping.Go(func() { n.Close() })
+			}
+		}
+		stopping.Wait()
+		acquire(t, s.leader(), "job", "owner")
+		s.votes(3)
+	})
+}
+
+var errSeen = errors.New("seen")
+
 // G2, G3: all replicas are lost with their disks. The next cluster grants nothing until
 // nobody can believe in a grant of the last one, and then larger tokens.
 func TestRegistry_NextGeneration(t *testing.T) {
@@ -231,6 +260,29 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		if _, err := cl.Acquire(testContext(t), "of a client", "owner", ttl); err != nil {
 			t.Fatal(err)
 		}
+		watched, begun := make(chan error, 1), make(chan struct{})
+		go func() {
+			states := 0
+			watched <- cl.Watch(testContext(t), "", 0, func(e lease.Event) error {
+				switch {
+				case e.Kind == lease.EventSynced:
+					if states++; states == 1 {
+						close(begun)
+					}
+				case e.Record.Owner == "another" && states == 2:
+					return errSeen
+				}
+				return nil
+			})
+		}()
+		<-begun
+		for i := range 40 { // its log is longer than that of the next cluster will be
+			if _, err := cl.Acquire(testContext(t), fmt.Sprint("of a client ", i), "owner", ttl); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(15 * time.Second) // it asks who the members are
+		g = acquire(t, s.leader(), "job", "owner")
 		began := time.Now()
 		for _, id := range []string{"a", "b", "c"} {
 			s.lose(id)
@@ -248,7 +300,25 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		if _, err := cl.Acquire(testContext(t), "of a client", "another", ttl); err != nil {
 			t.Errorf("a client of the last cluster: %v", err)
 		}
+		if err := <-watched; !errors.Is(err, errSeen) {
+			t.Errorf("a watch that began in the last cluster, of the state and then the events of this one: %v", err)
+		}
 		s.votes(3)
+		late, err := client.Open(client.Config{Addrs: []string{"d:7400"}, Dial: s.network.Host("client").Dial})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer late.Close()
+		if _, err := late.List(testContext(t), ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second)
+		s.close(s.nodes["d"])
+		for what, cl := range map[string]*client.Client{"a client of the last cluster": cl, "a client of this one": late} {
+			if _, err := cl.Acquire(testContext(t), what, "owner", ttl); err != nil {
+				t.Errorf("%s has not learned who the members are: %v", what, err)
+			}
+		}
 	})
 }
 
@@ -262,6 +332,7 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 		}
 		s.ready()
 		s.votes(3)
+		s.eventually("the record has all of them", func() bool { r := s.memory.Record(); return len(r.Voters) == 1 && len(r.Voters[0]) == 3 })
 		g := acquire(t, s.leader(), "job", "owner")
 		for _, id := range old {
 			s.close(s.nodes[id])
@@ -338,4 +409,53 @@ func TestRegistry_TransferToOneThatJoinedMeanwhile(t *testing.T) {
 			t.Errorf("transfer to a stranger: %v, want %v", err, lease.ErrInvalid)
 		}
 	})
+}
+
+// A member without a vote that restarts keeps its disk.
+func TestRegistry_StandbyKeepsItsDisk(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		for _, id := range []string{"a", "b"} {
+			s.begin(id)
+			s.ready()
+		}
+		time.Sleep(10 * time.Second)
+		n := s.follower()
+		before := n.members.Self()
+		s.close(n)
+		if got := s.begin(n.ID()).members.Self(); got != before {
+			t.Errorf("restarted as server %s, was %s", got, before)
+		}
+	})
+}
+
+// G1: replicas begin with copies of a directory that was in no cluster yet, as in the image of
+// a machine. They would be one server in two places.
+func TestRegistry_CopiesOfAnEmptyDisk(t *testing.T) {
+	for _, first := range []string{"first", "later"} {
+		t.Run(first, func(t *testing.T) {
+			inReplicas(t, func(t *testing.T, s *replicas) {
+				if first == "later" {
+					s.begin("a")
+					s.ready()
+				}
+				n, err := s.openAt("image", "image", Founders("image:7400", "nobody:7400"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				n.Close()
+				for _, id := range []string{"b", "c"} {
+					if err := os.CopyFS(filepath.Join(s.dir, id), os.DirFS(filepath.Join(s.dir, "image"))); err != nil {
+						t.Fatal(err)
+					}
+				}
+				s.begin("b")
+				s.ready()
+				s.places["c"] = s.memory.Start("c")
+				if n, err := s.openAt("c", "c", cluster.Recorded(s.places["c"])); !errors.Is(err, ErrDirectory) {
+					t.Errorf("a second server with the disk of the first opens: %v, want %v", err, ErrDirectory)
+					n.Close()
+				}
+			})
+		})
+	}
 }

@@ -37,8 +37,8 @@ func everyone(t testing.TB, s lease.Store, n int) []*pb.RenewRequest {
 }
 
 // rawClients speak to the services of a node and know nothing of leases.
-func rawClients(t testing.TB) *rpc.Clients {
-	c := rpc.NewClients(transport.TCP().Dial)
+func rawClients(t testing.TB, from transport.Network) *rpc.Clients {
+	c := rpc.NewClients(from.Dial)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -46,34 +46,34 @@ func rawClients(t testing.TB) *rpc.Clients {
 // Case 24: one message with many renewals, to a node that does not lead; each has
 // its own answer.
 func TestNode_RenewsMany(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	if _, err := c.nodes["a"].Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
-	s := rawClients(t).Lease(c.peers["b"])
-	rs := everyone(t, c.nodes["b"], 20)
-	rs[3] = &pb.RenewRequest{Name: rs[3].Name, Owner: rs[3].Owner, Token: rs[3].Token + 100, Ttl: rs[3].Ttl}
-	rs[5] = &pb.RenewRequest{}
-	res, err := s.RenewMany(testContext(t), &pb.RenewManyRequest{Renewals: rs})
-	if err != nil || len(res.Results) != len(rs) {
-		t.Fatalf("%d results for %d, %v", len(res.GetResults()), len(rs), err)
-	}
-	for i, r := range res.Results {
-		switch err := wire.Err(r.Error); {
-		case i == 3 && !errors.Is(err, lease.ErrLost), i == 5 && !errors.Is(err, lease.ErrInvalid):
-			t.Errorf("renewal %d: %v", i, err)
-		case i != 3 && i != 5 && (err != nil || r.Renewed == nil):
-			t.Errorf("renewal %d: %v, %v", i, r.Renewed, err)
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		if _, err := c.nodes["a"].Transfer(testContext(t), "a"); err != nil {
+			t.Fatal(err)
 		}
-	}
+		s := rawClients(t, c.network.Host("client")).Lease(c.peers["b"])
+		rs := everyone(t, c.nodes["b"], 20)
+		rs[3] = &pb.RenewRequest{Name: rs[3].Name, Owner: rs[3].Owner, Token: rs[3].Token + 100, Ttl: rs[3].Ttl}
+		rs[5] = &pb.RenewRequest{}
+		res, err := s.RenewMany(testContext(t), &pb.RenewManyRequest{Renewals: rs})
+		if err != nil || len(res.Results) != len(rs) {
+			t.Fatalf("%d results for %d, %v", len(res.GetResults()), len(rs), err)
+		}
+		for i, r := range res.Results {
+			switch err := wire.Err(r.Error); {
+			case i == 3 && !errors.Is(err, lease.ErrLost), i == 5 && !errors.Is(err, lease.ErrInvalid):
+				t.Errorf("renewal %d: %v", i, err)
+			case i != 3 && i != 5 && (err != nil || r.Renewed == nil):
+				t.Errorf("renewal %d: %v, %v", i, r.Renewed, err)
+			}
+		}
+	})
 }
 
 func TestNode_RenewsNoMoreThanItSays(t *testing.T) {
 	t.Parallel()
 	c := openCluster(t, "a")
 	req := &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, wire.MaxRenewals+1)}
-	_, err := rawClients(t).Lease(c.peers["a"]).RenewMany(testContext(t), req)
+	_, err := rawClients(t, transport.TCP()).Lease(c.peers["a"]).RenewMany(testContext(t), req)
 	var invalid *lease.InvalidError
 	if !errors.As(wire.Err(rpc.Detail(err)), &invalid) || invalid.Faults[0].Field != "renewals" || invalid.Faults[0].Value != "513" {
 		t.Errorf("got %v, want an InvalidError for 513 renewals", err)
@@ -90,7 +90,7 @@ func BenchmarkClient_RenewAThousand(b *testing.B) {
 	}
 	defer cl.Close()
 	rs := everyone(b, cl, 1000)
-	raw := rawClients(b)
+	raw := rawClients(b, transport.TCP())
 	all := func(b *testing.B, renew func(*pb.RenewRequest) error) {
 		for b.Loop() {
 			var wg sync.WaitGroup

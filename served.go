@@ -3,14 +3,20 @@ package raftlease
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"github.com/raftlease/raftlease/internal/access"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
 )
 
-// served is a Node as its services see it.
+// served is a Node as its services see it: everything that others ask for comes through here, and
+// is held against the access rules.
 type served struct{ *Node }
+
+// Closing implements service.Node.
+func (s served) Closing() <-chan struct{} { return s.ctx.Done() }
 
 // Do implements service.Node. A client can ask another member when this one is cut off, so
 // that it does not wait here for a leader.
@@ -18,8 +24,36 @@ func (s served) Do(ctx context.Context, r granter.Request) (granter.Answer, erro
 	cancel := func() {}
 	s.onceFormed(func(r *replica.Replica) { ctx, cancel = r.InTouch(ctx) })
 	defer cancel()
+	if r.Verb == granter.List {
+		return s.rules.shown(ctx, r, func(r granter.Request) (granter.Answer, error) {
+			a, _, err := s.do(ctx, r)
+			return a, err
+		})
+	}
+	if r.Verb == granter.Acquire && r.Wait {
+		waits, end := s.rules.whileAllowed(ctx, r.Name) // before it is allowed: rules that change after that find it
+		defer end()
+		ctx = waits
+	}
+	names := []string{r.Name}
+	if r.Verb == granter.AcquireAll {
+		names = r.Names
+	}
+	for _, name := range names {
+		if err := s.allowed(ctx, rightTo(r.Verb), name); err != nil {
+			return granter.Answer{}, err
+		}
+	}
 	a, _, err := s.do(ctx, r)
 	return a, err
+}
+
+// GetStale implements service.Node.
+func (s served) GetStale(ctx context.Context, name string) (lease.Record, uint64, error) {
+	if err := s.allowed(ctx, access.Read, name); err != nil {
+		return lease.Record{}, 0, err
+	}
+	return s.Node.GetStale(ctx, name)
 }
 
 // PageStale implements service.Node.
@@ -31,5 +65,27 @@ func (s served) PageStale(ctx context.Context, prefix, after string) (granter.An
 	if err != nil {
 		return granter.Answer{}, fmt.Errorf("list leases: %w", err)
 	}
-	return granter.Page(f.state.Snapshot(), prefix, after), nil
+	view := f.state.Snapshot()
+	list := granter.Request{Verb: granter.List, Name: prefix, After: after}
+	return s.rules.shown(ctx, list, func(r granter.Request) (granter.Answer, error) { return granter.Page(view, r), ended(ctx) })
+}
+
+// History implements service.Node. Leases that the caller may not read are left out.
+func (s served) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
+	if name != "" {
+		if err := s.allowed(ctx, access.Read, name); err != nil {
+			return nil, err
+		}
+	}
+	return s.history(ctx, name, within, func(name string) bool { return s.rules.allow(ctx, access.Read, name) })
+}
+
+// Watch implements service.Node. Changes of leases that the caller may not read are left out.
+func (s served) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+	return s.Node.Watch(ctx, prefix, after, func(e lease.Event) error {
+		if e.Kind != lease.EventSynced && !s.rules.allow(ctx, access.Read, e.Record.Name) {
+			return nil
+		}
+		return fn(e)
+	})
 }

@@ -55,50 +55,50 @@ func (s *sharing) spread(ctx context.Context, t testing.TB, n *Node) error {
 // Three replicas have ten shards each. The leader closes, which moves its ten and no
 // others: the two that are left keep what they have through the change of leader.
 func TestNode_SpreadOutlivesTheLeader(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	s := sharing{work: map[string]map[string]lease.Grant{}}
-	ctx, cancel := context.WithCancel(context.Background())
-	var all sync.WaitGroup
-	defer all.Wait()
-	defer cancel()
-	ended := make(chan error, 3)
-	for _, n := range c.nodes {
-		all.Go(func() { ended <- s.spread(ctx, t, n) })
-	}
-	eventually(t, "ten shards each", func() bool {
-		n := s.counts()
-		return n["a"] == 10 && n["b"] == 10 && n["c"] == 10
-	})
-	s.mu.Lock()
-	before := map[string]uint64{}
-	leader := c.leader()
-	for shard, by := range s.work {
-		for id, g := range by {
-			if id != leader.ID() {
-				before[shard] = g.Token
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		s := sharing{work: map[string]map[string]lease.Grant{}}
+		ctx, cancel := context.WithCancel(context.Background())
+		var all sync.WaitGroup
+		defer all.Wait()
+		defer cancel()
+		ended := make(chan error, 3)
+		for _, n := range c.nodes {
+			all.Go(func() { ended <- s.spread(ctx, t, n) })
+		}
+		eventually(t, "ten shards each", func() bool {
+			n := s.counts()
+			return n["a"] == 10 && n["b"] == 10 && n["c"] == 10
+		})
+		s.mu.Lock()
+		before := map[string]uint64{}
+		leader := c.leader()
+		for shard, by := range s.work {
+			for id, g := range by {
+				if id != leader.ID() {
+					before[shard] = g.Token
+				}
 			}
 		}
-	}
-	s.mu.Unlock()
-	if err := leader.Close(); err != nil {
-		t.Error(err)
-	}
-	delete(c.nodes, leader.ID())
-	if err := <-ended; !errors.Is(err, lease.ErrClosed) {
-		t.Errorf("the replica of the closed node: %v, want %v", err, lease.ErrClosed)
-	}
-	eventually(t, "fifteen shards each", func() bool {
-		n := s.counts()
-		return len(n) == 2 && n["a"]+n["b"]+n["c"] == 30 && n["a"]*n["b"]*n["c"] == 0 && max(n["a"], n["b"], n["c"]) == 15
-	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for shard, by := range s.work {
-		for _, g := range by {
-			if was, kept := before[shard]; kept && g.Token != was {
-				t.Errorf("shard %s moved, too: token %d after %d", shard, g.Token, was)
+		s.mu.Unlock()
+		if err := leader.Close(); err != nil {
+			t.Error(err)
+		}
+		delete(c.nodes, leader.ID())
+		if err := <-ended; !errors.Is(err, lease.ErrClosed) {
+			t.Errorf("the replica of the closed node: %v, want %v", err, lease.ErrClosed)
+		}
+		eventually(t, "fifteen shards each", func() bool {
+			n := s.counts()
+			return len(n) == 2 && n["a"]+n["b"]+n["c"] == 30 && n["a"]*n["b"]*n["c"] == 0 && max(n["a"], n["b"], n["c"]) == 15
+		})
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for shard, by := range s.work {
+			for _, g := range by {
+				if was, kept := before[shard]; kept && g.Token != was {
+					t.Errorf("shard %s moved, too: token %d after %d", shard, g.Token, was)
+				}
 			}
 		}
-	}
+	})
 }

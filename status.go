@@ -1,9 +1,11 @@
 package raftlease
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/granter"
 )
 
 // Version is the version of this library.
@@ -34,6 +36,8 @@ func (n *Node) Status() Status {
 			s.State, s.Members = stateWaiting, n.listed("")
 		}
 	}
+	s.Limits = n.limits()
+	n.rules.tell(&s)
 	if n.ctx.Err() != nil {
 		s.State = stateStopping
 	}
@@ -49,9 +53,33 @@ func (n *Node) describe(s *Status) {
 	if !raft.LastContact.IsZero() {
 		s.LastContact, s.HasContact = time.Since(raft.LastContact).Truncate(time.Millisecond), true
 	}
+	if left := n.replica.Waits(); left > 0 {
+		s.Waiting = fmt.Sprintf("nothing is granted for another %v, while leases of the cluster that was lost may be believed", left.Round(time.Second))
+	}
 	leader := n.members.Server(n.replica.Leader())
 	s.Leader, s.LeaderAddress = leader.Node, leader.Address
 	s.Members = n.listed(leader.Disk)
+}
+
+// limits returns what this node bounds, and how much of it there is.
+func (n *Node) limits() []cluster.Limit {
+	clients, mostClients := n.mux.Clients()
+	all := []cluster.Limit{{Of: "connections", Used: clients, Most: mostClients}}
+	for _, u := range n.server.Use() {
+		all = append(all, cluster.Limit(u))
+	}
+	select {
+	case <-n.formed:
+	default:
+		return all
+	}
+	names, data := n.machine.state.Size()
+	all = append(all, cluster.Limit{Of: "names", Used: names, Most: n.cfg.Quota.Names}, cluster.Limit{Of: "bytes of data", Used: data, Most: n.cfg.Quota.Data})
+	if use, leads := n.replica.Use(); leads {
+		all = append(all, cluster.Limit{Of: "waiting acquires", Used: use.Waiters, Most: granter.Limits.Waiters},
+			cluster.Limit{Of: "bytes for the log", Used: use.Backlog, Most: granter.Limits.Backlog})
+	}
+	return all
 }
 
 // listed returns the members as the node knows them, with the disk of their leader.

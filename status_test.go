@@ -21,29 +21,29 @@ func missing(n *Node) []string {
 
 // Every node knows who is missing, also one that waits for a majority.
 func TestStatus_SaysWhoIsMissing(t *testing.T) {
-	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
-	all := func(what string, want ...string) {
-		t.Helper()
-		for _, n := range c.nodes {
-			c.eventually("node "+n.ID()+" knows "+what, func() bool { return slices.Equal(missing(n), want) })
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		all := func(what string, want ...string) {
+			t.Helper()
+			for _, n := range c.nodes {
+				c.eventually("node "+n.ID()+" knows "+what, func() bool { return slices.Equal(missing(n), want) })
+			}
 		}
-	}
-	gone := c.follower()
-	c.close(gone)
-	all("who is missing", gone.ID())
-	c.start(gone.ID())
-	all("that nobody is missing", []string{}...)
+		gone := c.follower()
+		c.close(gone)
+		all("who is missing", gone.ID())
+		c.start(gone.ID())
+		all("that nobody is missing", []string{}...)
 
-	for _, n := range maps.Clone(c.nodes) {
-		c.close(n)
-	}
-	early := c.start("b")
-	all("who is missing", "a", "c")
-	s := early.Status()
-	if s.State != stateWaiting || s.Cluster == "" || s.Leader != "" || !strings.Contains(s.Waiting, c.peers["a"]) || !strings.Contains(s.Waiting, c.peers["c"]) {
-		t.Errorf("a node that waits for the others says %+v", s)
-	}
-	c.start("a")
-	all("who is missing", "c")
+		for _, n := range maps.Clone(c.nodes) {
+			c.close(n)
+		}
+		early := c.start("b")
+		all("who is missing", "a", "c")
+		s := early.Status()
+		if s.State != stateWaiting || s.Cluster == "" || s.Leader != "" || !strings.Contains(s.Waiting, c.peers["a"]) || !strings.Contains(s.Waiting, c.peers["c"]) {
+			t.Errorf("a node that waits for the others says %+v", s)
+		}
+		c.start("a")
+		all("who is missing", "c")
+	})
 }

@@ -1,6 +1,3 @@
-// The race detector of Go 1.26 ends the process in bubbles as busy as these (golang/go#78156).
-//go:build !race
-
 package raftlease
 
 import (

@@ -89,10 +89,15 @@ func TestClient_GrantCountsFromTheAttemptThatWon(t *testing.T) {
 type lying struct {
 	leases
 	resp *pb.AcquireResponse
+	all  []uint64 // tokens
 }
 
 func (l *lying) Acquire(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	return l.resp, nil
+}
+
+func (l *lying) AcquireAll(context.Context, *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
+	return &pb.AcquireAllResponse{Tokens: l.all}, nil
 }
 
 // G4: parked time is counted only as far as the request was under way at all.
@@ -134,6 +139,17 @@ func TestClient_AnswerWithoutATokenIsNone(t *testing.T) {
 		g, err := dial(t, client.Config{}, bad.addr, good.addr).Acquire(within(t), "x", "a", time.Minute)
 		if err != nil || g.Token != 1 {
 			t.Errorf("got token %d, %v, want that of the other member", g.Token, err)
+		}
+	}
+}
+
+func TestClient_AnswerWithoutATokenForEachIsNone(t *testing.T) { // G2, G8
+	for _, tokens := range [][]uint64{nil, {1}, {1, 0}, {1, 2, 3}} {
+		store := newStore(t)
+		bad, good := start(t, store, func(m *member) { m.lease = &lying{all: tokens} }), start(t, store)
+		g, err := dial(t, client.Config{}, bad.addr, good.addr).AcquireAll(within(t), []string{"x", "y"}, "a", time.Minute)
+		if err != nil || len(g) != 2 || g[0].Token != 1 || g[1].Token != 2 || g[1].Name != "y" || g[1].TTL != time.Minute {
+			t.Errorf("got %+v, %v, want those of the other member", g, err)
 		}
 	}
 }

@@ -25,9 +25,16 @@ const (
 
 // try makes one attempt. The error of an answer is one of package lease.
 func (c *Client) try(ctx context.Context, v call, m *member, send sender) (effect, error) {
-	ctx, cancel := c.bound(ctx, v)
+	bound, cancel := c.bound(ctx, v)
 	defer cancel()
-	return judge(send(earlier(ctx), m))
+	effect, err := judge(send(earlier(bound), m))
+	switch {
+	case effect == answered:
+		c.outage.over()
+	case v.only == nil && ctx.Err() == nil: // else the caller did not wait for it
+		c.outage.failed(c.members, m, effect, err)
+	}
+	return effect, err
 }
 
 // bound limits an attempt. A member that is frozen or cut off says nothing, so
@@ -47,11 +54,15 @@ func (c *Client) bound(ctx context.Context, v call) (context.Context, context.Ca
 // judge says what err tells of an attempt.
 func judge(err error) (effect, error) {
 	told := wire.Err(rpc.Detail(err)) // nil where no member said anything
+	var full *lease.FullError
+	var denied *lease.DeniedError
 	switch {
 	case err == nil:
 		return answered, nil
 	case rpc.NotSent(err):
 		return notSent, err
+	case errors.As(told, &full), errors.As(told, &denied): // so it is at every member
+		return answered, told
 	case told == nil, errors.Is(told, lease.ErrUnknownOutcome):
 		return perhaps, err
 	case errors.Is(told, lease.ErrUnavailable), errors.Is(told, lease.ErrClosed):

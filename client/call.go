@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // call says how a call is tried.
@@ -16,6 +18,8 @@ type call struct {
 	waits bool    // a member may take any time to answer
 	once  bool    // it is not repeated when it may have been carried out
 	only  *member // ask this one and only once; nil for any
+	// acquires says that it would be tried for ever, and to no end when the cluster is gone.
+	acquires bool
 	// leaves says that an attempt that was carried out leaves something behind
 	// when a later one is refused: then the refusal is not the whole answer (G6).
 	leaves bool
@@ -33,6 +37,7 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 	var (
 		unknown bool
 		inRow   int // attempts since the last pause
+		deny    denials
 		wait    backoff
 	)
 	for {
@@ -41,11 +46,11 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 			m = c.members.first()
 		}
 		effect, err := c.try(ctx, v, m, send)
+		if v.waits && errors.Is(err, lease.ErrHeld) { // said when the time of the member was up
+			effect = notDone
+		}
 		switch effect {
 		case answered:
-			if v.only == nil {
-				c.members.answered()
-			}
 			if unknown && err != nil && v.leaves {
 				return v.ended(ctx, true, fmt.Errorf("an earlier attempt may have been carried out, the last was refused: %v", err))
 			}
@@ -54,6 +59,12 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 			unknown = unknown || !v.reads
 		}
 		c.moveOn(ctx, v, m)
+		if final := deny.note(ctx, c, v, m, err); final != nil && !unknown {
+			return final
+		}
+		if v.acquires && c.outage.replaced() {
+			return fmt.Errorf("%s: %w: the cluster of this client is gone: %v", v.what, lease.ErrClosed, err)
+		}
 		err = fmt.Errorf("member %q: %w", m.addr, err)
 		if v.once && unknown || v.only != nil {
 			return v.ended(ctx, unknown, err)
@@ -90,6 +101,52 @@ func refusal(v call, err error) error {
 		return err
 	}
 	return fmt.Errorf("%s: %w", v.what, err)
+}
+
+// denials are the members that have denied this client, if all did that were asked last.
+type denials []*member
+
+// note takes in why m has not answered. It returns the error of the call if there is nobody left to
+// ask, because this client belongs to another cluster.
+func (d *denials) note(ctx context.Context, c *Client, v call, m *member, err error) error {
+	why, denied := errors.AsType[*secure.DeniedError](err)
+	switch {
+	case !denied:
+		*d = nil
+		return nil
+	case !slices.Contains(*d, m):
+		*d = append(*d, m)
+	}
+	if v.only != nil || c.unknownTo(ctx, *d) {
+		return c.strange(v, m, why)
+	}
+	return nil
+}
+
+// unknownTo reports whether this client belongs to another cluster than all members,
+// after these have denied it. One that has answered it before is changing its secret.
+func (c *Client) unknownTo(ctx context.Context, deny []*member) bool {
+	if c.cluster.Known() || !c.members.within(deny) {
+		return false
+	}
+	c.findNames(ctx) // behind a name there may be others
+	return c.members.within(deny)
+}
+
+// strange is the error of a call that no member takes from this client. To try again
+// does not help.
+func (c *Client) strange(v call, m *member, why *secure.DeniedError) error {
+	var f lease.Faults
+	field, want := "Secret", "the one that its nodes have, or that was made from it"
+	if _, ok := c.proof.(*secure.Certificates); ok {
+		field, want = "TLS", "a certificate that its nodes believe, and the authority that has issued theirs"
+	}
+	is := "not that of the cluster"
+	if why.Reason == secure.NotEncrypted {
+		is, want = "set here", "the same on the nodes, or none here"
+	}
+	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", is, m.addr, why.Reason)), want)
+	return fmt.Errorf("%s: %w", v.what, f.Err())
 }
 
 // ended is the error of a call without an answer. last is told but not wrapped: the

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Client asks a cluster. Safe for concurrent use. Close it when it is no longer
@@ -20,8 +21,10 @@ type Client struct {
 	patient time.Duration // Config.AttemptTimeout
 	rpc     *rpc.Clients
 	members *members
+	outage  outage
 	cluster *rpc.Cluster // the one that has answered
 	resolve resolver     // nil when Config.Dial does that
+	proof   secure.Credentials
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -48,12 +51,18 @@ func Open(cfg Config) (*Client, error) {
 	if cfg.Dial == nil {
 		resolve = net.DefaultResolver.LookupHost
 	}
+	proof, err := secure.Choose(false, cfg.Secret, cfg.TLS, nil)
+	if err != nil {
+		return nil, err
+	}
 	cfg = cfg.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Client{
 		limits:  cfg.Limits,
 		patient: cfg.AttemptTimeout,
 		resolve: resolve,
+		proof:   proof,
+		outage:  outage{log: cfg.Logger},
 		writer:  rand.Uint64(),
 		ctx:     ctx,
 		cancel:  cancel,
@@ -61,7 +70,11 @@ func Open(cfg Config) (*Client, error) {
 	c.rpc = rpc.NewClients(func(ctx context.Context, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.patient/2)
 		defer cancel()
-		return cfg.Dial(ctx, addr)
+		conn, err := cfg.Dial(ctx, addr)
+		if err != nil || proof == nil {
+			return conn, err
+		}
+		return proof.Connect(ctx, conn)
 	})
 	c.cluster = c.rpc.OneCluster()
 	c.members = newMembers(cfg.Addrs, c.member)
@@ -81,6 +94,10 @@ func (c *Client) Close() error {
 	c.rpc.Close()
 	return nil
 }
+
+// SetSecret replaces Config.Secret while the client goes on. Connections that rest on a
+// secret that is taken out end; their calls are tried again.
+func (c *Client) SetSecret(secret string) error { return secure.Replace(c.proof, secret) }
 
 // Guarantee returns lease.Exclusive.
 func (c *Client) Guarantee() lease.Guarantee { return lease.Exclusive }

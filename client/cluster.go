@@ -47,8 +47,8 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	})
 }
 
-// Transfer hands leadership over to the voter with the id to, or to the most
-// caught-up one when that is "". It returns the new leader's id.
+// Transfer hands leadership over to the voter with the id to, or to the first
+// one that follows the log when that is "". It returns the new leader's id.
 func (c *Client) Transfer(ctx context.Context, to string) (leaderID string, err error) {
 	v := call{what: "transfer leadership"}
 	if to != "" {
@@ -72,13 +72,19 @@ func (c *Client) Transfer(ctx context.Context, to string) (leaderID string, err 
 // calls it is not repeated by the client when its outcome is unknown, and should
 // not be without a look: it would break the grant of the next holder.
 func (c *Client) Break(ctx context.Context, name string) (lease.Record, error) {
+	return c.BreakGrant(ctx, name, 0)
+}
+
+// BreakGrant is Break for the grant with this token only: ErrLost when another one is
+// live by now. So the holder is hit that somebody has looked at, and no other.
+func (c *Client) BreakGrant(ctx context.Context, name string, token uint64) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
 	v := call{what: fmt.Sprintf("break lease %q", name), once: true}
 	var was lease.Record
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
-		resp, err := m.cluster.Break(ctx, &pb.BreakRequest{Name: name})
+		resp, err := m.cluster.Break(ctx, &pb.BreakRequest{Name: name, Token: token})
 		if err == nil {
 			was = lease.Record{Name: name, Owner: resp.GetOwner(), Token: resp.GetToken()}
 		}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -167,12 +168,14 @@ func TestStatus_IsTheMembersWithTheNamesOfTheProto(t *testing.T) {
 		Id: "n1", ClusterId: "c", Address: "h:1", State: "follower", LeaderId: "n2", LeaderAddress: "h:2", Term: 3, AppliedIndex: 4,
 		CommitIndex: 5, LastIndex: 6, Members: []*pb.Member{{Id: "n2", Address: "h:2", Voter: true, Leader: true, Silent: durationpb.New(time.Minute)}}, Leases: 7,
 		NextToken: 8, LastContact: durationpb.New(250 * time.Millisecond), Version: "v", Owner: "o", Waiting: "w",
+		Limits: []*pb.Limit{{Of: "names", Used: 1, Most: 2}},
 	}
 	got, err := c.Status(within(t), "")
 	want := client.Status{
 		ID: "n1", Cluster: "c", Address: "h:1", State: "follower", Leader: "n2", LeaderAddress: "h:2", Term: 3, AppliedIndex: 4,
 		CommitIndex: 5, LastIndex: 6, Members: []client.Member{{ID: "n2", Address: "h:2", Voter: true, Leader: true, Silent: time.Minute}}, Leases: 7,
 		NextToken: 8, LastContact: 250 * time.Millisecond, HasContact: true, Version: "v", Owner: "o", Waiting: "w",
+		Limits: []cluster.Limit{{Of: "names", Used: 1, Most: 2}},
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v, want %+v", got, err, want)
@@ -183,7 +186,7 @@ func TestStatus_IsTheMembersWithTheNamesOfTheProto(t *testing.T) {
 	}{
 		{got, `{"id":"n1","clusterId":"c","address":"h:1","state":"follower","leaderId":"n2","leaderAddress":"h:2","term":3,` +
 			`"appliedIndex":4,"commitIndex":5,"lastIndex":6,"members":[{"id":"n2","address":"h:2","voter":true,"leader":true,"silent":60000}],` +
-			`"leases":7,"nextToken":8,"owner":"o","waiting":"w","version":"v","lastContact":250}`},
+			`"leases":7,"nextToken":8,"limits":[{"of":"names","used":1,"most":2}],"owner":"o","waiting":"w","version":"v","lastContact":250}`},
 		{client.Status{}, `{"id":"","clusterId":"","address":"","state":"","leaderId":"","leaderAddress":"","term":0,` +
 			`"appliedIndex":0,"commitIndex":0,"lastIndex":0,"members":null,"leases":0,"nextToken":0,"owner":"","version":""}`},
 	} {

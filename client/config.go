@@ -2,13 +2,18 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 const defaultAttemptTimeout = 5 * time.Second
@@ -21,6 +26,20 @@ type Config struct {
 	// The order means nothing.
 	Addrs []string
 
+	// Secret proves that this process is a client of the cluster, and the members that
+	// they are: what "raftlease secret --client" prints, or --operator for the operators'
+	// calls. Two of them with a space between are for the time in which one replaces
+	// the other. All that is sent is encrypted then.
+	Secret string
+
+	// TLS does the same with certificates: it returns the configuration for the next
+	// connection, see secure.Certificates and secure.Files.
+	TLS func() (*tls.Config, error)
+
+	// Insecure allows addresses that are not loopback without Secret and TLS, so that
+	// anybody in between can read what is sent, change it and grant leases.
+	Insecure bool
+
 	// Limits bound the ttl before a request is sent; the cluster has its own.
 	// The zero value means 1 s to 24 h.
 	Limits lease.Limits
@@ -32,9 +51,14 @@ type Config struct {
 	// to 5 s.
 	AttemptTimeout time.Duration
 
+	// Logger is told when no member answers any more, and when one does again. Defaults to
+	// slog.Default().
+	Logger Logger
+
 	// Dial connects to an address: one of Addrs, or one at which a member says that it
 	// is reached. It has to give up when its ctx ends. Defaults to TCP; then all
-	// addresses of a name are tried when nobody else answers.
+	// addresses of a name are tried when nobody else answers. With a Dial of its own a
+	// client may go anywhere without Insecure.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
@@ -48,6 +72,13 @@ func (c Config) Validate() error {
 	for i, addr := range c.Addrs {
 		checkAddr(&f, fmt.Sprintf("Addrs[%d]", i), addr)
 	}
+	if i := slices.IndexFunc(c.Addrs, func(addr string) bool { return !secure.Loopback(addr) }); i >= 0 && c.open() && f.Err() == nil {
+		f.Add("Secret", "", fmt.Sprintf(openAdvice, c.Addrs[i]))
+	}
+	if _, err := secure.Choose(false, c.Secret, c.TLS, nil); err != nil {
+		bad, _ := errors.AsType[*secure.ConfigError](err)
+		f.Add(bad.Field, bad.Is, bad.Want)
+	}
 	f.Limits(c.Limits)
 	if c.AttemptTimeout < 0 {
 		f.Add("AttemptTimeout", c.AttemptTimeout, "more than 0, or 0 for the default")
@@ -60,12 +91,37 @@ func (c Config) withDefaults() Config {
 	if c.AttemptTimeout == 0 {
 		c.AttemptTimeout = defaultAttemptTimeout
 	}
+	if c.Logger == nil {
+		c.Logger = slog.Default()
+	}
 	if c.Dial == nil {
 		var d net.Dialer
-		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
+		open := c.open()
+		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			if open && !secure.Loopback(addr) { // a member has told of it
+				return nil, &secure.DeniedError{Reason: "this client has no secret, want " + fmt.Sprintf(openAdvice, addr)}
+			}
+			return d.DialContext(ctx, "tcp", addr)
+		}
 	}
 	return c
 }
+
+// Format implements fmt.Formatter, so that no log shows the Secret. Package fmt does not
+// call it for a Config in an unexported field of something else: keep no Config there.
+func (c Config) Format(f fmt.State, verb rune) {
+	type plain Config
+	if c.Secret != "" {
+		c.Secret = "…"
+	}
+	fmt.Fprintf(f, fmt.FormatString(f, verb), plain(c))
+}
+
+// openAdvice is what is wanted for an address that others can reach.
+const openAdvice = "that of the cluster for %s, which is not loopback, or Insecure if everybody on the way is trusted"
+
+// open reports whether c would believe anybody who answers.
+func (c Config) open() bool { return c.Secret == "" && c.TLS == nil && !c.Insecure && c.Dial == nil }
 
 // checkAddr checks that addr is something to connect to. Names of ports are not
 // taken, because what they mean differs between machines.

@@ -18,7 +18,12 @@ func TestConfig_Validate(t *testing.T) {
 		"nothing": {client.Config{}, []string{"Addrs"}},
 		"good addresses": {client.Config{Addrs: []string{
 			"localhost:1", "a-1.example.org:65535", "127.0.0.1:7000", "[::1]:7000", "node_1:7000",
-		}}, nil},
+		}, Insecure: true}, nil},
+		"addresses of this machine": {client.Config{Addrs: []string{"localhost:1", "127.0.0.1:7000", "[::1]:7000"}}, nil},
+		// Without a secret whoever answers is believed.
+		"an address that others can reach": {client.Config{Addrs: []string{"127.0.0.1:7000", "10.0.0.1:7000"}}, []string{"Secret"}},
+		"a name":                           {client.Config{Addrs: []string{"raftlease:7000"}}, []string{"Secret"}},
+		"no secret":                        {client.Config{Addrs: []string{"10.0.0.1:7000"}, Secret: "hunter2"}, []string{"Secret"}},
 		"bad addresses": {client.Config{Addrs: []string{
 			"", "host", ":7000", "host:", "host:0", "host:65536", "host:http", "a:7000,b:7000", "http://a:7000", "user@a:7000", "a/b:7000", "::1:7000",
 		}}, []string{
@@ -27,8 +32,8 @@ func TestConfig_Validate(t *testing.T) {
 		"everything": {client.Config{
 			Addrs: []string{"a:1", "b"}, Limits: lease.Limits{MinTTL: time.Hour, MaxTTL: time.Minute}, AttemptTimeout: -1,
 		}, []string{"Addrs[1]", "Limits", "AttemptTimeout"}},
-		"limits below a millisecond": {client.Config{Addrs: []string{"a:1"}, Limits: lease.Limits{MinTTL: 1}}, []string{"Limits"}},
-		"limits above a year":        {client.Config{Addrs: []string{"a:1"}, Limits: lease.Limits{MaxTTL: 366 * 24 * time.Hour}}, []string{"Limits"}},
+		"limits below a millisecond": {client.Config{Addrs: []string{"localhost:1"}, Limits: lease.Limits{MinTTL: 1}}, []string{"Limits"}},
+		"limits above a year":        {client.Config{Addrs: []string{"localhost:1"}, Limits: lease.Limits{MaxTTL: 366 * 24 * time.Hour}}, []string{"Limits"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cl, err := client.Open(c.cfg)

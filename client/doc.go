@@ -1,16 +1,15 @@
 // Package client is a lease store for a process that is no member of the
 // cluster: it asks the members over the network.
 //
-// A Client is a lease.Store, lease.Waiter, lease.Inspector, lease.DataStore and
-// lease.Watcher, and has the operator's calls of a cluster. Any member answers
-// any call, so it needs no leader; a member that is dead, cut off or slow is
-// passed over for the next address.
+// A Client is a lease.FullStore, and has the operator's calls of a cluster. Any
+// member answers any call, so it needs no leader; a member that is dead, cut off or
+// slow is passed over for the next address.
 //
 // One address, or the name of a service, is enough. The client learns from the
 // cluster where its members are, and follows when they are replaced, up to all of
-// them, as long as it hears of a new one before the last old one is gone: with its
-// next renewal, or within 10 s. Nobody else is followed: the client stays with the
-// cluster that answered first, whoever has the addresses later.
+// them and however fast: a member that stops in good order tells where the others
+// are. Nobody else is followed: the client stays with the cluster that answered
+// first, whoever has the addresses later.
 //
 // # What is promised
 //
@@ -30,6 +29,6 @@
 // ends a grant that its owner has acquired again since, under the same token
 // (lease.Run takes no such grant). Owners should be unique to a process.
 //
-// There is no TLS and no authentication: what is sent can be read and changed
-// on its way.
+// Without Config.Secret or Config.TLS nothing is encrypted, and whoever answers is believed.
+// That is allowed for loopback addresses only, unless Config.Insecure is set.
 package client

@@ -15,8 +15,11 @@ import (
 
 // A process that is no member of the cluster does the nightly report if no other
 // one does. Any member can be asked; give as many as there are.
-func ExampleDial() {
-	c, err := client.Dial("10.0.0.1:7600", "10.0.0.2:7600", "10.0.0.3:7600")
+func ExampleConfig() {
+	c, err := client.Open(client.Config{
+		Addrs:  []string{"10.0.0.1:7600", "10.0.0.2:7600", "10.0.0.3:7600"},
+		Secret: os.Getenv("RAFTLEASE_SECRET"), // from "raftlease secret --client"
+	})
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -2,102 +2,106 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Pauses between two questions for the members. They grow from soon to seldom, and
-// begin anew after a change, since changes come in rows.
+// Pauses of a client that follows. Changes come in rows, and all clients of a member that
+// ended come to others at the same time: each waits for a random moment.
 const (
 	soon   = time.Second
 	seldom = 10 * time.Second
 
-	askLimit = 2 * time.Second
+	// next is the pause between two members in a round: one after the other may have gone since
+	// the last news, and the rest are about to.
+	next = 250 * time.Millisecond
+
+	lookUpLimit = 2 * time.Second
 )
 
 // resolver returns the addresses of a host.
 type resolver func(ctx context.Context, host string) ([]string, error)
 
-// follower learns where the members are. Answers to other calls say when that has
-// changed. But all members may be replaced while one call waits, or while there is
-// none: a client that hears nothing asks. Nobody else asks, so a thousand calls that
-// fail at once cause one question.
+// follower learns where the members are. It keeps one call open, which a member answers when that
+// has changed and when it ends itself, and every now and then. So a client is not lost when all are
+// replaced within a moment, whether it has anything to ask for or not.
 type follower struct {
 	*Client
-	known   uint64 // the applied index of the member that was believed last
-	settled bool   // the last question was answered by a member to be believed
+	known string // what stands for the members that were told last
+	index uint64 // what the member that told them had applied
+	in    string // its cluster: one that follows another begins at index 0
 }
 
 // follow runs until the client closes.
 func (f *follower) follow() {
-	for pause := soon; f.rest(pause); {
-		if f.members.silent.Load() {
-			f.findNames()
-		}
-		pause = min(2*pause, seldom)
-		if f.ask() {
-			pause = soon
-		}
-	}
-}
-
-// rest waits until it is time to ask, and returns false when the client closes. It
-// varies, so that all clients of a member that died do not ask at once.
-func (f *follower) rest(pause time.Duration) bool {
-	varied := func(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
-	timer := time.NewTimer(varied(pause))
-	defer timer.Stop()
-	for failed, changed := f.members.failed, f.cluster.Changed(); ; {
-		select {
-		case <-timer.C:
-			if !f.cluster.Heard() || !f.settled {
-				return true
-			}
-			timer.Reset(varied(seldom))
+	rounds := soon // the pause after a round in which no member told anything
+	for pause, asked := soon, 0; f.sleep(pause); {
+		pause = soon
+		if f.hear(f.members.first()) {
+			asked, rounds = 0, soon
 			continue
-		case <-failed:
-		case <-changed:
-		case <-f.ctx.Done():
-			return false
 		}
-		f.settled, failed, changed = false, nil, nil
-		timer.Reset(varied(min(pause, soon)))
+		f.findNames(f.ctx)
+		if asked++; asked < f.members.count() {
+			pause = next
+			continue
+		}
+		pause, rounds, asked = rounds, min(2*rounds, seldom), 0
 	}
 }
 
-var errNoLeader = errors.New("it knows no leader")
-
-// ask asks for the addresses of the members, and reports whether there is news. A
-// member that is cut off or lags may tell of members that are long gone. So one
-// without a leader is passed over, and one that has applied less than known is not
-// believed.
-func (f *follower) ask() (news bool) {
-	ctx, cancel := context.WithTimeout(f.ctx, askLimit)
-	defer cancel()
-	var s *pb.StatusResponse
-	err := f.call(ctx, call{what: "ask for members", reads: true}, func(ctx context.Context, m *member) (err error) {
-		s, err = m.cluster.Status(ctx, &pb.StatusRequest{})
-		switch {
-		case err != nil:
-			return err
-		case s.LeaderId == "" || s.ClusterId == "":
-			return errNoLeader
-		case !f.cluster.Is(s.ClusterId): // Status may be asked of anybody
-			return fmt.Errorf("it is in another cluster, %q", s.ClusterId)
-		}
-		return nil
-	})
-	f.settled = err == nil && s.AppliedIndex >= f.known
-	if !f.settled {
+// hear waits for news from m, and reports whether m can be expected to have more. Else everybody
+// goes on at the next one, unless m only has no room for another follower: then it is asked.
+func (f *follower) hear(m *member) bool {
+	a, err := m.cluster.Follow(f.ctx, &pb.FollowRequest{Members: f.known})
+	if f.ctx.Err() != nil {
 		return false
 	}
-	f.known = s.AppliedIndex
+	effect, err := judge(err)
+	if effect == notDone { // perhaps it has no room for another follower
+		s, asked := m.cluster.Status(rpc.OfOwnCluster(f.ctx), &pb.StatusRequest{})
+		if asked == nil && f.believe(s) {
+			return f.sleep(seldom)
+		}
+	}
+	if err != nil {
+		f.outage.failed(f.members, m, effect, err)
+	} else if f.believe(a.Status) {
+		f.known = a.Members
+		f.outage.over()
+		if a.Status.State != "stopping" {
+			return true
+		}
+	}
+	f.members.pass(m)
+	return false
+}
+
+// sleep returns after half of d to d, and false when the client closes.
+func (f *follower) sleep(d time.Duration) bool {
+	timer := time.NewTimer(d/2 + rand.N(d/2))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-f.ctx.Done():
+		return false
+	}
+}
+
+// believe takes over the addresses that a member tells. One that is cut off or lags may tell of
+// members that are long gone: so one without a leader is not believed, nor one that has applied
+// less than the one that was believed last.
+func (f *follower) believe(s *pb.StatusResponse) bool {
+	if s.GetLeaderId() == "" || s.ClusterId == "" || s.AppliedIndex < f.index && s.ClusterId == f.in {
+		return false
+	}
+	f.index, f.in = s.AppliedIndex, s.ClusterId
 	var addrs []string
 	for _, m := range s.Members {
 		var bad lease.Faults
@@ -105,24 +109,27 @@ func (f *follower) ask() (news bool) {
 			addrs = append(addrs, m.Address)
 		}
 	}
-	return len(addrs) > 0 && f.members.tell(addrs)
+	if len(addrs) > 0 {
+		f.members.tell(addrs)
+	}
+	return true
 }
 
 // findNames asks anew what the configured names stand for: that of a service may be
 // the name of all members.
-func (f *follower) findNames() {
-	if f.resolve == nil {
+func (c *Client) findNames(ctx context.Context) {
+	if c.resolve == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(f.ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, lookUpLimit)
 	defer cancel()
 	var found []string
-	for _, addr := range f.members.fixed {
+	for _, addr := range c.members.fixed {
 		host, port, err := net.SplitHostPort(addr)
-		if err != nil || net.ParseIP(host) != nil {
+		if err != nil || net.ParseIP(host) != nil || host == "localhost" {
 			continue
 		}
-		ips, err := f.resolve(ctx, host)
+		ips, err := c.resolve(ctx, host)
 		if err != nil {
 			return // what was found before may still help
 		}
@@ -130,5 +137,5 @@ func (f *follower) findNames() {
 			found = append(found, net.JoinHostPort(ip, port))
 		}
 	}
-	f.members.find(found)
+	c.members.find(found)
 }

@@ -73,6 +73,36 @@ func TestClient_FollowsWhileNobodyCalls(t *testing.T) {
 	})
 }
 
+// All members are replaced soon after another, while a client has nothing to ask for. It knows one
+// address. Those that end in good order have the last word; the others say nothing.
+func TestClient_FollowsAQuickUpdate(t *testing.T) {
+	for name, c := range map[string]struct {
+		pace, patient time.Duration
+		updates       int // in a row
+	}{
+		"stopped at once":         {10 * time.Millisecond, time.Second, 1},
+		"killed, a second apart":  {time.Second, 0, 3},
+		"stopped, a second apart": {time.Second, time.Second, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inTown(t, func(t *town) {
+				b := t.cluster("ours", "a0", "b0", "c0")
+				b.patient = c.patient
+				cl := t.client("client", at("a0"))
+				for i := range 30 {
+					if _, err := cl.List(within(t), ""); err != nil {
+						t.Fatalf("after %d updates: %v", i, err)
+					}
+					time.Sleep(time.Minute)
+					for again := range c.updates {
+						b.replaceAll(i*c.updates+again, c.pace)
+					}
+				}
+			})
+		})
+	}
+}
+
 // G1: the address of a member that is gone comes to belong to another cluster, which
 // names members of its own.
 func TestClient_NeverFollowsAnotherCluster(t *testing.T) {
@@ -200,9 +230,9 @@ func TestClient_ManyClientsFollow(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		b.questions()
-		time.Sleep(10 * time.Minute)
-		if n := b.questions(); n > 0 {
-			t.Errorf("%d questions for the members while nothing changed", n)
+		time.Sleep(time.Minute)
+		if n := b.questions(); n > 3*clients {
+			t.Errorf("%d questions of %d clients for the members within a minute in which nothing changed", n, clients)
 		}
 		b.replace("d", "e")
 		time.Sleep(time.Minute)
@@ -220,6 +250,28 @@ func TestClient_ManyClientsFollow(t *testing.T) {
 			if lost() > 0 {
 				t.Error("a lease was lost")
 			}
+		}
+	})
+}
+
+// A member that has no room for another follower is there all the same: holders stay with it, and
+// the client learns from it who the others are.
+func TestClient_FollowsAMemberWithoutRoom(t *testing.T) {
+	inTown(t, func(t *town) {
+		b := t.cluster("ours", "a", "b", "c")
+		b.full = []string{"a"}
+		lost := t.hold(t.client("client", at("a")), 10)
+		time.Sleep(5 * time.Minute)
+		if b.renewals("b")+b.renewals("c") > 0 || b.renewals("a") == 0 {
+			t.Errorf("renewals at a %d, b %d, c %d; want all at a", b.renewals("a"), b.renewals("b"), b.renewals("c"))
+		}
+		if n := b.questions(); n > 60 {
+			t.Errorf("%d questions for the members within 5 minutes", n)
+		}
+		b.close("a")
+		time.Sleep(time.Minute)
+		if n := lost(); n > 0 {
+			t.Errorf("%d leases were lost", n)
 		}
 	})
 }

@@ -28,7 +28,13 @@ func FuzzGranted(f *testing.F) {
 			return
 		}
 		req := &pb.AcquireRequest{Name: "n", Owner: "o", Ttl: durationpb.New(time.Minute)}
-		g := granted(lease.NewAnchor(), req, &resp)
+		g, err := granted(lease.NewAnchor(), req, &resp)
+		if bad := resp.Token == 0 || resp.Token > lease.MaxToken; bad || err != nil {
+			if !bad || err == nil {
+				t.Errorf("%v became %+v, %v", &resp, g, err)
+			}
+			return
+		}
 		if g.Name != req.Name || g.Owner != req.Owner || g.Token != resp.Token || g.TTL <= 0 {
 			t.Errorf("%v became %+v", &resp, g)
 		}

@@ -13,13 +13,13 @@ import (
 
 // Acquire implements lease.Store.
 func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, call{}, name, owner, ttl)
+	return c.acquire(ctx, call{acquires: true}, name, owner, ttl)
 }
 
 // AcquireWait implements lease.Waiter. A caller who leaves while the grant is on its
 // way here leaves it behind for its ttl.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, call{waits: true}, name, owner, ttl)
+	return c.acquire(ctx, call{acquires: true, waits: true}, name, owner, ttl)
 }
 
 func (c *Client) acquire(ctx context.Context, v call, name, owner string, ttl time.Duration) (lease.Grant, error) {
@@ -35,25 +35,55 @@ func (c *Client) acquire(ctx context.Context, v call, name, owner string, ttl ti
 		if err != nil {
 			return err
 		}
-		if t := resp.GetToken(); t == 0 || t > lease.MaxToken {
-			return fmt.Errorf("answer with token %d, want 1 to 2^53-1", t) // G2: no grant that others could not tell apart
-		}
-		g = granted(anchor, req, resp)
-		return nil
+		g, err = granted(anchor, req, resp)
+		return err
 	})
 	return g, err
+}
+
+// AcquireAll implements lease.MultiStore.
+func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	if err := lease.CheckAcquireAll(names, owner, ttl, c.limits); err != nil {
+		return nil, err
+	}
+	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl)}
+	grants := make([]lease.Grant, len(names))
+	err := c.call(ctx, call{acquires: true, what: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
+		anchor := lease.NewAnchor()
+		resp, err := m.lease.AcquireAll(ctx, req)
+		if err != nil {
+			return err
+		}
+		if n := len(resp.GetTokens()); n != len(names) {
+			return fmt.Errorf("answer with %d tokens for %d names", n, len(names))
+		}
+		for i, token := range resp.Tokens {
+			one := &pb.AcquireResponse{Token: token, Ttl: resp.Ttl}
+			if grants[i], err = granted(anchor, &pb.AcquireRequest{Name: names[i], Owner: owner, Ttl: req.Ttl}, one); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return grants, nil
 }
 
 // granted is the grant that an answer tells of. The time that the request was
 // parked cannot be longer than it was under way: a member that says so must not
 // make the holder believe for longer (G4).
-func granted(anchor lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireResponse) lease.Grant {
+func granted(anchor lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireResponse) (lease.Grant, error) {
+	if t := resp.GetToken(); t == 0 || t > lease.MaxToken {
+		return lease.Grant{}, fmt.Errorf("answer with token %d, want 1 to 2^53-1", t) // G2: no grant that others could not tell apart
+	}
 	ttl := resp.GetTtl().AsDuration()
 	if ttl <= 0 {
 		ttl = req.GetTtl().AsDuration()
 	}
 	parked := min(resp.GetParked().AsDuration(), anchor.Elapsed())
-	return anchor.Grant(req.GetName(), req.GetOwner(), resp.GetToken(), ttl, parked)
+	return anchor.Grant(req.GetName(), req.GetOwner(), resp.GetToken(), ttl, parked), nil
 }
 
 // Renew implements lease.Store.

@@ -94,6 +94,14 @@ func TestClient_HandsOver(t *testing.T) {
 	if g.Wanted() != "heir" {
 		t.Errorf("wanted by %q, want heir", g.Wanted())
 	}
+	for _, c := range clients {
+		waiting, err := c.Waiters(ctx, "x")
+		for ; err == nil && len(waiting) == 0; waiting, err = c.Waiters(ctx, "x") { // after an election
+		}
+		if err != nil || len(waiting) != 1 || waiting[0].Owner != "heir" || waiting[0].Waited <= 0 {
+			t.Errorf("waiting: %+v, error %v, want heir", waiting, err)
+		}
+	}
 	if len(done) > 0 || len(got) > 0 {
 		t.Error("handed over before the holder has released")
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 var bg = context.Background()
@@ -27,13 +28,12 @@ const generous = 30 * time.Second
 // member serves a store over loopback, as a node of a cluster does.
 type member struct {
 	raftleasev1connect.UnimplementedClusterServiceHandler
+	raftleasev1connect.UnimplementedLeaseServiceHandler
 	raftleasev1connect.UnimplementedPeerServiceHandler
 
-	addr string
-	id   string // of its cluster
-	// digest, if set, is rpc.ServerConfig.Members.
-	digest func() string
-	store  *memstore.Store
+	addr  string
+	id    string // of its cluster
+	store *memstore.Store
 	// intercept, if set, is asked before a call is carried out. What it returns
 	// besides nil is the answer.
 	intercept func(ctx context.Context, verb string) error
@@ -45,6 +45,18 @@ type member struct {
 	served  chan error
 	once    sync.Once
 }
+
+// members is a listener of connections that may ask for anything.
+type members struct{ net.Listener }
+
+func (l members) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return trusted{c}, err
+}
+
+type trusted struct{ net.Conn }
+
+func (trusted) Peer() secure.Peer { return secure.Peer{Role: secure.Member} }
 
 // start starts a member of the given store on a port of its own.
 func start(t testing.TB, store *memstore.Store, set ...func(*member)) *member {
@@ -63,18 +75,21 @@ func startOn(t testing.TB, ln net.Listener, store *memstore.Store, set ...func(*
 	for _, f := range set {
 		f(m)
 	}
-	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }, Members: m.digest})
-	go func() { m.served <- m.server.Serve(ln) }()
+	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }})
+	go func() { m.served <- m.server.Serve(members{ln}) }()
 	t.Cleanup(func() { m.stop(t) })
 	return m
 }
 
 // stop cuts everybody off.
-func (m *member) stop(t testing.TB) {
+func (m *member) stop(t testing.TB) { m.finish(t, 0) }
+
+// finish stops the member, which has so much time to answer.
+func (m *member) finish(t testing.TB, within time.Duration) {
 	t.Helper()
 	m.once.Do(func() {
-		ctx, cancel := context.WithCancel(bg)
-		cancel()
+		ctx, cancel := context.WithTimeout(bg, within)
+		defer cancel()
 		if err := m.server.Close(ctx); err != nil {
 			t.Errorf("close member: %v", err)
 		}
@@ -149,6 +164,17 @@ func (l leases) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.Acquir
 			resp.Parked = durationpb.New(max(0, g.Remaining()+anchor.Elapsed()-lease.Shorter(ttl)))
 		}
 		return resp, nil
+	})
+}
+
+func (l leases) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
+	return serve(ctx, l.member, "acquire all", func() (*pb.AcquireAllResponse, error) {
+		grants, err := l.store.AcquireAll(ctx, req.Names, req.Owner, req.Ttl.AsDuration())
+		resp := &pb.AcquireAllResponse{Ttl: req.Ttl}
+		for _, g := range grants {
+			resp.Tokens = append(resp.Tokens, g.Token)
+		}
+		return resp, err
 	})
 }
 

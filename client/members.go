@@ -14,9 +14,7 @@ type members struct {
 	open  func(addr string) *member
 	fixed []string // Config.Addrs
 
-	all    atomic.Pointer[[]*member] // never empty; replaced as a whole, under mu
-	silent atomic.Bool               // nobody has answered since an attempt went wrong
-	failed chan struct{}             // capacity 1: gets a value when silent becomes true
+	all atomic.Pointer[[]*member] // never empty; replaced as a whole, under mu
 
 	mu    sync.Mutex
 	told  []string // by the cluster
@@ -24,7 +22,7 @@ type members struct {
 }
 
 func newMembers(fixed []string, open func(addr string) *member) *members {
-	m := &members{open: open, fixed: slices.Clone(fixed), failed: make(chan struct{}, 1)}
+	m := &members{open: open, fixed: slices.Clone(fixed)}
 	m.arrange()
 	return m
 }
@@ -32,46 +30,41 @@ func newMembers(fixed []string, open func(addr string) *member) *members {
 func (m *members) first() *member { return (*m.all.Load())[0] }
 func (m *members) count() int     { return len(*m.all.Load()) }
 
-// answered notes that a member did.
-func (m *members) answered() {
-	if m.silent.Load() { // most answers write nothing that is shared
-		m.silent.Store(false)
-	}
+// behind returns the member so many places behind the first, which follows the last.
+func (m *members) behind(n int) *member {
+	all := *m.all.Load()
+	return all[n%len(all)]
+}
+
+// within reports whether some has all of m.
+func (m *members) within(some []*member) bool {
+	return !slices.ContainsFunc(*m.all.Load(), func(one *member) bool { return !slices.Contains(some, one) })
 }
 
 // pass lets everybody begin at the next member, if this one is still the first.
 func (m *members) pass(by *member) {
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	if all := *m.all.Load(); all[0] == by {
 		all = append(slices.Clone(all[1:]), by)
 		m.all.Store(&all)
 	}
-	m.mu.Unlock()
-	if m.silent.CompareAndSwap(false, true) {
-		select {
-		case m.failed <- struct{}{}:
-		default:
-		}
-	}
 }
 
-// tell replaces the addresses that the cluster has told, and reports whether that
-// is news.
-func (m *members) tell(addrs []string) bool { return m.replace(&m.told, addrs) }
+// tell replaces the addresses that the cluster has told.
+func (m *members) tell(addrs []string) { m.replace(&m.told, addrs) }
 
 // find replaces those that the configured names stand for.
-func (m *members) find(addrs []string) bool { return m.replace(&m.found, addrs) }
+func (m *members) find(addrs []string) { m.replace(&m.found, addrs) }
 
-func (m *members) replace(old *[]string, addrs []string) bool {
+func (m *members) replace(old *[]string, addrs []string) {
 	slices.Sort(addrs)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if slices.Equal(*old, addrs) {
-		return false
+	if !slices.Equal(*old, addrs) {
+		*old = addrs
+		m.arrange()
 	}
-	*old = addrs
-	m.arrange()
-	return true
 }
 
 // arrange puts all addresses in order. The member that answers stays the first. The

@@ -22,6 +22,9 @@ func newPlace(after uint64) place { return place{after: after, at: after} }
 // begin is called before a stream that begins at after is read.
 func (p *place) begin() { p.skip, p.group = p.known, nil }
 
+// anew forgets what is known, in the middle of a state.
+func (p *place) anew() { *p = place{group: p.group} }
+
 // next takes the next event of a stream and returns what there is to report: the
 // event, nothing, or a whole state.
 func (p *place) next(e lease.Event) []lease.Event {

@@ -3,6 +3,9 @@ package client
 import (
 	"context"
 	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/internal/wire"
 	"github.com/raftlease/raftlease/lease"
@@ -32,6 +35,46 @@ func (c *Client) List(ctx context.Context, prefix string) ([]lease.Record, error
 // ListStale is List as GetStale is Get. The index is that of the oldest page.
 func (c *Client) ListStale(ctx context.Context, prefix string) (rs []lease.Record, appliedIndex uint64, err error) {
 	return c.list(ctx, prefix, true)
+}
+
+// Waiters returns who waits for name, in the order in which they came to the present leader:
+// each owner once, the first 4096. The next of them gets the lease, unless a Handover names
+// another. Empty when nobody waits; soon after a change of leader some may be missing.
+func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, error) {
+	if err := lease.CheckName(name); err != nil {
+		return nil, err
+	}
+	var resp *pb.WaitersResponse
+	v := call{what: fmt.Sprintf("list who waits for lease %q", name), reads: true}
+	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
+		resp, err = m.lease.Waiters(ctx, &pb.WaitersRequest{Name: name})
+		return err
+	})
+	return wire.Waiting(resp.GetWaiting()), err
+}
+
+// History returns who had the lease name, or with "" any lease, in the order in which they
+// got it. The live grants are among them. within leaves out those that ended longer ago; 0
+// leaves out none. Remembered are the latest 4096 grants that have ended, and at most 64 of one
+// lease. Any member answers, also without a majority.
+func (c *Client) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
+	v := call{what: "history of leases", reads: true}
+	if name != "" {
+		if err := lease.CheckName(name); err != nil {
+			return nil, err
+		}
+		v.what = fmt.Sprintf("history of lease %q", name)
+	}
+	req := &pb.HistoryRequest{Name: name}
+	if within > 0 {
+		req.Within = durationpb.New(within)
+	}
+	var resp *pb.HistoryResponse
+	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
+		resp, err = m.lease.History(ctx, req)
+		return err
+	})
+	return wire.Holdings(resp.GetHoldings()), err
 }
 
 func (c *Client) get(ctx context.Context, name string, stale bool) (lease.Record, uint64, error) {

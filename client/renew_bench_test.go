@@ -9,7 +9,7 @@ import (
 
 // What one renewal costs the process that sends it and the member, over loopback.
 func BenchmarkClient_Renew(b *testing.B) {
-	m := start(b, newStore(b), func(m *member) { m.id, m.digest = "ours", func() string { return "cbf29ce484222325" } })
+	m := start(b, newStore(b), func(m *member) { m.id = "ours" })
 	c := dial(b, client.Config{}, m.addr)
 	g, err := c.Acquire(within(b), "x", "a", time.Minute)
 	if err != nil {

@@ -19,6 +19,10 @@ func statusOf(m *pb.StatusResponse) Status {
 		Members: make([]Member, len(m.GetMembers())), Leases: int(m.GetLeases()), NextToken: m.GetNextToken(),
 		LastContact: m.GetLastContact().AsDuration(), HasContact: m.GetLastContact() != nil,
 		Version: m.GetVersion(), Owner: m.GetOwner(), Waiting: m.GetWaiting(),
+		Rules: m.GetRules(), RulesFault: m.GetRulesFault(),
+	}
+	for _, l := range m.GetLimits() {
+		s.Limits = append(s.Limits, cluster.Limit{Of: l.GetOf(), Used: int(l.GetUsed()), Most: int(l.GetMost())})
 	}
 	for i, member := range m.GetMembers() {
 		s.Members[i] = Member{

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,7 +14,9 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
+	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
@@ -39,11 +43,15 @@ type body struct {
 	id    string
 	store *memstore.Store
 
+	patient time.Duration // what a member that closes has to answer
+
 	mu      sync.Mutex
 	members map[string]*member // by address
+	former  []string           // addresses of members that are gone, and named all the same
 	index   uint64             // rises with every change of members
-	asked   int                // how often for the status
+	asked   int                // how often who the members are
 	renewed map[string]int     // how often, by address
+	full    []string           // hosts that have no room for followers
 }
 
 func (t *town) cluster(id string, hosts ...string) *body {
@@ -65,11 +73,6 @@ func (b *body) open(host string) {
 	}
 	m := startOn(b.town, ln, b.store, func(m *member) {
 		m.id, m.cluster = b.id, &clerk{body: b, id: host}
-		m.digest = func() string {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			return fmt.Sprint(b.index)
-		}
 		m.intercept = func(_ context.Context, verb string) error {
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -90,9 +93,10 @@ func (b *body) close(host string) {
 	b.mu.Lock()
 	m := b.members[at(host)]
 	delete(b.members, at(host))
+	b.former = append(b.former, at(host))
 	b.index++
 	b.mu.Unlock()
-	m.stop(b.town)
+	m.finish(b.town, b.patient)
 }
 
 func (b *body) replace(old, young string) {
@@ -102,6 +106,9 @@ func (b *body) replace(old, young string) {
 
 // replaceAll replaces the members a, b and c of one round by those of the next.
 func (b *body) replaceAll(round int, pace time.Duration) {
+	b.mu.Lock()
+	b.former = nil
+	b.mu.Unlock()
 	for _, host := range []string{"b", "c", "a"} {
 		time.Sleep(pace)
 		b.replace(fmt.Sprint(host, round), fmt.Sprint(host, round+1))
@@ -111,10 +118,10 @@ func (b *body) replaceAll(round int, pace time.Duration) {
 // stick makes a member know for ever what it knows now, but for what change changes.
 func (b *body) stick(host string, change func(*pb.StatusResponse)) {
 	clerk := b.members[at(host)].cluster.(*clerk)
-	s, _ := clerk.Status(bg, nil)
-	change(s)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	s := clerk.status()
+	change(s)
 	clerk.stuck = s
 }
 
@@ -141,18 +148,48 @@ type clerk struct {
 	stuck *pb.StatusResponse // of one that no longer learns anything
 }
 
+// Status implements ClusterServiceHandler.
 func (c *clerk) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.status(), nil
+}
+
+// Follow answers as a node does.
+func (c *clerk) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.FollowResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	c.mu.Lock()
 	c.asked++
+	full := slices.Contains(c.full, c.id)
+	c.mu.Unlock()
+	if full {
+		return nil, rpc.Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, "too many calls")
+	}
+	for {
+		c.mu.Lock()
+		res := &pb.FollowResponse{Members: fmt.Sprint(c.index), Status: c.status()}
+		c.mu.Unlock()
+		if res.Members != req.Members || ctx.Err() != nil {
+			return res, nil
+		}
+		select {
+		case <-time.After(time.Second / 2):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// status is called with mu held.
+func (c *clerk) status() *pb.StatusResponse {
 	if c.stuck != nil {
-		return c.stuck, nil
+		return c.stuck
 	}
 	s := &pb.StatusResponse{Id: c.id, ClusterId: c.body.id, LeaderId: c.id, AppliedIndex: c.index}
-	for addr := range c.members {
+	for _, addr := range slices.AppendSeq(slices.Clone(c.former), maps.Keys(c.members)) {
 		s.Members = append(s.Members, &pb.Member{Address: addr})
 	}
-	return s, nil
+	return s
 }
 
 // hold runs jobs under leases of c until the returned function is called, which

@@ -12,7 +12,8 @@ import (
 
 // Watch implements lease.Watcher. When its member fails it goes on at another
 // one, without loss or repetition; if that no longer has the changes in between,
-// fn gets the present state, as after falling behind. The state is reported when
+// fn gets the present state, as after falling behind; and so it does when the cluster was
+// lost and another one has followed it. The state is reported when
 // it has arrived as a whole, so it is held in memory once. fn runs on the
 // caller's goroutine and may call the client, but not Close.
 func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
@@ -27,16 +28,26 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 	defer end()
 
 	w := &watch{client: c, prefix: prefix, fn: fn, place: newPlace(after)}
+	at, full := 0, 0 // behind the first member; members in a row that carry out as many watches as they can
 	for {
-		m := c.members.first()
+		m := c.members.behind(at)
 		effect, err := c.try(ctx, v, m, w.stream)
 		switch {
 		case w.refused != nil:
 			return w.refused
+		case errors.As(err, new(*lease.FullError)) && full+1 < c.members.count():
+			at, full = at+1, full+1 // for this watch alone: the others have room there
+			continue
 		case ctx.Err() == nil && effect == answered:
 			return refusal(v, err)
 		}
-		c.moveOn(ctx, v, m)
+		full = 0
+		if c.moveOn(ctx, v, m); at > 0 {
+			at++
+		}
+		if final := w.deny.note(ctx, c, v, m, err); final != nil {
+			return final
+		}
 		w.wait.pause(ctx)
 		if ctx.Err() != nil {
 			return v.ended(ctx, false, fmt.Errorf("member %q: %w", m.addr, err))
@@ -49,9 +60,11 @@ type watch struct {
 	client  *Client
 	prefix  string
 	fn      func(lease.Event) error
-	refused error // of fn
+	refused error  // of fn
+	cluster string // to which the indexes in place belong; "" while that is not known
 	place   place
 	wait    backoff
+	deny    denials
 }
 
 var errStreamEnded = errors.New("the member ended the stream")
@@ -59,7 +72,7 @@ var errStreamEnded = errors.New("the member ended the stream")
 // stream reports what one member sends. It never returns nil.
 func (w *watch) stream(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithCancel(ctx)
-	req := &pb.WatchRequest{Prefix: w.prefix, After: w.place.after}
+	req := &pb.WatchRequest{Prefix: w.prefix, After: w.place.after, ClusterId: w.cluster}
 	stream, err := m.lease.Watch(ctx, req)
 	if err != nil {
 		cancel()
@@ -69,8 +82,14 @@ func (w *watch) stream(ctx context.Context, m *member) error {
 	defer cancel() // first, so that Close does not read the rest
 	w.place.begin()
 	for stream.Receive() {
-		w.client.members.answered()
+		w.client.outage.over()
 		w.wait.reset()
+		if id := stream.Msg().GetClusterId(); id != w.cluster {
+			if w.cluster != "" { // it was lost, and this one has followed it
+				w.place.anew()
+			}
+			w.cluster = id
+		}
 		event, ok := wire.Event(stream.Msg())
 		if !ok {
 			event.Index = stream.Msg().GetIndex()

@@ -139,6 +139,30 @@ func TestClient_WatchEndsWithARefusal(t *testing.T) {
 	}
 }
 
+// Each member bounds the watches that it carries out, and all clients may begin at the same one.
+func TestClient_WatchGoesWhereThereIsRoom(t *testing.T) {
+	store, addrs := newStore(t), []string{}
+	for range 2 {
+		full := start(t, store, func(m *member) {
+			m.intercept = func(_ context.Context, verb string) error {
+				if verb != "watch" {
+					return nil
+				}
+				return sent(&lease.FullError{Fault: lease.Fault{Field: "calls to this member", Value: "512", Allowed: "at most 512 at a time"}})
+			}
+		})
+		addrs = append(addrs, full.addr)
+	}
+	enough := func(lease.Event) error { return errEnough }
+	if err := dial(t, client.Config{}, addrs...).Watch(within(t), "", 0, enough); !errors.As(err, new(*lease.FullError)) {
+		t.Errorf("all are full: got %v, want the refusal", err)
+	}
+	addrs = append(addrs, loopback.Addr(t), start(t, store).addr) // nobody is at the third
+	if err := dial(t, client.Config{}, addrs...).Watch(within(t), "", 0, enough); err != errEnough {
+		t.Errorf("one has room: got %v, want its events", err)
+	}
+}
+
 func TestClient_WatchWithoutAMemberEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(bg, slow, errEnough)
 	defer cancel()

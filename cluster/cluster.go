@@ -20,7 +20,8 @@ type Cluster struct {
 // Founders is a cluster on machines with fixed addresses, host:port each. It is formed
 // when all of them are up and empty, and exactly they vote. Every other node that has
 // the list is a member without a vote. An address leads to the same node from everywhere,
-// that node included: behind a name that several nodes share, each would be a cluster.
+// that node included. Never give a name that several nodes share, such as that of a load
+// balancer: each of them would be a cluster.
 //
 // The list may change once the cluster has formed: any number of addresses may be added,
 // and fewer than half taken out or replaced. The next change may begin when all nodes
@@ -53,9 +54,9 @@ func (c Cluster) Registry() Registry { return c.registry }
 // return soon after ctx has ended.
 type Registry interface {
 	// Find returns the addresses, host:port, at which replicas of the service may be
-	// reached, this one among them. It is a hint: too many do no harm. This replica
-	// listens on port; a registry that knows only hosts takes it for all of them.
-	Find(ctx context.Context, port string) (addresses []string, err error)
+	// reached, self among them. It is a hint: too many do no harm. A registry that knows
+	// only hosts takes the port of self for all of them.
+	Find(ctx context.Context, self Replica) (addresses []string, err error)
 
 	// Load returns the latest record, never a cached one. It is the zero Record before
 	// the first Swap.
@@ -66,19 +67,34 @@ type Registry interface {
 	// done.
 	Swap(ctx context.Context, from, to Record) error
 
-	// Place names the place of this process's disk, which has the directory dir. A
-	// process that starts again with its disk is at the same place, and a process that
-	// starts without it is at another one. It refuses a place at which a replica cannot
-	// work, and says what to change.
-	Place(ctx context.Context, dir string) (place string, err error)
+	// Place names the place of the disk of self. A process that starts again with its
+	// disk is at the same place, and a process that starts without it is at another one.
+	// It refuses a place at which a replica cannot work, and says what to change.
+	Place(ctx context.Context, self Replica) (place string, err error)
 
 	// Gone reports whether no process can ever run again with the disk of place. False
 	// when that is not certain: two clusters would be possible otherwise.
 	Gone(ctx context.Context, place string) (bool, error)
 
-	// Leaving reports whether this process is being stopped and will not come back with
-	// its disk, which has the directory dir.
-	Leaving(ctx context.Context, dir string) (bool, error)
+	// Leaving reports whether self, which is being stopped, will not come back with its
+	// disk. False when that is not known.
+	Leaving(ctx context.Context, self Replica) (bool, error)
+}
+
+// Replica is what a node tells its Registry of itself.
+type Replica struct {
+	Node    string // its id, for people
+	Server  string // the id of its disk
+	Dir     string // the directory that has the disk
+	Address string // host:port at which others reach it, as far as it knows
+}
+
+// Declarer is a Registry that learns from people which disks are lost.
+type Declarer interface {
+	// DeclareGone says that no process can ever run again with the disk of this place:
+	// from then on Gone is true, until a replica runs there after all. It refuses a place
+	// that has no voter, and one whose replica was there a moment ago.
+	DeclareGone(ctx context.Context, place string) error
 }
 
 // Validator is a Registry that can know by itself that it will never work in this process.

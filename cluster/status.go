@@ -50,9 +50,25 @@ type Status struct {
 	LastContact time.Duration `json:"-"`
 	HasContact  bool          `json:"-"` // a leader was heard; false on the leader itself
 
+	// Limits are the bounds of what this node takes from outside. Those of the leader's own
+	// work are there on the leader only.
+	Limits []Limit `json:"limits,omitempty"`
+
+	// Rules stand for the access rules in force: members that have the same tell the same. Empty
+	// for none. RulesFault says why those that are in the file now are not in force.
+	Rules      string `json:"rules,omitempty"`
+	RulesFault string `json:"rulesFault,omitempty"`
+
 	Owner   string `json:"owner"`             // of the leases of the node's own service
-	Waiting string `json:"waiting,omitempty"` // while forming or waiting: for whom
+	Waiting string `json:"waiting,omitempty"` // while forming or waiting: for whom; on a leader: why it grants nothing yet
 	Version string `json:"version"`
+}
+
+// Limit is one bound of what a node takes from outside.
+type Limit struct {
+	Of   string `json:"of"` // names, bytes of data, connections, watches, …
+	Used int    `json:"used"`
+	Most int    `json:"most"`
 }
 
 // MarshalJSON implements json.Marshaler.

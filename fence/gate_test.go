@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"pgregory.net/rapid"
 )
 

@@ -2,6 +2,7 @@ package kube_test
 
 import (
 	"log"
+	"os"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/kube"
@@ -11,7 +12,7 @@ import (
 // deploy/kubernetes.
 func ExampleCluster() {
 	node, err := raftlease.Open(raftlease.Config{ // the same in every replica
-		Dir: "/var/lib/raftlease", Listen: ":7400", Insecure: true,
+		Dir: "/var/lib/raftlease", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
 		Cluster: kube.Cluster("orders"),
 	})
 	if err != nil {

@@ -43,7 +43,7 @@ func TestCalls_NothingFollowsFromAFault(t *testing.T) {
 			s.Put("persistentvolumeclaims", claim("a"))
 			s.Put("statefulsets", object{"kind": "StatefulSet", "metadata": object{"name": "orders"}, "spec": object{"replicas": 1}})
 			r := in(t, s, "a")
-			place, err := r.Place(bg, dir)
+			place, err := r.Place(bg, self(dir))
 			if err == nil {
 				err = r.Swap(bg, cluster.Record{}, formed("a"))
 			}
@@ -85,7 +85,7 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 	record := formed("a")
 	return []faultyCall{
 		{"Find", []int64{1}, func(ctx context.Context) string {
-			if found, err := r.Find(ctx, "1"); err == nil && len(found) != 1 {
+			if found, err := r.Find(ctx, self(dir)); err == nil && len(found) != 1 {
 				return fmt.Sprintf("found %q", found)
 			}
 			return ""
@@ -113,7 +113,7 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 			return ""
 		}},
 		{"Place", []int64{1, 2, 9}, func(ctx context.Context) string {
-			if got, err := r.Place(ctx, dir); err == nil && got != place {
+			if got, err := r.Place(ctx, self(dir)); err == nil && got != place {
 				return fmt.Sprintf("place %s", got)
 			}
 			return ""
@@ -128,7 +128,7 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 			return ""
 		}},
 		{"Leaving", []int64{1, 2}, func(ctx context.Context) string {
-			if leaving, _ := r.Leaving(ctx, dir); leaving {
+			if leaving, _ := r.Leaving(ctx, self(dir)); leaving {
 				return "leaving"
 			}
 			return ""
@@ -181,13 +181,13 @@ func TestCalls_WithoutCredentials(t *testing.T) {
 		if err := os.Remove(filepath.Join(r.api.account, file)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Place(bg, dir); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
+		if _, err := r.Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
 			t.Errorf("without %s: error %v, want one that says how to get it", file, err)
 		}
 	}
 	r := in(t, s, "a")
 	r.api.getenv = func(string) string { return "" }
-	if _, err := r.Place(bg, dir); err == nil || !strings.Contains(err.Error(), "cluster.Alone") {
+	if _, err := r.Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), "cluster.Alone") {
 		t.Errorf("outside Kubernetes: error %v, want one that says what to use there", err)
 	}
 }
@@ -211,8 +211,8 @@ func TestCalls_InANamespaceWithoutRights(t *testing.T) {
 	r := in(t, s, "a")
 	s.Allow()
 	_, load := r.Load(bg)
-	_, find := r.Find(bg, "1")
-	_, place := r.Place(bg, dir)
+	_, find := r.Find(bg, self(dir))
+	_, place := r.Place(bg, self(dir))
 	gone, err := r.Gone(bg, "pod/a/"+r.uid(t))
 	if gone {
 		t.Errorf("a pod that may not be read counts as gone")

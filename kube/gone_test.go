@@ -47,7 +47,7 @@ func TestGone_APodAndItsEmptyDir(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
 			all := replicas(t, s)
-			place, err := all[0].Place(bg, dir)
+			place, err := all[0].Place(bg, self(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -73,7 +73,7 @@ func TestGone_AClaimOutlivesItsPods(t *testing.T) {
 	all := replicas(t, s)
 	s.Put("pods", running("orders-0", onClaim))
 	s.Put("persistentvolumeclaims", claim("orders-0"))
-	place, err := in(t, s, "orders-0").Place(bg, dir)
+	place, err := in(t, s, "orders-0").Place(bg, self(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,14 +86,14 @@ func TestGone_AClaimOutlivesItsPods(t *testing.T) {
 	s.Delete("pods", "orders-0")
 	gone("the pod was deleted", false)
 	s.Put("pods", running("orders-0", onClaim))
-	if again, err := in(t, s, "orders-0").Place(bg, dir); again != place || err != nil {
+	if again, err := in(t, s, "orders-0").Place(bg, self(dir)); again != place || err != nil {
 		t.Errorf("a new pod with the old claim is at %s, error %v, want %s", again, err, place)
 	}
 	s.Delete("persistentvolumeclaims", "leases-orders-0")
 	gone("the claim was deleted", true)
 	s.Put("persistentvolumeclaims", claim("orders-0"))
 	gone("another claim has its name", true)
-	if other, err := in(t, s, "orders-0").Place(bg, dir); other == place || err != nil {
+	if other, err := in(t, s, "orders-0").Place(bg, self(dir)); other == place || err != nil {
 		t.Errorf("a new claim is at the place of the old one, %s, error %v", other, err)
 	}
 }
@@ -137,7 +137,7 @@ func TestLeaving(t *testing.T) {
 			if c.set != nil {
 				s.Put("statefulsets", set(c.set))
 			}
-			if leaving, err := in(t, s, "orders-2").Leaving(bg, dir); leaving != c.leaving || err != nil {
+			if leaving, err := in(t, s, "orders-2").Leaving(bg, self(dir)); leaving != c.leaving || err != nil {
 				t.Errorf("leaving %v, error %v, want %v", leaving, err, c.leaving)
 			}
 		})

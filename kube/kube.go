@@ -2,7 +2,7 @@
 // pods come and go:
 //
 //	node, err := raftlease.Open(raftlease.Config{
-//		Dir: "/var/lib/raftlease", Listen: ":7400", Insecure: true,
+//		Dir: "/var/lib/raftlease", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
 //		Cluster: kube.Cluster("orders"),
 //	})
 //
@@ -91,8 +91,12 @@ func (r *registry) configMap() string { return "raftlease-" + r.name }
 
 // Find implements cluster.Registry. The API server may answer from its cache, as this is
 // asked often.
-func (r *registry) Find(ctx context.Context, port string) (addresses []string, err error) {
+func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []string, err error) {
 	if err := r.check(); err != nil {
+		return nil, err
+	}
+	_, port, err := net.SplitHostPort(self.Address)
+	if err != nil {
 		return nil, err
 	}
 	namespace, err := r.api.namespace()
@@ -132,8 +136,8 @@ func (r *registry) Find(ctx context.Context, port string) (addresses []string, e
 
 // Place implements cluster.Registry: pod/NAME/UID/VOLUME for a disk that dies with the
 // pod, persistentvolumeclaim/NAME/UID for one that does not.
-func (r *registry) Place(ctx context.Context, dir string) (string, error) {
-	p, d, err := r.own(ctx, dir)
+func (r *registry) Place(ctx context.Context, self cluster.Replica) (string, error) {
+	p, d, err := r.own(ctx, self.Dir)
 	if err != nil {
 		return "", err
 	}
@@ -203,8 +207,8 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 }
 
 // Leaving implements cluster.Registry.
-func (r *registry) Leaving(ctx context.Context, dir string) (bool, error) {
-	p, d, err := r.own(ctx, dir)
+func (r *registry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
+	p, d, err := r.own(ctx, self.Dir)
 	switch {
 	case err != nil || p.Metadata.DeletionTimestamp == "":
 		return false, err // only the container ends, and it will start again

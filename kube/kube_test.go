@@ -21,6 +21,9 @@ const dir = "/var/lib/raftlease"
 
 var bg = context.Background()
 
+// self is a replica whose disk has this directory.
+func self(dir string) cluster.Replica { return cluster.Replica{Dir: dir, Address: "10.0.0.1:7400"} }
+
 // running returns a pod as the API shows it, of a Deployment without volumes unless it
 // is changed.
 func running(name string, changes ...func(metadata, spec, status object)) object {
@@ -115,9 +118,9 @@ func TestCluster_RefusesANameThatIsNone(t *testing.T) {
 	for _, name := range []string{"", "Orders", "a b", "-a", "a-", "a/b", "a.b", "ü", strings.Repeat("a", 64)} {
 		r := in(t, s, "a")
 		r.name = name
-		_, err := r.Place(bg, dir)
+		_, err := r.Place(bg, self(dir))
 		_, loaded := r.Load(bg)
-		_, found := r.Find(bg, "1")
+		_, found := r.Find(bg, self(dir))
 		for _, err := range []error{err, loaded, found, r.Swap(bg, cluster.Record{}, cluster.Record{})} {
 			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("kube.Cluster(%q)", name)) {
 				t.Errorf("%q: error %v, want one that names the call", name, err)
@@ -142,7 +145,7 @@ func TestFind(t *testing.T) {
 	s.Put("pods", running("was evicted", phase("Failed")))
 	s.Put("pods", running("has no address yet", address(""), phase("Pending")))
 	s.Put("pods", running("of another cluster", func(metadata, _, _ object) { metadata["labels"] = object{"raftlease": "orders-2"} }))
-	got, err := in(t, s, "a").Find(bg, "7400")
+	got, err := in(t, s, "a").Find(bg, self(dir))
 	if want := []string{"10.0.0.1:7400", "[fd00::2]:7400", "10.0.0.3:7400"}; !slices.Equal(got, want) || err != nil {
 		t.Errorf("got %q, error %v, want %q", got, err, want)
 	}
@@ -165,7 +168,7 @@ func TestFind_FiveThousandPods(t *testing.T) {
 			}
 			return apitest.Fault{}
 		})
-		found, err := r.Find(bg, "7400")
+		found, err := r.Find(bg, self(dir))
 		slices.Sort(found)
 		if len(slices.Compact(found)) != n || err != nil {
 			t.Errorf("%s: %d pods found, error %v, want %d", server, len(found), err, n)

@@ -102,11 +102,11 @@ func TestManifests_AreWhatAReplicaNeeds(t *testing.T) {
 			dir := started(t, s, set, "orders-0", "orders-1", "orders-2")
 			r := in(t, s, "orders-2")
 
-			place, err := r.Place(bg, dir)
+			place, err := r.Place(bg, self(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if found, err := r.Find(bg, "7400"); len(found) != 3 || err != nil {
+			if found, err := r.Find(bg, self(dir)); len(found) != 3 || err != nil {
 				t.Errorf("found %q, error %v, want three", found, err)
 			}
 			if err := r.Swap(bg, cluster.Record{}, formed("a")); err != nil {
@@ -121,7 +121,7 @@ func TestManifests_AreWhatAReplicaNeeds(t *testing.T) {
 			pod := as[object](t, s.Get("pods", "orders-2"))
 			deleted(pod["metadata"].(object), nil, nil)
 			s.Put("pods", pod)
-			if leaving, err := r.Leaving(bg, dir); leaving != (kind == "Deployment") || err != nil {
+			if leaving, err := r.Leaving(bg, self(dir)); leaving != (kind == "Deployment") || err != nil {
 				t.Errorf("leaving %v, error %v; only an emptyDir is left for ever", leaving, err)
 			}
 		})

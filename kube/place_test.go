@@ -56,7 +56,7 @@ func TestPlace_OfADirectory(t *testing.T) {
 			s := apitest.New(t)
 			s.Put("pods", running("a", c.pod))
 			s.Put("persistentvolumeclaims", claim("a"))
-			place, err := in(t, s, "a").Place(bg, dir)
+			place, err := in(t, s, "a").Place(bg, self(dir))
 			uid := strings.Split(place+"//", "/")[2]
 			if got := strings.Replace(place, uid, "UID", 1) + fmt.Sprint(err); !strings.Contains(got, c.want) || err == nil && got != c.want+"<nil>" {
 				t.Errorf("got %s, want %s", got, c.want)
@@ -72,7 +72,7 @@ func TestPlace_SaysWhatThePodLacks(t *testing.T) {
 		spec["terminationGracePeriodSeconds"] = 0
 	}))
 	s.Allow(apitest.Right{Resource: "pods", Verb: "get"}, apitest.Right{Resource: "configmaps", Verb: "get"}, apitest.Right{Resource: "configmaps", Verb: "create"})
-	_, err := in(t, s, "a").Place(bg, dir)
+	_, err := in(t, s, "a").Place(bg, self(dir))
 	for _, want := range []string{
 		"label raftlease: orders", "template's metadata.labels",
 		"terminationGracePeriodSeconds: 0", "killed before it can pass on its vote",
@@ -112,11 +112,11 @@ func TestPlace_FindsItsPod(t *testing.T) {
 		"by-variable": env(in(t, s, ""), "by-variable"),
 		host:          env(in(t, s, ""), ""),
 	} {
-		if place, err := r.Place(bg, dir); !strings.HasPrefix(place, "pod/"+want+"/") || err != nil {
+		if place, err := r.Place(bg, self(dir)); !strings.HasPrefix(place, "pod/"+want+"/") || err != nil {
 			t.Errorf("got %s, error %v, want pod %s", place, err, want)
 		}
 	}
-	if _, err := env(in(t, s, ""), "elsewhere").Place(bg, dir); err == nil || !strings.Contains(err.Error(), "set POD_NAME") {
+	if _, err := env(in(t, s, ""), "elsewhere").Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), "set POD_NAME") {
 		t.Errorf("error %v, want one that says how to name the pod", err)
 	}
 }
@@ -129,7 +129,7 @@ func TestPlace_OfAPodThatWasReplaced(t *testing.T) {
 	r := in(t, s, "orders-0")
 	s.Delete("pods", "orders-0")
 	s.Put("pods", running("orders-0"))
-	if place, err := r.Place(bg, dir); err == nil {
+	if place, err := r.Place(bg, self(dir)); err == nil {
 		t.Errorf("the process is at %s, where another one is", place)
 	}
 }
@@ -140,12 +140,12 @@ func TestRules_AreWhatIsUsed(t *testing.T) {
 	s.Put("pods", running("orders-0", onClaim, deleted))
 	s.Put("persistentvolumeclaims", claim("orders-0"))
 	r := in(t, s, "orders-0")
-	place, err := r.Place(bg, dir)
+	place, err := r.Place(bg, self(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Find(bg, "1")
-	r.Leaving(bg, dir)
+	r.Find(bg, self(dir))
+	r.Leaving(bg, self(dir))
 	r.Gone(bg, place)
 	record, _ := r.Load(bg)
 	r.Swap(bg, record, formed("a"))

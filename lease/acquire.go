@@ -107,7 +107,7 @@ func (a *acquisition) try(ctx context.Context, acquire func(context.Context, str
 // is another than before.
 func (a *acquisition) reportWaiting(err error) {
 	kind := "other"
-	for _, k := range []error{ErrHeld, ErrUnavailable, ErrUnknownOutcome} {
+	for _, k := range []error{ErrHeld, ErrDenied, ErrUnavailable, ErrUnknownOutcome} {
 		if errors.Is(err, k) {
 			kind = k.Error()
 			break

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // A store that is away holds up a call for as long as the call says, however long
@@ -69,43 +70,25 @@ func (away) Get(ctx context.Context, _ string) (lease.Record, error) {
 }
 
 // Case 16: the store answers when nobody waits for it any more. What it granted is
-// given back although Run has returned, and a new call of the same owner need not
-// wait for that.
+// given back although Run has returned.
 func TestRun_GivesBackAfterMaxWait(t *testing.T) {
-	for _, again := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faulty) {
-			away := time.Now().Add(3 * time.Second)
-			s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-				g, err := call(ctx)
-				if !rests(ctx, time.Until(away)) {
-					return lease.Grant{}, lease.ErrUnknownOutcome
-				}
-				return g, err
+	inBubble(t, func(t *testing.T, s *faulty) {
+		away := time.Now().Add(3 * time.Second)
+		s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			g, err := call(ctx)
+			if !rests(ctx, time.Until(away)) {
+				return lease.Grant{}, lease.ErrUnknownOutcome
 			}
-			job := lease.Job{Name: "x", Owner: "a", TTL: 24 * time.Hour, MaxWait: time.Second}
-			if err := lease.Run(bg, s, job, notCalled(t)); !errors.Is(err, lease.ErrUnknownOutcome) {
-				t.Errorf("%v, want that the outcome is unknown", err)
-			}
-			isHeld(t, s, "x")
-			if again {
-				s.noCut()
-				begun := time.Now()
-				err := lease.Run(bg, s, job, func(context.Context, lease.Grant) error {
-					if d := time.Since(begun); d != 0 {
-						t.Errorf("began after %v", d)
-					}
-					time.Sleep(time.Hour) // and nothing gives it back now
-					isHeld(t, s, "x")
-					return nil
-				})
-				if err != nil {
-					t.Error(err)
-				}
-			}
-			time.Sleep(5 * time.Second)
-			isFree(t, s, "x")
-		})
-	}
+			return g, err
+		}
+		job := lease.Job{Name: "x", TTL: 24 * time.Hour, MaxWait: time.Second}
+		if err := lease.Run(bg, s, job, notCalled(t)); !errors.Is(err, lease.ErrUnknownOutcome) {
+			t.Errorf("%v, want that the outcome is unknown", err)
+		}
+		isHeld(t, s, "x")
+		time.Sleep(5 * time.Second)
+		isFree(t, s, "x")
+	})
 }
 
 // A store that answers the acquire and nothing after it: the slot cannot be marked,

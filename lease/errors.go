@@ -17,6 +17,7 @@ var (
 	ErrNotFound       = errors.New("lease not found")
 	ErrInvalid        = errors.New("invalid argument")
 	ErrUnavailable    = errors.New("lease store unavailable")
+	ErrDenied         = errors.New("not allowed") // a kind of ErrUnavailable
 	ErrUnknownOutcome = errors.New("outcome unknown")
 	ErrClosed         = errors.New("lease store closed")
 )
@@ -37,6 +38,33 @@ func (e *HeldError) Error() string {
 
 // Is reports whether target is ErrHeld.
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
+
+// FullError is the refusal of a call that would make the store keep more than it may. It is
+// ErrUnavailable: nothing was done, and later there may be room. Nobody who has a lease gets
+// it for a renewal, for a release or for data that is no longer than before.
+type FullError struct{ Fault } // what there is too much of, how much there is, and how much may be
+
+// Error implements error.
+func (e *FullError) Error() string {
+	return fmt.Sprintf("lease store is full: %s: %s, want %s", e.Field, e.Value, e.Allowed)
+}
+
+// Is reports whether target is ErrUnavailable.
+func (e *FullError) Is(target error) bool { return target == ErrUnavailable }
+
+// DeniedError is the refusal of a call that its caller may not make, by the cluster's access
+// rules or by what it has proved to be. It is ErrDenied, and ErrUnavailable: nothing was done, and
+// it may be done later. A rule may have been changed by mistake, or a certificate have expired, so
+// jobs go on trying, and report it (Job.Events).
+type DeniedError struct{ Fault } // who the caller is, and what would have to be
+
+// Error implements error.
+func (e *DeniedError) Error() string {
+	return fmt.Sprintf("not allowed: %s is %s, want %s", e.Field, e.Value, e.Allowed)
+}
+
+// Is reports whether target is ErrDenied or ErrUnavailable.
+func (e *DeniedError) Is(target error) bool { return target == ErrDenied || target == ErrUnavailable }
 
 // Reason says why a grant is over.
 type Reason string

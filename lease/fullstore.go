@@ -11,6 +11,7 @@ import (
 // tests.
 type FullStore interface {
 	Store
+	MultiStore
 	Waiter
 	Inspector
 	DataStore

@@ -78,13 +78,12 @@ func beyond(ctx context.Context, d time.Duration) (context.Context, context.Canc
 	return context.WithTimeout(context.WithoutCancel(ctx), d)
 }
 
-// release releases g, and notes whether that was answered.
+// release releases g.
 func (r *runner) release(ctx context.Context, g Grant) error {
 	err := r.job.retry(ctx, func(ctx context.Context) error { return r.store.Release(ctx, g) })
 	if errors.Is(err, ErrLost) {
 		err = nil
 	}
-	r.released(g, err == nil)
 	return err
 }
 
@@ -94,23 +93,19 @@ func (r *runner) release(ctx context.Context, g Grant) error {
 func (r *runner) giveBackUnused(ctx, wait context.Context) {
 	back, cancel := beyond(ctx, r.job.ReleaseTimeout)
 	_, release := register(r.store)
-	done, free := make(chan struct{}), r.stop
-	r.claim.yield = cancel
-	r.stop = func() { close(r.claim.returned) }
-	go func() { // ends with back, and the owner is taken until then
-		defer free()
+	done := make(chan struct{})
+	go func() { // ends with back
+		defer close(done)
 		defer release()
+		defer cancel()
 		var g Grant
 		err := r.job.retry(back, func(ctx context.Context) (err error) { // which tells the token
 			g, err = r.store.Acquire(ctx, r.job.Name, r.job.Owner, r.job.TTL)
 			return err
 		})
 		if err == nil {
-			_ = r.release(back, g) // the next call of this owner knows
+			_ = r.release(back, g)
 		}
-		cancel()
-		close(done)
-		<-r.claim.returned
 	}()
 	select {
 	case <-done:

@@ -128,6 +128,25 @@ func (f *faulty) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 	}))
 }
 
+func (f *faulty) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	by, _, _ := f.begins("acquire all")
+	grants := make([]lease.Grant, len(names))
+	_, err := passes(ctx, by, f.own(func(ctx context.Context) (lease.Grant, error) {
+		all, err := f.Store.AcquireAll(ctx, names, owner, ttl)
+		if err != nil {
+			return lease.Grant{}, err
+		}
+		for i, g := range all {
+			grants[i], _ = f.own(func(context.Context) (lease.Grant, error) { return g, nil })(ctx)
+		}
+		return all[0], nil
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return grants, nil
+}
+
 func (f *faulty) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	by, _, _ := f.begins("wait")
 	return passes(ctx, by, f.own(func(ctx context.Context) (lease.Grant, error) {

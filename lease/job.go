@@ -12,6 +12,9 @@ import (
 // DefaultTTL is the ttl of a Job that names none.
 const DefaultTTL = 15 * time.Second
 
+// MaxSlots is the largest Job.Slots.
+const MaxSlots = 1000
+
 const (
 	defaultReleaseTimeout = 5 * time.Second
 	defaultTry            = 5 * time.Second  // of an acquire with Job.NoWait
@@ -27,10 +30,15 @@ type Job struct {
 	// Name of the lease.
 	Name string
 
-	// Owner names this holder in the record. Leave it empty for a unique one. If
-	// you set it, give each concurrent Run its own: a store returns an owner the
-	// grant it already has, so two calls would both hold the lease. Within this
-	// process Run refuses that.
+	// Slots is how many may run the job at the same time, each under a lease of its own:
+	// Name/slot/1, Name/slot/2 and so on, whichever is free. Whoever waits tries again when
+	// one is released; there is no line. When callers give different numbers the largest counts.
+	// The store has to be an Inspector. 0 is one, under the lease Name itself.
+	Slots int
+
+	// Owner names this holder in the record, for people. Every call adds an end of its
+	// own, because a store returns an owner the grant that it already has. So it may be
+	// the same in all replicas. Defaults to the host and the process.
 	Owner string
 
 	// TTL is how long the name stays taken when this process dies. Defaults to
@@ -107,6 +115,9 @@ func (j Job) Validate() error {
 	case j.Margin < 0 || j.Margin > j.TTL/2:
 		f.Add("Margin", j.Margin, fmt.Sprintf("0 to %v, half of TTL", j.TTL/2))
 	}
+	if j.Slots < 0 || j.Slots > MaxSlots {
+		f.Add("Slots", j.Slots, fmt.Sprintf("0 to %d", MaxSlots))
+	}
 	f.NotNegative("MaxWait", j.MaxWait)
 	f.NotNegative("Poll", j.Poll)
 	f.NotNegative("AtLeast", j.AtLeast)
@@ -119,9 +130,7 @@ func (j Job) Validate() error {
 }
 
 func (j Job) withDefaults() Job {
-	if j.Owner == "" {
-		j.Owner = uniqueOwner()
-	}
+	j.Owner = uniqueOwner(j.Owner)
 	if j.TTL == 0 {
 		j.TTL = DefaultTTL
 	}
@@ -196,12 +205,15 @@ func (j Job) retry(ctx context.Context, f func(context.Context) error) error {
 	}
 }
 
-// uniqueOwner is an owner that no other call has.
-func uniqueOwner() string {
-	host, _ := os.Hostname()
-	var f Faults
-	if f.Owner(host); f.Err() != nil || len(host) > 128 {
-		host = "host"
+// uniqueOwner is an owner that no other call has. It begins with name.
+func uniqueOwner(name string) string {
+	if name == "" {
+		host, _ := os.Hostname()
+		var f Faults
+		if f.Owner(host); f.Err() != nil || len(host) > 128 {
+			host = "host"
+		}
+		name = fmt.Sprintf("%s/%d", host, os.Getpid())
 	}
-	return fmt.Sprintf("%s/%d/%s", host, os.Getpid(), rand.Text()[:8])
+	return name + "/" + rand.Text()[:8]
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,64 +104,36 @@ func TestRun_DisabledCallsNoStore(t *testing.T) {
 	})
 }
 
-// Case 10, within a process: a second call with the same owner would be given
-// the grant of the first.
-func TestRun_SameOwnerTwiceInOneProcess(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		job := lease.Job{Name: "x", Owner: "a", TTL: ttl}
-		other := s.beside()
-		err := lease.Run(bg, s, job, func(context.Context, lease.Grant) error {
-			if err := lease.Run(bg, s, job, notCalled(t)); !errors.Is(err, lease.ErrInvalid) {
-				t.Errorf("the same: %v", err)
-			}
-			job.Owner = ""
-			job.NoWait = true
-			if err := lease.Run(bg, other, job, notCalled(t)); !errors.Is(err, lease.ErrHeld) {
-				t.Errorf("an owner of its own: %v", err)
-			}
-			return nil
-		})
-		if err != nil {
-			t.Error(err)
-		}
-		job = lease.Job{Name: "x", Owner: "a", TTL: ttl}
-		for range 2 {
-			if err := lease.Run(bg, s, job, func(context.Context, lease.Grant) error { return nil }); err != nil {
-				t.Errorf("one after the other: %v", err)
-			}
-		}
-	})
-}
-
-// Two calls that name no owner are two owners.
+// Case 10: the replicas of a service have one configuration, and so one Job.Owner. Each call is
+// another owner all the same (G1).
 func TestRun_OwnersAreUnique(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var running, most int
-		var mu sync.Mutex
-		var all sync.WaitGroup
-		for range 20 {
-			all.Go(func() {
-				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
-					mu.Lock()
-					running++
-					most = max(most, running)
-					mu.Unlock()
-					time.Sleep(ttl)
-					mu.Lock()
-					running--
-					mu.Unlock()
-					return nil
+	for _, owner := range []string{"", "orders"} {
+		inBubble(t, func(t *testing.T, s *faulty) {
+			var running, most atomic.Int32
+			var all sync.WaitGroup
+			for range 20 {
+				all.Go(func() {
+					job := lease.Job{Name: "x", Owner: owner, TTL: ttl}
+					err := lease.Run(bg, s.beside(), job, func(_ context.Context, g lease.Grant) error {
+						if !strings.HasPrefix(g.Owner, owner) {
+							t.Errorf("owner %q, want it to begin with %q", g.Owner, owner)
+						}
+						most.Store(max(most.Load(), running.Add(1)))
+						defer running.Add(-1)
+						time.Sleep(ttl)
+						return nil
+					})
+					if err != nil {
+						t.Error(err)
+					}
 				})
-				if err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		all.Wait()
-		if most != 1 {
-			t.Errorf("%d at once", most)
-		}
-	})
+			}
+			all.Wait()
+			if most.Load() != 1 {
+				t.Errorf("%d at once with Owner %q", most.Load(), owner)
+			}
+		})
+	}
 }
 
 // A handler that blocks delays no deadline and no release, and gets every event

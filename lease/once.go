@@ -11,10 +11,25 @@ import (
 // onceMark opens the data that Once keeps with a name; the slot follows.
 const onceMark = "raftlease-once/1 "
 
+const (
+	firstLook = 20 * time.Millisecond
+	markLimit = time.Second // for a holder to mark its slot, with Job.NoWait
+
+	// farAhead is by how much a slot that was begun may lie in the future. With a later one a
+	// clock is wrong, and the job would not run again for as long, without a word.
+	farAhead = 24 * time.Hour
+)
+
+// errBegun ends the wait for a slot that another call has begun.
+var errBegun = errors.New("the slot was begun")
+
 // Once runs f under the lease of job, as Run does, unless a call of Once has begun
 // this slot or a later slot of the same lease before. It returns whether f was
 // called. A slot is a time of the schedule, such as the hour of a report, and not a
 // reading of a clock: all replicas have to use the same slots, and slots only rise.
+//
+// A call that comes while another one begins the slot returns as soon as that is known,
+// and does not wait for the end of f there.
 //
 // f is called at most once for a slot, with any number of replicas, wrong clocks
 // and crashes: Once marks the slot in the lease's data, with the grant's token,
@@ -24,8 +39,9 @@ const onceMark = "raftlease-once/1 "
 // work's results.
 //
 // The store has to be a DataStore and an Inspector. The name can have no other data
-// than the mark, which stays when the name is free. A slot far in the future blocks
-// all slots before it; to undo that, put empty data.
+// than the mark, which stays when the name is free. A slot in the future blocks all slots
+// before it. If it is more than a day ahead, by a wrong clock or by mistake, calls for them return
+// ErrInvalid; to undo that, put empty data.
 func Once(ctx context.Context, store Store, job Job, slot time.Time, f func(context.Context, Grant) error) (ran bool, err error) {
 	ran, e := runOnce(ctx, store, job, slot, f)
 	return ran, e.err
@@ -58,9 +74,35 @@ func runOnce(ctx context.Context, store Store, job Job, slot time.Time, f func(c
 		if r.job.MaxWait > 0 {
 			r.job.MaxWait = max(time.Until(o.until), 1)
 		}
+		r.pointless = o.begunElsewhere
 	}
 	e = r.run(ctx)
+	if !ran && job.NoWait && errors.Is(e.err, ErrHeld) { // perhaps for this slot, which is about to be marked
+		marking, cancel := context.WithTimeout(ctx, min(markLimit, time.Until(o.until)))
+		defer cancel()
+		if o.begunElsewhere(marking) {
+			e.err = errBegun
+		}
+	}
+	if errors.Is(e.err, errBegun) {
+		return false, end{}
+	}
 	return ran, e
+}
+
+// begunElsewhere waits until another call has begun the slot. It returns false when ctx ended first.
+func (o *once) begunElsewhere(ctx context.Context) bool {
+	for pause := firstLook; sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
+		done := false
+		err := o.job.call(ctx, func(ctx context.Context) (err error) {
+			done, err = o.done(ctx)
+			return err
+		})
+		if done && err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // once is one slot of one lease.
@@ -95,6 +137,9 @@ func (o *once) on(s Store) error {
 	if !canPut || !canGet {
 		f.Add("store", fmt.Sprintf("a %T", s), "a store that is a lease.DataStore and a lease.Inspector")
 	}
+	if o.job.Slots != 0 {
+		f.Add("Slots", o.job.Slots, "0: one holder runs a slot of the schedule")
+	}
 	if o.slot.IsZero() || o.slot.Year() > 9999 {
 		f.Add("slot", o.slot, "a time of the schedule, before the year 10000")
 	}
@@ -115,6 +160,12 @@ func (o *once) done(ctx context.Context) (bool, error) {
 	if !ok || bad != nil {
 		var f Faults
 		f.Add("data", string(r.Data), "a mark of lease.Once; keep other data under another name")
+		return false, f.Err()
+	}
+	if mark.After(o.slot) && time.Until(mark) > farAhead {
+		var f Faults
+		f.Add("slot", o.slot, fmt.Sprintf("one after %v, which was begun although it is still to come: by a wrong clock or by mistake; "+
+			"to undo that, put empty data with the lease", mark))
 		return false, f.Err()
 	}
 	return !mark.Before(o.slot), nil

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
 )
 
-var noon = time.Date(2026, 12, 4, 12, 0, 0, 0, time.UTC)
+var noon = time.Date(1999, 12, 4, 12, 0, 0, 0, time.UTC)
 
 // once calls Once with a job that counts.
 func once(t testing.TB, s lease.Store, slot time.Time, ran *int) bool {
@@ -43,6 +44,50 @@ func TestOnce_SlotsRise(t *testing.T) {
 			t.Errorf("ran %d times", ran)
 		}
 	})
+}
+
+// Replicas that come at the same moment: those who do not get the slot are told so at once, and not
+// that the lease is held, or at the end of a long job.
+func TestOnce_AtTheSameMoment(t *testing.T) {
+	for name, job := range map[string]lease.Job{
+		"waiting": {}, "a second": {MaxWait: time.Second}, "not waiting": {NoWait: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job.Name, job.TTL = "x", ttl
+			inBubble(t, func(t *testing.T, s *faulty) {
+				var ran atomic.Int32
+				var all sync.WaitGroup
+				for range 5 {
+					all.Go(func() {
+						begun, s := time.Now(), s.beside()
+						s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+							defer time.Sleep(time.Millisecond) // so nobody has marked the slot before all have asked
+							return call(ctx)
+						}
+						did, err := lease.Once(bg, s, job, noon, func(context.Context, lease.Grant) error {
+							ran.Add(1)
+							time.Sleep(time.Hour)
+							return nil
+						})
+						if took := time.Since(begun); err != nil || did != (took > time.Hour) || took > time.Second && !did {
+							t.Errorf("ran: %v, %v after %v", did, err, took)
+						}
+					})
+				}
+				time.Sleep(time.Minute)
+				later := job
+				later.NoWait = true
+				_, err := lease.Once(bg, s.beside(), later, noon.Add(time.Minute), func(context.Context, lease.Grant) error { return nil })
+				if !errors.Is(err, lease.ErrHeld) {
+					t.Errorf("%v for the next slot, want that the lease is held", err)
+				}
+				all.Wait()
+				if ran.Load() != 1 {
+					t.Errorf("ran %d times", ran.Load())
+				}
+			})
+		})
+	}
 }
 
 // Replicas whose ticks differ, with short jobs, and some of which die at once
@@ -192,4 +237,23 @@ func TestOnce_Disabled(t *testing.T) {
 	if !did || err != errCable {
 		t.Errorf("%v, %v", did, err)
 	}
+}
+
+// One replica whose clock is a year ahead must not end the job for a year without a word.
+func TestOnce_AfterASlotFarAhead(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faulty) {
+		now, job := time.Now(), lease.Job{Name: "x", TTL: ttl}
+		once := func(slot time.Time) (bool, error) {
+			return lease.Once(bg, s, job, slot, func(context.Context, lease.Grant) error { return nil })
+		}
+		if ran, err := once(now.AddDate(1, 0, 0)); !ran || err != nil {
+			t.Fatal(ran, err)
+		}
+		if ran, err := once(now); ran || !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("the slot of today: %v, %v, want that it is told", ran, err)
+		}
+		if ran, err := once(now.AddDate(1, 0, 0)); ran || err != nil {
+			t.Errorf("the same slot again: %v, %v", ran, err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,6 +47,59 @@ func partitions(ctx context.Context, store lease.Store, consume func(ctx context
 		func(ctx context.Context, partition string, g lease.Grant) error {
 			return consume(ctx, partition) // until ctx ends
 		})
+}
+
+func imports(ctx context.Context, store lease.Store, load func(ctx context.Context, slot string) error) error {
+	job := lease.Job{Name: "import", Slots: 3}
+	return lease.Run(ctx, store, job, func(ctx context.Context, g lease.Grant) error {
+		return load(ctx, g.Name) // import/slot/1, import/slot/2 or import/slot/3
+	})
+}
+
+func pay(ctx context.Context, store lease.Store, from, to string, transfer func(ctx context.Context, from, to string) error) error {
+	accounts := []string{"account/" + from, "account/" + to}
+	return lease.RunAll(ctx, store, lease.Job{}, accounts,
+		func(ctx context.Context, g []lease.Grant) error {
+			return transfer(ctx, from, to) // ctx ends when either lease is lost
+		})
+}
+
+// Ten import, three at a time, and pay each other in circles.
+func TestImportsAndPay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		var loading, most atomic.Int32
+		var busy [10]atomic.Int32
+		var all sync.WaitGroup
+		for i := range busy {
+			all.Go(func() {
+				err := imports(t.Context(), store, func(context.Context, string) error {
+					most.Store(max(most.Load(), loading.Add(1)))
+					defer loading.Add(-1)
+					time.Sleep(time.Minute)
+					return nil
+				})
+				to := (i + 1) % len(busy)
+				err = errors.Join(err, pay(t.Context(), store, strconv.Itoa(i), strconv.Itoa(to), func(context.Context, string, string) error {
+					if busy[i].Add(1) != 1 || busy[to].Add(1) != 1 {
+						t.Error("two change one account")
+					}
+					time.Sleep(time.Second)
+					busy[i].Add(-1)
+					busy[to].Add(-1)
+					return nil
+				}))
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		if most.Load() != 3 {
+			t.Errorf("%d at a time, want 3", most.Load())
+		}
+	})
 }
 
 func TestNightly_ReportsOnceANight(t *testing.T) {

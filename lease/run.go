@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -64,14 +65,15 @@ func RunLoop(ctx context.Context, store Store, job Job, f func(context.Context, 
 type runner struct {
 	store  Store
 	job    Job
-	named  bool // the caller has chosen the owner
 	f      func(context.Context, Grant) error
 	events *eventQueue
-	claim  *claim
-	stop   func() // ends what begin began
 
-	// last is the token of the tenure before, also of an earlier call. Its grant is
-	// over, also when the store still gives it to its owner (rule 11).
+	// pointless waits until f need not be called any more, and returns false when ctx
+	// ended first. It is called while the lease is waited for. nil for Run.
+	pointless func(ctx context.Context) bool
+
+	// last is the token of the tenure before. Its grant is over, also when the store
+	// still gives it to its owner: its release may be under way (rules 11 and 15).
 	last uint64
 }
 
@@ -107,10 +109,13 @@ func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, e
 	if s == nil && !j.Disabled {
 		panic("lease: Run without a store")
 	}
-	r := &runner{store: s, job: j.withDefaults(), named: j.Owner != "", f: f, events: &eventQueue{deliver: j.Events}, stop: func() {}}
+	if j.Slots > 0 {
+		s = slots{s, j.Slots}
+	}
+	r := &runner{store: s, job: j.withDefaults(), f: f, events: &eventQueue{deliver: j.Events}}
 	err := j.Validate()
 	if err == nil && !j.Disabled {
-		err = r.begin()
+		err = guarantees(s, j.Require)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("run under lease %q: %w", j.Name, err)
@@ -118,10 +123,16 @@ func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, e
 	return r, nil
 }
 
-func (r *runner) close() {
-	r.stop()
-	r.events.wait()
+// guarantees refuses a store that guarantees less than is required.
+func guarantees(s Store, required Guarantee) error {
+	var f Faults
+	if has := s.Guarantee(); has < required {
+		f.Add("Require", required, fmt.Sprintf("at most what the store guarantees, which is %v; use a store that is %v", has, required))
+	}
+	return f.Err()
 }
+
+func (r *runner) close() { r.events.wait() }
 
 // run is one tenure.
 func (r *runner) run(ctx context.Context) end {
@@ -148,8 +159,19 @@ func (r *runner) acquire(ctx, drain context.Context) (Grant, error) {
 	if waiting.Err() != nil {
 		return Grant{}, fmt.Errorf("acquire lease %q: %w", r.job.Name, context.Cause(waiting))
 	}
+	var look sync.WaitGroup
+	if r.pointless != nil {
+		look.Go(func() {
+			if r.pointless(waiting) {
+				cancel(errBegun)
+			}
+		})
+	}
 	a := acquisition{runner: r}
-	return a.acquire(waiting)
+	g, err := a.acquire(waiting)
+	cancel(nil)
+	look.Wait()
+	return g, err
 }
 
 // runJob runs f under g. The lease is given back in a deferred call, so that a

@@ -3,7 +3,9 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,7 +22,7 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: told.add},
 			func(ctx context.Context, g lease.Grant) error {
 				began = true
-				if g.Name != "x" || g.Owner != "a" || g.Token != 1 || g.TTL != ttl {
+				if g.Name != "x" || !strings.HasPrefix(g.Owner, "a/") || g.Token != 1 || g.TTL != ttl {
 					t.Errorf("grant %+v", g)
 				}
 				for range 10 {
@@ -34,7 +36,7 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 					if until := time.Until(g.Deadline()); until != g.Remaining() {
 						t.Errorf("the deadline is in %v, and %v remain", until, g.Remaining())
 					}
-					if h := isHeld(t, s, "x"); h.Owner != "a" || h.Token != 1 {
+					if h := isHeld(t, s, "x"); h.Owner != g.Owner || h.Token != 1 {
 						t.Errorf("held by %q with token %d", h.Owner, h.Token)
 					}
 				}
@@ -90,7 +92,9 @@ func TestRun_StoreIsCutOff(t *testing.T) {
 				sent = time.Now()
 				return call(ctx)
 			}
+			var owner string
 			err := lease.Run(bg, s, job, func(ctx context.Context, g lease.Grant) error {
+				owner = g.Owner
 				if got, want := g.Remaining(), lease.Shorter(ttl)-margin; got != want {
 					t.Errorf("begins with %v remaining, want %v", got, want)
 				}
@@ -111,7 +115,7 @@ func TestRun_StoreIsCutOff(t *testing.T) {
 				return nil
 			})
 			lostBecause(t, err, lease.ReasonExpired)
-			if want := `run under lease "x": lease "x" of owner "a" with token 1 is lost: expired`; err == nil || err.Error() != want {
+			if want := fmt.Sprintf("run under lease %q: lease %q of owner %q with token 1 is lost: expired", "x", "x", owner); err == nil || err.Error() != want {
 				t.Errorf("%v, want %s", err, want)
 			}
 			if got, want := stopped.Sub(sent), lease.Shorter(ttl)-margin; got != want {
@@ -274,7 +278,7 @@ func TestRun_RefusedRenewal(t *testing.T) {
 			return context.Cause(ctx)
 		})
 		l := lostBecause(t, err, lease.ReasonTaken)
-		if want := (lease.LostError{Name: "x", Owner: "a", Token: 1, Reason: lease.ReasonTaken, NewOwner: "b", NewToken: 2}); *l != want {
+		if want := (lease.LostError{Name: "x", Owner: kept.Owner, Token: 1, Reason: lease.ReasonTaken, NewOwner: "b", NewToken: 2}); *l != want {
 			t.Errorf("lost: %+v, want %+v", *l, want)
 		}
 		if d := time.Since(begun); d > ttl/3 {

@@ -23,12 +23,17 @@ func Every(d time.Duration) Schedule {
 }
 
 // Daily is the schedule of one time of day in zone. It comes once on each day, also
-// when the clocks there are changed.
+// when the clocks there are changed: a time that they leave out comes later by as much.
 func Daily(hour, minute int, zone *time.Location) Schedule {
 	return func(after time.Time) time.Time {
 		year, month, day := after.In(zone).Date()
 		for {
-			if at := time.Date(year, month, day, hour, minute, 0, 0, zone); at.After(after) {
+			at := time.Date(year, month, day, hour, minute, 0, 0, zone)
+			_, offset := at.Zone()
+			if early := time.Date(year, month, day, hour, minute, -offset, 0, time.UTC).Sub(at); early > 0 {
+				at = at.Add(early) // it was left out, and at is as much before the gap
+			}
+			if at.After(after) {
 				return at
 			}
 			day++

@@ -40,13 +40,28 @@ func TestSchedule(t *testing.T) {
 			t.Errorf("%s: %v after %s, want %s", c.name, got, c.after, c.want)
 		}
 	}
-	// Half past two comes twice on one day of the year, and not at all on another.
-	days, schedule := 0, lease.Daily(2, 30, berlin)
-	for slot := schedule(at("2026-01-01 00:00:00")); slot.Before(at("2027-01-01 00:00:00")); slot = schedule(slot) {
-		days++
-	}
-	if days != 365 {
-		t.Errorf("%d times in a year", days)
+}
+
+// On one day of the year half past two comes twice in Berlin, and midnight in Havana; on another
+// neither comes at all. The schedule has one time for each day, which is never before its time.
+func TestDaily_ClocksAreChanged(t *testing.T) {
+	for _, c := range []struct {
+		zone         string
+		hour, minute int
+	}{{"Europe/Berlin", 2, 30}, {"America/Havana", 0, 0}} {
+		zone, err := time.LoadLocation(c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		schedule := lease.Daily(c.hour, c.minute, zone)
+		slot := time.Date(2025, 12, 31, c.hour, c.minute, 0, 0, zone)
+		for day := 1; day <= 365; day++ {
+			slot = schedule(slot)
+			early := slot.Hour()*60+slot.Minute() < c.hour*60+c.minute
+			if slot.YearDay() != day || early {
+				t.Errorf("%v on day %d of the year, want %d:%02d or the first time behind a gap", slot, day, c.hour, c.minute)
+			}
+		}
 	}
 }
 

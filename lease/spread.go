@@ -58,8 +58,8 @@ func (s Shards) Validate() error {
 // as their weights say, within one. It returns nil when ctx ends and ErrClosed when the
 // store closes, after all of f have returned.
 //
-// f is called as by Run, with a context that ends when the shard goes to another
-// replica (*HandoverError), and job says how each lease is held. The leases are
+// f is called as by Run, with a context that ends when the shard goes to another replica
+// (*HandoverError, To is what the owners of that one begin with), and job says how each lease is held. The leases are
 // job.Name/shard/… and job.Name/replica/…, whose names nobody else may use. Owner,
 // NoWait and MaxWait have to be empty.
 //
@@ -92,6 +92,9 @@ func validateSpread(store Store, job Job, shards Shards) error {
 	}
 	if job.NoWait || job.MaxWait != 0 {
 		f.Add("MaxWait", job.MaxWait, "0, without NoWait: a replica waits for its shards")
+	}
+	if job.Slots != 0 {
+		f.Add("Slots", job.Slots, "0: a shard has one holder")
 	}
 	if _, ok := store.(Inspector); !ok && !job.Disabled {
 		f.Add("store", fmt.Sprintf("a %T", store), "a store that is a lease.Inspector")

@@ -3,6 +3,7 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -70,7 +71,7 @@ func TestSpread_TellsWhoIsNext(t *testing.T) {
 		replica := func(ctx context.Context) {
 			err := lease.Spread(ctx, s, lease.Job{Name: "x"}, lease.Shards{Names: lease.Numbered(4)}, func(ctx context.Context, shard string, g lease.Grant) error {
 				mu.Lock()
-				owners[g.Owner] = true
+				owners[path.Dir(g.Owner)] = true
 				mu.Unlock()
 				<-ctx.Done()
 				var to *lease.HandoverError

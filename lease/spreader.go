@@ -14,7 +14,7 @@ import (
 // plan says.
 type spreader struct {
 	store    Store
-	job      Job // of each shard; Owner is that of all leases of this replica
+	job      Job // of each shard; the owners of all leases of this replica begin with Owner
 	f        func(context.Context, string, Grant) error
 	shards   []string // sorted
 	presence string   // name of the lease that tells others of this replica

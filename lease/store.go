@@ -49,6 +49,27 @@ type Waiter interface {
 	AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error)
 }
 
+// MultiStore is a Store that grants several names in one step.
+type MultiStore interface {
+	// AcquireAll is Acquire for all names at once: either owner gets every one of them, with
+	// a grant and a token for each in the order of names, or nothing changes. What owner
+	// already holds is extended and keeps its token, so a call may be repeated after a lost
+	// answer. The *HeldError of a refusal is about the first name that another owner
+	// holds. At most MaxNames, each once.
+	//
+	// It does not wait: an owner that holds some names while it waits for others may wait
+	// for one that does the same. RunAll tries again when a name becomes free.
+	AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]Grant, error)
+}
+
+// Waiting is an owner who waits for a lease.
+type Waiting struct {
+	Owner string
+	// Waited is the time since its call came to the leader. It begins anew when the leader
+	// changes.
+	Waited time.Duration
+}
+
 // Notifier is a Store that is no Waiter, but may be notified when a name becomes
 // free. A waiting job polls such a store, and tries again at once after a
 // notification.

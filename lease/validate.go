@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 const (
 	MaxNameLen  = 255         // bytes, for names and owners
 	MaxToken    = 1<<53 - 1   // the largest integer a JSON number holds exactly (G2)
+	MaxNames    = 64          // of one AcquireAll
 	DefaultMin  = time.Second // default shortest ttl
 	DefaultMax  = 24 * time.Hour
 	ttlUnit     = time.Millisecond
@@ -67,6 +69,19 @@ func (f *Faults) Err() error {
 
 // Name checks a lease name.
 func (f *Faults) Name(name string) { f.identifier("name", name) }
+
+// Names checks the names of an AcquireAll.
+func (f *Faults) Names(names []string) {
+	if len(names) == 0 || len(names) > MaxNames {
+		f.Add("names", len(names), fmt.Sprintf("1 to %d names", MaxNames))
+		return
+	}
+	for i, name := range names {
+		if f.identifier("names", name); slices.Contains(names[:i], name) {
+			f.Add("names", name, "each name once")
+		}
+	}
+}
 
 // Owner checks an owner.
 func (f *Faults) Owner(owner string) { f.identifier("owner", owner) }
@@ -141,6 +156,15 @@ func (f *Faults) Data(data []byte) {
 func CheckAcquire(name, owner string, ttl time.Duration, l Limits) error {
 	var f Faults
 	f.Name(name)
+	f.Owner(owner)
+	f.TTL(ttl, l)
+	return f.Err()
+}
+
+// CheckAcquireAll checks the arguments of AcquireAll.
+func CheckAcquireAll(names []string, owner string, ttl time.Duration, l Limits) error {
+	var f Faults
+	f.Names(names)
 	f.Owner(owner)
 	f.TTL(ttl, l)
 	return f.Err()

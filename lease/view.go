@@ -28,6 +28,10 @@ type presence struct {
 	since time.Time // this replica saw it first
 }
 
+// replicaOf returns what the owners of all leases of one replica begin with: each has an end of
+// its own. It is never empty, as that of a free shard is.
+func replicaOf(owner string) string { return owner[:max(strings.LastIndexByte(owner, '/'), 1)] }
+
 func shardPrefix(name string) string { return name + "/shard/" }
 
 func presencePrefix(name string) string { return name + "/replica/" }
@@ -44,7 +48,7 @@ func presenceName(name string, shards []string, weight int, id string) string {
 // note takes in the record of a lease that is held.
 func (v *view) note(r Record, before map[string]presence) {
 	if shard, ok := strings.CutPrefix(r.Name, shardPrefix(v.name)); ok {
-		v.held[shard] = holding{r.Owner, r.Token}
+		v.held[shard] = holding{replicaOf(r.Owner), r.Token}
 		return
 	}
 	var list, id string
@@ -55,7 +59,7 @@ func (v *view) note(r Record, before map[string]presence) {
 	}
 	p, ok := before[r.Name]
 	if !ok || p.token != r.Token {
-		p = presence{replica{owner: r.Owner, weight: weight, token: r.Token}, list, time.Now()}
+		p = presence{replica{owner: replicaOf(r.Owner), weight: weight, token: r.Token}, list, time.Now()}
 	}
 	v.seen[r.Name] = p
 }

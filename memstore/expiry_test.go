@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/lease"
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"pgregory.net/rapid"
 )
 

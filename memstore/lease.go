@@ -21,9 +21,32 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 	defer s.finish(now)
 	r := s.take(name, owner, ttl, now)
 	if r.owner != owner {
-		return lease.Grant{}, &lease.HeldError{Name: name, Owner: r.owner, Token: r.token, Remaining: r.deadline - now}
+		return lease.Grant{}, r.held(now)
 	}
 	return anchor.Grant(name, owner, r.token, ttl, 0), nil
+}
+
+// AcquireAll implements lease.MultiStore.
+func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	if err := lease.CheckAcquireAll(names, owner, ttl, s.limits); err != nil {
+		return nil, err
+	}
+	anchor := lease.AnchorOn(s.holder)
+	now, err := s.begin(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("acquire leases %q: %w", names, err)
+	}
+	defer s.finish(now)
+	for _, name := range names {
+		if r := s.records[name]; r != nil && r.owner != "" && r.owner != owner {
+			return nil, r.held(now)
+		}
+	}
+	grants := make([]lease.Grant, len(names))
+	for i, name := range names {
+		grants[i] = anchor.Grant(name, owner, s.take(name, owner, ttl, now).token, ttl, 0)
+	}
+	return grants, nil
 }
 
 // Renew implements lease.Store. Only an extension to a longer ttl than the
@@ -85,6 +108,11 @@ func (s *Store) Break(ctx context.Context, name string) (lease.Record, error) {
 		return lease.Record{}, fmt.Errorf("break lease %q: %w", name, lease.ErrNotFound)
 	}
 	return outside(s.free(r, lease.EventBroken, now)), nil
+}
+
+// held is the refusal for others than the owner of r.
+func (r *record) held(now time.Duration) error {
+	return &lease.HeldError{Name: r.name, Owner: r.owner, Token: r.token, Remaining: r.deadline - now}
 }
 
 // take grants name to owner when it is free, extends it when owner has it, and

@@ -167,11 +167,24 @@ func (s *Store) exec(ctx context.Context, text string, args ...any) (r sql.Resul
 
 // token runs a change, and returns the token of the record if it was changed.
 func (s *Store) token(ctx context.Context, text string, args []any) (token int64, done bool, err error) {
+	err = s.session(ctx, func(in session) (err error) {
+		token, done, err = s.tokenIn(ctx, in, text, args)
+		return err
+	})
+	return token, done && err == nil, err
+}
+
+// tokenIn is token in a session that is there.
+func (s *Store) tokenIn(ctx context.Context, in session, text string, args []any) (token int64, done bool, err error) {
 	if !s.dialect.unnumbered {
-		done, err = s.row(ctx, text, args, &token)
+		err = s.query(ctx, in, text, args, func(scan func(to ...any) error) error {
+			done = true
+			return scan(&token)
+		})
 		return token, done, err
 	}
-	r, err := s.exec(ctx, text, args...)
+	text, args = inOrder(text, args)
+	r, err := in.ExecContext(ctx, text, args...)
 	if err != nil {
 		return 0, false, err
 	}
@@ -201,6 +214,13 @@ func (s *Store) session(ctx context.Context, do func(in session) error) error {
 	if alone {
 		return do(c)
 	}
+	return transaction(ctx, c, do)
+}
+
+// transaction calls do and commits what it did, unless that returns an error.
+func transaction(ctx context.Context, c interface {
+	BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error)
+}, do func(in session) error) error {
 	tx, err := c.BeginTx(ctx, nil)
 	if err != nil {
 		return before(err)

@@ -8,9 +8,11 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // G6: whether a statement may have been carried out follows from the error.
@@ -167,15 +169,17 @@ func TestStore_ContextEnds(t *testing.T) {
 }
 
 func TestStore_SlowStatement(t *testing.T) {
-	f := &fake{reply: func(sent context.Context, _ string, _ []driver.NamedValue) answer {
-		<-sent.Done()
-		return answer{err: sent.Err()}
-	}}
-	s := f.on(t, Postgres, Config{Timeout: time.Millisecond})
-	err := s.Release(bg, grantA)
-	if !errors.Is(err, lease.ErrUnknownOutcome) || !strings.Contains(err.Error(), "Config.Timeout") {
-		t.Errorf("release: error %v, want lease.ErrUnknownOutcome that names Config.Timeout", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{reply: func(sent context.Context, _ string, _ []driver.NamedValue) answer {
+			<-sent.Done()
+			return answer{err: sent.Err()}
+		}}
+		s := f.on(t, Postgres, Config{Timeout: time.Second})
+		err := s.Release(bg, grantA)
+		if !errors.Is(err, lease.ErrUnknownOutcome) || !strings.Contains(err.Error(), "Config.Timeout") {
+			t.Errorf("release: error %v, want lease.ErrUnknownOutcome that names Config.Timeout", err)
+		}
+	})
 }
 
 // Connections that died while they were idle are replaced.

@@ -101,9 +101,5 @@ func (c Config) table(d Dialect) (string, error) {
 	if err := c.Validate(); err != nil {
 		return "", err
 	}
-	schema, name, ok := strings.Cut(c.Table, ".")
-	if !ok {
-		return d.quote(schema), nil
-	}
-	return d.quote(schema) + "." + d.quote(name), nil
+	return d.table(c.Table), nil
 }

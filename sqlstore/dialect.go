@@ -41,6 +41,24 @@ func (d Dialect) Schema(table string) (string, error) {
 	return d.statements(t).schema + ";\n", nil
 }
 
+// ClusterSchema is Schema for the table that Config.Cluster needs with the same name.
+func (d Dialect) ClusterSchema(table string) (string, error) {
+	c := Config{Table: table}.withDefaults()
+	if _, err := c.table(d); err != nil {
+		return "", err
+	}
+	return d.clusterStatements(d.table(c.Table+clusterSuffix)).schema + ";\n", nil
+}
+
+// table quotes "name" or "schema.name".
+func (d Dialect) table(name string) string {
+	schema, name, ok := strings.Cut(name, ".")
+	if !ok {
+		return d.quote(schema)
+	}
+	return d.quote(schema) + "." + d.quote(name)
+}
+
 // between is Dialect.prefix where names are ordered by the byte. No name is longer
 // than the end, nor has a larger rune.
 func between(prefix string) []any {

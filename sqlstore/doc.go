@@ -50,7 +50,10 @@
 // Every time is the database's, read after the row was locked. Each operation is one
 // statement, or one batch that the server runs to its end by itself, so a process
 // that freezes leaves no row locked; on MySQL that takes a session that commits by
-// itself. A row stays when its lease is released, since it carries the token; one
-// that is free, and whose data nobody needs, may be deleted. docs/SQL.md has the
-// details for each database.
+// itself. AcquireAll is the exception: a transaction with one such statement for each
+// name, whose rows stay locked until the connection of a frozen process ends.
+//
+// A row stays when its lease is released, since it carries the token; one that is
+// free, and whose data nobody needs, may be deleted. docs/SQL.md has the details for
+// each database.
 package sqlstore

@@ -17,7 +17,7 @@ var MySQL = Dialect{
 	quote: func(s string) string { return "`" + s + "`" },
 	words: words{
 		// Bytes have no collation: neither case nor trailing spaces are ignored.
-		text: "varbinary(255)", integer: "bigint", bytes: "mediumblob",
+		text: "varbinary(255)", integer: "bigint", bytes: "mediumblob", long: "mediumblob",
 		create: "CREATE TABLE IF NOT EXISTS {leases}", options: " ENGINE=InnoDB",
 		clock: mysqlClock, now: mysqlClock,
 		// An UPDATE returns no rows. It returns what LAST_INSERT_ID was given, and 0 if

@@ -16,7 +16,7 @@ var Postgres = Dialect{
 	name:  "postgres",
 	quote: func(s string) string { return `"` + s + `"` },
 	words: words{
-		text: `text COLLATE "C"`, integer: "bigint", bytes: "bytea",
+		text: `text COLLATE "C"`, integer: "bigint", bytes: "bytea", long: "text",
 		// The free half of every page lets a row be updated in place (HOT): no index
 		// covers a column that changes.
 		create: "CREATE TABLE IF NOT EXISTS {leases}", options: " WITH (fillfactor = 50)",

@@ -21,7 +21,7 @@ var SQLite = Dialect{
 	name:  "sqlite",
 	quote: func(s string) string { return `"` + s + `"` },
 	words: words{
-		text: "TEXT COLLATE BINARY", integer: "INTEGER", bytes: "BLOB", create: "CREATE TABLE IF NOT EXISTS {leases}",
+		text: "TEXT COLLATE BINARY", integer: "INTEGER", bytes: "BLOB", long: "TEXT", create: "CREATE TABLE IF NOT EXISTS {leases}",
 		clock: sqliteClock, now: sqliteClock, end: "\nRETURNING token",
 		nobody: "''", once: " ON CONFLICT (name) DO NOTHING", within: "name >= ?1 AND name < ?2",
 		server: "SELECT 'SQLite ' || sqlite_version(), 'serializable'",

@@ -21,7 +21,7 @@ var SQLServer = Dialect{
 		// 255 bytes of UTF-8 are at most 255 units of UTF-16. The collation compares
 		// units. That trailing spaces do not count in a comparison matters to no name and
 		// no owner, which have none.
-		text: "nvarchar(255) COLLATE Latin1_General_100_BIN2", integer: "bigint", bytes: "varbinary(max)",
+		text: "nvarchar(255) COLLATE Latin1_General_100_BIN2", integer: "bigint", bytes: "varbinary(max)", long: "nvarchar(max)",
 		create: "IF OBJECT_ID(N'{leases}', N'U') IS NULL\nCREATE TABLE {leases}",
 		clock:  sqlserverClock, lock: sqlserverLock, now: "@now",
 		from: "OUTPUT inserted.token\n", end: ";\nCOMMIT TRANSACTION",
@@ -77,7 +77,7 @@ func judgeSQLServer(err error) verdict {
 	switch e.SQLErrorNumber() {
 	case 1205, 1222, 3960, 3961: // dead-lock, lock time-out, changed under a snapshot
 		return repeat
-	case 2601, 2627, 2714, 1913: // duplicate key, table, index
+	case 2601, 2627, 2714, 1913, 219: // duplicate key, table, index, type of a table
 		return exists
 	}
 	if strings.Contains(err.Error(), "could not serialize access") { // Babelfish has no number for it

@@ -35,6 +35,7 @@ type statements struct {
 type words struct {
 	// Types of columns. Names and owners are compared byte by byte.
 	text, integer, bytes string
+	long                 string // a text of any length, compared with nothing
 	// create begins the definition of a table that may be there, options end it.
 	create, options string
 
@@ -129,17 +130,7 @@ ORDER BY name`
 
 // statements returns the texts for a table.
 func (d Dialect) statements(table string) statements {
-	w := d.words
-	column := func(kind string) string { return fmt.Sprintf("%-*s", len(w.text), kind) }
-	text := func(s, strength string) string {
-		s = strings.NewReplacer(
-			"{text}", w.text, "{integer}", column(w.integer), "{bytes}", column(w.bytes), "{create}", w.create, "{options}", w.options,
-			"{lock}", w.lock, "{now}", w.now, "{from}", w.from, "{end}", w.end, "{told}", w.told,
-			"{nobody}", w.nobody, "{once}", w.once, "{within}", w.within,
-		).Replace(s)
-		s = strings.NewReplacer(d.parameters("{strength}", strength, "{clock}", w.clock, "{leases}", table)...).Replace(s)
-		return strings.TrimSpace(s)
-	}
+	w, text := d.words, func(s, strength string) string { return d.text(s, table, "{strength}", strength) }
 	const owner, others = "UPDATE", "NO KEY UPDATE" // FOR UPDATE alone waits for a check
 	return statements{
 		schema: text(schemaText, ""), probe: text(probeText, ""),
@@ -148,6 +139,19 @@ func (d Dialect) statements(table string) statements {
 		release: text(releaseText, others), put: text(putText, others), shorten: text(shortenText, others),
 		check: text(w.check, ""),
 	}
+}
+
+// text fills in the words of the database in s, the name of the table and more pairs.
+func (d Dialect) text(s, table string, pairs ...string) string {
+	w := d.words
+	column := func(kind string) string { return fmt.Sprintf("%-*s", len(w.text), kind) }
+	s = strings.NewReplacer(
+		"{text}", w.text, "{long}", column(w.long), "{integer}", column(w.integer), "{bytes}", column(w.bytes), "{create}", w.create, "{options}", w.options,
+		"{lock}", w.lock, "{now}", w.now, "{from}", w.from, "{end}", w.end, "{told}", w.told,
+		"{nobody}", w.nobody, "{once}", w.once, "{within}", w.within,
+	).Replace(s)
+	s = strings.NewReplacer(d.parameters(append(pairs, "{clock}", w.clock, "{leases}", table)...)...).Replace(s)
+	return strings.TrimSpace(s)
 }
 
 // parameters adds to pairs those of the arguments with what stands for them.
@@ -159,6 +163,7 @@ func (d Dialect) parameters(pairs ...string) []string {
 	}{
 		{"name", 1, "text"}, {"owner", 2, "text"}, {"token", 3, "bigint"},
 		{"ttl", 4, "bigint"}, {"length", 5, "bigint"}, {"data", 4, "bytea"}, {"by", 5, "bigint"},
+		{"value", 2, "text"}, {"version", 3, "bigint"},
 	} {
 		pairs = append(pairs, "{"+p.name+"}", d.parameter(p.position, p.kind))
 	}

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write the golden files")
 func TestDialect_StatementsAreTheGoldenOnes(t *testing.T) {
 	for _, d := range Dialects() {
 		t.Run(d.String(), func(t *testing.T) {
-			got := written(statementsOf(t, d, Config{Table: "app.leases"}))
+			got := written(statementsOf(t, d, Config{Table: "app.leases"})) + written(d.clusterStatements(d.table("app.leases"+clusterSuffix)))
 			path := filepath.Join("testdata", d.String()+".sql")
 			if *update {
 				if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
@@ -47,7 +47,7 @@ func statementsOf(t testing.TB, d Dialect, c Config) statements {
 }
 
 // written returns all statements with their names.
-func written(s statements) string {
+func written(s any) string {
 	var b strings.Builder
 	v := reflect.ValueOf(s)
 	for i := range v.NumField() {

@@ -23,9 +23,10 @@ type Store struct {
 }
 
 var (
-	_ lease.Store     = (*Store)(nil)
-	_ lease.Inspector = (*Store)(nil)
-	_ lease.DataStore = (*Store)(nil)
+	_ lease.Store      = (*Store)(nil)
+	_ lease.Inspector  = (*Store)(nil)
+	_ lease.DataStore  = (*Store)(nil)
+	_ lease.MultiStore = (*Store)(nil)
 )
 
 // Open returns a Store on the default table of db. See Config.Open.
@@ -48,15 +49,7 @@ func (s *Store) Migrate(ctx context.Context) error {
 	if s.probe(ctx) == nil {
 		return nil
 	}
-	c := &call{Store: s}
-	err := c.retry(ctx, reads, func(ctx context.Context) error {
-		_, err := s.exec(ctx, s.text.schema)
-		if err != nil && s.dialect.judge(err) == exists {
-			return nil // somebody else was faster
-		}
-		return err
-	})
-	if err != nil {
+	if err := s.create(ctx, s.text.schema); err != nil {
 		return fmt.Errorf("create the table of leases: %w", err)
 	}
 	if err := s.probe(ctx); err != nil {
@@ -64,6 +57,17 @@ func (s *Store) Migrate(ctx context.Context) error {
 			"or bring it to the shape that Store.Schema prints: %w", s.config.Table, s.lacking(ctx), err)
 	}
 	return nil
+}
+
+// create runs the schema of a table.
+func (s *Store) create(ctx context.Context, schema string) error {
+	return (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
+		_, err := s.exec(ctx, schema)
+		if err != nil && s.dialect.judge(err) == exists {
+			return nil // somebody else was faster
+		}
+		return err
+	})
 }
 
 // lacking says which columns the table does not have, for an error.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Config says where a Mux listens and how patient it is.
@@ -16,8 +18,11 @@ type Config struct {
 	Network Network
 	// Addr is "host:port"; port 0 takes any free one.
 	Addr string
-	// Insecure allows an address of TCP that is not loopback. There is no
-	// encryption: set it only where everybody who reaches the port is trusted.
+	// Credentials encrypt all connections, and prove who is at their ends. Without
+	// them everybody who reaches the port is taken for a member.
+	Credentials secure.Credentials
+	// Insecure allows an address of TCP that is not loopback without Credentials. Set
+	// it only where everybody who reaches the port is trusted.
 	Insecure bool
 	// Logger defaults to none.
 	Logger hclog.Logger
@@ -34,6 +39,9 @@ func (c Config) withDefaults() Config {
 	if c.Network == nil {
 		c.Network = TCP()
 	}
+	if c.Credentials != nil {
+		c.Network = encrypted{c.Network, c.Credentials}
+	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
@@ -49,9 +57,9 @@ func (c Config) withDefaults() Config {
 // Validate reports all faults of c at once. Zero values are no faults.
 func (c Config) Validate() error {
 	var errs []error
-	if host, _, err := net.SplitHostPort(c.Addr); err != nil {
+	if _, _, err := net.SplitHostPort(c.Addr); err != nil {
 		errs = append(errs, fmt.Errorf("transport Addr is %q, want host:port: %w", c.Addr, err))
-	} else if !c.Insecure && c.real() && !loopback(host) {
+	} else if c.open() && !secure.Loopback(c.Addr) {
 		errs = append(errs, insecureError(c.Addr))
 	}
 	if c.HelloTimeout < 0 {
@@ -63,21 +71,13 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// real reports whether c's network is one that other machines may reach.
-func (c Config) real() bool { return c.Network == nil || c.Network == TCP() }
-
-// loopback reports whether host can be reached from this machine only. A name
-// other than localhost is taken as public: what it resolves to may change.
-func loopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
+// open reports whether everybody would be let in who reaches c's address.
+func (c Config) open() bool {
+	return c.Credentials == nil && !c.Insecure && (c.Network == nil || c.Network == TCP())
 }
 
 func insecureError(addr string) error {
-	return fmt.Errorf("transport Addr is %q, which other machines can reach without encryption: "+
+	return fmt.Errorf("transport Addr is %q, which other machines can reach without encryption: set Secret (\"raftlease secret\" prints one), "+
 		"listen on a loopback address such as 127.0.0.1, or set Insecure if the network is trusted", addr)
 }
 
@@ -91,9 +91,13 @@ func bind(c Config) (net.Listener, error) {
 		return nil, fmt.Errorf("listen on %q: %w", c.Addr, err)
 	}
 	// localhost is whatever the machine's resolver says it is.
-	if a, ok := ln.Addr().(*net.TCPAddr); ok && !c.Insecure && !a.IP.IsLoopback() {
-		ln.Close()
-		return nil, insecureError(a.String())
+	if a, ok := ln.Addr().(*net.TCPAddr); ok && c.Credentials == nil && !a.IP.IsLoopback() {
+		if !c.Insecure {
+			ln.Close()
+			return nil, insecureError(a.String())
+		}
+		// A secret may have been meant, and come from a variable that is not set.
+		c.Logger.Warn("there is no secret: whoever reaches this address can do everything, and read and change what is sent", "addr", a)
 	}
 	return ln, nil
 }

@@ -1,17 +1,22 @@
 package transport
 
 import (
-	"fmt"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // peeked is a connection whose first byte was read already.
 type peeked struct {
 	net.Conn
 	first []byte
+	peer  secure.Peer
 }
+
+// Peer returns who is at the other end.
+func (c *peeked) Peer() secure.Peer { return c.peer }
 
 // Read implements net.Conn.
 func (c *peeked) Read(b []byte) (int, error) {
@@ -21,59 +26,6 @@ func (c *peeked) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	return c.Conn.Read(b)
-}
-
-// First bytes of raft's messages (raft net_transport.go), and the largest message
-// accepted: raft itself has no limit. A full append is 16 entries of some 64 KiB;
-// a snapshot is as large as the state.
-const (
-	installSnapshot = 2
-	maxMessage      = 64 << 20
-)
-
-// inbound is a raft connection that another node opened. raft reads from it
-// without any deadline, and reads on for as long as something comes.
-type inbound struct {
-	net.Conn
-	idle  time.Duration // longest silence between messages
-	stall time.Duration // and within one
-	ended func()
-
-	// Of the message under way: every message is answered before the next one.
-	size    int
-	limited bool
-}
-
-// Read implements net.Conn. Silence for too long ends the connection; the other
-// side opens a new one before it needs it (outbound).
-func (c *inbound) Read(b []byte) (int, error) {
-	patience := c.idle
-	if c.size > 0 {
-		patience = c.stall
-	}
-	c.SetReadDeadline(time.Now().Add(patience))
-	n, err := c.Conn.Read(b)
-	if c.size == 0 && n > 0 {
-		c.limited = b[0] != installSnapshot
-	}
-	c.size += n
-	if c.limited && c.size > maxMessage {
-		return 0, fmt.Errorf("raft message from %s is longer than %d bytes", c.RemoteAddr(), maxMessage)
-	}
-	return n, err
-}
-
-// Write implements net.Conn.
-func (c *inbound) Write(b []byte) (int, error) {
-	c.size = 0
-	c.SetWriteDeadline(time.Now().Add(c.stall))
-	return c.Conn.Write(b)
-}
-
-// Close implements net.Conn. It is the last thing that raft does with c.
-func (c *inbound) Close() error {
-	defer c.ended()
-	return c.Conn.Close()
 }
 
 // outbound is a raft connection that this node opened. raft keeps such

@@ -8,7 +8,8 @@
 // and no goroutine behind. Every byte goes through a Network, so that a
 // simulation over transport/memnet runs the same code as TCP.
 //
-// It does not promise secrecy and does not prove identity: without TLS anybody
-// who reaches the port and knows the cluster id can speak as a member. That is
-// why Listen accepts only loopback addresses unless Insecure is set.
+// With Credentials all of it is encrypted, and only a proven member reaches raft and the
+// link. Which member that is, it says itself: the handshake has the ids of both. Without
+// Credentials anybody who reaches the port can speak as a member. That is why Listen
+// accepts only loopback addresses then, unless Insecure is set.
 package transport

@@ -37,7 +37,8 @@ const (
 	RefusedVersion    Refusal = 5 // it speaks another version of the handshake
 	RefusedHello      Refusal = 6 // it could not make sense of the greeting
 	RefusedNotSpoken  Refusal = 7 // what answers there is no raftlease node; never sent
-	firstUnusedNumber Refusal = 8
+	RefusedStranger   Refusal = 8 // the dialler has not proved to be a member
+	firstUnusedNumber Refusal = 9
 )
 
 // HandshakeError says that the process at Addr refused a member's connection.

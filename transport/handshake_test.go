@@ -112,7 +112,7 @@ func TestReply_RoundTrip(t *testing.T) {
 		{RefusedNode, long + "cut", long},
 		{RefusedNode, long[1:] + "é", long[1:]}, // not half a letter
 		{firstUnusedNumber + 9, "news", "news"},
-		{firstUnusedNumber + 9, "", "refusal 17"},
+		{firstUnusedNumber + 9, "", "refusal 18"},
 	} {
 		r := bytes.NewReader(append(appendReply(nil, c.why, c.reason), "raft"...))
 		why, reason, err := readReply(r)

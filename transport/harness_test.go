@@ -51,6 +51,9 @@ func join(t testing.TB, m *Mux, id string, address func(string) (string, bool)) 
 // SetLimit sets the number of unanswered calls on a connection.
 func (l *Link) SetLimit(n int) { l.limit = n }
 
+// TakeAnyRequest lets a request be as large as an answer, to fill what lies between.
+func (l *Link) TakeAnyRequest() { l.largest = maxFrame }
+
 // connect opens a connection to m whose reads and writes end.
 func connect(t testing.TB, m *Mux) net.Conn {
 	t.Helper()

@@ -18,10 +18,11 @@ type LinkConfig struct {
 	// Address returns where a member is to be dialled, by its id; false when
 	// that is not known yet.
 	Address func(id string) (addr string, ok bool)
-	// Handle answers a call of the member from. It runs on a goroutine of its own
-	// and has to return soon after ctx has ended: when the caller gave up, when
+	// Handle deals with a call of the member from, on a goroutine of its own, and calls
+	// answer once. That may be after it has returned, so that a long wait needs no
+	// goroutine, and has to be soon after ctx has ended: when the caller gave up, when
 	// the connection broke, and at Close.
-	Handle func(ctx context.Context, from string, request []byte) []byte
+	Handle func(ctx context.Context, from string, request []byte, answer func([]byte))
 	// Logger defaults to none.
 	Logger hclog.Logger
 }
@@ -43,6 +44,7 @@ type Link struct {
 	wg      sync.WaitGroup // Add only under mu while open, or within one of its goroutines
 	calls   sync.Pool      // of *linkCall
 	limit   int            // maxCalls, except in tests
+	largest int            // maxRequest, except in tests
 
 	mu     sync.Mutex
 	closed bool
@@ -66,7 +68,7 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	l := &Link{mux: m, cfg: cfg, limit: maxCalls, peers: map[linkPeer]*linkDial{}, conns: map[*linkConn]struct{}{}}
+	l := &Link{mux: m, cfg: cfg, limit: maxCalls, largest: maxRequest, peers: map[linkPeer]*linkDial{}, conns: map[*linkConn]struct{}{}}
 	l.calls.New = func() any { return &linkCall{done: make(chan linkAnswer, 1)} }
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.service = &service{cfg.Cluster, cfg.ID, l.accept, l.Close}

@@ -19,8 +19,8 @@ type linkAnswer struct {
 
 // call sends request and waits for the answer, or for ctx.
 func (c *linkConn) call(ctx context.Context, request []byte) ([]byte, error) {
-	if len(request) > maxFrame {
-		return nil, notSentError{fmt.Errorf("request of %d bytes, want at most %d", len(request), maxFrame)}
+	if len(request) > c.link.largest {
+		return nil, notSentError{fmt.Errorf("request of %d bytes, want at most %d", len(request), c.link.largest)}
 	}
 	call := c.link.calls.Get().(*linkCall)
 	id, err := c.send(ctx, call, request)

@@ -31,6 +31,8 @@ const (
 	// maxFrame is the largest payload. It has to pass within the time that a
 	// silent member is allowed.
 	maxFrame = 4 << 20
+	// maxRequest is the largest one: an operation with the data of a lease.
+	maxRequest = 128 << 10
 	// maxQueued is the number of bytes that wait to be written, above which a
 	// caller or a handler waits before it adds a frame.
 	maxQueued = 1 << 20
@@ -96,6 +98,9 @@ func (c *linkConn) run(ended func()) {
 	c.fail(err)
 	c.mu.Unlock()
 	<-written
+	if errors.Is(err, errFrame) {
+		c.link.mux.refused(c.conn, c.peer, err)
+	}
 	c.link.cfg.Logger.Debug("link ended", "node", c.peer, "addr", c.conn.RemoteAddr(), "err", c.err)
 	ended()
 	c.link.mu.Lock()
@@ -207,8 +212,8 @@ func (c *linkConn) read() error {
 			return err
 		}
 		size, kind, id := binary.BigEndian.Uint32(head[:]), head[4], binary.BigEndian.Uint64(head[5:])
-		if size > maxFrame {
-			return fmt.Errorf("frame of %d bytes, want at most %d", size, maxFrame)
+		if most := c.longest(kind); size > most {
+			return fmt.Errorf("%w: frame of kind %d with %d bytes, want at most %d", errFrame, kind, size, most)
 		}
 		payload := make([]byte, size)
 		if _, err := io.ReadFull(r, payload); err != nil {
@@ -218,6 +223,20 @@ func (c *linkConn) read() error {
 			return err
 		}
 	}
+}
+
+// errFrame marks what no member sends.
+var errFrame = errors.New("not a member's message")
+
+// longest returns how long a frame of this kind may be that comes here.
+func (c *linkConn) longest(kind byte) uint32 {
+	switch {
+	case (kind == frameRequest || kind == frameCancel) && c.running != nil: // a withdrawn request is a cancellation
+		return uint32(c.link.largest)
+	case (kind == frameAnswer || kind == frameFailed) && c.calls != nil:
+		return maxFrame
+	}
+	return 0
 }
 
 // take acts on a frame.
@@ -244,7 +263,7 @@ func (c *linkConn) take(kind byte, id uint64, payload []byte) error {
 		c.bye = true
 		return errBye
 	default:
-		return fmt.Errorf("unexpected frame of kind %d", kind)
+		return fmt.Errorf("%w: unexpected frame of kind %d", errFrame, kind)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
@@ -59,7 +60,7 @@ func faults(t *testing.T, seed uint64) (o outcomes) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return m, transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: "b", Handle: func(ctx context.Context, _ string, request []byte) []byte {
+		return m, transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: "b", Handle: handler(func(ctx context.Context, _ string, request []byte) []byte {
 			mu.Lock()
 			handled[binary.BigEndian.Uint64(request)]++
 			mu.Unlock()
@@ -68,7 +69,7 @@ func faults(t *testing.T, seed uint64) (o outcomes) {
 			case <-time.After(upTo(50 * time.Millisecond)):
 			}
 			return request[:8]
-		}})
+		}).handle})
 	}
 	m, b := open()
 

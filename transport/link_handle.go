@@ -16,9 +16,11 @@ func (c *linkConn) begin(id uint64, request []byte) error {
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
 	c.running[id] = cancel
-	c.link.wg.Go(func() {
+	c.link.wg.Add(1)
+	go c.link.cfg.Handle(ctx, c.peer, request, func(answer []byte) {
+		defer c.link.wg.Done()
 		defer cancel()
-		c.finish(id, c.link.cfg.Handle(ctx, c.peer, request))
+		c.finish(id, answer)
 	})
 	return nil
 }

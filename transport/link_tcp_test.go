@@ -28,7 +28,7 @@ func linked(t testing.TB, h handler) *transport.Link {
 		}
 		t.Cleanup(func() { m.Close() })
 		addrs[i] = m.Addr().String()
-		links[i] = transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: id, Handle: h,
+		links[i] = transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: id, Handle: h.handle,
 			Address: func(string) (string, bool) { return addrs[1], true }})
 	}
 	return links[0]

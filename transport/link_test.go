@@ -17,8 +17,13 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// handler is LinkConfig.Handle.
-type handler = func(ctx context.Context, from string, request []byte) []byte
+// handler answers before it returns.
+type handler func(ctx context.Context, from string, request []byte) []byte
+
+// handle is LinkConfig.Handle.
+func (h handler) handle(ctx context.Context, from string, request []byte, answer func([]byte)) {
+	answer(h(ctx, from, request))
+}
 
 // member listens as the host id in a network and handles calls. It closes with
 // the test.
@@ -28,8 +33,9 @@ func member(t testing.TB, n *memnet.Network, id string, h handler) (*transport.M
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: id, Handle: h,
+	l := transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: id, Handle: h.handle,
 		Address: func(id string) (string, bool) { return id + ":1", id != "unknown" }})
+	l.TakeAnyRequest()
 	t.Cleanup(func() {
 		if err := errors.Join(l.Close(), m.Close()); err != nil {
 			t.Errorf("close %s: %v", id, err)

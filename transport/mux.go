@@ -1,10 +1,15 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Mux is one listening port that tells the connections of raft, of the members'
@@ -15,11 +20,22 @@ type Mux struct {
 	http *queue
 	wg   sync.WaitGroup
 
+	clients  *intake.Conns // that speak HTTP
+	members  *intake.Conns
+	refusals intake.Refusals
+
 	mu       sync.Mutex
 	closed   bool
 	services map[byte]*service // by first byte; none while the node is in no cluster
 	unknown  []net.Conn        // have not said what they are, the oldest first
 }
+
+// How many connections may be open at a time. A client has one for all its calls, which
+// takes some 20 kB, and a member less than ten.
+const (
+	maxClients = 4096
+	maxMembers = 512
+)
 
 // service takes the members' connections of one protocol.
 type service struct {
@@ -42,7 +58,8 @@ func Listen(cfg Config) (*Mux, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{}}
+	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
+		clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
 	m.wg.Go(m.accept)
 	return m, nil
 }
@@ -53,6 +70,9 @@ func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 // HTTP returns the listener of the connections that are not a member's. Closing
 // it refuses them and leaves the members alone.
 func (m *Mux) HTTP() net.Listener { return m.http }
+
+// Clients returns how many connections speak HTTP, and how many may.
+func (m *Mux) Clients() (open, most int) { return m.clients.Len(), m.clients.Max() }
 
 // Close gives the port back, closes the Raft, the Link and the connections that
 // have not said what they are, and waits for its goroutines. HTTP connections that were
@@ -143,34 +163,63 @@ func (m *Mux) known(conn net.Conn) bool {
 	return false
 }
 
-// sort reads what conn is and hands it on.
-func (m *Mux) sort(conn net.Conn) {
-	conn.SetDeadline(time.Now().Add(m.cfg.HelloTimeout))
+// Dial connects to another node as this one does, with its credentials.
+func (m *Mux) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return m.cfg.Network.Dial(ctx, addr)
+}
+
+// newcomer is a connection that has not said what it is.
+type newcomer struct {
+	net.Conn          // to talk over
+	raw      net.Conn // as it was accepted
+	peer     secure.Peer
+}
+
+// sort finds out who calls and for what, and hands the connection on.
+func (m *Mux) sort(raw net.Conn) {
+	raw.SetDeadline(time.Now().Add(m.cfg.HelloTimeout))
+	// Without credentials everybody is trusted who reaches the port.
+	n := newcomer{Conn: raw, raw: raw, peer: secure.Peer{Role: secure.Member}}
+	if m.cfg.Credentials != nil {
+		c, err := m.cfg.Credentials.Accept(raw)
+		if err != nil {
+			m.turnAway(raw, err)
+			return
+		}
+		n.Conn, n.peer = c, c.Peer()
+	}
 	var first [1]byte
-	if _, err := conn.Read(first[:]); err != nil {
-		m.known(conn)
-		conn.Close()
+	if _, err := n.Read(first[:]); err != nil {
+		m.known(raw)
+		n.Close()
 		return
 	}
-	if first[0] == raftMagic || first[0] == linkMagic {
-		m.greet(conn, first[0])
-		return
-	}
-	conn.SetDeadline(time.Time{})
-	if m.known(conn) {
-		m.http.put(&peeked{Conn: conn, first: first[:]})
+	switch {
+	case first[0] == raftMagic, first[0] == linkMagic:
+		m.greet(n, first[0])
+	case first[0] == tlsMagic && m.cfg.Credentials == nil:
+		m.part(raw, []byte(httpRefusal("This node does not encrypt: it was started without a secret.")))
+	default:
+		n.SetDeadline(time.Time{})
+		if !m.known(raw) {
+			n.Close() // raw is closed already; what lies over it has to hear of that
+			return
+		}
+		m.http.put(&peeked{Conn: m.clients.Add(n.Conn, hostOf(raw)), first: first[:], peer: n.peer})
 	}
 }
 
 // greet reads the rest of a hello, answers it, and gives an accepted connection
 // to its service.
-func (m *Mux) greet(conn net.Conn, first byte) {
+func (m *Mux) greet(conn newcomer, first byte) {
 	h, err := readHello(conn)
 	m.mu.Lock()
 	s := m.services[first]
 	m.mu.Unlock()
 	why, reason := RefusedNotFormed, "not in a cluster yet"
 	switch {
+	case conn.peer.Role != secure.Member:
+		why, reason = RefusedStranger, "this node talks to members, not to "+strings.TrimSpace(conn.peer.Role.Noun()+" "+conn.peer.Doubt)
 	case errors.Is(err, errVersion):
 		why, reason = RefusedVersion, err.Error()
 	case err != nil:
@@ -180,7 +229,7 @@ func (m *Mux) greet(conn net.Conn, first byte) {
 	}
 	// Off the list before the answer: whoever was accepted must not be closed as
 	// one that keeps silent.
-	if !m.known(conn) {
+	if !m.known(conn.raw) {
 		conn.Close()
 		return
 	}
@@ -193,7 +242,23 @@ func (m *Mux) greet(conn net.Conn, first byte) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	s.accept(conn, h.from)
+	s.accept(m.members.Add(conn.Conn, ""), h.from) // from where says nothing: anybody could name anyone
+}
+
+// hostOf returns where a connection comes from, without its port.
+func hostOf(conn net.Conn) string {
+	host, _, err := net.SplitHostPort(conn.RemoteAddr().String())
+	if err != nil {
+		return conn.RemoteAddr().String()
+	}
+	return host
+}
+
+// refused tells that a connection said what no member says, and was closed for it.
+func (m *Mux) refused(conn net.Conn, from string, err error) {
+	if m.refusals.News(conn.RemoteAddr()) {
+		m.cfg.Logger.Warn("refused what came as a member's message, and closed the connection", "addr", conn.RemoteAddr(), "server", from, "err", err)
+	}
 }
 
 // serve makes m accept the connections that begin with first; false after Close.

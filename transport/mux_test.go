@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 func TestMux_BothProtocolsOnOnePort(t *testing.T) {
@@ -203,7 +205,11 @@ func TestListen_Errors(t *testing.T) {
 		}
 	})
 	t.Run("Insecure allows it", func(t *testing.T) {
-		listen(t, Config{Addr: "0.0.0.0:0", Insecure: true})
+		var log strings.Builder
+		listen(t, Config{Addr: "0.0.0.0:0", Insecure: true, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})})
+		if !strings.Contains(log.String(), "[WARN]  there is no secret") {
+			t.Errorf("the log does not warn of it: %s", &log)
+		}
 	})
 	t.Run("localhost is allowed", func(t *testing.T) { listen(t, Config{Addr: "localhost:0"}) })
 	t.Run("all faults at once", func(t *testing.T) {

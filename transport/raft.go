@@ -1,10 +1,15 @@
 package transport
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/intake"
 )
 
 // RaftConfig says who this node is to the others.
@@ -14,6 +19,11 @@ type RaftConfig struct {
 	// Address returns where a member is to be dialled, by its id; false when
 	// that is not known yet.
 	Address func(id string) (addr string, ok bool)
+
+	// Promised returns the highest term that this server knows of, and Confirm that of
+	// another one, which it asks. Nil to believe every term.
+	Promised func() uint64
+	Confirm  func(ctx context.Context, id string) (promised uint64, err error)
 
 	// Timeout bounds a dial, and one message with its answer. Defaults to 2 s.
 	Timeout time.Duration
@@ -42,7 +52,7 @@ func (c RaftConfig) withDefaults() RaftConfig {
 	return c
 }
 
-// Raft is the raft.Transport of a node: hashicorp's, with three differences that
+// Raft is the raft.Transport of a node: hashicorp's, with four differences that
 // leases rest on.
 //
 //   - There is no fast path for heartbeats. hashicorp's handles them beside
@@ -52,12 +62,21 @@ func (c RaftConfig) withDefaults() RaftConfig {
 //     replication after a refused append (upstream issue 612); packed entries
 //     make up for it.
 //   - A connection opens with a handshake over cluster and node ids.
+//   - What comes is read and checked here (inbound). hashicorp's takes messages of any
+//     length, and raft believes them.
 //
 // The embedded transport's other methods (pre-vote) are raft's own.
 type Raft struct {
 	*raft.NetworkTransport
-	streams *streams
+	mux      *Mux
+	streams  *streams
+	received chan raft.RPC
+	arriving *intake.Bytes
+	led      atomic.Uint64 // the last term in which this server led
 }
+
+// maxArriving is above what all members send at a time, in bytes.
+const maxArriving = 32 << 20
 
 // NewRaft makes m accept raft connections for the node cfg.ID of cfg.Cluster.
 // There is one for each Mux. Closing it makes m refuse them again; closing m
@@ -65,7 +84,7 @@ type Raft struct {
 func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 	cfg = cfg.withDefaults()
 	s := newStreams(m.cfg.Network, cfg)
-	r := &Raft{streams: s, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	r := &Raft{mux: m, streams: s, received: make(chan raft.RPC), arriving: intake.NewBytes(maxArriving), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   s,
 		Logger:                  cfg.Logger,
 		Stream:                  s,
@@ -74,12 +93,36 @@ func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 		Timeout:                 cfg.Timeout,
 		MsgpackUseNewTimeFormat: true,
 	})}
-	v := &service{cfg.Cluster, cfg.ID, s.accept, r.Close}
+	v := &service{cfg.Cluster, cfg.ID, r.accept, r.Close}
 	s.left = func() { m.leave(raftMagic, v) }
 	if !m.serve(raftMagic, v) {
 		r.Close()
 	}
 	return r
+}
+
+// accept serves a connection that another member opened.
+func (r *Raft) accept(conn net.Conn, from string) {
+	defer conn.Close()
+	if !r.streams.enter(conn) {
+		return
+	}
+	defer r.streams.inbound.Done()
+	defer r.streams.forget(conn)
+	cfg := r.streams.cfg
+	in := &inbound{Conn: conn, from: from, to: r, idle: cfg.IdleTimeout, stall: stallFactor * cfg.Timeout}
+	if err := in.serve(); err != nil {
+		r.mux.refused(conn, from, err)
+	}
+}
+
+// Consumer implements raft.Transport.
+func (r *Raft) Consumer() <-chan raft.RPC { return r.received }
+
+// AppendEntries implements raft.Transport.
+func (r *Raft) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	r.led.Store(q.Term)
+	return r.NetworkTransport.AppendEntries(id, at, q, a)
 }
 
 // Close ends all raft connections, also those on which an answer is still to
@@ -90,9 +133,6 @@ func (r *Raft) Close() error {
 	r.streams.end()
 	return err
 }
-
-// SetHeartbeatHandler implements raft.Transport. It leaves the fast path unused.
-func (*Raft) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // EncodePeer implements raft.Transport. What raft stores and sends is the plain
 // address.

@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// streams is the raft.StreamLayer of a Raft. Dial needs to know who is meant, and
+// streams is the raft.StreamLayer of a Raft, for the connections that it opens: nothing
+// comes from Accept. Dial needs to know who is meant, and
 // raft only tells it an address, so streams is also the address provider and puts
 // both into one: "id@host:port".
 type streams struct {
@@ -36,29 +37,15 @@ func newStreams(network Network, cfg RaftConfig) *streams {
 	}
 }
 
-// stallFactor times Timeout is how long the other side may pause within a
-// message. Without a limit raft's main loop would wait in the middle of a snapshot
-// for a leader that is cut off.
-const stallFactor = 5
-
-// accept hands a connection that shook hands to raft, or closes it.
-func (s *streams) accept(conn net.Conn, _ string) {
-	in := &inbound{
-		Conn: conn, idle: s.cfg.IdleTimeout, stall: stallFactor * s.cfg.Timeout,
-		ended: sync.OnceFunc(func() { s.forget(conn); s.inbound.Done() }),
-	}
+// enter notes a connection, whose inbound.Done has to follow; false after end.
+func (s *streams) enter(conn net.Conn) bool {
 	s.mu.Lock()
-	closed := s.closed
-	if !closed {
+	defer s.mu.Unlock()
+	if !s.closed {
 		s.inbound.Add(1)
 		s.open[conn] = struct{}{}
 	}
-	s.mu.Unlock()
-	if closed {
-		conn.Close()
-		return
-	}
-	s.put(in)
+	return !s.closed
 }
 
 func (s *streams) forget(conn net.Conn) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // broken is a registry in which some calls do something else.
@@ -41,18 +43,19 @@ func (b *broken) Swap(ctx context.Context, from, to cluster.Record) error {
 	return b.Registry.Swap(ctx, from, to)
 }
 
-func (b *broken) Find(ctx context.Context, port string) ([]string, error) {
+func (b *broken) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
 	if b.find != nil {
-		return b.find(port), nil
+		_, port, err := net.SplitHostPort(self.Address)
+		return b.find(port), err
 	}
-	return b.Registry.Find(ctx, port)
+	return b.Registry.Find(ctx, self)
 }
 
-func (b *broken) Place(ctx context.Context, dir string) (string, error) {
+func (b *broken) Place(ctx context.Context, self cluster.Replica) (string, error) {
 	if b.place != nil {
 		return b.place(), nil
 	}
-	return b.Registry.Place(ctx, dir)
+	return b.Registry.Place(ctx, self)
 }
 
 func (b *broken) Gone(ctx context.Context, place string) (bool, error) {
@@ -60,8 +63,8 @@ func (b *broken) Gone(ctx context.Context, place string) (bool, error) {
 	return gone || b.gone, err
 }
 
-func (b *broken) Leaving(ctx context.Context, dir string) (bool, error) {
-	leaving, err := b.Registry.Leaving(ctx, dir)
+func (b *broken) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
+	leaving, err := b.Registry.Leaving(ctx, self)
 	return leaving || b.leaving, err
 }
 

@@ -27,8 +27,7 @@ import (
 const patience = 30 * time.Second
 
 // Run runs each case as a subtest of t. open returns the registry of a new cluster as
-// two or more of its replicas see it, each at a place of its own and with its disk in
-// the directory dir.
+// two or more of its replicas see it, each with a disk of its own in the directory dir.
 func Run(t *testing.T, dir string, open func(t testing.TB) []cluster.Registry) {
 	t.Helper()
 	for _, c := range cases {

@@ -100,7 +100,8 @@ func (p *Place) change(f func()) {
 }
 
 // Find implements cluster.Registry.
-func (p *Place) Find(ctx context.Context, port string) ([]string, error) {
+func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
+	_, port, _ := net.SplitHostPort(self.Address)
 	return ask(ctx, p, "find replicas", func() (addresses []string, err error) {
 		for _, other := range p.memory.places {
 			if !other.ended {
@@ -130,8 +131,8 @@ func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
 	return err
 }
 
-// Place implements cluster.Registry. It has one disk, whatever the directory.
-func (p *Place) Place(ctx context.Context, _ string) (string, error) {
+// Place implements cluster.Registry. It has one disk, whoever asks.
+func (p *Place) Place(ctx context.Context, _ cluster.Replica) (string, error) {
 	return ask(ctx, p, "name the place", func() (string, error) { return p.name, nil })
 }
 
@@ -147,7 +148,7 @@ func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
 }
 
 // Leaving implements cluster.Registry.
-func (p *Place) Leaving(ctx context.Context, _ string) (bool, error) {
+func (p *Place) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
 	return ask(ctx, p, "ask whether the replica is leaving", func() (bool, error) { return p.leaving, nil })
 }
 

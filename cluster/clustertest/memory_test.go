@@ -88,8 +88,8 @@ func TestMemory_ASwapThatIsUnderWayMayArriveLater(t *testing.T) {
 func TestMemory_PlacesComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory(1)
-		a, b := m.Start("a"), m.Start("b")
-		place, _ := a.Place(bg, "/data")
+		a, b, self := m.Start("a"), m.Start("b"), cluster.Replica{Address: "a:1"}
+		place, _ := a.Place(bg, self)
 		gone := func(want bool) {
 			t.Helper()
 			if got, err := b.Gone(bg, place); got != want || err != nil {
@@ -98,13 +98,13 @@ func TestMemory_PlacesComeAndGo(t *testing.T) {
 		}
 		leaving := func(want bool) {
 			t.Helper()
-			if got, err := a.Leaving(bg, "/data"); got != want || err != nil {
+			if got, err := a.Leaving(bg, self); got != want || err != nil {
 				t.Errorf("leaving %v, error %v, want %v", got, err, want)
 			}
 		}
 		found := func(want ...string) {
 			t.Helper()
-			if got, err := b.Find(bg, "1"); !slices.Equal(got, want) || err != nil {
+			if got, err := b.Find(bg, self); !slices.Equal(got, want) || err != nil {
 				t.Errorf("found %q, error %v, want %q", got, err, want)
 			}
 		}
@@ -117,7 +117,7 @@ func TestMemory_PlacesComeAndGo(t *testing.T) {
 		a.End()
 		gone(true)
 		found("b:1")
-		if again, _ := m.Start("a").Place(bg, "/data"); again == place {
+		if again, _ := m.Start("a").Place(bg, self); again == place {
 			t.Errorf("a new disk is at the place %q of a lost one", place)
 		}
 		if _, err := b.Gone(bg, "nowhere"); err == nil {

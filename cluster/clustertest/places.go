@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -14,14 +15,14 @@ func callsEndWithTheirContext(e *env) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	r := e.replica(0)
-	place := call(e, "name the place", e.place(r))
+	self, place := e.self(0, "7400"), call(e, "name the place", e.place(0))
 	for name, do := range map[string]func(ctx context.Context) error{
-		"Find":    func(ctx context.Context) error { _, err := r.Find(ctx, "7400"); return err },
+		"Find":    func(ctx context.Context) error { _, err := r.Find(ctx, self); return err },
 		"Load":    func(ctx context.Context) error { _, err := r.Load(ctx); return err },
 		"Swap":    func(ctx context.Context) error { return r.Swap(ctx, cluster.Record{}, formed("a")) },
-		"Place":   func(ctx context.Context) error { _, err := r.Place(ctx, e.dir); return err },
+		"Place":   func(ctx context.Context) error { _, err := r.Place(ctx, self); return err },
 		"Gone":    func(ctx context.Context) error { _, err := r.Gone(ctx, place); return err },
-		"Leaving": func(ctx context.Context) error { _, err := r.Leaving(ctx, e.dir); return err },
+		"Leaving": func(ctx context.Context) error { _, err := r.Leaving(ctx, self); return err },
 	} {
 		begun := time.Now()
 		if err := do(ended); !errors.Is(err, context.Canceled) {
@@ -33,21 +34,26 @@ func callsEndWithTheirContext(e *env) {
 	}
 }
 
-func (e *env) place(r cluster.Registry) func(ctx context.Context) (string, error) {
-	return func(ctx context.Context) (string, error) { return r.Place(ctx, e.dir) }
+// self is what a replica tells of itself that is reached at port.
+func (e *env) self(i int, port string) cluster.Replica {
+	return cluster.Replica{Node: fmt.Sprint("node ", i), Server: fmt.Sprint("server", i), Dir: e.dir, Address: fmt.Sprintf("10.0.0.%d:%s", i+1, port)}
+}
+
+func (e *env) place(i int) func(ctx context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) { return e.replicas[i].Place(ctx, e.self(i, "7400")) }
 }
 
 func placesAreKept(e *env) {
 	var places []string
-	for i, r := range e.replicas {
-		place := call(e, "name the place", e.place(r))
+	for i := range e.replicas {
+		place := call(e, "name the place", e.place(i))
 		if place == "" || slices.Contains(places, place) {
 			e.Errorf("replica %d is at place %q, want one of its own; others are at %q", i, place, places)
 		}
 		places = append(places, place)
 	}
-	for i, r := range e.replicas {
-		if again := call(e, "name the place", e.place(r)); again != places[i] {
+	for i := range e.replicas {
+		if again := call(e, "name the place", e.place(i)); again != places[i] {
 			e.Errorf("replica %d is at place %q, and was at %q", i, again, places[i])
 		}
 	}
@@ -55,29 +61,34 @@ func placesAreKept(e *env) {
 
 func runningReplicaStays(e *env) {
 	for i, r := range e.replicas {
-		place := call(e, "name the place", e.place(r))
+		place := call(e, "name the place", e.place(i))
 		for j, other := range e.replicas {
 			if call(e, "ask for a place", func(ctx context.Context) (bool, error) { return other.Gone(ctx, place) }) {
 				e.Errorf("replica %d runs at place %q, and replica %d is told that it is gone", i, place, j)
 			}
 		}
-		if call(e, "ask whether it is leaving", func(ctx context.Context) (bool, error) { return r.Leaving(ctx, e.dir) }) {
+		if call(e, "ask whether it is leaving", func(ctx context.Context) (bool, error) { return r.Leaving(ctx, e.self(i, "7400")) }) {
 			e.Errorf("replica %d is told that it is leaving", i)
 		}
 	}
 }
 
 func replicasAreFound(e *env) {
-	for _, port := range []string{"7400", "80"} {
-		for i, r := range e.replicas {
-			found := call(e, "find replicas", func(ctx context.Context) ([]string, error) { return r.Find(ctx, port) })
-			if len(found) < len(e.replicas) {
-				e.Errorf("replica %d finds %q, want all %d replicas", i, found, len(e.replicas))
-			}
-			for _, address := range found {
-				if host, p, err := net.SplitHostPort(address); err != nil || host == "" || p != port {
-					e.Errorf("replica %d finds %q, want host:%s", i, address, port)
-				}
+	const port = "80"
+	find := func(i int) []string {
+		return call(e, "find replicas", func(ctx context.Context) ([]string, error) { return e.replicas[i].Find(ctx, e.self(i, port)) })
+	}
+	for i := range e.replicas {
+		find(i) // a registry may know only those that have asked
+	}
+	for i := range e.replicas {
+		found := find(i)
+		if len(found) < len(e.replicas) {
+			e.Errorf("replica %d finds %q, want all %d replicas", i, found, len(e.replicas))
+		}
+		for _, address := range found {
+			if host, p, err := net.SplitHostPort(address); err != nil || host == "" || p != port {
+				e.Errorf("replica %d finds %q, want host:%s", i, address, port)
 			}
 		}
 	}

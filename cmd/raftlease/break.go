@@ -14,20 +14,22 @@ import (
 
 func (c *cli) breakCommand() *cobra.Command {
 	var yes bool
+	var token uint64
 	cmd := &cobra.Command{
-		Use:   "break NAME --yes",
+		Use:   "break NAME --yes [--token TOKEN]",
 		Short: "End a grant that its holder does not give back",
 		Long: `Ends the live grant of the lease NAME, whoever holds it, so that others can acquire
 it at once. The holder goes on believing in it until it renews or its deadline
 passes: until then two may be at work, unless the resource compares tokens. For a
-holder that is known to be dead, when its ttl is too long to wait for.`,
-		Example: "  raftlease get nightly-report\n  raftlease cluster break nightly-report --yes",
+holder that is known to be dead, when its ttl is too long to wait for. With --token
+only that grant is ended: exit code 74 when the lease has another holder by then.`,
+		Example: "  raftlease get nightly-report\n  raftlease cluster break nightly-report --token 4119 --yes",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
 			if !yes {
 				return usageError{errors.New("two holders may be at work after a break; say --yes if the present one is known to be dead")}
 			}
-			was, err := to.Break(ctx, args[0])
+			was, err := to.BreakGrant(ctx, args[0], token)
 			if err != nil {
 				return err
 			}
@@ -37,5 +39,6 @@ holder that is known to be dead, when its ttl is too long to wait for.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do it")
+	cmd.Flags().Uint64Var(&token, "token", 0, "end only the grant with this token (default: whichever is live)")
 	return cmd
 }

@@ -8,33 +8,49 @@ import (
 // What is mistyped is named as it was typed, with what may have been meant.
 func TestCommand_Typos(t *testing.T) {
 	for want, args := range map[string][]string{
-		`"relese"; did you mean release?`:        {"relese", "x"},
-		`"statsu"; did you mean status?`:         {"cluster", "statsu"},
-		"--onwer; did you mean --owner?":         {"acquire", "x", "--onwer", "y"},
-		"--wait and --no-wait: want one of":      {"run", "x", "--wait", "1s", "--no-wait", "--", "true"},
-		"--data and --file: want one of":         {"put", "x", "--data", "y", "--file", "z"},
-		"--owner is \"\"":                        {"release", "x", "--token", "1"},
-		"--token is 0":                           {"release", "x", "--owner", "a"},
-		"--ttl is 0s":                            {"acquire", "x", "--owner", "a", "--ttl", "0s"},
-		"--conflict-exit-code is 256, want 0 to": {"run", "x", "--conflict-exit-code", "256", "--", "true"},
+		`"relese"; did you mean release?`:           {"relese", "x"},
+		`"statsu"; did you mean status?`:            {"cluster", "statsu"},
+		`"statsu"; did you mean status?; there are`: {"help", "cluster", "statsu"},
+		`"bahs"; did you mean bash?`:                {"completion", "bahs"},
+		"--onwer; did you mean --owner?":            {"acquire", "x", "--onwer", "y"},
+		"--wait and --no-wait: want one of":         {"run", "x", "--wait", "1s", "--no-wait", "--", "true"},
+		"--data and --file: want one of":            {"put", "x", "--data", "y", "--file", "z"},
+		"--owner is \"\"":                           {"release", "x", "--token", "1"},
+		"--token is 0":                              {"release", "x", "--owner", "a"},
+		"--ttl is 0s":                               {"acquire", "x", "--owner", "a", "--ttl", "0s"},
+		"--conflict-exit-code is 256, want 0 to":    {"run", "x", "--conflict-exit-code", "256", "--", "true"},
+		"--slots and --once: want one of":           {"run", "x", "--slots", "2", "--once", "1h", "--", "true"},
+		"--slots is -1, want 0 to 1000":             {"run", "x", "--slots", "-1", "--", "true"},
 	} {
 		command(t, nil, args...).want(t, exitUsage, want)
 	}
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	command(t, env, "acquire", "x", "--owner", "a", "--ttl", "1h").want(t, exitDone)
-	command(t, env, "release", "x", "--owner", "a", "--token", "2").want(t, exitLost, `now held by "a" with token 1`)
-	command(t, env, "release", "x", "--owner", "b", "--token", "1").want(t, exitLost)
-	command(t, env, "release", "y", "--owner", "a", "--token", "1").want(t, exitLost)
-	command(t, env, "release", "x", "--owner", "a", "--token", "1").want(t, exitDone)
-	command(t, env, "release", "x", "--owner", "a", "--token", "1").want(t, exitLost)
+	token := acquire(t, env, "x", "a")
+	command(t, env, "release", "x", "--owner", "a", "--token", "2").want(t, exitLost, `now held by "a" with token `+token)
+	command(t, env, "release", "x", "--owner", "b", "--token", token).want(t, exitLost)
+	command(t, env, "release", "y", "--owner", "a", "--token", token).want(t, exitLost)
+	command(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitDone)
+	command(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitLost)
+}
+
+// A mistyped id is no success.
+func TestCommand_RemoveAStranger(t *testing.T) {
+	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
+	command(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is no member`, "cluster status")
+	command(t, env, "cluster", "remove", "a").want(t, exitUsage, "not the last voter")
 }
 
 func TestCommand_Completion(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	command(t, env, "acquire", "reports/nightly", "--owner", "host-1", "--ttl", "1h").want(t, exitDone)
+	command(t, env, "acquire", "orders/shard/07", "--owner", "host-1", "--ttl", "1h").want(t, exitDone)
+	inLine(t, env, "reports/nightly", "host-2")
 	for want, args := range map[string][]string{
 		"reports/nightly": {"get", "rep"},
 		"host-1":          {"release", "reports/nightly", "--owner", ""},
+		"host-2":          {"run", "reports/nightly", "--owner", ""},
+		"host-2\n:":       {"handover", "reports/nightly", "--to", ""},
+		"orders\n":        {"run", "--shards", "or"},
 		"a\n":             {"cluster", "transfer", ""},
 		"json":            {"ls", "--output", ""},
 		"debug":           {"node", "--log-level", ""},
@@ -47,8 +63,7 @@ func TestCommand_Completion(t *testing.T) {
 
 func TestCommand_GetRaw(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	command(t, env, "acquire", "x", "--owner", "a", "--ttl", "1h").want(t, exitDone)
-	command(t, env, "put", "x", "--owner", "a", "--token", "1", "--data", "row\t7\n\x00").want(t, exitDone)
+	command(t, env, "put", "x", "--owner", "a", "--token", acquire(t, env, "x", "a"), "--data", "row\t7\n\x00").want(t, exitDone)
 	if got := command(t, env, "get", "x", "--raw").want(t, exitDone).out; got != "row\t7\n\x00" {
 		t.Errorf("got %q", got)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +21,7 @@ func (c *cli) clusterCommand() *cobra.Command {
 		Args: cobra.ArbitraryArgs,
 		RunE: c.onlyCommands,
 	}
-	cmd.AddCommand(c.statusCommand(), c.removeCommand(), c.transferCommand(), c.breakCommand())
+	cmd.AddCommand(c.statusCommand(), c.healthCommand(), c.removeCommand(), c.goneCommand(), c.transferCommand(), c.breakCommand(), c.recoverCommand())
 	return cmd
 }
 
@@ -29,15 +30,26 @@ func (c *cli) removeCommand() *cobra.Command {
 		Use:   "remove ID",
 		Short: "Take a member out of the cluster",
 		Long: `Takes the node ID out of the cluster; it stops. Leases that it owns keep their
-promise until their ttl. Removing one that is no member is no error.`,
+promise until their ttl.`,
 		Example: "  raftlease cluster remove d",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+			now, err := to.Status(ctx, "")
+			if err != nil {
+				return err
+			}
+			var ids []string
+			for _, m := range now.Members {
+				ids = append(ids, m.ID, m.Server)
+			}
+			if !slices.Contains(ids, args[0]) {
+				return plainError{fmt.Errorf("%q is no member of the cluster; see who is: raftlease cluster status", args[0])}
+			}
 			if err := to.RemoveMember(ctx, args[0]); err != nil {
 				return err
 			}
 			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is no member of the cluster.\n", line(args[0]))
+				fmt.Fprintf(w, "%s is no member of the cluster any more.\n", line(args[0]))
 			})
 		}),
 	}
@@ -47,7 +59,7 @@ func (c *cli) transferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [ID]",
 		Short: "Hand leadership to another member",
-		Long: `Hands leadership to the voter ID, or to the first one that answers. No holder of a
+		Long: `Hands leadership to the voter ID, or to the first one that follows. No holder of a
 lease notices.`,
 		Example: "  raftlease cluster transfer\n  raftlease cluster transfer b",
 		Args:    cobra.MaximumNArgs(1),

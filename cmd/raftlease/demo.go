@@ -13,6 +13,7 @@ import (
 
 func (c *cli) demoCommand() *cobra.Command {
 	var once, lines bool
+	page := "127.0.0.1:0"
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Watch three nodes pass a job on through a crash, a freeze and a cut",
@@ -21,7 +22,8 @@ worker beside it, and one job that ticks while its lease is held. Then the leade
 which holds the lease, is killed; the next holder is frozen for longer than its
 lease; and the one after that is cut off the network. Two more workers share a lease
 on a SQL table: its holder is frozen at the same time, for comparison. What happens
-is told with times and tokens, and every promise is checked.
+is told with times and tokens, and every promise is checked. A status page shows the
+same live: open the address that is printed first.
 
 With --once it ends by itself, after about half a minute, with exit code 0 only if
 every promise held. Otherwise it goes on ticking until Ctrl-C. Nothing is left
@@ -30,8 +32,13 @@ behind.`,
   raftlease demo --once --json | jq -r 'select(.event == "verdict").text'`,
 		Args: cobra.NoArgs,
 		RunE: c.does(func(ctx context.Context, _ *cobra.Command, _ []string) error {
-			err := demo.Run(ctx, demo.Config{
-				Once: once, JSON: lines || c.output == "json", Color: c.colored(), Out: c.out, Attributes: supervise.Attributes(),
+			ln, err := listenHTTP(page)
+			if err != nil {
+				return err
+			}
+			defer ln.Close()
+			err = demo.Run(ctx, demo.Config{
+				Page: ln, Once: once, JSON: lines || c.output == "json", Color: c.colored(), Out: c.out, Attributes: supervise.Attributes(),
 			})
 			if err != nil {
 				return plainError{err}
@@ -40,6 +47,7 @@ behind.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "end after the verdict")
+	cmd.Flags().StringVar(&page, "http", page, "host:port of the status page; port 0 takes a free one")
 	cmd.Flags().BoolVar(&lines, "json", false, "JSON lines, as with -o json")
 	return cmd
 }

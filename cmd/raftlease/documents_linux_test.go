@@ -13,6 +13,7 @@ import (
 
 var (
 	commands = regexp.MustCompile("(?ms)^```(sh|console|ini|cron)\n(.*?)^```$")
+	unit     = regexp.MustCompile(`\]\(\.\./(deploy/[^)]*\.service)\)`) // that a page links to
 	inline   = regexp.MustCompile("`raftlease ([a-z][^`]*)`")
 
 	// elsewhere are commands that a page has besides: the demo (TestCommand_Demo), one
@@ -26,6 +27,13 @@ var (
 func TestDocuments_CommandsWork(t *testing.T) {
 	found := 0
 	for path, text := range pages(t) {
+		text = unit.ReplaceAllStringFunc(text, func(link string) string {
+			file, err := os.ReadFile("../../" + unit.FindStringSubmatch(link)[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			return "\n```ini\n" + string(file) + "```\n"
+		})
 		var blocks [][]string
 		for _, m := range commands.FindAllStringSubmatch(text, -1) {
 			if !elsewhere.MatchString(m[2]) {

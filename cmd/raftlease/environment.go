@@ -26,12 +26,13 @@ func variable(flags *pflag.FlagSet, names ...string) {
 }
 
 // fromEnvironment sets the flags of cmd that were not given from variables. An
-// empty variable is none.
+// empty variable is none. Of a cluster and a table the one that was given is meant.
 func (c *cli) fromEnvironment(cmd *cobra.Command) error {
+	where := cmd.Flags().Changed("addr") || cmd.Flags().Changed("store")
 	var errs []error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		names := f.Annotations[annotated]
-		if len(names) == 0 || f.Changed {
+		if len(names) == 0 || f.Changed || where && (f.Name == "addr" || f.Name == "store") {
 			return
 		}
 		value, ok := c.env(names[0])
@@ -66,8 +67,15 @@ func (c *cli) inWordsOfFlags(cmd *cobra.Command, err error) error {
 func (c *cli) inWords(cmd *cobra.Command, field string) string {
 	name, part, _ := strings.Cut(field, "[")
 	name = strings.ToLower(name)
-	if name == "addrs" {
+	switch {
+	case name == "addrs":
 		name, part = "addr", ""
+	case name == "secret" && c.secretFile != "":
+		name = "secret-file"
+	case name == "secret":
+		return "variable " + secretVariable
+	case name == "tls":
+		return "--tls-…"
 	}
 	if part != "" {
 		part = " " + strings.TrimSuffix(part, "]")

@@ -23,6 +23,7 @@ const (
 	exitUnknown     = 70
 	exitLost        = 74
 	exitHeld        = 75
+	exitDenied      = 77
 	exitTooLong     = 124
 	exitNotRunnable = 126
 	exitNotFound    = 127
@@ -59,6 +60,8 @@ func exitCode(err error) int {
 		return coded.code
 	case errors.Is(err, lease.ErrUnknownOutcome):
 		return exitUnknown
+	case errors.Is(err, lease.ErrDenied):
+		return exitDenied
 	case errors.Is(err, errInterrupted):
 		return exitFailed
 	case errors.Is(err, lease.ErrHeld):
@@ -109,6 +112,8 @@ func errorJSON(err error) map[string]any {
 	return v
 }
 
+const tableAdvice = "The database has to be up and to have the table; where it is missing: raftlease sql create --store …"
+
 func (c *cli) advice(cmd *cobra.Command, err error) string {
 	where := " --addr " + strings.Join(c.addrs, ",")
 	if c.store != "" {
@@ -117,6 +122,8 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 	switch exitCode(err) {
 	case exitUsage:
 		return fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")
+	case exitDenied:
+		return "Nothing was done. Take another secret or certificate, or let the rules allow it: raftlease auth check --help"
 	case exitHeld:
 		return "Wait for it with --wait 1m, or try again later."
 	case exitLost:
@@ -128,10 +135,14 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 		return "It may have been done. To repeat the same command is safe."
 	case exitUnavailable:
 		if c.store != "" {
-			return "Nothing was done. The database has to be up and to have the table; where it is missing: raftlease sql create" + where
+			return "Nothing was done. " + tableAdvice
+		}
+		if errors.Is(err, errNotYet) {
+			return "It begins by itself."
 		}
 		if cmd.Name() == "status" {
-			return "It takes a majority of the nodes: start those that are down. Their logs say what they wait for."
+			return "It takes a majority of the nodes, and a moment after their start. If it stays so, start those that are down; " +
+				"their logs say what they wait for."
 		}
 		return "Nothing was done. It takes a majority of the nodes; see which are up: raftlease cluster status" + where
 	}

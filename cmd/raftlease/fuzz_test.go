@@ -1,29 +1,29 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/raftlease/raftlease"
 )
 
-// A cluster that is taken is shown as what would be taken again.
+// No error about --cluster shows a password, and what is taken is a cluster.
 func FuzzCluster(f *testing.F) {
-	for _, text := range []string{"founders:127.0.0.1:1,127.0.0.1:2", "", "alone", "founders:", "founders: a:1 , b:2,", "kube:x"} {
+	for _, text := range []string{
+		"founders:127.0.0.1:1,127.0.0.1:2", "", "alone", "founders:", "founders: a:1 , b:2,", "kube:x", "sqlite:x.db#x", "sqlite:#x", "x#",
+		"postgres://u:hunter2@h/d#x", "postgres://u:hunter2@h/d", "mysql://u:#hunter2@h/d", "postgres:/u:hunter2@h", "oracle://u:hunter2@h#x",
+	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		var first, second raftlease.Cluster
-		if (clusterFlag{&first}).Set(text) != nil {
+		in, record, err := clusterAt(text)
+		if err != nil {
+			if strings.Contains(text, "hunter2@") && strings.Count(text, "hunter2") == 1 && strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("%q: the password is in %q", text, err)
+			}
 			return
 		}
-		shown := clusterFlag{&first}.String()
-		if err := (clusterFlag{&second}).Set(shown); err != nil {
-			t.Fatalf("%q is shown as %q, which is refused: %v", text, shown, err)
-		}
-		if first.Alone() != second.Alone() || !slices.Equal(first.Founders(), second.Founders()) {
-			t.Errorf("%q is %v, and then %v", text, first, second)
+		defer record.Close()
+		if in.Registry() == nil && !in.Alone() && len(in.Founders()) == 0 {
+			t.Errorf("%q is no cluster", text)
 		}
 	})
 }

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,7 +25,10 @@ who has to be waiting for it, in one commit with the release. The holder hears o
 it with its next renewal; a program under "raftlease run" is stopped by SIGTERM.
 
 Nothing is taken from a holder that does not finish. Exit code 70 means that it
-has not within --wait: it was asked, and may still do so.`,
+has not within --wait: it was asked, and may still do so.
+
+"raftlease waiters NAME" shows who waits. The begin of an owner up to a / is enough,
+such as the host.`,
 		Example: "  raftlease handover nightly-report --to replica-b",
 		Args:    cobra.ExactArgs(1),
 		RunE: asks(c, c.connect, &wait, func(ctx context.Context, cluster *client.Client, args []string) error {
@@ -31,6 +36,10 @@ has not within --wait: it was asked, and may still do so.`,
 				var f lease.Faults
 				f.Add("wait", wait, "more than 0, such as 1m")
 				return f.Err()
+			}
+			to, err := fullOwner(ctx, cluster, args[0], to)
+			if err != nil {
+				return err
 			}
 			token, err := cluster.Handover(ctx, args[0], to)
 			if err != nil {
@@ -44,4 +53,26 @@ has not within --wait: it was asked, and may still do so.`,
 	cmd.Flags().StringVar(&to, "to", "", "the owner that is to have it, one of those who wait for it")
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long the holder may take to finish")
 	return cmd
+}
+
+// fullOwner returns the first who waits for the lease name, or has it, and whose name is begin or
+// goes on with a / behind it. Without one it is begin itself, which the cluster refuses.
+func fullOwner(ctx context.Context, cluster *client.Client, name, begin string) (string, error) {
+	if err := lease.CheckHandover(name, begin); err != nil {
+		return "", err
+	}
+	waiting, err := cluster.Waiters(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	r, err := cluster.Get(ctx, name)
+	if err != nil && !errors.Is(err, lease.ErrNotFound) {
+		return "", err
+	}
+	for _, w := range append(waiting, lease.Waiting{Owner: r.Owner}) { // who has it got it by the same command
+		if strings.HasPrefix(w.Owner+"/", begin+"/") {
+			return w.Owner, nil
+		}
+	}
+	return begin, nil
 }

@@ -1,11 +1,19 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // health says how many voters may fail, by what one member knows of the others.
@@ -14,6 +22,41 @@ type health struct {
 	VotersUp  int `json:"votersUp"`
 	MayFail   int `json:"mayFail"`             // more voters, and leases go on
 	MustStart int `json:"mustStart,omitempty"` // voters, before leases go on
+}
+
+// errNotYet is that of a cluster which follows one that was lost.
+var errNotYet = fmt.Errorf("%w: nothing can be granted yet", lease.ErrUnavailable)
+
+func (c *cli) healthCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "health",
+		Short: "Tell by the exit code whether the cluster is well",
+		Long: `Asks the members as "cluster status" does, and prints one line. Exit code 0 means that
+leases are granted and at least one more voter may fail, 1 that none may, and 69 that
+nothing can be granted. A cluster of one voter is well while that one serves.`,
+		Example: "  raftlease cluster health || notify-oncall",
+		Args:    cobra.NoArgs,
+		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, _ []string) error {
+			s := askAll(ctx, to, c.addrs)
+			if len(s.status) == 0 {
+				return fmt.Errorf("%w: no member answers: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(s.errs))...))
+			}
+			best := s.best()
+			h := healthOf(best)
+			if err := c.show(h, func(w io.Writer) { fmt.Fprintln(w, headline(best)) }); err != nil {
+				return err
+			}
+			switch {
+			case best.Leader != "" && best.Waiting != "":
+				return errNotYet
+			case best.Leader == "" || h.MustStart > 0:
+				return fmt.Errorf("%w: nothing can be granted", lease.ErrUnavailable)
+			case h.MayFail == 0 && h.Voters > 1:
+				return plainError{errors.New("no more voter may fail")}
+			}
+			return nil
+		}),
+	}
 }
 
 func healthOf(s client.Status) health {
@@ -45,6 +88,8 @@ func headline(s client.Status) string {
 		text += fmt.Sprintf("no lease is granted or renewed until %s more %s", number(h.MustStart), isOrAre(h.MustStart))
 	case s.Leader == "":
 		text += "they have no leader yet"
+	case s.Waiting != "":
+		text += line(s.Waiting)
 	case h.MayFail == 0:
 		text += "none may fail"
 	default:

@@ -18,6 +18,8 @@ func TestHealth(t *testing.T) {
 	}
 	leaderless := members(3, 0, 0, 0)
 	leaderless.Leader = ""
+	after := members(1, 0) // a cluster that was lost
+	after.Waiting = "nothing is granted for another 30s"
 	for _, c := range []struct {
 		of   client.Status
 		want health
@@ -33,6 +35,7 @@ func TestHealth(t *testing.T) {
 		{members(5, 0, 9, 9, 9, 9), health{5, 1, 0, 2},
 			"1 of 5 voters is up: no lease is granted or renewed until 2 more are; b is missing for 9m, c is missing for 9m, d is missing for 9m, e is missing for 9m"},
 		{leaderless, health{3, 3, 1, 0}, "3 of 3 voters are up: they have no leader yet"},
+		{after, health{1, 1, 0, 0}, "1 of 1 voters is up: nothing is granted for another 30s"},
 		{client.Status{ID: "a", Waiting: "waiting for b"}, health{}, "a is in no cluster yet: waiting for b"},
 	} {
 		if got := healthOf(c.of); got != c.want {

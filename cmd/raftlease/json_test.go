@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -28,10 +29,11 @@ func TestCommand_JSONIsTheSameOverHTTP(t *testing.T) {
 		return result{out: string(text)}.json(t)
 	}
 	got := call("LeaseService/Acquire", `{"name":"job","owner":"x","ttl":3600000}`)
-	if got["token"] != 1.0 || got["ttl"] != 3600000.0 {
-		t.Errorf("acquire: %v, want token 1 and a ttl of 3600000", got)
+	token, _ := got["token"].(float64)
+	if token < 1 || got["ttl"] != 3600000.0 {
+		t.Errorf("acquire: %v, want a token and a ttl of 3600000", got)
 	}
-	command(t, env, "put", "job", "--owner", "x", "--token", "1", "--data", "row 7").want(t, exitDone)
+	command(t, env, "put", "job", "--owner", "x", "--token", fmt.Sprintf("%.0f", token), "--data", "row 7").want(t, exitDone)
 	same := func(a, b map[string]any) {
 		t.Helper()
 		for _, m := range []map[string]any{a, b} {

@@ -3,7 +3,7 @@
 //
 // What is promised: results go to stdout and everything else to stderr, with
 // -o json stdout is JSON and nothing but that, and the exit code tells a refusal
-// (75 held by another, 74 lost) from a cluster that does not answer (69) and from
+// (75 held by another, 74 lost, 77 not allowed) from a cluster that does not answer (69) and from
 // an outcome that nobody knows (70), as the errors of package lease do (G6).
 //
 // The command run keeps a lease while a program runs, and ends the program before
@@ -23,9 +23,12 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 )
 
 func main() {
+	supervise.Guard()
 	os.Exit(run(context.Background(), os.Args[1:], streams{in: os.Stdin, out: os.Stdout, err: os.Stderr}, os.LookupEnv))
 }
 
@@ -36,12 +39,15 @@ var errInterrupted = errors.New("interrupted")
 // the process and to its group.
 const repeated = 500 * time.Millisecond
 
-// interruptible returns a context that the first SIGINT or SIGTERM ends. A later one
+// interruptible returns a context that the first SIGINT, SIGTERM or SIGHUP ends. A later one
 // ends the process, until stop is called.
 func interruptible(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+		signal.Notify(signals, syscall.SIGHUP)
+	}
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		select {

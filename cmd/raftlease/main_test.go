@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,8 +16,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
@@ -29,6 +28,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asRaftlease) != "" {
 		main() // does not return
 	}
+	_ = flag.Set("test.parallel", "2")                             // most tests wait for processes; package test/bubble makes it one
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each process takes a second to end
 	// A shell starts what it puts into the background with these ignored, and programs
 	// inherit that: no shell of a test could trap them.
@@ -44,6 +44,13 @@ func TestMain(m *testing.M) {
 type result struct {
 	code     int
 	out, err string
+}
+
+// acquire acquires a lease for an hour, and returns its token.
+func acquire(t testing.TB, env map[string]string, name, owner string) (token string) {
+	t.Helper()
+	got := command(t, env, "acquire", name, "--owner", owner, "--ttl", "1h", "-o", "json").want(t, exitDone).json(t)
+	return fmt.Sprintf("%.0f", got["token"])
 }
 
 // command carries out a command line in this process.
@@ -62,8 +69,7 @@ func command(t testing.TB, env map[string]string, args ...string) result {
 // oneNode opens a cluster of one and returns its address.
 func oneNode(t testing.TB) string {
 	t.Helper()
-	registry := clustertest.NewMemory(1).Start("127.0.0.1") // so that tokens begin at 1
-	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: cluster.Recorded(registry)})
+	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,20 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"net"
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/kube"
 	"github.com/raftlease/raftlease/lease"
 )
 
 func (c *cli) nodeCommand() *cobra.Command {
 	var cfg raftlease.Config
-	level := "info"
+	where, level := "", "info"
+	var page page
 	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Run one node",
@@ -30,16 +30,31 @@ func (c *cli) nodeCommand() *cobra.Command {
                         address stands by, without a vote.
   kube:NAME             The pods with the label raftlease=NAME are the cluster,
                         whichever come and go; --voters of them vote.
+  DATABASE#NAME         The nodes with this record in a database are the cluster,
+                        at any address. DATABASE is as in --store. One with a
+                        password belongs into the variable RAFTLEASE_CLUSTER, since
+                        everybody on the host sees the arguments of a process.
   alone                 A cluster of one process. It must never get a second one.
 
-The first SIGINT or SIGTERM hands leadership over and closes the node, exit
+The first SIGINT, SIGTERM or SIGHUP hands leadership over and closes the node, exit
 code 0; a second one ends the process at once. Exit code 1 means that the node
 could not start, or had to stop by itself: the log on stderr says why. Exit code 67
 means that its disk is no member of the cluster any more: started again, the node
 joins as a new server, so let it be restarted unless it was removed for good.
 
-There is no encryption and no authentication yet, so only loopback addresses are
-taken unless --insecure says that every host in the network is trusted.`,
+--http opens the status page: who leads, who has which lease, who waits, and what
+happened; beside it are /livez, /readyz, and /metrics for Prometheus, and with --pprof
+/debug/pprof. It changes nothing, and asks nobody who may look: without a host it is on
+loopback, with 0.0.0.0:7480 everybody in the network sees it.
+
+An address that is not loopback needs a secret, the same on all nodes, in the variable
+RAFTLEASE_SECRET or in --secret-file: see "raftlease secret --help". Or certificates
+(--tls-…). Or --insecure, which says that every host in the network is trusted.
+
+--rules names a file that says which clients may do what with which leases, the same on all
+nodes: see "raftlease auth check --help". It is read again when it has changed; with a mistake
+in it the earlier rules stay, and the log and "raftlease cluster status" tell why. The status
+page is then shown to this host only.`,
 		Example: `  raftlease node --dir /var/lib/raftlease --cluster alone
 
   export RAFTLEASE_CLUSTER=founders:127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402
@@ -47,30 +62,43 @@ taken unless --insecure says that every host in the network is trusted.`,
   raftlease node --id b --dir b --listen 127.0.0.1:7401
   raftlease node --id c --dir c --listen 127.0.0.1:7402
 
-  raftlease node --dir /var/lib/raftlease --listen :7400 --insecure --cluster kube:orders`,
+  raftlease node --dir /var/lib/raftlease --listen :7400 --secret-file secret --cluster kube:orders
+  raftlease node --dir /var/lib/raftlease --listen :7400 --secret-file secret --cluster postgres://app@db/app#orders`,
 		Args: cobra.NoArgs,
 		RunE: c.does(func(ctx context.Context, _ *cobra.Command, _ []string) error {
 			logger, err := newLogger(c.err, level)
 			if err != nil {
 				return err
 			}
-			if cfg.Logger = logger; (clusterFlag{&cfg.Cluster}).String() == "" {
-				var f lease.Faults
-				f.Add("cluster", "", wantCluster)
-				return f.Err()
+			if err := c.checkPassword("cluster", where); err != nil {
+				return err
 			}
-			return serve(ctx, cfg)
+			in, record, err := clusterAt(where)
+			if err != nil {
+				return err
+			}
+			defer record.Close()
+			cfg.Logger, cfg.Cluster = logger, in
+			cfg.TLS, cfg.Insecure = c.tls(), c.insecure
+			if cfg.Secret, err = c.secret(); err != nil {
+				return err
+			}
+			return c.serve(ctx, cfg, page)
 		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.ID, "id", "", "name of the node, for people (default: the host name)")
 	flags.StringVar(&cfg.Dir, "dir", "", "data directory of this node alone")
 	flags.StringVar(&cfg.Listen, "listen", "127.0.0.1:7400", "host:port of the one port for everything")
-	flags.Var(clusterFlag{&cfg.Cluster}, "cluster", "the cluster it belongs to; the same on all nodes")
-	flags.IntVar(&cfg.Voters, "voters", 0, "how many vote with kube:NAME, an odd number (default 3)")
-	flags.BoolVar(&cfg.Insecure, "insecure", false, "allow addresses that are not loopback, in plain text")
+	flags.StringVar(&where, "cluster", "", "the cluster it belongs to, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`")
+	flags.IntVar(&cfg.Voters, "voters", 0, "how many vote with kube:NAME or DATABASE#NAME, an odd number (default 3)")
+	flags.IntVar(&cfg.Quota.Names, "max-names", 0, "how many names may have a lease or data; the same on all nodes (default 100000)")
+	flags.IntVar(&cfg.Quota.Data, "max-data", 0, "how many bytes of data all names may keep together; the same on all nodes (default 16777216)")
+	flags.StringVar(&cfg.Rules, "rules", "", "a `file` that says what clients may do (default: everything with all leases)")
+	flags.StringVar(&page.addr, "http", "", "host:port of the status page, such as 127.0.0.1:7480")
+	flags.BoolVar(&page.profiles, "pprof", false, "serve Go's profiles at --http")
 	flags.StringVar(&level, "log-level", level, "trace, debug, info, warn or error")
-	variable(flags, "id", "dir", "listen", "cluster", "voters", "insecure", "log-level")
+	variable(flags, "id", "dir", "listen", "cluster", "voters", "max-names", "max-data", "rules", "http", "pprof", "log-level")
 	return cmd
 }
 
@@ -81,11 +109,20 @@ func newLogger(w io.Writer, level string) (hclog.Logger, error) {
 		f.Add("log-level", level, "trace, debug, info, warn or error")
 		return nil, f.Err()
 	}
-	return libraryLog{Logger: hclog.New(&hclog.LoggerOptions{Name: "raftlease", Level: l, Output: w})}, nil
+	return hclog.New(&hclog.LoggerOptions{Name: "raftlease", Level: l, Output: w}), nil
 }
 
-// serve runs a node until ctx ends or the node does.
-func serve(ctx context.Context, cfg raftlease.Config) error {
+// serve runs a node until ctx ends or the node does, with its status page if that has an
+// address.
+func (c *cli) serve(ctx context.Context, cfg raftlease.Config, page page) error {
+	var ln net.Listener
+	if page.addr != "" {
+		var err error
+		if ln, err = listenHTTP(page.addr); err != nil {
+			return err
+		}
+		defer ln.Close()
+	}
 	n, err := raftlease.Open(cfg)
 	if errors.Is(err, lease.ErrInvalid) {
 		return err
@@ -93,21 +130,27 @@ func serve(ctx context.Context, cfg raftlease.Config) error {
 	if err != nil {
 		return plainError{err}
 	}
+	if ln != nil {
+		defer serveHTTP(ln, monitored(n, page.profiles, cfg.Rules != ""))()
+		cfg.Logger.Info("status page", "url", "http://"+ln.Addr().String())
+	}
+	defer c.following(ctx, n.SetSecret)()
 	waiting, cancel := context.WithCancel(ctx)
-	var ready sync.WaitGroup
-	ready.Go(func() {
+	var tellers sync.WaitGroup
+	tellers.Go(func() { tellSystemd(waiting, n) })
+	tellers.Go(func() {
 		if n.Ready(waiting) == nil {
 			cfg.Logger.Info("node is ready", "addr", n.Addr(), "leader", n.Status().Leader)
 		}
 	})
 	select {
 	case <-ctx.Done():
-		cfg.Logger.Info("closing node", "why", context.Cause(ctx))
+		tellers.Go(func() { cfg.Logger.Info("closing node", "why", context.Cause(ctx)) })
 	case <-n.Done():
 	}
 	cancel()
-	ready.Wait()
-	closed := n.Close()
+	closed := n.Close() // whether somebody takes the log or not
+	tellers.Wait()
 	if err := n.Err(); errors.Is(err, raftlease.ErrRemoved) {
 		return codedError{fmt.Errorf("%w\nStart it again and it joins as a new server, with an empty disk. "+
 			"If it was removed for good, leave it stopped", err), exitRemoved}
@@ -123,48 +166,3 @@ func serve(ctx context.Context, cfg raftlease.Config) error {
 // exitRemoved is the exit code of a node that was taken out of its cluster. In
 // sysexits.h it is that of an unknown addressee.
 const exitRemoved = 67
-
-// wantCluster says how to write a cluster. A node cannot know by itself whether there is
-// one already.
-const wantCluster = `founders:host:port,… with the addresses of all nodes that form the cluster, ` +
-	`kube:NAME in Kubernetes, or alone for a single process; the same on all nodes`
-
-// clusterFlag is a cluster as people write it, a pflag.Value.
-type clusterFlag struct{ *raftlease.Cluster }
-
-// String implements pflag.Value.
-func (c clusterFlag) String() string {
-	switch {
-	case c.Cluster == nil:
-	case c.Alone():
-		return "alone"
-	case len(c.Founders()) > 0:
-		return "founders:" + strings.Join(c.Founders(), ",")
-	case c.Registry() != nil:
-		return fmt.Sprint(c.Registry())
-	}
-	return ""
-}
-
-// Set implements pflag.Value.
-func (c clusterFlag) Set(s string) error {
-	kind, value, _ := strings.Cut(s, ":")
-	switch {
-	case s == "alone":
-		*c.Cluster = raftlease.Alone()
-	case kind == "founders" && value != "":
-		addrs := strings.Split(value, ",")
-		for i := range addrs {
-			addrs[i] = strings.TrimSpace(addrs[i])
-		}
-		*c.Cluster = raftlease.Founders(addrs...)
-	case kind == "kube" && value != "":
-		*c.Cluster = kube.Cluster(value)
-	default:
-		return errors.New("want " + wantCluster)
-	}
-	return nil
-}
-
-// Type implements pflag.Value.
-func (clusterFlag) Type() string { return "founders:addr,…|kube:name|alone" }

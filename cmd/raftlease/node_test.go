@@ -1,6 +1,18 @@
 package main
 
-import "testing"
+import (
+	"io"
+	"net"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/test/loopback"
+)
 
 // What can never work is refused at once, with what to write.
 func TestNode_Refuses(t *testing.T) {
@@ -13,9 +25,76 @@ func TestNode_Refuses(t *testing.T) {
 		{[]string{"--cluster", "orders"}, "founders:host:port,…"},
 		{[]string{"--cluster", "kube:Orders"}, `--cluster is "kube:Orders", want 1 to 63 lower-case letters`},
 		{[]string{"--cluster", "kube:orders"}, `--cluster is "kube:orders", want to run in a pod`},
+		{[]string{"--cluster", "oracle://x@y#orders"}, `--cluster: "oracle" is no kind of database`},
+		{[]string{"--cluster", "sqlite:x.db#"}, "--cluster: behind the last # want a name"},
+		{[]string{"--cluster", "postgres://x@y/z"}, "DATABASE#NAME"},
 		{[]string{"--cluster", "alone", "--voters", "2"}, "--voters is 2, want an odd number"},
+		{[]string{"--cluster", "alone", "--http", "7480"}, "--http is \"7480\", want host:port"},
 	} {
 		args := append([]string{"node", "--dir", t.TempDir(), "--listen", "127.0.0.1:7400"}, c.flags...)
 		command(t, nil, args...).want(t, exitUsage, c.says)
 	}
+}
+
+// While nobody takes its log, a node serves, and closes when it is told to.
+func TestNode_LogIsAPipeThatIsFull(t *testing.T) {
+	read, write, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer read.Close()
+	addr := loopback.Addr(t)
+	cmd := start(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone")
+	cmd.Stderr = write
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	command(t, nil, "--addr", addr, "--timeout", "30s", "ls").want(t, exitDone)
+	var fill sync.WaitGroup
+	var pages atomic.Int32
+	fill.Go(func() {
+		defer write.Close()
+		for range 20 { // a pipe has 16
+			_, _ = write.Write(make([]byte, 4096))
+			pages.Add(1)
+		}
+	})
+	for pages.Load() < 15 {
+		runtime.Gosched()
+	}
+	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(patience); ; { // until its port is free
+		ln, err := net.Listen("tcp", addr)
+		if err == nil {
+			ln.Close()
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatalf("the node has not closed: %v", err)
+		}
+	}
+	_, _ = io.Copy(io.Discard, read)
+	if err := cmd.Wait(); err != nil {
+		t.Error(err)
+	}
+	fill.Wait()
+}
+
+// Others see the status page when an address says so. That says nothing of the node's own port.
+func TestNode_WhereItsPageIs(t *testing.T) {
+	t.Parallel()
+	for addr, loopback := range map[string]bool{":0": true, "127.0.0.1:0": true, "0.0.0.0:0": false} {
+		ln, err := listenHTTP(addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		if got := ln.Addr().(*net.TCPAddr).IP.IsLoopback(); got != loopback {
+			t.Errorf("--http %s listens on %s", addr, ln.Addr())
+		}
+	}
+	command(t, nil, "node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "0.0.0.0:0", "--http", "0.0.0.0:0").
+		want(t, exitUsage, "--listen is", "Insecure")
 }

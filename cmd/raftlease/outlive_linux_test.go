@@ -52,7 +52,7 @@ func TestRun_NothingOutlivesTheLease(t *testing.T) {
 		keeper bool
 		code   int
 	}{
-		"the command is killed":           {syscall.SIGKILL, false, -1},
+		"the command is killed":           {syscall.SIGKILL, false, -int(syscall.SIGKILL)},
 		"the keeper is killed":            {syscall.SIGKILL, true, exitLost},
 		"the keeper is stopped":           {syscall.SIGSTOP, true, exitLost},
 		"the command is told to end":      {syscall.SIGTERM, false, 128 + 9},

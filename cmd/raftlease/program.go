@@ -28,6 +28,7 @@ const checkPause = 50 * time.Millisecond
 // program runs one program under a grant.
 type program struct {
 	argv      []string
+	shard     string // "" for the only program
 	streams   streams
 	grace     time.Duration // between TERM and KILL while the lease is held
 	longest   time.Duration // that the program may run; 0 for ever
@@ -47,14 +48,16 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	// the end of this process. So the thread stays until the program has ended.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if err := p.keeper.Begin(ctx); err != nil {
-		return err
+	if p.shard == "" {
+		if err := p.keeper.Begin(ctx); err != nil {
+			return err
+		}
 	}
 	job, err := p.start(ctx, g)
 	if err != nil {
 		return err
 	}
-	defer job.KillIn(0)
+	defer job.Close()
 	ended := make(chan int, 1)
 	go func() { ended <- job.Wait(p.complain) }()
 	code, err := p.attend(ctx, g, job, ended)
@@ -80,7 +83,11 @@ func (p *program) start(ctx context.Context, g lease.Grant) (*supervise.Job, err
 		return nil, err
 	}
 	p.grant = g
-	job, err := p.keeper.Start(p.command(p.argv))
+	start, cmd := p.keeper.Start, p.command(p.argv)
+	if p.shard != "" {
+		start, cmd.Stdin, cmd.Env = p.keeper.StartApart, nil, append(cmd.Env, "RAFTLEASE_SHARD="+p.shard)
+	}
+	job, err := start(cmd)
 	if err != nil {
 		return nil, noProgram(err)
 	}
@@ -149,8 +156,9 @@ func (p *program) stop(g lease.Grant, job *supervise.Job, ended <-chan int) int 
 			return code
 		case <-kill.C:
 			p.send(job, syscall.SIGKILL)
-			killed = true
-			job.KillIn(0)
+			if killed = p.shard == ""; killed { // a guard only has the order yet
+				job.KillIn(0)
+			}
 		case <-look.C:
 		}
 	}
@@ -164,6 +172,9 @@ func (p *program) left(g lease.Grant, err error) time.Duration {
 	var lost *lease.LostError
 	if errors.As(err, &lost) && lost.Reason == lease.ReasonExpired {
 		left += time.Until(g.Deadline()) // a process that was frozen sees it late
+	}
+	if p.shard != "" {
+		return left - p.margin*3/5 // all shards are lost at once, and their guards have the machine to share
 	}
 	return left - p.margin*2/5
 }
@@ -214,6 +225,7 @@ func (p *program) runOnLost(argv []string) error {
 	if err != nil {
 		return fmt.Errorf("run %q after the loss: %w", argv[0], err)
 	}
+	defer job.Close()
 	late := time.AfterFunc(onLostLimit, func() { p.send(job, syscall.SIGKILL) })
 	defer late.Stop()
 	if code := job.Wait(p.complain); code != 0 {

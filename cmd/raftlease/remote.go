@@ -55,8 +55,12 @@ func (c *cli) connect() (*client.Client, error) {
 	if err := c.checkTimeout(); err != nil {
 		return nil, err
 	}
+	secret, err := c.secret()
+	if err != nil {
+		return nil, err
+	}
 	return client.Open(client.Config{
-		Addrs: c.addrs, Limits: anyTTL,
+		Addrs: c.addrs, Limits: anyTTL, Secret: secret, TLS: c.tls(), Insecure: c.insecure, Logger: teller{c},
 		// A member that does not answer must not use up the whole time.
 		AttemptTimeout: min(c.timeout/2+1, 5*time.Second),
 	})
@@ -73,4 +77,16 @@ func (c *cli) checkTimeout() error {
 // timed bounds ctx, and says so in errors.
 func (c *cli) timed(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %v", limit))
+}
+
+// teller says on stderr what a client has to tell: a command may wait for long, and a holder would
+// hear of an outage with its next renewal.
+type teller struct{ *cli }
+
+// Info implements client.Logger.
+func (t teller) Info(msg string, _ ...any) { fmt.Fprintln(t.err, "raftlease:", msg) }
+
+// Warn implements client.Logger.
+func (t teller) Warn(msg string, args ...any) {
+	fmt.Fprintf(t.err, "raftlease: %s: %v\n", msg, args[len(args)-1])
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -31,6 +32,7 @@ type cli struct {
 	table   string // in it
 	timeout time.Duration
 	output  string // table or json
+	proof
 
 	variables map[string]string // by flag: the variable that set it
 	began     bool              // the command line was understood
@@ -69,7 +71,7 @@ cluster; what they replicate is a table of leases with fencing tokens.
 
 Exit codes: 0 done, 1 something went wrong, 2 the command line is wrong,
 75 the lease is held by another owner, 74 the lease is lost, 69 the cluster is
-unavailable and nothing was done, 70 the outcome is unknown.`,
+unavailable and nothing was done, 70 the outcome is unknown, 77 you may not do that.`,
 		Example: `  raftlease demo --once
   raftlease node --dir /var/lib/raftlease --cluster alone
   raftlease acquire nightly-report --owner "$HOSTNAME/$$" --ttl 30s
@@ -93,14 +95,38 @@ unavailable and nothing was done, 70 the outcome is unknown.`,
 	flags.DurationVar(&c.timeout, "timeout", defaultTimeout, "how long to try before the store counts as unavailable")
 	flags.StringVarP(&c.output, "output", "o", "table", "`format` of stdout, table or json")
 	variable(flags, "addr", "store", "table", "timeout", "output")
+	c.proof.flags(flags)
 	root.AddCommand(
 		c.nodeCommand(), c.acquireCommand(), c.renewCommand(), c.releaseCommand(), c.getCommand(), c.listCommand(),
-		c.watchCommand(), c.putCommand(), c.handoverCommand(), c.runCommand(), c.clusterCommand(), c.demoCommand(),
-		c.demoNodeCommand(), c.sqlCommand(), c.versionCommand(), c.statusCommand(),
+		c.watchCommand(), c.putCommand(), c.waitersCommand(), c.historyCommand(), c.whyCommand(), c.topCommand(), c.handoverCommand(),
+		c.runCommand(), c.clusterCommand(), c.snapshotCommand(), c.demoCommand(), c.demoNodeCommand(), c.sqlCommand(), c.versionCommand(), c.statusCommand(), c.secretCommand(),
+		c.authCommand(),
 	)
 	root.SetFlagErrorFunc(unknownFlag)
 	c.complete(root)
+	c.refuseTypos(root)
 	return root
+}
+
+// refuseTypos lets the commands that cobra adds refuse what there is not: the help in place of a
+// completion would go into the files of a shell.
+func (c *cli) refuseTypos(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		switch cmd.Name() {
+		case "completion":
+			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, c.onlyCommands
+		case "help":
+			cmd.Run, cmd.RunE = nil, func(_ *cobra.Command, args []string) error {
+				about, rest, err := root.Find(args)
+				if err == nil && about.HasSubCommands() {
+					return c.onlyCommands(about, rest)
+				}
+				return errors.Join(err, about.Help())
+			}
+		}
+	}
 }
 
 // onlyCommands shows the help of a command that only has commands below it.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -28,6 +30,7 @@ type runOptions struct {
 	longest  time.Duration
 	onLost   string
 	once     slot
+	shards   int // each with a program of its own; 0 for one program
 	conflict int // exit code
 
 	answer time.Duration // how long the store may take for its first answer; 0 for ever
@@ -59,8 +62,20 @@ read from a terminal; it ends as a group, and goes on if this command is killed.
 
 On several hosts, cron starts a job everywhere and --once lets one of them run it. The
 SLOT is a time of the schedule, the same on all hosts, as 2026-12-24 or
-2026-12-24T18:00Z; or a period, as 1h or 24h (in UTC), for the one that it is now. A
-slot that was begun is not run again, and the exit code is 0.
+2026-12-24T18:00Z; or a period, as 1h or 24h, for the one that it is now by the local
+time, for which all hosts need the same time zone. A slot that was begun is not run
+again, and the exit code is 0.
+
+With --slots N, up to N hosts run the program at the same time, each under a lease of its
+own, NAME/slot/1 to NAME/slot/N, which RAFTLEASE_NAME names. Who waits begins when one ends,
+in no order.
+
+With --shards NAME --count N, a job of N parts is shared out among all hosts that run the
+same command. Each runs the program once for each shard that is its own, with the shard,
+such as 07, in place of {shard} in the arguments and in RAFTLEASE_SHARD. Shards move when
+hosts come and go, and each has a lease of its own, kept as above. A program that ends by
+itself begins again; one that keeps doing so is tried on another host. These programs have
+no input and cannot use the terminal. SIGTERM ends them all, and then the exit code is 0.
 
 With --store the lease is in a table of a database, and not strictly exclusive: see
 "raftlease sql --help".
@@ -72,29 +87,31 @@ ran out).`,
 		Example: `  raftlease run nightly-report --ttl 30s -- /usr/local/bin/report --all
   raftlease run migrate --no-wait -- ./migrate up
   raftlease run poller --on-lost "logger -t poller lost" -- ./poll
+  raftlease run import --slots 3 -- ./import --from queue
+  raftlease run --shards orders --count 16 -- ./consume --partition {shard}
   0 3 * * *  raftlease run nightly --once 24h --max 2h -- /usr/local/bin/nightly`,
 		Args: cobra.ArbitraryArgs,
 		RunE: c.understood(func(ctx context.Context, cmd *cobra.Command, args []string) error {
-			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-				return usageError{errors.New("want one NAME, then --, then the program: raftlease run NAME -- CMD [ARG…]")}
-			}
-			if err := oneOf(cmd, "wait", "no-wait"); err != nil {
+			args, err := o.name(cmd, args)
+			if err != nil {
 				return err
 			}
-			o.job.Name = args[0]
 			if cmd.Flags().Changed("timeout") {
 				o.answer = c.timeout
 			} else if o.job.NoWait {
 				o.answer = noWaitLimit
 			}
-			if err := o.check(args[1:]); err != nil {
+			if err := o.check(args); err != nil {
 				return err
 			}
-			return c.held(cmd, o, c.runProgram(ctx, o, args[1:]))
+			return c.held(cmd, o, c.runProgram(ctx, o, args))
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.job.Owner, "owner", "", "who acquires it; unique to this process. Defaults to a name of its own")
+	flags.StringVar(&o.job.Owner, "owner", "", "who acquires it, for people: an end of its own is added. Defaults to the host")
+	flags.IntVar(&o.job.Slots, "slots", 0, "how many may run it at the same time, on all hosts together; 0 is one, under NAME itself")
+	flags.StringVar(&o.job.Name, "shards", "", "run it for each shard of the job `NAME` that is this host's")
+	flags.IntVar(&o.shards, "count", 0, "how many shards there are, the same on all hosts")
 	flags.DurationVar(&o.job.TTL, "ttl", lease.DefaultTTL, "how long the lease stays taken when this machine dies")
 	flags.DurationVar(&o.job.MaxWait, "wait", 0, "how long to wait for the lease, and for the store; 0 waits for ever")
 	flags.BoolVar(&o.job.NoWait, "no-wait", false, "do not wait while another owner has it; the store has a second to answer, or --timeout")
@@ -107,17 +124,35 @@ ran out).`,
 	return cmd
 }
 
+// name takes the name from the command line args, and leaves the program there.
+func (o *runOptions) name(cmd *cobra.Command, args []string) (argv []string, err error) {
+	if cmd.Flags().Changed("shards") || cmd.Flags().Changed("count") {
+		return args, o.checkShards(cmd, args)
+	}
+	if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
+		return nil, usageError{errors.New("want one NAME, then --, then the program: raftlease run NAME -- CMD [ARG…]")}
+	}
+	o.job.Name = args[0]
+	return args[1:], cmp.Or(oneOf(cmd, "wait", "no-wait"), oneOf(cmd, "slots", "once"))
+}
+
 // check finds what is wrong before anything is acquired.
 func (o *runOptions) check(argv []string) error {
 	var f lease.Faults
 	f.Name(o.job.Name)
 	f.TTL(o.job.TTL, anyTTL)
 	f.NotNegative("wait", o.job.MaxWait)
+	if o.job.Slots < 0 || o.job.Slots > lease.MaxSlots {
+		f.Add("slots", o.job.Slots, fmt.Sprintf("0 to %d", lease.MaxSlots))
+	}
 	f.NotNegative("at-least", o.job.AtLeast)
 	f.NotNegative("max", o.longest)
 	f.NotNegative("grace", o.grace)
 	if o.conflict < 0 || o.conflict > 255 {
 		f.Add("conflict-exit-code", o.conflict, "0 to 255")
+	}
+	if o.job.Owner != "" {
+		f.Owner(o.job.Owner)
 	}
 	if err := f.Err(); err != nil {
 		return err
@@ -175,8 +210,14 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 		return err
 	}
 	defer to.Close()
+	if cluster, ok := to.(*client.Client); ok {
+		defer c.following(ctx, cluster.SetSecret)()
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	if o.shards > 0 {
+		return c.runShards(ctx, cancel, to, o, keeper, argv)
+	}
 	p := &program{
 		argv: argv, streams: c.streams, grace: o.grace, longest: o.longest, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
 	}
@@ -230,6 +271,9 @@ func (c *cli) showHoldEvent(e lease.HoldEvent) {
 		fmt.Fprintf(c.err, "raftlease: waiting for %s, held by %s for %v or longer\n", held.Name, held.Owner, short(held.Remaining))
 	case e.Kind == lease.HoldWaiting:
 		fmt.Fprintf(c.err, "raftlease: waiting for %s: %v\n", e.Grant.Name, e.Err)
+		if c.store != "" {
+			fmt.Fprintln(c.err, tableAdvice)
+		}
 	case e.Kind == lease.HoldJeopardy:
 		fmt.Fprintf(c.err, "raftlease: the lease is in jeopardy, %v are left: %v\n", short(e.Remaining), e.Err)
 	case e.Kind == lease.HoldHandover:

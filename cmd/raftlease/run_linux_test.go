@@ -86,14 +86,19 @@ func (r *ran) signal(s syscall.Signal) {
 	}
 }
 
-// ends waits for the end, and checks the exit code and what stderr says.
+// ends waits for the end, and checks the exit code, or the negative number of the signal, and what
+// stderr says.
 func (r *ran) ends(code int, stderr ...string) {
 	r.t.Helper()
 	for l := range r.lines {
 		r.t.Logf("stdout: %s", l)
 	}
 	_ = r.cmd.Wait() // the code tells
-	result{code: r.cmd.ProcessState.ExitCode(), err: r.errs.String()}.want(r.t, code, stderr...)
+	got := r.cmd.ProcessState.ExitCode()
+	if s := r.cmd.ProcessState.Sys().(syscall.WaitStatus); s.Signaled() {
+		got = -int(s.Signal())
+	}
+	result{code: got, err: r.errs.String()}.want(r.t, code, stderr...)
 }
 
 // alive reports whether a process runs. One that nobody has reaped does not.
@@ -129,9 +134,9 @@ func TestRun_PassesTheCodeThrough(t *testing.T) {
 		}
 	}
 	r := background(t, "run", "job", "--addr", addr, "--owner", "me", "--", "sh", "-c",
-		`echo $RAFTLEASE_NAME $RAFTLEASE_OWNER $RAFTLEASE_TOKEN; `+os.Args[0]+` put job --addr `+addr+` --data checkpoint`)
-	r.says("job me 5")
-	r.says(`10 bytes kept with "job" by token 5.`)
+		`echo $RAFTLEASE_NAME ${RAFTLEASE_OWNER%/*} $RAFTLEASE_TOKEN; `+os.Args[0]+` put job --addr `+addr+` --data checkpoint`)
+	token := strings.TrimPrefix(r.line(), "job me ")
+	r.says(`10 bytes kept with "job" by token ` + token + ".")
 	r.ends(0)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	command(t, env, "acquire", "job", "--owner", "another", "--ttl", "1h").want(t, exitDone) // it was released
@@ -177,7 +182,42 @@ func TestRun_ForwardsSignals(t *testing.T) {
 	for command(t, env, "handover", "job", "--to", "waiter", "--wait", "1s").code == exitUsage {
 	}
 	r.signal(syscall.SIGTERM)
-	r.ends(exitFailed, "interrupted")
+	r.ends(-int(syscall.SIGTERM), "interrupted") // no failure for systemd
+}
+
+// As under env or nice: systemd takes the end by SIGTERM for a stop, and exit code 143 for a failure.
+func TestRun_EndsByTheSignalThatEndedItsProgram(t *testing.T) {
+	addr := oneNode(t)
+	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP} {
+		r := background(t, "run", "job", "--addr", addr, "--", "sh", "-c", "echo ready; exec sleep 1000")
+		r.says("ready")
+		r.signal(s)
+		r.ends(-int(s))
+	}
+}
+
+// A message that nobody reads any more, as behind "2>&1 | head", ends neither the wait nor the program.
+func TestRun_NobodyReadsItsMessages(t *testing.T) {
+	addr := oneNode(t)
+	env := map[string]string{"RAFTLEASE_ADDR": addr}
+	token := acquire(t, env, "job", "another")
+	read, write, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	read.Close()
+	defer write.Close()
+	cmd := start(t, "run", "job", "--addr", addr, "--owner", "me", "--", "true")
+	cmd.Stderr = write
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for !strings.Contains(command(t, env, "waiters", "job").want(t, exitDone).out, "me/") { // about which it has said something
+	}
+	command(t, env, "release", "job", "--owner", "another", "--token", token).want(t, exitDone)
+	if err := cmd.Wait(); err != nil {
+		t.Error(err)
+	}
 }
 
 // What the program has started in its group ends with it: the lease is free then.
@@ -250,6 +290,19 @@ func TestRun_ClusterIsCutOff(t *testing.T) {
 	_ = node.Wait()
 }
 
+// G1: an owner that two commands share gives the lease to one of them.
+func TestRun_TwoWithOneOwner(t *testing.T) {
+	addr := oneNode(t)
+	job := func(args ...string) *ran {
+		return background(t, append([]string{"run", "job", "--addr", addr, "--owner", "host-1"}, args...)...)
+	}
+	first := job("--", "sh", "-c", "echo begins; exec sleep 1000")
+	first.says("begins")
+	job("--no-wait", "--", "true").ends(exitHeld, `held by "host-1/`)
+	first.signal(syscall.SIGTERM)
+	first.ends(-int(syscall.SIGTERM))
+}
+
 func TestRun_HandsOver(t *testing.T) {
 	addr := oneNode(t)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
@@ -264,22 +317,21 @@ func TestRun_HandsOver(t *testing.T) {
 	for done = command(t, env, "handover", "job", "--to", "b", "-o", "json"); done.code == exitUsage; {
 		done = command(t, env, "handover", "job", "--to", "b", "-o", "json") // b is on its way
 	}
-	if got := done.want(t, exitDone).json(t); got["owner"] != "b" || got["token"] != 2.0 {
-		t.Errorf("handover: %v, want token 2 of b", got)
+	if got := done.want(t, exitDone).json(t); !strings.HasPrefix(fmt.Sprint(got["owner"]), "b/") || fmt.Sprintf("%.0f", got["token"]) != b.line() {
+		t.Errorf("handover: %v, want the token of b", got)
 	}
 	a.says("asked")
-	a.ends(4, `handed over to "b"`)
-	b.says("2")
+	a.ends(4, `handed over to "b/`)
 
 	b.process() // it does not stop on TERM, and is killed after its grace
-	c := job("c", "echo $RAFTLEASE_TOKEN")
+	c := job("c", "echo begins")
 	for done.code = exitUsage; done.code == exitUsage; {
 		done = command(t, env, "handover", "job", "--to", "c")
 	}
 	done.want(t, exitDone)
 	b.says("term")
-	b.ends(128+9, `handed over to "c"`)
-	c.says("3")
+	b.ends(128+9, `handed over to "c/`)
+	c.says("begins")
 	c.ends(0)
 }
 
@@ -295,11 +347,11 @@ func TestWatch_ALineForEachEvent(t *testing.T) {
 		}
 	}
 	kind("synced")
-	command(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h").want(t, exitDone)
+	token := acquire(t, env, "job", "x")
 	kind("granted")
-	command(t, env, "put", "job", "--owner", "x", "--token", "1", "--data", "two\nlines").want(t, exitDone)
+	command(t, env, "put", "job", "--owner", "x", "--token", token, "--data", "two\nlines").want(t, exitDone)
 	kind("data")
-	command(t, env, "release", "job", "--owner", "x", "--token", "1").want(t, exitDone)
+	command(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitDone)
 	kind("released")
 	r.signal(syscall.SIGINT)
 	r.ends(exitDone)

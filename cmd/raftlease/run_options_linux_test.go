@@ -2,6 +2,8 @@ package main
 
 import (
 	"path/filepath"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,12 +30,12 @@ func TestRun_Once(t *testing.T) {
 		}
 		return count
 	}
-	for _, slot := range []string{"2026-12-24", "2026-12-24T18:00Z"} {
+	for _, slot := range []string{"2025-12-24", "2025-12-24T18:00Z"} {
 		if n := hosts(slot); n != 1 {
 			t.Errorf("slot %s: %d hosts ran the job, want 1", slot, n)
 		}
 	}
-	if n := hosts("2026-12-24T12:00:00+02:00"); n != 0 {
+	if n := hosts("2025-12-24T12:00:00+02:00"); n != 0 {
 		t.Errorf("%d hosts ran an earlier slot", n)
 	}
 	command(t, nil, "run", "nightly", "--once", "today", "--", "true").want(t, exitUsage, "--once", "2026-12-24", "24h")
@@ -76,4 +78,28 @@ func TestRun_SaysForWhomItWaits(t *testing.T) {
 	command(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "1h").want(t, exitDone)
 	background(t, "run", "job", "--store", store, "--wait", "300ms", "--", "true").
 		ends(exitHeld, "waiting for job, held by host-2 for 1h")
+}
+
+func TestRun_Slots(t *testing.T) { // G1
+	table := "sqlite:" + filepath.Join(t.TempDir(), "leases")
+	command(t, nil, "sql", "create", "--store", table).want(t, exitDone)
+	for name, at := range map[string][]string{"cluster": {"--addr", oneNode(t)}, "table": {"--store", table}} {
+		t.Run(name, func(t *testing.T) {
+			run := func(args ...string) *ran {
+				return background(t, slices.Concat([]string{"run", "job", "--slots", "2", "--ttl", "4s"}, at, args)...)
+			}
+			works := []string{"--", "sh", "-c", "echo $RAFTLEASE_NAME; exec sleep 1000"}
+			first, second := run(works...).line(), run(works...)
+			if got := second.line(); first != "job/slot/1" || got != "job/slot/2" {
+				t.Errorf("two run under %q and %q", first, got)
+			}
+			run("--no-wait", "--", "true").ends(exitHeld, "job/slot/")
+			third := run("--", "sh", "-c", "echo $RAFTLEASE_NAME")
+			second.signal(syscall.SIGTERM)
+			if got := third.line(); got != "job/slot/2" {
+				t.Errorf("the third ran under %q", got)
+			}
+			third.ends(exitDone)
+		})
+	}
 }

@@ -18,7 +18,8 @@ import (
 var (
 	schedule  = regexp.MustCompile(`(?m)^(\S+ +){5}`)
 	execStart = regexp.MustCompile(`(?m)^ExecStart=((?:.*\\\n)*.*)$`)
-	under     = regexp.MustCompile(`-- /usr/local/bin/(\w+)`) // a program under a lease
+	systemd   = strings.NewReplacer("%S", "/var/lib", " --secret-file %d/secret", "") // on loopback there is none
+	under     = regexp.MustCompile(`-- /usr/local/bin/(\w+)`)                         // a program under a lease
 )
 
 // shell is a bash that gets its commands one after the other, as from a person.
@@ -125,7 +126,7 @@ func (s *shell) block(language, text string) {
 	case "ini":
 		for _, m := range execStart.FindAllStringSubmatch(text, -1) {
 			for i, addr := range s.hosts {
-				command := strings.ReplaceAll(m[1], " :7400", " "+addr)
+				command := systemd.Replace(strings.ReplaceAll(m[1], " :7400", " "+addr))
 				command = strings.ReplaceAll(command, "/var/lib/", fmt.Sprintf("/tmp/host-%d-", i+1))
 				s.feed(fmt.Sprintf("RAFTLEASE_ID=host-%d RAFTLEASE_ADDR=%s %s &", i+1, addr, s.local.Replace(command)))
 			}

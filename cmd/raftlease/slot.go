@@ -42,10 +42,15 @@ func (s *slot) Set(text string) error {
 
 func (s *slot) given() bool { return s.text != "" }
 
-// at is the slot that now is in.
+// at is the slot that now is in. The periods are those of the clock on the wall, as cron's
+// are, or a job at midnight would miss a day when the clocks are changed. Periods of an hour
+// or less are not: the hour that comes twice has its own.
 func (s *slot) at(now time.Time) time.Time {
-	if s.period > 0 {
-		return now.UTC().Truncate(s.period)
+	if s.period == 0 {
+		return s.time
 	}
-	return s.time
+	if _, offset := now.Zone(); s.period > time.Hour {
+		now = now.Add(time.Duration(offset) * time.Second)
+	}
+	return now.UTC().Truncate(s.period)
 }

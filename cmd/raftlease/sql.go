@@ -68,6 +68,7 @@ It acquires a lease named "raftlease diagnosis" a few times, whose row stays.`,
 		RunE: c.does(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				c.store = args[0]
+				delete(c.variables, "store")
 			}
 			return asks(c, c.openTable, &c.timeout, c.diagnose)(cmd, nil)
 		}),
@@ -117,6 +118,7 @@ func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond)
 
 func (c *cli) schemaCommand() *cobra.Command {
 	var dialect string
+	var cluster bool
 	cmd := &cobra.Command{
 		Use:   "schema",
 		Short: "Print the statement that creates the table of a SQL store",
@@ -132,16 +134,21 @@ is asked, and no cluster.`,
 			if err != nil {
 				return err
 			}
-			text, err := d.Schema(c.table)
+			schema, name := d.Schema, c.table
+			if cluster {
+				schema, name = d.ClusterSchema, c.table+"_cluster"
+			}
+			text, err := schema(c.table)
 			if err != nil {
 				return err
 			}
-			return c.show(map[string]string{"dialect": d.String(), "table": c.table, "schema": text}, func(w io.Writer) {
+			return c.show(map[string]string{"dialect": d.String(), "table": name, "schema": text}, func(w io.Writer) {
 				fmt.Fprint(w, text)
 			})
 		}),
 	}
 	cmd.Flags().StringVar(&dialect, "dialect", "", "the database, one of "+dialectNames()+" (required)")
+	cmd.Flags().BoolVar(&cluster, "cluster", false, "the table with the record of a cluster instead (node --cluster DATABASE#NAME)")
 	if err := cmd.MarkFlagRequired("dialect"); err != nil {
 		panic(err) // the flag is there
 	}

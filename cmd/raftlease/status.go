@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -32,8 +33,8 @@ says how many more voters may fail before leases stop, and who is missing since 
 A member counts as missing when the others do not hear it: the leader notices that
 within 2 seconds.
 
-Exit code 69 means that no member answered, or that none knows a leader, so that
-nothing can be granted. As JSON it is what the best informed member said, with
+Exit code 69 means that no member answered, that none knows a leader, or that it has to
+wait until the leases of a cluster that was lost are over, so that nothing can be granted. As JSON it is what the best informed member said, with
 voters, votersUp and mayFail, or mustStart where too few are up, and with each
 member's own status, or the error, in the list of members. There, silent is for how
 many milliseconds a member is missing.`,
@@ -60,6 +61,9 @@ many milliseconds a member is missing.`,
 			}
 			if best.Leader == "" {
 				return fmt.Errorf("%w: no member that answered knows a leader", lease.ErrUnavailable)
+			}
+			if best.Waiting != "" {
+				return errNotYet
 			}
 			return nil
 		}),
@@ -174,6 +178,15 @@ func (s survey) members(best client.Status) []seen {
 	return all
 }
 
+// limits are in words how much there is of what a member bounds.
+func limits(all []cluster.Limit) string {
+	var parts []string
+	for _, l := range all {
+		parts = append(parts, fmt.Sprintf("%d of %d %s", l.Used, l.Most, line(l.Of)))
+	}
+	return strings.Join(parts, ", ")
+}
+
 // shortError is the end of a chain of causes.
 func shortError(err error) string {
 	text := fmt.Sprint(err)
@@ -187,6 +200,29 @@ func shortError(err error) string {
 // members.
 func (s survey) view(best client.Status) (json.RawMessage, error) {
 	return merged(best, healthOf(best), map[string]any{"members": s.members(best)})
+}
+
+// rulesOf says what is wrong with the access rules of members: whoever is denied by one may ask
+// another that has none.
+func rulesOf(members []seen) (text string) {
+	with := map[string][]string{}
+	for _, m := range members {
+		if m.Status == nil {
+			continue
+		}
+		with[m.Status.Rules] = append(with[m.Status.Rules], line(m.ID))
+		if why := m.Status.RulesFault; why != "" {
+			text += fmt.Sprintf("%s keeps its earlier access rules: %s\n", line(m.ID), line(why))
+		}
+	}
+	if len(with) < 2 {
+		return text
+	}
+	var all []string
+	for _, rules := range slices.Sorted(maps.Keys(with)) {
+		all = append(all, fmt.Sprintf("%s: %s", strings.Join(with[rules], ", "), cmp.Or(line(rules), "none")))
+	}
+	return text + "the members have different access rules, give all the same file (" + strings.Join(all, "; ") + ")\n"
 }
 
 // merged is one JSON object with the fields of all these; of two with one name the later.
@@ -236,7 +272,9 @@ func (s survey) table(w io.Writer, best client.Status) {
 			fmt.Fprintf(w, "%s waits: %s\n", line(m.ID), line(m.Status.Waiting))
 		}
 	}
+	fmt.Fprint(w, rulesOf(members))
 	if best.Cluster != "" {
 		fmt.Fprintf(w, "cluster %s, %d leases, next token %d\n", best.Cluster, best.Leases, best.NextToken)
+		fmt.Fprintf(w, "%s has %s\n", line(best.ID), limits(best.Limits))
 	}
 }

@@ -43,6 +43,9 @@ func (t table) Close() error { return t.db.Close() }
 // open returns the store that the flags name: the table at --store, or else the
 // cluster at --addr.
 func (c *cli) open() (store, error) {
+	if c.variables["addr"] != "" && c.variables["store"] != "" { // a lease in one is none in the other
+		return nil, usageError{errors.New("the variables RAFTLEASE_ADDR and RAFTLEASE_STORE are both set: unset one, or give --addr or --store")}
+	}
 	if c.store == "" {
 		return c.connect()
 	}
@@ -51,6 +54,9 @@ func (c *cli) open() (store, error) {
 
 func (c *cli) openTable() (table, error) {
 	if err := c.checkTimeout(); err != nil {
+		return table{}, err
+	}
+	if err := c.checkPassword("store", c.store); err != nil {
 		return table{}, err
 	}
 	dialect, driver, dsn, err := database(c.store)
@@ -98,6 +104,29 @@ func listenPostgres(dsn string) sqlstore.Listener {
 	}
 }
 
+// checkPassword refuses a password in the value of a flag.
+func (c *cli) checkPassword(flag, value string) error {
+	if c.variables[flag] != "" || !hasPassword(value) {
+		return nil
+	}
+	return usageError{fmt.Errorf("--%s has a password, which all users of this machine see in the list of processes: "+
+		"set the variable RAFTLEASE_%s instead", flag, strings.ToUpper(flag))}
+}
+
+// hasPassword reports whether the URL text has one.
+func hasPassword(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false // which is told otherwise
+	}
+	_, has := u.User.Password()
+	for name := range u.Query() { // which SQL Server reads in any case
+		name = strings.ToLower(name)
+		has = has || name == "pwd" || strings.Contains(name, "password")
+	}
+	return has
+}
+
 // database returns the dialect, driver and data source name for the URL text. Its
 // errors do not show text, which may have a password.
 func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
@@ -113,12 +142,9 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 		return sqlstore.SQLite, "sqlite", "file:" + (&url.URL{Path: rest}).EscapedPath() + "?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)", nil
 	}
 	u, err := url.Parse(text)
-	if err != nil {
-		var bad *url.Error
-		if errors.As(err, &bad) {
-			err = bad.Err
-		}
-		return d, "", "", fmt.Errorf("not a URL: %w", err)
+	if err != nil || splitsPassword(text) {
+		return d, "", "", errors.New("not a URL such as postgres://user:password@host:5432/database: " +
+			"in a password write / as %2F, ? as %3F, # as %23, @ as %40, % as %25 and a space as %20")
 	}
 	switch scheme {
 	case "postgres", "postgresql":
@@ -130,6 +156,19 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 		return sqlstore.MySQL, "mysql", dsn, err
 	}
 	return d, "", "", fmt.Errorf("%q is no kind of database: want %s", scheme, storeForms)
+}
+
+// splitsPassword reports whether the URL text has an @ behind its host: then a / or the like
+// in the password has ended the host, and the rest of the password would be shown as
+// the name of a database.
+func splitsPassword(text string) bool {
+	_, text, _ = strings.Cut(text, "://")
+	end := strings.IndexAny(text, "/?#")
+	if end < 0 {
+		return false
+	}
+	behind, _, _ := strings.Cut(text[end:], "=") // values of parameters may have one
+	return strings.Contains(behind, "@")
 }
 
 // mysqlDSN returns the data source name for u, which is

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/test/servers"
 )
 
@@ -56,6 +57,41 @@ func checked(t *testing.T, env map[string]string, dialect string) {
 	}
 }
 
+// A password of a database is in no list of processes and in no message.
+func TestCommand_StoreKeepsPasswords(t *testing.T) {
+	t.Parallel()
+	const password = "hunter2"
+	nobody := loopback.Addr(t)
+	for _, where := range []string{
+		"postgres://app:" + password + "@" + nobody + "/app", "postgres://app@" + nobody + "/app?password=" + password,
+		"mysql://app:" + password + "@" + nobody + "/app", "sqlserver://app:" + password + "@" + nobody + "?database=app",
+		"postgres://app:" + password + "@" + nobody + "/app?sslmode=nonsense", "mysql://app:" + password + "@" + nobody + "/app?parseTime=nonsense",
+		"postgres://app:" + password + "@[::1/app", "oracle://app:" + password + "@" + nobody,
+		"postgres://app:" + password + "/x@" + nobody + "/app", "postgres://app:12/" + password + "@" + nobody + "/app",
+		"postgres://app:x@y/" + password + "@" + nobody + "/app", "mysql://app:12?" + password + "@" + nobody + "/app",
+		"sqlserver://sa@" + nobody + "?Password=" + password, "sqlserver://" + nobody + "?user id=sa&PWD=" + password,
+	} {
+		for _, r := range []result{
+			command(t, map[string]string{"RAFTLEASE_STORE": where}, "get", "x", "--timeout", "100ms"),
+			command(t, nil, "get", "x", "--timeout", "100ms", "--store", where),
+			command(t, nil, "sql", "check", where, "--timeout", "100ms", "-o", "json"),
+			command(t, map[string]string{"RAFTLEASE_CLUSTER": where}, "node", "--dir", t.TempDir(), "--listen", "nowhere"),
+			command(t, map[string]string{"RAFTLEASE_CLUSTER": where + "#orders"}, "node", "--dir", t.TempDir(), "--listen", "nowhere"),
+		} {
+			if strings.Contains(r.out+r.err, password) || r.code == exitDone {
+				t.Errorf("exit code %d, stdout %s, stderr %s", r.code, r.out, r.err)
+			}
+		}
+	}
+	with := "postgres://app:" + password + "@" + nobody + "/app"
+	command(t, nil, "get", "x", "--store", with).want(t, exitUsage, "RAFTLEASE_STORE")
+	for _, name := range []string{"password", "Password", "PWD", "sslpassword"} {
+		command(t, nil, "get", "x", "--store", "sqlserver://"+nobody+"?"+name+"="+password).want(t, exitUsage, "RAFTLEASE_STORE")
+	}
+	command(t, map[string]string{"RAFTLEASE_STORE": "postgres://app:12/" + password + "@" + nobody + "/app"}, "get", "x").want(t, exitUsage, "%2F")
+	command(t, nil, "node", "--dir", t.TempDir(), "--cluster", with+"#orders").want(t, exitUsage, "RAFTLEASE_CLUSTER")
+}
+
 // server starts a private database server.
 func server(t testing.TB, start func() (*servers.Server, error)) *servers.Server {
 	t.Helper()
@@ -99,4 +135,20 @@ func TestCommand_StoreRefuses(t *testing.T) {
 	command(t, nil, "ls", "--store", "sqlite:x", "--addr", "127.0.0.1:1").want(t, exitUsage, "one of them")
 	command(t, nil, "ls", "--store", "sqlite:x", "--table", "a b").want(t, exitUsage, "--table")
 	command(t, nil, "sql", "create").want(t, exitUsage, "--store")
+}
+
+// A table in the environment does not take the place of a cluster that was given, or the other
+// way round: the lease would be another one.
+func TestStore_FlagsGoBeforeVariables(t *testing.T) {
+	addr, table := oneNode(t), "sqlite:"+filepath.Join(t.TempDir(), "leases.db")
+	command(t, nil, "sql", "create", "--store", table).want(t, exitDone)
+	command(t, nil, "acquire", "x", "--owner", "of the table", "--store", table).want(t, exitDone)
+	command(t, nil, "acquire", "x", "--owner", "of the cluster", "--addr", addr).want(t, exitDone)
+	env := map[string]string{"RAFTLEASE_ADDR": addr, "RAFTLEASE_STORE": table}
+	for _, c := range []struct{ flag, value, owner string }{{"--addr", addr, "of the cluster"}, {"--store", table, "of the table"}} {
+		if out := command(t, env, "get", "x", c.flag, c.value).want(t, exitDone).out; !strings.Contains(out, c.owner) {
+			t.Errorf("with %s: %s", c.flag, out)
+		}
+	}
+	command(t, env, "get", "x").want(t, exitUsage, "RAFTLEASE_ADDR and RAFTLEASE_STORE are both set")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,14 +65,32 @@ func (c *cli) complete(root *cobra.Command) {
 		}
 		return all
 	})
-	owners := c.completed(func(ctx context.Context, to store, args []string, _ string) (all []string) {
+	waiters := func(ctx context.Context, to store, args []string, _ string) (all []string) {
+		if cluster, ok := to.(*client.Client); ok && len(args) > 0 {
+			waiting, _ := cluster.Waiters(ctx, args[0]) // without an answer there are none
+			for _, w := range waiting {
+				all = append(all, w.Owner)
+			}
+		}
+		return all
+	}
+	owners := func(ctx context.Context, to store, args []string, begin string) (all []string) {
 		if len(args) > 0 {
 			if r, err := to.Get(ctx, args[0]); err == nil && r.Held() {
 				all = append(all, r.Owner)
 			}
 		}
-		return all
-	})
+		return append(all, waiters(ctx, to, args, begin)...)
+	}
+	spread := func(ctx context.Context, to store, _ []string, begin string) (all []string) {
+		for _, r := range c.listed(ctx, to, begin) {
+			if name, _, ok := strings.Cut(r.Name, "/shard/"); ok {
+				all = append(all, name)
+			}
+		}
+		return slices.Compact(all)
+	}
+	ofFlag := map[string]cobra.CompletionFunc{"owner": c.completed(owners), "to": c.completed(waiters), "shards": c.completed(spread)}
 	members := c.completed(func(ctx context.Context, to store, _ []string, _ string) (all []string) {
 		if cluster, ok := to.(*client.Client); ok {
 			if s, err := cluster.Status(ctx, ""); err == nil {
@@ -88,15 +107,15 @@ func (c *cli) complete(root *cobra.Command) {
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		switch _, arg, _ := strings.Cut(cmd.Use, " "); {
-		case strings.HasPrefix(arg, "NAME"), strings.HasPrefix(arg, "[PREFIX]"):
+		case strings.HasPrefix(arg, "NAME"), strings.HasPrefix(arg, "[NAME]"), strings.HasPrefix(arg, "[PREFIX]"):
 			cmd.ValidArgsFunction = firstArg(names)
 		case strings.HasPrefix(arg, "ID"), strings.HasPrefix(arg, "[ID]"):
 			cmd.ValidArgsFunction = firstArg(members)
 		}
 		for _, flags := range []*pflag.FlagSet{cmd.LocalNonPersistentFlags(), cmd.PersistentFlags()} {
 			flags.VisitAll(func(f *pflag.Flag) {
-				if f.Name == "owner" {
-					_ = cmd.RegisterFlagCompletionFunc(f.Name, owners) // an error says that there is one
+				if complete := ofFlag[f.Name]; complete != nil {
+					_ = cmd.RegisterFlagCompletionFunc(f.Name, complete) // an error says that there is one
 				} else if values := strings.Fields(fixed[f.Name]); len(values) > 0 {
 					_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 				}

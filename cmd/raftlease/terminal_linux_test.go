@@ -133,8 +133,8 @@ func TestTerminal_AnInteractiveShell(t *testing.T) {
 	x.shows("Stopped")
 	x.types("fg\nthis\n")
 	x.shows("read this")
-	x.types("echo token $RAFTLEASE_TOKEN; exit 7\n")
-	x.shows("token 1")
+	x.types("echo of ${RAFTLEASE_NAME}, $((RAFTLEASE_TOKEN > 0)); exit 7\n")
+	x.shows("of x, 1")
 	x.shows("code 7")
 	x.types("echo the outer one\n")
 	x.shows("the outer one")
@@ -181,14 +181,14 @@ func TestTerminal_CtrlZ(t *testing.T) {
 func TestTerminal_CtrlZWhileItWaits(t *testing.T) {
 	addr := oneNode(t)
 	x := openTerminal(t, addr)
-	command(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--ttl", "1h").want(t, exitDone)
+	token := acquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "x", "y")
 	x.types("raftlease run x --owner z -- echo begins\n")
 	for command(t, nil, "handover", "x", "--to", "z", "--wait", "1s", "--addr", addr).code == exitUsage { // until it waits
 	}
 	x.types(ctrlZ)
 	x.shows("Stopped")
-	command(t, nil, "release", "x", "--addr", addr, "--owner", "y", "--token", "1").want(t, exitDone)
-	command(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "1s").want(t, exitHeld, `held by "z"`)
+	command(t, nil, "release", "x", "--addr", addr, "--owner", "y", "--token", token).want(t, exitDone)
+	command(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "1s").want(t, exitHeld, `held by "z/`)
 	x.types("echo not yet\n")
 	if strings.Contains(x.shows("not yet"), "begins") {
 		t.Error("the program began while the command was stopped")
@@ -229,5 +229,34 @@ func TestTerminal_TheProgramIsKilled(t *testing.T) {
 	x.types("raftlease run x -- sh -c 'stty -icanon; kill -9 $$'; stty -a\n")
 	if got := x.shows("echoprt"); strings.Contains(got, "-icanon") {
 		t.Errorf("the terminal stays as the program has left it: %s", got)
+	}
+}
+
+// In a container the command may be process 1, which no signal ends, and have come from outside, so that
+// the terminal does not send Ctrl-C to the program.
+func TestTerminal_CtrlCInAContainer(t *testing.T) {
+	const inside = "unshare --pid --fork --mount-proc "
+	if err := exec.Command("sh", "-c", inside+"true").Run(); err != nil {
+		t.Skip("no container here: ", err)
+	}
+	x := openTerminal(t, oneNode(t))
+	x.types(inside + os.Args[0] + " run x -- sh -c 'echo ready; exec sleep 1000'; echo code $?\n")
+	x.shows("ready")
+	x.types(ctrlC)
+	x.shows("code 130")
+}
+
+func TestTerminal_Top(t *testing.T) {
+	addr := oneNode(t)
+	x := openTerminal(t, addr)
+	for _, end := range []string{"q", ctrlC} {
+		x.types("raftlease top; echo code $?\n")
+		x.shows("1 of 1 voters is up")
+		command(t, map[string]string{"RAFTLEASE_ADDR": addr}, "acquire", fmt.Sprintf("job-%d", end[0]), "--owner", "x", "--ttl", "1h").want(t, exitDone)
+		x.shows(fmt.Sprintf("job-%d", end[0])) // without a key
+		x.types(end)
+		x.shows("code 0")
+		x.types("stty -a\n") // which is as it was
+		x.shows(" icanon")
 	}
 }

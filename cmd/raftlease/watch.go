@@ -45,6 +45,7 @@ func (c *cli) watch(ctx context.Context, prefix string, after uint64) error {
 		return err
 	}
 	defer to.Close()
+	defer c.following(ctx, to.SetSecret)()
 	// The watch itself waits for a cluster for as long as it takes.
 	asking, cancel := c.timed(ctx, c.timeout)
 	defer cancel()

@@ -20,6 +20,8 @@ spec:
       containers:
       - name: orders
         image: example.com/orders:1
+        env:                               # kubectl create secret generic raftlease-orders --from-literal=secret="$(raftlease secret)"
+        - {name: RAFTLEASE_SECRET, valueFrom: {secretKeyRef: {name: raftlease-orders, key: secret}}}
         # Your service answers 200 here when Node.Started returns nil. Then the rollout goes
         # on to the next replica. Never probe Node.Ready: it follows the health of the others.
         startupProbe: {httpGet: {path: /leases/started, port: 8080}, periodSeconds: 1, failureThreshold: 300}

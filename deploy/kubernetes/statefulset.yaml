@@ -19,6 +19,8 @@ spec:
       containers:
       - name: orders
         image: example.com/orders:1
+        env:
+        - {name: RAFTLEASE_SECRET, valueFrom: {secretKeyRef: {name: raftlease-orders, key: secret}}}
         startupProbe: {httpGet: {path: /leases/started, port: 8080}, periodSeconds: 1, failureThreshold: 300}
         volumeMounts:
         - {name: leases, mountPath: /var/lib/raftlease}

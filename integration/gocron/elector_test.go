@@ -3,6 +3,7 @@ package gocronlease
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // standing are replicas that stand for one lease, each with its scheduler.
@@ -124,7 +126,7 @@ func TestElector_StopsToLeadWhenTheLeaseIsLost(t *testing.T) {
 			}
 		}
 		isKind(t, cut.IsLeader(bg), ErrNotLeader)
-		if lost := <-told; lost.Reason != lease.ReasonExpired || lost.Owner != "cut off" {
+		if lost := <-told; lost.Reason != lease.ReasonExpired || !strings.HasPrefix(lost.Owner, "cut off/") {
 			t.Errorf("lost %+v", lost)
 		}
 	})

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 func TestReading_Since(t *testing.T) {

@@ -2,6 +2,8 @@ package granter
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/state"
@@ -9,6 +11,68 @@ import (
 )
 
 func (g *Granter) acquire(ctx context.Context, r Request, arrived time.Duration) (Answer, error) {
+	w, a, err := g.ask(ctx, r, arrived)
+	if w == nil {
+		return a, err
+	}
+	return g.await(ctx, w, nil)
+}
+
+// Park is Do for an acquire that waits, and takes no goroutine while it does: thousands may.
+// It calls answer once, perhaps after it has returned.
+func (g *Granter) Park(ctx context.Context, r Request, answer func(Answer, error)) {
+	g.park(ctx, r, g.cfg.Clock(), answer)
+}
+
+func (g *Granter) park(ctx context.Context, r Request, arrived time.Duration, answer func(Answer, error)) {
+	for {
+		if g.idle(ctx) {
+			answer(Answer{}, ErrNotLeader)
+			return
+		}
+		w, a, err := g.ask(ctx, r, arrived)
+		if w != nil {
+			g.later(ctx, w, func(a Answer, err error) {
+				if errors.Is(err, errChanged) {
+					g.park(ctx, r, arrived, answer)
+					return
+				}
+				answer(a, err)
+			})
+			return
+		}
+		if !errors.Is(err, errChanged) {
+			answer(a, err)
+			return
+		}
+	}
+}
+
+// later calls answer with what await would return for a waiter in a queue.
+func (g *Granter) later(ctx context.Context, w *waiter, answer func(Answer, error)) {
+	var one sync.Once
+	var left, over func() bool
+	tell := func() {
+		one.Do(func() {
+			a, err := g.conclusion(ctx, w) // not before g.mu is free, when all is set here
+			left()
+			over()
+			answer(a, err)
+		})
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	left, over = context.AfterFunc(ctx, tell), context.AfterFunc(g.ctx, tell)
+	if w.tell = tell; w.replied {
+		go tell()
+	}
+}
+
+// ask carries out an acquire, or returns a waiter that stands in the queue from now on.
+func (g *Granter) ask(ctx context.Context, r Request, arrived time.Duration) (*waiter, Answer, error) {
+	if err := g.room(r); err != nil {
+		return nil, Answer{}, err
+	}
 	w := &waiter{name: r.Name, owner: r.Owner, ttl: r.TTL, arrived: arrived, offered: g.cfg.Clock(), done: make(chan struct{})}
 	g.mu.Lock()
 	s := g.slots[r.Name]
@@ -17,25 +81,29 @@ func (g *Granter) acquire(ctx context.Context, r Request, arrived time.Duration)
 	case decided && s.owner == r.Owner:
 		token, err := g.extend(ctx, s, w.command()) // unlocks
 		if err != nil {
-			return Answer{}, err
+			return nil, Answer{}, err
 		}
-		return w.granted(token), nil
+		return nil, w.granted(token), nil
 	case r.Wait:
+		if err := g.line(s); err != nil {
+			g.mu.Unlock()
+			return nil, Answer{}, err
+		}
 		s = g.slot(r.Name)
-		s.queue.push(w)
+		g.enter(s, w)
 		if !s.live {
 			g.offer(s)
 		}
 		g.mu.Unlock()
-		return g.await(ctx, w, nil)
+		return w, Answer{}, nil
 	case decided:
 		owner, token := s.owner, s.token
 		g.mu.Unlock()
-		return Answer{}, g.refuse(ctx, r.Name, owner, token)
+		return nil, Answer{}, g.refuse(ctx, r.Name, owner, token)
 	}
 	g.mu.Unlock()
 	// Two may ask for a free name at once: the log decides.
-	q := &proposal{cmds: []state.Command{w.command()}, done: func(rs []state.Result, err error) {
+	q := &proposal{extra: true, cmds: []state.Command{w.command()}, done: func(rs []state.Result, err error) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if err != nil {
@@ -44,10 +112,11 @@ func (g *Granter) acquire(ctx context.Context, r Request, arrived time.Duration)
 		}
 		g.conclude(w, rs[0])
 	}}
-	if !g.proposer.propose(q) {
-		return Answer{}, ErrNotLeader
+	if err := g.proposer.propose(q); err != nil {
+		return nil, Answer{}, err
 	}
-	return g.await(ctx, w, q)
+	a, err := g.await(ctx, w, q)
+	return nil, a, err
 }
 
 // refuse answers "held" when that is confirmed.
@@ -76,6 +145,11 @@ func (g *Granter) await(ctx context.Context, w *waiter, q *proposal) (Answer, er
 	if q != nil {
 		g.proposer.withdraw(q)
 	}
+	return g.conclusion(ctx, w)
+}
+
+// conclusion is the answer to w, after which its caller is gone.
+func (g *Granter) conclusion(ctx context.Context, w *waiter) (Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch s := g.slots[w.name]; {
@@ -85,7 +159,7 @@ func (g *Granter) await(ctx context.Context, w *waiter, q *proposal) (Answer, er
 	case w.replied:
 		return w.answer, w.err
 	case w.place != nil && s.next != w:
-		s.leave(w)
+		g.leave(s, w)
 		g.tidy(s)
 		return Answer{}, ErrNotLeader
 	}

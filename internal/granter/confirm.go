@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/metric"
 )
 
 // confirmer runs confirm rounds, one at a time, each for all callers that came
@@ -13,6 +15,7 @@ type confirmer struct {
 	ask   func(context.Context) error
 	limit time.Duration // of one round
 	ctx   context.Context
+	took  *metric.Histogram // successful ones, in seconds
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex
@@ -80,7 +83,10 @@ func (c *confirmer) run() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(c.ctx, c.limit)
-		r.err = c.ask(ctx)
+		began := time.Now()
+		if r.err = c.ask(ctx); r.err == nil {
+			c.took.Since(began)
+		}
 		cancel()
 		close(r.done)
 	}

@@ -2,6 +2,7 @@ package granter
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/state"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // A change of leader brings all waiters at once.
@@ -101,4 +103,39 @@ func BenchmarkGranter_Crowd(b *testing.B) {
 			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*n), "µs/waiter")
 		})
 	}
+}
+
+// One who waits through another member costs the leader a kilobyte, and no goroutine.
+func TestGranter_AWaiterIsSmall(t *testing.T) {
+	w := newWorld(t)
+	w.lead("n1", 1)
+	w.got(w.do(acquireOf("a", "x", time.Hour)))
+	ctx, leave := context.WithCancel(t.Context())
+	var answers sync.WaitGroup
+	size := func() (bytes, goroutines int) {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc + m.StackInuse), runtime.NumGoroutine()
+	}
+	before, alone := size()
+	for i := range crowd {
+		one, cancel := context.WithCancel(ctx) // as each has its own
+		answers.Add(1)
+		w.leader().Park(one, waitFor("a", fmt.Sprint("w", i), ttl), func(_ Answer, err error) {
+			defer answers.Done()
+			defer cancel()
+			if !errors.Is(err, ErrNotLeader) {
+				t.Errorf("got %v, want %v", err, ErrNotLeader)
+			}
+		})
+	}
+	after, together := size()
+	if each := (after - before) / crowd; each > 2000 || together > alone+10 {
+		t.Errorf("a waiter takes %d bytes, and %d take %d goroutines", each, crowd, together-alone)
+	} else {
+		t.Logf("a waiter takes %d bytes", each)
+	}
+	leave()
+	answers.Wait()
 }

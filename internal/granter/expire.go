@@ -79,7 +79,7 @@ func (g *Granter) end(slots []*slot) {
 		cmd.Ends = append(cmd.Ends, state.End{Name: s.name, Token: s.token, Revision: s.revision})
 		next = append(next, g.nextWaiter(s)...)
 	}
-	g.proposer.propose(g.proposal(cmd, next, func(_ state.Result, err error) {
+	_ = g.proposer.propose(g.proposal(cmd, next, func(_ state.Result, err error) {
 		if err != nil {
 			g.log.Debug("expire again", "term", g.cfg.Term, "leases", len(cmd.Ends), "err", err)
 			g.endAgain(cmd.Ends)

@@ -25,10 +25,12 @@ type Config struct {
 	Confirm      func(ctx context.Context) error
 	ConfirmLimit time.Duration // longest call of Confirm
 	Log          Log
+	Quota        Quota
 	// Ended tells why a grant that is no longer live ended, if that is known. It
 	// is called without any lock held. May be nil.
-	Ended  func(token uint64) (lease.Reason, bool)
-	Logger hclog.Logger // Defaults to none
+	Ended   func(token uint64) (lease.Reason, bool)
+	Logger  hclog.Logger // Defaults to none
+	Metrics *Metrics     // Defaults to some that nobody reads
 }
 
 // Granter decides the grants of one term. Safe for concurrent use.
@@ -45,16 +47,23 @@ type Granter struct {
 	machine  *state.Machine
 	began    time.Duration // when TakeOver was called, set with machine
 
-	mu     sync.Mutex // is never held across a call out or for long
-	closed bool
-	slots  map[string]*slot
-	agenda agenda
+	mu      sync.Mutex // is never held across a call out or for long
+	closed  bool
+	slots   map[string]*slot
+	agenda  agenda
+	waiters int // in all queues
+
+	notes    notes
+	listened time.Duration // when listen was called last
 }
 
 // New makes a granter for cfg.Term. Until TakeOver it serves nothing.
 func New(cfg Config) *Granter {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
+	}
+	if cfg.Metrics == nil {
+		cfg.Metrics = NewMetrics()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &Granter{
@@ -66,7 +75,7 @@ func New(cfg Config) *Granter {
 		slots:  map[string]*slot{},
 	}
 	g.proposer = newProposer(cfg.Term, cfg.Log, g.End)
-	g.confirm = confirmer{ask: cfg.Confirm, limit: cfg.ConfirmLimit, ctx: ctx}
+	g.confirm = confirmer{ask: cfg.Confirm, limit: cfg.ConfirmLimit, ctx: ctx, took: cfg.Metrics.Confirmation}
 	return g
 }
 
@@ -93,6 +102,9 @@ func (g *Granter) TakeOver(m *state.Machine) {
 		}
 		s := g.slot(l.Name)
 		s.follow(l, now, l.TTL)
+		if l.TTL <= mostlyRenewed {
+			s.heard(l.TTL)
+		}
 		g.agenda.schedule(s, s.deadline)
 	}
 	g.wg.Go(g.expire)
@@ -139,7 +151,14 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.cfg.Clock()
+	late := func(l state.Lease) time.Duration {
+		if s := g.slots[l.Name]; s != nil {
+			return max(now-s.deadline, 0)
+		}
+		return 0
+	}
 	for i, r := range results {
+		g.cfg.Metrics.applied(e.Commands[i], r, late)
 		if c := e.Commands[i]; r.Code == state.OK && (c.Kind == state.KindAcquire || c.Kind == state.KindRenew) {
 			g.granted(c, r, now)
 		}
@@ -156,7 +175,7 @@ func (g *Granter) granted(c state.Command, r state.Result, now time.Duration) {
 	s.claimed = s.claimed || !r.New
 	g.schedule(s, s.deadline)
 	s.endHandovers(s.owner, s.token)
-	s.serveOwner()
+	g.serveOwner(s)
 }
 
 // freed follows the end of a grant. g.mu is held.
@@ -173,7 +192,7 @@ func (g *Granter) freed(l state.Lease) {
 func (g *Granter) slot(name string) *slot {
 	s := g.slots[name]
 	if s == nil {
-		s = &slot{name: name, heapPos: -1}
+		s = &slot{name: name, heapPos: -1, notes: &g.notes}
 		g.slots[name] = s
 	}
 	return s
@@ -210,8 +229,9 @@ func (g *Granter) propose(ctx context.Context, cmd state.Command, next ...*waite
 		result, failure = r, err
 		close(done)
 	})
-	if !g.proposer.propose(q) {
-		return state.Result{}, ErrNotLeader
+	q.extra = cmd.Kind == state.KindPut
+	if err := g.proposer.propose(q); err != nil {
+		return state.Result{}, err
 	}
 	select {
 	case <-done:

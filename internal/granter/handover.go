@@ -43,6 +43,7 @@ func (g *Granter) handover(ctx context.Context, name, to string) (Answer, error)
 	}
 	h := &handover{to: to, done: make(chan struct{})}
 	s.handovers = append(s.handovers, h)
+	s.notes.add(name)
 	g.mu.Unlock()
 	select {
 	case <-h.done:
@@ -52,6 +53,7 @@ func (g *Granter) handover(ctx context.Context, name, to string) (Answer, error)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s.handovers = slices.DeleteFunc(s.handovers, func(other *handover) bool { return other == h })
+	s.notes.add(name)
 	switch {
 	case h.token != 0:
 		return Answer{Token: h.token}, nil

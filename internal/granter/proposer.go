@@ -45,7 +45,16 @@ type proposal struct {
 	cmds []state.Command
 	done func([]state.Result, error)
 
+	extra bool // it is refused when too much waits already
+
 	left bool // the queue: taken or withdrawn; guarded by proposer.mu
+}
+
+func (q *proposal) size() (n int) {
+	for _, c := range q.cmds {
+		n += c.Size()
+	}
+	return n
 }
 
 // proposer packs proposals into log entries. It has no timer: while entries are
@@ -57,6 +66,7 @@ type proposer struct {
 
 	mu       sync.Mutex
 	queue    []*proposal
+	size     int  // of queue, in bytes
 	inFlight int  // entries appended whose outcome is not known
 	ended    bool // the log has answered that the term is over
 	closed   bool
@@ -90,20 +100,31 @@ func newProposer(term uint64, log Log, over func()) *proposer {
 	return p
 }
 
-// propose queues a proposal and returns at once. After close it takes none and
-// does not call done.
-func (p *proposer) propose(q *proposal) (taken bool) {
+// propose queues a proposal and returns at once. With an error it has taken none and does
+// not call done: ErrNotLeader after close, or a *lease.FullError.
+func (p *proposer) propose(q *proposal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
-		return false
+	switch {
+	case p.closed:
+		return ErrNotLeader
+	case q.extra && p.size >= maxBacklog:
+		return full("commands that wait for the log", p.size, maxBacklog, "bytes: try again, or look at the leader's disk")
 	}
 	p.queue = append(p.queue, q)
+	p.size += q.size()
 	select {
 	case p.wake <- struct{}{}:
 	default:
 	}
-	return true
+	return nil
+}
+
+// backlog returns the size of what waits for the log, in bytes.
+func (p *proposer) backlog() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.size
 }
 
 // withdraw takes a proposal back that is still queued: it fails with
@@ -141,15 +162,16 @@ func (p *proposer) take() (batch []*proposal, refuse bool) {
 		if q.left { // withdrawn
 			continue
 		}
-		for _, c := range q.cmds {
-			size += c.Size()
-		}
+		size += q.size()
 		cmds += len(q.cmds)
 		if len(batch) > 0 && (cmds > maxEntryCommands || size > maxEntryBytes) {
 			break
 		}
 		q.left = true
 		batch = append(batch, q)
+	}
+	for _, q := range p.queue[:n] {
+		p.size -= q.size()
 	}
 	p.queue = p.queue[n:]
 	if len(p.queue) == 0 {

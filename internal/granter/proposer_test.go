@@ -19,7 +19,7 @@ func proposeOne(t *testing.T, p *proposer) error {
 	t.Helper()
 	got := make(chan error, 2)
 	q := &proposal{cmds: []state.Command{{Kind: state.KindEpoch}}, done: func(_ []state.Result, err error) { got <- err }}
-	if !p.propose(q) {
+	if p.propose(q) != nil {
 		t.Fatal("propose: got refused, want taken")
 	}
 	err := <-got

@@ -19,6 +19,7 @@ type waiter struct {
 	gone    bool          // its caller has left: it must not keep the lease
 
 	done    chan struct{} // closed when it is answered
+	tell    func()        // called on a goroutine of its own then; may be nil
 	replied bool
 	answer  Answer
 	err     error
@@ -27,7 +28,11 @@ type waiter struct {
 }
 
 func (w *waiter) command() state.Command {
-	return state.Command{Kind: state.KindAcquire, Name: w.name, Owner: w.owner, TTL: w.ttl}
+	c := state.Command{Kind: state.KindAcquire, Name: w.name, Owner: w.owner, TTL: w.ttl}
+	if waited := (w.offered - w.arrived).Round(time.Millisecond); w.place != nil && waited > 0 {
+		c.Data = []byte(waited.String())
+	}
+	return c
 }
 
 // granted is the answer to w when it got the lease. What it waited before its
@@ -40,6 +45,9 @@ func (w *waiter) granted(token uint64) Answer {
 func (w *waiter) reply(a Answer, err error) {
 	w.replied, w.answer, w.err = true, a, err
 	close(w.done)
+	if w.tell != nil {
+		go w.tell()
+	}
 }
 
 // queue holds the waiters of one name, first come first served. Thousands may
@@ -80,10 +88,19 @@ func (q *queue) first(owner string) *waiter {
 	return nil
 }
 
+// enter puts w at the end of the queue. g.mu is held.
+func (g *Granter) enter(s *slot, w *waiter) {
+	s.queue.push(w)
+	g.waiters++
+	s.notes.add(s.name)
+}
+
 // leave takes w out of the queue, and ends the handovers to its owner when no
-// other call of that owner waits.
-func (s *slot) leave(w *waiter) {
+// other call of that owner waits. g.mu is held.
+func (g *Granter) leave(s *slot, w *waiter) {
 	s.queue.remove(w)
+	g.waiters--
+	s.notes.add(s.name)
 	if s.queue.first(w.owner) == nil {
 		s.endHandovers(w.owner, 0)
 	}
@@ -91,7 +108,7 @@ func (s *slot) leave(w *waiter) {
 
 // serveOwner makes the calls in the queue ask again whose owner has got the lease
 // by another call. The one whose Acquire is under way gets its answer from that.
-func (s *slot) serveOwner() {
+func (g *Granter) serveOwner(s *slot) {
 	same := s.queue.byOwner[s.owner]
 	if same == nil {
 		return
@@ -100,7 +117,7 @@ func (s *slot) serveOwner() {
 		w := e.Value.(*waiter)
 		e = e.Next()
 		if w != s.next {
-			s.leave(w)
+			g.leave(s, w)
 			w.reply(Answer{}, errChanged)
 		}
 	}
@@ -123,7 +140,7 @@ func (g *Granter) nextWaiter(s *slot) []*waiter {
 // offer proposes the acquire of the next waiter. g.mu is held.
 func (g *Granter) offer(s *slot) {
 	for _, w := range g.nextWaiter(s) {
-		g.proposer.propose(&proposal{cmds: []state.Command{w.command()}, done: func(rs []state.Result, err error) {
+		_ = g.proposer.propose(&proposal{cmds: []state.Command{w.command()}, done: func(rs []state.Result, err error) {
 			g.offered([]*waiter{w}, rs, err)
 		}})
 	}
@@ -140,16 +157,16 @@ func (g *Granter) offered(ws []*waiter, rs []state.Result, err error) {
 		s.next = nil
 		switch keeps := later || err == nil && rs[i].Code == state.Held; {
 		case keeps && !w.gone && s.live && s.owner == w.owner:
-			s.leave(w)
+			g.leave(s, w)
 			w.reply(Answer{}, errChanged)
 		case keeps && !w.gone:
 			// Its turn comes again: the command that was to free the name had no
 			// effect, or another acquire was faster, or the log takes nothing now.
 		case err != nil:
-			s.leave(w)
+			g.leave(s, w)
 			w.reply(Answer{}, refusal(err))
 		default:
-			s.leave(w)
+			g.leave(s, w)
 			g.conclude(w, rs[i])
 		}
 		switch {

@@ -148,6 +148,18 @@ func (c *chaos) step(ctx context.Context, name, owner string, length time.Durati
 	v, _ := tokens.LoadOrStore(name, uint64(0))
 	held, sent := v.(uint64), time.Now()
 	switch k := c.n(10); {
+	case k == 0 && c.n(2) == 0:
+		r := allOf(owner, length, name, "l0", "l3")
+		if name == "l0" || name == "l3" {
+			r.Names = r.Names[1:]
+		}
+		a, err := c.ask(ctx, r)
+		for i, token := range a.Tokens {
+			if err == nil {
+				tokens.Store(r.Names[i], token)
+				c.believe(r.Names[i], owner, token, sent, 0, a.TTL)
+			}
+		}
 	case held == 0 || k == 0:
 		r := acquireOf(name, owner, length)
 		r.Wait = c.n(2) == 0

@@ -3,6 +3,7 @@ package granter
 import (
 	"bytes"
 	"context"
+	"strings"
 
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
@@ -32,11 +33,11 @@ func (g *Granter) get(ctx context.Context, name string) (Answer, error) {
 	return Answer{Records: []lease.Record{g.timed(Record(l))}, Index: index}, nil
 }
 
-func (g *Granter) list(ctx context.Context, prefix, after string) (Answer, error) {
+func (g *Granter) list(ctx context.Context, r Request) (Answer, error) {
 	if err := g.confirm.join(ctx); err != nil {
 		return Answer{}, err
 	}
-	a := Page(g.machine.Snapshot(), prefix, after)
+	a := Page(g.machine.Snapshot(), r)
 	for i, r := range a.Records {
 		a.Records[i] = g.timed(r)
 	}
@@ -44,18 +45,61 @@ func (g *Granter) list(ctx context.Context, prefix, after string) (Answer, error
 }
 
 // Page is the answer to List from a state, without the remaining times.
-func Page(view *state.Snapshot, prefix, after string) Answer {
+func Page(view *state.Snapshot, r Request) Answer {
 	a := Answer{Index: view.Index()}
 	size := 0
-	for l := range view.After(prefix, after) {
-		size += len(l.Name) + len(l.Owner) + len(l.Data)
-		if len(a.Records) == maxPageRecords || size > maxPageBytes {
-			a.More = true
-			break
+	among := r.Names
+	if len(among) == 0 {
+		among = []string{""}
+	}
+	for _, prefix := range among {
+		if !strings.HasPrefix(prefix, r.Name) {
+			if !strings.HasPrefix(r.Name, prefix) {
+				continue
+			}
+			prefix = r.Name
 		}
-		a.Records = append(a.Records, Record(l))
+		for l := range view.After(prefix, r.After) {
+			size += len(l.Name) + len(l.Owner) + len(l.Data)
+			if len(a.Records) == maxPageRecords || size > maxPageBytes {
+				a.More = true
+				return a
+			}
+			a.Records = append(a.Records, Record(l))
+		}
 	}
 	return a
+}
+
+// waiting tells who waits at this leader. After a change of leader they come back one by one.
+func (g *Granter) waiting(ctx context.Context, name string) (Answer, error) {
+	if err := g.confirm.join(ctx); err != nil {
+		return Answer{}, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.slots[name]
+	if s == nil {
+		return Answer{}, nil
+	}
+	var a Answer
+	for _, w := range s.inLine(maxPageRecords) {
+		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.owner, Waited: g.cfg.Clock() - w.arrived})
+	}
+	return a, nil
+}
+
+// inLine returns the first waiter of each owner, who may wait in several calls, in order and
+// at most so many. Granter.mu is held.
+func (s *slot) inLine(most int) (first []*waiter) {
+	seen := map[string]bool{}
+	for e := s.queue.all.Front(); e != nil && len(first) < most; e = e.Next() {
+		if w := e.Value.(*waiter); !w.gone && !seen[w.owner] {
+			seen[w.owner] = true
+			first = append(first, w)
+		}
+	}
+	return first
 }
 
 // timed returns r with the time that remains.

@@ -2,8 +2,11 @@ package granter
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/state"
@@ -33,6 +36,34 @@ func TestGranter_ReadsAreConfirmed(t *testing.T) {
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
 		w.fails(w.do(Request{Verb: Get, Name: "a/1"}), ErrNotLeader)
 		w.fails(w.do(Request{Verb: List}), ErrNotLeader)
+	})
+}
+
+// A list may be of some prefixes only.
+func TestPage_Names(t *testing.T) {
+	bubble(t, func(w *world) {
+		for _, name := range []string{"a", "b", "b/1", "b/2", "bc", "c", "d/1", "e"} {
+			w.got(w.do(acquireOf(name, "x", ttl)))
+		}
+		for _, c := range []struct {
+			prefix, after string
+			among, want   []string
+		}{
+			{"", "", []string{"b", "d"}, []string{"b", "b/1", "b/2", "bc", "d/1"}},
+			{"", "b/1", []string{"b", "d"}, []string{"b/2", "bc", "d/1"}},
+			{"", "d", []string{"b", "d"}, []string{"d/1"}},
+			{"b/", "", []string{"b", "d"}, []string{"b/1", "b/2"}},
+			{"b", "", []string{"b/2", "d"}, []string{"b/2"}},
+			{"", "", []string{"\x00"}, nil},
+		} {
+			var got []string
+			for _, r := range Page(w.log.machine.Snapshot(), Request{Name: c.prefix, After: c.after, Names: c.among}).Records {
+				got = append(got, r.Name)
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%q after %q among %q: got %q, want %q", c.prefix, c.after, c.among, got, c.want)
+			}
+		}
 	})
 }
 
@@ -85,4 +116,47 @@ func TestRecord_HasDataOfItsOwn(t *testing.T) { // G8
 	if string(l.Data) != "data" {
 		t.Errorf("data of the state: got %q, want it as it was", l.Data)
 	}
+}
+
+// Who waits is told in the order of the queue, each owner once, by a leader that is one.
+func TestGranter_WaitersAreTold(t *testing.T) {
+	bubble(t, func(w *world) {
+		expect := func(want ...lease.Waiting) {
+			t.Helper()
+			synctest.Wait()
+			r := w.do(Request{Verb: Waiters, Name: "a"})
+			if w.done(r); !slices.Equal(r.Waiting, want) {
+				t.Errorf("waiting: got %v, want %v", r.Waiting, want)
+			}
+		}
+		expect()
+		held := w.got(w.do(acquireOf("a", "x", ttl)))
+		expect()
+		ctx, leave := context.WithCancel(w.Context())
+		y := w.asyncCtx(ctx, waitFor("a", "y", ttl))
+		synctest.Wait()
+		z := w.async(waitFor("a", "z", ttl))
+		synctest.Wait()
+		time.Sleep(time.Second)
+		again := w.async(waitFor("a", "z", ttl))
+		expect(lease.Waiting{Owner: "y", Waited: time.Second + trip}, lease.Waiting{Owner: "z", Waited: time.Second + trip})
+		leave()
+		w.fails(<-y, ErrNotLeader)
+		w.done(w.do(releaseOf("a", "x", held)))
+		w.got(<-z)
+		w.got(<-again)
+		expect()
+		w.command(state.Command{Kind: state.KindBreak, Name: "a"})
+		gate := make(chan struct{})
+		w.log.set(once(state.KindAcquire, fate{hold: gate}))
+		ctx, leave = context.WithCancel(w.Context())
+		gone := w.asyncCtx(ctx, waitFor("a", "gone", ttl)) // its Acquire is under way
+		expect(lease.Waiting{Owner: "gone", Waited: trip})
+		leave()
+		w.fails(<-gone, lease.ErrUnknownOutcome)
+		expect()
+		close(gate)
+		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
+		w.fails(w.do(Request{Verb: Waiters, Name: "a"}), ErrNotLeader)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // longestTTL is more than any store allows. A longer one does not move the
@@ -29,10 +30,13 @@ func (g *Granter) renew(ctx context.Context, r Request) (Answer, error) {
 		}
 		return Answer{}, errChanged
 	}
+	began := g.cfg.Clock()
+	g.cfg.Metrics.Left.Observe(float64(s.deadline-began) / float64(lease.Longer(s.recorded)))
 	cmd := state.Command{Kind: state.KindRenew, Name: r.Name, Owner: r.Owner, Token: r.Token, TTL: r.TTL}
 	if _, err := g.extend(ctx, s, cmd); err != nil { // unlocks
 		return Answer{}, err
 	}
+	g.cfg.Metrics.Renewal.Observe((g.cfg.Clock() - began).Seconds())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if s := g.slots[r.Name]; s.is(r.Owner, r.Token) {
@@ -68,6 +72,7 @@ func (g *Granter) extend(ctx context.Context, s *slot, cmd state.Command) (uint6
 		}
 		return r.Lease.Token, nil // a new one when the grant had ended and cmd is an Acquire
 	}
+	s.heard(cmd.TTL)
 	g.mu.Unlock()
 	if err := g.confirm.join(ctx); err != nil {
 		return 0, err

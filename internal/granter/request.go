@@ -15,22 +15,28 @@ type Verb uint8
 // The verbs, each with the fields of Request that it reads and those of Answer
 // that it fills.
 const (
-	Acquire  Verb = 1 + iota // Name, Owner, TTL, Wait: Token, TTL, Parked
-	Renew                    // Name, Owner, Token, TTL: WantedBy
-	Release                  // Name, Owner, Token; no error when that grant is not live
-	Put                      // Name, Owner, Token, Data, Order
-	Get                      // Name: the record in Records; Index
-	List                     // Name, a prefix, and After: one page in Records; More, Index
-	Break                    // Name: the grant that ended in Records
-	Handover                 // Name, Owner: Token; returns when Owner has the lease
+	Acquire    Verb = 1 + iota // Name, Owner, TTL, Wait: Token, TTL, Parked
+	Renew                      // Name, Owner, Token, TTL: WantedBy
+	Release                    // Name, Owner, Token; no error when that grant is not live
+	Put                        // Name, Owner, Token, Data, Order
+	Get                        // Name: the record in Records; Index
+	List                       // Name, a prefix, After, Names: one page in Records; More, Index
+	Break                      // Name, Token or 0 for any: the grant that ended in Records
+	Handover                   // Name, Owner: Token; returns when Owner has the lease
+	Waiters                    // Name: Waiting
+	AcquireAll                 // Names, Owner, TTL: Tokens, TTL
 )
+
+// Reads reports whether v changes nothing.
+func (v Verb) Reads() bool { return v == Get || v == List || v == Waiters }
 
 // Request is one call of a store. Which fields count is said at the verb.
 type Request struct {
 	Verb  Verb
-	Name  string // of the lease; List: a prefix
-	After string // List: only names after this one, in byte order
-	Owner string // Handover: the waiting owner who shall have the lease
+	Name  string   // of the lease; List: a prefix
+	Names []string // AcquireAll: of the leases; List: only names with one of these prefixes, in order and none a prefix of another, or empty
+	After string   // List: only names after this one, in byte order
+	Owner string   // Handover: the waiting owner who shall have the lease
 	Token uint64
 	TTL   time.Duration
 	Wait  bool // Acquire: wait in the queue while another owner has the lease
@@ -45,12 +51,14 @@ type Order = state.Order
 // verb.
 type Answer struct {
 	Token    uint64
-	TTL      time.Duration  // Acquire: the granted length
-	Parked   time.Duration  // Acquire: time in the queue, which is not lease time
-	WantedBy string         // Renew: the owner to whom a Handover shall give the lease, "" for nobody
-	Records  []lease.Record // Get, Break: one; List: a page
-	More     bool           // List: names follow after the last record
-	Index    uint64         // Get, List: index of the last entry applied
+	Tokens   []uint64        // AcquireAll: in the order of Names
+	TTL      time.Duration   // Acquire, AcquireAll: the granted length
+	Parked   time.Duration   // Acquire: time in the queue, which is not lease time
+	WantedBy string          // Renew: the owner to whom a Handover shall give the lease, "" for nobody
+	Records  []lease.Record  // Get, Break: one; List: a page
+	Waiting  []lease.Waiting // Waiters: who waits, in the order in which they came
+	More     bool            // List: names follow after the last record
+	Index    uint64          // Get, List: index of the last entry applied
 }
 
 // ErrNotLeader means that nothing was done: another node leads, or this one can
@@ -72,13 +80,18 @@ var errChanged = errors.New("the lease has changed")
 func (g *Granter) Do(ctx context.Context, r Request) (Answer, error) {
 	arrived := g.cfg.Clock()
 	for {
-		if g.Over() || !g.serving.Load() || ctx.Err() != nil {
+		if g.idle(ctx) {
 			return Answer{}, ErrNotLeader
 		}
 		if a, err := g.do(ctx, r, arrived); !errors.Is(err, errChanged) {
 			return a, err
 		}
 	}
+}
+
+// idle reports whether nothing is to be begun for ctx.
+func (g *Granter) idle(ctx context.Context) bool {
+	return g.Over() || !g.serving.Load() || ctx.Err() != nil
 }
 
 func (g *Granter) do(ctx context.Context, r Request, arrived time.Duration) (Answer, error) {
@@ -94,11 +107,15 @@ func (g *Granter) do(ctx context.Context, r Request, arrived time.Duration) (Ans
 	case Get:
 		return g.get(ctx, r.Name)
 	case List:
-		return g.list(ctx, r.Name, r.After)
+		return g.list(ctx, r)
 	case Break:
-		return g.breakLease(ctx, r.Name)
+		return g.breakLease(ctx, r.Name, r.Token)
 	case Handover:
 		return g.handover(ctx, r.Name, r.Owner)
+	case Waiters:
+		return g.waiting(ctx, r.Name)
+	case AcquireAll:
+		return g.acquireAll(ctx, r, arrived)
 	}
 	var f lease.Faults
 	f.Add("verb", r.Verb, "one that the leader's version knows: upgrade the leader first")
@@ -107,6 +124,7 @@ func (g *Granter) do(ctx context.Context, r Request, arrived time.Duration) (Ans
 
 // held is the refusal of an acquire. g.mu is held.
 func (g *Granter) held(name, owner string, token uint64) error {
+	g.cfg.Metrics.Refused.Add(1)
 	return &lease.HeldError{Name: name, Owner: owner, Token: token, Remaining: g.remaining(name, token)}
 }
 

@@ -31,6 +31,11 @@ type slot struct {
 	// answered now, the expiry could follow it in the log (rule 4).
 	ending chan struct{}
 
+	// For a Picture only.
+	renewed time.Duration // for how long the holder has renewed last; 0 when it has not
+	silent  bool
+	notes   *notes
+
 	queue     queue
 	next      *waiter     // the one in the queue whose Acquire is under way; or nil
 	handovers []*handover // that are pending; the first one counts
@@ -60,11 +65,13 @@ func (s *slot) follow(l state.Lease, now, ttl time.Duration) {
 	}
 	s.revision, s.recorded = l.Revision, l.TTL
 	s.extend(now, ttl)
+	s.heard(0)
 }
 
 // free forgets the grant, which has ended.
 func (s *slot) free() {
 	s.endingDecided()
+	s.heard(0)
 	s.live, s.owner, s.token, s.revision = false, "", 0, 0
 }
 

@@ -89,6 +89,7 @@ type world struct {
 	quorum *fakeQuorum
 	clock  clock.Granter // of the next leader
 	ended  func(uint64) (lease.Reason, bool)
+	quota  Quota // of the next leader
 
 	mu sync.Mutex
 	g  *Granter // who leads
@@ -106,7 +107,7 @@ func bubble(t *testing.T, f func(w *world)) {
 }
 
 func newWorld(t testing.TB) *world {
-	return &world{TB: t, log: newFakeLog(t), quorum: &fakeQuorum{trip: trip}, clock: clock.Monotonic()}
+	return &world{TB: t, log: newFakeLog(t), quorum: &fakeQuorum{trip: trip}, clock: clock.Monotonic(), quota: Quota{Names: 1 << 20, Data: 1 << 30}}
 }
 
 // lead makes node the leader of term. The granter before it goes on by itself
@@ -124,7 +125,7 @@ func (w *world) lead(node string, term uint64) *Granter {
 // build makes a granter that is not told of anything yet.
 func (w *world) build(node string, term uint64) *Granter {
 	confirm := func(ctx context.Context) error { return w.quorum.confirm(ctx, term) }
-	g := New(Config{Term: term, Clock: w.clock, Confirm: confirm, Log: nodeLog{w.log, node}, ConfirmLimit: limit, Ended: w.ended})
+	g := New(Config{Term: term, Clock: w.clock, Confirm: confirm, Log: nodeLog{w.log, node}, ConfirmLimit: limit, Ended: w.ended, Quota: w.quota})
 	w.Cleanup(g.Close)
 	return g
 }
@@ -146,7 +147,13 @@ func (w *world) do(r Request) reply { return w.doCtx(w.Context(), r) }
 
 func (w *world) doCtx(ctx context.Context, r Request) reply { return ask(ctx, w.leader(), r) }
 
+// ask has acquires that wait parked, as those of other members are. Whole clusters do the rest.
 func ask(ctx context.Context, g *Granter, r Request) reply {
+	if r.Verb == Acquire && r.Wait {
+		answer := make(chan reply, 1)
+		g.Park(ctx, r, func(a Answer, err error) { answer <- reply{a, err} })
+		return <-answer
+	}
 	a, err := g.Do(ctx, r)
 	return reply{a, err}
 }

@@ -20,9 +20,9 @@ func (g *Granter) release(ctx context.Context, r Request) error {
 		}
 		return nil
 	}
-	next := g.nextWaiter(s)
+	next, to := g.nextWaiter(s), s.wantedBy()
 	g.mu.Unlock()
-	_, err := g.propose(ctx, state.Command{Kind: state.KindRelease, Name: r.Name, Owner: r.Owner, Token: r.Token}, next...)
+	_, err := g.propose(ctx, state.Command{Kind: state.KindRelease, Name: r.Name, Owner: r.Owner, Token: r.Token, Data: []byte(to)}, next...)
 	return err
 }
 
@@ -31,10 +31,13 @@ func (g *Granter) put(ctx context.Context, r Request) error {
 	// round is needed to refuse another owner.
 	g.mu.Lock()
 	s := g.slots[r.Name]
-	foreign := s != nil && s.live && s.token == r.Token && s.owner != r.Owner
+	foreign, live := s != nil && s.live && s.token == r.Token && s.owner != r.Owner, s.is(r.Owner, r.Token)
 	g.mu.Unlock()
 	if foreign {
 		return g.lost(r)
+	}
+	if err := g.room(r); live && err != nil { // else it is refused as lost
+		return err
 	}
 	res, err := g.propose(ctx, state.Command{Kind: state.KindPut, Name: r.Name, Token: r.Token, Data: r.Data, Order: r.Order})
 	switch {
@@ -48,15 +51,17 @@ func (g *Granter) put(ctx context.Context, r Request) error {
 	return nil
 }
 
-// breakLease ends the grant of name, whoever has it.
-func (g *Granter) breakLease(ctx context.Context, name string) (Answer, error) {
+// breakLease ends the grant of name, whoever has it; with a token only that one.
+func (g *Granter) breakLease(ctx context.Context, name string, token uint64) (Answer, error) {
 	g.mu.Lock()
 	next := g.nextWaiter(g.slots[name])
 	g.mu.Unlock()
-	r, err := g.propose(ctx, state.Command{Kind: state.KindBreak, Name: name}, next...)
+	r, err := g.propose(ctx, state.Command{Kind: state.KindBreak, Name: name, Token: token}, next...)
 	switch {
 	case err != nil:
 		return Answer{}, err
+	case r.Code == state.NotLive && r.Lease.Token != 0:
+		return Answer{}, g.lost(Request{Name: name, Token: token})
 	case r.Code == state.NotLive:
 		return Answer{}, lease.ErrNotFound
 	case r.Code == state.Rejected:

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -20,6 +21,8 @@ func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 	id := m.book.identity()
 	found := true
 	switch {
+	case id.Restored:
+		id, found, err = m.succeed(ctx, id)
 	case id.Cluster != "":
 		found, err = m.comeBack(ctx)
 		id = m.book.identity()
@@ -44,7 +47,7 @@ func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 func (m *Membership) comeBack(ctx context.Context) (found bool, err error) {
 	id := m.book.identity()
 	answers := m.round(ctx)
-	if err := m.checkAlone(answers); err != nil {
+	if err := cmp.Or(m.checkAlone(answers), m.checkFollowed(answers)); err != nil {
 		return false, err
 	}
 	maps.DeleteFunc(answers, func(_ string, g Greeting) bool { return g.Cluster != id.Cluster })
@@ -57,18 +60,16 @@ func (m *Membership) comeBack(ctx context.Context) (found bool, err error) {
 		there[g.From.Disk] = true
 		if g.Term > term {
 			term = g.Term
-			voters = slices.DeleteFunc(g.Members, func(s Member) bool { return !s.Voter })
+			voters = slices.DeleteFunc(slices.Clone(g.Members), func(s Member) bool { return !s.Voter })
 		}
 	}
 	if err := m.checkMember(answers); err != nil {
 		return false, err
 	}
-	if !slices.ContainsFunc(voters, func(s Member) bool { return s.Disk == id.Disk }) {
-		return true, nil // it has no vote to give
-	}
+	votes := slices.ContainsFunc(voters, func(s Member) bool { return s.Disk == id.Disk })
 	missing := slices.DeleteFunc(slices.Clone(voters), func(s Member) bool { return there[s.Disk] })
-	if 2*len(missing) < len(voters) {
-		return true, nil
+	if !votes || 2*len(missing) < len(voters) {
+		return true, m.checkService(ctx)
 	}
 	m.waitFor("the node goes on when a majority of its cluster is up, waiting for " + names(missing))
 	return false, m.checkOver(ctx, answers)
@@ -82,7 +83,7 @@ func (m *Membership) checkAlone(answers map[string]Greeting) error {
 		return nil
 	}
 	for _, addr := range m.cfg.Cluster.Founders() {
-		if g := answers[addr]; g.Cluster != "" && g.Cluster != id.Cluster {
+		if g := answers[addr]; g.Cluster != "" && g.Cluster != id.Cluster && !slices.Contains(id.Follows, g.Cluster) {
 			return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("founder %q at %q is in cluster %q, and this data directory is a cluster of its own: "+
 				"start this node with an empty one to join the other", g.From.Node, addr, g.Cluster))
 		}
@@ -92,12 +93,16 @@ func (m *Membership) checkAlone(answers map[string]Greeting) error {
 
 // checkCopy refuses a data directory that was copied, or set back to an older copy,
 // as far as others can tell. It may have forgotten votes and entries that it had
-// acknowledged: with it two servers could lead, or a grant could be lost.
+// acknowledged: with it two servers could lead, or a grant could be lost. Nor may two
+// processes begin as one server, with copies of a directory that was in no cluster yet.
 func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting) error {
 	id := m.book.identity()
 	_, last := m.cfg.Store.Last()
-	for _, g := range answers {
-		for _, s := range append(slices.Clone(g.Members), Member{Server: g.From}) {
+	for addr, g := range answers {
+		if g.From.Disk == id.Disk {
+			return runsTwice(addr)
+		}
+		for _, s := range g.Members {
 			if s.Disk != id.Disk {
 				continue
 			}
@@ -106,11 +111,33 @@ func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting)
 					"by what node %q knows: start this node with an empty one", id.Node, g.From.Node))
 			}
 			if g, runs := m.greet(ctx, []string{s.Address})[s.Address]; runs && g.From.Disk == id.Disk {
-				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("a node at %q runs on a copy of this data directory: give each node a directory of its own", s.Address))
+				return runsTwice(s.Address)
 			}
 		}
 	}
 	return nil
+}
+
+// checkSuccessor ends this server when a later process runs on its disk, or one that began
+// when this one did: both on copies of one directory, neither of which could see the other.
+func (m *Membership) checkSuccessor(answers map[string]Greeting) error {
+	me := m.me()
+	for addr, g := range answers {
+		if g.From.Disk == me.Disk && g.From.Incarnation >= me.Incarnation {
+			return runsTwice(addr)
+		}
+		for _, s := range g.Members {
+			if g.Cluster == m.Cluster() && s.Disk == me.Disk && s.Incarnation > me.Incarnation {
+				return runsTwice(s.Address)
+			}
+		}
+	}
+	return nil
+}
+
+func runsTwice(addr string) error {
+	return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("a node at %q runs on this data directory, or on a copy: "+
+		"give each node a directory of its own, which is empty when it starts for the first time", addr))
 }
 
 var (

@@ -22,6 +22,10 @@ import (
 func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	list := m.cfg.Cluster.Founders()
 	answers := m.round(ctx)
+	if err := m.checkCopy(ctx, answers); err != nil {
+		return id, false, err
+	}
+	forgetLost(answers)
 	me := m.me()
 	known, disks := map[string]Server{}, []string{id.Disk}
 	clusters, last, silent := map[string]int{}, Greeting{}, 0
@@ -36,9 +40,6 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 			missing = append(missing, addr)
 			silent++
 			continue
-		case g.From.Disk == id.Disk:
-			return id, false, raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("founder %q at %q runs on a copy of this node's data directory: "+
-				"give each node a directory of its own", g.From.Node, addr))
 		case g.Joins: // it has waited in vain for a member, if nobody else has found one
 			missing = append(missing, fmt.Sprintf("the one at %s to join cluster %s or to give it up", addr, g.Cluster))
 			continue
@@ -101,14 +102,25 @@ func (m *Membership) checkFounders(answers map[string]Greeting) error {
 // lost and the same founders form another cluster, if the time of day did not fall.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
+// generationBits is how many low bits of a token count the grants of one generation.
+const generationBits = 40
+
+// generation returns the one to which a cluster with this token belongs. One that had founders
+// or was alone, and has a record since, began with other tokens than a first generation has.
+func generation(token uint64) uint64 { return token>>generationBits + 1 }
+
 // Founding returns what the first leader of this server's cluster has to know.
 func (m *Membership) Founding() replica.Founding {
 	id := m.book.identity()
+	f := replica.Founding{Index: id.Begin, Token: firstToken(), Wait: id.Wait}
 	if id.Generation > 0 {
-		return replica.Founding{Token: (id.Generation-1)<<40 + 1, Wait: id.Wait}
+		f.Token = max(f.Token, (id.Generation-1)<<generationBits+1)
 	}
-	return replica.Founding{Token: uint64(max(0, time.Since(epoch)/(10*time.Microsecond))) + 1}
+	return f
 }
+
+// firstToken returns where the tokens begin of a cluster without a record that begins now.
+func firstToken() uint64 { return uint64(max(0, time.Since(epoch)/(10*time.Microsecond))) + 1 }
 
 // founded returns id as that of a founder of the cluster that these disks form.
 func founded(id raftstore.Identity, disks ...string) raftstore.Identity {
@@ -132,7 +144,7 @@ func listed(g Greeting, me Server) bool {
 
 // adopt returns id as that of a server in the cluster of g.
 func adopt(id raftstore.Identity, g Greeting) raftstore.Identity {
-	id.Cluster, id.Servers = g.Cluster, map[string]Server{g.From.Disk: g.From}
+	id.Cluster, id.Follows, id.Servers = g.Cluster, g.Follows, map[string]Server{g.From.Disk: g.From}
 	for _, s := range g.Members {
 		if s.Disk != id.Disk && s.Address != "" {
 			id.Servers[s.Disk] = s.Server

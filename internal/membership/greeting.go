@@ -2,16 +2,20 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 const (
 	greetTimeout = time.Second      // of a round of greetings
 	callerTime   = 10 * time.Second // for which an address is greeted in turn
+	maxCallers   = 64               // addresses that are: anybody can name some
 )
 
 // Calls are what a node asks others about membership.
@@ -29,9 +33,11 @@ type Greeting struct {
 	Cluster   string   // empty while in none
 	Addresses []string // of the founders, as configured
 	Founders  []string // disks that formed the cluster
+	Follows   []string // the clusters from which it has its state, the first one first
 	Members   []Member // of the latest configuration that it knows
 	Joins     bool     // it belongs to the cluster, and has never been a member
 	Leads     bool
+	Led       bool // it knows a leader
 	Term      uint64
 	Callers   []string // addresses from which members greeted lately
 	Process   uint64   // random, so that a node knows itself, also by another address
@@ -39,15 +45,18 @@ type Greeting struct {
 	Standby   bool     // the sender leads, and has no vote to give to the member that asked
 }
 
-// Greet answers the greeting of another node, and learns where that is.
+// Greet answers the greeting of another node. It believes nothing of it: anybody could say
+// that a member is elsewhere now, which would stop the real one. What is answered at an
+// address counts. A later process of a member is asked for that at once, before it has its
+// answer: if its disk is set back to an older copy one day, the others have to know (G5).
 func (m *Membership) Greet(from Server, cluster string) Greeting {
 	id := m.book.identity()
 	g := Greeting{
-		From: m.me(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Members: m.Members(),
+		From: m.me(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: m.Members(),
 		Joins: id.Cluster != "" && !id.Member, Process: m.process,
 	}
 	if r := m.part(); r != nil {
-		g.Leads, g.Term = r.Serves(), r.Stats().Term
+		g.Leads, g.Led, g.Term = r.Serves(), r.Leader() != "", r.Stats().Term
 		member, _ := r.Members().Has(from.Disk)
 		g.Standby = g.Leads && member && m.isComplete()
 	}
@@ -60,17 +69,26 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 	if cluster != id.Cluster {
 		return g
 	}
-	m.learn(from)
+	if from.Address != "" && from.Incarnation > id.Servers[from.Disk].Incarnation {
+		m.ask(from.Address)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.heard[from.Disk] = time.Now()
 	g.Callers = recent(m.callers)
-	if from.Address != "" {
-		m.callers[from.Address] = time.Now()
-	}
+	note(m.callers, from.Address)
 	i := slices.IndexFunc(g.Members, func(s Member) bool { return s.Disk == from.Disk })
 	m.visited = m.visited || from.Leaving || i < 0 || !g.Members[i].Voter && !m.complete
 	return g
+}
+
+// ask learns which server of this cluster is at address. It does not name the cluster, or
+// it would be asked in turn.
+func (m *Membership) ask(address string) {
+	ctx, cancel := context.WithTimeout(context.Background(), greetTimeout/2)
+	defer cancel()
+	if g, err := m.cfg.Calls.Hello(ctx, address, Server{}, ""); err == nil && g.Cluster == m.Cluster() {
+		m.learn(g.From)
+	}
 }
 
 // round greets everybody who may be there.
@@ -78,17 +96,19 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting {
 	m.locate(ctx)
 	began := time.Now()
 	answers := m.greet(ctx, m.addresses())
-	leads, reached := false, map[string]string{}
+	led, reached := map[string]bool{}, map[string]string{}
 	for addr, g := range answers {
-		leads = leads || g.Leads
+		if g.Leads {
+			led[g.Cluster] = true
+		}
 		if slices.Contains(m.cfg.Cluster.Founders(), addr) {
 			reached[g.From.Disk] = addr
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.reached = reached
-	m.leaderless, m.asked = len(answers) > 0 && !leads, began
+	m.reached, m.clusters = reached, led
+	m.leaderless, m.asked = len(answers) > 0 && len(led) == 0, began
 	return answers
 }
 
@@ -96,7 +116,7 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting {
 const contactLimit = 2 * time.Second
 
 // Silent returns for how long nothing was heard of a server, at least; 0 while it answers.
-// Who leads knows that at once, everybody else after the next round of greetings.
+// Who has led for a while knows that at once, everybody else after the next round of greetings.
 func (m *Membership) Silent(disk string) time.Duration {
 	r, self := m.part(), m.Self()
 	m.mu.Lock()
@@ -105,7 +125,7 @@ func (m *Membership) Silent(disk string) time.Duration {
 	if r != nil && r.Contact(disk).After(heard) {
 		heard = r.Contact(disk)
 	}
-	if r != nil && r.Serves() {
+	if r != nil && r.Served() >= contactLimit {
 		due = time.Now().Add(-contactLimit)
 	}
 	if disk == self || !heard.Before(due) {
@@ -115,6 +135,17 @@ func (m *Membership) Silent(disk string) time.Duration {
 		heard = m.began
 	}
 	return time.Since(heard)
+}
+
+// Missing returns the disks of the members that are silent.
+func (m *Membership) Missing() []string {
+	var all []string
+	for _, s := range m.Members() {
+		if m.Silent(s.Disk) > 0 {
+			all = append(all, s.Disk)
+		}
+	}
+	return all
 }
 
 // Leaderless reports whether other nodes are there and none of them leads.
@@ -158,6 +189,7 @@ func (m *Membership) greet(ctx context.Context, addresses []string) map[string]G
 	for _, addr := range addresses {
 		wg.Go(func() {
 			g, err := m.cfg.Calls.Hello(ctx, addr, me, cluster)
+			m.isDenied(addr, err)
 			if err != nil {
 				m.log.Debug("say hello", "addr", addr, "err", err)
 				return
@@ -180,7 +212,7 @@ func (m *Membership) greet(ctx context.Context, addresses []string) map[string]G
 			m.standby = m.standby || g.Standby
 			m.heard[g.From.Disk] = time.Now()
 			for _, addr := range g.Callers {
-				m.hints[addr] = time.Now()
+				note(m.hints, addr)
 			}
 			m.mu.Unlock()
 			known = append(known, g.From)
@@ -191,6 +223,17 @@ func (m *Membership) greet(ctx context.Context, addresses []string) map[string]G
 	}
 	m.learn(known...)
 	return answers
+}
+
+// isDenied notes why the node at addr does not talk to this one, if it does not.
+func (m *Membership) isDenied(addr string, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if why, ok := errors.AsType[*secure.DeniedError](err); ok {
+		m.denied[addr] = why.Reason
+	} else {
+		delete(m.denied, addr)
+	}
 }
 
 // isAt notes that this node answers at addr. The address in the list of founders is the
@@ -245,6 +288,20 @@ func (m *Membership) addresses() []string {
 		delete(seen, m.address) // else this node has still to find itself
 	}
 	return slices.Sorted(maps.Keys(seen))
+}
+
+// note notes that somebody is or was at addr. A flood of addresses costs any of them its place.
+func note(at map[string]time.Time, addr string) {
+	if addr == "" {
+		return
+	}
+	if _, known := at[addr]; !known && len(at) >= maxCallers {
+		for old := range at {
+			delete(at, old)
+			break
+		}
+	}
+	at[addr] = time.Now()
 }
 
 // recent forgets what is older than callerTime and returns the rest.

@@ -1,9 +1,12 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/raftstore"
@@ -27,13 +30,16 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 	silent := newSilences(m.log)
 	for ctx.Err() == nil {
 		change := r.Change()
+		if r.Leader() != "" {
+			m.hasLeader()
+		}
 		m.try("remember the members", m.remember(r))
 		if m.busy(r) || time.Since(greeted) >= greetPause {
 			more, err := m.step(ctx, r)
 			if err != nil {
 				return err
 			}
-			silent.tell(m, r)
+			silent.tell(m)
 			if greeted = time.Now(); more {
 				greeted = time.Time{}
 			}
@@ -63,31 +69,55 @@ func (m *Membership) busy(r *replica.Replica) bool {
 // step greets the others and does the next thing there is to do. more says that there
 // may be something else.
 func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, err error) {
+	answers := m.round(ctx)
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	answers := m.round(ctx)
-	if err := m.checkAlone(answers); err != nil {
+	if err := cmp.Or(m.checkAlone(answers), m.checkFollowed(answers)); err != nil {
 		return false, err
 	}
-	me := m.me()
-	for _, g := range answers {
-		for _, s := range g.Members {
-			if g.Cluster == m.Cluster() && s.Disk == me.Disk && s.Incarnation > me.Incarnation {
-				return false, raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("a later process at %q runs on this data directory, or on a copy: "+
-					"give each node a directory of its own", s.Address))
-			}
-		}
+	if err := m.checkSuccessor(answers); err != nil {
+		return false, err
 	}
-	leads := r.Serves()
+	leads, awaits := r.Serves(), m.awaits(answers)
+	m.mu.Lock()
+	m.unequal.note(m.otherFounders(answers))
+	if !leads {
+		m.unkept.note(nil)
+	}
+	m.mu.Unlock()
 	if leads {
 		more, err = m.lead(ctx, r, answers)
 	} else if err = m.checkMember(answers); err == nil && r.Leader() == "" {
 		err = m.checkOver(ctx, answers)
 	}
 	m.mu.Lock()
-	m.complete = leads && !more
+	m.complete = leads && !more && !awaits
 	m.mu.Unlock()
 	return more, err
+}
+
+// awaits reports whether a voter does not answer, and may soon be silent for so long that another
+// server gets its vote. Until then nobody can be told that it needs none.
+func (m *Membership) awaits(answers map[string]Greeting) bool {
+	there := map[string]bool{m.Self(): true}
+	for _, g := range answers {
+		there[g.From.Disk] = true
+	}
+	return m.cfg.Cluster.Registry() != nil && slices.ContainsFunc(m.voters(), func(s Member) bool {
+		return !there[s.Disk] && m.Silent(s.Disk) < silence
+	})
+}
+
+// otherFounders says which member has another list than this one. While a list changes, that is
+// so for a time. After a slip of the pen it would stay so, and who votes would depend on who leads.
+func (m *Membership) otherFounders(answers map[string]Greeting) error {
+	list := m.cfg.Cluster.Founders()
+	for _, addr := range slices.Sorted(maps.Keys(answers)) {
+		if g := answers[addr]; g.Cluster == m.book.identity().Cluster && !slices.Equal(g.Addresses, list) {
+			return fmt.Errorf("node %q has %s, this node has %s", g.From.Node, strings.Join(g.Addresses, ","), strings.Join(list, ","))
+		}
+	}
+	return nil
 }
 
 // remember keeps on disk who the members are, once this server is one.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/internal/votes"
 	"github.com/raftlease/raftlease/lease"
@@ -19,8 +20,16 @@ import (
 // would lower the number of failures that the cluster survives.
 const caughtUp = 256
 
+// maxServers is how many servers a cluster may have. Who answers at an address with another
+// disk each time would add one after the other.
+const maxServers = 256
+
 // silence is after which time a voter is replaced, if there is another server.
 const silence = 10 * time.Second
+
+// absence is after which time a member without a vote is forgotten: nobody may ever say that
+// its disk is lost. It joins again when it comes back.
+const absence = time.Hour
 
 // lead takes in servers that have come to join, and brings the voters one step nearer to
 // what they should be. more says that there may soon be something else to do; an error
@@ -37,15 +46,23 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, answers map[s
 		return true, nil
 	}
 	// Without the record nothing changes, and all leases go on.
-	if err := m.write(ctx, r.Stats().Term, m.voters()); errors.Is(err, errOver) {
-		return false, m.giveUp(err)
-	} else if err != nil {
-		m.try("keep the record of the members", err)
+	err = m.write(ctx, r.Stats().Term, m.voters())
+	if errors.Is(err, ErrRemoved) || errors.Is(err, raftstore.ErrDirectory) {
+		return false, err
+	}
+	m.mu.Lock()
+	m.unkept.note(err)
+	m.mu.Unlock()
+	if err != nil {
 		return false, nil
 	}
 	for _, g := range answers {
-		if member, _ := r.Members().Has(g.From.Disk); !member && g.Joins && g.Cluster == m.Cluster() {
+		if len(basis.All()) >= maxServers {
+			break
+		}
+		if member, _ := r.Members().Has(g.From.Disk); !member && g.Joins && g.Cluster == m.Cluster() && g.From.Incarnation > 0 {
 			m.changed(g.From, votes.Standby, r.Add(ctx, g.From.Disk, basis))
+			m.learn(g.From) // who it is, also for those who ask at once
 			return true, nil
 		}
 	}
@@ -99,11 +116,15 @@ func (m *Membership) standings(ctx context.Context, r *replica.Replica, answers 
 				_, voter := r.Members().Has(g.From.Disk)
 				one.Lost = !voter
 			}
+			one.Lost = one.Lost || m.staysAway(s)
 		}
 		all = append(all, one)
 	}
 	return all
 }
+
+// staysAway reports whether s is no use to anybody, and may be forgotten.
+func (m *Membership) staysAway(s Member) bool { return !s.Voter && m.Silent(s.Disk) >= absence }
 
 // after returns who votes when s is done.
 func (m *Membership) after(s votes.Step) []Member {
@@ -172,16 +193,16 @@ func (m *Membership) majority(voters []Member, answers map[string]Greeting) erro
 // It then stops. Removing one that is no member is no error.
 func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string) error {
 	var err error
-	gaveUp := r.AtLeader(ctx, func(ctx context.Context, leader string) (done bool) {
+	gaveUp := r.AtLeader(ctx, func(ctx context.Context, leader string) (bool, error) {
 		if leader == m.Self() {
 			err = m.RemoveHere(ctx, node)
 		} else {
 			err = m.cfg.Calls.Remove(ctx, leader, node)
 		}
-		return err == nil || errors.Is(err, lease.ErrInvalid)
+		return err == nil || errors.Is(err, lease.ErrInvalid), err
 	})
 	if gaveUp != nil {
-		return fmt.Errorf("%w: %w", lease.ErrUnknownOutcome, gaveUp)
+		return gaveUp
 	}
 	return err
 }
@@ -203,6 +224,7 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 	if !settled {
 		return granter.ErrNotLeader
 	}
+	answers := m.greet(ctx, m.addresses())
 	for _, s := range m.Members() {
 		if s.Node != node && s.Disk != node {
 			continue
@@ -210,15 +232,20 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 		if s.Voter && len(m.voters()) == 1 {
 			return invalid("id", node, "not the last voter: close the node instead")
 		}
+		for _, g := range answers {
+			if g.From.Disk == s.Disk && g.Joins { // it has still to learn that it is a member, and would join again
+				return granter.ErrNotLeader
+			}
+		}
 		out := votes.Step{Disk: s.Disk, To: votes.Outside}
-		err := m.majority(m.after(out), m.greet(ctx, m.addresses()))
+		err := m.majority(m.after(out), answers)
 		if err == nil {
 			err = m.change(ctx, r, out, basis)
 		}
 		if err != nil {
 			return err
 		}
-		return granter.ErrNotLeader // look again
+		return lease.ErrUnknownOutcome // this one is out: look again
 	}
 	return nil
 }

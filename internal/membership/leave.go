@@ -2,23 +2,33 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// Leave gives this server's vote up, if the process is being stopped and will not come
-// back with its disk: to another server if there is one, and else so that those who stay
-// need it no more. It returns when that is done, when the vote has to stay, or with ctx.
-// Everything else goes on meanwhile.
+// passTime is for how long a server that will come back tries to pass its vote on.
+const passTime = 5 * time.Second
+
+// Leave gives this server's vote up, while the process is being stopped: to another server if
+// there is one. If there is none, the vote stays for a restart, unless the process will not
+// come back with its disk: then those who stay need it no more. Leave returns when that is
+// done, when the vote has to stay, or with ctx. Everything else goes on meanwhile.
 func (m *Membership) Leave(ctx context.Context, r *replica.Replica) {
 	registry := m.cfg.Cluster.Registry()
 	if registry == nil {
 		return
 	}
-	if leaving, err := registry.Leaving(ctx, m.cfg.Dir); err != nil || !leaving {
-		m.try("ask whether this node will come back", err)
-		return
+	leaving, err := registry.Leaving(ctx, m.self())
+	m.try("ask whether this node will come back", err)
+	if !leaving {
+		if !m.replaceable(r) {
+			return
+		}
+		brief, cancel := context.WithTimeout(ctx, passTime) // nobody has to wait for that
+		defer cancel()
+		ctx = brief
 	}
 	m.mu.Lock()
 	m.leaving = true
@@ -38,4 +48,9 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica) {
 			return
 		}
 	}
+}
+
+// replaceable reports whether a leader is there, and a server that can have this one's vote.
+func (m *Membership) replaceable(r *replica.Replica) bool {
+	return r.Leader() != "" && slices.ContainsFunc(m.Members(), func(s Member) bool { return !s.Voter && s.Disk != m.Self() && m.Silent(s.Disk) == 0 })
 }

@@ -3,6 +3,9 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -43,12 +46,15 @@ type Membership struct {
 	// deciding is held while the voters are changed, with their record. Not a lock: others
 	// may take long to answer.
 	deciding chan struct{}
-	forming  string // the cluster that Enter was about to form, for the next call
+	locating chan whereabouts // gets the answer that Enter or Keep waits for; nil when none is due
+	forming  string           // the cluster that Enter was about to form, for the next call
 
 	mu             sync.Mutex
 	address        string               // at which the others reach this node; "" while that is not known
 	at             string               // see place
 	found          []string             // addresses from the registry
+	unfound        error                // why it did not tell them
+	recorded       uint64               // above the changes of the record at which this process saw it name this cluster
 	loaded         time.Time            // when the registry was asked for the record, by a node without a leader
 	located        time.Time            // when it was asked for addresses
 	reached        map[string]string    // by disk, the founder's address at which it answered last
@@ -58,10 +64,15 @@ type Membership struct {
 	replica        *replica.Replica     // nil until this node is in a cluster
 	waiting        string               // what keeps the node out of a cluster
 	visited        bool                 // by a server without a vote, since the last round of greetings
+	led            time.Time            // when somebody led the cluster last, or this process began
+	unkept         trouble              // while this server leads and cannot write the record
+	unequal        trouble              // while another member has other founders
+	clusters       map[string]bool      // whose leader answered the last greetings
 	leaderless     bool                 // others answered the last greetings, and none of them leads
 	complete       bool                 // this server leads, and there is nothing to change
 	standby        bool                 // a leader said that this server needs no vote
 	committed      map[string]uint64    // by disk, the highest that a server told of itself
+	denied         map[string]string    // by address, why a node there does not talk to this one
 	callers, hints map[string]time.Time // by address: who of this cluster greeted from there, or is said to have
 }
 
@@ -72,8 +83,9 @@ func New(cfg Config) *Membership {
 	}
 	m := &Membership{
 		cfg: cfg, log: cfg.Logger, book: book{store: cfg.Store, id: cfg.Store.Identity(), writing: make(chan struct{}, 1)},
-		process: rand.Uint64(), began: time.Now(), deciding: make(chan struct{}, 1),
+		process: rand.Uint64(), began: time.Now(), led: time.Now(), deciding: make(chan struct{}, 1),
 		heard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
+		denied: map[string]string{}, unfound: errors.New("the registry has not answered yet"),
 	}
 	if !wildcard(cfg.Listen) {
 		m.address = cfg.Listen
@@ -88,7 +100,7 @@ func (m *Membership) Cluster() string { return m.book.identity().Cluster }
 // was lost keeps it: nothing that the last one granted is believed any more when it grants.
 func (m *Membership) Origin() string {
 	id := m.book.identity()
-	return cmp.Or(id.Origin, id.Cluster)
+	return cmp.Or(id.Origin, lineage(id)[0])
 }
 
 // Identity returns what this disk is.
@@ -185,6 +197,19 @@ func (m *Membership) Find(ctx context.Context, node string) string {
 	return node
 }
 
+func (m *Membership) hasLeader() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.led = time.Now()
+}
+
+// withoutLeader returns for how long nobody has led the cluster, as far as this node knows.
+func (m *Membership) withoutLeader() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.led)
+}
+
 // part returns the node's part in raft, nil before there is one.
 func (m *Membership) part() *replica.Replica {
 	m.mu.Lock()
@@ -205,6 +230,11 @@ func (m *Membership) Waiting() string {
 // waitFor remembers what keeps the node out of a cluster, and logs it once.
 func (m *Membership) waitFor(what string) {
 	m.mu.Lock()
+	for _, addr := range slices.Sorted(maps.Keys(m.denied)) {
+		if what != "" {
+			what += fmt.Sprintf("; the node at %s does not talk to this one: %s", addr, m.denied[addr])
+		}
+	}
 	news := m.waiting != what && what != ""
 	m.waiting = what
 	m.mu.Unlock()

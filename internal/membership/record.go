@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -31,6 +30,7 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 		m.waitFor(fmt.Sprintf("the record of the cluster cannot be read: %v", err))
 		return id, false, nil
 	}
+	answers := m.round(ctx)
 	ctx, cancel = context.WithTimeout(ctx, enrolTimeout) // it answers, and may be slow
 	defer cancel()
 	place, err := m.place(ctx)
@@ -39,21 +39,47 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 		return id, false, nil
 	}
 	alone := [][]cluster.Voter{{{Server: id.Disk, Place: place}}}
-	mine := cluster.Record{
-		Cluster: clusterID([]string{id.Disk}), Generation: record.Generation + 1, Change: record.Change + 1,
-		Voters: alone, TTL: max(record.TTL, leastTTL),
+	last := record.Generation
+	if id.Restored { // from a cluster without a record, perhaps, or the record is lost too
+		last = max(last, id.Generation, generation(firstToken()))
 	}
-	mine.Origin = cmp.Or(record.Origin, mine.Cluster)
+	mine := cluster.Record{
+		Cluster: clusterID([]string{id.Disk}), Generation: max(last+1, generation(firstToken())), Change: record.Change + 1,
+		Voters: alone, TTL: max(record.TTL, leastTTL, id.Wait),
+	}
+	mine.Origin = cmp.Or(record.Origin, lineage(founded(id, id.Disk))[0])
+	if err := m.checkCopy(ctx, answers); err != nil {
+		return id, false, err
+	}
 	if record.Cluster != mine.Cluster { // else the forming was cut short
-		answers := m.round(ctx)
-		if missing := m.missing(ctx, record, answers); missing != "" { // else a survivor may still wait for the others
-			for _, g := range answers {
-				if g.Cluster != "" && g.Cluster == record.Cluster {
-					id := adopt(id, g)
-					id.Generation, id.Origin = record.Generation, record.Origin
-					return id, true, nil
-				}
+		missing := m.missing(ctx, record, answers)
+		if id.Restored && missing != "" {
+			m.waitFor(fmt.Sprintf("this data directory begins a new cluster when the last one is over. To join that one, start with an empty directory. %s", missing))
+			return id, false, nil
+		}
+		for _, g := range answers {
+			if missing != "" && g.Cluster != "" && g.Cluster == record.Cluster { // else a survivor may still wait for the others
+				id := adopt(id, g)
+				id.Generation, id.Origin = record.Generation, record.Origin
+				return id, true, nil
 			}
+		}
+		for addr, g := range answers {
+			if missing == "" && g.Cluster != "" && g.Cluster == record.Cluster && m.mayElect(ctx, g.Members, answers) {
+				missing = fmt.Sprintf("the record says that cluster %s is lost, and the node at %s knows voters who can come back: "+
+					"waiting for a leader of theirs, who mends the record", record.Cluster, addr)
+			}
+		}
+		m.mu.Lock()
+		unfound := m.unfound
+		m.mu.Unlock()
+		if unfound != nil { // somebody may lead a cluster whose record was deleted a moment ago
+			missing = fmt.Sprintf("%s; it is not known where they are: %v", cmp.Or(missing, "others may be in a cluster"), unfound)
+		}
+		if silent := m.unheard(answers); missing == "" && len(silent) > 0 && time.Since(m.began) < settleTime {
+			missing = "before it forms a cluster, the node looks for a moment whether others start who have one, at " + strings.Join(silent, ", ")
+		}
+		if missing != "" {
 			m.waitFor(missing)
 			return id, false, nil
 		}
@@ -71,138 +97,59 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 	return id, true, nil
 }
 
-// locate asks the registry, if there is one, where others may be and where this node is.
+// unheard returns where the registry has said that others may be, and nobody answers.
+func (m *Membership) unheard(answers map[string]Greeting) []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(m.found), func(addr string) bool {
+		_, heard := answers[addr]
+		return heard || addr == m.address
+	})
+}
+
+// locate asks the registry, if there is one, where others may be and where this node is. What a
+// slow one answers counts in a later round: it is waited for no longer than the others are.
 func (m *Membership) locate(ctx context.Context) {
-	registry := m.cfg.Cluster.Registry()
-	if registry == nil || !m.mayAsk(&m.located) {
+	if m.cfg.Cluster.Registry() == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	if m.locating == nil {
+		if !m.mayAsk(&m.located) {
+			return
+		}
+		answer := make(chan whereabouts, 1)
+		m.locating = answer
+		go func() { answer <- m.find(ctx) }() // ends with ctx
+	}
+	enough := time.NewTimer(greetTimeout)
+	defer enough.Stop()
+	select {
+	case p := <-m.locating:
+		m.locating = nil
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.unfound = p.err; p.err == nil || len(p.found) > 0 {
+			m.found = p.found
+		}
+	case <-enough.C:
+	}
+}
+
+// whereabouts are where others may be, as far as the registry has told.
+type whereabouts struct {
+	found []string
+	err   error
+}
+
+func (m *Membership) find(ctx context.Context) whereabouts {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if _, err := m.place(ctx); err != nil {
 		m.try("ask for the place of this node", err)
 	}
-	_, port, _ := net.SplitHostPort(m.cfg.Listen)
-	found, err := registry.Find(ctx, port)
-	if err != nil {
-		m.try("look for others", err)
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.found = found
-}
-
-// checkOver gives the disk up when its cluster was followed by another one, or can be,
-// because no majority of its voters can ever come back.
-func (m *Membership) checkOver(ctx context.Context, answers map[string]Greeting) error {
-	registry, id := m.cfg.Cluster.Registry(), m.book.identity()
-	if registry == nil {
-		return m.checkFounders(answers)
-	}
-	if !m.mayAsk(&m.loaded) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
-	defer cancel()
-	record, err := registry.Load(ctx)
-	if err != nil || record.Cluster == "" {
-		m.try("read the record of the cluster", err)
-		return nil
-	}
-	if record.Cluster == id.Cluster && m.missing(ctx, record, answers) != "" && !m.stranded(ctx, record, answers) {
-		return nil
-	}
-	if record.Cluster != id.Cluster && !followed(record, id) {
-		return nil
-	}
-	return m.giveUp(errors.New("no majority of its voters can come back"))
-}
-
-// followed reports whether the service has another cluster now than this server's. A record
-// of an earlier one was set back, and the leader writes the right one again.
-func followed(record cluster.Record, id raftstore.Identity) bool {
-	return record.Cluster != "" && record.Cluster != id.Cluster && record.Generation >= id.Generation
-}
-
-// stranded reports whether the voters in this server's own log have no majority left, and
-// nobody has a newer log who may have one: a change of the voters was recorded and did not
-// come about.
-func (m *Membership) stranded(ctx context.Context, record cluster.Record, answers map[string]Greeting) bool {
-	voters, left := m.voters(), 0
-	for _, s := range voters {
-		if !m.gone(ctx, cluster.Voter{Server: s.Disk, Place: s.Place}, answers) {
-			left++
-		}
-	}
-	if 2*left > len(voters) {
-		return false
-	}
-	me, logs := m.me(), map[string]Server{}
-	for _, g := range answers {
-		logs[g.From.Disk] = g.From
-	}
-	for _, v := range slices.Concat(record.Voters...) {
-		s, answered := logs[v.Server]
-		newer := s.LastTerm > me.LastTerm || s.LastTerm == me.LastTerm && s.LastIndex > me.LastIndex
-		if v.Server != me.Disk && !m.gone(ctx, v, answers) && (!answered || newer) {
-			return false
-		}
-	}
-	return true
-}
-
-// missing says for whom a server waits that found nobody of the cluster in record; ""
-// when there is nobody to wait for, because no majority of its voters can ever come back.
-func (m *Membership) missing(ctx context.Context, record cluster.Record, answers map[string]Greeting) string {
-	for _, g := range answers {
-		if g.Cluster != "" && g.Cluster != record.Cluster && (g.Leads || record.Cluster == "") {
-			return fmt.Sprintf("the record of cluster %s was deleted or set back, and its leader has not written it again", g.Cluster)
-		}
-	}
-	for _, set := range record.Voters {
-		var left []string
-		for i, gone := range m.areGone(ctx, set, answers) {
-			if !gone {
-				left = append(left, set[i].Place)
-			}
-		}
-		if 2*len(left) > len(set) {
-			return fmt.Sprintf("%d of %d voters of cluster %s are missing, at %s: start them, or say that their disks are lost",
-				len(left), len(set), record.Cluster, strings.Join(left, ", "))
-		}
-	}
-	return ""
-}
-
-// areGone asks for all of these voters at once: a registry may be slow.
-func (m *Membership) areGone(ctx context.Context, voters []cluster.Voter, answers map[string]Greeting) []bool {
-	gone := make([]bool, len(voters))
-	var asked sync.WaitGroup
-	for i, v := range voters {
-		asked.Go(func() { gone[i] = m.gone(ctx, v, answers) })
-	}
-	asked.Wait()
-	return gone
-}
-
-// gone reports whether no process will ever have the disk of v again. Nothing is known of
-// one whose place is not.
-func (m *Membership) gone(ctx context.Context, v cluster.Voter, answers map[string]Greeting) bool {
-	if v.Place == "" {
-		return false
-	}
-	for _, g := range answers {
-		if g.From.Place == v.Place {
-			return g.From.Disk != v.Server
-		}
-	}
-	if place, err := m.place(ctx); err == nil && place == v.Place {
-		return m.Self() != v.Server
-	}
-	gone, err := m.cfg.Cluster.Registry().Gone(ctx, v.Place)
-	m.try("ask whether a place is gone", err)
-	return gone && err == nil
+	found, err := m.cfg.Cluster.Registry().Find(ctx, m.self())
+	m.try("look for others", err)
+	return whereabouts{found, err}
 }
 
 // mayAsk reports whether the registry may be asked again, and notes that it is. While there
@@ -217,6 +164,33 @@ func (m *Membership) mayAsk(last *time.Time) bool {
 	return true
 }
 
+// self is what a registry is told of this node.
+func (m *Membership) self() cluster.Replica {
+	me := m.me()
+	if _, port, err := net.SplitHostPort(m.cfg.Listen); err == nil && me.Address == "" {
+		me.Address = net.JoinHostPort(ownHost(), port)
+	}
+	return cluster.Replica{Node: me.Node, Server: me.Disk, Dir: m.cfg.Dir, Address: me.Address}
+}
+
+// ownHost returns the address of this host from which it speaks to others, for a node that
+// listens at all of them. Nothing is sent.
+func ownHost() string {
+	for _, far := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // kept for documents (RFC 5737, 3849)
+		if conn, err := net.Dial("udp", far); err == nil {
+			defer conn.Close()
+			return conn.LocalAddr().(*net.UDPAddr).IP.String()
+		}
+	}
+	addrs, _ := net.InterfaceAddrs() // without a way out, as in a closed network
+	for _, a := range addrs {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			return n.IP.String()
+		}
+	}
+	return "127.0.0.1"
+}
+
 // place returns where this process runs; "" without a record.
 func (m *Membership) place(ctx context.Context) (string, error) {
 	registry := m.cfg.Cluster.Registry()
@@ -229,7 +203,7 @@ func (m *Membership) place(ctx context.Context) (string, error) {
 	if known != "" {
 		return known, nil
 	}
-	place, err := registry.Place(ctx, m.cfg.Dir)
+	place, err := registry.Place(ctx, m.self())
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err == nil {
@@ -249,11 +223,9 @@ const (
 	enrolTimeout = 15 * time.Second
 )
 
-// errOver ends a node whose cluster was followed by another one.
-var errOver = errors.New("cluster is over")
-
 // write makes sets the voters in the record, by the leader of term. It takes no change
-// back that a later leader has written, and no record of a later generation.
+// back that a later leader has written, and no record of a later generation or of another
+// service. Errors are those of checkRecord, and others that pass.
 func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) error {
 	registry := m.cfg.Cluster.Registry()
 	if registry == nil {
@@ -263,14 +235,28 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 	if err != nil {
 		return err
 	}
+	if err := m.checkRecord(record); err != nil {
+		return err
+	}
 	id := m.book.identity()
+	m.mu.Lock()
+	if record.Cluster == id.Cluster {
+		m.recorded = max(m.recorded, record.Change+1)
+	}
+	change := max(m.recorded, record.Change+1)
+	m.mu.Unlock()
 	switch {
-	case followed(record, id):
-		return fmt.Errorf("%w: the service has cluster %s now", errOver, record.Cluster)
+	case m.isForeign(record) && !m.isSetBack(record):
+		return fmt.Errorf("it is that of cluster %s, and this is %s: correct the setting if that one is another service's, delete the record if it is no more",
+			record.Cluster, id.Cluster)
 	case record.Cluster == id.Cluster && record.Term > term:
 		return errors.New("a later leader has written the record")
 	}
-	next := cluster.Record{Cluster: id.Cluster, Origin: id.Origin, Generation: id.Generation, Term: term, TTL: max(record.TTL, leastTTL, m.part().Covered())}
+	r := m.part()
+	next := cluster.Record{
+		Cluster: id.Cluster, Origin: m.Origin(), Generation: max(id.Generation, generation(r.NextToken())), Term: term,
+		TTL: max(record.TTL, leastTTL, r.Covered()),
+	}
 	for _, set := range sets {
 		var voters []cluster.Voter
 		for _, s := range set {
@@ -279,11 +265,20 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 		slices.SortFunc(voters, func(a, b cluster.Voter) int { return strings.Compare(a.Server, b.Server) })
 		next.Voters = append(next.Voters, voters)
 	}
-	if next.Term, next.Change = record.Term, record.Change; next.Equal(record) {
-		return nil
+	if next.Term, next.Change = record.Term, record.Change; !next.Equal(record) {
+		next.Term, next.Change = term, change
+		if err := registry.Swap(ctx, record, next); err != nil {
+			return err
+		}
+		m.mu.Lock()
+		m.recorded = change + 1
+		m.mu.Unlock()
 	}
-	next.Term, next.Change = term, record.Change+1
-	return registry.Swap(ctx, record, next)
+	return m.book.update(func(id *raftstore.Identity) bool { // 0 for one that had no record
+		news := id.Generation < next.Generation
+		id.Generation = max(id.Generation, next.Generation)
+		return news
+	})
 }
 
 // Cover makes sure that a cluster which follows this one waits for grants of this length.
@@ -295,7 +290,7 @@ func (m *Membership) Cover(ctx context.Context, ttl time.Duration) error {
 	}
 	record, err := registry.Load(ctx)
 	if err == nil && record.Cluster != m.Cluster() {
-		err = errOver
+		err = fmt.Errorf("it names cluster %q, and this is %s", record.Cluster, m.Cluster())
 	}
 	if err == nil && record.TTL < ttl {
 		longer := record

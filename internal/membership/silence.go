@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"github.com/raftlease/raftlease/internal/replica"
 )
 
 // remindAfter is the time between two lines about the same silence.
@@ -14,30 +12,57 @@ const remindAfter = time.Hour
 // silences are those that the log tells of. Not safe for concurrent use.
 type silences struct {
 	log hclog.Logger
-	led time.Time // when a leader was known last
 	of  map[string]quiet
 }
 
+// trouble is what people have to mend, and since when it is known; zero while there is none.
+type trouble struct {
+	why   error
+	since time.Time
+}
+
+// note takes in the latest look; why is nil when all is well.
+func (t *trouble) note(why error) {
+	if why == nil {
+		*t = trouble{}
+	} else if t.why = why; t.since.IsZero() {
+		t.since = time.Now()
+	}
+}
+
+func (t trouble) length() time.Duration {
+	if t.why == nil {
+		return 0
+	}
+	return time.Since(t.since)
+}
+
 // quiet is what was told of one silence, by disk; at "" of that of the leader, whoever that
-// would be.
+// would be, and at a word of a trouble.
 type quiet struct {
 	looked, began time.Time
 	told          time.Time // zero when nothing is to be taken back
 }
 
 func newSilences(log hclog.Logger) *silences {
-	return &silences{log: log, led: time.Now(), of: map[string]quiet{}}
+	return &silences{log: log, of: map[string]quiet{}}
 }
 
 // tell logs who has become silent since the last call, and who is back.
-func (s *silences) tell(m *Membership, r *replica.Replica) {
-	if r.Leader() != "" {
-		s.led = time.Now()
-	}
-	s.look("", time.Since(s.led), "no leader is known, so no lease is granted or renewed", "a leader is known again")
+func (s *silences) tell(m *Membership) {
+	s.look("", m.withoutLeader(), "no leader is known, so no lease is granted or renewed", "a leader is known again")
+	m.mu.Lock()
+	unkept, unequal := m.unkept, m.unequal
+	m.mu.Unlock()
+	s.look("record", unkept.length(), "the record of the cluster cannot be written, so the voters stay who they are", "the record of the cluster is written again", "err", unkept.why)
+	s.look("founders", unequal.length(), "members have different founders, and the leader's count: give all the same list", "all members have the same founders", "err", unequal.why)
 	for _, other := range m.Members() {
 		if other.Disk != m.Self() {
-			s.look(other.Disk, m.Silent(other.Disk), "member is silent", "member is back", "id", other.Node, "addr", other.Address)
+			who := []any{"id", other.Node, "addr", other.Address}
+			if other.Place != "" { // by which somebody can say that it is gone
+				who = append(who, "place", other.Place)
+			}
+			s.look(other.Disk, m.Silent(other.Disk), "member is silent", "member is back", who...)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // A silence that lasts is told again every hour. A process that was stopped itself does not
@@ -34,5 +36,27 @@ func TestSilences(t *testing.T) {
 		if got := log.String(); got != want {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}
+	})
+}
+
+// G1: silence costs nobody a vote. A server that has none is forgotten after an hour.
+func TestMembership_StaysAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		m := &Membership{began: began, heard: map[string]time.Time{"b": began}}
+		looks := func(want bool) {
+			t.Helper()
+			m.asked = time.Now()
+			if got := m.staysAway(Member{Server: Server{Disk: "b"}}); got != want {
+				t.Errorf("after %v it stays away: %v, want %v", time.Since(began), got, want)
+			}
+			if m.staysAway(Member{Server: Server{Disk: "b"}, Voter: true}) {
+				t.Errorf("after %v of silence a voter is forgotten", time.Since(began))
+			}
+		}
+		time.Sleep(absence - time.Second)
+		looks(false)
+		time.Sleep(time.Second)
+		looks(true)
 	})
 }

@@ -15,7 +15,7 @@ import (
 var flips = flag.Int("flips", 100, "how many single bits of a data directory are damaged in turn")
 
 // filled makes a directory with a log, a vote and two snapshots, whose table has
-// pages of all kinds, and returns the paths of its files.
+// pages of all kinds and whose journal has frames, and returns the paths of its files.
 func filled(t testing.TB) (dir string, files []string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -23,6 +23,8 @@ func filled(t testing.TB) (dir string, files []string) {
 	for i := uint64(1); i < 600; i += 30 {
 		must(t, s.Logs.StoreLogs(entries(i, i+29)))
 	}
+	mustClose(t, s)
+	s = mustOpen(t, Directory(dir), Options{}) // what is in the journal comes into the table
 	must(t, s.Logs.DeleteRange(590, 600), s.Logs.StoreLogs(entries(590, 599)), voteFor(s.Stable, 4, "n2"))
 	takeSnapshot(t, s, 200, strings.Repeat("older ", 1000))
 	takeSnapshot(t, s, 500, strings.Repeat("newer ", 1000))
@@ -34,7 +36,7 @@ func filled(t testing.TB) (dir string, files []string) {
 	mustClose(t, s)
 	files, err := filepath.Glob(filepath.Join(dir, snapshotDir, "*"))
 	must(t, err)
-	return dir, append([]string{filepath.Join(dir, dbFile)}, files...)
+	return dir, append([]string{filepath.Join(dir, dbFile), filepath.Join(dir, journalFile)}, files...)
 }
 
 // whole checks that s has all that filled wrote.

@@ -19,18 +19,27 @@ const (
 	lockTimeout = 500 * time.Millisecond
 )
 
-// Directory is a Disk in a directory of the file system. The file raft.db in it has
-// the records, and is locked while a process has it open.
+// Directory is a Disk in a directory of the file system. The files raft.db and journal in it
+// have the records. The first is locked while a process has it open.
 type Directory string
 
 // String implements Disk.
 func (d Directory) String() string { return "data directory " + string(d) }
+
+// Missing reports whether no node has ever had d.
+func (d Directory) Missing() bool {
+	_, err := os.Stat(filepath.Join(string(d), dbFile))
+	return errors.Is(err, fs.ErrNotExist)
+}
 
 // Open implements Disk.
 func (d Directory) Open(fresh Records) (Volume, Records, error) {
 	dir, err := filepath.Abs(string(d)) // the process may go elsewhere
 	if err == nil {
 		err = makeDir(filepath.Join(dir, snapshotDir))
+	}
+	if err == nil {
+		err = keepPrivate(dir)
 	}
 	if err != nil {
 		return nil, nil, advise(err)
@@ -42,6 +51,9 @@ func (d Directory) Open(fresh Records) (Volume, Records, error) {
 			"stop that one, or give this node a directory of its own"))
 	case err != nil:
 		return nil, nil, advise(fmt.Errorf("file %s: %w", dbFile, err))
+	}
+	if t.journal, err = openJournal(filepath.Join(dir, journalFile), records); err != nil {
+		return nil, nil, errors.Join(advise(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
 	}
 	return &volume{table: t, snapshots: filepath.Join(dir, snapshotDir)}, records, nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -47,6 +48,39 @@ func TestDirectory_InUseIsRefused(t *testing.T) {
 	mustOpen(t, dir, Options{})
 }
 
+// Case 10: several make the same directory at once. One has it, and the others are told so.
+func TestDirectory_MadeBySeveralAtOnce(t *testing.T) {
+	root := t.TempDir()
+	var all sync.WaitGroup
+	for i := range 30 {
+		all.Go(func() {
+			dir := Directory(filepath.Join(root, fmt.Sprint(i)))
+			opened := make(chan *Store, 4)
+			var wg sync.WaitGroup
+			for range cap(opened) {
+				wg.Go(func() {
+					s, err := Open(dir, Options{})
+					if err == nil {
+						opened <- s
+					} else if !errors.Is(err, ErrDirectory) {
+						t.Errorf("%v, want %v", err, ErrDirectory)
+					}
+				})
+			}
+			wg.Wait()
+			if len(opened) != 1 {
+				t.Errorf("%d have directory %s", len(opened), dir)
+			}
+			for range len(opened) {
+				if err := (<-opened).Close(); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
 // A lost vote must not be taken for a vote that was never given.
 func TestDirectory_DamageIsRefused(t *testing.T) {
 	cut := func(size int64) func(string) error {
@@ -63,12 +97,25 @@ func TestDirectory_DamageIsRefused(t *testing.T) {
 		"none of ours": {func(dir string) error {
 			return os.WriteFile(filepath.Join(dir, dbFile), []byte(strings.Repeat("not a database ", 5000)), 0o600)
 		}, dbFile},
+		"the journal is gone":    {func(dir string) error { return os.Remove(filepath.Join(dir, journalFile)) }, "file journal: it is damaged: it is missing"},
+		"the journal is cut off": {func(dir string) error { return os.Truncate(filepath.Join(dir, journalFile), journalSize) }, "it has 524288 bytes"},
+		"the journal of another directory": {func(dir string) error {
+			other, _ := filled(t)
+			return os.Rename(filepath.Join(other, journalFile), filepath.Join(dir, journalFile))
+		}, "not that of this raft.db"},
+		"an old table beside its journal": {func(dir string) error {
+			old, err := os.ReadFile(filepath.Join(dir, dbFile))
+			s := mustOpen(t, Directory(dir), Options{})
+			must(t, err, s.Logs.StoreLogs(entries(600, 601)), s.Logs.StoreLogs(entries(602, 603)))
+			mustClose(t, s)
+			return os.WriteFile(filepath.Join(dir, dbFile), old, 0o600)
+		}, "it is newer than raft.db"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, _ := filled(t)
 			must(t, c.damage(dir))
 			before, _ := os.ReadFile(filepath.Join(dir, dbFile))
-			refused(t, Directory(dir), c.says, dbFile, "with an empty directory")
+			refused(t, Directory(dir), c.says, "with an empty directory")
 			if after, _ := os.ReadFile(filepath.Join(dir, dbFile)); string(after) != string(before) {
 				t.Error("the refused file was changed")
 			}

@@ -31,7 +31,7 @@ func TestDirectory_FirstStartWithoutRoom(t *testing.T) {
 		}
 		refused(t, dir, "make room")
 	}
-	if out, err := exec.Command("mount", "-o", "remount,size=1m", volume).CombinedOutput(); err != nil {
+	if out, err := exec.Command("mount", "-o", "remount,size=4m", volume).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	s := mustOpen(t, dir, Options{})

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/metric"
 )
 
 const (
@@ -21,9 +23,10 @@ const (
 // disk then holds is unknown, so the node has to stop.
 type guard struct {
 	limit time.Duration
-	turn  chan struct{} // held by the write under way
-	dead  chan struct{} // closed when err is set
-	read  atomic.Int64  // bytes of snapshots: a disk that delivers them does not hang
+	turn  chan struct{}     // held by the write under way
+	dead  chan struct{}     // closed when err is set
+	took  *metric.Histogram // of each write, in seconds
+	read  atomic.Int64      // bytes of snapshots: a disk that delivers them does not hang
 
 	mu   sync.Mutex
 	err  error
@@ -31,13 +34,14 @@ type guard struct {
 }
 
 func newGuard(limit time.Duration) *guard {
-	return &guard{limit: limit, turn: make(chan struct{}, 1), dead: make(chan struct{})}
+	return &guard{limit: limit, turn: make(chan struct{}, 1), dead: make(chan struct{}), took: metric.Times()}
 }
 
 // write runs f, whose error is the end of the disk. It measures the time with that
 // spent on the turn, because leases wait for both.
 func (g *guard) write(what string, f func() error) error {
 	begin := time.Now()
+	defer func() { g.took.Since(begin) }()
 	if err := g.try(what, f); err != nil {
 		return g.fail(fmt.Errorf("%s: %w", what, err))
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // hanging makes writes to disk wait until the channel is closed.

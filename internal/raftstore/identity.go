@@ -13,7 +13,8 @@ const (
 
 	// format counts what a reader of the directory has to understand: records, log
 	// entries and snapshots. The identity itself stays readable.
-	format = 3
+	format = 4
+	oldest = 3 // that this version reads: 3 has no journal
 )
 
 // Identity says whose disk this is. It is stored beside the vote: who loses
@@ -38,6 +39,12 @@ type Identity struct {
 	Generation uint64 `json:",omitempty"`
 	// Wait is how long the first leader waits before it grants anything.
 	Wait time.Duration `json:",omitempty"`
+	// Follows are the clusters from which this one has its state, the first one first.
+	Follows []string `json:",omitempty"`
+	// Begin is the index of the state with which this server has founded its cluster.
+	Begin uint64 `json:",omitempty"`
+	// Restored says that the cluster has a state and has not begun yet.
+	Restored bool `json:",omitempty"`
 	// Place is where the disk is, see cluster.Registry: a start that cannot ask has it too.
 	Place string `json:",omitempty"`
 	// Servers are those that this one knows, by their disks.
@@ -63,9 +70,12 @@ type Server struct {
 // it also differs between a node's former disk and a new one.
 func (i Identity) Session() string { return fmt.Sprintf("%d-%.6s", i.Incarnation, i.Disk) }
 
+// NewIdentity returns the identity of an empty disk.
+func NewIdentity(node string) Identity { return Identity{Format: format, Node: node, Disk: randomID()} }
+
 // clone returns a copy that shares no map.
 func (i Identity) clone() Identity {
-	i.Founders, i.Servers = slices.Clone(i.Founders), maps.Clone(i.Servers)
+	i.Founders, i.Follows, i.Servers = slices.Clone(i.Founders), slices.Clone(i.Follows), maps.Clone(i.Servers)
 	return i
 }
 
@@ -81,8 +91,8 @@ func identityIn(records Records) (Identity, error) {
 	if err := json.Unmarshal(records[identityKey], &id); err != nil {
 		return id, fmt.Errorf("stored identity: %w", err)
 	}
-	if id.Format != format {
-		return id, Mark(ErrVersion, fmt.Errorf("it has format %d, this version of raftlease reads format %d: run the version that wrote it", id.Format, format))
+	if id.Format < oldest || id.Format > format {
+		return id, Mark(ErrVersion, fmt.Errorf("it has format %d, this version of raftlease reads formats %d to %d: run the version that wrote it", id.Format, oldest, format))
 	}
 	return id, nil
 }

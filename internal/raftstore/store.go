@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/metric"
 )
 
 const (
@@ -31,7 +34,7 @@ const (
 // Options for Open. The callbacks may be nil. Each runs on a goroutine of the
 // store's that Close waits for, so none may wait for Close.
 type Options struct {
-	Node       string        // the node's id, for people; it may change
+	Node       string        // the node's id, for people; it may change. "" for the last one
 	WriteLimit time.Duration // longest time one write may take. Defaults to 4 s
 	Logger     hclog.Logger  // Defaults to none
 
@@ -111,7 +114,7 @@ func Open(disk Disk, o Options) (*Store, error) {
 }
 
 func (s *Store) open(o Options) error {
-	fresh, err := Identity{Format: format, Node: o.Node, Disk: randomID()}.record()
+	fresh, err := NewIdentity(o.Node).record()
 	if err != nil {
 		return err
 	}
@@ -136,7 +139,7 @@ func (s *Store) load(records Records, o Options) error {
 	if s.id, err = identityIn(records); err != nil {
 		return err
 	}
-	s.id.Node = o.Node
+	s.id.Node = cmp.Or(o.Node, s.id.Node)
 	if s.log, err = newLog(s.vol, s.guard, records); err != nil {
 		return damaged(err)
 	}
@@ -228,6 +231,13 @@ func (s *Store) due() (trailing uint64, due bool) {
 	newest := s.snaps.newest()
 	count, size := s.log.since(newest.Index)
 	return max(count+count/2, leastEntries), newest.damaged || size >= max(logSize, newest.Size/4)
+}
+
+// Metrics returns how long writes took, with the time in which they waited for others, and
+// how large the log and the newest snapshot are, in bytes.
+func (s *Store) Metrics() (writes *metric.Histogram, log, snapshot int64) {
+	_, log = s.log.since(0)
+	return s.guard.took, log, s.snaps.newest().Size
 }
 
 // Identity returns whose disk this is.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -33,11 +34,16 @@ const newSuffix = ".new-*"
 type table struct {
 	path string
 	file *os.File
-	info os.FileInfo
 	db   *bbolt.DB
 	sum  uint64 // of all weights
 
+	journal *journal // nil while the file is made
+
 	stuck atomic.Bool // a write ended in a fault and left bbolt locked
+
+	// growing is held while the file may grow, and while a snapshot looks whether it leaves room for
+	// that: then the disk may be full for a moment.
+	growing sync.Mutex
 }
 
 // openTable opens the file at path, which it makes with the records in fresh when
@@ -71,9 +77,6 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	var now int
 	if err := t.db.View(func(x *bbolt.Tx) error { now = x.ID(); return nil }); err != nil || uint64(now) != tx {
 		return nil, nil, errors.Join(Mark(ErrDirectory, errors.New("another process has written to it")), err, t.db.Close())
-	}
-	if t.info, err = t.file.Stat(); err != nil {
-		return nil, nil, errors.Join(err, t.db.Close())
 	}
 	leftovers, _ := filepath.Glob(path + newSuffix)
 	for _, l := range leftovers {
@@ -121,9 +124,13 @@ func makeTable(path string, fresh Records) error {
 	if err := errors.Join(t.Write(fresh), t.Close()); err != nil {
 		return err
 	}
-	if err := os.Link(f.Name(), path); err != nil && !errors.Is(err, fs.ErrExist) {
-		if err := os.Rename(f.Name(), path); err != nil { // a file system without links
-			return err
+	if err := os.Link(f.Name(), path); err != nil {
+		// Another process may have been faster, and have removed this file as a leftover. Else
+		// it is a file system without links.
+		if _, err := os.Stat(path); err != nil {
+			if err := os.Rename(f.Name(), path); err != nil {
+				return err
+			}
 		}
 	}
 	return syncDir(filepath.Dir(path))
@@ -183,7 +190,27 @@ func (t *table) seal(tx uint64) []byte {
 }
 
 // Write implements Volume.
-func (t *table) Write(changes Records) (err error) {
+func (t *table) Write(changes Records) error {
+	if t.journal == nil {
+		return t.commit(changes)
+	}
+	if written, err := t.journal.write(changes); written || err != nil {
+		return err
+	}
+	all := t.journal.changes
+	maps.Copy(all, changes)
+	all[journalKey] = t.journal.record()
+	if err := t.commit(all); err != nil {
+		return err
+	}
+	t.journal.begin()
+	return nil
+}
+
+// commit changes the file itself.
+func (t *table) commit(changes Records) (err error) {
+	t.growing.Lock()
+	defer t.growing.Unlock()
 	// bbolt reads the file as memory. What the disk cannot deliver any more, or was cut
 	// off, is a fault then, and what was damaged since the start may be a panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -228,20 +255,27 @@ func (t *table) change(tx *bbolt.Tx, changes Records) error {
 
 // Check implements Volume.
 func (t *table) Check() error {
-	info, err := os.Stat(t.path)
-	if err == nil && !os.SameFile(info, t.info) {
-		err = errors.New("another file is in its place")
-	}
-	if err != nil {
-		return fmt.Errorf("file %s was deleted or replaced while the node was running: %w", t.path, err)
+	for _, f := range []*os.File{t.file, t.journal.file} {
+		opened, err := f.Stat()
+		info, err2 := os.Stat(f.Name())
+		if err = errors.Join(err, err2); err == nil && !os.SameFile(info, opened) {
+			err = errors.New("another file is in its place")
+		}
+		if err != nil {
+			return fmt.Errorf("file %s was deleted or replaced while the node was running: %w", f.Name(), err)
+		}
 	}
 	return nil
 }
 
 // Close implements Volume.
 func (t *table) Close() error {
-	if t.stuck.Load() {
-		return t.file.Close()
+	var err error
+	if t.journal != nil {
+		err = t.journal.file.Close()
 	}
-	return t.db.Close()
+	if t.stuck.Load() {
+		return errors.Join(err, t.file.Close())
+	}
+	return errors.Join(err, t.db.Close())
 }

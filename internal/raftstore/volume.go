@@ -31,19 +31,28 @@ func (v *volume) Append(name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	before, err := f.Seek(0, io.SeekEnd)
-	for range 2 {
-		if err == nil {
-			_, err = f.Write(data)
-		}
-	}
-	if err == nil { // the second copy never gets to the disk
-		err = f.Truncate(before + int64(len(data)))
-	}
+	before, err := v.appendTo(f, data)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil || before > 0 {
 		return err
 	}
 	return syncDir(v.snapshots)
+}
+
+// appendTo writes data at the end of f, which was before, if there is room for it twice.
+func (v *volume) appendTo(f *os.File, data []byte) (before int64, err error) {
+	before, err = f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return before, err
+	}
+	v.growing.Lock()
+	defer v.growing.Unlock()
+	after := before
+	if _, err = f.Write(data); err == nil {
+		if _, err = f.Write(data); err == nil { // which never gets to the disk
+			after += int64(len(data))
+		}
+	}
+	return before, errors.Join(err, f.Truncate(after))
 }
 
 // create opens a file to append to. Somebody may have deleted the directory of the

@@ -18,18 +18,35 @@ const commitLook = 2 * time.Millisecond
 // entries that need it. So an append that fails returns when the server answers again, and
 // an outage is one failure.
 func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
+	if heartbeat {
+		return t.send(id, at, req, res)
+	}
+	<-t.started
 	if len(req.Entries) > 0 {
-		<-t.started
 		if err := t.r.untilDue(string(id), req); err != nil {
 			return err
 		}
 	}
+	began := time.Now()
+	err := t.send(id, at, req, res)
+	if len(req.Entries) > 0 {
+		t.r.appends.Store(string(id), time.Since(began))
+	}
+	last := req.PrevLogEntry + uint64(len(req.Entries))
+	switch {
+	case err != nil:
+		t.r.untilAnswers(string(id))
+	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
+		t.r.follows.Store(string(id), time.Now())
+	}
+	return err
+}
+
+func (t *raftTransport) send(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	err := t.Transport.AppendEntries(id, at, req, res)
 	if err == nil {
 		t.r.contacts.Store(string(id), time.Now())
-	}
-	if heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0; err != nil && !heartbeat {
-		t.r.untilAnswers(string(id))
 	}
 	return err
 }

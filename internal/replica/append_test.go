@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 type noFSM struct{}

@@ -2,19 +2,25 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// yieldPause is the least time between two leaderships that are given up for a slow
-// disk: all disks may be slow.
-const yieldPause = time.Minute
+const (
+	yieldPause  = time.Minute            // least time between two leaderships that are given up for a slow disk
+	quickAppend = 250 * time.Millisecond // longest time in which a quick disk stores entries
+)
 
-// DiskIsSlow hands leadership over, if this server leads: every short lease would
-// expire before its grant arrives (upstream issue 503).
+// DiskIsSlow hands leadership over, if this server leads and a voter has a quicker disk:
+// every short lease would expire before its grant arrives (upstream issue 503).
 func (r *Replica) DiskIsSlow() {
-	if r.raft.State() != raft.Leader || r.Members().Voters() < 2 {
+	quick := slices.DeleteFunc(r.Members().others(r.cfg.Self), func(id string) bool {
+		took, ok := r.appends.Load(id)
+		return !ok || took.(time.Duration) > quickAppend
+	})
+	if r.raft.State() != raft.Leader || len(quick) == 0 {
 		return
 	}
 	r.mu.Lock()
@@ -25,7 +31,7 @@ func (r *Replica) DiskIsSlow() {
 	r.mu.Unlock()
 	if !soon {
 		r.log.Warn("disk is slow, handing leadership over")
-		r.handOver()
+		r.handOver(quick)
 	}
 }
 

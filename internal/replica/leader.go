@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -98,6 +99,20 @@ func (r *Replica) Leader() string {
 
 // Serves reports whether this server leads and answers as leader.
 func (r *Replica) Serves() bool { return r.serving() != nil }
+
+// Served returns for how long this server has led and answered as leader; 0 when it does
+// not.
+func (r *Replica) Served() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.led.IsZero() || !r.Serves() {
+		return 0
+	}
+	return time.Since(r.led)
+}
+
+// Metrics returns what this server has counted while it led.
+func (r *Replica) Metrics() *granter.Metrics { return r.metrics }
 
 // Contact returns when a member last answered this server as its leader, which asks
 // several times in a second; zero for never.

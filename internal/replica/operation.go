@@ -20,10 +20,22 @@ const (
 )
 
 // AtLeader calls try with the id of the leader until it is done. Its context ends
-// when another server leads. When ctx ends first, the error says in a few words
-// why there is no answer.
-func (r *Replica) AtLeader(ctx context.Context, try func(ctx context.Context, id string) (done bool)) error {
-	return r.repeat(ctx, func(l leader) string { return l.id }, try)
+// when another server leads, and its errors are those of Peers. When ctx ends first, the error is
+// lease.ErrUnavailable, or lease.ErrUnknownOutcome after an attempt that may have done something,
+// and says in a few words why there is no answer.
+func (r *Replica) AtLeader(ctx context.Context, try func(ctx context.Context, id string) (done bool, err error)) error {
+	kind := lease.ErrUnavailable
+	gaveUp := r.repeat(ctx, func(l leader) string { return l.id }, func(ctx context.Context, id string) bool {
+		done, err := try(ctx, id)
+		if err == nil || errors.Is(err, lease.ErrUnknownOutcome) {
+			kind = lease.ErrUnknownOutcome
+		}
+		return done
+	})
+	if gaveUp != nil {
+		return fmt.Errorf("%w: %w", kind, gaveUp)
+	}
+	return nil
 }
 
 // repeat calls try with the server that choose returns, if any.
@@ -73,7 +85,19 @@ func (r *Replica) Do(ctx context.Context, req granter.Request) (a granter.Answer
 	unknown := false
 	// A server whose own disk is slow loses sight of a leader that still leads.
 	lately := func(l leader) string { return cmp.Or(l.id, l.last) }
+	whole := ctx
+	var last *leaderCheck
+	failed := false
 	gaveUp := r.repeat(ctx, lately, func(ctx context.Context, id string) (done bool) {
+		if req.Wait {
+			if failed {
+				r.awaitLeader(whole, last)
+			}
+			if !r.admit(ctx) {
+				return false
+			}
+		}
+		last, failed = r.lastCheck(), true
 		sent = lease.AnchorOn(r.cfg.Holder)
 		a, err = r.once(ctx, id, req)
 		switch {
@@ -91,7 +115,7 @@ func (r *Replica) Do(ctx context.Context, req granter.Request) (a granter.Answer
 	})
 	if gaveUp != nil {
 		kind := lease.ErrUnavailable
-		if unknown && req.Verb != granter.Get && req.Verb != granter.List {
+		if unknown && !req.Verb.Reads() {
 			kind = lease.ErrUnknownOutcome
 		}
 		return granter.Answer{}, lease.Anchor{}, fmt.Errorf("%w: %w", kind, gaveUp)
@@ -111,17 +135,36 @@ func (r *Replica) once(ctx context.Context, id string, req granter.Request) (gra
 // Here carries out req if this server leads, else the error is
 // granter.ErrNotLeader.
 func (r *Replica) Here(ctx context.Context, req granter.Request) (granter.Answer, error) {
-	g := r.serving()
-	if g == nil {
-		return granter.Answer{}, granter.ErrNotLeader
-	}
-	if covered := r.covered.Load(); int64(req.TTL) > covered { // no renewal ever waits here
-		if err := r.cfg.Cover(ctx, req.TTL); err != nil {
-			return granter.Answer{}, err
-		}
-		r.cover(req.TTL)
+	g, err := r.granter(ctx, req.TTL)
+	if err != nil {
+		return granter.Answer{}, err
 	}
 	return g.Do(ctx, req)
+}
+
+// Park is Here for an acquire that waits, see granter.Granter.Park.
+func (r *Replica) Park(ctx context.Context, req granter.Request, answer func(granter.Answer, error)) {
+	g, err := r.granter(ctx, req.TTL)
+	if err != nil {
+		answer(granter.Answer{}, err)
+		return
+	}
+	g.Park(ctx, req, answer)
+}
+
+// granter returns the one that serves here, and may grant for ttl.
+func (r *Replica) granter(ctx context.Context, ttl time.Duration) (*granter.Granter, error) {
+	g := r.serving()
+	if g == nil {
+		return nil, granter.ErrNotLeader
+	}
+	if covered := r.covered.Load(); int64(ttl) > covered { // no renewal ever waits here
+		if err := r.cfg.Cover(ctx, ttl); err != nil {
+			return nil, err
+		}
+		r.cover(ttl)
+	}
+	return g, nil
 }
 
 // cover notes that a grant of this length was recorded outside. It never falls.
@@ -136,3 +179,27 @@ func (r *Replica) cover(ttl time.Duration) {
 
 // Covered returns a ttl that no grant exceeds which may still be used.
 func (r *Replica) Covered() time.Duration { return time.Duration(r.covered.Load()) }
+
+// NextToken returns the token that the next grant takes.
+func (r *Replica) NextToken() uint64 { return r.cfg.Machine.NextToken() }
+
+// Picture asks the leader, once, for what only that one knows (Granter.Picture).
+func (r *Replica) Picture(ctx context.Context, term, after uint64, names []string) (granter.Picture, error) {
+	switch id := r.Leader(); id {
+	case "":
+		return granter.Picture{}, granter.ErrNotLeader
+	case r.cfg.Self:
+		return r.PictureHere(term, after, names)
+	default:
+		return r.cfg.Peers.Picture(ctx, id, term, after, names)
+	}
+}
+
+// PictureHere is Picture where this server leads, else the error is granter.ErrNotLeader.
+func (r *Replica) PictureHere(term, after uint64, names []string) (granter.Picture, error) {
+	g := r.serving()
+	if g == nil {
+		return granter.Picture{}, granter.ErrNotLeader
+	}
+	return g.Picture(term, after, names), nil
+}

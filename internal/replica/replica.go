@@ -27,7 +27,9 @@ type Machine interface {
 	// Follow makes g take over the present state and see every later entry, with
 	// none in between.
 	Follow(g *granter.Granter)
-	// NextToken returns the token that the next grant takes: 1 until there is a first.
+	// Index returns the index of the last entry applied, 0 for none.
+	Index() uint64
+	// NextToken returns the token that the next grant takes.
 	NextToken() uint64
 	// Longest returns the longest ttl of all live grants, 0 for none.
 	Longest() time.Duration
@@ -43,12 +45,15 @@ type Peers interface {
 	Confirm(ctx context.Context, server string) (promised uint64, err error)
 	// Do carries out r on server, if that leads.
 	Do(ctx context.Context, server string, r granter.Request) (granter.Answer, error)
+	// Picture asks server, if that leads, for a Granter.Picture.
+	Picture(ctx context.Context, server string, term, after uint64, names []string) (granter.Picture, error)
 	// Yield makes server hand over the leadership of term, see Replica.Yield.
 	Yield(ctx context.Context, server string, term uint64, to string) error
 }
 
 // Founding is what the first leader of a new cluster has to know of one that was before.
 type Founding struct {
+	Index uint64        // of the state that the cluster begins with; 0 for none
 	Token uint64        // the first, above all of the last cluster; 0 for 1
 	Wait  time.Duration // after which nobody believes in a grant of the last cluster any more
 }
@@ -68,6 +73,7 @@ type Config struct {
 	Granter   clock.Granter // times the grants that it gives while it leads
 	Failed    func(error)   // called when only a restart of the process helps; must not block
 	Logger    hclog.Logger
+	Quota     granter.Quota
 	Found     Founding // of a cluster in which nothing was granted yet
 
 	// Server tells what the log calls the server with this id.
@@ -87,11 +93,14 @@ type Replica struct {
 	log      hclog.Logger
 	raft     *raft.Raft
 	leading  atomic.Pointer[granter.Granter] // nil while this server does not serve as leader
+	metrics  *granter.Metrics                // of all its terms
 	yielding atomic.Bool                     // leadership is being handed over
 	covered  atomic.Int64                    // the longest ttl that was granted and may still be used
 	changing atomic.Bool                     // a change of the members is under way
 	probing  atomic.Bool                     // it is being looked whether raft refuses everything
 	contacts sync.Map                        // by id, the time at which a member last answered this leader
+	appends  sync.Map                        // by id, how long a member last took to store entries
+	follows  sync.Map                        // by id, when a member last had the log but for one message at most
 
 	began  time.Duration // on the granter's clock
 	ctx    context.Context
@@ -100,18 +109,21 @@ type Replica struct {
 
 	transport *raftTransport
 
-	mu        sync.Mutex
-	leader    leader
-	committed Members
-	yielded   time.Time     // when leadership was last given up for a slow disk
-	changed   chan struct{} // closed when leader, granter or members have changed
+	mu         sync.Mutex
+	leader     leader
+	check      *leaderCheck  // the last one; nil before the first
+	admissions chan struct{} // see admit
+	led        time.Time     // since when this server serves as leader; zero when it does not
+	committed  Members
+	yielded    time.Time     // when leadership was last given up for a slow disk
+	changed    chan struct{} // closed when leader, granter or members have changed
 }
 
 // Open runs raft on the store. founders are the first voters of a cluster that is
 // being formed, the same on each of them; nil for a server that joins or comes
 // back.
 func Open(cfg Config, founders []string) (*Replica, error) {
-	r := &Replica{cfg: cfg, log: cfg.Logger, began: cfg.Granter(), changed: make(chan struct{})}
+	r := &Replica{cfg: cfg, log: cfg.Logger, began: cfg.Granter(), metrics: granter.NewMetrics(), changed: make(chan struct{}), admissions: make(chan struct{})}
 	conf := r.raftConfig()
 	if err := bootstrap(conf, cfg.Store, cfg.Transport, founders); err != nil {
 		return nil, fmt.Errorf("form cluster: %w", err)
@@ -130,6 +142,7 @@ func Open(cfg Config, founders []string) (*Replica, error) {
 	r.transport.start()
 	r.wg.Go(r.followLeader)
 	r.wg.Go(r.serveTerms)
+	r.wg.Go(r.pace)
 	return r, nil
 }
 
@@ -170,11 +183,15 @@ func bootstrap(conf *raft.Config, disk *raftstore.Store, trans raft.Transport, f
 			return err
 		}
 	}
-	var servers []raft.Server
-	for _, id := range founders {
-		servers = append(servers, server(id))
+	return raft.BootstrapCluster(conf, disk.Logs, disk.Stable, disk.Snapshots, trans, Voters(founders...))
+}
+
+// Voters is the configuration in which these servers vote, and nobody else is a member.
+func Voters(ids ...string) (c raft.Configuration) {
+	for _, id := range ids {
+		c.Servers = append(c.Servers, server(id))
 	}
-	return raft.BootstrapCluster(conf, disk.Logs, disk.Stable, disk.Snapshots, trans, raft.Configuration{Servers: servers})
+	return c
 }
 
 // server is how raft knows a server. The address repeats the id: raft tells
@@ -191,14 +208,16 @@ func server(id string) raft.Server {
 // is committed and not applied when it stops, and the granter waits for those.
 func (r *Replica) Close(limit time.Duration) error {
 	if r.raft.State() == raft.Leader && r.Members().Voters() > 1 {
-		r.handOver()
+		r.handOver(r.Members().others(r.cfg.Self))
 	}
 	r.cancel()
 	r.cfg.Store.EndSnapshots()
 	done := make(chan error, 1)
 	go func() {
 		r.wg.Wait()
-		err := r.raft.Shutdown().Error()
+		stopped := r.raft.Shutdown()
+		r.transport.Close() // raft would wait for answers, such as one about a snapshot
+		err := stopped.Error()
 		r.transport.end()
 		done <- err
 	}()

@@ -71,7 +71,9 @@ func (r *Replica) takeOver() (*granter.Granter, error) {
 		Confirm:      r.confirmer(term),
 		ConfirmLimit: confirmLimit,
 		Log:          raftLog{r.raft},
+		Quota:        r.cfg.Quota,
 		Ended:        r.cfg.Machine.Ended,
+		Metrics:      r.metrics,
 		Logger:       r.log.Named("granter"),
 	})
 	r.cfg.Machine.Follow(g)
@@ -86,11 +88,13 @@ func (r *Replica) takeOver() (*granter.Granter, error) {
 // this one begins (G1, G2).
 func (r *Replica) epoch() (term uint64, err error) {
 	c := state.Command{Kind: state.KindEpoch}
-	if r.cfg.Machine.NextToken() == 1 {
-		if left := r.began + r.cfg.Found.Wait - r.cfg.Granter(); left > 0 {
-			return 0, fmt.Errorf("grants of the last cluster may be believed for %v", left)
+	if left := r.Waits(); left > 0 {
+		return 0, fmt.Errorf("grants of the last cluster may be believed for %v", left)
+	}
+	if !r.begun() {
+		if c.Token = r.cfg.Found.Token; c.Token < r.cfg.Machine.NextToken() {
+			return 0, errors.New("the time of day is behind that of the last cluster: set the clock of this host, and start the node again")
 		}
-		c.Token = r.cfg.Found.Token
 	}
 	f := r.raft.Apply(state.EncodeEntry(state.Entry{Commands: []state.Command{c}}), epochTimeout)
 	if err := f.Error(); err != nil {
@@ -102,6 +106,18 @@ func (r *Replica) epoch() (term uint64, err error) {
 	}
 	return results[0].Term, nil
 }
+
+// Waits returns for how long this server may not serve as leader yet, because grants of the
+// cluster before may still be believed.
+func (r *Replica) Waits() time.Duration {
+	if r.begun() {
+		return 0
+	}
+	return max(0, r.began+r.cfg.Found.Wait-r.cfg.Granter())
+}
+
+// begun reports whether an Epoch of this cluster was applied.
+func (r *Replica) begun() bool { return r.cfg.Machine.Index() > r.cfg.Found.Index }
 
 // retire ends g and waits for what it started.
 func (r *Replica) retire(g *granter.Granter) {
@@ -117,6 +133,9 @@ func (r *Replica) setServing(g *granter.Granter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leading.Store(g)
+	if r.led = time.Now(); g == nil {
+		r.led = time.Time{}
+	}
 	r.broadcast()
 }
 
@@ -126,6 +145,14 @@ func (r *Replica) serving() *granter.Granter {
 		return g
 	}
 	return nil
+}
+
+// Use returns how much there is of what a leader bounds; false when this server does not serve.
+func (r *Replica) Use() (use granter.Use, leads bool) {
+	if g := r.serving(); g != nil {
+		return g.Use(), true
+	}
+	return granter.Use{}, false
 }
 
 // raftLog lets a granter append to raft's log.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	answerLimit   = 500 * time.Millisecond // for the one who is to lead
+	followLimit   = 500 * time.Millisecond // for the one who is to lead
 	transferLimit = 2 * time.Second        // longer than raft's own
 	transferLook  = 2 * time.Millisecond
 	stuckTransfer = 3 * time.Second // after which a failed transfer must be over
@@ -27,11 +26,11 @@ const (
 // which is repeated or comes late moves nothing a second time.
 func (r *Replica) Transfer(ctx context.Context, to string) (leads string, err error) {
 	from, term := "", uint64(0)
-	gaveUp := r.AtLeader(ctx, func(ctx context.Context, id string) (done bool) {
+	gaveUp := r.AtLeader(ctx, func(ctx context.Context, id string) (bool, error) {
 		switch {
 		case id == to, to == "" && from != "" && id != from:
 			leads, err = id, nil
-			return true
+			return true, nil
 		case from == "" || id != from || r.raft.CurrentTerm() > term:
 			from, term = id, r.raft.CurrentTerm()
 		}
@@ -40,17 +39,17 @@ func (r *Replica) Transfer(ctx context.Context, to string) (leads string, err er
 		} else {
 			err = r.cfg.Peers.Yield(ctx, id, term, to)
 		}
-		return errors.Is(err, lease.ErrInvalid)
+		return errors.Is(err, lease.ErrInvalid), err
 	})
 	if gaveUp != nil {
-		return "", fmt.Errorf("%w: %w", lease.ErrUnknownOutcome, gaveUp)
+		return "", fmt.Errorf("%w; who is to lead may be down or have to catch up", gaveUp)
 	}
 	return leads, err
 }
 
 // Yield hands over the leadership of term, to the voter to or with "" to the first
-// one that answers. It returns nil once this server leads no more in that term, and
-// ErrNotLeader when it could not be brought about.
+// one that follows. It returns nil once this server leads no more in that term. Errors are
+// those of Peers.
 func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
 		return nil
@@ -67,15 +66,15 @@ func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	return r.yield(ctx, term, voters)
 }
 
-// yield hands over to the first of the voters that answers: while raft tries to reach
-// one that does not, it refuses every entry. Two transfers at a time would look like
-// one that never ends.
+// yield hands over to the first of the voters that follows: while raft waits for one that
+// does not, it refuses every entry. Two transfers at a time would look like one that never
+// ends.
 func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error {
 	if r.probing.Load() || !r.yielding.CompareAndSwap(false, true) {
 		return granter.ErrNotLeader
 	}
 	defer r.yielding.Store(false)
-	to := r.firstToAnswer(ctx, voters)
+	to := r.firstToFollow(ctx, voters)
 	if to == "" {
 		return granter.ErrNotLeader
 	}
@@ -87,30 +86,29 @@ func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error
 		r.log.Warn("leadership was not transferred", "to", r.cfg.Server(to).Node, "waited", transferLimit)
 		r.startProbe()
 	}
-	return granter.ErrNotLeader
+	return lease.ErrUnknownOutcome
 }
 
-// firstToAnswer returns "" when none of the servers answers soon.
-func (r *Replica) firstToAnswer(ctx context.Context, servers []string) string {
-	var asked sync.WaitGroup
-	defer asked.Wait()
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+// firstToFollow returns the server that is the first to store what this leader sends, or to
+// say that it has it; "" when none does soon. One that answers other questions may have a
+// snapshot to store first.
+func (r *Replica) firstToFollow(ctx context.Context, servers []string) string {
+	ctx, cancel := context.WithTimeout(ctx, followLimit)
 	defer cancel()
-	answers := make(chan string, len(servers))
-	for _, id := range servers {
-		asked.Go(func() {
-			if _, err := r.cfg.Peers.Confirm(ctx, id); err != nil {
-				id = ""
+	look := time.NewTicker(transferLook)
+	defer look.Stop()
+	for began := time.Now(); ; {
+		for _, id := range servers {
+			if at, ok := r.follows.Load(id); ok && at.(time.Time).After(began) {
+				return id
 			}
-			answers <- id
-		})
-	}
-	for range servers {
-		if id := <-answers; id != "" {
-			return id
+		}
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return ""
 		}
 	}
-	return ""
 }
 
 func invalid(field, value, allowed string) error {
@@ -137,9 +135,10 @@ func (r *Replica) stepsDown(ctx context.Context, term uint64) bool {
 	return true
 }
 
-// handOver gives leadership to another voter, if this server leads and one answers.
-func (r *Replica) handOver() {
-	if err := r.yield(context.Background(), r.raft.CurrentTerm(), r.Members().others(r.cfg.Self)); r.raft.State() == raft.Leader {
+// handOver gives leadership to the first of these voters that answers, if this server
+// leads.
+func (r *Replica) handOver(voters []string) {
+	if err := r.yield(context.Background(), r.raft.CurrentTerm(), voters); r.raft.State() == raft.Leader {
 		r.log.Warn("leadership was not handed over", "err", err)
 	}
 }

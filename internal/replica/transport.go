@@ -47,20 +47,51 @@ func (t *raftTransport) end() {
 // Consumer implements raft.Transport.
 func (t *raftTransport) Consumer() <-chan raft.RPC { return t.received }
 
+// mostWaiting is how many messages may wait for raft behind which another heartbeat is left out.
+// Whoever sent it has an answer, and could send any number.
+const mostWaiting = 64
+
+// receive passes messages on to raft, one after the other.
 func (t *raftTransport) receive() {
+	var waiting []raft.RPC
 	for {
+		var next raft.RPC
+		var pass chan raft.RPC // nil while nothing waits
+		if len(waiting) > 0 {
+			next, pass = waiting[0], t.received
+		}
 		select {
 		case rpc := <-t.Transport.Consumer():
 			rpc.Command = t.r.ballot(rpc.Command)
-			select {
-			case t.received <- rpc:
-			case <-t.ctx.Done(): // the transport is closed, and answers its callers
-				return
+			next, answered := t.r.heartbeat(rpc)
+			if !answered || len(waiting) < mostWaiting {
+				waiting = append(waiting, next)
 			}
-		case <-t.ctx.Done():
+		case pass <- next:
+			waiting = waiting[1:]
+		case <-t.ctx.Done(): // the transport is closed, and answers its callers
 			return
 		}
 	}
+}
+
+// heartbeat answers a heartbeat of the leader that raft follows, and returns the message
+// for raft, and whether it was one.
+//
+// raft answers nothing while it writes. A leader steps down when a majority says nothing
+// for half a second, so with slow disks nobody would lead for long. This answer says no
+// more than that this server is up: no entry, no vote and no confirm round rests on it.
+func (r *Replica) heartbeat(rpc raft.RPC) (_ raft.RPC, answered bool) {
+	q, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || len(q.Entries) > 0 || q.PrevLogEntry > 0 || q.LeaderCommitIndex > 0 {
+		return rpc, false
+	}
+	_, leader := r.raft.LeaderWithID()
+	if r.raft.State() != raft.Follower || string(leader) != string(q.ID) || r.raft.CurrentTerm() != q.Term {
+		return rpc, false
+	}
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: q.Term, Success: true}, nil)
+	return raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}, true
 }
 
 // ballot returns a request for a vote as raft has to see it, and any other as it is.

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"context"
 	"fmt"
 	"hash/fnv"
 	"sync/atomic"
@@ -9,20 +10,35 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// digestTime is how old a digest may be. Every answer carries one, and a look at
-// the members costs more than many an answer.
-const digestTime = time.Second
+// digestTime is how old a digest may be. Thousands of clients may wait for another one.
+const digestTime = time.Second / 2
 
-// digest stands for the addresses of the members, see rpc.ServerConfig. Safe for
-// concurrent use.
+// digest stands for the addresses of the members: it differs when they do. Safe for concurrent use.
 type digest struct {
 	members func() []cluster.Member
+	closing <-chan struct{}
 	latest  atomic.Pointer[dated]
 }
 
 type dated struct {
 	text string
 	at   time.Time
+}
+
+// await returns the digest when it is no longer known, or when ctx or the node ends.
+func (d *digest) await(ctx context.Context, known string) string {
+	look := time.NewTicker(digestTime)
+	defer look.Stop()
+	for d.text() == known {
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return known
+		case <-d.closing:
+			return known
+		}
+	}
+	return d.text()
 }
 
 // text returns the digest. Several callers may make it anew at once, to no harm.

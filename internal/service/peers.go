@@ -68,8 +68,8 @@ func (p *Peers) Hello(ctx context.Context, address string, from membership.Serve
 		return membership.Greeting{}, err
 	}
 	g := membership.Greeting{
-		From: fromServer(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Joins: a.Joins,
-		Leads: a.Leads, Term: a.Term, Process: a.Process, Callers: a.Callers, Caller: a.Caller, Standby: a.Standby,
+		From: fromServer(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Follows: a.Follows, Joins: a.Joins,
+		Leads: a.Leads, Term: a.Term, Process: a.Process, Callers: a.Callers, Caller: a.Caller, Standby: a.Standby, Led: a.Led,
 	}
 	for _, s := range a.Members {
 		g.Members = append(g.Members, membership.Member{Server: fromServer(s), Voter: s.GetVoter()})
@@ -81,8 +81,8 @@ func (p *Peers) Hello(ctx context.Context, address string, from membership.Serve
 func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
 	g := m.Greet(fromServer(req.From), req.ClusterId)
 	res := &pb.HelloResponse{
-		From: server(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Joins: g.Joins,
-		Leads: g.Leads, Term: g.Term, Process: g.Process, Callers: g.Callers, Caller: g.Caller, Standby: g.Standby,
+		From: server(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Follows: g.Follows, Joins: g.Joins,
+		Leads: g.Leads, Term: g.Term, Process: g.Process, Callers: g.Callers, Caller: g.Caller, Standby: g.Standby, Led: g.Led,
 	}
 	if call, ok := connect.CallInfoForHandlerContext(ctx); ok && res.Caller == "" {
 		res.Caller, _, _ = net.SplitHostPort(call.Peer().Addr)
@@ -130,14 +130,14 @@ func (p *Peers) Remove(ctx context.Context, server, node string) error {
 func (p *Peers) Do(ctx context.Context, server string, r granter.Request) (granter.Answer, error) {
 	a, err := p.call(ctx, server, &pb.PeerCall{Call: &pb.PeerCall_Operation{Operation: &pb.Operation{
 		Verb: uint32(r.Verb), Name: r.Name, After: r.After, Owner: r.Owner, Token: r.Token, Ttl: int64(r.TTL), Wait: r.Wait, Data: r.Data,
-		Writer: r.Order.Writer, Number: r.Order.Number,
+		Writer: r.Order.Writer, Number: r.Order.Number, Names: r.Names,
 	}}})
 	if err != nil {
 		return granter.Answer{}, err
 	}
 	return granter.Answer{
-		Token: a.Token, TTL: time.Duration(a.Ttl), Parked: time.Duration(a.Parked), WantedBy: a.WantedBy,
-		Records: wire.Records(a.Leases), More: a.More, Index: a.Index,
+		Token: a.Token, Tokens: a.Tokens, TTL: time.Duration(a.Ttl), Parked: time.Duration(a.Parked), WantedBy: a.WantedBy,
+		Records: wire.Records(a.Leases), Waiting: wire.Waiting(a.Waiting), More: a.More, Index: a.Index,
 	}, nil
 }
 
@@ -173,8 +173,36 @@ func (p *Peers) call(ctx context.Context, server string, c *pb.PeerCall) (*pb.Pe
 }
 
 // handle answers another member.
-func (p *Peers) handle(ctx context.Context, _ string, request []byte) []byte {
-	a, err := p.answer(ctx, request)
+func (p *Peers) handle(ctx context.Context, _ string, request []byte, answer func([]byte)) {
+	here, c := p.here.Load(), &pb.PeerCall{}
+	if err := proto.Unmarshal(request, c); here == nil || err != nil {
+		answer(response(nil, granter.ErrNotLeader))
+		return
+	}
+	o := c.GetOperation()
+	if o == nil {
+		answer(response(here.answer(ctx, c)))
+		return
+	}
+	r := granter.Request{
+		Verb: granter.Verb(o.Verb), Name: o.Name, After: o.After, Owner: o.Owner, Token: o.Token, TTL: time.Duration(o.Ttl),
+		Wait: o.Wait, Data: o.Data, Order: granter.Order{Writer: o.Writer, Number: o.Number}, Names: o.Names,
+	}
+	done := func(a granter.Answer, err error) {
+		answer(response(&pb.PeerAnswer{
+			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
+			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
+		}, err))
+	}
+	if r.Verb == granter.Acquire && r.Wait {
+		here.replica.Park(ctx, r, done)
+		return
+	}
+	done(here.replica.Here(ctx, r))
+}
+
+// response is what another member is answered.
+func response(a *pb.PeerAnswer, err error) []byte {
 	switch {
 	case err == nil:
 		a.Outcome = pb.Outcome_OUTCOME_DONE
@@ -185,35 +213,23 @@ func (p *Peers) handle(ctx context.Context, _ string, request []byte) []byte {
 	default:
 		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_DONE, Error: wire.Detail(err)}
 	}
-	response, err := proto.Marshal(a)
+	b, err := proto.Marshal(a)
 	if err != nil { // text that is not UTF-8, which no valid record has
-		response, _ = proto.Marshal(&pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_UNKNOWN})
+		b, _ = proto.Marshal(&pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_UNKNOWN})
 	}
-	return response
+	return b
 }
 
-func (p *Peers) answer(ctx context.Context, request []byte) (*pb.PeerAnswer, error) {
-	here, c := p.here.Load(), &pb.PeerCall{}
-	if err := proto.Unmarshal(request, c); here == nil || err != nil {
-		return nil, granter.ErrNotLeader
-	}
+func (a *answers) answer(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnswer, error) {
 	switch c := c.Call.(type) {
 	case *pb.PeerCall_Confirm:
-		return &pb.PeerAnswer{Promised: here.replica.Promised()}, nil
-	case *pb.PeerCall_Operation:
-		o := c.Operation
-		a, err := here.replica.Here(ctx, granter.Request{
-			Verb: granter.Verb(o.Verb), Name: o.Name, After: o.After, Owner: o.Owner, Token: o.Token, TTL: time.Duration(o.Ttl),
-			Wait: o.Wait, Data: o.Data, Order: granter.Order{Writer: o.Writer, Number: o.Number},
-		})
-		return &pb.PeerAnswer{
-			Token: a.Token, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
-			Leases: wire.Leases(a.Records), More: a.More, Index: a.Index,
-		}, err
+		return &pb.PeerAnswer{Promised: a.replica.Promised()}, nil
 	case *pb.PeerCall_Remove:
-		return &pb.PeerAnswer{}, here.members.RemoveHere(ctx, c.Remove.Id)
+		return &pb.PeerAnswer{}, a.members.RemoveHere(ctx, c.Remove.Id)
 	case *pb.PeerCall_Yield:
-		return &pb.PeerAnswer{}, here.replica.Yield(ctx, c.Yield.Term, c.Yield.To)
+		return &pb.PeerAnswer{}, a.replica.Yield(ctx, c.Yield.Term, c.Yield.To)
+	case *pb.PeerCall_Picture:
+		return a.picture(c.Picture)
 	}
 	return nil, granter.ErrNotLeader // a question of a later version
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -26,15 +27,20 @@ type Node interface {
 	GetStale(ctx context.Context, name string) (lease.Record, uint64, error)
 	// PageStale is a page of what the node itself knows.
 	PageStale(ctx context.Context, prefix, after string) (granter.Answer, error)
+	// History is what the node itself knows of the past.
+	History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error)
 	Status() cluster.Status
 	RemoveMember(ctx context.Context, id string) error
 	Transfer(ctx context.Context, to string) (leader string, err error)
+	// Closing is closed when the node begins to stop.
+	Closing() <-chan struct{}
+	SaveSnapshot(ctx context.Context, w io.Writer) error
 }
 
 // Config returns the services of n, whose place in its cluster m knows.
 func Config(n Node, m *membership.Membership) rpc.ServerConfig {
-	members := &digest{members: func() []cluster.Member { return n.Status().Members }}
-	return rpc.ServerConfig{Lease: leases{n}, Cluster: operators{n}, Peer: greeter{m}, ClusterID: m.Origin, Members: members.text}
+	members := &digest{members: func() []cluster.Member { return n.Status().Members }, closing: n.Closing()}
+	return rpc.ServerConfig{Lease: leases{n}, Cluster: operators{n, members}, Peer: greeter{m}, ClusterID: m.Origin}
 }
 
 // callLimit bounds calls that came without a deadline, so that a client that
@@ -67,18 +73,46 @@ func (s leases) do(ctx context.Context, r granter.Request) (granter.Answer, erro
 	return a, failed(err)
 }
 
+// lastLook is the time left of a wait in which to see who has the lease.
+const lastLook = 500 * time.Millisecond
+
+// wait waits in line for as long as the deadline of ctx allows. When that was not long enough it says who
+// has the lease.
+func (s leases) wait(ctx context.Context, r granter.Request) (granter.Answer, error) {
+	waiting, cancel := context.WithCancel(ctx)
+	if at, ok := ctx.Deadline(); ok {
+		waiting, cancel = context.WithDeadline(ctx, at.Add(-min(time.Until(at)/4, lastLook)))
+	}
+	defer cancel()
+	a, err := s.n.Do(waiting, r)
+	if err == nil || waiting.Err() == nil || ctx.Err() != nil {
+		return a, err
+	}
+	now, noAnswer := s.n.Do(ctx, granter.Request{Verb: granter.Get, Name: r.Name})
+	if noAnswer == nil && now.Records[0].Held() && now.Records[0].Owner != r.Owner {
+		l := now.Records[0]
+		err = &lease.HeldError{Name: l.Name, Owner: l.Owner, Token: l.Token, Remaining: l.Remaining}
+	}
+	return a, err
+}
+
 // Acquire waits as long as the client's deadline allows, if it is to wait.
 func (s leases) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	r := granter.Request{Verb: granter.Acquire, Name: req.Name, Owner: req.Owner, TTL: req.Ttl.AsDuration(), Wait: req.Wait}
 	var a granter.Answer
 	var err error
 	if r.Wait {
-		a, err = s.n.Do(ctx, r)
+		a, err = s.wait(ctx, r)
 		err = failed(err)
 	} else {
 		a, err = s.do(ctx, r)
 	}
 	return &pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.Parked)}, err
+}
+
+func (s leases) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
+	a, err := s.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: req.Names, Owner: req.Owner, TTL: req.Ttl.AsDuration()})
+	return &pb.AcquireAllResponse{Tokens: a.Tokens, Ttl: durationpb.New(a.TTL)}, err
 }
 
 func renewal(req *pb.RenewRequest) granter.Request {
@@ -151,23 +185,55 @@ func (s leases) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse
 	return &pb.ListResponse{Leases: wire.Leases(a.Records), More: a.More, AppliedIndex: a.Index}, err
 }
 
+func (s leases) Waiters(ctx context.Context, req *pb.WaitersRequest) (*pb.WaitersResponse, error) {
+	a, err := s.do(ctx, granter.Request{Verb: granter.Waiters, Name: req.Name})
+	return &pb.WaitersResponse{Waiting: wire.WaitingMessages(a.Waiting)}, err
+}
+
+func (s leases) History(ctx context.Context, req *pb.HistoryRequest) (*pb.HistoryResponse, error) {
+	ctx, cancel := limited(ctx)
+	defer cancel()
+	hs, err := s.n.History(ctx, req.Name, req.Within.AsDuration())
+	return &pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, failed(err)
+}
+
 func (s leases) Watch(ctx context.Context, req *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
-	return failed(s.n.Watch(ctx, req.Prefix, req.After, func(e lease.Event) error { return to.Send(wire.WatchResponse(e)) }))
+	after, id := req.After, s.n.Status().Cluster
+	if req.ClusterId != "" && req.ClusterId != id {
+		after = 0
+	}
+	return failed(s.n.Watch(ctx, req.Prefix, after, func(e lease.Event) error {
+		if id == "" { // it has come into its cluster meanwhile
+			id = s.n.Status().Cluster
+		}
+		m := wire.WatchResponse(e)
+		m.ClusterId = id
+		return to.Send(m)
+	}))
 }
 
 // operators lets people look at the cluster and change it.
-type operators struct{ n Node }
+type operators struct {
+	n       Node
+	members *digest
+}
 
-func (s operators) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+func (s operators) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
 	st := s.n.Status()
+	if st.RulesFault != "" && !rpc.Caller(ctx).Operates() {
+		st.RulesFault = "the access rules have a mistake, which operators are told" // it names leases
+	}
 	res := &pb.StatusResponse{
 		Id: st.ID, ClusterId: st.Cluster, Address: st.Address, State: st.State, LeaderId: st.Leader,
 		LeaderAddress: st.LeaderAddress, Term: st.Term, AppliedIndex: st.AppliedIndex, CommitIndex: st.CommitIndex,
 		LastIndex: st.LastIndex, Leases: uint64(st.Leases), NextToken: st.NextToken, Version: st.Version, Owner: st.Owner,
-		Waiting: st.Waiting,
+		Waiting: st.Waiting, Rules: st.Rules, RulesFault: st.RulesFault,
 	}
 	if st.HasContact {
 		res.LastContact = durationpb.New(st.LastContact)
+	}
+	for _, l := range st.Limits {
+		res.Limits = append(res.Limits, &pb.Limit{Of: l.Of, Used: uint64(l.Used), Most: uint64(l.Most)})
 	}
 	for _, m := range st.Members {
 		one := &pb.Member{Id: m.ID, Address: m.Address, Server: m.Server, Voter: m.Voter, Leader: m.Leader}
@@ -177,6 +243,16 @@ func (s operators) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespons
 		res.Members = append(res.Members, one)
 	}
 	return res, nil
+}
+
+// Follow implements ClusterService. A client that keeps a call open hears at once when members
+// are replaced, and who they are when this one ends, however fast that goes.
+func (s operators) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.FollowResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	members := s.members.await(ctx, req.Members)
+	status, err := s.Status(ctx, nil)
+	return &pb.FollowResponse{Members: members, Status: status}, err
 }
 
 func (s operators) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
@@ -195,7 +271,7 @@ func (s operators) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.T
 func (s operators) Break(ctx context.Context, req *pb.BreakRequest) (*pb.BreakResponse, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
-	a, err := s.n.Do(ctx, granter.Request{Verb: granter.Break, Name: req.Name})
+	a, err := s.n.Do(ctx, granter.Request{Verb: granter.Break, Name: req.Name, Token: req.Token})
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -207,6 +283,21 @@ func (s operators) Break(ctx context.Context, req *pb.BreakRequest) (*pb.BreakRe
 func (s operators) Handover(ctx context.Context, req *pb.HandoverRequest) (*pb.HandoverResponse, error) {
 	a, err := s.n.Do(ctx, granter.Request{Verb: granter.Handover, Name: req.Name, Owner: req.To})
 	return &pb.HandoverResponse{Token: a.Token}, failed(err)
+}
+
+// Snapshot takes as long as the client takes to read.
+func (s operators) Snapshot(ctx context.Context, _ *pb.SnapshotRequest, to *connect.ServerStream[pb.SnapshotResponse]) error {
+	return failed(s.n.SaveSnapshot(ctx, parts{to}))
+}
+
+// parts sends what is written to it.
+type parts struct {
+	to *connect.ServerStream[pb.SnapshotResponse]
+}
+
+// Write implements io.Writer.
+func (p parts) Write(b []byte) (int, error) {
+	return len(b), p.to.Send(&pb.SnapshotResponse{Data: b})
 }
 
 // greeter answers whoever wants to know who is here.

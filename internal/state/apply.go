@@ -33,9 +33,25 @@ func (m *Machine) apply(index, term, decided uint64, c Command) Result {
 		return m.put(c)
 	case KindBreak:
 		return m.breakLease(index, c)
+	case KindTogether:
+		return Result{Code: OK} // ApplyEntry does what it says
 	}
 	m.next = max(m.next, min(c.Token, maxToken)) // KindEpoch
 	return Result{Code: OK, Term: term}
+}
+
+// together carries out cmds if none of them is refused. Else the state stays as it was,
+// and the first refusal is the outcome of each.
+func (m *Machine) together(index, term, decided uint64, cmds []Command) []Result {
+	before, results := m.view(), make([]Result, len(cmds))
+	for i, c := range cmds {
+		results[i] = m.apply(index, term, decided, c)
+		if results[i].Code != OK {
+			m.contents = before
+			return slices.Repeat(results[i:i+1], len(cmds))
+		}
+	}
+	return results
 }
 
 // faults are the limits that c breaks. The names of an Expire are not checked: one
@@ -47,7 +63,7 @@ func (c Command) faults() (f Faults) {
 		f.identifier("owner", c.Owner)
 	case KindPut, KindBreak:
 		f.identifier("name", c.Name)
-	case KindExpire, KindEpoch:
+	case KindExpire, KindEpoch, KindTogether:
 	default:
 		f.add("kind", fmt.Sprint(c.Kind), fmt.Sprintf("%d to %d", KindAcquire, kindEnd-1))
 	}
@@ -148,11 +164,11 @@ func (m *Machine) put(c Command) Result {
 	return m.replace(&l)
 }
 
-// breakLease frees the name whoever has it. It is the operator's verb: the
+// breakLease frees the name whoever has it, or this grant of it. It is the operator's verb: the
 // holder is not asked, and G3 does not hold for it.
 func (m *Machine) breakLease(index uint64, c Command) Result {
 	old := m.get(c.Name)
-	if !old.held() {
+	if !old.held() || c.Token != 0 && !old.is(c.Token) {
 		return notLive(old)
 	}
 	return m.end(index, old)
@@ -160,7 +176,7 @@ func (m *Machine) breakLease(index uint64, c Command) Result {
 
 // replace makes l the record of its name.
 func (m *Machine) replace(l *Lease) Result {
-	m.leases.ReplaceOrInsert(l)
+	m.keep(l)
 	return Result{Code: OK, Lease: *l}
 }
 
@@ -177,7 +193,7 @@ func (m *Machine) free(index uint64, l *Lease) Lease {
 	if len(l.Data) == 0 {
 		m.leases.Delete(l)
 	} else {
-		m.leases.ReplaceOrInsert(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
+		m.keep(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
 	}
 	return *l
 }

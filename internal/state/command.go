@@ -9,13 +9,14 @@ type Kind uint8
 // The commands, with the fields that each needs. What each does is said at the
 // method of Machine that has its name.
 const (
-	KindAcquire Kind = 1 + iota // Name, Owner, TTL
-	KindRenew                   // Name, Owner, Token, TTL
-	KindRelease                 // Name, Owner, Token
-	KindExpire                  // Ends
-	KindPut                     // Name, Token, Order, Data
-	KindBreak                   // Name
-	KindEpoch                   // Token, the least that the next grant may take; its result is the term of the log entry
+	KindAcquire  Kind = 1 + iota // Name, Owner, TTL; Data, how long the owner has waited, is for people and changes nothing
+	KindRenew                    // Name, Owner, Token, TTL
+	KindRelease                  // Name, Owner, Token; Data, the owner to whom it is handed over, is for people and changes nothing
+	KindExpire                   // Ends
+	KindPut                      // Name, Token, Order, Data
+	KindBreak                    // Name; Token, 0 for whichever is live
+	KindEpoch                    // Token, the least that the next grant may take; its result is the term of the log entry
+	KindTogether                 // Token: so many of the commands behind it, in the same entry, are carried out all or none
 	kindEnd
 )
 

@@ -31,6 +31,7 @@
 //	           s(data) u(ends) and for each s(name) u(token) u(revision)
 //	snapshot = "RLSTATE" version(1 byte, 3)
 //	           s(cluster id) u(index) u(next token) u(records) record… sum
+//	           and perhaps notes = "RLNOTES" s(notes) SHA-256 of the notes
 //	record   = s(name) u(flags) u(revision)
 //	           held: s(owner) u(token) u(ttl in milliseconds) u u(order of the last put)
 //	           data: s(data) u(data token)

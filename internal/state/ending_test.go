@@ -114,6 +114,18 @@ func TestExpire_WaiterInTheSameEntryIsGranted(t *testing.T) {
 	}
 }
 
+func TestBreak_OfOneGrantEndsNoOther(t *testing.T) {
+	m := state.New("c1")
+	old := grant(t, m, "job", "a")
+	do(t, m, release(old))
+	l := grant(t, m, "job", "b")
+	hit := breakLease("job")
+	hit.Token = old.Token
+	same(t, "of the grant before", do(t, m, hit), state.Result{Code: state.NotLive, Lease: l})
+	hit.Token = l.Token
+	same(t, "of the live grant", do(t, m, hit), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
+}
+
 func TestBreak_FreesWhoeverHolds(t *testing.T) {
 	m := state.New("c1")
 	l := grant(t, m, "job", "a")

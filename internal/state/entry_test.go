@@ -41,9 +41,15 @@ func goldenCommands() []state.Command {
 }
 
 func TestEntry_GoldenBytes(t *testing.T) {
-	e := state.Entry{Term: 300, Commands: goldenCommands()}
+	isGolden(t, "entry-v3.hex", goldenCommands()...)
+	isGolden(t, "together-v3.hex", together(2), acquire("one", "b", time.Second), acquire("two", "b", time.Second))
+}
+
+func isGolden(t *testing.T, file string, cmds ...state.Command) {
+	t.Helper()
+	e := state.Entry{Term: 300, Commands: cmds}
 	got := state.EncodeEntry(e)
-	want := golden(t, "entry-v3.hex", got)
+	want := golden(t, file, got)
 	if !bytes.Equal(got, want) {
 		t.Fatalf("encoded entry changed: got\n%x, want\n%x", got, want)
 	}
@@ -81,7 +87,7 @@ func anyCommand(t *rapid.T) state.Command {
 	num := rapid.OneOf(rapid.Uint64(), rapid.Uint64Range(0, 300))
 	name, owner, token := str.Draw(t, "name"), str.Draw(t, "owner"), num.Draw(t, "token")
 	ttl := time.Duration(num.Draw(t, "ttl"))
-	c := state.Command{Kind: state.Kind(rapid.IntRange(1, int(state.KindEpoch)).Draw(t, "kind"))}
+	c := state.Command{Kind: state.Kind(rapid.IntRange(1, int(state.KindTogether)).Draw(t, "kind"))}
 	switch c.Kind {
 	case state.KindAcquire:
 		c.Name, c.Owner, c.TTL = name, owner, ttl
@@ -100,6 +106,8 @@ func anyCommand(t *rapid.T) state.Command {
 		}
 	case state.KindBreak:
 		c.Name = name
+	case state.KindTogether:
+		c.Token = token
 	}
 	return c
 }
@@ -122,7 +130,7 @@ func TestEntry_MalformedIsRefusedWithNothingApplied(t *testing.T) { // G8
 		{"no term", []byte{3}, 1, "term is missing", false},
 		{"no count", []byte{3, term}, 2, "commands is missing", false},
 		{"kind 0", append(entry(2, good[3:]...), 0), int64(len(good)), "kind is 0", false},
-		{"kind of the future", append(entry(2, good[3:]...), 8), int64(len(good)), "kind is 8", true},
+		{"kind of the future", append(entry(2, good[3:]...), 9), int64(len(good)), "kind is 9", true},
 		{"more commands than bytes", entry(3, slices.Repeat(epoch, 2)...), 21, "kind is missing", false},
 		{"fewer commands than there are", entry(1, slices.Repeat(epoch, 2)...), 12, "there are more bytes", false},
 		{"too many commands", append(binary.AppendUvarint([]byte{3, term}, 1<<14+1), bytes.Repeat(epoch, 1<<14+1)...), 2, "at most 16384", false},
@@ -200,7 +208,7 @@ func TestEncodeEntry_PanicsAtWhatABatcherMustNotDo(t *testing.T) {
 	for name, cmds := range map[string][]state.Command{
 		"too many commands": append(full, full[0]),
 		"kind 0":            {{}},
-		"unknown kind":      {{Kind: state.KindEpoch + 1}},
+		"unknown kind":      {{Kind: state.KindTogether + 1}},
 		"too many ends":     {{Kind: state.KindExpire, Ends: make([]state.End, 1<<14+1)}},
 	} {
 		func() {

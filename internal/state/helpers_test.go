@@ -98,6 +98,10 @@ func breakLease(name string) state.Command {
 	return state.Command{Kind: state.KindBreak, Name: name}
 }
 
+func together(n int) state.Command {
+	return state.Command{Kind: state.KindTogether, Token: uint64(n)}
+}
+
 // holds fails unless the record of want's name is want.
 func holds(t testing.TB, m *state.Machine, want state.Lease) {
 	t.Helper()

@@ -25,6 +25,7 @@ type contents struct {
 	index     uint64 // of the last applied entry
 	next      uint64 // token of the next grant; maxToken+1 when all are used up
 	live      int    // grants
+	data      int    // bytes of data
 	// leases are in byte order of their names, and immutable. A clone of the tree
 	// costs nothing: what is written afterwards is copied first, node by node, so that
 	// a snapshot of a million leases holds nobody up.
@@ -34,6 +35,14 @@ type contents struct {
 func newContents(clusterID string) contents {
 	byName := func(a, b *Lease) bool { return a.Name < b.Name }
 	return contents{clusterID: clusterID, next: 1, leases: btree.NewG(nodeSize, byName)}
+}
+
+// keep makes l the record of its name.
+func (c *contents) keep(l *Lease) {
+	c.data += len(l.Data)
+	if old, replaced := c.leases.ReplaceOrInsert(l); replaced {
+		c.data -= len(old.Data)
+	}
 }
 
 // get returns nil when there is no such lease.
@@ -66,9 +75,14 @@ func New(clusterID string) *Machine {
 func (m *Machine) ApplyEntry(index, term uint64, e Entry) []Result {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	results := make([]Result, len(e.Commands))
-	for i, c := range e.Commands {
-		results[i] = m.apply(index, term, e.Term, c)
+	results := make([]Result, 0, len(e.Commands))
+	for len(results) < len(e.Commands) {
+		c := e.Commands[len(results)]
+		r := m.apply(index, term, e.Term, c)
+		results = append(results, r)
+		if rest := e.Commands[len(results):]; c.Kind == KindTogether && r.Code == OK {
+			results = append(results, m.together(index, term, e.Term, rest[:min(c.Token, uint64(len(rest)))])...)
+		}
 	}
 	m.index = index
 	return results
@@ -92,6 +106,13 @@ func (m *Machine) Live() int {
 	return m.live
 }
 
+// Size returns how many names have a record, and how many bytes of data they keep.
+func (m *Machine) Size() (names, data int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.leases.Len(), m.data
+}
+
 // NextToken returns the token that the next grant takes; 2^53 when all are used
 // up.
 func (m *Machine) NextToken() uint64 {
@@ -113,7 +134,7 @@ func (m *Machine) Index() uint64 {
 func (m *Machine) Snapshot() *Snapshot {
 	m.mu.Lock() // not RLock: a view marks the tree as shared
 	defer m.mu.Unlock()
-	return &Snapshot{m.view()}
+	return &Snapshot{contents: m.view()}
 }
 
 // Replace replaces the state by s. A snapshot of another cluster is refused, and the

@@ -1,8 +1,10 @@
 package state_test
 
 import (
+	"maps"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"sort"
 	"testing"
 	"time"
@@ -21,7 +23,32 @@ type reference struct {
 
 func newReference() *reference { return &reference{leases: map[string]state.Lease{}} }
 
+// entry returns the outcomes of the commands of one entry.
+func (r *reference) entry(index, term uint64, cmds []state.Command) (all []state.Result) {
+	for len(all) < len(cmds) {
+		c := cmds[len(all)]
+		all = append(all, r.apply(index, term, c))
+		if c.Kind != state.KindTogether {
+			continue
+		}
+		before := reference{r.last, maps.Clone(r.leases)}
+		var group []state.Result
+		for _, c := range cmds[len(all):min(len(cmds), len(all)+int(c.Token))] {
+			group = append(group, r.apply(index, term, c))
+		}
+		if i := slices.IndexFunc(group, func(r state.Result) bool { return r.Code != state.OK }); i >= 0 {
+			*r = before
+			group = slices.Repeat(group[i:i+1], len(group))
+		}
+		all = append(all, group...)
+	}
+	return all
+}
+
 func (r *reference) apply(index, term uint64, c state.Command) state.Result {
+	if broken(c) {
+		return state.Result{Code: state.Rejected}
+	}
 	l, there := r.leases[c.Name]
 	held := there && l.Owner != ""
 	mine := held && l.Token == c.Token && l.Owner == c.Owner
@@ -76,7 +103,7 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 		}
 		return state.Result{Code: state.OK, Lease: l, Ended: r.free(index, l)}
 	case state.KindBreak:
-		if !held {
+		if !held || c.Token != 0 && !current {
 			return lost
 		}
 		return state.Result{Code: state.OK, Lease: l, Ended: r.free(index, l)}
@@ -88,6 +115,8 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 			}
 		}
 		return state.Result{Code: state.OK, Ended: sorted(ended)}
+	case state.KindTogether:
+		return state.Result{Code: state.OK}
 	case state.KindEpoch:
 		r.last = max(r.last, max(1, min(c.Token, 1<<53-1))-1)
 		return state.Result{Code: state.OK, Term: term}
@@ -146,7 +175,7 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 		"apply an entry": func(t *rapid.T) {
 			index += uint64(rapid.IntRange(1, 3).Draw(t, "gap"))
 			var cmds []state.Command
-			for range rapid.IntRange(1, 4).Draw(t, "commands") {
+			for range rapid.IntRange(1, 6).Draw(t, "commands") {
 				cmds = append(cmds, anyStep(drawn{t}, m, now))
 			}
 			e := state.Entry{Term: now, Commands: cmds}
@@ -157,21 +186,23 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			var want []state.Result
+			if e.Term == now {
+				want = ref.entry(index, now, cmds)
+			}
 			for i, c := range cmds {
-				if e.Term != now && c.Kind != state.KindEpoch {
-					if !reflect.DeepEqual(got[i], state.Result{Code: state.Stale}) {
-						t.Fatalf("%+v of an earlier term: got %+v, want Stale", c, got[i])
-					}
-					continue
+				switch {
+				case e.Term != now && c.Kind == state.KindEpoch:
+					want = append(want, ref.apply(index, now, c))
+				case e.Term != now:
+					want = append(want, state.Result{Code: state.Stale})
 				}
-				if broken(c) {
-					if got[i].Code != state.Rejected || got[i].Faults == nil {
-						t.Fatalf("%+v: got %+v, want Rejected", c, got[i])
-					}
-					continue
+				if (got[i].Code == state.Rejected) != (got[i].Faults != nil) {
+					t.Fatalf("%+v: got %+v, want faults where it is Rejected", c, got[i])
 				}
-				if want := ref.apply(index, now, c); !reflect.DeepEqual(got[i], want) {
-					t.Fatalf("%+v: got %+v, want %+v", c, got[i], want)
+				got[i].Faults = nil
+				if !reflect.DeepEqual(got[i], want[i]) {
+					t.Fatalf("%+v: got %+v, want %+v", c, got[i], want[i])
 				}
 				if got[i].Code == state.OK && (c.Kind == state.KindAcquire || c.Kind == state.KindRenew) {
 					promised[got[i].Lease.Token] = max(promised[got[i].Lease.Token], c.TTL)
@@ -194,17 +225,21 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 			}
 		},
 		"": func(t *rapid.T) {
-			live := 0
+			live, data := 0, 0
 			for _, l := range ref.leases {
 				if l.Owner != "" {
 					live++
 				}
+				data += len(l.Data)
 				if recorded, _ := m.Get(l.Name); recorded.TTL < promised[l.Token] {
 					t.Fatalf("G3: a take-over restarts %v of %q, promised were %v", recorded.TTL, l.Name, promised[l.Token])
 				}
 			}
 			if got, want := m.List(""), ref.list(); !reflect.DeepEqual(got, want) {
 				t.Fatalf("state: got %+v, want %+v", got, want)
+			}
+			if names, bytes := m.Size(); names != len(ref.leases) || bytes != data {
+				t.Fatalf("%d names with %d bytes of data, want %d with %d", names, bytes, len(ref.leases), data)
 			}
 			if m.Live() != live || m.NextToken() != ref.last+1 || m.Index() != index || m.ClusterID() != "c1" {
 				t.Fatalf("live %d, next token %d, index %d of %q, want %d, %d, %d of c1",
@@ -254,9 +289,12 @@ func anyStep(d die, m *state.Machine, term uint64) state.Command {
 	case state.KindPut:
 		return put(l, pick("", "1", "22", "333"))
 	case state.KindBreak:
-		return breakLease(l.Name)
+		c.Token = l.Token * uint64(d.IntN(2)) // or any
+		return c
 	case state.KindEpoch:
 		return state.Command{Kind: state.KindEpoch, Token: uint64(d.IntN(100))}
+	case state.KindTogether:
+		return together(d.IntN(4))
 	case state.KindExpire:
 		c = expire(l)
 		for range d.IntN(3) {

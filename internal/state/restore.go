@@ -10,17 +10,20 @@ import (
 	"time"
 )
 
+const readAhead = 64 << 10
+
 // ReadSnapshot reads a snapshot from r up to its end. What is not exactly the
 // bytes that Write writes for some state is refused whole with a *FormatError:
 // a cut or damaged one, bytes behind the end, a newer format, records out of
 // order, twice or beyond the limits. An error of r itself is returned wrapped.
 func ReadSnapshot(r io.Reader) (*Snapshot, error) {
-	d := &decoder{what: "snapshot", r: bufio.NewReaderSize(r, 64<<10)}
+	b := bufio.NewReaderSize(r, readAhead)
+	d := &decoder{what: "snapshot", r: b}
 	if magic := d.take("mark", len(snapshotMagic)); d.err == nil && string(magic) != snapshotMagic {
 		d.fail(0, "this is no snapshot of raftlease's state")
 	}
 	d.format(snapshotFormat)
-	s := &Snapshot{newContents(d.string("cluster id", maxName))}
+	s := &Snapshot{contents: newContents(d.string("cluster id", maxName))}
 	s.index = d.uvarint("index")
 	at := d.off
 	s.next = d.uvarint("next token")
@@ -37,7 +40,7 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 			d.fail(at, "name is not after the one before it in byte order")
 		}
 		last = l.Name
-		s.leases.ReplaceOrInsert(l)
+		s.keep(l)
 		if l.held() {
 			s.live++
 			tokens = append(tokens, l.Token)
@@ -52,10 +55,27 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	if sum := d.take("checksum", sha256.Size); d.err == nil && s.Hash() != [sha256.Size]byte(sum) {
 		d.fail(at, "the checksum does not match: the snapshot is damaged")
 	}
+	if next, _ := b.Peek(len(notesMagic)); string(next) == notesMagic {
+		s.Notes = d.notes()
+	}
 	if err := d.end(); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// notes reads what stands behind a state.
+func (d *decoder) notes() (notes []byte) {
+	d.take("mark of the notes", len(notesMagic))
+	for left := d.uvarint("size of the notes"); left > 0 && d.err == nil; {
+		part := d.take("notes", int(min(left, readAhead)))
+		notes, left = append(notes, part...), left-uint64(len(part))
+	}
+	at := d.off
+	if sum := d.take("checksum of the notes", sha256.Size); d.err == nil && sha256.Sum256(notes) != [sha256.Size]byte(sum) {
+		d.fail(at, "the checksum does not match: the notes are damaged")
+	}
+	return notes
 }
 
 // record reads one record of a state at index with the next token next.

@@ -15,16 +15,47 @@ const (
 	snapshotMagic  = "RLSTATE"
 	snapshotFormat = 3
 
+	notesMagic = "RLNOTES"
+
 	flagHeld = 1
 	flagData = 2
 )
 
 // Snapshot is the state at one index. It is independent of the Machine it was
 // taken from. Safe for concurrent use.
-type Snapshot struct{ contents }
+type Snapshot struct {
+	contents
+
+	// Notes stand behind the state when it is written, and are no part of it: what people want
+	// to know of the past. Replicas may have different ones.
+	Notes []byte
+}
 
 // Index returns the index of the last entry in the snapshot.
 func (s *Snapshot) Index() uint64 { return s.index }
+
+// Live returns the number of grants.
+func (s *Snapshot) Live() int { return s.live }
+
+// Size returns how many names have a record, and how many bytes of data they keep.
+func (s *Snapshot) Size() (names, data int) { return s.leases.Len(), s.data }
+
+// NextToken is Machine.NextToken at that index.
+func (s *Snapshot) NextToken() uint64 { return s.next }
+
+// Successor returns the state with which the cluster begins that follows that of s, at
+// index of its log. Data stays, and so does the counter of tokens. No grant does: after s
+// was taken another owner may have been granted the name, or the same one anew (G1, G2).
+func (s *Snapshot) Successor(clusterID string, index uint64) *Snapshot {
+	n := &Snapshot{contents: newContents(clusterID)}
+	n.index, n.next = index, s.next
+	for l := range s.All("") {
+		if len(l.Data) > 0 {
+			n.keep(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
+		}
+	}
+	return n
+}
 
 // All returns the records whose names begin with prefix, in byte order of the
 // names.
@@ -50,8 +81,7 @@ func (s *Snapshot) Longest() (ttl time.Duration) {
 	return ttl
 }
 
-// Hash returns a hash of the whole state, which is also the last 32 bytes that
-// Write writes. Replicas at the same index have the same.
+// Hash returns a hash of the whole state, which Write writes behind it. Replicas at the same index have the same.
 func (s *Snapshot) Hash() (sum [sha256.Size]byte) {
 	h := sha256.New()
 	_ = s.write(h) // which does not fail
@@ -59,12 +89,20 @@ func (s *Snapshot) Hash() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// Write writes the state to w. Equal states write equal bytes.
+// Write writes the state to w, and the Notes if there are any. Equal states write equal bytes.
 func (s *Snapshot) Write(w io.Writer) error {
 	h := sha256.New()
 	err := s.write(io.MultiWriter(w, h))
 	if err == nil {
 		_, err = w.Write(h.Sum(nil))
+	}
+	if err == nil && len(s.Notes) > 0 {
+		sum := sha256.Sum256(s.Notes)
+		for _, part := range [][]byte{binary.AppendUvarint([]byte(notesMagic), uint64(len(s.Notes))), s.Notes, sum[:]} {
+			if _, err = w.Write(part); err != nil {
+				break
+			}
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)

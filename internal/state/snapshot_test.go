@@ -168,3 +168,33 @@ func TestRestore_ReportsTheReadersError(t *testing.T) {
 		t.Fatalf("byte by byte: %v", err)
 	}
 }
+
+// Notes are behind the state, and a state is the same with and without them.
+func TestSnapshot_Notes(t *testing.T) {
+	s := goldenMachine(t).Snapshot()
+	var bare, noted bytes.Buffer
+	for _, b := range []*bytes.Buffer{&bare, &noted} {
+		if err := s.Write(b); err != nil {
+			t.Fatal(err)
+		}
+		s.Notes = bytes.Repeat([]byte("what was before "), 10_000)
+	}
+	got, err := state.ReadSnapshot(bytes.NewReader(noted.Bytes()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	same(t, "notes", got.Notes, s.Notes)
+	same(t, "hash", got.Hash(), s.Hash())
+	for _, cut := range []int{1, 7, 9, 100_000, noted.Len() - bare.Len() - 1} { // case 25
+		if _, err := state.ReadSnapshot(bytes.NewReader(noted.Bytes()[:bare.Len()+cut])); err == nil {
+			t.Errorf("the first %d bytes behind the state were taken for notes", cut)
+		}
+	}
+	for _, at := range []int{bare.Len(), bare.Len() + 20, noted.Len() - 1} {
+		damaged := bytes.Clone(noted.Bytes())
+		damaged[at] ^= 1
+		if _, err := state.ReadSnapshot(bytes.NewReader(damaged)); err == nil {
+			t.Errorf("byte %d is damaged, and nobody notices", at)
+		}
+	}
+}

@@ -32,8 +32,14 @@ func Detail(err error) *pb.ErrorDetail {
 		held    *lease.HeldError
 		lost    *lease.LostError
 		invalid *lease.InvalidError
+		full    *lease.FullError
+		denied  *lease.DeniedError
 	)
 	switch {
+	case errors.As(err, &denied):
+		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_DENIED, Faults: faults(denied.Fault)}
+	case errors.As(err, &full):
+		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE, Faults: faults(full.Fault)}
 	case errors.As(err, &held):
 		return &pb.ErrorDetail{
 			Code: pb.ErrorCode_ERROR_CODE_HELD, Name: held.Name, Owner: held.Owner, Token: held.Token,
@@ -45,11 +51,7 @@ func Detail(err error) *pb.ErrorDetail {
 			Reason: string(lost.Reason), NewOwner: lost.NewOwner, NewToken: lost.NewToken,
 		}
 	case errors.As(err, &invalid):
-		d := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID}
-		for _, f := range invalid.Faults {
-			d.Faults = append(d.Faults, &pb.Fault{Field: f.Field, Value: f.Value, Allowed: f.Allowed})
-		}
-		return d
+		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: faults(invalid.Faults...)}
 	}
 	for _, s := range sentinels {
 		if errors.Is(err, s.err) {
@@ -57,6 +59,17 @@ func Detail(err error) *pb.ErrorDetail {
 		}
 	}
 	return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME}
+}
+
+func faults(fs ...lease.Fault) (all []*pb.Fault) {
+	for _, f := range fs {
+		all = append(all, &pb.Fault{Field: f.Field, Value: f.Value, Allowed: f.Allowed})
+	}
+	return all
+}
+
+func fault(f *pb.Fault) lease.Fault {
+	return lease.Fault{Field: f.GetField(), Value: f.GetValue(), Allowed: f.GetAllowed()}
 }
 
 // Err is the error that d describes, nil for nil. A code of a later version is
@@ -76,9 +89,18 @@ func Err(d *pb.ErrorDetail) error {
 	case pb.ErrorCode_ERROR_CODE_INVALID:
 		e := &lease.InvalidError{}
 		for _, f := range d.Faults {
-			e.Faults = append(e.Faults, lease.Fault{Field: f.Field, Value: f.Value, Allowed: f.Allowed})
+			e.Faults = append(e.Faults, fault(f))
 		}
 		return e
+	case pb.ErrorCode_ERROR_CODE_DENIED:
+		e := &lease.DeniedError{}
+		if len(d.Faults) > 0 {
+			e.Fault = fault(d.Faults[0])
+		}
+		return e
+	}
+	if d.Code == pb.ErrorCode_ERROR_CODE_UNAVAILABLE && len(d.Faults) > 0 {
+		return &lease.FullError{Fault: fault(d.Faults[0])}
 	}
 	for _, s := range sentinels {
 		if d.Code == s.code {

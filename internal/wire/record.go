@@ -46,6 +46,62 @@ func Leases(rs []lease.Record) []*pb.Lease {
 	return ls
 }
 
+// Waiting turns those who wait of the wire into those of package lease.
+func Waiting(ms []*pb.Waiting) []lease.Waiting {
+	var ws []lease.Waiting
+	for _, m := range ms {
+		ws = append(ws, lease.Waiting{Owner: m.GetOwner(), Waited: m.GetWaited().AsDuration()})
+	}
+	return ws
+}
+
+// WaitingMessages is the reverse of Waiting.
+func WaitingMessages(ws []lease.Waiting) []*pb.Waiting {
+	var ms []*pb.Waiting
+	for _, w := range ws {
+		ms = append(ms, &pb.Waiting{Owner: w.Owner, Waited: durationpb.New(w.Waited)})
+	}
+	return ms
+}
+
+// Holdings turns a history of the wire into one of package lease.
+func Holdings(ms []*pb.Holding) []lease.Holding {
+	hs := make([]lease.Holding, len(ms))
+	for i, m := range ms {
+		hs[i] = lease.Holding{
+			Name: m.GetName(), Owner: m.GetOwner(), Token: m.GetToken(), TTL: m.GetTtl().AsDuration(),
+			Since: moment(m.GetSince()), Until: moment(m.GetUntil()), End: m.GetEnd(), Waited: m.GetWaited().AsDuration(),
+		}
+	}
+	return hs
+}
+
+// HoldingMessages is the reverse of Holdings.
+func HoldingMessages(hs []lease.Holding) []*pb.Holding {
+	ms := make([]*pb.Holding, len(hs))
+	for i, h := range hs {
+		ms[i] = &pb.Holding{
+			Name: h.Name, Owner: h.Owner, Token: h.Token, Ttl: optional(h.TTL),
+			Since: milliseconds(h.Since), Until: milliseconds(h.Until), End: h.End, Waited: optional(h.Waited),
+		}
+	}
+	return ms
+}
+
+func moment(ms uint64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(ms))
+}
+
+func milliseconds(t time.Time) uint64 {
+	if t.IsZero() {
+		return 0
+	}
+	return uint64(max(t.UnixMilli(), 1))
+}
+
 func optional(d time.Duration) *durationpb.Duration {
 	if d == 0 {
 		return nil

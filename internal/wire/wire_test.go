@@ -37,6 +37,7 @@ func TestErr_IsTheErrorThatWasSent(t *testing.T) {
 		&lease.HeldError{Name: "n", Owner: "o", Token: 7, Remaining: 3 * time.Second},
 		&lease.LostError{Name: "n", Owner: "o", Token: 7, Reason: lease.ReasonTaken, NewOwner: "p", NewToken: 8},
 		&lease.InvalidError{Faults: []lease.Fault{{Field: "ttl", Value: "0s", Allowed: "1s to 24h"}, {Field: "name", Value: `""`, Allowed: "1 to 255 bytes"}}},
+		&lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: "a client", Allowed: "an operator"}},
 		lease.ErrNotFound, lease.ErrUnavailable, lease.ErrUnknownOutcome, lease.ErrClosed,
 	} {
 		got := wire.Err(overTheWire(t, wire.Detail(fmt.Errorf("acquire: %w", sent))))
@@ -112,6 +113,7 @@ func FuzzErr(f *testing.F) {
 	refusals := map[pb.ErrorCode]error{
 		pb.ErrorCode_ERROR_CODE_HELD: lease.ErrHeld, pb.ErrorCode_ERROR_CODE_LOST: lease.ErrLost,
 		pb.ErrorCode_ERROR_CODE_INVALID: lease.ErrInvalid, pb.ErrorCode_ERROR_CODE_NOT_FOUND: lease.ErrNotFound,
+		pb.ErrorCode_ERROR_CODE_DENIED: lease.ErrDenied,
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var d pb.ErrorDetail

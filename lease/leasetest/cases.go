@@ -14,7 +14,7 @@ func cases() []one {
 	for _, group := range [][]one{
 		acquireCases, expiryCases, renewCases, releaseCases, retryCases, deadlineCases,
 		contextCases, invalidCases, nameCases, concurrentCases, openCases,
-		waitCases, inspectCases, dataCases, watchCases, spreadCases,
+		waitCases, severalCases, inspectCases, dataCases, watchCases, spreadCases,
 	} {
 		all = append(all, group...)
 	}

@@ -15,7 +15,8 @@ var deadlineCases = []one{
 }
 
 const (
-	anchorTries = 20
+	anchorTries = 20              // at least,
+	anchorTime  = 3 * time.Second // and for so long
 	// slowCall is long against what can lie between the test's reading of the
 	// clock and the store's, unless the test is not running at all.
 	slowCall = time.Millisecond
@@ -34,11 +35,12 @@ func renewalAnchored(e *env) {
 
 // anchored works out from what remains of a grant at which moment of its call
 // the deadline was anchored. A store anchors right at the start; that a call
-// spent half of its time before that, every time, cannot be chance.
+// spent half of its time before that, every time, cannot be chance. It can be where others
+// have the database for a while, so the tries go on for longer than that.
 func (e *env) anchored(call func(i int) held) {
 	e.Helper()
 	latest := time.Duration(0)
-	for i := range anchorTries {
+	for i, began := 0, time.Now(); i < anchorTries || time.Since(began) < anchorTime; i++ {
 		h := call(i)
 		took := h.got.Sub(h.sent)
 		now := time.Now()
@@ -48,7 +50,7 @@ func (e *env) anchored(call func(i int) held) {
 		}
 		latest = max(latest, anchor.Sub(h.sent))
 	}
-	e.Errorf("in each of %d calls the deadline was anchored late, up to %v after the call began (G4)", anchorTries, latest)
+	e.Errorf("in each of at least %d calls the deadline was anchored late, up to %v after the call began (G4)", anchorTries, latest)
 }
 
 func runsOutAlone(e *env) {

@@ -36,12 +36,18 @@ func (e *env) store(i int) lease.Store { return e.stores[i%len(e.stores)] }
 // when that takes longer than the suite's patience.
 func (e *env) poll(what string, done func() bool) {
 	e.Helper()
-	end := time.Now().Add(e.suite.Patience)
+	e.pollFor(e.suite.Patience, what, done)
+}
+
+// pollFor is poll with a patience of its own.
+func (e *env) pollFor(patience time.Duration, what string, done func() bool) {
+	e.Helper()
+	end := time.Now().Add(patience)
 	tick := time.NewTicker(min(max(e.short/100, time.Millisecond), 10*time.Millisecond))
 	defer tick.Stop()
 	for !done() {
 		if time.Now().After(end) {
-			e.Fatalf("%s: not within %v", what, e.suite.Patience)
+			e.Fatalf("%s: not within %v", what, patience)
 		}
 		<-tick.C
 	}

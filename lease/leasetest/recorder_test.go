@@ -125,6 +125,7 @@ func inMemory(t testing.TB) *memstore.Store {
 // hooks replace single verbs of a store. A nil one leaves the sound verb.
 type hooks struct {
 	acquire   func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
+	all       func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error)
 	wait      func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
 	renew     func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error)
 	release   func(ctx context.Context, g lease.Grant) error
@@ -147,6 +148,13 @@ func (h *hooked) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 		return h.acquire(ctx, name, owner, ttl)
 	}
 	return h.Store.Acquire(ctx, name, owner, ttl)
+}
+
+func (h *hooked) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	if h.all != nil {
+		return h.all(ctx, names, owner, ttl)
+	}
+	return h.Store.AcquireAll(ctx, names, owner, ttl)
 }
 
 func (h *hooked) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {

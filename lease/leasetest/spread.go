@@ -79,7 +79,10 @@ func sharedOut(e *env) {
 			}
 		})
 	}
-	e.poll(fmt.Sprintf("%d shards for each of %d replicas", shards/replicas, replicas), func() bool { return s.each(replicas, shards/replicas) })
+	// A replica that takes no shard for two seconds, as on a busy machine, gets none for ten
+	// ttl, and then for twenty.
+	patience := 4 * e.suite.Patience
+	e.pollFor(patience, fmt.Sprintf("%d shards for each of %d replicas", shards/replicas, replicas), func() bool { return s.each(replicas, shards/replicas) })
 	leave[0]()
-	e.poll("the shards of a replica that left are shared out", func() bool { return s.each(replicas-1, shards/(replicas-1)) })
+	e.pollFor(patience, "the shards of a replica that left are shared out", func() bool { return s.each(replicas-1, shards/(replicas-1)) })
 }

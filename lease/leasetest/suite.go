@@ -10,8 +10,8 @@
 //		})
 //	}
 //
-// A store that is also a lease.Waiter, lease.Inspector, lease.DataStore or
-// lease.Watcher is tested as such too. Every case carries the number of the
+// A store that is also a lease.Waiter, lease.MultiStore, lease.Inspector,
+// lease.DataStore or lease.Watcher is tested as such too. Every case carries the number of the
 // promise it is about, G1 to G8.
 //
 // # What is promised
@@ -111,6 +111,7 @@ const (
 	inspector
 	dataStore
 	watcher
+	multiStore
 	reopen
 	closes
 )
@@ -121,6 +122,7 @@ func (n needs) missing(s Suite, st lease.Store) string {
 	_, inspects := st.(lease.Inspector)
 	_, puts := st.(lease.DataStore)
 	_, watches := st.(lease.Watcher)
+	_, multi := st.(lease.MultiStore)
 	for _, need := range []struct {
 		bit  needs
 		have bool
@@ -130,6 +132,7 @@ func (n needs) missing(s Suite, st lease.Store) string {
 		{inspector, inspects, "the store is no lease.Inspector"},
 		{dataStore, puts, "the store is no lease.DataStore"},
 		{watcher, watches, "the store is no lease.Watcher"},
+		{multiStore, multi, "the store is no lease.MultiStore"},
 		{reopen, s.Reopen != nil, "Suite.Reopen is nil"},
 		{closes, s.Closes, "Suite.Closes is false"},
 	} {

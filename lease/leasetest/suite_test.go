@@ -20,7 +20,7 @@ type mutant struct {
 }
 
 var mutants = slices.Concat(acquireMutants, renewMutants, releaseMutants, contextMutants, invalidMutants, nameMutants,
-	waitMutants, readMutants, dataMutants, watchMutants)
+	waitMutants, severalMutants, readMutants, dataMutants, watchMutants)
 
 // suiteOf tests a store with hooks. Re-opening keeps the store.
 func suiteOf(hooksOf func(s *memstore.Store) hooks) Suite {

@@ -19,6 +19,17 @@ func unreliable(s *memstore.Store) hooks {
 			err = overLine(ctx, func() error { g, err = s.Acquire(ctx, name, owner, ttl); return err })
 			return anchored(anchor, g, 0, err)
 		},
+		all: func(ctx context.Context, names []string, owner string, ttl time.Duration) (all []lease.Grant, err error) {
+			anchor := lease.AnchorOn(bubbleClock{})
+			err = overLine(ctx, func() error { all, err = s.AcquireAll(ctx, names, owner, ttl); return err })
+			if err != nil {
+				return nil, err
+			}
+			for i, g := range all {
+				all[i], _ = anchored(anchor, g, 0, nil)
+			}
+			return all, nil
+		},
 		wait: func(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
 			parked := time.Duration(0)

@@ -209,7 +209,7 @@ func waitEnded(e *env) {
 	if w.held.Grant != (lease.Grant{}) {
 		e.Errorf("wait: grant %+v together with error %v", w.held.Grant, w.err)
 	}
-	e.refused(e.store(0), g)
+	e.refused(e.store(1), g) // on the way on which the store hears that the waiter has left
 	e.release(e.store(0), g.Grant)
 	// If the store grants first and looks then, the grant must go at once.
 	e.poll("the name is free of the waiter that left", func() bool {

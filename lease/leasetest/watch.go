@@ -120,12 +120,14 @@ func endingIsFinal(e *env) {
 			name := e.name(fmt.Sprint("ends ", n, i))
 			w := e.open(s, name)
 			g := e.acquire(e.store(i), name, "a", e.short)
-			ending, ok := w.until(e, "expired", is(lease.EventExpired, g.Name))
+			// A slow store may have granted it once before, and nobody heard of that.
+			ended := func(v lease.Event) bool { return is(lease.EventExpired, g.Name)(v) && v.Record.Token == g.Token }
+			ending, ok := w.until(e, "expired", ended)
 			if !ok {
 				return false
 			}
-			if last := ending[len(ending)-1].Record; last.Owner != g.Owner || last.Token != g.Token {
-				e.Errorf("expired: owner %q, token %d, want %q, %d", last.Owner, last.Token, g.Owner, g.Token)
+			if last := ending[len(ending)-1].Record; last.Owner != g.Owner {
+				e.Errorf("expired: owner %q, want %q", last.Owner, g.Owner)
 			}
 			if g.Check() == nil {
 				e.Errorf("the expiry of %q is reported while its holder believes in it (G4)", g.Name)

@@ -26,9 +26,10 @@ func TestStore_ContractWithShortLeases(t *testing.T) {
 func contract(d database, c sqlstore.Config) leasetest.Suite {
 	another := func(t testing.TB) lease.Store { return d.on(t, d.again(t), c) }
 	return leasetest.Suite{
-		MinTTL: c.Limits.MinTTL,
-		Open:   another,
-		Others: func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{another(t)} },
-		Reopen: func(t testing.TB, _ lease.Store) lease.Store { return another(t) },
+		MinTTL:   c.Limits.MinTTL,
+		Patience: 2 * time.Minute, // the servers of all databases run at once
+		Open:     another,
+		Others:   func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{another(t)} },
+		Reopen:   func(t testing.TB, _ lease.Store) lease.Store { return another(t) },
 	}
 }

@@ -106,3 +106,29 @@ SELECT owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) *
   SELECT owner, token, ttl, expires FROM "app"."leases" WHERE name = $1::text FOR KEY SHARE
 ) AS l;
 
+-- schema
+CREATE TABLE IF NOT EXISTS "app"."leases_cluster" (
+  name    text COLLATE "C" NOT NULL PRIMARY KEY, -- of a cluster; of a replica, with its disk behind it
+  value   text             NOT NULL,             -- the record of the cluster; the address of the replica
+  updated bigint           NOT NULL              -- UTC milliseconds, by the database's clock; rises
+) WITH (fillfactor = 50);
+
+-- probe
+SELECT COUNT(*) FROM "app"."leases_cluster" WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
+
+-- read
+SELECT value, updated, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint FROM "app"."leases_cluster" WHERE name = $1::text;
+
+-- create
+INSERT INTO "app"."leases_cluster" (name, value, updated) VALUES ($1::text, $2::text, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint) ON CONFLICT (name) DO NOTHING;
+
+-- change
+UPDATE "app"."leases_cluster" SET value = $2::text, updated = CASE WHEN updated < floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint THEN floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint ELSE updated + 1 END
+WHERE name = $1::text AND updated = $3::bigint;
+
+-- find
+SELECT value FROM "app"."leases_cluster" WHERE name >= $1::text AND name < $2::text AND updated > floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint - 3600000;
+
+-- forget
+DELETE FROM "app"."leases_cluster" WHERE name >= $1::text AND name < $2::text AND updated < floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint - 2592000000;
+

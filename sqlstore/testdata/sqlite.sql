@@ -74,3 +74,29 @@ RETURNING token;
 -- check
 UPDATE "app"."leases" SET updated = updated WHERE name = ?1 RETURNING owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER);
 
+-- schema
+CREATE TABLE IF NOT EXISTS "app"."leases_cluster" (
+  name    TEXT COLLATE BINARY NOT NULL PRIMARY KEY, -- of a cluster; of a replica, with its disk behind it
+  value   TEXT                NOT NULL,             -- the record of the cluster; the address of the replica
+  updated INTEGER             NOT NULL              -- UTC milliseconds, by the database's clock; rises
+);
+
+-- probe
+SELECT COUNT(*) FROM "app"."leases_cluster" WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
+
+-- read
+SELECT value, updated, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) FROM "app"."leases_cluster" WHERE name = ?1;
+
+-- create
+INSERT INTO "app"."leases_cluster" (name, value, updated) VALUES (?1, ?2, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER)) ON CONFLICT (name) DO NOTHING;
+
+-- change
+UPDATE "app"."leases_cluster" SET value = ?2, updated = CASE WHEN updated < CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) THEN CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) ELSE updated + 1 END
+WHERE name = ?1 AND updated = ?3;
+
+-- find
+SELECT value FROM "app"."leases_cluster" WHERE name >= ?1 AND name < ?2 AND updated > CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) - 3600000;
+
+-- forget
+DELETE FROM "app"."leases_cluster" WHERE name >= ?1 AND name < ?2 AND updated < CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) - 2592000000;
+

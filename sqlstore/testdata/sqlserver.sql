@@ -117,3 +117,30 @@ SET NOCOUNT ON;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
 SELECT owner, token, ttl, expires, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) FROM [app].[leases] WHERE name = @p1;
 
+-- schema
+IF OBJECT_ID(N'[app].[leases_cluster]', N'U') IS NULL
+CREATE TABLE [app].[leases_cluster] (
+  name    nvarchar(255) COLLATE Latin1_General_100_BIN2 NOT NULL PRIMARY KEY, -- of a cluster; of a replica, with its disk behind it
+  value   nvarchar(max)                                 NOT NULL,             -- the record of the cluster; the address of the replica
+  updated bigint                                        NOT NULL              -- UTC milliseconds, by the database's clock; rises
+);
+
+-- probe
+SELECT COUNT(*) FROM [app].[leases_cluster] WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
+
+-- read
+SELECT value, updated, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) FROM [app].[leases_cluster] WHERE name = @p1;
+
+-- create
+INSERT INTO [app].[leases_cluster] (name, value, updated) VALUES (@p1, @p2, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()));
+
+-- change
+UPDATE [app].[leases_cluster] SET value = @p2, updated = CASE WHEN updated < DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) THEN DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) ELSE updated + 1 END
+WHERE name = @p1 AND updated = @p3;
+
+-- find
+SELECT value FROM [app].[leases_cluster] WHERE name LIKE @p1 ESCAPE N'\' AND updated > DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) - 3600000;
+
+-- forget
+DELETE FROM [app].[leases_cluster] WHERE name LIKE @p1 ESCAPE N'\' AND updated < DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) - 2592000000;
+

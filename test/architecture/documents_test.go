@@ -84,7 +84,7 @@ func readAll(t testing.TB, suffix string) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case d.Name() == ".git" && d.IsDir():
+		case d.IsDir() && (d.Name() == ".git" || d.Name() == "node_modules"):
 			return filepath.SkipDir
 		case d.IsDir() || !strings.HasSuffix(path, suffix):
 			return nil

@@ -16,10 +16,10 @@ import (
 // paths.
 type Graph map[string][]string
 
-// Load returns the graph of all packages of the module in dir and of everything
+// Load returns the graph of all packages of the library and the command, from the root dir of the tree, and of everything
 // they need, as they are built for the operating system goos.
 func Load(dir, goos string) (Graph, error) {
-	cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports", "./...")
+	cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports", "./...", "./cmd/raftlease/...")
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GOOS="+goos, "CGO_ENABLED=0")
 	var out, problems bytes.Buffer

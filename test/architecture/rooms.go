@@ -35,6 +35,7 @@ const (
 	btree    = "github.com/google/btree"
 	connect  = "connectrpc.com/connect"
 	hclog    = "github.com/hashicorp/go-hclog"
+	msgpack  = "github.com/hashicorp/go-msgpack/v2"
 	protobuf = "google.golang.org/protobuf"
 	raft     = "github.com/hashicorp/raft"
 	unix     = "golang.org/x/sys/unix"
@@ -69,43 +70,55 @@ var upstream = map[[2]string]string{
 var Rooms = []Room{
 	{Path: "cmd/raftlease", Tree: true, Top: true, May: []string{anyRoom, anyModule}},
 	{Path: "test/cluster", Tree: true, Top: true, May: []string{anyRoom, anyModule}},
+	{Path: "test/hostile", Top: true, May: []string{anyRoom, anyModule}},
+	{Path: "integration/prometheus", May: []string{"cluster", "lease", "github.com/prometheus"}},
 	{Path: "test/architecture", Top: true},
+	{Path: "test/bubble"},
 	{Path: "test/loopback"},
 	{Path: "test/servers", May: []string{"test/loopback"}},
 	{Path: "spec", Tree: true, Top: true},
 
 	// The core knows no protobuf: internal/service and internal/wire translate.
 	{Path: ".", Never: heavy, May: []string{
-		"internal/clock", "internal/granter", "internal/host", "internal/membership", "internal/raftstore", "internal/replica",
-		"internal/service", "internal/state", "transport", "transport/rpc", "cluster", "lease", raft, hclog,
+		"internal/access", "internal/backup", "internal/clock", "internal/granter", "internal/history", "internal/host", "internal/membership", "internal/metric", "internal/raftstore",
+		"internal/replica", "internal/service", "internal/state", "internal/web", "transport", "transport/rpc", "transport/secure", "cluster", "lease", raft, hclog,
 	}},
+	{Path: "internal/backup", Never: heavy, May: []string{"internal/membership", "internal/raftstore", "internal/replica", "internal/state", raft}},
+	{Path: "internal/web", Never: light, May: []string{"internal/history", "cluster"}},
+	{Path: "internal/history", Never: light},
+	{Path: "internal/access", Never: light, May: []string{"lease", "transport/secure"}},
+	{Path: "internal/metric", Never: light},
 	{Path: "internal/service", Never: heavy, May: []string{
 		"internal/granter", "internal/membership", "internal/replica", "internal/wire", "transport", "transport/rpc", generated,
 		"cluster", "lease", connect, protobuf,
 	}},
 	{Path: "internal/votes"},
-	{Path: "internal/membership", Never: heavy, May: []string{"internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "cluster", "lease", hclog}},
+	{Path: "internal/membership", Never: heavy, May: []string{"internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
 	{Path: "internal/replica", Never: heavy, May: []string{
 		"internal/clock", "internal/granter", "internal/raftstore", "internal/state", "lease", raft, hclog,
 	}},
 	{Path: "client", Tree: true, Never: light, May: []string{
-		"internal/wire", "internal/clock", "transport/rpc", generated, "cluster", "lease", connect, protobuf,
+		"internal/wire", "internal/clock", "transport/rpc", "transport/secure", generated, "cluster", "lease", connect, protobuf,
 	}},
-	{Path: "sqlstore", Tree: true, Never: light, May: []string{"lease", "internal/clock"}},
+	{Path: "sqlstore", Tree: true, Never: light, May: []string{"cluster", "lease", "internal/clock"}},
 	{Path: "memstore", Never: light, May: []string{"lease", "internal/clock"}},
 	{Path: "fence", Tree: true, Never: light, May: []string{"lease"}},
 	{Path: "cluster", Never: light},
 	{Path: "kube", Never: light, May: []string{"cluster"}},
 	{Path: "kube/internal/apitest"},
 
-	{Path: "internal/granter", Never: light, May: []string{"internal/state", "internal/clock", "lease", hclog}},
+	{Path: "internal/granter", Never: light, May: []string{"internal/state", "internal/clock", "internal/metric", "lease", hclog}},
 	{Path: "internal/host", Never: heavy, May: []string{"internal/clock", "internal/raftstore", "transport"}},
-	{Path: "internal/raftstore", Never: heavy, May: []string{raft, bbolt, hclog}},
+	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/metric", raft, bbolt, hclog}},
+	{Path: "internal/intake"},
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},
 
-	{Path: "transport", Never: heavy, May: []string{"transport/rpc", generated, raft, hclog, connect, protobuf}},
+	{Path: "transport", Never: heavy, May: []string{
+		"internal/intake", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
+	}},
+	{Path: "transport/secure", Never: light},
 	{Path: "transport/memnet", Never: heavy, May: []string{"transport"}},
-	{Path: "transport/rpc", Never: light, May: []string{generated, connect, protobuf, hclog}},
+	{Path: "transport/rpc", Never: light, May: []string{"internal/intake", "transport/secure", generated, connect, protobuf, hclog}},
 	{Path: generated, Tree: true, Never: light, May: []string{connect, protobuf}},
 
 	// The pure machine: what it does follows from the log alone. Its own test

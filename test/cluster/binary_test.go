@@ -19,13 +19,13 @@ import (
 
 // binaries is a cluster of the program that users run.
 type binaries struct {
-	t        testing.TB
-	path     string // of the program
-	dir      string
-	founders string // as all nodes are given them
-	peers    map[string]string
-	run      map[string]*daemon
-	cl       *client.Client
+	t       testing.TB
+	path    string // of the program
+	dir     string
+	cluster string // as all nodes are given it
+	peers   map[string]string
+	run     map[string]*daemon
+	cl      *client.Client
 }
 
 // daemon is one run of raftlease node.
@@ -43,7 +43,7 @@ func newBinaries(t *testing.T, path string, ids ...string) *binaries {
 	for _, id := range ids {
 		b.peers[id] = loopback.Addr(t)
 	}
-	b.founders = "founders:" + strings.Join(slices.Collect(maps.Values(b.peers)), ",")
+	b.cluster = "founders:" + strings.Join(slices.Collect(maps.Values(b.peers)), ",")
 	var err error
 	if b.cl, err = client.Dial(slices.Collect(maps.Values(b.peers))...); err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func (b *binaries) start(id string, flags ...string) *daemon {
 	b.t.Helper()
 	d := &daemon{done: make(chan struct{})}
 	d.cmd = exec.Command(b.path, append([]string{"node", "--id", id, "--dir", b.dirOf(id),
-		"--listen", b.peers[id], "--cluster", b.founders}, flags...)...)
+		"--listen", b.peers[id], "--cluster", b.cluster}, flags...)...)
 	d.cmd.Stderr = &d.log
 	if err := d.cmd.Start(); err != nil {
 		b.t.Fatal(err)
@@ -100,6 +100,8 @@ func TestBinary(t *testing.T) {
 		t.Fatalf("build: %v: %s", err, out)
 	}
 	t.Run("ordinary life", func(t *testing.T) { ordinaryLife(t, newBinaries(t, path, "a", "b", "c")) })
+	t.Run("one configuration, with a record", func(t *testing.T) { withARecord(t, newBinaries(t, path, "a", "b", "c")) })
+	t.Run("all disks lost, with a record", func(t *testing.T) { losesAll(t, newBinaries(t, path, "a", "b", "c")) })
 	t.Run("faults", func(t *testing.T) { binaryFaults(t, newBinaries(t, path, "a", "b", "c")) })
 }
 

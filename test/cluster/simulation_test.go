@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/cluster/sim"
 )
 

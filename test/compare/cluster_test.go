@@ -1,16 +1,24 @@
 package compare
 
 import (
+	"database/sql"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// cluster is the Raft store's side of a stage: three nodes, of which n1 leads.
-type cluster struct {
+// clusterName is that of the cluster in its record.
+const clusterName = "compare"
+
+// raftCluster is the Raft store's side of a stage: three nodes, of which n1 leads.
+type raftCluster struct {
+	record     string // DSN of the database that has the record; "" for founders
 	dir        string
 	peers      map[string]string
 	n1, n2, n3 *process
@@ -20,17 +28,26 @@ type cluster struct {
 // onRaft opens a stage on a cluster of three processes.
 func onRaft(t testing.TB) *stage {
 	t.Helper()
-	s, addrs := clusterOf(t)
+	s, addrs := clusterOf(t, "")
+	s.employ(part{Addrs: addrs}, part{Addrs: addrs})
+	return s
+}
+
+// onRecorded is onRaft with the record of the cluster in a PostgreSQL server.
+func onRecorded(t testing.TB) *stage {
+	t.Helper()
+	server := postgres(t)
+	s, addrs := clusterOf(t, server.DSN)
 	s.employ(part{Addrs: addrs}, part{Addrs: addrs})
 	return s
 }
 
 // clusterOf starts a cluster, and a stage without workers.
-func clusterOf(t testing.TB) (s *stage, addrs []string) {
+func clusterOf(t testing.TB, record string) (s *stage, addrs []string) {
 	t.Helper()
 	s = newStage(t)
-	c := &cluster{dir: t.TempDir(), peers: map[string]string{}}
-	s.cluster = c
+	c := &raftCluster{record: record, dir: t.TempDir(), peers: map[string]string{}}
+	s.raftCluster = c
 	for _, id := range []string{"n1", "n2", "n3"} {
 		c.peers[id] = loopback.Addr(t)
 		addrs = append(addrs, c.peers[id])
@@ -48,10 +65,10 @@ func clusterOf(t testing.TB) (s *stage, addrs []string) {
 // node starts a node.
 func (s *stage) node(id string) *process {
 	s.t.Helper()
-	return s.begin(part{ID: id, Dir: s.dirOf(id), Listen: s.peers[id], Peers: s.peers})
+	return s.begin(part{ID: id, DSN: s.record, Dir: s.dirOf(id), Listen: s.peers[id], Peers: s.peers})
 }
 
-func (c *cluster) dirOf(id string) string { return filepath.Join(c.dir, id) }
+func (c *raftCluster) dirOf(id string) string { return filepath.Join(c.dir, id) }
 
 // lead makes n1 the leader.
 func (s *stage) lead() {
@@ -67,7 +84,7 @@ func (s *stage) lead() {
 }
 
 // closeAll ends all nodes in good order, at once.
-func (c *cluster) closeAll() {
+func (c *raftCluster) closeAll() {
 	for _, n := range []*process{c.n1, c.n2, c.n3} {
 		n.stdin.Close()
 	}
@@ -99,5 +116,29 @@ func (s *stage) refused(n *process) {
 		default:
 			return false
 		}
+	})
+}
+
+// loseAll kills all nodes, which come back with empty disks. It says so to the database
+// with the record, as "raftlease cluster gone" does, until a new cluster has formed.
+func (s *stage) loseAll() {
+	s.t.Helper()
+	for _, n := range []*process{s.n1, s.n2, s.n3} {
+		n.kill()
+		must(s.t, os.RemoveAll(s.dirOf(n.ID)))
+	}
+	db, err := sql.Open("pgx", s.record)
+	must(s.t, err)
+	defer db.Close()
+	registry := sqlstore.Cluster(db, sqlstore.Postgres, clusterName).Registry()
+	lost, err := registry.Load(patient(s.t))
+	must(s.t, err)
+	s.n1, s.n2, s.n3 = s.node("n1"), s.node("n2"), s.node("n3")
+	s.eventually("another cluster has formed", func() bool {
+		for _, v := range slices.Concat(lost.Voters...) {
+			_ = registry.(cluster.Declarer).DeclareGone(patient(s.t), v.Place) // refused for the first seconds
+		}
+		now, err := registry.Load(patient(s.t))
+		return err == nil && now.Cluster != lost.Cluster
 	})
 }

@@ -55,7 +55,11 @@ func (x situation) stores() []onStore {
 		on.play = x.sqlserver
 		all = append(all, onStore{"SQL Server", onSQLServer, on})
 	}
-	return append(all, onStore{"Raft", onRaft, x.raft})
+	on := onStore{"Raft", onRaft, x.raft}
+	if x.recorded {
+		on.open = onRecorded
+	}
+	return append(all, on)
 }
 
 func (x script) playOn(s *stage) outcome {

@@ -30,11 +30,18 @@ INSERT INTO clock.step VALUES ('0');
 CREATE FUNCTION clock.clock_timestamp() RETURNS timestamptz VOLATILE LANGUAGE sql
 AS 'SELECT pg_catalog.clock_timestamp() + by FROM clock.step'`
 
-// onPostgres opens a stage on a PostgreSQL server of its own.
-func onPostgres(t testing.TB) *stage {
+// postgres starts a PostgreSQL server for one stage.
+func postgres(t testing.TB) *servers.Server {
 	t.Helper()
 	server := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	t.Cleanup(func() { closed(t, server.Close) })
+	return server
+}
+
+// onPostgres opens a stage on a PostgreSQL server of its own.
+func onPostgres(t testing.TB) *stage {
+	t.Helper()
+	server := postgres(t)
 	s := stageOn(t, server)
 	s.employ(part{DSN: s.address("a", server)}, part{DSN: s.address("b", server)})
 	return s

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/microsoft/go-mssqldb v1.11.2
-	github.com/raftlease/raftlease v0.0.0
+	github.com/raftlease/raftlease v0.1.0
 )
 
 require (
@@ -35,5 +35,3 @@ require (
 	golang.org/x/text v0.41.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
-
-replace github.com/raftlease/raftlease => ../..

@@ -17,8 +17,9 @@ import (
 // childEnv makes this test binary a worker or a node: its value says which.
 const childEnv = "RAFTLEASE_TEST_CHILD"
 
-// part says what a child process does. With Peers it is a node, else a worker: on
-// the database of DSN, or else on the cluster with the members Addrs.
+// part says what a child process does. With Peers it is a node, whose record is in the
+// database of DSN if there is one; else a worker: on the database of DSN, or else on the
+// cluster with the members Addrs.
 type part struct {
 	ID    string
 	TTL   time.Duration

@@ -10,6 +10,8 @@ type situation struct {
 	// sqlserver plays what sql does on the stand-in for SQL Server, which is not
 	// restarted: a new connection takes longer there than the ttl. Nil where it would be.
 	sqlserver func(s *stage)
+	// recorded is whether the Raft store has its record in a database.
+	recorded bool
 }
 
 // script plays a situation on a stage, and what must come of it.
@@ -85,6 +87,15 @@ var situations = []situation{
 			must(s.t, os.RemoveAll(s.dirOf("n3"))) // as the refusal says
 			s.n3 = s.node("n3")
 			s.ready(s.n3)
+		}},
+	},
+	{
+		name:     "all disks lost; the database is back from last night's backup",
+		sql:      script{overlap: true, late: refused, play: restored},
+		recorded: true,
+		raft: script{late: none, play: func(s *stage) {
+			s.hold()
+			s.loseAll()
 		}},
 	},
 	{

@@ -24,7 +24,7 @@ func BenchmarkStore(b *testing.B) {
 		speed(b, part{DSN: s.address("bench", server)})
 	})
 	b.Run("Raft", func(b *testing.B) {
-		_, addrs := clusterOf(b)
+		_, addrs := clusterOf(b, "")
 		speed(b, part{Addrs: addrs})
 	})
 }

@@ -25,7 +25,7 @@ type stage struct {
 	t    testing.TB
 	a, b *process
 	*database
-	*cluster
+	*raftCluster
 
 	gate   *fence.Gate
 	began  time.Time

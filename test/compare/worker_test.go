@@ -171,7 +171,16 @@ func (c *child) probe(ctx context.Context, s lease.Store) {
 func (c *child) beNode(ctx context.Context) error {
 	on := host.Machine(c.Dir)
 	on.Network, on.Holder = c.wires, c.clock
-	n, err := raftlease.OpenOn(raftlease.Config{ID: c.ID, Dir: c.Dir, Listen: c.Listen, Cluster: raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)}, on)
+	in := raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)
+	if c.DSN != "" {
+		db, err := sql.Open("pgx", c.DSN)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		in = sqlstore.Cluster(db, sqlstore.Postgres, clusterName)
+	}
+	n, err := raftlease.OpenOn(raftlease.Config{ID: c.ID, Dir: c.Dir, Listen: c.Listen, Cluster: in}, on)
 	if err != nil {
 		return err
 	}

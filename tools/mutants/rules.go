@@ -84,7 +84,7 @@ var mutants = []mutant{
 	{rule: 14, test: "TestRound_Confirm", room: "internal/replica", patches: []overlay.Patch{
 		patch("internal/replica/confirm.go", "case s.Suffrage != raft.Voter:", "case false:"),
 	}},
-	{rule: 15, test: "TestRun_AfterAnUnansweredRelease", room: "lease", patches: []overlay.Patch{
+	{rule: 15, test: "TestRunLoop_AfterAnUnansweredRelease", room: "lease", patches: []overlay.Patch{
 		patch("lease/acquire.go", "case err == nil && g.Token == a.last:", "case false:"),
 	}},
 	{rule: 16, patches: []overlay.Patch{
@@ -95,6 +95,6 @@ var mutants = []mutant{
 		patch("internal/state/apply.go", "\n\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\n\tl.TTL, l.Revision = c.TTL, index\n"),
 	}},
 	{rule: 18, test: "TestRun_AfterAnUnansweredGiveBack", room: "lease", patches: []overlay.Patch{
-		patch("lease/giveback.go", "r.released(g, err == nil)", "r.released(g, true)"),
+		patch("lease/job.go", "return name + \"/\" + rand.Text()[:8]", "return name + rand.Text()[:0]"),
 	}},
 }

@@ -105,7 +105,7 @@ func run(binary string, seed uint64) (string, error) {
 	cmd := exec.Command("./"+filepath.Base(binary), "-test.run=^TestSimulation$", "-test.v", "-test.timeout=5m",
 		"-sim.runs=1", fmt.Sprintf("-sim.seed=%d", seed), "-sim.faults="+*faults)
 	cmd.Dir = filepath.Dir(binary)
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=8GiB", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("seed %d: %w\n%s", seed, err, out)

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // pair returns both ends of a connection from host a to host b.

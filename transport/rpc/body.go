@@ -2,30 +2,39 @@ package rpc
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/intake"
 )
+
+var errTooLarge = errors.New("request is too large")
 
 // readBody reads the whole body of r before the call begins, within a time: a
 // caller that stalls would keep a connection, a handler and what it has sent for
-// ever. The call itself may take as long as it likes. It returns false when the
-// body did not come; the caller has been told, and the connection ends.
-func readBody(w http.ResponseWriter, r *http.Request, within time.Duration) bool {
+// ever. The call itself may take as long as it likes.
+func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arriving *intake.Bytes) error {
 	if r.Body == nil || r.Body == http.NoBody {
-		return true
+		return nil
 	}
 	conn := http.NewResponseController(w)
 	if err := conn.SetReadDeadline(time.Now().Add(within)); err != nil {
-		return true // there is nothing to be timed
+		return nil // there is nothing to be timed
 	}
-	// One byte more than is taken, so that the handler sees that it is too much.
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxMessage+1))
-	if err != nil {
-		// The deadline stays: net/http reads on before it answers.
-		w.Header().Set("Connection", "close")
-		http.Error(w, "the request did not come within "+within.String(), http.StatusRequestTimeout)
-		return false
+	most := largest(r.URL.Path)
+	if r.ContentLength > int64(most) {
+		return errTooLarge
+	}
+	message := arriving.Begin(func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) }) // it fails only when the connection is over
+	defer message.Done()
+	body, err := io.ReadAll(io.LimitReader(counted{r.Body, message}, int64(most)+1))
+	switch {
+	case err != nil:
+		return err // the deadline stays: net/http reads on before it answers
+	case len(body) > most:
+		return errTooLarge
 	}
 	// net/http goes on reading, and would take the deadline for the end of the caller.
 	_ = conn.SetReadDeadline(time.Time{}) // an error means that the connection is over
@@ -33,5 +42,18 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration) bool
 		io.Reader
 		io.Closer
 	}{bytes.NewReader(body), r.Body}
-	return true
+	return nil
+}
+
+// counted tells how much of a message has come.
+type counted struct {
+	r io.Reader
+	m *intake.Message
+}
+
+// Read implements io.Reader.
+func (c counted) Read(b []byte) (int, error) {
+	n, err := c.r.Read(b)
+	c.m.Add(n)
+	return n, err
 }

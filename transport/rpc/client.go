@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptrace"
-	"sync/atomic"
 
 	"connectrpc.com/connect"
 
@@ -39,6 +37,7 @@ func NewClients(dial Dialer) *Clients {
 			return conn, nil
 		},
 		HTTP2:              &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
+		MaxConnsPerHost:    maxConns,
 		IdleConnTimeout:    idleTimeout,
 		DisableCompression: true,
 	}
@@ -55,26 +54,8 @@ func (c *Clients) Close() {
 	c.transport.CloseIdleConnections()
 }
 
-// mark marks the calls that ended before they had a connection, which is more
-// than those that could not connect: a context may have ended meanwhile. A
-// connection that comes later is not used, since HTTP/2 looks at the context
-// before it writes a request.
-func mark(next connect.UnaryFunc) connect.UnaryFunc {
-	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
-		var connected atomic.Bool
-		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-			GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
-		})
-		res, err := next(ctx, r)
-		if err != nil && !connected.Load() {
-			err = notSentError{err}
-		}
-		return res, err
-	}
-}
-
 var clientOptions = []connect.ClientOption{
-	connect.WithInterceptors(connect.UnaryInterceptorFunc(mark)),
+	connect.WithInterceptors(marking{}),
 	connect.WithReadMaxBytes(maxMessage),
 	connect.WithSendMaxBytes(maxMessage),
 	connect.WithAcceptCompression("gzip", nil, nil), // on one network the time is worth more than the bytes

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,15 +13,11 @@ import (
 // cluster, which would grant the same lease once more.
 const clusterHeader = "Raftlease-Cluster"
 
-// membersHeader is in an answer and stands for the addresses of all members: it
-// differs when they do. A client need not ask for them as long as it stays the same.
-const membersHeader = "Raftlease-Members"
-
 // OneCluster makes c stay with the cluster whose member answers first: members of
 // another one carry out nothing for it. Status may be asked of anybody. Call it
 // before the first call.
 func (c *Clients) OneCluster() *Cluster {
-	o := &Cluster{next: c.transport, changed: make(chan struct{}, 1)}
+	o := &Cluster{next: c.transport}
 	c.http.Transport = o
 	return o
 }
@@ -29,15 +26,11 @@ func (c *Clients) OneCluster() *Cluster {
 type Cluster struct {
 	next http.RoundTripper
 	id   atomic.Pointer[string] // nil until somebody has answered
-
-	members atomic.Pointer[string] // the latest membersHeader
-	heard   atomic.Bool            // since Heard was called
-	changed chan struct{}          // capacity 1
 }
 
-// Is reports whether the cluster with this id is the one. It is from then on if no
+// is reports whether the cluster with this id is the one. It is from then on if no
 // member has answered yet.
-func (o *Cluster) Is(id string) bool {
+func (o *Cluster) is(id string) bool {
 	if o.id.Load() == nil {
 		first := id // not id itself, which every answer would then allocate
 		o.id.CompareAndSwap(nil, &first)
@@ -45,36 +38,19 @@ func (o *Cluster) Is(id string) bool {
 	return *o.id.Load() == id
 }
 
-// Changed returns a channel that gets a value when an answer says that the members
-// are others, or elsewhere, than the answer before it said.
-func (o *Cluster) Changed() <-chan struct{} { return o.changed }
+// Known reports whether a member has answered yet.
+func (o *Cluster) Known() bool { return o.id.Load() != nil }
 
-// Heard reports whether an answer has said where the members are, in this sense,
-// since the last call of Heard.
-func (o *Cluster) Heard() bool { return o.heard.Swap(false) }
+// ofOwn marks a context, see OfOwnCluster.
+type ofOwn struct{}
 
-// hear takes in an answer of a member. Most write nothing that is shared.
-func (o *Cluster) hear(members string) {
-	if members == "" { // of an earlier version
-		return
-	}
-	if !o.heard.Load() {
-		o.heard.Store(true)
-	}
-	if old := o.members.Load(); old != nil && *old == members {
-		return
-	}
-	news := members
-	o.members.Store(&news)
-	select {
-	case o.changed <- struct{}{}:
-	default:
-	}
-}
+// OfOwnCluster returns a context in which Status, too, is answered by members of the one
+// cluster only.
+func OfOwnCluster(ctx context.Context) context.Context { return context.WithValue(ctx, ofOwn{}, true) }
 
 // RoundTrip implements http.RoundTripper.
 func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
-	if isStatus(r) {
+	if isStatus(r) && r.Context().Value(ofOwn{}) == nil {
 		return o.next.RoundTrip(r)
 	}
 	if id := o.id.Load(); id != nil {
@@ -86,13 +62,20 @@ func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	id := res.Header.Get(clusterHeader)
-	if id == "" || o.Is(id) {
-		o.hear(res.Header.Get(membersHeader))
+	if id == "" || o.is(id) {
 		return res, nil
 	}
 	res.Body.Close()
-	return nil, fmt.Errorf("node at %q is in cluster %q, this client in %q: correct the address", r.URL.Host, id, *o.id.Load())
+	return nil, fmt.Errorf("node at %q is in cluster %q, this client in %q: %s", r.URL.Host, id, *o.id.Load(), otherCluster)
 }
+
+// otherCluster is what to do about a node that is in another cluster than the caller. Nobody
+// can tell whether that one has followed the caller's: the address may have a new owner.
+const otherCluster = "correct the address; or, if all disks of the cluster were lost and it was formed anew, start the caller again"
+
+// IsOtherCluster reports whether err, of a call, says that the node is in another cluster than the
+// caller, whichever of them has found that.
+func IsOtherCluster(err error) bool { return err != nil && strings.Contains(err.Error(), otherCluster) }
 
 func isStatus(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/Status") }
 
@@ -104,6 +87,5 @@ func (cfg *ServerConfig) fits(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	w.Header().Set(clusterHeader, cluster)
-	w.Header().Set(membersHeader, cfg.Members())
 	return true
 }

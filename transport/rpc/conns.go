@@ -4,6 +4,9 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
+
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // conns are the open connections of Clients, so that Close can end them: what
@@ -63,7 +66,19 @@ func (s *conns) close() {
 // conn is a connection that leaves the list when it is closed.
 type conn struct {
 	net.Conn
-	all *conns
+	all        *conns
+	first      []byte // that came
+	turnedAway atomic.Bool
+}
+
+// Read implements net.Conn. It notes whether the node has turned this process away.
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if missing := len(secure.PlainHTTP2) - len(c.first); missing > 0 && n > 0 {
+		c.first = append(c.first, b[:min(n, missing)]...)
+		c.turnedAway.Store(string(c.first) == secure.PlainHTTP2)
+	}
+	return n, err
 }
 
 // Close implements net.Conn.

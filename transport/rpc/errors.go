@@ -19,6 +19,7 @@ var codes = map[pb.ErrorCode]connect.Code{
 	pb.ErrorCode_ERROR_CODE_UNAVAILABLE:     connect.CodeUnavailable,
 	pb.ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME: connect.CodeUnknown,
 	pb.ErrorCode_ERROR_CODE_CLOSED:          connect.CodeUnavailable,
+	pb.ErrorCode_ERROR_CODE_DENIED:          connect.CodePermissionDenied,
 }
 
 // Error is what a handler returns for d, with a text for people.

@@ -10,6 +10,8 @@ import (
 	"connectrpc.com/connect"
 	"go.uber.org/goleak"
 
+	"github.com/raftlease/raftlease/transport/secure"
+
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
@@ -25,7 +27,10 @@ type node struct {
 
 	acquire func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error)
 	watch   func(context.Context, *pb.WatchRequest, *connect.ServerStream[pb.WatchResponse]) error
+	list    func() *pb.ListResponse
 }
+
+func (n *node) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) { return n.list(), nil }
 
 func (n *node) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	return n.acquire(ctx, r)
@@ -42,18 +47,32 @@ type served struct {
 	conns atomic.Int32 // that were opened to it
 }
 
-// counting counts the connections of a listener.
+// counting counts the connections of a listener, which are those of a peer.
 type counting struct {
 	net.Listener
 	conns *atomic.Int32
+	peer  secure.Peer
 }
+
+// ofMembers is a listener whose connections are those of members.
+func ofMembers(ln net.Listener) net.Listener {
+	return counting{ln, new(atomic.Int32), secure.Peer{Role: secure.Member}}
+}
+
+// from is a connection of a peer.
+type from struct {
+	net.Conn
+	peer secure.Peer
+}
+
+func (f from) Peer() secure.Peer { return f.peer }
 
 func (l counting) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err == nil {
 		l.conns.Add(1)
 	}
-	return c, err
+	return from{c, l.peer}, err
 }
 
 // serve starts a server, which ends with the test. Nothing may be left then.
@@ -77,6 +96,12 @@ func serveUnclosed(t testing.TB, n *node) *served {
 // serveWith is serveUnclosed with everything that can be set.
 func serveWith(t testing.TB, cfg ServerConfig) *served {
 	t.Helper()
+	return serveTo(t, secure.Peer{Role: secure.Member}, cfg)
+}
+
+// serveTo is serveWith for connections of a peer.
+func serveTo(t testing.TB, p secure.Peer, cfg ServerConfig) *served {
+	t.Helper()
 	noLeak(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -84,7 +109,7 @@ func serveWith(t testing.TB, cfg ServerConfig) *served {
 	}
 	s := &served{Server: NewServer(cfg), addr: ln.Addr().String()}
 	done := make(chan error, 1)
-	go func() { done <- s.Serve(counting{ln, &s.conns}) }()
+	go func() { done <- s.Serve(counting{ln, &s.conns, p}) }()
 	t.Cleanup(func() {
 		if err := await(t, "end of Serve", done); err != nil {
 			t.Errorf("Serve: %v", err)

@@ -74,9 +74,37 @@ func enumPrefix(f protoreflect.FieldDescriptor) string {
 	return strings.TrimSuffix(string(f.Enum().Values().Get(0).Name()), "UNSPECIFIED")
 }
 
+// maxLevels is above what any message has. A decoder calls itself for each, and keeps a stack of
+// megabytes for thousands.
+const maxLevels = 16
+
+// shallow reports whether text has no more than maxLevels of objects and lists.
+func shallow(text []byte) bool {
+	level, quoted := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case quoted && c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{' || c == '[':
+			if level++; level > maxLevels {
+				return false
+			}
+		case c == '}' || c == ']':
+			level--
+		}
+	}
+	return true
+}
+
 // Unmarshal implements connect.Codec. It takes durations as milliseconds and as
 // protobuf writes them, such as "1.5s".
 func (c jsonCodec) Unmarshal(text []byte, to any) error {
+	if !shallow(text) {
+		return fmt.Errorf("JSON in more than %d levels", maxLevels)
+	}
 	m := to.(proto.Message)
 	var fields map[string]any
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -33,8 +34,9 @@ func withJSONErrors(next http.HandlerFunc) http.Handler {
 		answer := &errorAnswer{ResponseWriter: w}
 		next(answer, r)
 		if answer.status != 0 {
-			w.WriteHeader(answer.status)
-			_, _ = w.Write(readable(answer.body.Bytes())) // the caller is gone otherwise
+			status, body := readable(answer.status, answer.body.Bytes(), r.Header.Get("Connect-Protocol-Version") != "")
+			w.WriteHeader(status)
+			_, _ = w.Write(body) // the caller is gone otherwise
 		}
 	})
 }
@@ -67,30 +69,47 @@ func (a *errorAnswer) Write(b []byte) (int, error) {
 	return a.body.Write(b)
 }
 
-// readable returns the body of an error with its detail.
-func readable(body []byte) []byte {
+// readable returns the status and the body of an error with its detail. Only clients of Connect
+// can read the one in base64.
+func readable(status int, body []byte, forConnect bool) (int, []byte) {
 	var e struct {
 		Code    string            `json:"code"`
 		Message string            `json:"message,omitempty"`
 		Details []json.RawMessage `json:"details,omitempty"`
 		Error   map[string]any    `json:"error,omitempty"`
 	}
-	if json.Unmarshal(body, &e) != nil || len(e.Details) == 0 {
-		return body
+	if json.Unmarshal(body, &e) != nil {
+		return status, body
 	}
-	var detail struct{ Value string }
-	var d pb.ErrorDetail
-	if json.Unmarshal(e.Details[0], &detail) != nil {
-		return body
+	d := detailIn(e.Details)
+	switch {
+	case d == nil && e.Code == connect.CodeInvalidArgument.String(): // what is no JSON does not come to a handler
+		d = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID}
+	case d == nil:
+		return status, body
+	case d.Code == pb.ErrorCode_ERROR_CODE_HELD:
+		status = http.StatusConflict // as for a lost one; Connect has 400
 	}
-	binary, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(detail.Value, "="))
-	if err != nil || proto.Unmarshal(binary, &d) != nil {
-		return body
+	if e.Error = ErrorJSON(d, e.Message); !forConnect {
+		e.Details = nil
 	}
-	e.Error = ErrorJSON(&d, e.Message)
 	text, err := json.Marshal(e)
 	if err != nil {
-		return body
+		return status, body
 	}
-	return text
+	return status, text
+}
+
+// detailIn returns the detail in an answer of Connect, or nil.
+func detailIn(details []json.RawMessage) *pb.ErrorDetail {
+	var detail struct{ Value string }
+	if len(details) == 0 || json.Unmarshal(details[0], &detail) != nil {
+		return nil
+	}
+	binary, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(detail.Value, "="))
+	d := &pb.ErrorDetail{}
+	if err != nil || proto.Unmarshal(binary, d) != nil {
+		return nil
+	}
+	return d
 }

@@ -13,8 +13,10 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/raftlease/raftlease/internal/intake"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // ServerConfig says what a Server serves.
@@ -26,24 +28,24 @@ type ServerConfig struct {
 
 	// ClusterID returns the id of the node's cluster, empty while it is in none.
 	ClusterID func() string
-	// Members returns a short text that differs when the addresses of the members do.
-	// It is called for every request. Empty when unknown.
-	Members func() string
 
-	// RequestTimeout is how long the body of a request may take to arrive; the
-	// call may take longer. Defaults to 10 s.
+	// RequestTimeout is how long the body of a request may take to arrive, and its caller to read
+	// an answer; the call may take longer. Defaults to 10 s.
 	RequestTimeout time.Duration
 }
 
-// Server serves the services on one listener.
+// Server serves the services on one listener. Its connections have to say who calls
+// (secure.PeerOf).
 type Server struct {
 	http    http.Server
 	cancel  context.CancelFunc
-	stopped *connect.ErrorWriter // for calls that come after Close
+	stopped *connect.ErrorWriter // for calls that are not carried out
+	most    [kinds]int           // calls at a time, by kind
 
 	mu       sync.Mutex
 	closed   bool
 	calls    int           // under way
+	open     [kinds]int    // the same by kind
 	answered time.Time     // when the latest ended
 	ended    chan struct{} // closed when Close has begun and no call is under way
 }
@@ -56,16 +58,14 @@ func NewServer(cfg ServerConfig) *Server {
 	if cfg.ClusterID == nil {
 		cfg.ClusterID = func() string { return "" }
 	}
-	if cfg.Members == nil {
-		cfg.Members = func() string { return "" }
-	}
 	if cfg.RequestTimeout == 0 {
 		cfg.RequestTimeout = requestTimeout
 	}
 	opts := connect.WithHandlerOptions(
 		connect.WithCodec(jsonCodec{"json"}),
 		connect.WithCodec(jsonCodec{"json; charset=utf-8"}),
-		connect.WithReadMaxBytes(maxMessage),
+		// A small request could unpack to any size, and an answer is there sooner without.
+		connect.WithCompression("gzip", nil, nil),
 		connect.WithSendMaxBytes(maxMessage),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
 			cfg.Logger.Error("handler panicked", "procedure", spec.Procedure, "panic", v, "stack", string(debug.Stack()))
@@ -81,28 +81,54 @@ func NewServer(cfg ServerConfig) *Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{cancel: cancel, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
+	arriving, unread := intake.NewBytes(maxArriving), intake.NewBytes(maxUnread)
+	s := &Server{cancel: cancel, most: mostCalls, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.http = http.Server{
 		Handler: withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
-			if !s.begin() {
-				s.refuse(w, r, "this member is stopping")
+			defer begun(r)()
+			if err := mayCall(r); err != nil { // before it counts, and before anything of the body is read
+				if Caller(r.Context()).Role == secure.Stranger {
+					w.Header().Set("Connection", "close") // its next one may prove more: an expired certificate was replaced
+				}
+				_ = s.stopped.Write(w, r, err) // an error of writing means that the caller is gone
 				return
 			}
-			defer s.end()
+			kind := kindOf(r.URL.Path)
+			if detail, why := s.begin(kind); detail != nil {
+				s.refuse(w, r, detail, why)
+				return
+			}
+			defer s.end(kind)
 			if !cfg.fits(w, r) {
-				s.refuse(w, r, "this node is in another cluster")
+				s.refuse(w, r, closed, "this node is in another cluster than the caller: "+otherCluster)
 				return
 			}
-			if readBody(w, r, cfg.RequestTimeout) {
-				mux.ServeHTTP(w, r)
+			switch err := readBody(w, r, cfg.RequestTimeout, arriving); {
+			case errors.Is(err, errTooLarge):
+				w.Header().Set("Connection", "close") // the rest is not read
+				detail, text := tooLarge(r.URL.Path)
+				s.refuse(w, r, detail, text)
+			case err != nil:
+				w.Header().Set("Connection", "close")
+				http.Error(w, "the request did not come within "+cfg.RequestTimeout.String(), http.StatusRequestTimeout)
+			default:
+				conn := http.NewResponseController(w)
+				if r.ProtoMajor == 1 {
+					_ = conn.SetWriteDeadline(time.Time{}) // that of the answer before
+				}
+				mux.ServeHTTP(prompt{w, conn, cfg.RequestTimeout, unread}, r)
 			}
 		}),
-		Protocols:         &protocols,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
+		Protocols: &protocols,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: readTimeout,
+			MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: maxRenewal, // a connection keeps as much
+		},
 		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ConnContext:       withCaller,
 		ReadHeaderTimeout: pingAfter,
 		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    1 << 16,
+		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return s
@@ -117,31 +143,40 @@ func (s *Server) Serve(ln net.Listener) error {
 	return nil
 }
 
-// begin notes a call; false after Close.
-func (s *Server) begin() bool {
+// begin notes a call, or says why it is not to be carried out.
+func (s *Server) begin(k kind) (refusal *pb.ErrorDetail, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.closed {
-		s.calls++
+	switch {
+	case s.closed:
+		return closed, "this member is stopping"
+	case s.open[k] >= s.most[k]:
+		return s.busy(k)
 	}
-	return !s.closed
+	s.calls++
+	s.open[k]++
+	return nil, ""
 }
 
-func (s *Server) end() {
+func (s *Server) end(k kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls--
+	s.open[k]--
 	s.answered = time.Now()
 	if s.closed && s.calls == 0 {
 		close(s.ended)
 	}
 }
 
+// closed says that this member does nothing: ask another one.
+var closed = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}
+
 // refuse answers a call that this node does not carry out. The detail says that
 // nothing was done: without one the caller could not know.
-func (s *Server) refuse(w http.ResponseWriter, r *http.Request, why string) {
+func (s *Server) refuse(w http.ResponseWriter, r *http.Request, detail *pb.ErrorDetail, why string) {
 	// An error of writing means that the caller is gone.
-	_ = s.stopped.Write(w, r, Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}, why))
+	_ = s.stopped.Write(w, r, Error(detail, why))
 }
 
 // drain waits until the answers have been read and all connections are closed, at

@@ -2,13 +2,13 @@ package rpc
 
 import (
 	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"io"
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -66,16 +67,19 @@ func TestServer_JSON(t *testing.T) {
 	})
 	t.Run("a refusal has a status, a code and a detail", func(t *testing.T) {
 		res, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":"held"}`))
-		if res.StatusCode != http.StatusBadRequest || !strings.Contains(body, `"failed_precondition"`) ||
-			!strings.Contains(body, "held by b") || !strings.Contains(body, "raftlease.v1.ErrorDetail") ||
+		if res.StatusCode != http.StatusConflict || !strings.Contains(body, `"failed_precondition"`) ||
+			!strings.Contains(body, "held by b") || strings.Contains(body, "details") ||
 			!strings.Contains(body, `"error":{"code":"held","message":"held by b","owner":"b"}`) {
-			t.Errorf("got %s %s, want 400 failed_precondition, held by b, with a detail", res.Status, body)
+			t.Errorf("got %s %s, want 409 failed_precondition, held by b, in plain JSON", res.Status, body)
+		}
+		if _, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":"held"}`), "Connect-Protocol-Version", "1"); !strings.Contains(body, "raftlease.v1.ErrorDetail") {
+			t.Errorf("got %s, want the detail that clients of Connect read", body)
 		}
 	})
 	t.Run("G8: what is no JSON is refused", func(t *testing.T) {
 		res, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":`))
-		if res.StatusCode != http.StatusBadRequest || !strings.Contains(body, `"invalid_argument"`) {
-			t.Errorf("got %s %s, want 400 invalid_argument", res.Status, body)
+		if res.StatusCode != http.StatusBadRequest || !strings.Contains(body, `"error":{"code":"invalid",`) {
+			t.Errorf("got %s %s, want 400 invalid", res.Status, body)
 		}
 	})
 	t.Run("an unknown path is not found", func(t *testing.T) {
@@ -88,8 +92,8 @@ func TestServer_JSON(t *testing.T) {
 // G8.
 func TestServer_RequestSize(t *testing.T) {
 	s := serve(t, &node{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-		if proto.Size(r) > maxMessage {
-			t.Errorf("the handler got %d bytes, want at most %d", proto.Size(r), maxMessage)
+		if proto.Size(r) > maxSmall {
+			t.Errorf("the handler got %d bytes, want at most %d", proto.Size(r), maxSmall)
 		}
 		return &pb.AcquireResponse{}, nil
 	}})
@@ -108,35 +112,100 @@ func TestServer_RequestSize(t *testing.T) {
 	}
 	url := "http://" + s.addr + acquirePath
 	t.Run("the largest request is read", func(t *testing.T) {
-		if res, body := post(t, url, "application/proto", message(maxMessage)); res.StatusCode != 200 {
+		if res, body := post(t, url, "application/proto", message(maxSmall)); res.StatusCode != 200 {
 			t.Errorf("got %s %s, want 200", res.Status, body)
 		}
 	})
-	t.Run("one byte more is refused by the server", func(t *testing.T) {
-		res, body := post(t, url, "application/proto", message(maxMessage+1))
-		if res.StatusCode != http.StatusTooManyRequests || !strings.Contains(body, `"resource_exhausted"`) {
-			t.Errorf("got %s %s, want 429 resource_exhausted", res.Status, body)
+	t.Run("one byte more is refused with what is allowed", func(t *testing.T) {
+		for _, send := range []io.Reader{bytes.NewReader(message(maxSmall + 1)), io.MultiReader(bytes.NewReader(message(maxSmall + 1)))} { // with and without a length
+			res, err := http.Post(url, "application/proto", send)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer res.Body.Close()
+			body, _ := io.ReadAll(res.Body)
+			if res.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), "at most 8192 bytes") {
+				t.Errorf("got %s %s, want 400 with the limit", res.Status, body)
+			}
 		}
 	})
-	t.Run("a small request that grows above the limit is refused", func(t *testing.T) {
-		var z bytes.Buffer
-		w := gzip.NewWriter(&z)
-		w.Write(message(maxMessage + 1))
-		w.Close()
-		res, body := post(t, url, "application/proto", z.Bytes(), "Content-Encoding", "gzip")
-		if res.StatusCode != http.StatusTooManyRequests || !strings.Contains(body, `"resource_exhausted"`) {
-			t.Errorf("got %s %s, want 429 resource_exhausted", res.Status, body)
-		}
-	})
-	t.Run("one byte more is refused by the client as well", func(t *testing.T) {
+	t.Run("the client's error names it, and nothing was done", func(t *testing.T) {
 		var r pb.AcquireRequest
-		if err := proto.Unmarshal(message(maxMessage+1), &r); err != nil {
+		if err := proto.Unmarshal(message(maxSmall+1), &r); err != nil {
 			t.Fatal(err)
 		}
 		_, err := clients(t, dialTCP).Lease(s.addr).Acquire(within(t), &r)
-		if got := connect.CodeOf(err); got != connect.CodeResourceExhausted {
-			t.Errorf("got %v, want resource exhausted", err)
+		if d := Detail(err); d.GetCode() != pb.ErrorCode_ERROR_CODE_INVALID || d.Faults[0].Allowed != "at most 8192 bytes" {
+			t.Errorf("got %v with %v, want the limit", err, d)
 		}
+	})
+	t.Run("a request that would grow is not unpacked", func(t *testing.T) {
+		if res, body := post(t, url, "application/proto", []byte("any"), "Content-Encoding", "gzip"); res.StatusCode != http.StatusNotImplemented && res.StatusCode != http.StatusNotFound {
+			t.Errorf("got %s %s, want that there is no such compression", res.Status, body)
+		}
+	})
+}
+
+// Those who have a lease keep it while everybody else asks for one.
+func TestServer_HoldersComeFirst(t *testing.T) {
+	begun, end := make(chan struct{}), make(chan struct{})
+	s := serve(t, &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		begun <- struct{}{}
+		<-end
+		return &pb.AcquireResponse{}, nil
+	}})
+	s.most = [4]int{others: 2, urgent: 1}
+	member := clients(t, dialTCP).Lease(s.addr)
+	var wg sync.WaitGroup
+	for range 2 {
+		wg.Go(func() { _, _ = member.Acquire(within(t), &pb.AcquireRequest{}) })
+		<-begun
+	}
+	if _, err := member.Acquire(within(t), &pb.AcquireRequest{}); Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_UNAVAILABLE {
+		t.Errorf("one acquire too many: got %v, want unavailable", err)
+	}
+	if _, err := member.Renew(within(t), &pb.RenewRequest{}); connect.CodeOf(err) != connect.CodeUnimplemented {
+		t.Errorf("a renewal: got %v, want that it comes to the handler", err)
+	}
+	if _, err := clients(t, dialTCP).Cluster(s.addr).Status(within(t), &pb.StatusRequest{}); connect.CodeOf(err) != connect.CodeUnimplemented {
+		t.Errorf("a look at what is wrong: got %v, want that it comes to the handler", err)
+	}
+	close(end)
+	wg.Wait()
+}
+
+// Who watches and does not read is given up: it would keep what it is sent.
+func TestServer_WatcherThatDoesNotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host("a")
+		ln, err := host.Listen("a:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan error, 1)
+		n := &node{watch: func(_ context.Context, _ *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
+			time.Sleep(time.Hour) // nothing happens for long, which is no fault of the watcher
+			for {
+				if err := to.Send(&pb.WatchResponse{Lease: &pb.Lease{Data: make([]byte, 64<<10)}}); err != nil {
+					ended <- err
+					return err
+				}
+			}
+		}}
+		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
+		go s.Serve(ofMembers(ln))
+		c, err := host.Dial(t.Context(), "a:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		start := time.Now()
+		io.WriteString(c, "POST /raftlease.v1.LeaseService/Watch HTTP/1.1\r\nHost: a\r\nContent-Type: application/connect+json\r\nContent-Length: 7\r\n\r\n\x00\x00\x00\x00\x02{}")
+		<-ended
+		if took := time.Since(start) - time.Hour; took < readTimeout || took > 2*readTimeout {
+			t.Errorf("it was given up after %v, want %v", took, readTimeout)
+		}
+		s.Close(within(t))
 	})
 }
 
@@ -263,7 +332,7 @@ func TestServer_Close(t *testing.T) {
 						t.Fatal(err)
 					}
 					s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
-					go s.Serve(ln)
+					go s.Serve(ofMembers(ln))
 					c, err := host.Dial(t.Context(), "a:1")
 					if err != nil {
 						t.Fatal(err)
@@ -341,7 +410,7 @@ func TestServer_Close(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer ln.Close()
-		if err := s.Serve(ln); err != nil {
+		if err := s.Serve(ofMembers(ln)); err != nil {
 			t.Errorf("Serve: %v", err)
 		}
 	})

@@ -53,6 +53,7 @@ func (d *director) crash(ctx context.Context) error {
 	}
 	victim := d.cluster.members[before.node]
 	victim.killed = true
+	d.pages.leaves(before.node)
 	victim.kill()
 	d.say.say("killed", before.node, before.token, "is killed, right after a renewal")
 	if err := d.takeover(ctx, d.cluster, "crash", "the lease", before); err != nil {
@@ -128,6 +129,7 @@ func (d *director) isolate(ctx context.Context) error {
 		return err
 	}
 	cutOff := d.cluster.members[before.node]
+	d.pages.leaves(before.node)
 	cutOff.order(order{Do: orderCut})
 	d.say.say("cut", before.node, before.token, "is cut off, right after a renewal")
 	if err := d.takeover(ctx, d.cluster, "cut", "the lease", before); err != nil {
@@ -140,6 +142,7 @@ func (d *director) isolate(ctx context.Context) error {
 		return err
 	}
 	cutOff.order(order{Do: orderHeal})
+	d.pages.returns(before.node)
 	d.say.say("healed", before.node, 0, "is connected again")
 	if err := d.settled(ctx); err != nil {
 		return err
@@ -220,6 +223,7 @@ func (d *director) takeover(ctx context.Context, g *group, act, lease string, be
 
 // stop freezes the holder of t.
 func (d *director) stop(g *group, t tenure, text string) error {
+	d.pages.leaves(t.node)
 	if err := g.members[t.node].cmd.Process.Signal(freeze); err != nil {
 		return fmt.Errorf("freeze node %s: %w", t.node, err)
 	}
@@ -234,6 +238,7 @@ func (d *director) resume(ctx context.Context, g *group, t tenure) error {
 	if err := holder.cmd.Process.Signal(thaw); err != nil {
 		return fmt.Errorf("thaw node %s: %w", t.node, err)
 	}
+	d.pages.returns(t.node)
 	if err := d.ended(ctx, g, t); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -44,7 +45,7 @@ func Child(ctx context.Context, in io.Reader, out, log io.Writer) error {
 		return fmt.Errorf("stdin does not begin with a part to play (%w): this command is for the demo alone", err)
 	}
 	if p.Table != "" {
-		return c.workOnTable(ctx, p.Table)
+		return c.workOnTable(ctx, p)
 	}
 	return c.workOnNode(ctx, p, log)
 }
@@ -60,16 +61,21 @@ func (c *child) workOnNode(ctx context.Context, p part, log io.Writer) error {
 		return err
 	}
 	defer n.Close()
+	closePage, err := c.openPage(n)
+	if err != nil {
+		return err
+	}
+	defer closePage()
 	var state sync.WaitGroup
 	defer state.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	state.Go(func() { c.tellState(ctx, n) })
-	return errors.Join(c.work(ctx, n), n.Err())
+	return errors.Join(c.work(ctx, n, p.ID), n.Err())
 }
 
-func (c *child) workOnTable(ctx context.Context, file string) error {
-	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)")
+func (c *child) workOnTable(ctx context.Context, p part) error {
+	db, err := sql.Open("sqlite", "file:"+p.Table+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)")
 	if err != nil {
 		return err
 	}
@@ -81,7 +87,7 @@ func (c *child) workOnTable(ctx context.Context, file string) error {
 	if err := store.Migrate(ctx); err != nil {
 		return err
 	}
-	return c.work(ctx, store)
+	return c.work(ctx, store, p.ID)
 }
 
 // tellState reports the state of the node whenever it changes.
@@ -103,14 +109,15 @@ func (c *child) tellState(ctx context.Context, n *raftlease.Node) {
 	}
 }
 
-// work competes for the lease until ctx, the store or the orders end.
-func (c *child) work(ctx context.Context, store lease.Store) error {
+// work competes for the lease until ctx, the store or the orders end. id begins the name of
+// the owner, for whoever looks.
+func (c *child) work(ctx context.Context, store lease.Store, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { // ends with the orders, at the latest with the process
 		cancel(fmt.Errorf("orders ended: %w", c.obey()))
 	}()
-	job := lease.Job{Name: leaseName, TTL: ttl, Events: c.event}
+	job := lease.Job{Name: leaseName, Owner: fmt.Sprintf("%s/%d", id, os.Getpid()), TTL: ttl, Events: c.event}
 	return errors.Join(lease.RunLoop(ctx, store, job, c.hold), context.Cause(ctx))
 }
 

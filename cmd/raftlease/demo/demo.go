@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"runtime"
 	"strings"
@@ -21,6 +22,7 @@ type Config struct {
 	JSON  bool // JSON lines instead of text
 	Color bool // colours, for a terminal
 	Out   io.Writer
+	Page  net.Listener // on which the status page is shown; nil for none
 
 	Attributes *syscall.SysProcAttr // of the children, so that they die with this process
 }
@@ -39,10 +41,15 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	say := &narrator{out: cfg.Out, json: cfg.JSON, color: cfg.Color, start: now()}
 	d := &director{
 		dir: dir, say: say, attributes: cfg.Attributes, peers: map[string]string{}, listeners: map[string]*os.File{},
-		reports: make(chan spoken, 4096), cluster: newGroup(true), table: newGroup(false),
+		reports: make(chan spoken, 4096), cluster: newGroup(true), table: newGroup(false), pages: newPages(),
 	}
 	defer d.close()
-	say.opening(dir)
+	page := ""
+	if cfg.Page != nil {
+		defer d.pages.serve(cfg.Page)()
+		page = "http://" + cfg.Page.Addr().String()
+	}
+	say.opening(dir, page)
 	for _, play := range []func(context.Context) error{d.prologue, d.crash, d.freeze, d.isolate} {
 		if err := play(ctx); err != nil {
 			say.flush()

@@ -56,6 +56,7 @@ type director struct {
 	reports   chan spoken
 
 	cluster, table *group
+	pages          *pages
 
 	jeopardy uint64 // the token whose jeopardy was told
 	fault    error  // of a child that nobody disturbed
@@ -136,6 +137,8 @@ func (d *director) take(ctx context.Context, s spoken) {
 		say("ended", "stops: %s", s.Why)
 	case reportWrite:
 		d.write(ctx, s)
+	case reportPage:
+		d.pages.opens(p.node, s.Addr)
 	case reportState:
 		led, leads := p.state.State == "leader", s.State == "leader"
 		p.state = s.report

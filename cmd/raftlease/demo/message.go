@@ -34,6 +34,8 @@ type report struct {
 	Term      uint64
 	NextToken uint64
 
+	Addr string // reportPage
+
 	Token uint64        // of the worker's grant
 	Until time.Duration // how long the holder may act
 	Left  time.Duration // reportJeopardy
@@ -41,6 +43,7 @@ type report struct {
 }
 
 const (
+	reportPage     = "page"     // the status page of the node is open
 	reportState    = "state"    // of the node, when it changed
 	reportHeld     = "held"     // the worker was granted the lease
 	reportRenewed  = "renewed"  // its deadline moved

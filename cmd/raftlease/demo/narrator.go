@@ -17,6 +17,7 @@ type line struct {
 	Token uint64  `json:"token,omitempty"`
 	Ticks int     `json:"ticks,omitempty"`
 	Text  string  `json:"text"`
+	Page  string  `json:"page,omitempty"` // of the opening: where to see it live
 
 	Checks []check `json:"checks,omitempty"` // of the verdict
 	Held   *bool   `json:"held,omitempty"`
@@ -74,10 +75,14 @@ func (n *narrator) tell(l line, text string) {
 }
 
 // opening says what will be shown.
-func (n *narrator) opening(dir string) {
-	n.tell(line{Event: "opening", Text: fmt.Sprintf("three nodes on loopback, ttl %v, data in %s", ttl, dir)},
+func (n *narrator) opening(dir, page string) {
+	see := ""
+	if page != "" {
+		see = "See it live: " + n.paint(page, bold) + "\n"
+	}
+	n.tell(line{Event: "opening", Page: page, Text: fmt.Sprintf("three nodes on loopback, ttl %v, data in %s", ttl, dir)},
 		n.paint("raftlease demo", bold)+
-			fmt.Sprintf("\nThree nodes, each a process with a worker beside it. One job, one lease of %v: whoever holds it ticks.\n", ttl)+
+			fmt.Sprintf("\nThree nodes, each a process with a worker beside it. One job, one lease of %v: whoever holds it ticks.\n", ttl)+see+
 			n.paint("Data in "+dir+", removed at the end. Ctrl-C ends it.", dim)+"\n\n"+
 			n.paint("    time  node             token  what happens", dim))
 }

@@ -8,6 +8,9 @@
 // parent of the program, which shares the group of the front. So Ctrl-Z stops the
 // program and the front, and the keeper goes on.
 //
+// Where one keeper has several programs, each has a guard, a process between the keeper
+// and the program that adopts its orphans, and ends it when the keeper says so or is gone.
+//
 // What is promised on Linux: when the front is gone, the keeper kills the program and
 // everything that it started, also what has left its group or its session. When the
 // keeper is gone, the front does. A keeper that is stopped or frozen past the time

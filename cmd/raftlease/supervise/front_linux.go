@@ -56,9 +56,12 @@ func Split(killed int) (*Keeper, error) {
 	case end.Signaled():
 		fmt.Fprintf(os.Stderr, "raftlease: the process that kept the lease ended by signal %v, and the program with it\n", end.Signal())
 		os.Exit(killed)
-	case f.interrupted && (!f.began || end.ExitStatus() == 128+int(unix.SIGINT)):
-		signal.Reset(unix.SIGINT)
-		_ = unix.Kill(os.Getpid(), unix.SIGINT) // so that a shell ends its loop
+	case f.endedBy(end.ExitStatus()):
+		if os.Getpid() == 1 { // of a container, which no signal ends
+			os.Exit(128 + int(f.asked))
+		}
+		signal.Reset(f.asked)
+		_ = unix.Kill(os.Getpid(), f.asked) // so that a shell ends its loop, and systemd sees a stop and no failure
 		select {}
 	}
 	os.Exit(end.ExitStatus())
@@ -67,11 +70,18 @@ func Split(killed int) (*Keeper, error) {
 
 // front is the process that the user has started.
 type front struct {
-	link        *os.File // to the keeper
-	terminal    *os.File
-	modes       *unix.Termios // of the terminal at the start
-	began       bool          // the program has
-	interrupted bool          // by Ctrl-C
+	link     *os.File // to the keeper
+	terminal *os.File
+	modes    *unix.Termios // of the terminal at the start
+	began    bool          // the program has
+	asked    unix.Signal   // to end: by Ctrl-C, SIGTERM or SIGHUP; 0 if not
+}
+
+// endedBy reports whether asked has ended the program, or the wait for its lease, with the exit
+// code of the keeper.
+func (f *front) endedBy(code int) bool {
+	waited := !f.began && (f.asked == unix.SIGINT || code != 0)
+	return f.asked != 0 && (waited || code == 128+int(f.asked))
 }
 
 // run returns how the keeper ended, when nothing is left of it and of the program.
@@ -127,7 +137,9 @@ func (f *front) startKeeper() (pid int, err error) {
 // has begun Ctrl-Z stops this process alone; the keeper then does not begin.
 func (f *front) signal(s unix.Signal) {
 	terminal := f.fromTerminal(s)
-	f.interrupted = f.interrupted || terminal && s == unix.SIGINT
+	if terminal && s == unix.SIGINT || s == unix.SIGTERM || s == unix.SIGHUP {
+		f.asked = s
+	}
 	switch {
 	case !f.began && s == unix.SIGTSTP:
 		if continuable() {
@@ -149,13 +161,14 @@ func (f *front) fromTerminal(s unix.Signal) bool {
 	return false
 }
 
-// foreground reports whether the group of this process has the terminal.
+// foreground reports whether the group of this process has the terminal. A group from outside of
+// a container has the number 0 here, and the program is not in it.
 func (f *front) foreground() bool {
 	if f.terminal == nil {
 		return false
 	}
 	group, err := unix.IoctlGetInt(int(f.terminal.Fd()), unix.TIOCGPGRP)
-	return err == nil && group == unix.Getpgrp()
+	return err == nil && group != 0 && group == unix.Getpgrp()
 }
 
 // restoreTerminal undoes what an editor has done to the terminal, which was killed.

@@ -20,7 +20,6 @@ type Keeper struct {
 	signals chan os.Signal
 	agreed  chan struct{}
 	group   int // of the program; 0 for one of its own
-	timer   *killTimer
 }
 
 func newKeeper(fd int) (*Keeper, error) {
@@ -29,28 +28,28 @@ func newKeeper(fd int) (*Keeper, error) {
 	if err := adopt(); err != nil {
 		return nil, err
 	}
-	timer, err := newKillTimer()
-	if err != nil {
-		return nil, err
-	}
 	_ = os.WriteFile("/proc/self/comm", []byte(keeperName), 0) // which is for people only
-	k := &Keeper{link: os.NewFile(uintptr(fd), "link"), signals: make(chan os.Signal), agreed: make(chan struct{}, 1), timer: timer}
+	k := &Keeper{link: os.NewFile(uintptr(fd), "link"), signals: make(chan os.Signal), agreed: make(chan struct{}, 1)}
 	if terminal, err := os.Open("/dev/tty"); err == nil {
 		terminal.Close()
 		if k.group, err = unix.Getpgid(os.Getppid()); err != nil {
 			return nil, err
 		}
 	}
-	// Only the front gives orders. Signals are caught and not ignored, because the
-	// program would inherit that.
-	for _, s := range append(passed, unix.SIGTTIN) {
+	catch()                     // only the front gives orders
+	signal.Ignore(unix.SIGTTOU) // or a message would stop it
+	go k.listen()
+	return k, nil
+}
+
+// catch keeps signals from ending this process, also that of a message which nobody reads any
+// more. They are not ignored, because a program would inherit that.
+func catch() {
+	for _, s := range append(passed, unix.SIGTTIN, unix.SIGPIPE) {
 		if !signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
-	signal.Ignore(unix.SIGTTOU) // or a message would stop it
-	go k.listen()
-	return k, nil
 }
 
 // listen takes the orders of the front until that is gone.
@@ -83,6 +82,8 @@ func (k *Keeper) Begin(ctx context.Context) error {
 type Job struct {
 	keeper *Keeper
 	cmd    *exec.Cmd
+	timer  *killTimer
+	guard  *os.File // takes the orders for the program, if that is apart; else nil
 }
 
 // Start starts cmd, whose streams have to be files. The thread of the caller has to
@@ -92,21 +93,41 @@ func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, unix.SIGTTOU) // while the program is born
 	defer signal.Ignore(unix.SIGTTOU)
-	if err := cmd.Start(); err != nil {
+	return newJob(k, cmd)
+}
+
+func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
+	timer, err := newKillTimer()
+	if err != nil {
 		return nil, err
 	}
-	return &Job{k, cmd}, nil
+	if err := cmd.Start(); err != nil {
+		timer.remove()
+		return nil, err
+	}
+	return &Job{keeper: k, cmd: cmd, timer: timer}, nil
 }
 
 // Signal sends s to the program, and if it is to end, stop or continue, to everything
 // that it has started.
 func (j *Job) Signal(s os.Signal) error {
+	if j.guard == nil {
+		return deliver(j.cmd.Process, s.(syscall.Signal))
+	}
+	_, _ = j.guard.Write([]byte{byte(s.(syscall.Signal))}) // it has ended otherwise
+	_ = j.cmd.Process.Signal(unix.SIGCONT)                 // a stopped one takes no orders
+	return nil
+}
+
+// deliver sends s to the program p below this process, and to the others there if s is
+// for them, too.
+func deliver(p *os.Process, s unix.Signal) error {
 	switch s {
 	case unix.SIGUSR1, unix.SIGUSR2, unix.SIGWINCH:
-		_ = j.cmd.Process.Signal(s) // it has ended otherwise
+		_ = p.Signal(s) // it has ended otherwise
 		return nil
 	}
-	err := signalAll(s.(syscall.Signal))
+	err := signalAll(s)
 	if s == unix.SIGTERM { // which a stopped process does not see
 		_ = signalAll(unix.SIGCONT)
 	}
@@ -115,14 +136,29 @@ func (j *Job) Signal(s os.Signal) error {
 
 // KillIn lets the kernel kill this process after d, also when it is stopped, unless it
 // is called again before; the program and the front end with it. 0 is never.
-func (j *Job) KillIn(d time.Duration) { j.keeper.timer.set(d) }
+func (j *Job) KillIn(d time.Duration) { j.timer.set(d) }
+
+// Close has to be called after the last use of j, which has ended.
+func (j *Job) Close() {
+	j.timer.remove()
+	if j.guard != nil {
+		j.guard.Close()
+	}
+}
 
 // Wait waits until the program has ended and nothing is left of what it has started,
 // which is killed. It returns the exit code, or 128 and the number of the signal that
 // ended the program. complain is told what cannot be killed.
 func (j *Job) Wait(complain func(error)) int {
+	if j.guard != nil {
+		return j.waitGuard()
+	}
 	end := reap(j.cmd.Process.Pid, j.changed, complain)
 	_ = j.cmd.Process.Release()
+	return exitCode(end)
+}
+
+func exitCode(end unix.WaitStatus) int {
 	if end.Signaled() {
 		return 128 + int(end.Signal())
 	}

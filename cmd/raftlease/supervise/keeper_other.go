@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"syscall"
 	"time"
 )
 
@@ -17,6 +18,7 @@ type Keeper struct{ signals chan os.Signal }
 func Split(int) (*Keeper, error) {
 	k := &Keeper{signals: make(chan os.Signal, 16)}
 	signal.Notify(k.signals, passed...)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a message that nobody reads ends nothing
 	return k, nil
 }
 
@@ -35,11 +37,20 @@ func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	return &Job{cmd}, nil
 }
 
+// StartApart is Start for one of several programs.
+func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) { return k.Start(cmd) }
+
+// Guard returns: there are no guards here.
+func Guard() {}
+
 // Signal sends s to the group of the program.
 func (j *Job) Signal(s os.Signal) error { return signalGroup(j.cmd.Process, s) }
 
 // KillIn does nothing: there is no such timer.
 func (j *Job) KillIn(time.Duration) {}
+
+// Close has to be called after the last use of j, which has ended.
+func (j *Job) Close() {}
 
 // Wait waits for the end of the program, kills what is left of its group, and returns
 // the exit code, or 128 and the number of the signal that ended the program.

@@ -39,3 +39,6 @@ func (t *killTimer) set(d time.Duration) {
 		panic("supervise: set a timer: " + errno.Error())
 	}
 }
+
+// remove gives t back to the kernel. It does not fire any more.
+func (t *killTimer) remove() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t.id), 0, 0) }

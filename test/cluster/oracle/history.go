@@ -295,6 +295,23 @@ func check(ops []Operation, limit time.Duration) porcupine.CheckResult {
 	return porcupine.CheckOperationsTimeout(model, history, limit)
 }
 
+// unheard returns the grant that an acquire may have had besides its answer, and that nobody
+// believed in.
+func (o Operation) unheard() (_ Operation, may bool) {
+	switch {
+	case o.Kind == Wait && (o.Answer == NotDone || o.Answer == Refused):
+		// It was granted when its caller had given up, and is given back.
+		o.Return = Never
+	case (o.Kind == Acquire || o.Kind == Wait) && (o.Answer == Done || o.Answer == Refused && o.Return-o.Call >= time.Second):
+		// A store that repeats within a call may have lost the answer to an earlier attempt.
+		// When that grant had ended, the name was granted anew, or to another owner.
+	default:
+		return o, false
+	}
+	o.Kind, o.Answer, o.Token, o.HolderOwner, o.HolderToken = Wait, Unknown, 0, "", 0
+	return o, true
+}
+
 // History returns nil when some order of the operations explains all answers, each
 // between its call and its return, with expiries where they are allowed: no grant
 // was lost, doubled or ended early (G1, G2, G3, G6). What cannot be decided within
@@ -303,11 +320,8 @@ func History(ops []Operation, limit time.Duration) error {
 	byName := map[string][]Operation{}
 	for _, o := range ops {
 		byName[o.Name] = append(byName[o.Name], o)
-		if o.Answer == Done && (o.Kind == Acquire || o.Kind == Wait) {
-			// A store that repeats within a call may have been granted the name
-			// before, and have lost the answer. Nobody believed in that.
-			o.Kind, o.Answer, o.Token = Wait, Unknown, 0
-			byName[o.Name] = append(byName[o.Name], o)
+		if unheard, may := o.unheard(); may {
+			byName[o.Name] = append(byName[o.Name], unheard)
 		}
 	}
 	var faults []error

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/cluster/relay"
 )
 

@@ -70,6 +70,12 @@ func (d *disk) set(fault func(write) (time.Duration, error)) {
 	d.fault = fault
 }
 
+func (d *disk) isGood() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.fault == nil
+}
+
 // leave takes the disk from p, if it has it: the next process finds it as it is now.
 // p keeps a copy for itself: it may be dead and not know it.
 func (d *disk) leave(p *process) {

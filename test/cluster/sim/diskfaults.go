@@ -28,8 +28,14 @@ func slowDisk(w *world, m *machine) func() {
 }
 
 // slowFlush makes every write slow, and just not too slow for a node. Renewals need
-// no disk, and a holder at another node must not notice.
+// no disk, and a holder at another node must not notice. One node at a time: a majority has
+// to be quick, or there may be no leader.
 func slowFlush(w *world, m *machine) func() {
+	for _, id := range w.ids {
+		if !w.machines[id].disk.isGood() {
+			return nothing
+		}
+	}
 	end := nothing
 	if other := w.other(m); other != nil && other.process != nil {
 		end = w.beside(other.process)
@@ -41,6 +47,20 @@ func slowFlush(w *world, m *machine) func() {
 	return func() {
 		m.mendDisk()
 		end()
+	}
+}
+
+// slowDisks makes the writes of all nodes slow at once, as on one network storage.
+func slowDisks(w *world, _ *machine) func() {
+	for _, id := range w.ids {
+		w.machines[id].disk.set(func(write) (time.Duration, error) {
+			return time.Duration(w.noise.float() * float64(700*time.Millisecond)), nil
+		})
+	}
+	return func() {
+		for _, id := range w.ids {
+			w.machines[id].mendDisk()
+		}
 	}
 }
 

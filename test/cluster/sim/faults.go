@@ -38,6 +38,7 @@ var kinds = map[string]func(w *world, victim *machine) (mend func()){
 	"pause":      pause,
 	"slow disk":  slowDisk,
 	"slow flush": slowFlush,
+	"slow disks": slowDisks,
 	"hung disk":  hungDisk,
 	"bad disk":   badDisk,
 	"hung write": hungWrite,

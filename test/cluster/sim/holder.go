@@ -60,16 +60,23 @@ func (h *holder) job(name string, ttl time.Duration) {
 	if h.rng.IntN(3) == 0 && h.process.client == nil {
 		job.Owner = "" // as most services do
 	}
-	_ = lease.Run(h.process.ctx, h.jobs(), job, func(ctx context.Context, g lease.Grant) error {
-		b := h.believe(g)
-		defer h.stop(b)
+	work := func(ctx context.Context, all ...lease.Grant) error {
+		for _, g := range all {
+			defer h.stop(h.believe(g))
+		}
 		select {
 		case <-ctx.Done():
 			h.pause(h.between(0, time.Second)) // it takes its time
 		case <-time.After(length):
 		}
 		return nil
-	})
+	}
+	if other := h.world.names[h.rng.IntN(len(h.world.names))]; h.rng.IntN(5) == 0 && other != name {
+		job.Name, job.Owner = "", ""
+		_ = lease.RunAll(h.process.ctx, h.jobs(), job, []string{name, other}, func(ctx context.Context, all []lease.Grant) error { return work(ctx, all...) })
+		return
+	}
+	_ = lease.Run(h.process.ctx, h.jobs(), job, func(ctx context.Context, g lease.Grant) error { return work(ctx, g) })
 }
 
 // steadyTTL is that of a service that wants to keep its lease through a failover.

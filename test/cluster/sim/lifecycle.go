@@ -185,22 +185,27 @@ func wipe(w *world, m *machine) func() {
 	return func() { w.goOn(m) }
 }
 
-// untilVoter waits until m has a vote again, and its former disk has none. It is m
-// itself who knows, once it has all that was committed: to the others both go by
-// one name.
+// untilVoter waits until m has a vote again, as all others have, and its former disk has
+// none. It is m itself who knows, once it has all that was committed: to the others both go
+// by one name. While a disk is lost, two voters of three are left, and one of them gives its
+// vote up: two are no better than one. Until all vote again, no other disk may be lost.
 func (w *world) untilVoter(m *machine) {
 	for done := false; !done; time.Sleep(500 * time.Millisecond) {
 		w.mu.Lock()
 		if lead := w.leader(); lead != nil && m.process != nil {
 			own := m.process.node().Status()
-			var votes []bool
+			members, voters := 0, 0
 			for _, s := range own.Members {
-				if s.ID == m.id {
-					votes = append(votes, s.Voter)
+				if slices.Contains(w.ids, s.ID) {
+					members++
+				}
+				if s.Voter {
+					voters++
 				}
 			}
-			if len(votes) == 1 && votes[0] && own.AppliedIndex >= lead.process.node().Status().CommitIndex {
+			if members == len(w.ids) && voters >= w.o.Nodes && own.AppliedIndex >= lead.process.node().Status().CommitIndex {
 				w.wiped = nil
+				w.tell("%s has its vote back, and all have one", m.id)
 			}
 		}
 		done = w.wiped != m || w.over

@@ -112,6 +112,9 @@ func (w *world) supervise(m *machine, p *process) {
 		}
 		if p.node() == node && !m.opening { // nobody else is at it
 			w.tell("node %s has closed by itself: %v", p.name, node.Err())
+			if w.memory != nil {
+				w.tell("the record of the cluster: %+v", w.memory.Record())
+			}
 			if w.toss() {
 				w.stop(m, true)
 				w.later(restartPause, func() { w.restart(m) })

@@ -33,6 +33,7 @@ type process struct {
 // store is what holders use of a node or a client.
 type store interface {
 	lease.Store
+	lease.MultiStore
 	lease.Waiter
 	lease.Inspector
 	lease.DataStore

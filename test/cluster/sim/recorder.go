@@ -45,6 +45,27 @@ func (r recorder) Acquire(ctx context.Context, name, owner string, ttl time.Dura
 	return g, err
 }
 
+// AcquireAll implements lease.MultiStore. For the oracle it is an acquire of each name.
+func (r recorder) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	calls := make([]call, len(names))
+	for i, name := range names {
+		calls[i] = r.begin(ctx, oracle.Acquire, name, owner)
+	}
+	grants, err := r.to.AcquireAll(ctx, names, owner, ttl)
+	held, refused := errors.AsType[*lease.HeldError](err)
+	for i := range calls {
+		switch {
+		case err == nil:
+			r.granted(&calls[i], grants[i], nil)
+		case refused && held.Name != names[i]:
+			r.end(&calls[i], lease.ErrUnavailable) // nothing is said of this name
+		default:
+			r.end(&calls[i], err)
+		}
+	}
+	return grants, err
+}
+
 // AcquireWait implements lease.Waiter.
 func (r recorder) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	o := r.begin(ctx, oracle.Wait, name, owner)

@@ -160,7 +160,10 @@ type StatusResponse struct {
 	LastContact   *durationpb.Duration   `protobuf:"bytes,14,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"` // since the leader was heard; absent on the leader
 	Version       string                 `protobuf:"bytes,15,opt,name=version,proto3" json:"version,omitempty"`
 	Owner         string                 `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`     // the owner name of this member's embedded service
-	Waiting       string                 `protobuf:"bytes,17,opt,name=waiting,proto3" json:"waiting,omitempty"` // while forming or waiting: for whom
+	Waiting       string                 `protobuf:"bytes,17,opt,name=waiting,proto3" json:"waiting,omitempty"` // while forming or waiting: for whom; on a leader: why it grants nothing yet
+	Limits        []*Limit               `protobuf:"bytes,18,rep,name=limits,proto3" json:"limits,omitempty"`
+	Rules         string                 `protobuf:"bytes,19,opt,name=rules,proto3" json:"rules,omitempty"`                             // stands for the access rules in force: the same on members that have the same; empty for none
+	RulesFault    string                 `protobuf:"bytes,20,opt,name=rules_fault,json=rulesFault,proto3" json:"rules_fault,omitempty"` // why those that are in the file now are not in force
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,6 +317,184 @@ func (x *StatusResponse) GetWaiting() string {
 	return ""
 }
 
+func (x *StatusResponse) GetLimits() []*Limit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetRulesFault() string {
+	if x != nil {
+		return x.RulesFault
+	}
+	return ""
+}
+
+// Limit is one bound of what a member takes from outside.
+type Limit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Of            string                 `protobuf:"bytes,1,opt,name=of,proto3" json:"of,omitempty"` // names, bytes of data, connections, watches, …
+	Used          uint64                 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	Most          uint64                 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Limit) Reset() {
+	*x = Limit{}
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limit) ProtoMessage() {}
+
+func (x *Limit) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limit.ProtoReflect.Descriptor instead.
+func (*Limit) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Limit) GetOf() string {
+	if x != nil {
+		return x.Of
+	}
+	return ""
+}
+
+func (x *Limit) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *Limit) GetMost() uint64 {
+	if x != nil {
+		return x.Most
+	}
+	return 0
+}
+
+type FollowRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Members       string                 `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"` // as the last answer had it; empty for an answer at once
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowRequest) Reset() {
+	*x = FollowRequest{}
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowRequest) ProtoMessage() {}
+
+func (x *FollowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
+func (*FollowRequest) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FollowRequest) GetMembers() string {
+	if x != nil {
+		return x.Members
+	}
+	return ""
+}
+
+type FollowResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Members       string                 `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"` // stands for the addresses of all members: it differs when they do
+	Status        *StatusResponse        `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowResponse) Reset() {
+	*x = FollowResponse{}
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowResponse) ProtoMessage() {}
+
+func (x *FollowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
+func (*FollowResponse) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FollowResponse) GetMembers() string {
+	if x != nil {
+		return x.Members
+	}
+	return ""
+}
+
+func (x *FollowResponse) GetStatus() *StatusResponse {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
 type RemoveMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -323,7 +504,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +516,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +529,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -366,7 +547,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +559,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +572,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 type TransferRequest struct {
@@ -403,7 +584,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +596,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +609,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TransferRequest) GetTo() string {
@@ -447,7 +628,7 @@ type TransferResponse struct {
 
 func (x *TransferResponse) Reset() {
 	*x = TransferResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -459,7 +640,7 @@ func (x *TransferResponse) String() string {
 func (*TransferResponse) ProtoMessage() {}
 
 func (x *TransferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -472,7 +653,7 @@ func (x *TransferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferResponse.ProtoReflect.Descriptor instead.
 func (*TransferResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TransferResponse) GetLeaderId() string {
@@ -485,13 +666,14 @@ func (x *TransferResponse) GetLeaderId() string {
 type BreakRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"` // end only this grant; 0 for whichever is live
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BreakRequest) Reset() {
 	*x = BreakRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -503,7 +685,7 @@ func (x *BreakRequest) String() string {
 func (*BreakRequest) ProtoMessage() {}
 
 func (x *BreakRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -516,7 +698,7 @@ func (x *BreakRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BreakRequest.ProtoReflect.Descriptor instead.
 func (*BreakRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BreakRequest) GetName() string {
@@ -524,6 +706,13 @@ func (x *BreakRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *BreakRequest) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
 }
 
 type BreakResponse struct {
@@ -537,7 +726,7 @@ type BreakResponse struct {
 
 func (x *BreakResponse) Reset() {
 	*x = BreakResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +738,7 @@ func (x *BreakResponse) String() string {
 func (*BreakResponse) ProtoMessage() {}
 
 func (x *BreakResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +751,7 @@ func (x *BreakResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BreakResponse.ProtoReflect.Descriptor instead.
 func (*BreakResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BreakResponse) GetOwner() string {
@@ -592,7 +781,7 @@ type HandoverRequest struct {
 
 func (x *HandoverRequest) Reset() {
 	*x = HandoverRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +793,7 @@ func (x *HandoverRequest) String() string {
 func (*HandoverRequest) ProtoMessage() {}
 
 func (x *HandoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +806,7 @@ func (x *HandoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoverRequest.ProtoReflect.Descriptor instead.
 func (*HandoverRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HandoverRequest) GetName() string {
@@ -643,7 +832,7 @@ type HandoverResponse struct {
 
 func (x *HandoverResponse) Reset() {
 	*x = HandoverResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +844,7 @@ func (x *HandoverResponse) String() string {
 func (*HandoverResponse) ProtoMessage() {}
 
 func (x *HandoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +857,7 @@ func (x *HandoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoverResponse.ProtoReflect.Descriptor instead.
 func (*HandoverResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HandoverResponse) GetToken() uint64 {
@@ -676,6 +865,88 @@ func (x *HandoverResponse) GetToken() uint64 {
 		return x.Token
 	}
 	return 0
+}
+
+// SnapshotRequest asks for a backup with everything that was acknowledged before.
+type SnapshotRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotRequest) Reset() {
+	*x = SnapshotRequest{}
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotRequest) ProtoMessage() {}
+
+func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotRequest.ProtoReflect.Descriptor instead.
+func (*SnapshotRequest) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+// SnapshotResponse is the next part of the file.
+type SnapshotResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotResponse) Reset() {
+	*x = SnapshotResponse{}
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotResponse) ProtoMessage() {}
+
+func (x *SnapshotResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotResponse.ProtoReflect.Descriptor instead.
+func (*SnapshotResponse) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SnapshotResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
 }
 
 var File_raftlease_v1_cluster_proto protoreflect.FileDescriptor
@@ -690,7 +961,7 @@ const file_raftlease_v1_cluster_proto_rawDesc = "" +
 	"\x06leader\x18\x04 \x01(\bR\x06leader\x12\x16\n" +
 	"\x06server\x18\x05 \x01(\tR\x06server\x121\n" +
 	"\x06silent\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x06silent\"\x0f\n" +
-	"\rStatusRequest\"\x9d\x04\n" +
+	"\rStatusRequest\"\x81\x05\n" +
 	"\x0eStatusResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -712,16 +983,30 @@ const file_raftlease_v1_cluster_proto_rawDesc = "" +
 	"\flast_contact\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\vlastContact\x12\x18\n" +
 	"\aversion\x18\x0f \x01(\tR\aversion\x12\x14\n" +
 	"\x05owner\x18\x10 \x01(\tR\x05owner\x12\x18\n" +
-	"\awaiting\x18\x11 \x01(\tR\awaiting\"%\n" +
+	"\awaiting\x18\x11 \x01(\tR\awaiting\x12+\n" +
+	"\x06limits\x18\x12 \x03(\v2\x13.raftlease.v1.LimitR\x06limits\x12\x14\n" +
+	"\x05rules\x18\x13 \x01(\tR\x05rules\x12\x1f\n" +
+	"\vrules_fault\x18\x14 \x01(\tR\n" +
+	"rulesFault\"?\n" +
+	"\x05Limit\x12\x0e\n" +
+	"\x02of\x18\x01 \x01(\tR\x02of\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
+	"\x04most\x18\x03 \x01(\x04R\x04most\")\n" +
+	"\rFollowRequest\x12\x18\n" +
+	"\amembers\x18\x01 \x01(\tR\amembers\"`\n" +
+	"\x0eFollowResponse\x12\x18\n" +
+	"\amembers\x18\x01 \x01(\tR\amembers\x124\n" +
+	"\x06status\x18\x02 \x01(\v2\x1c.raftlease.v1.StatusResponseR\x06status\"%\n" +
 	"\x13RemoveMemberRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x16\n" +
 	"\x14RemoveMemberResponse\"!\n" +
 	"\x0fTransferRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"/\n" +
 	"\x10TransferResponse\x12\x1b\n" +
-	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"\"\n" +
+	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"8\n" +
 	"\fBreakRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\";\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\";\n" +
 	"\rBreakResponse\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"5\n" +
@@ -729,13 +1014,18 @@ const file_raftlease_v1_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"(\n" +
 	"\x10HandoverResponse\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\x04R\x05token2\x84\x03\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\"\x11\n" +
+	"\x0fSnapshotRequest\"&\n" +
+	"\x10SnapshotResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x96\x04\n" +
 	"\x0eClusterService\x12C\n" +
-	"\x06Status\x12\x1b.raftlease.v1.StatusRequest\x1a\x1c.raftlease.v1.StatusResponse\x12U\n" +
+	"\x06Status\x12\x1b.raftlease.v1.StatusRequest\x1a\x1c.raftlease.v1.StatusResponse\x12C\n" +
+	"\x06Follow\x12\x1b.raftlease.v1.FollowRequest\x1a\x1c.raftlease.v1.FollowResponse\x12U\n" +
 	"\fRemoveMember\x12!.raftlease.v1.RemoveMemberRequest\x1a\".raftlease.v1.RemoveMemberResponse\x12I\n" +
 	"\bTransfer\x12\x1d.raftlease.v1.TransferRequest\x1a\x1e.raftlease.v1.TransferResponse\x12@\n" +
 	"\x05Break\x12\x1a.raftlease.v1.BreakRequest\x1a\x1b.raftlease.v1.BreakResponse\x12I\n" +
-	"\bHandover\x12\x1d.raftlease.v1.HandoverRequest\x1a\x1e.raftlease.v1.HandoverResponseBFZDgithub.com/raftlease/raftlease/transport/rpc/raftleasev1;raftleasev1b\x06proto3"
+	"\bHandover\x12\x1d.raftlease.v1.HandoverRequest\x1a\x1e.raftlease.v1.HandoverResponse\x12K\n" +
+	"\bSnapshot\x12\x1d.raftlease.v1.SnapshotRequest\x1a\x1e.raftlease.v1.SnapshotResponse0\x01BFZDgithub.com/raftlease/raftlease/transport/rpc/raftleasev1;raftleasev1b\x06proto3"
 
 var (
 	file_raftlease_v1_cluster_proto_rawDescOnce sync.Once
@@ -749,40 +1039,51 @@ func file_raftlease_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_raftlease_v1_cluster_proto_rawDescData
 }
 
-var file_raftlease_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_raftlease_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_raftlease_v1_cluster_proto_goTypes = []any{
 	(*Member)(nil),               // 0: raftlease.v1.Member
 	(*StatusRequest)(nil),        // 1: raftlease.v1.StatusRequest
 	(*StatusResponse)(nil),       // 2: raftlease.v1.StatusResponse
-	(*RemoveMemberRequest)(nil),  // 3: raftlease.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil), // 4: raftlease.v1.RemoveMemberResponse
-	(*TransferRequest)(nil),      // 5: raftlease.v1.TransferRequest
-	(*TransferResponse)(nil),     // 6: raftlease.v1.TransferResponse
-	(*BreakRequest)(nil),         // 7: raftlease.v1.BreakRequest
-	(*BreakResponse)(nil),        // 8: raftlease.v1.BreakResponse
-	(*HandoverRequest)(nil),      // 9: raftlease.v1.HandoverRequest
-	(*HandoverResponse)(nil),     // 10: raftlease.v1.HandoverResponse
-	(*durationpb.Duration)(nil),  // 11: google.protobuf.Duration
+	(*Limit)(nil),                // 3: raftlease.v1.Limit
+	(*FollowRequest)(nil),        // 4: raftlease.v1.FollowRequest
+	(*FollowResponse)(nil),       // 5: raftlease.v1.FollowResponse
+	(*RemoveMemberRequest)(nil),  // 6: raftlease.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil), // 7: raftlease.v1.RemoveMemberResponse
+	(*TransferRequest)(nil),      // 8: raftlease.v1.TransferRequest
+	(*TransferResponse)(nil),     // 9: raftlease.v1.TransferResponse
+	(*BreakRequest)(nil),         // 10: raftlease.v1.BreakRequest
+	(*BreakResponse)(nil),        // 11: raftlease.v1.BreakResponse
+	(*HandoverRequest)(nil),      // 12: raftlease.v1.HandoverRequest
+	(*HandoverResponse)(nil),     // 13: raftlease.v1.HandoverResponse
+	(*SnapshotRequest)(nil),      // 14: raftlease.v1.SnapshotRequest
+	(*SnapshotResponse)(nil),     // 15: raftlease.v1.SnapshotResponse
+	(*durationpb.Duration)(nil),  // 16: google.protobuf.Duration
 }
 var file_raftlease_v1_cluster_proto_depIdxs = []int32{
-	11, // 0: raftlease.v1.Member.silent:type_name -> google.protobuf.Duration
+	16, // 0: raftlease.v1.Member.silent:type_name -> google.protobuf.Duration
 	0,  // 1: raftlease.v1.StatusResponse.members:type_name -> raftlease.v1.Member
-	11, // 2: raftlease.v1.StatusResponse.last_contact:type_name -> google.protobuf.Duration
-	1,  // 3: raftlease.v1.ClusterService.Status:input_type -> raftlease.v1.StatusRequest
-	3,  // 4: raftlease.v1.ClusterService.RemoveMember:input_type -> raftlease.v1.RemoveMemberRequest
-	5,  // 5: raftlease.v1.ClusterService.Transfer:input_type -> raftlease.v1.TransferRequest
-	7,  // 6: raftlease.v1.ClusterService.Break:input_type -> raftlease.v1.BreakRequest
-	9,  // 7: raftlease.v1.ClusterService.Handover:input_type -> raftlease.v1.HandoverRequest
-	2,  // 8: raftlease.v1.ClusterService.Status:output_type -> raftlease.v1.StatusResponse
-	4,  // 9: raftlease.v1.ClusterService.RemoveMember:output_type -> raftlease.v1.RemoveMemberResponse
-	6,  // 10: raftlease.v1.ClusterService.Transfer:output_type -> raftlease.v1.TransferResponse
-	8,  // 11: raftlease.v1.ClusterService.Break:output_type -> raftlease.v1.BreakResponse
-	10, // 12: raftlease.v1.ClusterService.Handover:output_type -> raftlease.v1.HandoverResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	16, // 2: raftlease.v1.StatusResponse.last_contact:type_name -> google.protobuf.Duration
+	3,  // 3: raftlease.v1.StatusResponse.limits:type_name -> raftlease.v1.Limit
+	2,  // 4: raftlease.v1.FollowResponse.status:type_name -> raftlease.v1.StatusResponse
+	1,  // 5: raftlease.v1.ClusterService.Status:input_type -> raftlease.v1.StatusRequest
+	4,  // 6: raftlease.v1.ClusterService.Follow:input_type -> raftlease.v1.FollowRequest
+	6,  // 7: raftlease.v1.ClusterService.RemoveMember:input_type -> raftlease.v1.RemoveMemberRequest
+	8,  // 8: raftlease.v1.ClusterService.Transfer:input_type -> raftlease.v1.TransferRequest
+	10, // 9: raftlease.v1.ClusterService.Break:input_type -> raftlease.v1.BreakRequest
+	12, // 10: raftlease.v1.ClusterService.Handover:input_type -> raftlease.v1.HandoverRequest
+	14, // 11: raftlease.v1.ClusterService.Snapshot:input_type -> raftlease.v1.SnapshotRequest
+	2,  // 12: raftlease.v1.ClusterService.Status:output_type -> raftlease.v1.StatusResponse
+	5,  // 13: raftlease.v1.ClusterService.Follow:output_type -> raftlease.v1.FollowResponse
+	7,  // 14: raftlease.v1.ClusterService.RemoveMember:output_type -> raftlease.v1.RemoveMemberResponse
+	9,  // 15: raftlease.v1.ClusterService.Transfer:output_type -> raftlease.v1.TransferResponse
+	11, // 16: raftlease.v1.ClusterService.Break:output_type -> raftlease.v1.BreakResponse
+	13, // 17: raftlease.v1.ClusterService.Handover:output_type -> raftlease.v1.HandoverResponse
+	15, // 18: raftlease.v1.ClusterService.Snapshot:output_type -> raftlease.v1.SnapshotResponse
+	12, // [12:19] is the sub-list for method output_type
+	5,  // [5:12] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_cluster_proto_init() }
@@ -796,7 +1097,7 @@ func file_raftlease_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_cluster_proto_rawDesc), len(file_raftlease_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -99,6 +99,7 @@ const (
 	ErrorCode_ERROR_CODE_UNAVAILABLE     ErrorCode = 5 // unavailable: nothing was done
 	ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME ErrorCode = 6 // unknown: it may have been done
 	ErrorCode_ERROR_CODE_CLOSED          ErrorCode = 7 // unavailable: this member is stopping, ask another
+	ErrorCode_ERROR_CODE_DENIED          ErrorCode = 8 // permission_denied: nothing was done
 )
 
 // Enum value maps for ErrorCode.
@@ -112,6 +113,7 @@ var (
 		5: "ERROR_CODE_UNAVAILABLE",
 		6: "ERROR_CODE_UNKNOWN_OUTCOME",
 		7: "ERROR_CODE_CLOSED",
+		8: "ERROR_CODE_DENIED",
 	}
 	ErrorCode_value = map[string]int32{
 		"ERROR_CODE_UNSPECIFIED":     0,
@@ -122,6 +124,7 @@ var (
 		"ERROR_CODE_UNAVAILABLE":     5,
 		"ERROR_CODE_UNKNOWN_OUTCOME": 6,
 		"ERROR_CODE_CLOSED":          7,
+		"ERROR_CODE_DENIED":          8,
 	}
 )
 
@@ -385,6 +388,118 @@ func (x *AcquireResponse) GetTtl() *durationpb.Duration {
 	return nil
 }
 
+type AcquireAllRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // each once
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Ttl           *durationpb.Duration   `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcquireAllRequest) Reset() {
+	*x = AcquireAllRequest{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcquireAllRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcquireAllRequest) ProtoMessage() {}
+
+func (x *AcquireAllRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcquireAllRequest.ProtoReflect.Descriptor instead.
+func (*AcquireAllRequest) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AcquireAllRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *AcquireAllRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *AcquireAllRequest) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
+}
+
+type AcquireAllResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tokens        []uint64               `protobuf:"varint,1,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // in the order of the names
+	Ttl           *durationpb.Duration   `protobuf:"bytes,2,opt,name=ttl,proto3" json:"ttl,omitempty"`               // the granted length of each
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcquireAllResponse) Reset() {
+	*x = AcquireAllResponse{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcquireAllResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcquireAllResponse) ProtoMessage() {}
+
+func (x *AcquireAllResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcquireAllResponse.ProtoReflect.Descriptor instead.
+func (*AcquireAllResponse) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *AcquireAllResponse) GetTokens() []uint64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+func (x *AcquireAllResponse) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
+}
+
 type RenewRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -397,7 +512,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[3]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +524,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[3]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +537,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{3}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RenewRequest) GetName() string {
@@ -464,7 +579,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[4]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +591,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[4]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +604,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{4}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RenewResponse) GetWantedBy() string {
@@ -508,7 +623,7 @@ type RenewManyRequest struct {
 
 func (x *RenewManyRequest) Reset() {
 	*x = RenewManyRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +635,7 @@ func (x *RenewManyRequest) String() string {
 func (*RenewManyRequest) ProtoMessage() {}
 
 func (x *RenewManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +648,7 @@ func (x *RenewManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewManyRequest.ProtoReflect.Descriptor instead.
 func (*RenewManyRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{5}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RenewManyRequest) GetRenewals() []*RenewRequest {
@@ -552,7 +667,7 @@ type RenewManyResponse struct {
 
 func (x *RenewManyResponse) Reset() {
 	*x = RenewManyResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +679,7 @@ func (x *RenewManyResponse) String() string {
 func (*RenewManyResponse) ProtoMessage() {}
 
 func (x *RenewManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +692,7 @@ func (x *RenewManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewManyResponse.ProtoReflect.Descriptor instead.
 func (*RenewManyResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{6}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RenewManyResponse) GetResults() []*RenewResult {
@@ -597,7 +712,7 @@ type RenewResult struct {
 
 func (x *RenewResult) Reset() {
 	*x = RenewResult{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +724,7 @@ func (x *RenewResult) String() string {
 func (*RenewResult) ProtoMessage() {}
 
 func (x *RenewResult) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +737,7 @@ func (x *RenewResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResult.ProtoReflect.Descriptor instead.
 func (*RenewResult) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{7}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RenewResult) GetError() *ErrorDetail {
@@ -650,7 +765,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +777,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +790,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{8}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReleaseRequest) GetName() string {
@@ -707,7 +822,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +834,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +847,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{9}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{11}
 }
 
 type GetRequest struct {
@@ -747,7 +862,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +874,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +887,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{10}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetRequest) GetName() string {
@@ -799,7 +914,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +926,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +939,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{11}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetResponse) GetLease() *Lease {
@@ -853,7 +968,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +980,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +993,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{12}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -913,7 +1028,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1040,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1053,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{13}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListResponse) GetLeases() []*Lease {
@@ -962,17 +1077,356 @@ func (x *ListResponse) GetMore() bool {
 	return false
 }
 
+type WaitersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitersRequest) Reset() {
+	*x = WaitersRequest{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitersRequest) ProtoMessage() {}
+
+func (x *WaitersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitersRequest.ProtoReflect.Descriptor instead.
+func (*WaitersRequest) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *WaitersRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type WaitersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Waiting       []*Waiting             `protobuf:"bytes,1,rep,name=waiting,proto3" json:"waiting,omitempty"` // in the order in which they came, the first 4096
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitersResponse) Reset() {
+	*x = WaitersResponse{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitersResponse) ProtoMessage() {}
+
+func (x *WaitersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitersResponse.ProtoReflect.Descriptor instead.
+func (*WaitersResponse) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *WaitersResponse) GetWaiting() []*Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+type Waiting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Waited        *durationpb.Duration   `protobuf:"bytes,2,opt,name=waited,proto3" json:"waited,omitempty"` // since the leader got its call
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Waiting) Reset() {
+	*x = Waiting{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiting) ProtoMessage() {}
+
+func (x *Waiting) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
+func (*Waiting) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Waiting) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Waiting) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
+}
+
+type HistoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`     // empty for all leases
+	Within        *durationpb.Duration   `protobuf:"bytes,2,opt,name=within,proto3" json:"within,omitempty"` // leaves out what ended longer ago; absent for all that is remembered
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryRequest) Reset() {
+	*x = HistoryRequest{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryRequest) ProtoMessage() {}
+
+func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
+func (*HistoryRequest) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *HistoryRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *HistoryRequest) GetWithin() *durationpb.Duration {
+	if x != nil {
+		return x.Within
+	}
+	return nil
+}
+
+type HistoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Holdings      []*Holding             `protobuf:"bytes,1,rep,name=holdings,proto3" json:"holdings,omitempty"` // the latest 4096
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryResponse) Reset() {
+	*x = HistoryResponse{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryResponse) ProtoMessage() {}
+
+func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
+func (*HistoryResponse) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *HistoryResponse) GetHoldings() []*Holding {
+	if x != nil {
+		return x.Holdings
+	}
+	return nil
+}
+
+// Holding is one grant, from its beginning to its end. Times are milliseconds since 1970 by the
+// clock of the node that led then. Nothing rests on them: the order of the tokens is certain.
+type Holding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Ttl           *durationpb.Duration   `protobuf:"bytes,4,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`  // absent when that is not known any more
+	Until         uint64                 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`  // absent while the lease is held
+	End           string                 `protobuf:"bytes,7,opt,name=end,proto3" json:"end,omitempty"`       // released, handed over, expired or broken; absent while the lease is held
+	Waited        *durationpb.Duration   `protobuf:"bytes,8,opt,name=waited,proto3" json:"waited,omitempty"` // for which the owner had stood in line; absent when the lease was free
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Holding) Reset() {
+	*x = Holding{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Holding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Holding) ProtoMessage() {}
+
+func (x *Holding) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Holding.ProtoReflect.Descriptor instead.
+func (*Holding) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Holding) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Holding) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Holding) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Holding) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
+}
+
+func (x *Holding) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Holding) GetUntil() uint64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *Holding) GetEnd() string {
+	if x != nil {
+		return x.End
+	}
+	return ""
+}
+
+func (x *Holding) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
+}
+
 type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"` // resume after this index; 0 starts with the present state
+	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`                         // resume after this index; 0 starts with the present state
+	ClusterId     string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // to which after belongs; the watch starts anew in another one. Optional
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1438,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1451,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{14}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchRequest) GetPrefix() string {
@@ -1014,18 +1468,26 @@ func (x *WatchRequest) GetAfter() uint64 {
 	return 0
 }
 
+func (x *WatchRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
 type WatchResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Kind          EventKind              `protobuf:"varint,2,opt,name=kind,proto3,enum=raftlease.v1.EventKind" json:"kind,omitempty"`
 	Lease         *Lease                 `protobuf:"bytes,3,opt,name=lease,proto3" json:"lease,omitempty"`
+	ClusterId     string                 `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // to which index belongs: that of a cluster formed anew begins anew
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1499,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1512,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{15}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -1074,6 +1536,13 @@ func (x *WatchResponse) GetLease() *Lease {
 	return nil
 }
 
+func (x *WatchResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
 type PutRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1090,7 +1559,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1571,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1584,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{16}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PutRequest) GetName() string {
@@ -1168,7 +1637,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1649,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1662,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{17}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{25}
 }
 
 // ErrorDetail is attached to every error of these services.
@@ -1207,14 +1676,14 @@ type ErrorDetail struct {
 	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                     // lost: expired, taken, released, broken, gone
 	NewOwner      string                 `protobuf:"bytes,7,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"` // lost: who holds the name now, where known
 	NewToken      uint64                 `protobuf:"varint,8,opt,name=new_token,json=newToken,proto3" json:"new_token,omitempty"`
-	Faults        []*Fault               `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"` // invalid
+	Faults        []*Fault               `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"` // invalid; denied: who the caller is, and what would have to be
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1695,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1708,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{18}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -1316,7 +1785,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1797,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1810,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{19}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Fault) GetField() string {
@@ -1388,7 +1857,14 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x0fAcquireResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x121\n" +
 	"\x06parked\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06parked\x12+\n" +
-	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"{\n" +
+	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"l\n" +
+	"\x11AcquireAllRequest\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12+\n" +
+	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"Y\n" +
+	"\x12AcquireAllResponse\x12\x16\n" +
+	"\x06tokens\x18\x01 \x03(\x04R\x06tokens\x12+\n" +
+	"\x03ttl\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"{\n" +
 	"\fRenewRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -1422,14 +1898,39 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\fListResponse\x12+\n" +
 	"\x06leases\x18\x01 \x03(\v2\x13.raftlease.v1.LeaseR\x06leases\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"<\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"$\n" +
+	"\x0eWaitersRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"B\n" +
+	"\x0fWaitersResponse\x12/\n" +
+	"\awaiting\x18\x01 \x03(\v2\x15.raftlease.v1.WaitingR\awaiting\"R\n" +
+	"\aWaiting\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x121\n" +
+	"\x06waited\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06waited\"W\n" +
+	"\x0eHistoryRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
+	"\x06within\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06within\"D\n" +
+	"\x0fHistoryResponse\x121\n" +
+	"\bholdings\x18\x01 \x03(\v2\x15.raftlease.v1.HoldingR\bholdings\"\xe7\x01\n" +
+	"\aHolding\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12+\n" +
+	"\x03ttl\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x14\n" +
+	"\x05since\x18\x05 \x01(\x04R\x05since\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\x04R\x05until\x12\x10\n" +
+	"\x03end\x18\a \x01(\tR\x03end\x121\n" +
+	"\x06waited\x18\b \x01(\v2\x19.google.protobuf.DurationR\x06waited\"[\n" +
 	"\fWatchRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"}\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\"\x9c\x01\n" +
 	"\rWatchResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.raftlease.v1.EventKindR\x04kind\x12)\n" +
-	"\x05lease\x18\x03 \x01(\v2\x13.raftlease.v1.LeaseR\x05lease\"\x90\x01\n" +
+	"\x05lease\x18\x03 \x01(\v2\x13.raftlease.v1.LeaseR\x05lease\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x04 \x01(\tR\tclusterId\"\x90\x01\n" +
 	"\n" +
 	"PutRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -1462,7 +1963,7 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x13EVENT_KIND_RELEASED\x10\x05\x12\x16\n" +
 	"\x12EVENT_KIND_EXPIRED\x10\x06\x12\x15\n" +
 	"\x11EVENT_KIND_BROKEN\x10\a\x12\x13\n" +
-	"\x0fEVENT_KIND_DATA\x10\b*\xd6\x01\n" +
+	"\x0fEVENT_KIND_DATA\x10\b*\xed\x01\n" +
 	"\tErrorCode\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ERROR_CODE_INVALID\x10\x01\x12\x13\n" +
@@ -1471,14 +1972,19 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x14ERROR_CODE_NOT_FOUND\x10\x04\x12\x1a\n" +
 	"\x16ERROR_CODE_UNAVAILABLE\x10\x05\x12\x1e\n" +
 	"\x1aERROR_CODE_UNKNOWN_OUTCOME\x10\x06\x12\x15\n" +
-	"\x11ERROR_CODE_CLOSED\x10\a2\xa9\x04\n" +
+	"\x11ERROR_CODE_CLOSED\x10\a\x12\x15\n" +
+	"\x11ERROR_CODE_DENIED\x10\b2\x8a\x06\n" +
 	"\fLeaseService\x12F\n" +
-	"\aAcquire\x12\x1c.raftlease.v1.AcquireRequest\x1a\x1d.raftlease.v1.AcquireResponse\x12@\n" +
+	"\aAcquire\x12\x1c.raftlease.v1.AcquireRequest\x1a\x1d.raftlease.v1.AcquireResponse\x12O\n" +
+	"\n" +
+	"AcquireAll\x12\x1f.raftlease.v1.AcquireAllRequest\x1a .raftlease.v1.AcquireAllResponse\x12@\n" +
 	"\x05Renew\x12\x1a.raftlease.v1.RenewRequest\x1a\x1b.raftlease.v1.RenewResponse\x12L\n" +
 	"\tRenewMany\x12\x1e.raftlease.v1.RenewManyRequest\x1a\x1f.raftlease.v1.RenewManyResponse\x12F\n" +
 	"\aRelease\x12\x1c.raftlease.v1.ReleaseRequest\x1a\x1d.raftlease.v1.ReleaseResponse\x12:\n" +
 	"\x03Get\x12\x18.raftlease.v1.GetRequest\x1a\x19.raftlease.v1.GetResponse\x12=\n" +
-	"\x04List\x12\x19.raftlease.v1.ListRequest\x1a\x1a.raftlease.v1.ListResponse\x12B\n" +
+	"\x04List\x12\x19.raftlease.v1.ListRequest\x1a\x1a.raftlease.v1.ListResponse\x12F\n" +
+	"\aWaiters\x12\x1c.raftlease.v1.WaitersRequest\x1a\x1d.raftlease.v1.WaitersResponse\x12F\n" +
+	"\aHistory\x12\x1c.raftlease.v1.HistoryRequest\x1a\x1d.raftlease.v1.HistoryResponse\x12B\n" +
 	"\x05Watch\x12\x1a.raftlease.v1.WatchRequest\x1a\x1b.raftlease.v1.WatchResponse0\x01\x12:\n" +
 	"\x03Put\x12\x18.raftlease.v1.PutRequest\x1a\x19.raftlease.v1.PutResponseBFZDgithub.com/raftlease/raftlease/transport/rpc/raftleasev1;raftleasev1b\x06proto3"
 
@@ -1495,71 +2001,93 @@ func file_raftlease_v1_lease_proto_rawDescGZIP() []byte {
 }
 
 var file_raftlease_v1_lease_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_raftlease_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_raftlease_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_raftlease_v1_lease_proto_goTypes = []any{
 	(EventKind)(0),              // 0: raftlease.v1.EventKind
 	(ErrorCode)(0),              // 1: raftlease.v1.ErrorCode
 	(*Lease)(nil),               // 2: raftlease.v1.Lease
 	(*AcquireRequest)(nil),      // 3: raftlease.v1.AcquireRequest
 	(*AcquireResponse)(nil),     // 4: raftlease.v1.AcquireResponse
-	(*RenewRequest)(nil),        // 5: raftlease.v1.RenewRequest
-	(*RenewResponse)(nil),       // 6: raftlease.v1.RenewResponse
-	(*RenewManyRequest)(nil),    // 7: raftlease.v1.RenewManyRequest
-	(*RenewManyResponse)(nil),   // 8: raftlease.v1.RenewManyResponse
-	(*RenewResult)(nil),         // 9: raftlease.v1.RenewResult
-	(*ReleaseRequest)(nil),      // 10: raftlease.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),     // 11: raftlease.v1.ReleaseResponse
-	(*GetRequest)(nil),          // 12: raftlease.v1.GetRequest
-	(*GetResponse)(nil),         // 13: raftlease.v1.GetResponse
-	(*ListRequest)(nil),         // 14: raftlease.v1.ListRequest
-	(*ListResponse)(nil),        // 15: raftlease.v1.ListResponse
-	(*WatchRequest)(nil),        // 16: raftlease.v1.WatchRequest
-	(*WatchResponse)(nil),       // 17: raftlease.v1.WatchResponse
-	(*PutRequest)(nil),          // 18: raftlease.v1.PutRequest
-	(*PutResponse)(nil),         // 19: raftlease.v1.PutResponse
-	(*ErrorDetail)(nil),         // 20: raftlease.v1.ErrorDetail
-	(*Fault)(nil),               // 21: raftlease.v1.Fault
-	(*durationpb.Duration)(nil), // 22: google.protobuf.Duration
+	(*AcquireAllRequest)(nil),   // 5: raftlease.v1.AcquireAllRequest
+	(*AcquireAllResponse)(nil),  // 6: raftlease.v1.AcquireAllResponse
+	(*RenewRequest)(nil),        // 7: raftlease.v1.RenewRequest
+	(*RenewResponse)(nil),       // 8: raftlease.v1.RenewResponse
+	(*RenewManyRequest)(nil),    // 9: raftlease.v1.RenewManyRequest
+	(*RenewManyResponse)(nil),   // 10: raftlease.v1.RenewManyResponse
+	(*RenewResult)(nil),         // 11: raftlease.v1.RenewResult
+	(*ReleaseRequest)(nil),      // 12: raftlease.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),     // 13: raftlease.v1.ReleaseResponse
+	(*GetRequest)(nil),          // 14: raftlease.v1.GetRequest
+	(*GetResponse)(nil),         // 15: raftlease.v1.GetResponse
+	(*ListRequest)(nil),         // 16: raftlease.v1.ListRequest
+	(*ListResponse)(nil),        // 17: raftlease.v1.ListResponse
+	(*WaitersRequest)(nil),      // 18: raftlease.v1.WaitersRequest
+	(*WaitersResponse)(nil),     // 19: raftlease.v1.WaitersResponse
+	(*Waiting)(nil),             // 20: raftlease.v1.Waiting
+	(*HistoryRequest)(nil),      // 21: raftlease.v1.HistoryRequest
+	(*HistoryResponse)(nil),     // 22: raftlease.v1.HistoryResponse
+	(*Holding)(nil),             // 23: raftlease.v1.Holding
+	(*WatchRequest)(nil),        // 24: raftlease.v1.WatchRequest
+	(*WatchResponse)(nil),       // 25: raftlease.v1.WatchResponse
+	(*PutRequest)(nil),          // 26: raftlease.v1.PutRequest
+	(*PutResponse)(nil),         // 27: raftlease.v1.PutResponse
+	(*ErrorDetail)(nil),         // 28: raftlease.v1.ErrorDetail
+	(*Fault)(nil),               // 29: raftlease.v1.Fault
+	(*durationpb.Duration)(nil), // 30: google.protobuf.Duration
 }
 var file_raftlease_v1_lease_proto_depIdxs = []int32{
-	22, // 0: raftlease.v1.Lease.ttl:type_name -> google.protobuf.Duration
-	22, // 1: raftlease.v1.Lease.remaining:type_name -> google.protobuf.Duration
-	22, // 2: raftlease.v1.AcquireRequest.ttl:type_name -> google.protobuf.Duration
-	22, // 3: raftlease.v1.AcquireResponse.parked:type_name -> google.protobuf.Duration
-	22, // 4: raftlease.v1.AcquireResponse.ttl:type_name -> google.protobuf.Duration
-	22, // 5: raftlease.v1.RenewRequest.ttl:type_name -> google.protobuf.Duration
-	5,  // 6: raftlease.v1.RenewManyRequest.renewals:type_name -> raftlease.v1.RenewRequest
-	9,  // 7: raftlease.v1.RenewManyResponse.results:type_name -> raftlease.v1.RenewResult
-	20, // 8: raftlease.v1.RenewResult.error:type_name -> raftlease.v1.ErrorDetail
-	6,  // 9: raftlease.v1.RenewResult.renewed:type_name -> raftlease.v1.RenewResponse
-	2,  // 10: raftlease.v1.GetResponse.lease:type_name -> raftlease.v1.Lease
-	2,  // 11: raftlease.v1.ListResponse.leases:type_name -> raftlease.v1.Lease
-	0,  // 12: raftlease.v1.WatchResponse.kind:type_name -> raftlease.v1.EventKind
-	2,  // 13: raftlease.v1.WatchResponse.lease:type_name -> raftlease.v1.Lease
-	1,  // 14: raftlease.v1.ErrorDetail.code:type_name -> raftlease.v1.ErrorCode
-	22, // 15: raftlease.v1.ErrorDetail.remaining:type_name -> google.protobuf.Duration
-	21, // 16: raftlease.v1.ErrorDetail.faults:type_name -> raftlease.v1.Fault
-	3,  // 17: raftlease.v1.LeaseService.Acquire:input_type -> raftlease.v1.AcquireRequest
-	5,  // 18: raftlease.v1.LeaseService.Renew:input_type -> raftlease.v1.RenewRequest
-	7,  // 19: raftlease.v1.LeaseService.RenewMany:input_type -> raftlease.v1.RenewManyRequest
-	10, // 20: raftlease.v1.LeaseService.Release:input_type -> raftlease.v1.ReleaseRequest
-	12, // 21: raftlease.v1.LeaseService.Get:input_type -> raftlease.v1.GetRequest
-	14, // 22: raftlease.v1.LeaseService.List:input_type -> raftlease.v1.ListRequest
-	16, // 23: raftlease.v1.LeaseService.Watch:input_type -> raftlease.v1.WatchRequest
-	18, // 24: raftlease.v1.LeaseService.Put:input_type -> raftlease.v1.PutRequest
-	4,  // 25: raftlease.v1.LeaseService.Acquire:output_type -> raftlease.v1.AcquireResponse
-	6,  // 26: raftlease.v1.LeaseService.Renew:output_type -> raftlease.v1.RenewResponse
-	8,  // 27: raftlease.v1.LeaseService.RenewMany:output_type -> raftlease.v1.RenewManyResponse
-	11, // 28: raftlease.v1.LeaseService.Release:output_type -> raftlease.v1.ReleaseResponse
-	13, // 29: raftlease.v1.LeaseService.Get:output_type -> raftlease.v1.GetResponse
-	15, // 30: raftlease.v1.LeaseService.List:output_type -> raftlease.v1.ListResponse
-	17, // 31: raftlease.v1.LeaseService.Watch:output_type -> raftlease.v1.WatchResponse
-	19, // 32: raftlease.v1.LeaseService.Put:output_type -> raftlease.v1.PutResponse
-	25, // [25:33] is the sub-list for method output_type
-	17, // [17:25] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	30, // 0: raftlease.v1.Lease.ttl:type_name -> google.protobuf.Duration
+	30, // 1: raftlease.v1.Lease.remaining:type_name -> google.protobuf.Duration
+	30, // 2: raftlease.v1.AcquireRequest.ttl:type_name -> google.protobuf.Duration
+	30, // 3: raftlease.v1.AcquireResponse.parked:type_name -> google.protobuf.Duration
+	30, // 4: raftlease.v1.AcquireResponse.ttl:type_name -> google.protobuf.Duration
+	30, // 5: raftlease.v1.AcquireAllRequest.ttl:type_name -> google.protobuf.Duration
+	30, // 6: raftlease.v1.AcquireAllResponse.ttl:type_name -> google.protobuf.Duration
+	30, // 7: raftlease.v1.RenewRequest.ttl:type_name -> google.protobuf.Duration
+	7,  // 8: raftlease.v1.RenewManyRequest.renewals:type_name -> raftlease.v1.RenewRequest
+	11, // 9: raftlease.v1.RenewManyResponse.results:type_name -> raftlease.v1.RenewResult
+	28, // 10: raftlease.v1.RenewResult.error:type_name -> raftlease.v1.ErrorDetail
+	8,  // 11: raftlease.v1.RenewResult.renewed:type_name -> raftlease.v1.RenewResponse
+	2,  // 12: raftlease.v1.GetResponse.lease:type_name -> raftlease.v1.Lease
+	2,  // 13: raftlease.v1.ListResponse.leases:type_name -> raftlease.v1.Lease
+	20, // 14: raftlease.v1.WaitersResponse.waiting:type_name -> raftlease.v1.Waiting
+	30, // 15: raftlease.v1.Waiting.waited:type_name -> google.protobuf.Duration
+	30, // 16: raftlease.v1.HistoryRequest.within:type_name -> google.protobuf.Duration
+	23, // 17: raftlease.v1.HistoryResponse.holdings:type_name -> raftlease.v1.Holding
+	30, // 18: raftlease.v1.Holding.ttl:type_name -> google.protobuf.Duration
+	30, // 19: raftlease.v1.Holding.waited:type_name -> google.protobuf.Duration
+	0,  // 20: raftlease.v1.WatchResponse.kind:type_name -> raftlease.v1.EventKind
+	2,  // 21: raftlease.v1.WatchResponse.lease:type_name -> raftlease.v1.Lease
+	1,  // 22: raftlease.v1.ErrorDetail.code:type_name -> raftlease.v1.ErrorCode
+	30, // 23: raftlease.v1.ErrorDetail.remaining:type_name -> google.protobuf.Duration
+	29, // 24: raftlease.v1.ErrorDetail.faults:type_name -> raftlease.v1.Fault
+	3,  // 25: raftlease.v1.LeaseService.Acquire:input_type -> raftlease.v1.AcquireRequest
+	5,  // 26: raftlease.v1.LeaseService.AcquireAll:input_type -> raftlease.v1.AcquireAllRequest
+	7,  // 27: raftlease.v1.LeaseService.Renew:input_type -> raftlease.v1.RenewRequest
+	9,  // 28: raftlease.v1.LeaseService.RenewMany:input_type -> raftlease.v1.RenewManyRequest
+	12, // 29: raftlease.v1.LeaseService.Release:input_type -> raftlease.v1.ReleaseRequest
+	14, // 30: raftlease.v1.LeaseService.Get:input_type -> raftlease.v1.GetRequest
+	16, // 31: raftlease.v1.LeaseService.List:input_type -> raftlease.v1.ListRequest
+	18, // 32: raftlease.v1.LeaseService.Waiters:input_type -> raftlease.v1.WaitersRequest
+	21, // 33: raftlease.v1.LeaseService.History:input_type -> raftlease.v1.HistoryRequest
+	24, // 34: raftlease.v1.LeaseService.Watch:input_type -> raftlease.v1.WatchRequest
+	26, // 35: raftlease.v1.LeaseService.Put:input_type -> raftlease.v1.PutRequest
+	4,  // 36: raftlease.v1.LeaseService.Acquire:output_type -> raftlease.v1.AcquireResponse
+	6,  // 37: raftlease.v1.LeaseService.AcquireAll:output_type -> raftlease.v1.AcquireAllResponse
+	8,  // 38: raftlease.v1.LeaseService.Renew:output_type -> raftlease.v1.RenewResponse
+	10, // 39: raftlease.v1.LeaseService.RenewMany:output_type -> raftlease.v1.RenewManyResponse
+	13, // 40: raftlease.v1.LeaseService.Release:output_type -> raftlease.v1.ReleaseResponse
+	15, // 41: raftlease.v1.LeaseService.Get:output_type -> raftlease.v1.GetResponse
+	17, // 42: raftlease.v1.LeaseService.List:output_type -> raftlease.v1.ListResponse
+	19, // 43: raftlease.v1.LeaseService.Waiters:output_type -> raftlease.v1.WaitersResponse
+	22, // 44: raftlease.v1.LeaseService.History:output_type -> raftlease.v1.HistoryResponse
+	25, // 45: raftlease.v1.LeaseService.Watch:output_type -> raftlease.v1.WatchResponse
+	27, // 46: raftlease.v1.LeaseService.Put:output_type -> raftlease.v1.PutResponse
+	36, // [36:47] is the sub-list for method output_type
+	25, // [25:36] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_lease_proto_init() }
@@ -1573,7 +2101,7 @@ func file_raftlease_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_lease_proto_rawDesc), len(file_raftlease_v1_lease_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   20,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -261,6 +261,8 @@ type HelloResponse struct {
 	Joins         bool     `protobuf:"varint,10,opt,name=joins,proto3" json:"joins,omitempty"`     // it belongs to the cluster and has never been a member
 	Caller        string   `protobuf:"bytes,11,opt,name=caller,proto3" json:"caller,omitempty"`    // where the request came from: a founder's address, or only a host
 	Standby       bool     `protobuf:"varint,12,opt,name=standby,proto3" json:"standby,omitempty"` // the sender leads, and has no vote to give to the member that asked
+	Follows       []string `protobuf:"bytes,13,rep,name=follows,proto3" json:"follows,omitempty"`  // the clusters from which this one has its state, the first one first
+	Led           bool     `protobuf:"varint,14,opt,name=led,proto3" json:"led,omitempty"`         // the sender knows a leader
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +381,20 @@ func (x *HelloResponse) GetStandby() bool {
 	return false
 }
 
+func (x *HelloResponse) GetFollows() []string {
+	if x != nil {
+		return x.Follows
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetLed() bool {
+	if x != nil {
+		return x.Led
+	}
+	return false
+}
+
 // PeerCall is one question of a member to another.
 type PeerCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -388,6 +404,7 @@ type PeerCall struct {
 	//	*PeerCall_Operation
 	//	*PeerCall_Remove
 	//	*PeerCall_Yield
+	//	*PeerCall_Picture
 	Call          isPeerCall_Call `protobuf_oneof:"call"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -466,6 +483,15 @@ func (x *PeerCall) GetYield() *Yield {
 	return nil
 }
 
+func (x *PeerCall) GetPicture() *Picture {
+	if x != nil {
+		if x, ok := x.Call.(*PeerCall_Picture); ok {
+			return x.Picture
+		}
+	}
+	return nil
+}
+
 type isPeerCall_Call interface {
 	isPeerCall_Call()
 }
@@ -486,6 +512,10 @@ type PeerCall_Yield struct {
 	Yield *Yield `protobuf:"bytes,4,opt,name=yield,proto3,oneof"`
 }
 
+type PeerCall_Picture struct {
+	Picture *Picture `protobuf:"bytes,5,opt,name=picture,proto3,oneof"`
+}
+
 func (*PeerCall_Confirm) isPeerCall_Call() {}
 
 func (*PeerCall_Operation) isPeerCall_Call() {}
@@ -493,6 +523,8 @@ func (*PeerCall_Operation) isPeerCall_Call() {}
 func (*PeerCall_Remove) isPeerCall_Call() {}
 
 func (*PeerCall_Yield) isPeerCall_Call() {}
+
+func (*PeerCall_Picture) isPeerCall_Call() {}
 
 // Confirm asks for the highest term that a server ever promised (DESIGN, the
 // confirm round).
@@ -546,6 +578,7 @@ type Operation struct {
 	Data          []byte                 `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`
 	Writer        uint64                 `protobuf:"fixed64,9,opt,name=writer,proto3" json:"writer,omitempty"`
 	Number        uint64                 `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
+	Names         []string               `protobuf:"bytes,11,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -650,6 +683,13 @@ func (x *Operation) GetNumber() uint64 {
 	return 0
 }
 
+func (x *Operation) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // Remove asks the leader to take a node out of the cluster.
 type Remove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -748,26 +788,95 @@ func (x *Yield) GetTo() string {
 	return ""
 }
 
+// Picture asks the leader for what only that one knows of leases, for people to look at.
+type Picture struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`   // of the answer before; 0 for none
+	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"` // its number: only what has changed since is wanted
+	Names         []string               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`  // leases that are wanted all the same
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Picture) Reset() {
+	*x = Picture{}
+	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Picture) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Picture) ProtoMessage() {}
+
+func (x *Picture) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Picture.ProtoReflect.Descriptor instead.
+func (*Picture) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Picture) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Picture) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *Picture) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 type PeerAnswer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Outcome  Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=raftlease.v1.Outcome" json:"outcome,omitempty"`
 	Error    *ErrorDetail           `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	Promised uint64                 `protobuf:"varint,3,opt,name=promised,proto3" json:"promised,omitempty"` // confirm
 	// Of an operation.
-	Token         uint64   `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
-	Ttl           int64    `protobuf:"varint,5,opt,name=ttl,proto3" json:"ttl,omitempty"`       // nanoseconds
-	Parked        int64    `protobuf:"varint,6,opt,name=parked,proto3" json:"parked,omitempty"` // nanoseconds
-	WantedBy      string   `protobuf:"bytes,7,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"`
-	Leases        []*Lease `protobuf:"bytes,8,rep,name=leases,proto3" json:"leases,omitempty"`
-	More          bool     `protobuf:"varint,9,opt,name=more,proto3" json:"more,omitempty"`
-	Index         uint64   `protobuf:"varint,10,opt,name=index,proto3" json:"index,omitempty"`
+	Token    uint64     `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	Ttl      int64      `protobuf:"varint,5,opt,name=ttl,proto3" json:"ttl,omitempty"`       // nanoseconds
+	Parked   int64      `protobuf:"varint,6,opt,name=parked,proto3" json:"parked,omitempty"` // nanoseconds
+	WantedBy string     `protobuf:"bytes,7,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"`
+	Leases   []*Lease   `protobuf:"bytes,8,rep,name=leases,proto3" json:"leases,omitempty"`
+	More     bool       `protobuf:"varint,9,opt,name=more,proto3" json:"more,omitempty"`
+	Index    uint64     `protobuf:"varint,10,opt,name=index,proto3" json:"index,omitempty"`
+	Waiting  []*Waiting `protobuf:"bytes,11,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// Of a picture, as are term and number.
+	Standings     []*Standing `protobuf:"bytes,12,rep,name=standings,proto3" json:"standings,omitempty"`
+	Term          uint64      `protobuf:"varint,13,opt,name=term,proto3" json:"term,omitempty"`
+	Number        uint64      `protobuf:"varint,14,opt,name=number,proto3" json:"number,omitempty"`        // of the latest change
+	Whole         bool        `protobuf:"varint,15,opt,name=whole,proto3" json:"whole,omitempty"`          // leases that are not in it have nothing to tell
+	Silent        []string    `protobuf:"bytes,16,rep,name=silent,proto3" json:"silent,omitempty"`         // disks of members that the leader does not hear
+	Tokens        []uint64    `protobuf:"varint,17,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // of an operation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PeerAnswer) Reset() {
 	*x = PeerAnswer{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +888,7 @@ func (x *PeerAnswer) String() string {
 func (*PeerAnswer) ProtoMessage() {}
 
 func (x *PeerAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +901,7 @@ func (x *PeerAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAnswer.ProtoReflect.Descriptor instead.
 func (*PeerAnswer) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PeerAnswer) GetOutcome() Outcome {
@@ -865,6 +974,148 @@ func (x *PeerAnswer) GetIndex() uint64 {
 	return 0
 }
 
+func (x *PeerAnswer) GetWaiting() []*Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *PeerAnswer) GetStandings() []*Standing {
+	if x != nil {
+		return x.Standings
+	}
+	return nil
+}
+
+func (x *PeerAnswer) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *PeerAnswer) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PeerAnswer) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
+func (x *PeerAnswer) GetSilent() []string {
+	if x != nil {
+		return x.Silent
+	}
+	return nil
+}
+
+func (x *PeerAnswer) GetTokens() []uint64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+// Standing is what the leader knows of one lease besides its record.
+type Standing struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`         // 0 when free
+	Remaining     int64                  `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"` // nanoseconds
+	Line          []string               `protobuf:"bytes,4,rep,name=line,proto3" json:"line,omitempty"`            // owners that wait, the first 16
+	Waiting       uint32                 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`     // acquires that wait
+	WantedBy      string                 `protobuf:"bytes,6,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"`
+	Silent        bool                   `protobuf:"varint,7,opt,name=silent,proto3" json:"silent,omitempty"` // the holder does not renew as it did
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Standing) Reset() {
+	*x = Standing{}
+	mi := &file_raftlease_v1_peer_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Standing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Standing) ProtoMessage() {}
+
+func (x *Standing) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_peer_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Standing.ProtoReflect.Descriptor instead.
+func (*Standing) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Standing) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Standing) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Standing) GetRemaining() int64 {
+	if x != nil {
+		return x.Remaining
+	}
+	return 0
+}
+
+func (x *Standing) GetLine() []string {
+	if x != nil {
+		return x.Line
+	}
+	return nil
+}
+
+func (x *Standing) GetWaiting() uint32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Standing) GetWantedBy() string {
+	if x != nil {
+		return x.WantedBy
+	}
+	return ""
+}
+
+func (x *Standing) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
+}
+
 var File_raftlease_v1_peer_proto protoreflect.FileDescriptor
 
 const file_raftlease_v1_peer_proto_rawDesc = "" +
@@ -886,7 +1137,7 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\fHelloRequest\x12(\n" +
 	"\x04from\x18\x01 \x01(\v2\x14.raftlease.v1.ServerR\x04from\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\xe8\x02\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\x94\x03\n" +
 	"\rHelloResponse\x12(\n" +
 	"\x04from\x18\x01 \x01(\v2\x14.raftlease.v1.ServerR\x04from\x12\x1d\n" +
 	"\n" +
@@ -901,14 +1152,17 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\x05joins\x18\n" +
 	" \x01(\bR\x05joins\x12\x16\n" +
 	"\x06caller\x18\v \x01(\tR\x06caller\x12\x18\n" +
-	"\astandby\x18\f \x01(\bR\astandby\"\xdb\x01\n" +
+	"\astandby\x18\f \x01(\bR\astandby\x12\x18\n" +
+	"\afollows\x18\r \x03(\tR\afollows\x12\x10\n" +
+	"\x03led\x18\x0e \x01(\bR\x03led\"\x8e\x02\n" +
 	"\bPeerCall\x121\n" +
 	"\aconfirm\x18\x01 \x01(\v2\x15.raftlease.v1.ConfirmH\x00R\aconfirm\x127\n" +
 	"\toperation\x18\x02 \x01(\v2\x17.raftlease.v1.OperationH\x00R\toperation\x12.\n" +
 	"\x06remove\x18\x03 \x01(\v2\x14.raftlease.v1.RemoveH\x00R\x06remove\x12+\n" +
-	"\x05yield\x18\x04 \x01(\v2\x13.raftlease.v1.YieldH\x00R\x05yieldB\x06\n" +
+	"\x05yield\x18\x04 \x01(\v2\x13.raftlease.v1.YieldH\x00R\x05yield\x121\n" +
+	"\apicture\x18\x05 \x01(\v2\x15.raftlease.v1.PictureH\x00R\apictureB\x06\n" +
 	"\x04call\"\t\n" +
-	"\aConfirm\"\xdf\x01\n" +
+	"\aConfirm\"\xf5\x01\n" +
 	"\tOperation\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\rR\x04verb\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -920,12 +1174,17 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\x04data\x18\b \x01(\fR\x04data\x12\x16\n" +
 	"\x06writer\x18\t \x01(\x06R\x06writer\x12\x16\n" +
 	"\x06number\x18\n" +
-	" \x01(\x04R\x06number\"\x18\n" +
+	" \x01(\x04R\x06number\x12\x14\n" +
+	"\x05names\x18\v \x03(\tR\x05names\"\x18\n" +
 	"\x06Remove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\x05Yield\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\"\xbe\x02\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"I\n" +
+	"\aPicture\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\"\x97\x04\n" +
 	"\n" +
 	"PeerAnswer\x12/\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x15.raftlease.v1.OutcomeR\aoutcome\x12/\n" +
@@ -938,7 +1197,22 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\x06leases\x18\b \x03(\v2\x13.raftlease.v1.LeaseR\x06leases\x12\x12\n" +
 	"\x04more\x18\t \x01(\bR\x04more\x12\x14\n" +
 	"\x05index\x18\n" +
-	" \x01(\x04R\x05index*a\n" +
+	" \x01(\x04R\x05index\x12/\n" +
+	"\awaiting\x18\v \x03(\v2\x15.raftlease.v1.WaitingR\awaiting\x124\n" +
+	"\tstandings\x18\f \x03(\v2\x16.raftlease.v1.StandingR\tstandings\x12\x12\n" +
+	"\x04term\x18\r \x01(\x04R\x04term\x12\x16\n" +
+	"\x06number\x18\x0e \x01(\x04R\x06number\x12\x14\n" +
+	"\x05whole\x18\x0f \x01(\bR\x05whole\x12\x16\n" +
+	"\x06silent\x18\x10 \x03(\tR\x06silent\x12\x16\n" +
+	"\x06tokens\x18\x11 \x03(\x04R\x06tokens\"\xb5\x01\n" +
+	"\bStanding\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1c\n" +
+	"\tremaining\x18\x03 \x01(\x03R\tremaining\x12\x12\n" +
+	"\x04line\x18\x04 \x03(\tR\x04line\x12\x18\n" +
+	"\awaiting\x18\x05 \x01(\rR\awaiting\x12\x1b\n" +
+	"\twanted_by\x18\x06 \x01(\tR\bwantedBy\x12\x16\n" +
+	"\x06silent\x18\a \x01(\bR\x06silent*a\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fOUTCOME_DONE\x10\x01\x12\x16\n" +
@@ -960,7 +1234,7 @@ func file_raftlease_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_raftlease_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_raftlease_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_raftlease_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_raftlease_v1_peer_proto_goTypes = []any{
 	(Outcome)(0),          // 0: raftlease.v1.Outcome
 	(*Server)(nil),        // 1: raftlease.v1.Server
@@ -971,9 +1245,12 @@ var file_raftlease_v1_peer_proto_goTypes = []any{
 	(*Operation)(nil),     // 6: raftlease.v1.Operation
 	(*Remove)(nil),        // 7: raftlease.v1.Remove
 	(*Yield)(nil),         // 8: raftlease.v1.Yield
-	(*PeerAnswer)(nil),    // 9: raftlease.v1.PeerAnswer
-	(*ErrorDetail)(nil),   // 10: raftlease.v1.ErrorDetail
-	(*Lease)(nil),         // 11: raftlease.v1.Lease
+	(*Picture)(nil),       // 9: raftlease.v1.Picture
+	(*PeerAnswer)(nil),    // 10: raftlease.v1.PeerAnswer
+	(*Standing)(nil),      // 11: raftlease.v1.Standing
+	(*ErrorDetail)(nil),   // 12: raftlease.v1.ErrorDetail
+	(*Lease)(nil),         // 13: raftlease.v1.Lease
+	(*Waiting)(nil),       // 14: raftlease.v1.Waiting
 }
 var file_raftlease_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: raftlease.v1.HelloRequest.from:type_name -> raftlease.v1.Server
@@ -983,16 +1260,19 @@ var file_raftlease_v1_peer_proto_depIdxs = []int32{
 	6,  // 4: raftlease.v1.PeerCall.operation:type_name -> raftlease.v1.Operation
 	7,  // 5: raftlease.v1.PeerCall.remove:type_name -> raftlease.v1.Remove
 	8,  // 6: raftlease.v1.PeerCall.yield:type_name -> raftlease.v1.Yield
-	0,  // 7: raftlease.v1.PeerAnswer.outcome:type_name -> raftlease.v1.Outcome
-	10, // 8: raftlease.v1.PeerAnswer.error:type_name -> raftlease.v1.ErrorDetail
-	11, // 9: raftlease.v1.PeerAnswer.leases:type_name -> raftlease.v1.Lease
-	2,  // 10: raftlease.v1.PeerService.Hello:input_type -> raftlease.v1.HelloRequest
-	3,  // 11: raftlease.v1.PeerService.Hello:output_type -> raftlease.v1.HelloResponse
-	11, // [11:12] is the sub-list for method output_type
-	10, // [10:11] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	9,  // 7: raftlease.v1.PeerCall.picture:type_name -> raftlease.v1.Picture
+	0,  // 8: raftlease.v1.PeerAnswer.outcome:type_name -> raftlease.v1.Outcome
+	12, // 9: raftlease.v1.PeerAnswer.error:type_name -> raftlease.v1.ErrorDetail
+	13, // 10: raftlease.v1.PeerAnswer.leases:type_name -> raftlease.v1.Lease
+	14, // 11: raftlease.v1.PeerAnswer.waiting:type_name -> raftlease.v1.Waiting
+	11, // 12: raftlease.v1.PeerAnswer.standings:type_name -> raftlease.v1.Standing
+	2,  // 13: raftlease.v1.PeerService.Hello:input_type -> raftlease.v1.HelloRequest
+	3,  // 14: raftlease.v1.PeerService.Hello:output_type -> raftlease.v1.HelloResponse
+	14, // [14:15] is the sub-list for method output_type
+	13, // [13:14] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_peer_proto_init() }
@@ -1006,6 +1286,7 @@ func file_raftlease_v1_peer_proto_init() {
 		(*PeerCall_Operation)(nil),
 		(*PeerCall_Remove)(nil),
 		(*PeerCall_Yield)(nil),
+		(*PeerCall_Picture)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1013,7 +1294,7 @@ func file_raftlease_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_peer_proto_rawDesc), len(file_raftlease_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,8 @@ const (
 const (
 	// ClusterServiceStatusProcedure is the fully-qualified name of the ClusterService's Status RPC.
 	ClusterServiceStatusProcedure = "/raftlease.v1.ClusterService/Status"
+	// ClusterServiceFollowProcedure is the fully-qualified name of the ClusterService's Follow RPC.
+	ClusterServiceFollowProcedure = "/raftlease.v1.ClusterService/Follow"
 	// ClusterServiceRemoveMemberProcedure is the fully-qualified name of the ClusterService's
 	// RemoveMember RPC.
 	ClusterServiceRemoveMemberProcedure = "/raftlease.v1.ClusterService/RemoveMember"
@@ -44,15 +46,21 @@ const (
 	ClusterServiceBreakProcedure = "/raftlease.v1.ClusterService/Break"
 	// ClusterServiceHandoverProcedure is the fully-qualified name of the ClusterService's Handover RPC.
 	ClusterServiceHandoverProcedure = "/raftlease.v1.ClusterService/Handover"
+	// ClusterServiceSnapshotProcedure is the fully-qualified name of the ClusterService's Snapshot RPC.
+	ClusterServiceSnapshotProcedure = "/raftlease.v1.ClusterService/Snapshot"
 )
 
 // ClusterServiceClient is a client for the raftlease.v1.ClusterService service.
 type ClusterServiceClient interface {
 	Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error)
+	// Follow answers when members have come, gone or moved, when the asked one ends, or after
+	// half a minute.
+	Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error)
 	RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error)
 	Transfer(context.Context, *raftleasev1.TransferRequest) (*raftleasev1.TransferResponse, error)
 	Break(context.Context, *raftleasev1.BreakRequest) (*raftleasev1.BreakResponse, error)
 	Handover(context.Context, *raftleasev1.HandoverRequest) (*raftleasev1.HandoverResponse, error)
+	Snapshot(context.Context, *raftleasev1.SnapshotRequest) (*connect.ServerStreamForClient[raftleasev1.SnapshotResponse], error)
 }
 
 // NewClusterServiceClient constructs a client for the raftlease.v1.ClusterService service. By
@@ -70,6 +78,12 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ClusterServiceStatusProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("Status")),
+			connect.WithClientOptions(opts...),
+		),
+		follow: connect.NewClient[raftleasev1.FollowRequest, raftleasev1.FollowResponse](
+			httpClient,
+			baseURL+ClusterServiceFollowProcedure,
+			connect.WithSchema(clusterServiceMethods.ByName("Follow")),
 			connect.WithClientOptions(opts...),
 		),
 		removeMember: connect.NewClient[raftleasev1.RemoveMemberRequest, raftleasev1.RemoveMemberResponse](
@@ -96,21 +110,38 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(clusterServiceMethods.ByName("Handover")),
 			connect.WithClientOptions(opts...),
 		),
+		snapshot: connect.NewClient[raftleasev1.SnapshotRequest, raftleasev1.SnapshotResponse](
+			httpClient,
+			baseURL+ClusterServiceSnapshotProcedure,
+			connect.WithSchema(clusterServiceMethods.ByName("Snapshot")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // clusterServiceClient implements ClusterServiceClient.
 type clusterServiceClient struct {
 	status       *connect.Client[raftleasev1.StatusRequest, raftleasev1.StatusResponse]
+	follow       *connect.Client[raftleasev1.FollowRequest, raftleasev1.FollowResponse]
 	removeMember *connect.Client[raftleasev1.RemoveMemberRequest, raftleasev1.RemoveMemberResponse]
 	transfer     *connect.Client[raftleasev1.TransferRequest, raftleasev1.TransferResponse]
 	_break       *connect.Client[raftleasev1.BreakRequest, raftleasev1.BreakResponse]
 	handover     *connect.Client[raftleasev1.HandoverRequest, raftleasev1.HandoverResponse]
+	snapshot     *connect.Client[raftleasev1.SnapshotRequest, raftleasev1.SnapshotResponse]
 }
 
 // Status calls raftlease.v1.ClusterService.Status.
 func (c *clusterServiceClient) Status(ctx context.Context, req *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error) {
 	response, err := c.status.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// Follow calls raftlease.v1.ClusterService.Follow.
+func (c *clusterServiceClient) Follow(ctx context.Context, req *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error) {
+	response, err := c.follow.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -153,13 +184,22 @@ func (c *clusterServiceClient) Handover(ctx context.Context, req *raftleasev1.Ha
 	return nil, err
 }
 
+// Snapshot calls raftlease.v1.ClusterService.Snapshot.
+func (c *clusterServiceClient) Snapshot(ctx context.Context, req *raftleasev1.SnapshotRequest) (*connect.ServerStreamForClient[raftleasev1.SnapshotResponse], error) {
+	return c.snapshot.CallServerStream(ctx, connect.NewRequest(req))
+}
+
 // ClusterServiceHandler is an implementation of the raftlease.v1.ClusterService service.
 type ClusterServiceHandler interface {
 	Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error)
+	// Follow answers when members have come, gone or moved, when the asked one ends, or after
+	// half a minute.
+	Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error)
 	RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error)
 	Transfer(context.Context, *raftleasev1.TransferRequest) (*raftleasev1.TransferResponse, error)
 	Break(context.Context, *raftleasev1.BreakRequest) (*raftleasev1.BreakResponse, error)
 	Handover(context.Context, *raftleasev1.HandoverRequest) (*raftleasev1.HandoverResponse, error)
+	Snapshot(context.Context, *raftleasev1.SnapshotRequest, *connect.ServerStream[raftleasev1.SnapshotResponse]) error
 }
 
 // NewClusterServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -173,6 +213,12 @@ func NewClusterServiceHandler(svc ClusterServiceHandler, opts ...connect.Handler
 		ClusterServiceStatusProcedure,
 		svc.Status,
 		connect.WithSchema(clusterServiceMethods.ByName("Status")),
+		connect.WithHandlerOptions(opts...),
+	)
+	clusterServiceFollowHandler := connect.NewUnaryHandlerSimple(
+		ClusterServiceFollowProcedure,
+		svc.Follow,
+		connect.WithSchema(clusterServiceMethods.ByName("Follow")),
 		connect.WithHandlerOptions(opts...),
 	)
 	clusterServiceRemoveMemberHandler := connect.NewUnaryHandlerSimple(
@@ -199,10 +245,18 @@ func NewClusterServiceHandler(svc ClusterServiceHandler, opts ...connect.Handler
 		connect.WithSchema(clusterServiceMethods.ByName("Handover")),
 		connect.WithHandlerOptions(opts...),
 	)
+	clusterServiceSnapshotHandler := connect.NewServerStreamHandlerSimple(
+		ClusterServiceSnapshotProcedure,
+		svc.Snapshot,
+		connect.WithSchema(clusterServiceMethods.ByName("Snapshot")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/raftlease.v1.ClusterService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ClusterServiceStatusProcedure:
 			clusterServiceStatusHandler.ServeHTTP(w, r)
+		case ClusterServiceFollowProcedure:
+			clusterServiceFollowHandler.ServeHTTP(w, r)
 		case ClusterServiceRemoveMemberProcedure:
 			clusterServiceRemoveMemberHandler.ServeHTTP(w, r)
 		case ClusterServiceTransferProcedure:
@@ -211,6 +265,8 @@ func NewClusterServiceHandler(svc ClusterServiceHandler, opts ...connect.Handler
 			clusterServiceBreakHandler.ServeHTTP(w, r)
 		case ClusterServiceHandoverProcedure:
 			clusterServiceHandoverHandler.ServeHTTP(w, r)
+		case ClusterServiceSnapshotProcedure:
+			clusterServiceSnapshotHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -222,6 +278,10 @@ type UnimplementedClusterServiceHandler struct{}
 
 func (UnimplementedClusterServiceHandler) Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.ClusterService.Status is not implemented"))
+}
+
+func (UnimplementedClusterServiceHandler) Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.ClusterService.Follow is not implemented"))
 }
 
 func (UnimplementedClusterServiceHandler) RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error) {
@@ -238,4 +298,8 @@ func (UnimplementedClusterServiceHandler) Break(context.Context, *raftleasev1.Br
 
 func (UnimplementedClusterServiceHandler) Handover(context.Context, *raftleasev1.HandoverRequest) (*raftleasev1.HandoverResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.ClusterService.Handover is not implemented"))
+}
+
+func (UnimplementedClusterServiceHandler) Snapshot(context.Context, *raftleasev1.SnapshotRequest, *connect.ServerStream[raftleasev1.SnapshotResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.ClusterService.Snapshot is not implemented"))
 }

@@ -35,6 +35,8 @@ const (
 const (
 	// LeaseServiceAcquireProcedure is the fully-qualified name of the LeaseService's Acquire RPC.
 	LeaseServiceAcquireProcedure = "/raftlease.v1.LeaseService/Acquire"
+	// LeaseServiceAcquireAllProcedure is the fully-qualified name of the LeaseService's AcquireAll RPC.
+	LeaseServiceAcquireAllProcedure = "/raftlease.v1.LeaseService/AcquireAll"
 	// LeaseServiceRenewProcedure is the fully-qualified name of the LeaseService's Renew RPC.
 	LeaseServiceRenewProcedure = "/raftlease.v1.LeaseService/Renew"
 	// LeaseServiceRenewManyProcedure is the fully-qualified name of the LeaseService's RenewMany RPC.
@@ -45,6 +47,10 @@ const (
 	LeaseServiceGetProcedure = "/raftlease.v1.LeaseService/Get"
 	// LeaseServiceListProcedure is the fully-qualified name of the LeaseService's List RPC.
 	LeaseServiceListProcedure = "/raftlease.v1.LeaseService/List"
+	// LeaseServiceWaitersProcedure is the fully-qualified name of the LeaseService's Waiters RPC.
+	LeaseServiceWaitersProcedure = "/raftlease.v1.LeaseService/Waiters"
+	// LeaseServiceHistoryProcedure is the fully-qualified name of the LeaseService's History RPC.
+	LeaseServiceHistoryProcedure = "/raftlease.v1.LeaseService/History"
 	// LeaseServiceWatchProcedure is the fully-qualified name of the LeaseService's Watch RPC.
 	LeaseServiceWatchProcedure = "/raftlease.v1.LeaseService/Watch"
 	// LeaseServicePutProcedure is the fully-qualified name of the LeaseService's Put RPC.
@@ -54,12 +60,18 @@ const (
 // LeaseServiceClient is a client for the raftlease.v1.LeaseService service.
 type LeaseServiceClient interface {
 	Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error)
+	// AcquireAll acquires up to 64 leases in one step, or none. It does not wait.
+	AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error)
 	Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error)
 	// RenewMany renews up to 512 leases in one message, each as Renew does.
 	RenewMany(context.Context, *raftleasev1.RenewManyRequest) (*raftleasev1.RenewManyResponse, error)
 	Release(context.Context, *raftleasev1.ReleaseRequest) (*raftleasev1.ReleaseResponse, error)
 	Get(context.Context, *raftleasev1.GetRequest) (*raftleasev1.GetResponse, error)
 	List(context.Context, *raftleasev1.ListRequest) (*raftleasev1.ListResponse, error)
+	// Waiters tells who waits for a lease.
+	Waiters(context.Context, *raftleasev1.WaitersRequest) (*raftleasev1.WaitersResponse, error)
+	// History tells who had leases, in the order in which they got them.
+	History(context.Context, *raftleasev1.HistoryRequest) (*raftleasev1.HistoryResponse, error)
 	Watch(context.Context, *raftleasev1.WatchRequest) (*connect.ServerStreamForClient[raftleasev1.WatchResponse], error)
 	Put(context.Context, *raftleasev1.PutRequest) (*raftleasev1.PutResponse, error)
 }
@@ -79,6 +91,12 @@ func NewLeaseServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			httpClient,
 			baseURL+LeaseServiceAcquireProcedure,
 			connect.WithSchema(leaseServiceMethods.ByName("Acquire")),
+			connect.WithClientOptions(opts...),
+		),
+		acquireAll: connect.NewClient[raftleasev1.AcquireAllRequest, raftleasev1.AcquireAllResponse](
+			httpClient,
+			baseURL+LeaseServiceAcquireAllProcedure,
+			connect.WithSchema(leaseServiceMethods.ByName("AcquireAll")),
 			connect.WithClientOptions(opts...),
 		),
 		renew: connect.NewClient[raftleasev1.RenewRequest, raftleasev1.RenewResponse](
@@ -111,6 +129,18 @@ func NewLeaseServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithSchema(leaseServiceMethods.ByName("List")),
 			connect.WithClientOptions(opts...),
 		),
+		waiters: connect.NewClient[raftleasev1.WaitersRequest, raftleasev1.WaitersResponse](
+			httpClient,
+			baseURL+LeaseServiceWaitersProcedure,
+			connect.WithSchema(leaseServiceMethods.ByName("Waiters")),
+			connect.WithClientOptions(opts...),
+		),
+		history: connect.NewClient[raftleasev1.HistoryRequest, raftleasev1.HistoryResponse](
+			httpClient,
+			baseURL+LeaseServiceHistoryProcedure,
+			connect.WithSchema(leaseServiceMethods.ByName("History")),
+			connect.WithClientOptions(opts...),
+		),
 		watch: connect.NewClient[raftleasev1.WatchRequest, raftleasev1.WatchResponse](
 			httpClient,
 			baseURL+LeaseServiceWatchProcedure,
@@ -128,19 +158,31 @@ func NewLeaseServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // leaseServiceClient implements LeaseServiceClient.
 type leaseServiceClient struct {
-	acquire   *connect.Client[raftleasev1.AcquireRequest, raftleasev1.AcquireResponse]
-	renew     *connect.Client[raftleasev1.RenewRequest, raftleasev1.RenewResponse]
-	renewMany *connect.Client[raftleasev1.RenewManyRequest, raftleasev1.RenewManyResponse]
-	release   *connect.Client[raftleasev1.ReleaseRequest, raftleasev1.ReleaseResponse]
-	get       *connect.Client[raftleasev1.GetRequest, raftleasev1.GetResponse]
-	list      *connect.Client[raftleasev1.ListRequest, raftleasev1.ListResponse]
-	watch     *connect.Client[raftleasev1.WatchRequest, raftleasev1.WatchResponse]
-	put       *connect.Client[raftleasev1.PutRequest, raftleasev1.PutResponse]
+	acquire    *connect.Client[raftleasev1.AcquireRequest, raftleasev1.AcquireResponse]
+	acquireAll *connect.Client[raftleasev1.AcquireAllRequest, raftleasev1.AcquireAllResponse]
+	renew      *connect.Client[raftleasev1.RenewRequest, raftleasev1.RenewResponse]
+	renewMany  *connect.Client[raftleasev1.RenewManyRequest, raftleasev1.RenewManyResponse]
+	release    *connect.Client[raftleasev1.ReleaseRequest, raftleasev1.ReleaseResponse]
+	get        *connect.Client[raftleasev1.GetRequest, raftleasev1.GetResponse]
+	list       *connect.Client[raftleasev1.ListRequest, raftleasev1.ListResponse]
+	waiters    *connect.Client[raftleasev1.WaitersRequest, raftleasev1.WaitersResponse]
+	history    *connect.Client[raftleasev1.HistoryRequest, raftleasev1.HistoryResponse]
+	watch      *connect.Client[raftleasev1.WatchRequest, raftleasev1.WatchResponse]
+	put        *connect.Client[raftleasev1.PutRequest, raftleasev1.PutResponse]
 }
 
 // Acquire calls raftlease.v1.LeaseService.Acquire.
 func (c *leaseServiceClient) Acquire(ctx context.Context, req *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error) {
 	response, err := c.acquire.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// AcquireAll calls raftlease.v1.LeaseService.AcquireAll.
+func (c *leaseServiceClient) AcquireAll(ctx context.Context, req *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error) {
+	response, err := c.acquireAll.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -192,6 +234,24 @@ func (c *leaseServiceClient) List(ctx context.Context, req *raftleasev1.ListRequ
 	return nil, err
 }
 
+// Waiters calls raftlease.v1.LeaseService.Waiters.
+func (c *leaseServiceClient) Waiters(ctx context.Context, req *raftleasev1.WaitersRequest) (*raftleasev1.WaitersResponse, error) {
+	response, err := c.waiters.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// History calls raftlease.v1.LeaseService.History.
+func (c *leaseServiceClient) History(ctx context.Context, req *raftleasev1.HistoryRequest) (*raftleasev1.HistoryResponse, error) {
+	response, err := c.history.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // Watch calls raftlease.v1.LeaseService.Watch.
 func (c *leaseServiceClient) Watch(ctx context.Context, req *raftleasev1.WatchRequest) (*connect.ServerStreamForClient[raftleasev1.WatchResponse], error) {
 	return c.watch.CallServerStream(ctx, connect.NewRequest(req))
@@ -209,12 +269,18 @@ func (c *leaseServiceClient) Put(ctx context.Context, req *raftleasev1.PutReques
 // LeaseServiceHandler is an implementation of the raftlease.v1.LeaseService service.
 type LeaseServiceHandler interface {
 	Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error)
+	// AcquireAll acquires up to 64 leases in one step, or none. It does not wait.
+	AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error)
 	Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error)
 	// RenewMany renews up to 512 leases in one message, each as Renew does.
 	RenewMany(context.Context, *raftleasev1.RenewManyRequest) (*raftleasev1.RenewManyResponse, error)
 	Release(context.Context, *raftleasev1.ReleaseRequest) (*raftleasev1.ReleaseResponse, error)
 	Get(context.Context, *raftleasev1.GetRequest) (*raftleasev1.GetResponse, error)
 	List(context.Context, *raftleasev1.ListRequest) (*raftleasev1.ListResponse, error)
+	// Waiters tells who waits for a lease.
+	Waiters(context.Context, *raftleasev1.WaitersRequest) (*raftleasev1.WaitersResponse, error)
+	// History tells who had leases, in the order in which they got them.
+	History(context.Context, *raftleasev1.HistoryRequest) (*raftleasev1.HistoryResponse, error)
 	Watch(context.Context, *raftleasev1.WatchRequest, *connect.ServerStream[raftleasev1.WatchResponse]) error
 	Put(context.Context, *raftleasev1.PutRequest) (*raftleasev1.PutResponse, error)
 }
@@ -230,6 +296,12 @@ func NewLeaseServiceHandler(svc LeaseServiceHandler, opts ...connect.HandlerOpti
 		LeaseServiceAcquireProcedure,
 		svc.Acquire,
 		connect.WithSchema(leaseServiceMethods.ByName("Acquire")),
+		connect.WithHandlerOptions(opts...),
+	)
+	leaseServiceAcquireAllHandler := connect.NewUnaryHandlerSimple(
+		LeaseServiceAcquireAllProcedure,
+		svc.AcquireAll,
+		connect.WithSchema(leaseServiceMethods.ByName("AcquireAll")),
 		connect.WithHandlerOptions(opts...),
 	)
 	leaseServiceRenewHandler := connect.NewUnaryHandlerSimple(
@@ -262,6 +334,18 @@ func NewLeaseServiceHandler(svc LeaseServiceHandler, opts ...connect.HandlerOpti
 		connect.WithSchema(leaseServiceMethods.ByName("List")),
 		connect.WithHandlerOptions(opts...),
 	)
+	leaseServiceWaitersHandler := connect.NewUnaryHandlerSimple(
+		LeaseServiceWaitersProcedure,
+		svc.Waiters,
+		connect.WithSchema(leaseServiceMethods.ByName("Waiters")),
+		connect.WithHandlerOptions(opts...),
+	)
+	leaseServiceHistoryHandler := connect.NewUnaryHandlerSimple(
+		LeaseServiceHistoryProcedure,
+		svc.History,
+		connect.WithSchema(leaseServiceMethods.ByName("History")),
+		connect.WithHandlerOptions(opts...),
+	)
 	leaseServiceWatchHandler := connect.NewServerStreamHandlerSimple(
 		LeaseServiceWatchProcedure,
 		svc.Watch,
@@ -278,6 +362,8 @@ func NewLeaseServiceHandler(svc LeaseServiceHandler, opts ...connect.HandlerOpti
 		switch r.URL.Path {
 		case LeaseServiceAcquireProcedure:
 			leaseServiceAcquireHandler.ServeHTTP(w, r)
+		case LeaseServiceAcquireAllProcedure:
+			leaseServiceAcquireAllHandler.ServeHTTP(w, r)
 		case LeaseServiceRenewProcedure:
 			leaseServiceRenewHandler.ServeHTTP(w, r)
 		case LeaseServiceRenewManyProcedure:
@@ -288,6 +374,10 @@ func NewLeaseServiceHandler(svc LeaseServiceHandler, opts ...connect.HandlerOpti
 			leaseServiceGetHandler.ServeHTTP(w, r)
 		case LeaseServiceListProcedure:
 			leaseServiceListHandler.ServeHTTP(w, r)
+		case LeaseServiceWaitersProcedure:
+			leaseServiceWaitersHandler.ServeHTTP(w, r)
+		case LeaseServiceHistoryProcedure:
+			leaseServiceHistoryHandler.ServeHTTP(w, r)
 		case LeaseServiceWatchProcedure:
 			leaseServiceWatchHandler.ServeHTTP(w, r)
 		case LeaseServicePutProcedure:
@@ -303,6 +393,10 @@ type UnimplementedLeaseServiceHandler struct{}
 
 func (UnimplementedLeaseServiceHandler) Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.Acquire is not implemented"))
+}
+
+func (UnimplementedLeaseServiceHandler) AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.AcquireAll is not implemented"))
 }
 
 func (UnimplementedLeaseServiceHandler) Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error) {
@@ -323,6 +417,14 @@ func (UnimplementedLeaseServiceHandler) Get(context.Context, *raftleasev1.GetReq
 
 func (UnimplementedLeaseServiceHandler) List(context.Context, *raftleasev1.ListRequest) (*raftleasev1.ListResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.List is not implemented"))
+}
+
+func (UnimplementedLeaseServiceHandler) Waiters(context.Context, *raftleasev1.WaitersRequest) (*raftleasev1.WaitersResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.Waiters is not implemented"))
+}
+
+func (UnimplementedLeaseServiceHandler) History(context.Context, *raftleasev1.HistoryRequest) (*raftleasev1.HistoryResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.History is not implemented"))
 }
 
 func (UnimplementedLeaseServiceHandler) Watch(context.Context, *raftleasev1.WatchRequest, *connect.ServerStream[raftleasev1.WatchResponse]) error {

@@ -1,0 +1,45 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/raftlease/raftlease/lease"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+// SaveSnapshot writes a backup of the cluster to w, with everything that was acknowledged
+// before the call, for raftlease.RestoreSnapshot. The cluster goes on meanwhile. A backup is
+// complete only if the error is nil: after ErrUnavailable begin with an empty w.
+func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
+	v := call{what: "save snapshot", reads: true, waits: true}
+	var broken error // when a part was written: another member would begin at the front
+	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
+		ctx, cancel := context.WithCancel(ctx)
+		stream, err := m.cluster.Snapshot(ctx, &pb.SnapshotRequest{})
+		if err != nil {
+			cancel()
+			return err
+		}
+		defer stream.Close()
+		defer cancel() // first, so that Close does not read the rest
+		begun := false
+		for stream.Receive() {
+			begun = true
+			if _, err := w.Write(stream.Msg().GetData()); err != nil {
+				broken = fmt.Errorf("%s: %w", v.what, err)
+				return nil
+			}
+		}
+		if err = stream.Err(); err != nil && begun {
+			broken = fmt.Errorf("%s: %w: member %q has sent a part of it: %v", v.what, lease.ErrUnavailable, m.addr, err)
+			return nil
+		}
+		return err
+	})
+	if err == nil {
+		err = broken
+	}
+	return err
+}

@@ -1,0 +1,39 @@
+/** What a member says of an error. Times are in milliseconds. */
+export interface Detail {
+  code?: string; // held, lost, invalid, not_found, unavailable, closed, denied, unknown_outcome
+  name?: string;
+  owner?: string; // held: the holder. lost: the owner of the lost grant
+  token?: number; // of that owner
+  remaining?: number; // held: until the store may grant the name to another
+  reason?: string; // lost: expired, taken, released, broken, gone
+  newOwner?: string; // lost: who holds the name now, where known
+  newToken?: number;
+  faults?: Fault[]; // invalid, denied, or full
+}
+
+export interface Fault {
+  field: string;
+  value: string;
+  allowed: string;
+}
+
+/** One of the three below. */
+export abstract class LeaseError extends Error {
+  constructor(message: string, readonly detail: Detail) {
+    super(message);
+    this.name = new.target.name;
+  }
+
+  get code(): string | undefined {
+    return this.detail.code;
+  }
+}
+
+/** The cluster said no: held, lost, not_found or invalid. */
+export class RefusedError extends LeaseError {}
+
+/** Nothing was done. */
+export class NotDoneError extends LeaseError {}
+
+/** Nobody knows whether it was done. Repeat the call. */
+export class PerhapsDoneError extends LeaseError {}

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+const someRules = "# client may leases\nbilling hold billing\nreports read billing\n"
+
+func TestCommand_AuthCheck(t *testing.T) {
+	env := map[string]string{"RAFTLEASE_RULES": keep(t, "rules", someRules, 0o600)}
+	for _, c := range []struct {
+		args string
+		code int
+		says string
+	}{
+		{"billing/eu --as billing", exitDone, `client "billing" may hold "billing/eu": line 2 lets it hold "billing" and all below it`},
+		{"billings --as billing", exitDenied, "no line covers this name"},
+		{"billing --as reports", exitDenied, "line 3 lets it read that, and no line lets it do more"},
+		{"billing --as reports --to read", exitDone, "line 3"},
+		{"billing", exitDenied, "a client without a name may not hold"},
+	} {
+		r := command(t, env, append([]string{"auth", "check"}, strings.Fields(c.args)...)...).want(t, c.code)
+		if !strings.Contains(r.out, c.says) || strings.Count(r.out, "\n") != 1 || r.err != "" {
+			t.Errorf("%s: got %q, %q, want a sentence with %q", c.args, r.out, r.err, c.says)
+		}
+	}
+	if got := command(t, env, "auth", "check", "x", "--as", "billing", "-o", "json").want(t, exitDenied).json(t); got["allowed"] != false || got["why"] == "" {
+		t.Errorf("as JSON: %v", got)
+	}
+	command(t, env, "auth", "check", "x", "--as", "Billing").want(t, exitUsage, "--as is", "lower-case")
+	command(t, env, "auth", "check", "x", "--to", "write").want(t, exitUsage, "--to is", "hold or read")
+	command(t, nil, "auth", "check", "x").want(t, exitUsage, "--rules")
+	command(t, nil, "auth", "check", "x", "--rules", keep(t, "rules", "billing holds x", 0o600)).want(t, exitUsage, "line 1: right is")
+}
+
+// A node as a process: it holds clients to its rules, and takes over others while it runs.
+func TestCommand_Rules(t *testing.T) {
+	t.Parallel()
+	nodes := command(t, nil, "secret").want(t, exitDone).out
+	secret, rules, addr := keep(t, "secret", nodes, 0o600), keep(t, "rules", someRules, 0o600), loopback.Addr(t)
+	page := loopback.Addr(t)
+	cmd := start(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
+		"--secret-file", secret, "--rules", rules, "--http", page)
+	var logs strings.Builder
+	cmd.Stderr = &logs
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		_ = cmd.Process.Signal(os.Interrupt)
+		if err := cmd.Wait(); err != nil || !strings.Contains(logs.String(), "access rules stay as they were") || t.Failed() {
+			t.Errorf("node: %v\n%s", err, logs.String())
+		}
+	}()
+	as := func(args ...string) map[string]string {
+		made := command(t, nil, append([]string{"secret", "--secret-file", secret}, args...)...).want(t, exitDone).out
+		return map[string]string{"RAFTLEASE_ADDR": addr, secretVariable: made}
+	}
+	billing, reports, operator := as("--client", "billing"), as("--client", "reports"), as("--operator")
+	token := command(t, billing, "--timeout", "30s", "acquire", "billing/eu", "--owner", "x", "-o", "json").want(t, exitDone).json(t)["token"]
+	command(t, billing, "acquire", "reports", "--owner", "x").want(t, exitDenied,
+		`not allowed: caller is client "billing", want one that an access rule lets hold "reports"`, "auth check")
+	command(t, operator, "acquire", "reports", "--owner", "x").want(t, exitDone)
+	command(t, reports, "release", "billing/eu", "--owner", "x", "--token", fmt.Sprintf("%.0f", token)).want(t, exitDenied)
+	if out := command(t, reports, "ls").want(t, exitDone).out; !strings.Contains(out, "billing/eu") || strings.Contains(out, "reports") {
+		t.Errorf("client reports sees\n%s", out)
+	}
+
+	status := func(says string) {
+		t.Helper()
+		for began := time.Now(); !strings.Contains(command(t, operator, "cluster", "status").out, says); {
+			if time.Since(began) > patience {
+				t.Fatalf("the status does not say %q", says)
+			}
+			<-time.After(50 * time.Millisecond)
+		}
+	}
+	if err := os.WriteFile(rules, []byte("reports holds reports"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	status("a keeps its earlier access rules: " + rules + ": line 1: right is")
+	command(t, billing, "get", "billing/eu").want(t, exitDone)
+	if err := os.WriteFile(rules, []byte("reports hold reports"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for began := time.Now(); command(t, billing, "get", "billing/eu").code != exitDenied; {
+		if time.Since(began) > patience {
+			t.Fatal("the new rules do not count")
+		}
+		<-time.After(50 * time.Millisecond)
+	}
+	if res, err := http.Get("http://" + page + "/"); err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
+		t.Errorf("the page on its own host: %v, %v", res, err)
+	}
+}
+
+// Who looks from another host proves no name. Probes say nothing of leases.
+func TestNode_PageWithRules(t *testing.T) {
+	h := hereOnly(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	for _, c := range []struct {
+		from, host string
+		code       int
+	}{
+		{"127.0.0.1:5", "127.0.0.1:7480", http.StatusNoContent},
+		{"127.0.0.1:5", "localhost", http.StatusNoContent},
+		{"[::1]:5", "[::1]:7480", http.StatusNoContent},
+		{"10.0.0.7:5", "127.0.0.1:7480", http.StatusForbidden},
+		{"", "localhost", http.StatusForbidden},
+		{"127.0.0.1:5", "web.example:7480", http.StatusForbidden}, // whose owner made it lead here
+		{"127.0.0.1:5", "web.example", http.StatusForbidden},
+	} {
+		r := httptest.NewRequest("GET", "/", nil)
+		r.RemoteAddr, r.Host = c.from, c.host
+		said := httptest.NewRecorder()
+		if h.ServeHTTP(said, r); said.Code != c.code {
+			t.Errorf("from %q to %q: got %d, want %d", c.from, c.host, said.Code, c.code)
+		}
+	}
+}
+
+func TestStatus_DifferentRules(t *testing.T) {
+	member := func(id, rules string) seen {
+		return seen{client.Member{ID: id}, answer{Status: &client.Status{Rules: rules}}}
+	}
+	if got := rulesOf([]seen{member("a", "1f"), member("b", "1f"), {Member: client.Member{ID: "c"}}}); got != "" {
+		t.Errorf("the same rules: %s", got)
+	}
+	want := "the members have different access rules, give all the same file (c: none; a, b: 1f)\n"
+	if got := rulesOf([]seen{member("a", "1f"), member("b", "1f"), member("c", "")}); got != want {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/lease"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+func (c *cli) historyCommand() *cobra.Command {
+	var since time.Duration
+	cmd := &cobra.Command{
+		Use:   "history [NAME]",
+		Short: "Show who had a lease, from when to when, and why that ended",
+		Long: `Shows who had the lease NAME, or any lease, in the order in which they got it: with which
+token, from when to when, how it ended, and for how long the owner had stood in line. "raftlease
+waiters" shows who waits now.
+
+Remembered are the latest 4096 grants that have ended, at most 64 of one lease. All members know
+them, also those that start again or are new, and answer without a majority, too.
+
+The order is certain. The times are by the clocks of the nodes that led then: as JSON in
+milliseconds since 1970. Where these clocks differ, a lease may seem to end before it began.`,
+		Example: `  raftlease history nightly-report
+  raftlease history --since 1h
+  raftlease history -o json | jq '.holdings[] | select(.end == "expired")'`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+			if since < 0 {
+				var f lease.Faults
+				f.Add("since", since, "a time that is not negative, such as 1h")
+				return f.Err()
+			}
+			hs, err := to.History(ctx, optional(args), since)
+			if err != nil {
+				return err
+			}
+			return c.show(&pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, func(w io.Writer) {
+				if len(hs) == 0 {
+					fmt.Fprintln(w, "No such grant is remembered.")
+					return
+				}
+				row(w, "NAME", "OWNER", "TOKEN", "SINCE", "UNTIL", "HELD", "END", "WAITED")
+				for _, h := range hs {
+					row(w, h.Name, h.Owner, h.Token, moment(h.Since), moment(h.Until), heldFor(h), cmp.Or(h.End, "-"), orDash(h.Waited))
+				}
+			})
+		}),
+	}
+	cmd.Flags().DurationVar(&since, "since", 0, "leave out what ended longer ago; 0 for all that is remembered")
+	return cmd
+}
+
+func moment(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.Format(time.DateTime)
+}
+
+// heldFor is how long h lasted, or has lasted. The clocks that say so may differ.
+func heldFor(h lease.Holding) string {
+	switch {
+	case h.Since.IsZero():
+		return "-"
+	case h.Until.IsZero():
+		return short(max(time.Since(h.Since), 0).Truncate(time.Millisecond))
+	}
+	return short(max(h.Until.Sub(h.Since), 0))
+}

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// secretVariable has a secret where --secret-file names none. There is no flag for it:
+// everybody on a machine can see the arguments of a process.
+const secretVariable = "RAFTLEASE_SECRET"
+
+// proof says how this process and a cluster prove to each other who they are.
+type proof struct {
+	secretFile          string
+	inUse               string // the secret that was read last for a store or a node
+	insecure            bool
+	name, cert, key, ca string // of TLS
+}
+
+func (p *proof) flags(flags *pflag.FlagSet) {
+	flags.StringVar(&p.secretFile, "secret-file", "", "a file with the secret of the cluster, read again when it changes; or set "+secretVariable)
+	flags.BoolVar(&p.insecure, "insecure", false, "allow addresses that are not loopback without a secret, in plain text")
+	flags.StringVar(&p.name, "tls-name", "", "certificates instead of a secret: the DNS `name` in those of all nodes")
+	flags.StringVar(&p.cert, "tls-cert", "", "file with this process's own certificate, in PEM like all of them")
+	flags.StringVar(&p.key, "tls-key", "", "file with its key")
+	flags.StringVar(&p.ca, "tls-ca", "", "file with the authorities that are believed")
+	variable(flags, "secret-file", "insecure", "tls-name", "tls-cert", "tls-key", "tls-ca")
+}
+
+// tls returns the source of certificates, nil without the flags for it.
+func (p *proof) tls() func() (*tls.Config, error) {
+	if p.name+p.cert+p.key+p.ca == "" {
+		return nil
+	}
+	return secure.Files(p.name, p.cert, p.key, p.ca)
+}
+
+// secret returns the secret of this process, "" for none.
+func (c *cli) secret() (text string, err error) {
+	c.inUse, err = c.readSecret()
+	return c.inUse, err
+}
+
+func (c *cli) readSecret() (string, error) {
+	if c.secretFile == "" {
+		text, set := c.env(secretVariable)
+		text = strings.TrimSpace(text)
+		if set && text == "" && c.insecure && c.tls() == nil {
+			return "", usageError{errors.New("variable " + secretVariable + " is empty, and --insecure would go on in plain text: " +
+				"give it the secret, or unset it if there is to be none")}
+		}
+		return text, nil
+	}
+	text, err := secure.ReadPrivate(c.secretFile)
+	if err != nil {
+		return "", usageError{fmt.Errorf("--secret-file: %w", err)}
+	}
+	if strings.TrimSpace(string(text)) == "" { // which must not count as none
+		return "", usageError{errors.New("--secret-file: " + c.secretFile + " has no secret")}
+	}
+	return strings.TrimSpace(string(text)), nil
+}
+
+// secretPause is the time between two looks at the file of the secret.
+const secretPause = 2 * time.Second
+
+// follow gives set the secret each time that its file has changed, until ctx ends. One
+// that set does not take changes nothing.
+func (c *cli) follow(ctx context.Context, last string, set func(string) error) {
+	if s, err := os.Stat(c.secretFile); err != nil || !s.Mode().IsRegular() {
+		return // no file, or a pipe, which is read once
+	}
+	told := ""
+	tick := time.NewTicker(secretPause)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		text, err := c.readSecret()
+		if err == nil && text != last {
+			if err = set(text); err == nil {
+				last = text
+			}
+		}
+		if err == nil {
+			told = ""
+		} else if err.Error() != told {
+			told = err.Error()
+			fmt.Fprintln(c.err, "raftlease: the secret stays as it was:", err)
+		}
+	}
+}
+
+// following is follow in the background. Call the result to end it.
+func (c *cli) following(ctx context.Context, set func(string) error) (end func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done, last := make(chan struct{}), c.inUse
+	go func() {
+		defer close(done)
+		c.follow(ctx, last, set)
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	maxShards = 10000
+
+	// Between two runs of a program; it doubles unless the program ran for long.
+	firstPause, longestPause = time.Second, 16 * time.Second
+	ranForLong               = time.Minute
+)
+
+// shardMark stands for the shard in the arguments of a program.
+const shardMark = "{shard}"
+
+// ofOneProgram are the flags of run that --shards has no use for.
+var ofOneProgram = []string{"owner", "wait", "no-wait", "slots", "once", "at-least", "max", "on-lost", "conflict-exit-code"}
+
+// checkShards finds what is wrong with a command line that has --shards or --count.
+func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
+	if cmd.ArgsLenAtDash() != 0 || len(args) == 0 || o.job.Name == "" {
+		return usageError{errors.New("want --shards NAME --count N, then --, then the program: raftlease run --shards NAME --count N -- CMD [ARG…]")}
+	}
+	for _, flag := range ofOneProgram {
+		if err := oneOf(cmd, "shards", flag); err != nil {
+			return err
+		}
+	}
+	var f lease.Faults
+	if o.shards < 1 || o.shards > maxShards {
+		f.Add("count", o.shards, fmt.Sprintf("1 to %d shards", maxShards))
+	}
+	return f.Err()
+}
+
+// runShards runs argv once for each shard that this replica has, each under the lease of
+// its shard, until a signal ends that.
+func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, to store, o runOptions, keeper *supervise.Keeper, argv []string) error {
+	go func() {
+		for s := range keeper.Signals() {
+			switch s {
+			case os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT:
+				interrupt(fmt.Errorf("%w by signal %v", errInterrupted, s))
+			}
+		}
+		os.Exit(exitFailed) // the command is gone, and the guards kill what is theirs when this process is
+	}()
+	if err := c.reach(ctx, to, o); err != nil {
+		return err
+	}
+	o.job.Events = nil // each shard has a line of its own when it comes and goes
+	shards := lease.Shards{Names: lease.Numbered(o.shards)}
+	return lease.Spread(ctx, to, o.job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
+		say := func(format string, args ...any) {
+			fmt.Fprintf(c.err, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
+		}
+		say("begins with token %d", g.Token)
+		err := again(ctx, func() error {
+			p := &program{
+				argv: ofShard(argv, shard), shard: shard, streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper,
+			}
+			err := p.run(ctx, g)
+			if ctx.Err() == nil {
+				say("%v", cmp.Or(err, error(exitStatus{0})))
+			}
+			return err
+		})
+		if ctx.Err() != nil {
+			say("ended: %s", sayOnce(context.Cause(ctx).Error()))
+		}
+		return err
+	})
+}
+
+// again runs a program until ctx ends. One that ends by itself is begun again after a
+// pause. When it keeps doing so another replica is to have the shard.
+func again(ctx context.Context, run func() error) error {
+	for pause := firstPause; ; pause *= 2 {
+		began := time.Now()
+		err := run()
+		if time.Since(began) > ranForLong {
+			pause = firstPause
+		}
+		if ctx.Err() != nil || pause > longestPause {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// ofShard returns the command line for a shard.
+func ofShard(argv []string, shard string) []string {
+	of := argv[:1:1]
+	for _, arg := range argv[1:] {
+		of = append(of, strings.ReplaceAll(arg, shardMark, shard))
+	}
+	return of
+}

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"testing"
+	"time"
+	_ "time/tzdata" // the machine may have no time zones
+)
+
+// A job that cron starts at the same time of each day, half day or hour has a slot of its own each
+// time, also when the clocks are changed: none is left out as begun before.
+func TestSlot_ClocksAreChanged(t *testing.T) {
+	for _, zone := range []string{"UTC", "Europe/London", "Europe/Berlin", "America/New_York", "Australia/Sydney"} {
+		in, err := time.LoadLocation(zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, period := range []time.Duration{24 * time.Hour, 12 * time.Hour, time.Hour} {
+			var s slot
+			if err := s.Set(period.String()); err != nil {
+				t.Fatal(err)
+			}
+			for hour := range min(24, int(period.Hours())) {
+				var last time.Time
+				for run := range 366 * 24 * time.Hour / period {
+					now := time.Date(2026, 1, 1, hour+int(run)*int(period.Hours()), 0, 1, 0, in)
+					if period == time.Hour { // cron counts hours as they pass
+						now = time.Date(2026, 1, 1, 0, 0, 1, 0, in).Add(run * period)
+					}
+					at := s.at(now)
+					if !at.After(last) {
+						t.Errorf("every %v: the slot at %v is %v, as before", period, now, at)
+					}
+					last = at
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+// A backup while a node serves, and a new cluster with it and with what the node has left.
+func TestCommand_Snapshot(t *testing.T) {
+	dir := t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
+	node, err := raftlease.Open(raftlease.Config{ID: "a", Dir: at("a"), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	g, err := node.Acquire(ctx, "job", "x", defaultTimeout)
+	if err == nil {
+		err = node.Put(ctx, g, []byte("row 7"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := map[string]string{"RAFTLEASE_ADDR": node.Addr(), "RAFTLEASE_OUTPUT": "json"}
+	command(t, env, "snapshot", "save", at("file")).want(t, exitDone)
+	got := command(t, env, "snapshot", "inspect", at("file")).want(t, exitDone).json(t)
+	if got["withData"] != 1.0 || got["leases"] != 1.0 || got["longest"] != 10000.0 || got["node"] != "a" {
+		t.Errorf("inspected %v", got)
+	}
+	whole, err := os.ReadFile(at("file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(at("cut"), whole[:len(whole)-1], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	command(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "cut off")
+	command(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "cut off")
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "known of was 10s")
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "in use by another process")
+	if err := node.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	env["RAFTLEASE_TIMEOUT"] = "1s"
+	command(t, env, "snapshot", "save", at("file")).want(t, exitUnavailable)
+	if now, err := os.ReadFile(at("file")); err != nil || string(now) != string(whole) {
+		t.Errorf("a backup that failed has changed the last one: %v", err)
+	}
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data of 1 name", "nothing was changed")
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitDone)
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "1s").want(t, exitFailed, "belongs to a node")
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "1s").want(t, exitDone)
+	if left, err := filepath.Glob(at("*.new-*")); len(left) > 0 || err != nil {
+		t.Errorf("files are left: %v, %v", left, err)
+	}
+}

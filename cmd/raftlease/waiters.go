@@ -1,0 +1,42 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/wire"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+func (c *cli) waitersCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "waiters NAME",
+		Short: "Show who waits for a lease, and since when",
+		Long: `Shows who waits for the lease NAME, the next one first, and how long the leader has
+known of it: that begins anew when the leader changes. "raftlease handover" lets one of
+them go first.`,
+		Example: `  raftlease waiters nightly-report
+  raftlease waiters nightly-report -o json | jq -r '.waiting[].owner'`,
+		Args: cobra.ExactArgs(1),
+		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+			waiting, err := to.Waiters(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return c.show(&pb.WaitersResponse{Waiting: wire.WaitingMessages(waiting)}, func(w io.Writer) {
+				if len(waiting) == 0 {
+					fmt.Fprintf(w, "Nobody waits for %q.\n", args[0])
+					return
+				}
+				row(w, "OWNER", "WAITED")
+				for _, one := range waiting {
+					row(w, one.Owner, short(one.Waited))
+				}
+			})
+		}),
+	}
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+)
+
+func (c *cli) whyCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "why NAME",
+		Short: "Tell why this owner has a lease, or why nobody has it",
+		Long: `Tells in a few sentences who has the lease NAME, since when, from whom the owner got it, and who
+waits; or why nobody has it: how the last grant ended, or what keeps the cluster from granting
+anything. It asks all members, and needs neither a leader nor a majority.
+
+"raftlease history NAME" shows what was before, and "raftlease cluster status" how the cluster is.`,
+		Example: "  raftlease why nightly-report",
+		Args:    cobra.ExactArgs(1),
+		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+			if err := lease.CheckName(args[0]); err != nil {
+				return err
+			}
+			all := askAll(ctx, to, c.addrs)
+			if len(all.status) == 0 {
+				return fmt.Errorf("%w: no member answers: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(all.errs))...))
+			}
+			k := known{name: args[0], cluster: all.best(), now: time.Now()}
+			if err := k.ask(ctx, to); err != nil {
+				return err
+			}
+			text := k.why()
+			v := map[string]any{"name": k.name, "owner": k.live.Owner, "token": k.live.Token, "why": text}
+			return c.show(v, func(w io.Writer) { fmt.Fprintln(w, text) })
+		}),
+	}
+}
+
+// known is what the cluster tells of one lease.
+type known struct {
+	name    string
+	cluster client.Status
+	live    lease.Record // without an owner when nobody has it, or when there is no leader to ask
+	waiting []lease.Waiting
+	past    []lease.Holding // the latest last
+	now     time.Time
+}
+
+// grants reports whether the cluster can grant anything.
+func (k known) grants() bool {
+	return k.cluster.Leader != "" && k.cluster.Waiting == "" && healthOf(k.cluster).MustStart == 0
+}
+
+func (k *known) ask(ctx context.Context, to *client.Client) (err error) {
+	if k.grants() {
+		if k.live, err = to.Get(ctx, k.name); err != nil && !errors.Is(err, lease.ErrNotFound) {
+			return err
+		}
+		if k.waiting, err = to.Waiters(ctx, k.name); err != nil {
+			return err
+		}
+	}
+	k.past, err = to.History(ctx, k.name, 0)
+	return err
+}
+
+// why is the answer for people.
+func (k known) why() string {
+	switch {
+	case !k.grants():
+		return k.outage()
+	case k.live.Held():
+		return k.held()
+	}
+	return k.free()
+}
+
+// outage says why nothing is granted, and who had the lease when that began.
+func (k known) outage() string {
+	text := fmt.Sprintf("Nobody can get %q now: %s.", k.name, headline(k.cluster))
+	if n := len(k.past); n > 0 && k.past[n-1].End == "" {
+		h := k.past[n-1]
+		text += fmt.Sprintf(" %s got it last%s. It cannot renew it, and stops within the ttl of %v.", line(h.Owner), at("at", h.Since), h.TTL)
+	}
+	return text
+}
+
+func (k known) held() string {
+	h, before := k.latest()
+	text := fmt.Sprintf("%s has %q", line(k.live.Owner), k.name)
+	if !h.Since.IsZero() {
+		text += fmt.Sprintf("%s, for %s", at("since", h.Since), age(max(k.now.Sub(h.Since), 0)))
+	}
+	text += fmt.Sprintf(" (token %d).", k.live.Token)
+	switch {
+	case h.Waited > 0 && before != nil:
+		text += fmt.Sprintf(" It got it after %s in line, when %s.", short(h.Waited), ending(*before))
+	case before != nil:
+		text += fmt.Sprintf(" It was free then, because %s.", ending(*before))
+	}
+	if quiet := k.live.TTL - k.live.Remaining; k.live.Remaining > 0 && quiet > k.live.TTL/2 {
+		text += fmt.Sprintf(" It has not renewed for %s: if it does not, the lease is free in %s.", age(quiet), age(k.live.Remaining))
+	}
+	return text + " " + k.queue()
+}
+
+// queue says who waits.
+func (k known) queue() string {
+	switch len(k.waiting) {
+	case 0:
+		return "Nobody waits for it."
+	case 1:
+		return fmt.Sprintf("%s waits for it.", line(k.waiting[0].Owner))
+	}
+	return fmt.Sprintf("%d wait for it, %s is next.", len(k.waiting), line(k.waiting[0].Owner))
+}
+
+func (k known) free() string {
+	text := fmt.Sprintf("Nobody has %q: ", k.name)
+	for _, l := range k.cluster.Limits {
+		if l.Of == "names" && l.Used >= l.Most && len(k.live.Data) == 0 {
+			return text + fmt.Sprintf("the cluster has %d names, which is the most it may have, and refuses new ones.", l.Used)
+		}
+	}
+	if len(k.waiting) > 0 {
+		return text + fmt.Sprintf("%s is about to get it.", line(k.waiting[0].Owner))
+	}
+	_, last := k.latest()
+	if last == nil {
+		return text + "nobody asks for it, and no grant of it is remembered."
+	}
+	return text + fmt.Sprintf("%s%s, and nobody has asked for it since.", ending(*last), at("at", last.Until))
+}
+
+// latest returns the live grant, without times if it is not in the history, and the one before.
+func (k known) latest() (live lease.Holding, before *lease.Holding) {
+	for i, h := range k.past {
+		if h.Token == k.live.Token {
+			live = h
+		} else if h.End != "" && (k.live.Token == 0 || h.Token < k.live.Token) {
+			before = &k.past[i]
+		}
+	}
+	return live, before
+}
+
+// ending says how a grant ended.
+func ending(h lease.Holding) string {
+	owner := line(h.Owner)
+	switch h.End {
+	case "expired":
+		return owner + " stopped renewing it and it expired"
+	case "broken":
+		return "an operator took it from " + owner
+	case "handed over":
+		return owner + " handed it over, as somebody had asked"
+	}
+	return owner + " released it"
+}
+
+// at is a time by the leader's clock behind a word, or nothing if it is not known.
+func at(word string, t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return " " + word + " " + t.Format(time.DateTime)
+}

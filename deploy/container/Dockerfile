@@ -1,0 +1,17 @@
+# A node, the verbs and "run" in an image without a shell. From the root of the repository:
+#   docker build -f deploy/container/Dockerfile -t raftlease .
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY . .
+RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w" -o /raftlease ./cmd/raftlease && mkdir /data
+
+FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /raftlease /raftlease
+COPY --from=build --chown=65532:65532 /data /data
+USER 65532:65532
+ENV RAFTLEASE_DIR=/data RAFTLEASE_LISTEN=:7400
+VOLUME /data
+EXPOSE 7400
+ENTRYPOINT ["/raftlease"]
+CMD ["node"]

@@ -1,0 +1,41 @@
+# Three nodes on one machine, to try what a cluster does:
+#   docker build -f deploy/container/Dockerfile -t raftlease .
+#   export RAFTLEASE_SECRET="$(docker run --rm raftlease secret)"
+#   docker compose -f deploy/container/compose.yaml up
+# The status page of the first is at http://localhost:7480. In production each node has a
+# machine of its own.
+name: raftlease
+
+x-node: &node
+  image: raftlease
+  restart: always
+  stop_grace_period: 1m
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  environment: &environment
+    RAFTLEASE_CLUSTER: founders:a:7400,b:7400,c:7400
+    RAFTLEASE_SECRET: # from your shell
+
+services:
+  a:
+    <<: *node
+    hostname: a
+    volumes: ["disk-a:/data"]
+    environment:
+      <<: *environment
+      RAFTLEASE_HTTP: 0.0.0.0:7480
+    ports: ["127.0.0.1:7480:7480"]
+  b:
+    <<: *node
+    hostname: b
+    volumes: ["disk-b:/data"]
+  c:
+    <<: *node
+    hostname: c
+    volumes: ["disk-c:/data"]
+
+volumes:
+  disk-a:
+  disk-b:
+  disk-c:

@@ -1,0 +1,168 @@
+package clientgo
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Store is what a Lock needs: every store of raftlease is one.
+type Store interface {
+	lease.Store
+	lease.Inspector
+}
+
+// Lock is a lease as client-go's leader election uses it. Give each elector its own. Safe for
+// concurrent use.
+type Lock struct {
+	store          Store
+	name, identity string
+
+	mu       sync.Mutex
+	grant    lease.Grant // of this leadership; zero when there is none
+	acquired metav1.Time
+	lost     error  // why it is over; until the elector has stopped leading
+	spent    uint64 // token of a grant that was given back: nobody leads with it again
+}
+
+var _ resourcelock.Interface = (*Lock)(nil)
+
+// New returns a lock on the lease of that name. identity has to be unique among all processes, and
+// another one when a process starts again.
+func New(store Store, name, identity string) *Lock {
+	return &Lock{store: store, name: name, identity: identity}
+}
+
+// Grant returns the grant under which this process leads, with the fencing token, or the zero
+// Grant. Its Check fails before another process can lead, also after a freeze, when the elector
+// has not noticed yet: call both right before an act.
+func (l *Lock) Grant() lease.Grant {
+	if g, lost := l.current(); lost == nil {
+		return g
+	}
+	return lease.Grant{}
+}
+
+// Get implements resourcelock.Interface. Whether a leader is still there is for the store to say:
+// a lease that nobody holds is not found, and every other was renewed in time. LeaderTransitions
+// is the fencing token, which rises with every leader.
+func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+	r, err := l.store.Get(ctx, l.name)
+	if errors.Is(err, lease.ErrNotFound) || err == nil && !r.Held() {
+		return nil, nil, apierrors.NewNotFound(schema.GroupResource{Group: "raftlease", Resource: "leases"}, l.name)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	record := &resourcelock.LeaderElectionRecord{
+		HolderIdentity: r.Owner, LeaseDurationSeconds: max(int(r.TTL/time.Second), 1), LeaderTransitions: int(r.Token),
+		RenewTime: metav1.NewTime(time.Now().Add(r.Remaining - r.TTL)),
+	}
+	l.mu.Lock()
+	if r.Token == l.grant.Token {
+		record.AcquireTime = l.acquired
+	}
+	l.mu.Unlock()
+	raw, err := json.Marshal(struct {
+		*resourcelock.LeaderElectionRecord
+		Seen time.Time // an elector takes a record that stays the same for one that is not renewed
+	}{record, time.Now()})
+	return record, raw, err
+}
+
+// Create implements resourcelock.Interface: it acquires the lease.
+func (l *Lock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+	return l.Update(ctx, r)
+}
+
+// Update implements resourcelock.Interface: it renews the lease, acquires it, or releases it when r
+// has no holder.
+func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+	g, lost := l.current()
+	if r.HolderIdentity == "" {
+		return l.release(ctx, g)
+	}
+	if lost != nil {
+		// Somebody else may have led since. An elector that got the lease again now would go
+		// on as if nothing had been.
+		return fmt.Errorf("%w; wait until this elector has stopped leading", lost)
+	}
+	ttl := time.Duration(r.LeaseDurationSeconds) * time.Second
+	ctx, cancel := context.WithTimeout(ctx, ttl/5) // one call that hangs must not cost the lease
+	defer cancel()
+	var next lease.Grant
+	var err error
+	if g.Token != 0 {
+		next, err = l.store.Renew(ctx, g, ttl)
+	} else {
+		next, err = l.store.Acquire(ctx, l.name, l.identity, ttl)
+		r.AcquireTime = metav1.Now()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case errors.Is(err, lease.ErrLost):
+		l.lost = err
+		return err
+	case err != nil:
+		return err
+	case next.Token == l.spent:
+		// The release may still be carried out, and would end this leadership without a word.
+		return errors.Join(fmt.Errorf("token %d of lease %q was given back", next.Token, l.name), l.store.Release(ctx, next))
+	}
+	if g.Token == 0 {
+		l.acquired = r.AcquireTime
+	}
+	l.grant = next
+	// The elector counts from the answer, and the lease from before the request.
+	if late := ttl - next.Remaining(); late > ttl/10 {
+		return fmt.Errorf("the answer about lease %q took %v: ask again", l.name, late)
+	}
+	return nil
+}
+
+// current returns the grant and why it is over, if it is.
+func (l *Lock) current() (lease.Grant, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.grant.Token != 0 && l.lost == nil {
+		l.lost = l.grant.Check()
+	}
+	return l.grant, l.lost
+}
+
+func (l *Lock) release(ctx context.Context, g lease.Grant) error {
+	if g.Token == 0 {
+		return nil
+	}
+	l.mu.Lock()
+	l.grant, l.spent = lease.Grant{}, g.Token
+	l.mu.Unlock()
+	return l.store.Release(ctx, g)
+}
+
+// RecordEvent implements resourcelock.Interface. An elector calls it when it begins to lead and when
+// it has stopped.
+func (l *Lock) RecordEvent(string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.lost != nil {
+		l.grant, l.lost = lease.Grant{}, nil
+	}
+}
+
+// Identity implements resourcelock.Interface.
+func (l *Lock) Identity() string { return l.identity }
+
+// Describe implements resourcelock.Interface.
+func (l *Lock) Describe() string { return "raftlease/" + l.name }

@@ -1,0 +1,116 @@
+package prometheus
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Jobs counts what happens to jobs that run under leases, whatever the store is. It is a
+// prometheus.Collector. Safe for concurrent use.
+//
+//	jobs := prometheus.NewJobs()
+//	registry.MustRegister(jobs)
+//	lease.RunLoop(ctx, store, lease.Job{Name: "orders", Events: jobs.Events("orders")}, f)
+type Jobs struct {
+	held     *prometheus.GaugeVec
+	events   *prometheus.CounterVec
+	lost     *prometheus.CounterVec
+	left     *prometheus.HistogramVec
+	renewal  *prometheus.HistogramVec
+	together []prometheus.Collector
+
+	mu   sync.Mutex
+	live map[held]bool
+}
+
+// held is a grant that a job has.
+type held struct {
+	job, lease string
+	token      uint64
+}
+
+// NewJobs returns a collector that has counted nothing.
+func NewJobs() *Jobs {
+	j := &Jobs{
+		live: map[held]bool{},
+		held: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "raftlease_job_held", Help: "Leases of the job that this process holds.",
+		}, []string{"name"}),
+		events: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "raftlease_job_events_total", Help: "What happened to leases of the job: waiting, acquired, renewed, jeopardy, handover, lost, released, expiring.",
+		}, []string{"name", "event"}),
+		lost: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "raftlease_job_losses_total", Help: "Leases that the job lost while it ran, by the reason.",
+		}, []string{"name", "reason"}),
+		left: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "raftlease_job_jeopardy_left_seconds", Help: "Time that the job had left when a renewal did not work.",
+			Buckets: []float64{.5, 1, 2, 4, 8, 16, 32, 64},
+		}, []string{"name"}),
+		renewal: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "raftlease_job_renewal_seconds", Help: "Time until the store had answered a renewal that worked.",
+			Buckets: []float64{.001, .005, .025, .1, .5, 1, 2, 4, 8, 16},
+		}, []string{"name"}),
+	}
+	j.together = []prometheus.Collector{j.held, j.events, j.lost, j.left, j.renewal}
+	return j
+}
+
+// Events returns what Job.Events is set to. Give jobs of one kind one name: each name is a
+// series of its own.
+func (j *Jobs) Events(job string) func(lease.HoldEvent) {
+	return func(e lease.HoldEvent) {
+		j.events.WithLabelValues(job, string(e.Kind)).Inc()
+		switch e.Kind {
+		case lease.HoldAcquired:
+			j.holds(job, e.Grant, true)
+		case lease.HoldRenewed: // the grant counts from when it was asked for
+			j.renewal.WithLabelValues(job).Observe((lease.Shorter(e.Grant.TTL) - e.Remaining).Seconds())
+		case lease.HoldJeopardy:
+			j.left.WithLabelValues(job).Observe(e.Remaining.Seconds())
+		case lease.HoldLost:
+			j.holds(job, e.Grant, false)
+			reason := lease.ReasonGone
+			if lost := (*lease.LostError)(nil); errors.As(e.Err, &lost) {
+				reason = lost.Reason
+			}
+			j.lost.WithLabelValues(job, string(reason)).Inc()
+		case lease.HoldReleased, lease.HoldExpiring:
+			j.holds(job, e.Grant, false)
+		}
+	}
+}
+
+// holds notes that a grant begins or ends. A grant that is lost may be released as well.
+func (j *Jobs) holds(job string, g lease.Grant, begins bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	grant := held{job, g.Name, g.Token}
+	if begins == j.live[grant] {
+		return
+	}
+	if begins {
+		j.live[grant] = true
+		j.held.WithLabelValues(job).Inc()
+	} else {
+		delete(j.live, grant)
+		j.held.WithLabelValues(job).Dec()
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (j *Jobs) Describe(to chan<- *prometheus.Desc) {
+	for _, c := range j.together {
+		c.Describe(to)
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (j *Jobs) Collect(to chan<- prometheus.Metric) {
+	for _, c := range j.together {
+		c.Collect(to)
+	}
+}

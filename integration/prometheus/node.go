@@ -1,0 +1,53 @@
+package prometheus
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+// Source is what counts, such as a *raftlease.Node.
+type Source interface{ Metrics() []cluster.Metric }
+
+// New returns a collector of what n counts. One registry takes one node.
+func New(n Source) prometheus.Collector { return node{n} }
+
+type node struct{ Source }
+
+// Describe implements prometheus.Collector.
+func (n node) Describe(to chan<- *prometheus.Desc) {
+	told := map[string]bool{} // values of one label share a description
+	for _, m := range n.Metrics() {
+		if !told[m.Name] {
+			told[m.Name] = true
+			to <- description(m)
+		}
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (n node) Collect(to chan<- prometheus.Metric) {
+	for _, m := range n.Metrics() {
+		var of []string
+		if m.Label != "" {
+			of = []string{m.Of}
+		}
+		kind := prometheus.GaugeValue
+		if m.Counter {
+			kind = prometheus.CounterValue
+		}
+		if d := m.Distribution; d != nil {
+			to <- prometheus.MustNewConstHistogram(description(m), d.Count, d.Sum, d.UpTo, of...)
+		} else {
+			to <- prometheus.MustNewConstMetric(description(m), kind, m.Value, of...)
+		}
+	}
+}
+
+func description(m cluster.Metric) *prometheus.Desc {
+	var labels []string
+	if m.Label != "" {
+		labels = []string{m.Label}
+	}
+	return prometheus.NewDesc(m.Name, m.Help, labels, nil)
+}

@@ -1,0 +1,224 @@
+// Package access decides which clients may do what with which leases, by rules that people
+// write. It knows nothing of connections: who a client is has to be proved before.
+//
+// A rule is a line with a client, a right and names of leases. A name covers the lease that has it
+// and all below it, by whole path elements: billing covers billing/eu and not billings. What no
+// line allows is denied.
+//
+//	# client  may   leases
+//	billing   hold  billing invoices
+//	reports   read  billing
+//	*         read  public
+package access
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// Right is what a client may do with a lease. Each contains the one before it.
+type Right uint8
+
+// Rights.
+const (
+	Read Right = 1 + iota // get, list and watch it, see who waits and who had it
+	Hold                  // acquire, renew and release it, and put its data
+)
+
+// String returns the word for r in a rule.
+func (r Right) String() string { return [...]string{"", "read", "hold"}[r] }
+
+// everything stands for all clients, or all leases.
+const everything = "*"
+
+type rule struct {
+	line   int
+	client string
+	right  Right
+	under  string
+}
+
+func (r rule) covers(name string) bool {
+	below, ok := strings.CutPrefix(name, r.under)
+	return r.under == everything || ok && (below == "" || below[0] == '/')
+}
+
+// Rules are the rules of a file. Safe for concurrent use.
+type Rules struct {
+	of   map[string][]rule // by client
+	name string
+}
+
+// mostFaults is how many lines with mistakes an error names.
+const mostFaults = 10
+
+// Parse reads rules. An error names the lines with mistakes.
+func Parse(text string) (*Rules, error) {
+	r, faults, n := &Rules{of: map[string][]rule{}}, []string(nil), 0
+	for line := range strings.Lines(text) {
+		n++
+		rules, err := parse(n, strings.TrimSpace(line))
+		if err != nil {
+			faults = append(faults, fmt.Sprintf("line %d: %v", n, err))
+		}
+		for _, one := range rules {
+			r.of[one.client] = append(r.of[one.client], one)
+		}
+	}
+	if len(r.of) == 0 && faults == nil { // such as a file that is being written
+		faults = []string{"there is no rule, want at least one"}
+	}
+	if more := len(faults) - mostFaults; more > 0 { // it may be another file altogether
+		faults = append(faults[:mostFaults], fmt.Sprintf("and %d lines more", more))
+	}
+	if faults != nil {
+		return nil, errors.New(strings.Join(faults, "; "))
+	}
+	r.name = r.digest()
+	return r, nil
+}
+
+// parse returns the rules of one line, one for each name.
+func parse(n int, line string) ([]rule, error) {
+	words, err := split(line)
+	if err != nil || len(words) == 0 {
+		return nil, err
+	}
+	if len(words) < 3 {
+		return nil, errors.New(`want a client, "read" or "hold", and names of leases`)
+	}
+	client, right, names := words[0], words[1], words[2:]
+	if client != everything && !secure.IsName(client) {
+		return nil, fmt.Errorf("client is %.80q, want %s, or %s for all clients", client, secure.WantName, everything)
+	}
+	var rules []rule
+	for _, name := range names {
+		one := rule{n, client, Read, name}
+		switch right {
+		case Read.String():
+		case Hold.String():
+			one.right = Hold
+		default:
+			return nil, fmt.Errorf("right is %.80q, want read or hold", right)
+		}
+		stem := strings.TrimRight(name, "/*")
+		switch err := lease.CheckName(name); {
+		case err != nil:
+			return nil, err
+		case name != everything && stem != name:
+			return nil, fmt.Errorf("name is %.80q, want %.80q, which covers all below it, or %s for all leases", name, stem, everything)
+		}
+		rules = append(rules, one)
+	}
+	return rules, nil
+}
+
+// split returns the words of a line. One that has a space or begins with # is in quotes, as in Go.
+func split(line string) (words []string, err error) {
+	for line != "" && line[0] != '#' {
+		end := strings.IndexAny(line+" ", " \t")
+		word := line[:end]
+		if line[0] == '"' {
+			quoted, err := strconv.QuotedPrefix(line)
+			if err != nil {
+				return nil, errors.New("a quote does not end")
+			}
+			word, _ = strconv.Unquote(quoted) // it is one
+			end = len(quoted)
+			if rest := line[end:]; rest != "" && rest[0] != ' ' && rest[0] != '\t' { // as in "billing/eu"*
+				return nil, fmt.Errorf("a quote ends within a word, at %.80q: quote all of it", rest)
+			}
+		}
+		words, line = append(words, word), strings.TrimLeft(line[end:], " \t")
+	}
+	return words, nil
+}
+
+// Allow reports whether a client may do that. Its name is "" when it has proved none.
+func (r *Rules) Allow(client string, right Right, name string) bool {
+	_, ok := r.find(client, right, name)
+	return ok
+}
+
+// Readable returns prefixes of all names that a client may read, in order, and none of them a prefix of
+// another. Other names may have them, too.
+func (r *Rules) Readable(client string) (prefixes []string) {
+	for _, one := range slices.Concat(r.of[client], r.of[everything]) {
+		if one.under == everything {
+			return []string{""}
+		}
+		prefixes = append(prefixes, one.under)
+	}
+	slices.Sort(prefixes)
+	last := ""
+	return slices.DeleteFunc(prefixes, func(p string) bool {
+		if last != "" && strings.HasPrefix(p, last) {
+			return true
+		}
+		last = p
+		return false
+	})
+}
+
+func (r *Rules) find(client string, right Right, name string) (rule, bool) {
+	for _, rules := range [...][]rule{r.of[client], r.of[everything]} {
+		for _, one := range rules {
+			if one.right >= right && one.covers(name) {
+				return one, true
+			}
+		}
+	}
+	return rule{}, false
+}
+
+// Explain says in a sentence why Allow returns what it does.
+func (r *Rules) Explain(client string, right Right, name string) string {
+	who, whom := fmt.Sprintf("client %q", client), "it"
+	if client == "" {
+		who = "a client without a name"
+	}
+	if by, ok := r.find(client, right, name); ok {
+		if by.client == everything {
+			whom = "all clients"
+		}
+		leases := fmt.Sprintf("%q and all below it", by.under)
+		if by.under == everything {
+			leases = "all leases"
+		}
+		return fmt.Sprintf("%s may %s %q: line %d lets %s %s %s", who, right, name, by.line, whom, by.right, leases)
+	}
+	text := fmt.Sprintf("%s may not %s %q: ", who, right, name)
+	if by, ok := r.find(client, Read, name); ok {
+		return text + fmt.Sprintf("line %d lets it read that, and no line lets it do more", by.line)
+	}
+	if len(r.of[client]) == 0 {
+		return text + "no line is for it, and none for all clients covers this name"
+	}
+	var lines []string
+	for _, one := range r.of[client] {
+		lines = append(lines, strconv.Itoa(one.line))
+	}
+	return text + "no line covers this name; for this client there is line " + strings.Join(slices.Compact(lines), ", ")
+}
+
+// String stands for r in a few letters, which differ from those of other rules.
+func (r *Rules) String() string { return r.name }
+
+func (r *Rules) digest() string {
+	var all []string
+	for _, rules := range r.of {
+		for _, one := range rules {
+			all = append(all, fmt.Sprintf("%s %s %q", one.client, one.right, one.under))
+		}
+	}
+	slices.Sort(all)
+	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(all), "\n")))
+	return fmt.Sprintf("%x", sum[:4])
+}

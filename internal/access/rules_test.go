@@ -1,0 +1,200 @@
+package access
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const text = `
+# client  may   leases
+billing   hold  billing invoices   # both
+reports   read  billing
+reports   hold  reports
+*         read  public "with space" "#1"
+auditor   read  *
+`
+
+func TestRules_Allow(t *testing.T) {
+	r, err := Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		client     string
+		name       string
+		read, hold bool
+	}{
+		{"billing", "billing", true, true},
+		{"billing", "billing/eu/1", true, true},
+		{"billing", "billing/", true, true},
+		{"billing", "billings", false, false},
+		{"billing", "billing-eu", false, false},
+		{"billing", "bill", false, false},
+		{"billing", "", false, false},
+		{"billing", "Billing", false, false},
+		{"billing", "invoices", true, true},
+		{"billing", "both", false, false},
+		{"billing", "public/x", true, false},
+		{"billing", "with space/x", true, false},
+		{"billing", "with", false, false},
+		{"billing", "#1", true, false},
+		{"reports", "billing", true, false},
+		{"reports", "reports", true, true},
+		{"auditor", "anything", true, false},
+		{"", "public", true, false},
+		{"", "billing", false, false},
+		{"*", "billing", false, false},
+		{"other", "billing", false, false},
+	} {
+		if read, hold := r.Allow(c.client, Read, c.name), r.Allow(c.client, Hold, c.name); read != c.read || hold != c.hold {
+			t.Errorf("%q may read %q: %v, hold it: %v", c.client, c.name, read, hold)
+		}
+	}
+}
+
+func TestRules_Readable(t *testing.T) {
+	r, err := Parse("a hold x/2 x/1\na read x\nb read b x\n* read public")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := Parse("a hold x\na read *")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		rules  *Rules
+		client string
+		want   []string
+	}{
+		{r, "a", []string{"public", "x"}}, {r, "b", []string{"b", "public", "x"}}, {r, "", []string{"public"}}, {all, "a", []string{""}}, {all, "b", nil},
+	} {
+		if got := c.rules.Readable(c.client); !slices.Equal(got, c.want) {
+			t.Errorf("%q: got %q, want %q", c.client, got, c.want)
+		}
+	}
+}
+
+func TestRules_Explain(t *testing.T) {
+	r, err := Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		client string
+		right  Right
+		name   string
+		want   string
+	}{
+		{"billing", Hold, "invoices/7", `client "billing" may hold "invoices/7": line 3 lets it hold "invoices" and all below it`},
+		{"", Read, "public", `a client without a name may read "public": line 6 lets all clients read "public" and all below it`},
+		{"auditor", Read, "x", `client "auditor" may read "x": line 7 lets it read all leases`},
+		{"reports", Hold, "billing", `client "reports" may not hold "billing": line 4 lets it read that, and no line lets it do more`},
+		{"billing", Hold, "billings", `client "billing" may not hold "billings": no line covers this name; for this client there is line 3`},
+		{"other", Hold, "billing", `client "other" may not hold "billing": no line is for it, and none for all clients covers this name`},
+	} {
+		if got := r.Explain(c.client, c.right, c.name); got != c.want {
+			t.Errorf("got  %s\nwant %s", got, c.want)
+		}
+	}
+}
+
+func TestParse_Refuses(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                   "there is no rule",
+		"# none\n\n":                         "there is no rule",
+		"billing hold":                       "line 1: want a client",
+		"billing raed x":                     `line 1: right is "raed", want read or hold`,
+		"Billing hold x":                     `line 1: client is "Billing", want 1 to 40 lower-case`,
+		"billing hold billing/*":             `name is "billing/*", want "billing", which covers all below it`,
+		"billing hold billing/":              `want "billing"`,
+		`billing hold "x`:                    "a quote does not end",
+		`billing hold ""`:                    "1 to 255 bytes",
+		`billing hold "billing/eu"*`:         "line 1: a quote ends within a word", // and not all leases
+		`billing hold "billing"/eu`:          "quote all of it",
+		strings.Repeat("x\n", 1000):          "line 10: want a client, \"read\" or \"hold\", and names of leases; and 990 lines more",
+		"a hold x\nb hold\nc holds x\n":      "line 3: right is",
+		"a hold x\nb hold\n":                 "line 2: want a client",
+		"a hold " + strings.Repeat("x", 256): "1 to 255 bytes",
+	} {
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40q: got %v, want a word about %q", text, err, want)
+		}
+	}
+}
+
+func TestRules_String(t *testing.T) {
+	name := func(text string) string {
+		t.Helper()
+		r, err := Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.String()
+	}
+	one := name("a hold x y\nb read z")
+	if other := name("# the same\nb read z\na hold y\na hold x"); other != one {
+		t.Errorf("the same rules are %s and %s", one, other)
+	}
+	if other := name("a hold x\nb read z"); other == one {
+		t.Error("other rules have the same name")
+	}
+}
+
+func TestFile_Look(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "rules")
+	write := func(text string, mode os.FileMode) {
+		t.Helper()
+		if err := os.WriteFile(path, []byte(text), mode); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chmod(path, mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := Open(path); err == nil {
+		t.Error("a file that is not there is taken")
+	}
+	write("a hold x", 0o644)
+	f, err := Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	look := func(what string, news bool, name string, fault string) {
+		t.Helper()
+		if f.Look() { // one that was written just now may be half of what it will be
+			t.Errorf("%s: taken at first sight", what)
+		}
+		if got := f.Look(); got != news {
+			t.Errorf("%s: news %v", what, got)
+		}
+		if !f.Rules().Allow("a", Hold, name) {
+			t.Errorf("%s: %q is denied", what, name)
+		}
+		if err := f.Fault(); (err == nil) != (fault == "") || err != nil && !strings.Contains(err.Error(), fault) {
+			t.Errorf("%s: fault %v, want %q", what, err, fault)
+		}
+	}
+	look("nothing", false, "x", "")
+	write("a hold y", 0o644)
+	look("another rule", true, "y", "")
+	write("a holds z", 0o644)
+	look("a mistake", true, "y", "line 1")
+	look("the same mistake", false, "y", "line 1")
+	write("a hold z", 0o666)
+	look("everybody can write", true, "y", "chmod o-w")
+	write("a hold y", 0o644)
+	look("the rules of before", true, "y", "")
+	write("", 0o644)
+	look("nothing is left", true, "y", "no rule")
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	look("it is gone", true, "y", "no such file")
+	if err := os.Mkdir(path, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	look("a folder", true, "y", "no regular file")
+}

@@ -1,0 +1,87 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/membership"
+	"github.com/raftlease/raftlease/internal/state"
+)
+
+// A file begins with a head: a mark, the number of the format, the length of a description
+// in JSON as 4 bytes, that description, and the SHA-256 of all this. The rest is a state as
+// state.Snapshot writes it, with a sum of its own.
+const (
+	mark    = "RLBACKUP"
+	format  = 1
+	maxHead = 64 << 10
+)
+
+// Backup is a state and where it is from.
+type Backup struct {
+	Saved time.Time // by the clock of the node that did it
+	Node  string    // its id
+	membership.Past
+	State *state.Snapshot `json:"-"`
+}
+
+// Write writes b to w, in parts of at most 64 KiB.
+func (b Backup) Write(w io.Writer) error {
+	description, err := json.Marshal(b)
+	if err != nil {
+		return err
+	}
+	head := append([]byte(mark), format)
+	head = binary.BigEndian.AppendUint32(head, uint32(len(description)))
+	head = append(head, description...)
+	sum := sha256.Sum256(head)
+	if _, err := w.Write(append(head, sum[:]...)); err != nil {
+		return fmt.Errorf("write backup: %w", err)
+	}
+	return b.State.Write(w)
+}
+
+// Read reads a backup from r up to its end. It refuses what is not exactly one: a cut or
+// damaged file, one of something else, and one of a later format.
+func Read(r io.Reader) (b Backup, err error) {
+	head := make([]byte, len(mark)+5)
+	switch n, err := io.ReadFull(r, head); {
+	case !bytes.HasPrefix([]byte(mark), head[:min(n, len(mark))]) || n == 0:
+		return b, errors.New("this is no backup of raftlease")
+	case err != nil:
+		return b, cut(err)
+	case head[len(mark)] != format:
+		return b, fmt.Errorf("it has format %d, and this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(mark)], format)
+	}
+	n := binary.BigEndian.Uint32(head[len(mark)+1:])
+	if n > maxHead {
+		return b, errDamaged
+	}
+	rest := make([]byte, n+sha256.Size)
+	if _, err := io.ReadFull(r, rest); err != nil {
+		return b, cut(err)
+	}
+	if sha256.Sum256(append(head, rest[:n]...)) != [sha256.Size]byte(rest[n:]) {
+		return b, errDamaged
+	}
+	if err := json.Unmarshal(rest[:n], &b); err != nil {
+		return b, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	b.State, err = state.ReadSnapshot(r)
+	return b, err
+}
+
+var errDamaged = errors.New("the backup is damaged")
+
+func cut(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the backup is cut off")
+	}
+	return fmt.Errorf("read backup: %w", err)
+}

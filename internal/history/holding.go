@@ -1,0 +1,151 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"container/list"
+	"encoding/gob"
+	"slices"
+	"time"
+)
+
+// Bounds of the grants that are kept when they have ended. Names and owners have at most 255
+// bytes each, so all of them take 2 MiB at most.
+const (
+	keepEnded  = 4096
+	keepOfName = 64 // so that a lease that changes hands each second leaves the others theirs
+)
+
+// Holding is one grant that has ended. The times are those of the log entries that began and
+// ended it, by the clocks of the leaders that wrote them. Entries have an order and clocks may
+// differ, so Until can be before Since.
+type Holding struct {
+	Name   string
+	Owner  string
+	Token  uint64
+	TTL    time.Duration
+	Since  time.Time // zero when that is not known
+	Until  time.Time
+	End    Kind // Released, HandedOver, Expired or Broken
+	Waited time.Duration
+}
+
+// Begun is how a live grant began. The state has the rest.
+type Begun struct {
+	Token  uint64
+	At     int64 // microseconds since 1970; 0 for a grant that has ended
+	Waited int64 // microseconds
+}
+
+// Begins are live grants, in the order of their tokens. A copy of a million takes some
+// milliseconds, which a map would not.
+type Begins []Begun
+
+// Of returns when the grant with this token began, and how long its owner had waited for it;
+// zero when that is not known.
+func (b Begins) Of(token uint64) (since time.Time, waited time.Duration) {
+	i, found := b.find(token)
+	if !found || b[i].At == 0 {
+		return time.Time{}, 0
+	}
+	return time.UnixMicro(b[i].At), time.Duration(b[i].Waited) * time.Microsecond
+}
+
+func (b Begins) find(token uint64) (int, bool) {
+	return slices.BinarySearchFunc(b, token, func(one Begun, token uint64) int { return cmp.Compare(one.Token, token) })
+}
+
+// holdings are the grants of the past, and how the live ones began.
+type holdings struct {
+	live   Begins
+	gone   int        // of live, that have ended
+	ended  *list.List // of Holding, in the order in which they ended
+	ofName map[string][]*list.Element
+}
+
+func newHoldings() holdings {
+	return holdings{ended: list.New(), ofName: map[string][]*list.Element{}}
+}
+
+func (h *holdings) begin(e Event) {
+	h.live = append(h.live, Begun{e.Token, e.At.UnixMicro(), e.Waited.Microseconds()})
+}
+
+// end notes the end of a grant, and returns for how long it was held: at least a millisecond, or 0
+// when that is not known.
+func (h *holdings) end(e Event) (held time.Duration) {
+	since, waited := h.live.Of(e.Token)
+	if !since.IsZero() {
+		held = max(e.At.Sub(since), time.Millisecond)
+		i, _ := h.live.find(e.Token)
+		h.live[i].At = 0
+		if h.gone++; h.gone > len(h.live)/2 {
+			h.live, h.gone = slices.DeleteFunc(h.live, func(b Begun) bool { return b.At == 0 }), 0
+		}
+	}
+	h.keep(Holding{Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL, Since: since, Until: time.UnixMicro(e.At.UnixMicro()), End: e.Kind, Waited: waited})
+	return held
+}
+
+func (h *holdings) keep(one Holding) {
+	h.ofName[one.Name] = append(h.ofName[one.Name], h.ended.PushBack(one))
+	if len(h.ofName[one.Name]) > keepOfName {
+		h.forget(one.Name)
+	}
+	if h.ended.Len() > keepEnded {
+		h.forget(h.ended.Front().Value.(Holding).Name)
+	}
+}
+
+// forget takes out the oldest of a name.
+func (h *holdings) forget(name string) {
+	all := h.ofName[name]
+	h.ended.Remove(all[0])
+	if h.ofName[name] = all[1:]; len(all) == 1 {
+		delete(h.ofName, name)
+	}
+}
+
+// Holdings are the grants that a Log knows of, at one moment.
+type Holdings struct {
+	Ended []Holding // in the order in which they ended
+	Live  Begins
+}
+
+// Holdings returns those of the lease name, or with "" all.
+func (l *Log) Holdings(name string) Holdings {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := Holdings{Live: slices.Clone(l.holdings.live)}
+	if name != "" {
+		for _, e := range l.holdings.ofName[name] {
+			all.Ended = append(all.Ended, e.Value.(Holding))
+		}
+		return all
+	}
+	for e := l.holdings.ended.Front(); e != nil; e = e.Next() {
+		all.Ended = append(all.Ended, e.Value.(Holding))
+	}
+	return all
+}
+
+// Notes returns h for a snapshot.
+func (h Holdings) Notes() []byte {
+	var b bytes.Buffer
+	_ = gob.NewEncoder(&b).Encode(h) // which cannot fail for these types
+	return b.Bytes()
+}
+
+// restored returns what is in notes. What it cannot read is forgotten: nothing rests on it.
+func restored(notes []byte) holdings {
+	h := newHoldings()
+	var all Holdings
+	if gob.NewDecoder(bytes.NewReader(notes)).Decode(&all) != nil {
+		return h
+	}
+	for _, one := range all.Ended {
+		h.keep(one)
+	}
+	h.live = slices.DeleteFunc(all.Live, func(b Begun) bool { return b.At == 0 })
+	return h
+}

@@ -1,0 +1,99 @@
+package history
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+)
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+// held adds a grant that began and ended so many seconds after noon.
+func held(l *Log, name string, token uint64, from, to int) {
+	l.Add(Event{Kind: Granted, At: noon.Add(time.Duration(from) * time.Second), Name: name, Owner: "x", Token: token, Waited: time.Second})
+	l.Add(Event{Kind: Released, At: noon.Add(time.Duration(to) * time.Second), Name: name, Owner: "x", Token: token})
+}
+
+func tokens(all []Holding) (tokens []uint64) {
+	for _, h := range all {
+		tokens = append(tokens, h.Token)
+	}
+	return tokens
+}
+
+// A snapshot has everything, and what happens after it goes on from there.
+func TestHoldings_AreTheSameBehindASnapshot(t *testing.T) {
+	a, b := New(), New()
+	held(a, "job", 1, 0, 5)
+	a.Add(Event{Kind: Granted, At: noon.Add(5 * time.Second), Name: "job", Owner: "y", Token: 2, Waited: 3 * time.Second})
+	held(a, "other", 3, 6, 7)
+	b.Skip(a.Holdings("").Notes())
+	for _, l := range []*Log{a, b} {
+		l.Add(Event{Kind: Expired, At: noon.Add(time.Minute), Name: "job", Owner: "y", Token: 2})
+		got := l.Holdings("job").Ended
+		if len(got) != 2 || got[0].Token != 1 || !got[0].Until.Equal(noon.Add(5*time.Second)) || got[0].End != Released {
+			t.Fatalf("got %+v, want the grants 1 and 2", got)
+		}
+		if y := got[1]; !y.Since.Equal(noon.Add(5*time.Second)) || !y.Until.Equal(noon.Add(time.Minute)) || y.Waited != 3*time.Second || y.End != Expired {
+			t.Errorf("got %+v, want 55 s of y, for which it had waited 3 s", y)
+		}
+	}
+	if one, two := a.Holdings(""), b.Holdings(""); len(one.Ended) != 3 || !reflect.DeepEqual(tokens(one.Ended), tokens(two.Ended)) {
+		t.Errorf("behind a snapshot there are %v, want %v", tokens(two.Ended), tokens(one.Ended))
+	}
+	b.Skip([]byte("of a later version"))
+	if all := b.Holdings(""); len(all.Ended)+len(all.Live) != 0 {
+		t.Errorf("kept %+v behind a state without a past", all)
+	}
+}
+
+// A lease that changes hands all the time pushes out nobody else's past, and many leases only the oldest.
+func TestHoldings_AreBounded(t *testing.T) {
+	l := New()
+	held(l, "quiet", 1, 0, 1)
+	token := uint64(1)
+	for range 2 * keepEnded {
+		token++
+		held(l, "busy", token, 1, 2)
+	}
+	if quiet, busy := l.Holdings("quiet").Ended, l.Holdings("busy").Ended; len(quiet) != 1 || len(busy) != keepOfName || busy[0].Token != token+1-keepOfName {
+		t.Errorf("%d of the quiet lease and %d of the busy one are kept, want 1 and the latest %d", len(quiet), len(busy), keepOfName)
+	}
+	for i := range keepEnded {
+		token++
+		held(l, fmt.Sprint(i), token, 2, 3)
+	}
+	if all := l.Holdings("").Ended; len(all) != keepEnded || all[0].Name != "0" {
+		t.Errorf("%d are kept from %q on, want the latest %d", len(all), all[0].Name, keepEnded)
+	}
+	if n := len(l.holdings.ofName); n != keepEnded {
+		t.Errorf("%d names are kept, want %d", n, keepEnded)
+	}
+}
+
+func TestBegins_OfManyGrants(t *testing.T) {
+	l := New()
+	var want []uint64
+	for token := uint64(1); token <= 1000; token++ {
+		l.Add(Event{Kind: Granted, At: noon, Token: token})
+		if token%10 == 0 {
+			want = append(want, token)
+		}
+	}
+	for token := uint64(1); token <= 1000; token++ {
+		if token%10 != 0 {
+			l.Add(Event{Kind: Released, At: noon, Token: token})
+		}
+	}
+	live := l.Holdings("").Live
+	var got []uint64
+	for token := uint64(0); token <= 1001; token++ {
+		if since, _ := live.Of(token); !since.IsZero() {
+			got = append(got, token)
+		}
+	}
+	if !reflect.DeepEqual(got, want) || len(live) > 2*len(want) {
+		t.Errorf("live are %v in %d places, want every tenth", got, len(live))
+	}
+}

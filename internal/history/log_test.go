@@ -1,0 +1,95 @@
+package history
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+func numbers(events []Event) (all []uint64) {
+	for _, e := range events {
+		all = append(all, e.Number)
+	}
+	return all
+}
+
+func TestLog_SinceGoesOnWhereItStopped(t *testing.T) {
+	l := New()
+	l.Add(Event{Kind: Lost, Node: "a"}, Event{Kind: Back, Node: "a"})
+	events, changed, ok := l.Since(1)
+	if got := numbers(events); !ok || !reflect.DeepEqual(got, []uint64{2}) {
+		t.Errorf("after 1: %v, %v, want event 2", got, ok)
+	}
+	select {
+	case <-changed:
+		t.Error("something changed")
+	default:
+	}
+	l.Add(Event{Kind: Lost, Node: "b"})
+	<-changed
+	if events, _, ok = l.Since(3); !ok || len(events) > 0 {
+		t.Errorf("after 3: %v, %v, want nothing", events, ok)
+	}
+	if _, _, ok = l.Since(4); ok {
+		t.Error("a number that was never given is known")
+	}
+}
+
+func TestLog_TellsHowLongAGrantWasHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New()
+		l.Add(Event{Kind: Granted, Name: "x", Token: 7})
+		time.Sleep(3 * time.Second)
+		l.Add(Event{Kind: Expired, Name: "x", Token: 7}, Event{Kind: Released, Name: "y", Token: 6})
+		events, _, _ := l.Since(1)
+		if events[0].Held != 3*time.Second || events[1].Held != 0 {
+			t.Errorf("held for %v and %v, want 3s and 0 for what began before the log", events[0].Held, events[1].Held)
+		}
+		if since, _ := l.Past().Live.Of(7); !since.IsZero() {
+			t.Errorf("7 is live since %v, want it ended", since)
+		}
+	})
+}
+
+// What matters outlives routine, with the grant that stands in the same log entry.
+func TestLog_KeepsWhatMattersForLonger(t *testing.T) {
+	l := New()
+	l.Add(Event{Kind: Expired, Index: 1, Name: "x", Token: 1}, Event{Kind: Granted, Index: 1, Name: "x", Token: 2})
+	for i := range keepRecent {
+		l.Add(Event{Kind: Granted, Index: uint64(i + 2), Name: fmt.Sprint(i), Token: uint64(i + 3)})
+	}
+	p := l.Past()
+	if got := numbers(p.Events[:3]); !reflect.DeepEqual(got, []uint64{1, 2, 3}) || len(p.Events) != keepRecent+2 {
+		t.Errorf("%d events from %v on, want the expiry and its grant before %d others", len(p.Events), got, keepRecent)
+	}
+	if _, _, ok := l.Since(1); ok {
+		t.Error("nothing was forgotten after event 1")
+	}
+	for i := range 2 * keepRecent {
+		l.Add(Event{Kind: Broken, Index: uint64(i + keepRecent + 2)})
+	}
+	if n := len(l.Past().Events); n != keepRecent+keepOlder {
+		t.Errorf("%d events are kept, want %d", n, keepRecent+keepOlder)
+	}
+}
+
+// Who follows has to look at the present when changes were missed.
+func TestLog_Skip(t *testing.T) {
+	l := New()
+	l.Add(Event{Kind: Granted, Token: 1}, Event{Kind: Granted, Token: 2}, Event{Kind: Lost, Node: "a"})
+	l.Skip(nil)
+	if _, _, ok := l.Since(3); ok {
+		t.Error("nobody is told that changes were missed")
+	}
+	p := l.Past()
+	if len(p.Events) != 1 || p.Events[0].Kind != Lost || len(p.Live) != 0 {
+		t.Errorf("kept: %+v, want the loss alone", p)
+	}
+	if _, _, ok := l.Since(p.Number); !ok {
+		t.Error("who has looked at the present cannot go on")
+	}
+}

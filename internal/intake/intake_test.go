@@ -1,0 +1,104 @@
+package intake
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+// ends notes which connections were closed.
+type ends struct {
+	net.Conn
+	name   string
+	closed *[]string
+}
+
+func (c ends) Close() error { *c.closed = append(*c.closed, c.name); return nil }
+
+func (c ends) Read(b []byte) (int, error) { return len(b), nil }
+
+// One too many ends the quietest of those from where most come, so that a flood costs itself.
+func TestConns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var closed []string
+		s := NewConns(4)
+		add := func(name, from string) *Conn {
+			time.Sleep(time.Second)
+			return s.Add(ends{name: name, closed: &closed}, from)
+		}
+		add("honest", "x")
+		busy := add("first", "y")
+		add("second", "y")
+		add("third", "y")
+		if _, err := busy.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		add("fourth", "y") // ends the second, since the first has just said something
+		if want := []string{"second"}; !slices.Equal(closed, want) {
+			t.Errorf("closed %v, want %v", closed, want)
+		}
+		busy.Close()
+		busy.Close()
+		add("fifth", "z")
+		if want := []string{"second", "first", "first"}; !slices.Equal(closed, want) || s.Len() != 4 {
+			t.Errorf("closed %v with %d left, want %v with 4", closed, s.Len(), want)
+		}
+	})
+}
+
+// A message that stalls makes room for those that come.
+func TestBytes(t *testing.T) {
+	s := NewBytes(100)
+	var ended []string
+	begin := func(name string) *Message { return s.Begin(func() { ended = append(ended, name) }) }
+	stalls, comes, last := begin("stalls"), begin("comes"), begin("last")
+	stalls.Add(60)
+	comes.Add(40)
+	last.Add(1)
+	if want := []string{"stalls"}; !slices.Equal(ended, want) {
+		t.Errorf("ended %v, want %v", ended, want)
+	}
+	stalls.Add(1000) // what still arrives is nobody's
+	comes.Done()
+	comes.Done()
+	last.Add(99)
+	if len(ended) != 1 {
+		t.Errorf("ended %v, want no more: there was room", ended)
+	}
+	last.Add(1) // too long by itself
+	if want := []string{"stalls", "last"}; !slices.Equal(ended, want) || s.used != 0 {
+		t.Errorf("ended %v with %d bytes left, want %v and none", ended, s.used, want)
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Refusals
+		host := func(i, port int) net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, byte(i>>8), byte(i)), Port: port} }
+		if !r.News(host(1, 1)) || r.News(host(1, 2)) || !r.News(host(2, 1)) {
+			t.Error("want one line for each host")
+		}
+		time.Sleep(time.Minute)
+		if !r.News(host(1, 3)) {
+			t.Error("want another line after a minute")
+		}
+		said := 0
+		for i := range 3 * addresses {
+			if r.News(host(i, 1)) {
+				said++
+			}
+		}
+		if said > addresses || len(r.said) > addresses+1 {
+			t.Errorf("%d lines for %d hosts, and %d are remembered", said, 3*addresses, len(r.said))
+		}
+		time.Sleep(time.Minute)
+		if !r.News(host(5, 1)) || len(r.said) != 1 {
+			t.Errorf("%s", fmt.Sprint(len(r.said), " are remembered a minute later, want 1"))
+		}
+	})
+}

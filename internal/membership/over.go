@@ -1,0 +1,202 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/raftstore"
+)
+
+// checkOver gives the disk up when its cluster was followed by another one, or can be,
+// because no majority of its voters can ever come back.
+func (m *Membership) checkOver(ctx context.Context, answers map[string]Greeting) error {
+	registry, id := m.cfg.Cluster.Registry(), m.book.identity()
+	if registry == nil {
+		return m.checkFounders(answers)
+	}
+	if !m.mayAsk(&m.loaded) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	defer cancel()
+	record, err := registry.Load(ctx)
+	if err != nil || record.Cluster == "" {
+		m.try("read the record of the cluster", err)
+		return nil
+	}
+	if record.Cluster != id.Cluster {
+		return m.checkRecord(record)
+	}
+	if m.mayElect(ctx, m.Members(), answers) || m.missing(ctx, record, answers) != "" && !m.stranded(ctx, record, answers) {
+		return nil
+	}
+	return m.giveUp(errors.New("no majority of its voters can come back"))
+}
+
+// mayElect reports whether a majority of the voters among these members can come back, as far as their
+// places are known. Then their cluster is not over, whatever the record says: it was set back to one whose
+// voters are all gone, and the next leader writes it again. When a cluster is over, the member with the
+// latest of all changes finds no such majority, and gives its disk up; then the others find none either.
+func (m *Membership) mayElect(ctx context.Context, members []Member, answers map[string]Greeting) bool {
+	var voters []cluster.Voter
+	all := 0
+	for _, s := range members {
+		if s.Voter {
+			all++
+		}
+		if s.Voter && s.Place != "" {
+			voters = append(voters, cluster.Voter{Server: s.Disk, Place: s.Place})
+		}
+	}
+	left := 0
+	for _, gone := range m.areGone(ctx, voters, answers) {
+		if !gone {
+			left++
+		}
+	}
+	return 2*left > all
+}
+
+// followed reports whether the service has another cluster now than this server's: a later one that
+// goes back to the same first one. A record of an earlier one was set back, and the leader writes the
+// right one again.
+func (m *Membership) followed(record cluster.Record) bool {
+	id := m.book.identity()
+	return record.Cluster != "" && record.Cluster != id.Cluster && record.Origin == m.Origin() && record.Generation >= id.Generation
+}
+
+// checkRecord returns an error when this server must not go on beside the cluster in record. One of
+// another origin is another service's, or was formed when the record was lost: only a person knows. If
+// it is there, both would grant the same leases. So this server stops, and keeps its disk.
+func (m *Membership) checkRecord(record cluster.Record) error {
+	m.mu.Lock()
+	led := m.clusters[record.Cluster]
+	m.mu.Unlock()
+	switch {
+	case m.isSetBack(record): // the leader writes the right one again
+		return nil
+	case m.followed(record):
+		return m.giveUp(fmt.Errorf("the service has cluster %s now", record.Cluster))
+	case led && m.isForeign(record):
+		return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is of cluster %s, and the record names cluster %s, which runs and does not come from it: "+
+			"correct the setting of the record if it is another service's; else start this node with an empty directory, "+
+			"or stop the nodes of the other cluster and delete the record", m.Cluster(), record.Cluster))
+	}
+	return nil
+}
+
+// isSetBack reports whether the record has named this server's cluster since it was written: every
+// change has a higher number than the last one.
+func (m *Membership) isSetBack(record cluster.Record) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return record.Change < m.recorded
+}
+
+// checkService is checkRecord for a server that is about to take part. Without an answer it does: no
+// lease waits for the record.
+func (m *Membership) checkService(ctx context.Context) error {
+	registry := m.cfg.Cluster.Registry()
+	if registry == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	defer cancel()
+	record, err := registry.Load(ctx)
+	if err != nil {
+		m.try("read the record of the cluster", err)
+		return nil
+	}
+	return m.checkRecord(record)
+}
+
+// isForeign reports whether the record is that of a cluster which has nothing to do with this one.
+func (m *Membership) isForeign(record cluster.Record) bool {
+	return record.Cluster != "" && record.Cluster != m.Cluster() && record.Origin != m.Origin()
+}
+
+// stranded reports whether the voters in this server's own log have no majority left, and
+// nobody has a newer log who may have one: a change of the voters was recorded and did not
+// come about.
+func (m *Membership) stranded(ctx context.Context, record cluster.Record, answers map[string]Greeting) bool {
+	voters, left := m.voters(), 0
+	for _, s := range voters {
+		if !m.gone(ctx, cluster.Voter{Server: s.Disk, Place: s.Place}, answers) {
+			left++
+		}
+	}
+	if 2*left > len(voters) {
+		return false
+	}
+	me, logs := m.me(), map[string]Server{}
+	for _, g := range answers {
+		logs[g.From.Disk] = g.From
+	}
+	for _, v := range slices.Concat(record.Voters...) {
+		s, answered := logs[v.Server]
+		newer := s.LastTerm > me.LastTerm || s.LastTerm == me.LastTerm && s.LastIndex > me.LastIndex
+		if v.Server != me.Disk && !m.gone(ctx, v, answers) && (!answered || newer) {
+			return false
+		}
+	}
+	return true
+}
+
+// missing says for whom a server waits that found nobody of the cluster in record; ""
+// when there is nobody to wait for, because no majority of its voters can ever come back.
+func (m *Membership) missing(ctx context.Context, record cluster.Record, answers map[string]Greeting) string {
+	for addr, g := range answers {
+		if g.Cluster != "" && g.Cluster != record.Cluster && (g.Leads || record.Cluster == "") {
+			return fmt.Sprintf("the node at %s is in cluster %s, and the record does not name it: its leader writes that within seconds, "+
+				"unless it is another service's, which needs a secret of its own", addr, g.Cluster)
+		}
+	}
+	for _, set := range record.Voters {
+		var left []string
+		for i, gone := range m.areGone(ctx, set, answers) {
+			if !gone {
+				left = append(left, set[i].Place)
+			}
+		}
+		if 2*len(left) > len(set) {
+			return fmt.Sprintf("%d of %d voters of cluster %s are missing, at %s: start them, or say that their disks are lost",
+				len(left), len(set), record.Cluster, strings.Join(left, ", "))
+		}
+	}
+	return ""
+}
+
+// areGone asks for all of these voters at once: a registry may be slow.
+func (m *Membership) areGone(ctx context.Context, voters []cluster.Voter, answers map[string]Greeting) []bool {
+	gone := make([]bool, len(voters))
+	var asked sync.WaitGroup
+	for i, v := range voters {
+		asked.Go(func() { gone[i] = m.gone(ctx, v, answers) })
+	}
+	asked.Wait()
+	return gone
+}
+
+// gone reports whether no process will ever have the disk of v again. Nothing is known of
+// one whose place is not.
+func (m *Membership) gone(ctx context.Context, v cluster.Voter, answers map[string]Greeting) bool {
+	if v.Place == "" {
+		return false
+	}
+	for _, g := range answers {
+		if g.From.Place == v.Place {
+			return g.From.Disk != v.Server
+		}
+	}
+	if place, err := m.place(ctx); err == nil && place == v.Place {
+		return m.Self() != v.Server
+	}
+	gone, err := m.cfg.Cluster.Registry().Gone(ctx, v.Place)
+	m.try("ask whether a place is gone", err)
+	return gone && err == nil
+}

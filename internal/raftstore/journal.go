@@ -1,0 +1,225 @@
+package raftstore
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+)
+
+const (
+	journalFile = "journal"
+
+	// journalKey is the key of a record in the table: the id of the journal, and the number
+	// of its first frame that the table does not have.
+	journalKey = "journal"
+
+	journalSize = 512 << 10 // of each copy
+	frameHead   = 16        // number 8, length 4, checksum 4
+)
+
+// journal takes what is written to the table, with one flush for each write; bbolt needs two,
+// one behind the other. When it is full, all of its changes go to the table at once, and it
+// begins anew.
+//
+// There are two copies of each frame, which one flush makes durable. So a frame of which
+// neither is whole was cut off by a crash, and nobody was told that it is durable. With one
+// copy it could as well be damaged, and with it a vote.
+type journal struct {
+	file    *os.File
+	id      [8]byte // random, and the beginning of each copy: that of another directory is refused
+	next    uint64  // number of the next frame
+	end     int     // of the frames in each copy
+	changes Records // by all frames that the table does not have
+	frame   []byte  // reused
+}
+
+// openJournal opens the file at path, and adds its changes to the records of the table. It
+// makes the file when the table knows of none. The first write after that goes to the table.
+func openJournal(path string, records Records) (*journal, error) {
+	j := &journal{next: 1, end: journalSize, changes: Records{}}
+	known := records[journalKey]
+	delete(records, journalKey)
+	if known == nil {
+		_, _ = rand.Read(j.id[:]) // never fails (crypto/rand)
+		return j, j.make(path)
+	}
+	if len(known) != len(j.id)+8 {
+		return nil, damage("the record about it has %d bytes", len(known))
+	}
+	j.next = binary.BigEndian.Uint64(known[copy(j.id[:], known):])
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, damage("it is missing")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := j.read(f); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	for key, value := range j.changes {
+		if records[key] = value; value == nil {
+			delete(records, key)
+		}
+	}
+	j.file = f
+	return j, nil
+}
+
+// make makes the file, with all the room that it will ever need.
+func (j *journal) make(path string) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	b := make([]byte, 2*journalSize)
+	copy(b, j.id[:])
+	copy(b[journalSize:], j.id[:])
+	_, err = f.Write(b)
+	if err = errors.Join(err, f.Sync(), syncDir(filepath.Dir(path))); err != nil {
+		return errors.Join(err, f.Close(), os.Remove(path))
+	}
+	j.file = f
+	return nil
+}
+
+// record returns what the table keeps about the journal when it has all changes.
+func (j *journal) record() []byte { return binary.BigEndian.AppendUint64(j.id[:], j.next) }
+
+// read reads the frames from number next on.
+func (j *journal) read(f io.Reader) error {
+	b, err := io.ReadAll(io.LimitReader(f, 2*journalSize+1))
+	if err != nil {
+		return err
+	}
+	if len(b) != 2*journalSize {
+		return damage("it has %d bytes, want %d", len(b), 2*journalSize)
+	}
+	if string(b[:8]) != string(j.id[:]) && string(b[journalSize:][:8]) != string(j.id[:]) {
+		return damage("it is not that of this %s", dbFile)
+	}
+	for _, c := range [][]byte{b[:journalSize], b[journalSize:]} {
+		if first, payload, _ := j.frameIn(c[len(j.id):]); payload != nil && first > j.next {
+			return damage("it is newer than %s", dbFile)
+		}
+	}
+	for at := len(j.id); ; {
+		payload, length := j.find(b, at)
+		at = min(at+frameHead+length, journalSize)
+		j.next++ // also that of a frame that was cut off: a part of it may be on the disk
+		if payload == nil {
+			if later, _ := j.find(b, at); later != nil {
+				return damage("frame %d", j.next-1)
+			}
+			return nil
+		}
+		if err := addChanges(j.changes, payload); err != nil {
+			return damage("frame %d: %w", j.next-1, err)
+		}
+	}
+}
+
+// find returns the payload of the next frame, which begins at this place in either copy, and
+// its length by its heads. The payload is nil when neither is whole.
+func (j *journal) find(b []byte, at int) (payload []byte, length int) {
+	for _, c := range [][]byte{b[at:journalSize], b[journalSize+at:]} {
+		if number, p, n := j.frameIn(c); number == j.next {
+			if length = n; p != nil {
+				return p, n
+			}
+		}
+	}
+	return nil, length
+}
+
+// frameIn reads the frame at the beginning of b. The payload is nil when it is not whole.
+func (j *journal) frameIn(b []byte) (number uint64, payload []byte, length int) {
+	if len(b) < frameHead {
+		return 0, nil, 0
+	}
+	head, b := b[:frameHead], b[frameHead:]
+	length = min(int(binary.BigEndian.Uint32(head[8:])), len(b))
+	if j.checksum(head[:12], b[:length]) == binary.BigEndian.Uint32(head[12:]) {
+		payload = b[:length]
+	}
+	return binary.BigEndian.Uint64(head), payload, length
+}
+
+func (j *journal) checksum(head, payload []byte) uint32 {
+	return crc32.Update(crc32.Update(crc32.Checksum(j.id[:], castagnoli), castagnoli, head), castagnoli, payload)
+}
+
+// write adds changes, durably. It returns false when there is no room for them: then they go
+// to the table, with those that the journal has, and begin is called.
+func (j *journal) write(changes Records) (bool, error) {
+	b := appendChanges(append(j.frame[:0], make([]byte, frameHead)...), changes)
+	j.frame = b
+	if j.end+len(b) > journalSize {
+		return false, nil
+	}
+	binary.BigEndian.PutUint64(b, j.next)
+	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-frameHead))
+	binary.BigEndian.PutUint32(b[12:], j.checksum(b[:12], b[frameHead:]))
+	for _, begin := range []int{0, journalSize} {
+		if _, err := j.file.WriteAt(b, int64(begin+j.end)); err != nil {
+			return false, err
+		}
+	}
+	if err := flush(j.file); err != nil {
+		return false, fmt.Errorf("flush: %w", err)
+	}
+	j.end += len(b)
+	j.next++
+	maps.Copy(j.changes, changes)
+	return true, nil
+}
+
+// changeHead is what stands before a key and its value: their lengths. That of a value is one
+// more, so that 0 removes the record.
+const changeHead = 8
+
+func appendChanges(b []byte, changes Records) []byte {
+	for key, value := range changes {
+		length := uint32(0)
+		if value != nil {
+			length = uint32(len(value)) + 1
+		}
+		b = binary.BigEndian.AppendUint32(b, uint32(len(key)))
+		b = binary.BigEndian.AppendUint32(b, length)
+		b = append(append(b, key...), value...)
+	}
+	return b
+}
+
+// addChanges adds those in b to changes.
+func addChanges(changes Records, b []byte) error {
+	for len(b) > 0 {
+		if len(b) < changeHead {
+			return errors.New("it ends within a change")
+		}
+		key, length := uint64(binary.BigEndian.Uint32(b)), uint64(binary.BigEndian.Uint32(b[4:]))
+		b = b[changeHead:]
+		end := key + max(length, 1) - 1
+		if end > uint64(len(b)) {
+			return errors.New("it ends within a change")
+		}
+		if changes[string(b[:key])] = nil; length > 0 {
+			changes[string(b[:key])] = b[key:end:end]
+		}
+		b = b[end:]
+	}
+	return nil
+}
+
+// begin is called when the table has all changes.
+func (j *journal) begin() {
+	j.end = len(j.id)
+	clear(j.changes)
+}

@@ -1,0 +1,100 @@
+package raftstore
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// G5: the power fails during a write. Any of its sectors are on the disk, in any order. All
+// before it is there, and it is there as a whole or not at all.
+func TestJournal_AWriteIsCutOff(t *testing.T) {
+	const sector = 512
+	dir := t.TempDir()
+	path := filepath.Join(dir, journalFile)
+	s := mustOpen(t, Directory(dir), Options{})
+	must(t, s.SetIdentity(s.Identity()), s.Logs.StoreLogs(entries(1, 30)))
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	r := rand.New(rand.NewPCG(seed, 0))
+	last, came := uint64(30), 0
+	for round := range 30 {
+		before, err := os.ReadFile(path)
+		must(t, err, s.Logs.StoreLogs(entries(last+1, last+20)))
+		after, err := os.ReadFile(path)
+		must(t, err)
+		mustClose(t, s)
+		whole := r.IntN(4) // in a quarter of the rounds one copy is whole
+		for at := 0; at < len(after); at += sector {
+			if r.IntN(2) == 0 && (whole > 0 || at < journalSize) {
+				copy(after[at:at+sector], before[at:at+sector])
+			}
+		}
+		must(t, os.WriteFile(path, after, 0o600))
+		s = mustOpen(t, Directory(dir), Options{})
+		end, err := s.Logs.LastIndex()
+		must(t, err)
+		if end != last && end != last+20 {
+			t.Fatalf("round %d: the log ends with %d, want %d or %d", round, end, last, last+20)
+		}
+		if whole == 0 && end == last {
+			t.Fatalf("round %d: a whole copy was not taken", round)
+		}
+		if end > last {
+			came++
+		}
+		last = end
+		span(t, s.Logs, 1, last)
+		if round%2 == 0 { // what is in the journal goes to the table, or stays for the next start
+			must(t, s.SetIdentity(s.Identity()))
+		} else {
+			mustClose(t, s)
+			s = mustOpen(t, Directory(dir), Options{})
+			span(t, s.Logs, 1, last)
+			must(t, s.SetIdentity(s.Identity()))
+		}
+	}
+	if came < 3 || came > 27 {
+		t.Errorf("%d of 30 writes came about, which tests little", came)
+	}
+}
+
+// A frame of which both copies are damaged is missed when others follow.
+func TestJournal_AMissingFrameIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	s := mustOpen(t, Directory(dir), Options{})
+	for i := uint64(1); i < 10; i++ {
+		must(t, s.Logs.StoreLog(entry(i)))
+	}
+	mustClose(t, s)
+	path := filepath.Join(dir, journalFile)
+	b, err := os.ReadFile(path)
+	must(t, err)
+	b[200] ^= 1
+	b[journalSize+200] ^= 1
+	must(t, os.WriteFile(path, b, 0o600))
+	refused(t, Directory(dir), "file journal", "with an empty directory")
+}
+
+// Whatever is read as changes is written as the same ones.
+func FuzzChanges(f *testing.F) {
+	f.Add([]byte{})
+	f.Add(appendChanges(nil, Records{"a": []byte("b"), "c": nil, "d": {}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		changes := Records{}
+		if err := addChanges(changes, b); err != nil {
+			return
+		}
+		again := Records{}
+		must(t, addChanges(again, appendChanges(nil, changes)))
+		if len(again) != len(changes) {
+			t.Errorf("%d changes were read, %d of them again", len(changes), len(again))
+		}
+		for key, value := range changes {
+			if got, ok := again[key]; !ok || string(got) != string(value) || (got == nil) != (value == nil) {
+				t.Errorf("%q: got %q, want %q", key, got, value)
+			}
+		}
+	})
+}

@@ -1,0 +1,32 @@
+package raftstore
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestDirectory_IsPrivate(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	expect := func(when string, want map[string]fs.FileMode) {
+		t.Helper()
+		for name, mode := range want {
+			s, err := os.Stat(filepath.Join(dir, name))
+			must(t, err)
+			if s.Mode().Perm() != mode {
+				t.Errorf("%s: %q has mode %04o, want %04o", when, name, s.Mode().Perm(), mode)
+			}
+		}
+	}
+	mustClose(t, mustOpen(t, Directory(dir), Options{}))
+	expect("new", map[string]fs.FileMode{"": 0o700, dbFile: 0o600, snapshotDir: 0o700})
+
+	// Whoever names a directory that has something else in it finds that as it was.
+	must(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o600))
+	for _, name := range []string{"", dbFile, snapshotDir, "other"} {
+		must(t, os.Chmod(filepath.Join(dir, name), 0o755))
+	}
+	mustClose(t, mustOpen(t, Directory(dir), Options{}))
+	expect("opened again", map[string]fs.FileMode{"": 0o755, dbFile: 0o700, snapshotDir: 0o700, "other": 0o755})
+}

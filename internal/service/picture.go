@@ -1,0 +1,39 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/granter"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+// Picture implements replica.Peers.
+func (p *Peers) Picture(ctx context.Context, server string, term, after uint64, names []string) (granter.Picture, error) {
+	a, err := p.call(ctx, server, &pb.PeerCall{Call: &pb.PeerCall_Picture{Picture: &pb.Picture{Term: term, After: after, Names: names}}})
+	if err != nil {
+		return granter.Picture{}, err
+	}
+	got := granter.Picture{Term: a.Term, Number: a.Number, Whole: a.Whole, Missing: a.Silent}
+	for _, s := range a.Standings {
+		got.Leases = append(got.Leases, granter.Standing{
+			Name: s.Name, Token: s.Token, Remaining: time.Duration(s.Remaining), Line: s.Line, Waiting: int(s.Waiting), WantedBy: s.WantedBy, Silent: s.Silent,
+		})
+	}
+	return got, nil
+}
+
+// picture answers another member that asks for one.
+func (a *answers) picture(c *pb.Picture) (*pb.PeerAnswer, error) {
+	p, err := a.replica.PictureHere(c.Term, c.After, c.Names)
+	if err != nil {
+		return nil, err
+	}
+	answer := &pb.PeerAnswer{Term: p.Term, Number: p.Number, Whole: p.Whole, Silent: a.members.Missing()}
+	for _, s := range p.Leases {
+		answer.Standings = append(answer.Standings, &pb.Standing{
+			Name: s.Name, Token: s.Token, Remaining: int64(s.Remaining), Line: s.Line, Waiting: uint32(s.Waiting), WantedBy: s.WantedBy, Silent: s.Silent,
+		})
+	}
+	return answer, nil
+}

@@ -1,0 +1,124 @@
+package web
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/history"
+)
+
+// The messages of the stream. Times are milliseconds since 1970 by this node's time of day,
+// durations milliseconds.
+
+// update is what is new. Every message has the members.
+type update struct {
+	Now     int64    `json:"now"`
+	State   string   `json:"state"` // of cluster.Status, as are the next three
+	Waiting string   `json:"waiting,omitempty"`
+	Leader  string   `json:"leader"`
+	Term    uint64   `json:"term"`
+	Members []member `json:"members"`
+	Events  []event  `json:"events,omitempty"`
+}
+
+type member struct {
+	ID      string `json:"id"`
+	Address string `json:"addr"`
+	Voter   bool   `json:"voter"`
+	Up      bool   `json:"up"`
+}
+
+type event struct {
+	Index uint64       `json:"index,omitempty"`
+	At    int64        `json:"at"`
+	Kind  history.Kind `json:"kind"`
+	Name  string       `json:"name,omitempty"`
+	Owner string       `json:"owner,omitempty"`
+	Token uint64       `json:"token,omitempty"`
+	TTL   int64        `json:"ttl,omitempty"`
+	Held  int64        `json:"held,omitempty"`
+	Line  []string     `json:"line,omitempty"`
+	ID    string       `json:"id,omitempty"`
+	Was   string       `json:"was,omitempty"`
+	Term  uint64       `json:"term,omitempty"`
+	Gap   int64        `json:"gap,omitempty"`
+}
+
+func updateOf(s cluster.Status, events []history.Event) update {
+	u := update{Now: time.Now().UnixMilli(), State: s.State, Waiting: s.Waiting, Leader: s.Leader, Term: s.Term, Members: []member{}}
+	for _, m := range s.Members {
+		u.Members = append(u.Members, member{ID: m.ID, Address: m.Address, Voter: m.Voter, Up: m.Silent == 0})
+	}
+	slices.SortFunc(u.Members, func(a, b member) int { return strings.Compare(a.ID, b.ID) })
+	for _, e := range events {
+		u.Events = append(u.Events, event{
+			Index: e.Index, At: e.At.UnixMilli(), Kind: e.Kind, Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL.Milliseconds(),
+			Held: e.Held.Milliseconds(), Line: e.Line, ID: e.Node, Was: e.Was, Term: e.Term, Gap: e.Gap.Milliseconds(),
+		})
+	}
+	return u
+}
+
+// first is the first message: what is, and what was. After it come
+//
+//	"silent": [[name, left], …], "leases": [[name, owner, token, ttl, held, [waiting owner, …], handed over to], …]
+//
+// where held is -1 when this node does not know since when, and what is empty at the end of
+// a lease is left out.
+type first struct {
+	Self  string `json:"self"`
+	Began int64  `json:"began"`
+	Full  int64  `json:"full"`
+	update
+}
+
+// writeFirst writes the first message. There may be 100,000 leases, so they are written one
+// by one.
+func writeFirst(to io.Writer, s cluster.Status, p history.Present) error {
+	head, err := json.Marshal(first{Self: s.ID, Began: p.Began.UnixMilli(), Full: p.Full.UnixMilli(), update: updateOf(s, p.Events)})
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriterSize(to, 1<<16)
+	w.Write(head[:len(head)-1]) // errors stay in w
+	silent := [][]any{}
+	separator := `,"leases":[`
+	for l := range p.Leases {
+		held := int64(-1)
+		if !l.Since.IsZero() {
+			held = max(time.Since(l.Since).Milliseconds(), 0)
+		}
+		fields := []any{l.Name, l.Owner, l.Token, l.TTL.Milliseconds(), held}
+		if len(l.Line) > 0 || l.WantedBy != "" {
+			fields = append(fields, append([]string{}, l.Line...))
+		}
+		if l.WantedBy != "" {
+			fields = append(fields, l.WantedBy)
+		}
+		if l.Silent {
+			silent = append(silent, []any{l.Name, l.Remaining.Milliseconds()})
+		}
+		text, err := json.Marshal(fields)
+		if err != nil {
+			return err
+		}
+		w.WriteString(separator)
+		w.Write(text)
+		separator = ","
+	}
+	if separator != "," {
+		w.WriteString(separator)
+	}
+	text, err := json.Marshal(silent)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(w, `],"silent":%s}`, text)
+	return w.Flush()
+}

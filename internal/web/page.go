@@ -1,0 +1,37 @@
+package web
+
+import (
+	"crypto/sha256"
+	"embed"
+	"encoding/base64"
+	"fmt"
+	"strings"
+)
+
+//go:embed page
+var files embed.FS
+
+// scripts are the parts of the page's one script, in order.
+var scripts = []string{"words", "known", "verdict", "axis", "table", "panel", "hands", "draw"}
+
+// page is the status page, and the policy under which browsers run nothing else in it: a
+// name of a lease is text, whatever is in it.
+var page, policy = assemble()
+
+func assemble() (page, policy string) {
+	read := func(name string) string {
+		text, err := files.ReadFile("page/" + name)
+		if err != nil {
+			panic(err) // the file is not in the binary
+		}
+		return string(text)
+	}
+	var script strings.Builder
+	for _, name := range scripts {
+		script.WriteString(read(name + ".js"))
+	}
+	hash := sha256.Sum256([]byte(script.String()))
+	policy = fmt.Sprintf("default-src 'none'; script-src 'sha256-%s'; style-src 'unsafe-inline'; img-src data:; connect-src 'self'; "+
+		"base-uri 'none'; form-action 'none'; frame-ancestors 'self'", base64.StdEncoding.EncodeToString(hash[:]))
+	return strings.NewReplacer("/*style*/", read("style.css"), "/*script*/", script.String()).Replace(read("page.html")), policy
+}

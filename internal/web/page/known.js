@@ -1,0 +1,176 @@
+// ---- what the server has told; times are milliseconds of its time of day ----
+const S = {
+  self: '', state: '', waiting: '', leader: '', term: 0,
+  began: 0, full: 0, // since when it remembers, and since when routine, too
+  members: [],
+  leaders: [], // {a, b, id, term}: who led from when to when, b 0 for now
+  down: {}, // by member, [{a, b}]: when it was missing
+  leases: new Map, order: [], // by name, and in order of name
+  silent: new Set, orphan: new Set, waited: new Set, // names
+  feed: [], // what happened, the latest last
+  live: false, heard: 0, offset: 0, // heard: by performance.now()
+}
+const FRESH = 2500 // for which an answer about the time left is believed
+const now = () => performance.now() + S.offset
+const known = () => S.live ? now() : S.heard + S.offset
+
+let stirred = true // what a search finds may have changed
+
+// lease returns the one with this name, made when it is new.
+function lease(name) {
+  let l = S.leases.get(name)
+  if (l) return l
+  l = { name, owner: '', token: 0, ttl: 0, a: 0, since: false, until: 0, good: 0, line: [], want: '', past: null, text: name.toLowerCase() }
+  S.leases.set(name, l)
+  let a = 0, b = S.order.length
+  while (a < b) {
+    const m = a + b >> 1
+    if (S.order[m].name < name) a = m + 1; else b = m
+  }
+  S.order.splice(a, 0, l)
+  stirred = true
+  return l
+}
+
+const searched = l => (l.name + '\n' + l.owner).toLowerCase() + '\n' + l.token
+
+// left is the time that a lease has, undefined where nobody has said so lately. Without a
+// leader nobody renews, so that what was known last still holds.
+function left(l) {
+  const n = now(), last = S.leaders[S.leaders.length - 1]
+  if (!l.owner || !S.live || !(n < l.good || !S.leader && last && l.good >= last.b)) return undefined
+  return l.until - n
+}
+
+function snapshot(m) {
+  S.leases.clear()
+  for (const set of [S.silent, S.orphan, S.waited]) set.clear()
+  Object.assign(S, { self: m.self, began: m.began, full: m.full, leaders: [], down: {}, feed: [], order: [] })
+  for (const [name, owner, token, ttl, held, line = [], want = ''] of m.leases) {
+    const l = { name, owner, token, ttl, a: held < 0 ? m.began : m.now - held, since: held >= 0, until: 0, good: 0, line, want, past: null, text: '' }
+    l.text = searched(l)
+    S.leases.set(name, l)
+    S.order.push(l)
+    if (line.length) S.waited.add(name)
+  }
+  S.order.sort((a, b) => a.name < b.name ? -1 : 1)
+  for (const e of m.events || []) event(e, true)
+  for (const [name, remaining] of m.silent) silent(name, m.now + remaining)
+  refilter()
+}
+
+function silent(name, until) {
+  S.silent.add(name)
+  Object.assign(lease(name), { until, good: until + FRESH })
+}
+
+const ENDS = { released: 1, expired: 1, broken: 1, 'handed over': 1 }
+const ROUTINE = { released: 1, granted: 1 }
+
+// event takes in what happened. What is past is not the present: the snapshot has that.
+function event(e, past) {
+  switch (e.kind) {
+    case 'leader': return leaderEvent(e)
+    case 'lost': case 'back': return memberEvent(e)
+    case 'granted': return grantEvent(e, past)
+  }
+  if (ENDS[e.kind]) return endEvent(e, past)
+  if (past) return
+  const l = lease(e.name)
+  if (e.kind === 'silent') silent(e.name, e.at + e.ttl)
+  else if (e.kind === 'heard') S.silent.delete(e.name)
+  else if (e.kind === 'wanted') l.want = e.owner || ''
+  else if (e.kind === 'waits') line(l, e.line || [])
+}
+
+function line(l, owners) {
+  l.line = owners
+  if (owners.length) S.waited.add(l.name); else S.waited.delete(l.name)
+}
+
+function leaderEvent(e) {
+  const last = S.leaders[S.leaders.length - 1]
+  if (last && !last.b) last.b = e.at
+  else if (!last && e.was) S.leaders.push({ a: S.began, b: e.at, id: e.was, term: e.term })
+  if (!e.id) return
+  S.leaders.push({ a: e.at, b: 0, id: e.id, term: e.term })
+  tell(e)
+}
+
+function memberEvent(e) {
+  const times = S.down[e.id] ||= []
+  if (e.kind === 'lost') times.push({ a: e.at, b: 0 })
+  else if (times.length) times[times.length - 1].b = e.at
+  tell(e)
+}
+
+function endEvent(e, past) {
+  const l = lease(e.name)
+  l.past ||= []
+  l.past.push({ a: e.held ? e.at - e.held : S.began, b: e.at, owner: e.owner, token: e.token, ttl: e.ttl, kind: e.kind })
+  if (l.past.length > 400) l.past.shift()
+  if (!past) {
+    l.owner = l.want = ''
+    S.silent.delete(l.name)
+  }
+  if (!l.owner && (e.kind === 'expired' || e.kind === 'broken')) S.orphan.add(l.name)
+  tell({ ...e, from: e.owner, to: '' })
+}
+
+function grantEvent(e, past) {
+  const l = lease(e.name)
+  S.orphan.delete(l.name)
+  if (!past) {
+    Object.assign(l, { owner: e.owner, token: e.token, ttl: e.ttl, a: e.at, since: true, until: e.at + e.ttl, good: e.at + FRESH, want: '' })
+    l.text = searched(l)
+    stirred = true
+    if (l.line.includes(e.owner)) line(l, l.line.filter(o => o !== e.owner))
+  }
+  // An ending and the grant in the same log entry are one line.
+  for (let i = S.feed.length - 1; i >= 0 && S.feed[i].index === e.index; i--) {
+    if (S.feed[i].name === e.name && !S.feed[i].to) {
+      S.feed[i].to = e.owner
+      return
+    }
+  }
+  tell({ ...e, to: e.owner })
+}
+
+function tell(e) {
+  S.feed.push(e)
+  if (S.feed.length > 6000) S.feed.splice(0, 1000)
+}
+
+let soon = 0
+// take takes in one message.
+function take(m) {
+  const t = performance.now()
+  // The message that was under way for the shortest time tells the server's clock best.
+  S.offset = m.leases || !S.heard ? m.now - t : max(S.offset, m.now - t)
+  S.heard = t
+  S.live = true
+  if (m.leases) snapshot(m)
+  else for (const e of m.events || []) event(e, false)
+  if (m.members) Object.assign(S, { members: m.members, state: m.state, waiting: m.waiting || '', leader: m.leader, term: m.term })
+  for (const name in m.left) {
+    const l = S.leases.get(name)
+    if (l) Object.assign(l, { until: m.now + m.left[name], good: m.now + FRESH })
+  }
+  // Data redraws five times a second at most, a hand at once.
+  soon ||= setTimeout(() => { soon = 0; wake() }, 200)
+}
+
+// An hour is shown, so an hour is kept: names that were free for longer leave the list.
+// That a lease has no holder is news for ten minutes.
+function forget() {
+  const t = now() - 36e5
+  S.order = S.order.filter(l => {
+    while (l.past?.length && l.past[0].b < t) l.past.shift()
+    if (S.orphan.has(l.name) && !(l.past?.at(-1)?.b > now() - 6e5)) S.orphan.delete(l.name)
+    if (l.owner || l.line.length || l.past?.length) return true
+    S.leases.delete(l.name)
+    return false
+  })
+  stirred = true
+}
+setInterval(forget, 6e4)

@@ -1,0 +1,57 @@
+// ---- the panel: what happened, or one lease ----
+const SIGN = { // icon, colour
+  leader: ['leader', 'none'], lost: ['lost', 'bad'], back: ['back', 'none'], expired: ['expired', 'warn'],
+  'handed over': ['over', 'none'], broken: ['broken', 'bad'], released: ['plain', 'none'], granted: ['plain', 'none'],
+}
+const DOES = { leader: 'leads', lost: 'is lost', back: 'is back' }
+let routine = false // routine is shown, too
+
+function happened(e) {
+  const sign = icon(...SIGN[e.kind]), time = `<time>${clock(e.at)}</time>`
+  if (!e.name) {
+    const more = e.kind === 'leader' ? `term ${e.term}${e.gap ? `, after ${(e.gap / 1e3).toFixed(1)} s without a leader` : ''}` : ''
+    return `<li class=ev>${sign}<span><b>${esc(e.id)}</b> ${DOES[e.kind]}</span>${time}${more && `<p>${more}</p>`}</li>`
+  }
+  const who = (e.from ? esc(host(e.from)) + ' → ' : 'to ') + (e.to ? esc(host(e.to)) : 'nobody')
+  return `<li class=ev data-n="${esc(e.name)}">${sign}<b>${esc(e.name)}</b>${time}<p>${e.kind}, ${who}</p></li>`
+}
+
+function panel() {
+  const l = S.leases.get(selected), close = `<button class=x id=x aria-label="Close">${icon('lost')}</button>`
+  put($('#side'), l ? oneLease(l, close) : events(close))
+  if (l) return countdown(l)
+  const last = S.feed.findLast(e => !ROUTINE[e.kind])
+  put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${esc(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +
+    `<time>${span(now() - last.at)} ago</time>` : 'What happened')
+}
+
+function events(close) {
+  const some = []
+  for (let i = S.feed.length - 1; i >= 0 && some.length < 80; i--) if (routine || !ROUTINE[S.feed[i].kind]) some.push(happened(S.feed[i]))
+  return `<div class=top><h2>What happened</h2><label class=m><input type=checkbox id=rt ${routine ? 'checked' : ''}> Routine too</label>${close}</div>` +
+    `<ol>${some.join('') || (S.heard ? `<li class=m>Nothing since ${clock(S.began)}.</li>` : '')}</ol>`
+}
+
+function oneLease(l, close) {
+  const wanted = l.want ? `<dt>Asked<dd>to finish for ${esc(host(l.want))}` : ''
+  const held = `<p class=big id=cd></p><dl><dt>Held by<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}` +
+    `<dt>Since<dd>${l.since ? clock(l.a) : clock(S.began) + ' at least'}<dt>ttl<dd>${span(l.ttl)}${wanted}</dl>`
+  const line = l.line.map((w, i) => `<li class=wl><span class=m>${i + 1}</span><span class=ow>${ownerText(w)}</span>`).join('')
+  const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${esc(host(h.owner))}</b>` +
+    `<time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`).join('')
+  const command = `raftlease handover ${l.name} --to ${l.line[0] || 'OWNER'}`
+  return `<div class=top><h2>${esc(l.name)}</h2>${close}</div>` +
+    (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'Nobody holds it' : 'Free'}</p>`) +
+    `<h3>Next in line</h3><ol>${line || '<li class=m>Nobody waits.'}</ol>` +
+    `<h3>Before</h3><ol>${before || `<li class=m>The same holder since ${clock(max(l.a, S.began))} at least.`}</ol>` +
+    (l.owner ? `<h3>To change it</h3><p class=m>This page only looks. On a member:</p><p><code>${esc(command)}</code></p>` : '')
+}
+
+// countdown writes what changes each second by itself, so that text in the panel can be
+// selected.
+function countdown(l) {
+  const e = $('#cd'), t = left(l)
+  if (!e) return
+  put(e, t === undefined ? 'Not known' : span(max(0, t)) + ' left')
+  e.className = 'big' + (S.silent.has(l.name) ? ' warn' : '')
+}

@@ -1,0 +1,111 @@
+// ---- rows ----
+const SETS = [['', 'All'], ['silent', 'Silent'], ['orphan', 'Abandoned'], ['waited', 'Waited for']]
+const ZOOM = [[6e4, '1 min'], [3e5, '5 min'], [9e5, '15 min'], [36e5, '1 h']]
+const list = $('#rows')
+let rowHeight = 36
+let shown = [], query = '', only = '' // the leases in the list, and why just these
+let pool = [], first = 0 // elements for the rows on screen, and the number of the first one
+let at = -1, selected = '' // the row that the keys are on; the lease in the panel
+
+function refilter(narrower) {
+  stirred = false
+  const from = only ? [...S[only]].sort().map(lease) : narrower ? shown : S.order, q = query.toLowerCase()
+  shown = q ? from.filter(l => l.text.includes(q)) : from
+  list.style.height = shown.length * rowHeight + 'px'
+  attribute(list, 'aria-rowcount', shown.length)
+  const e = $('#empty')
+  e.hidden = !!shown.length || !S.heard
+  put(e, S.order.length ? query ? `No lease matches <b>${esc(query)}</b>.` : 'None.'
+    : 'No lease yet. The first one appears here when a job asks for it, for example with<br><code>raftlease run nightly-report --ttl 30s -- /usr/local/bin/report</code>')
+}
+
+function newRow() {
+  const e = document.createElement('div')
+  e.className = 'row'
+  e.setAttribute('role', 'row')
+  e.innerHTML = '<div role=gridcell class=nm></div><div role=gridcell class=ow></div><div role=gridcell class="r tk"></div>' +
+    '<div role=gridcell class="r lf"></div><div role=gridcell class="wt m"></div><div class=lane aria-hidden=true></div>'
+  list.append(e)
+  return e
+}
+
+// rows draws those on screen, with elements that are used again. An element stays with its
+// lease while that is in sight, so that a click hits what was under the pointer.
+function rows(top) {
+  const want = min(shown.length, ceil(innerHeight / rowHeight) + 8)
+  while (pool.length < want) pool.push(newRow())
+  while (pool.length > want) pool.pop().remove()
+  const to = max(0, min(floor(-top / rowHeight) - 3, shown.length - want)), moved = to - first
+  if (abs(moved) < want) {
+    for (let i = 0; i < moved; i++) { const e = pool.shift(); pool.push(e); list.append(e) }
+    for (let i = 0; i < -moved; i++) { const e = pool.pop(); pool.unshift(e); list.prepend(e) }
+  }
+  first = to
+  pool.forEach((e, i) => row(e, first + i))
+}
+
+function row(e, number) {
+  const l = shown[number]
+  e.lease = l
+  if (e.$row !== number) {
+    e.$row = number
+    e.style.transform = `translateY(${number * rowHeight}px)`
+    e.id = 'r' + number
+    e.setAttribute('aria-rowindex', number + 1)
+  }
+  const [name, owner, token, time, next, bars] = e.children, quiet = S.silent.has(l.name), t = left(l)
+  const look = 'row' + (quiet ? ' silent' : '') + (t <= 0 ? ' over' : '') + (l.name === selected ? ' sel' : '') + (number === at ? ' at' : '')
+  if (e.className !== look) e.className = look
+  // What a screen reader says of the row that the keys are on.
+  const say = number === at ? l.name + l.token : ''
+  if ((e.$say || '') !== say) {
+    e.$say = say
+    if (say) e.setAttribute('aria-label', sentence(l, quiet)); else e.removeAttribute('aria-label')
+  }
+  put(name, nameText(l.name))
+  put(owner, l.owner ? ownerText(l.owner) : S.orphan.has(l.name) ? '<span class=warn>nobody</span>' : '<span class=m>free</span>')
+  put(token, l.owner ? '' + l.token : '')
+  put(time, !l.owner ? '' : !S.live ? '?' : t === undefined ? '' : t > 0 ? span(t) : '<span class=warn>over</span>')
+  put(next, l.want ? '→ ' + esc(host(l.want)) : l.line.length ? esc(host(l.line[0])) + (l.line.length > 1 ? ' +' + (l.line.length - 1) : '') : '')
+  put(bars, lane(l))
+}
+
+const sentence = (l, quiet) => !l.owner ? l.name + ', free'
+  : `${l.name}, held by ${host(l.owner)}, token ${l.token}, ${quiet ? 'holder silent, ' : ''}${l.line.length ? 'next ' + l.line.map(host).join(', ') : 'nobody waits'}`
+
+function members() {
+  const all = $('#members')
+  while (all.children.length < S.members.length) {
+    const e = document.createElement('div')
+    e.className = 'row'
+    e.setAttribute('role', 'listitem')
+    e.innerHTML = '<div class=nm></div><div class=st></div><div class="ad m"></div><div class=lane aria-hidden=true></div>'
+    all.append(e)
+  }
+  while (all.children.length > S.members.length) all.lastChild.remove()
+  S.members.forEach((m, i) => {
+    const [name, does, address, bars] = all.children[i].children
+    put(name, esc(m.id))
+    put(does, role(m))
+    put(address, esc(m.addr))
+    put(bars, memberLane(m))
+  })
+}
+
+function role(m) {
+  const lost = S.down[m.id]?.at(-1)
+  if (!m.up) return S.state === 'forming' ? 'awaited' : `<span class=bad>lost${lost && !lost.b ? ' for ' + span(now() - lost.a) : ''}</span>`
+  if (m.id === S.leader) return '<b>leads</b>'
+  return `<span class=m>${!m.voter ? 'stands by, without a vote' : S.leader ? 'follows' : 'seeks a leader'}</span>`
+}
+
+function filters() {
+  put($('#sets'), SETS.map(([set, name]) => {
+    const n = set ? S[set].size : S.order.length
+    if (!S.order.length || set && !n && only !== set) return ''
+    const part = query && only === set ? count(shown.length) + ' of ' : ''
+    return `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>`
+  }).join(''))
+  put($('#zoom'), (V.end ? '<button data-s=0><b>Back to now</b></button>' : '') +
+    ZOOM.map(([s, name]) => `<button data-s=${s} aria-pressed=${V.span === s}>${name}</button>`).join(''))
+}

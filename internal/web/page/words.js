@@ -1,0 +1,42 @@
+'use strict'
+// ---- helpers, and how names and numbers are written ----
+const $ = selector => document.querySelector(selector)
+const { abs, min, max, round, floor, ceil } = Math
+
+const esc = s => String(s).replace(/[&<>"]/g, c => '&#' + c.charCodeAt() + ';')
+const icon = (name, colour = '') => `<svg class="${colour}" aria-hidden="true"><use href="#i-${name}"/></svg>`
+
+// An owner is host/run/random: the first part is who it is, the rest only tells runs apart.
+const host = owner => owner.split('/')[0]
+const ownerText = owner => {
+  const i = owner.indexOf('/')
+  return i < 0 ? esc(owner) : esc(owner.slice(0, i)) + '<i>' + esc(owner.slice(i)) + '</i>'
+}
+const nameText = name => {
+  const i = name.lastIndexOf('/') + 1
+  return (i ? '<i>' + esc(name.slice(0, i)) + '</i>' : '') + '<span>' + esc(name.slice(i)) + '</span>'
+}
+
+const count = n => n.toLocaleString('en').replace(/,/g, '\u202f')
+const clock = t => new Date(t).toLocaleTimeString('en-GB')
+const span = ms => {
+  const s = round(ms / 1e3)
+  return s < 100 ? s + ' s' : s < 5940 ? round(s / 60) + ' min' : round(s / 3600) + ' h'
+}
+const bold = text => `<b>${text}</b>`
+
+// put writes HTML only where it differs, and keeps the focus on the same control.
+function put(e, html) {
+  if (e.$html === html) return
+  e.$html = html
+  const controls = 'button,input,a', focus = document.activeElement
+  const i = focus !== e && e.contains(focus) ? [...e.querySelectorAll(controls)].indexOf(focus) : -1
+  e.innerHTML = html
+  if (i >= 0) e.querySelectorAll(controls)[i]?.focus({ preventScroll: true })
+}
+
+function attribute(e, name, value) {
+  if (e['$' + name] === value) return
+  e['$' + name] = value
+  e.setAttribute(name, value)
+}

@@ -1,0 +1,188 @@
+package leasetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+var severalCases = []one{
+	{"G1 several names are acquired together or not at all", multiStore, allOrNone},
+	{"G6 acquiring several names again is one call", multiStore, severalAgain},
+	{"G1 owners who want some of the same names never meet", multiStore, overlappingNamesNeverMeet},
+	{"G8 an acquire of several names with bad input names the fields", multiStore, invalidAcquireAll},
+	{"G1 any of three names has three owners at most", inspector, anyOfThree},
+}
+
+// tryAll is AcquireAll with the checks of every grant.
+func (e *env) tryAll(s lease.Store, names []string, owner string, ttl time.Duration) ([]held, error) {
+	e.Helper()
+	what := fmt.Sprintf("acquire %q for %s", names, owner)
+	var got []lease.Grant
+	var sent, answered time.Time
+	err := e.call(what, func(ctx context.Context) (err error) {
+		sent = time.Now()
+		got, err = s.(lease.MultiStore).AcquireAll(ctx, names, owner, ttl)
+		answered = time.Now()
+		return err
+	})
+	if err != nil {
+		if got != nil {
+			e.Errorf("%s: grants %+v together with error %v", what, got, err)
+		}
+		return nil, err
+	}
+	if len(got) != len(names) {
+		e.Fatalf("%s: %d grants", what, len(got))
+	}
+	all := make([]held, len(names))
+	for i, g := range got {
+		all[i], _ = e.grant(what, names[i], owner, ttl, func(context.Context) (lease.Grant, error) { return g, nil })
+		all[i].sent, all[i].got = sent, answered
+		e.checkDeadline(what, all[i])
+	}
+	return all, nil
+}
+
+// acquireAll is for names that are free or owner's own.
+func (e *env) acquireAll(s lease.Store, names []string, owner string, ttl time.Duration) []held {
+	e.Helper()
+	all, err := e.tryAll(s, names, owner, ttl)
+	if err != nil {
+		e.Fatalf("acquire %q for %q: %v", names, owner, err)
+	}
+	return all
+}
+
+func allOrNone(e *env) {
+	names := []string{e.name("c"), e.name("a"), e.name("d"), e.name("b")}
+	first := e.acquire(e.store(0), names[1], "other", e.long)
+	last := e.acquire(e.store(0), names[3], "another", e.long)
+	for _, s := range e.stores {
+		_, err := e.tryAll(s, names, "me", e.long)
+		var h *lease.HeldError
+		if !errors.As(err, &h) || h.Name != first.Name || h.Owner != "other" || h.Token != first.Token {
+			e.Fatalf("acquire %q: error %v, want that %q is held by %q with token %d", names, err, first.Name, first.Owner, first.Token)
+		}
+		for _, name := range []string{names[0], names[2]} {
+			e.release(s, e.acquire(s, name, "somebody", e.long).Grant)
+		}
+	}
+	e.release(e.store(0), first.Grant)
+	e.release(e.store(1), last.Grant)
+	all := e.acquireAll(e.store(1), names, "me", e.long)
+	e.larger(all[1].Grant, first.Grant)
+	e.larger(all[3].Grant, last.Grant)
+	for i, g := range all {
+		e.promised(e.store(i), g, g.sent.Add(e.long), e.long)
+	}
+	e.release(e.store(0), all[0].Grant) // each is a lease of its own from here on
+	e.acquire(e.store(1), names[0], "other", e.long)
+	e.renew(e.store(1), all[1].Grant, e.long)
+}
+
+func severalAgain(e *env) {
+	names := []string{e.name("a"), e.name("b"), e.name("c")}
+	own := e.acquire(e.store(0), names[1], "me", e.long)
+	first := e.acquireAll(e.store(1), names, "me", e.long)
+	if first[1].Token != own.Token {
+		e.Errorf("%q: token %d, want the live one, %d", names[1], first[1].Token, own.Token)
+	}
+	slices.Reverse(names)
+	again := e.acquireAll(e.store(0), names, "me", 2*e.long)
+	for i, g := range again {
+		if before := first[len(first)-1-i]; g.Token != before.Token {
+			e.Errorf("%q acquired again: token %d, want the live one, %d", g.Name, g.Token, before.Token)
+		}
+		e.promised(e.store(i), g, g.sent.Add(2*e.long), 2*e.long)
+	}
+}
+
+func overlappingNamesNeverMeet(e *env) {
+	const contenders, rounds = 6, 4
+	names := []string{e.name("a"), e.name("b"), e.name("c")}
+	var sections [3]turns
+	e.parallel(contenders, func(i int) {
+		owner := fmt.Sprint("owner ", i)
+		one, two := i%3, (i+1+i/3)%3 // each pair in both orders
+		for range rounds {
+			e.poll("a turn", func() bool {
+				all, err := e.tryAll(e.store(i), []string{names[one], names[two]}, owner, e.long)
+				if err != nil {
+					if !errors.Is(err, lease.ErrHeld) {
+						e.Errorf("%s: %v", owner, err)
+					}
+					return !errors.Is(err, lease.ErrHeld)
+				}
+				sections[one].take(e, all[0])
+				sections[two].take(e, all[1])
+				e.release(e.store(i), all[0].Grant)
+				e.release(e.store(i), all[1].Grant)
+				return true
+			})
+		}
+	})
+}
+
+func invalidAcquireAll(e *env) {
+	good := e.name("good")
+	try := func(names []string, owner string, ttl time.Duration, fields ...string) {
+		e.Helper()
+		e.refusesInput(fmt.Sprintf("%d names, owner %s, ttl %v", len(names), shown(owner), ttl), func(ctx context.Context) error {
+			_, err := e.store(0).(lease.MultiStore).AcquireAll(ctx, names, owner, ttl)
+			return err
+		}, fields...)
+	}
+	for _, bad := range badNames() {
+		try([]string{good, bad}, "a", e.long, "names")
+	}
+	many := make([]string, lease.MaxNames+1)
+	for i := range many {
+		many[i] = e.name(fmt.Sprint(i))
+	}
+	try(many, "a", e.long, "names")
+	try(nil, "a", e.long, "names")
+	try([]string{good, e.name("x"), good}, "a", e.long, "names")
+	try([]string{""}, "", 0, "names", "owner", "ttl")
+	e.acquire(e.store(0), good, "b", e.long) // nothing was granted
+	for _, g := range e.acquireAll(e.store(0), many[1:], "a", e.long) {
+		e.release(e.store(0), g.Grant)
+	}
+}
+
+func anyOfThree(e *env) {
+	const contenders, rounds = 8, 4
+	names := []string{e.name("slot/1"), e.name("slot/2"), e.name("slot/3")}
+	var sections [3]turns
+	var working atomic.Int32
+	e.parallel(contenders, func(i int) {
+		owner := fmt.Sprint("owner ", i)
+		for range rounds {
+			e.poll("one of three", func() bool {
+				var g lease.Grant
+				err := e.call("acquire any for "+owner, func(ctx context.Context) (err error) {
+					g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.long)
+					return err
+				})
+				if err != nil {
+					if !errors.Is(err, lease.ErrHeld) {
+						e.Errorf("%s: %v", owner, err)
+					}
+					return !errors.Is(err, lease.ErrHeld)
+				}
+				if n := working.Add(1); int(n) > len(names) {
+					e.Errorf("%d owners at once", n)
+				}
+				sections[slices.Index(names, g.Name)].take(e, held{Grant: g})
+				working.Add(-1)
+				e.release(e.store(i), g)
+				return true
+			})
+		}
+	})
+}

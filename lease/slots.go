@@ -1,0 +1,102 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// AcquireAny acquires one of names for owner: the one that owner holds already, or else the
+// first that is free. So a call may be repeated after a lost answer, by one caller at a time.
+// The error is that of Acquire; when others hold all names it is the *HeldError of the one that
+// may be free first. It does not wait.
+//
+// With n names, n owners at most are at work at the same time, and Job.Slots lets a job run so.
+// s has to be an Inspector, and is asked for all names that begin as these do: give them a
+// beginning of their own, such as gpu/1, gpu/2.
+func AcquireAny(ctx context.Context, s Store, names []string, owner string, ttl time.Duration) (Grant, error) {
+	var f Faults
+	f.Owner(owner)
+	if len(names) == 0 {
+		f.Add("names", "none", "one name or more")
+	}
+	from, ok := s.(Inspector)
+	if !ok {
+		f.Add("store", fmt.Sprintf("a %T", s), "a store that is a lease.Inspector")
+	}
+	if f.Err() != nil {
+		return Grant{}, f.Err()
+	}
+	all, err := from.List(ctx, beginning(names))
+	if err != nil {
+		return Grant{}, err
+	}
+	held := map[string]Record{}
+	for _, r := range all {
+		if r.Held() {
+			held[r.Name] = r
+		}
+	}
+	own := func(name string) bool { return held[name].Owner == owner }
+	if i := slices.IndexFunc(names, own); i > 0 {
+		names = append([]string{names[i]}, names...)
+	}
+	var first *HeldError
+	for _, name := range names {
+		refusal := &HeldError{Name: name, Owner: held[name].Owner, Token: held[name].Token, Remaining: held[name].Remaining}
+		if refusal.Owner == "" || own(name) {
+			g, err := s.Acquire(ctx, name, owner, ttl)
+			if !errors.As(err, &refusal) { // somebody else was faster
+				return g, err
+			}
+		}
+		if first == nil || refusal.Remaining < first.Remaining {
+			first = refusal
+		}
+	}
+	return Grant{}, first
+}
+
+// beginning returns what all names begin with.
+func beginning(names []string) string {
+	b := names[0]
+	for _, name := range names {
+		for !strings.HasPrefix(name, b) || !utf8.ValidString(b) {
+			b = b[:len(b)-1]
+		}
+	}
+	return b
+}
+
+// slots is a store on which a job acquires any of n leases. It is no Waiter: whoever stood in
+// line for several could be given two.
+type slots struct {
+	Store
+	n int
+}
+
+func slotNames(name string, n int) []string {
+	names := make([]string, n)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s/slot/%d", name, i+1)
+	}
+	return names
+}
+
+// Acquire implements Store.
+func (s slots) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error) {
+	return AcquireAny(ctx, s.Store, slotNames(name, s.n), owner, ttl)
+}
+
+// Released implements Notifier.
+func (s slots) Released(name string) (<-chan struct{}, func()) {
+	names, hint := slotNames(name, s.n), make(chan struct{}, 1)
+	return hint, released(s.Store, hint, beginning(names), names...)
+}
+
+// Hold implements Drainer.
+func (s slots) Hold() (context.Context, func()) { return register(s.Store) }

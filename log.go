@@ -1,0 +1,118 @@
+package raftlease
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// Logger takes the log of a node. A *slog.Logger is one, and so is an hclog.Logger. The
+// arguments are keys and values by turns. One that hangs holds up nobody.
+type Logger interface {
+	Debug(msg string, args ...any)
+	Info(msg string, args ...any)
+	Warn(msg string, args ...any)
+	Error(msg string, args ...any)
+}
+
+const (
+	maxLines  = 1024        // that may wait for a logger
+	linesWait = time.Second // that the last lines have when the node stops
+)
+
+// logQueue passes lines on to a logger, in order, on a goroutine that exists only while there
+// are some. A logger may hang: standard error does while nobody reads the pipe behind it, or
+// while a terminal is stopped. raft logs from its main loop, and a leader whose main loop
+// hangs goes on leading and commits nothing, for ever.
+type logQueue struct {
+	to Logger
+
+	mu    sync.Mutex
+	lines []func()
+	full  bool          // lines are left out until half of those that wait are passed on
+	done  chan struct{} // closed when all are passed on; nil while the goroutine does not exist
+}
+
+// loggerOf returns l, or slog's default, in the shape that raft wants, and the queue before it.
+func loggerOf(l Logger) (hclog.Logger, *logQueue) {
+	if l == nil {
+		l = slog.Default()
+	}
+	q := &logQueue{to: l}
+	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off})
+	h.RegisterSink(q)
+	return h, q
+}
+
+// Accept implements hclog.SinkAdapter.
+func (q *logQueue) Accept(name string, level hclog.Level, msg string, args ...any) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case q.full && len(q.lines) > maxLines/2:
+		return
+	case len(q.lines) == maxLines-1:
+		name, level, msg, args = "", hclog.Warn, "lines are missing here: the logger did not take them", nil
+	}
+	q.full = len(q.lines) == maxLines-1
+	q.lines = append(q.lines, func() { q.log(name, level, msg, args...) })
+	if q.done == nil {
+		q.done = make(chan struct{})
+		go q.pass()
+	}
+}
+
+func (q *logQueue) pass() {
+	for {
+		q.mu.Lock()
+		if len(q.lines) == 0 {
+			close(q.done)
+			q.done = nil
+			q.mu.Unlock()
+			return
+		}
+		line := q.lines[0]
+		q.lines = q.lines[1:]
+		q.mu.Unlock()
+		line()
+	}
+}
+
+// log passes on the lines without a level of their own too: the logger decides which ones it wants.
+func (q *logQueue) log(name string, level hclog.Level, msg string, args ...any) {
+	if h, ok := q.to.(hclog.Logger); ok {
+		if name != "" {
+			h = h.Named(name)
+		}
+		h.Log(level, msg, args...)
+		return
+	}
+	switch level {
+	case hclog.Error:
+		q.to.Error(msg, args...)
+	case hclog.Warn:
+		q.to.Warn(msg, args...)
+	case hclog.Info:
+		q.to.Info(msg, args...)
+	default:
+		q.to.Debug(msg, args...)
+	}
+}
+
+// flush waits until all lines are passed on, unless the logger hangs.
+func (q *logQueue) flush() {
+	q.mu.Lock()
+	done := q.done
+	q.mu.Unlock()
+	if done == nil {
+		return
+	}
+	late := time.NewTimer(linesWait)
+	defer late.Stop()
+	select {
+	case <-done:
+	case <-late.C:
+	}
+}

@@ -1,0 +1,89 @@
+package raftlease
+
+import (
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/metric"
+)
+
+// Metric is a number that a node keeps for monitoring.
+type Metric = cluster.Metric
+
+// Metrics returns what this node has counted since it was opened, for any monitoring;
+// integration/prometheus hands it to Prometheus. What the leader decides is counted by who
+// leads then: add up the nodes.
+func (n *Node) Metrics() []Metric {
+	s := observed{n}.Status()
+	up, voters := 0, 0
+	for _, m := range s.Members {
+		if m.Voter {
+			voters++
+			if m.Silent == 0 {
+				up++
+			}
+		}
+	}
+	healthy := 0.0
+	if n.Health() == nil {
+		healthy = 1
+	}
+	writes, log, snapshot := n.store.Metrics()
+	all := []Metric{
+		gauge("raftlease_healthy", "1 while this node knows a leader and is up to date.", healthy),
+		gauge("raftlease_voters", "Members with a vote.", float64(voters)),
+		gauge("raftlease_voters_up", "Members with a vote that this node hears, itself included.", float64(up)),
+		gauge("raftlease_term", "Latest term of Raft; it rises with every election.", float64(s.Term)),
+		gauge("raftlease_leases", "Live leases.", float64(s.Leases)),
+		gauge("raftlease_applied_index", "Latest log entry that this node has applied.", float64(s.AppliedIndex)),
+		gauge("raftlease_log_bytes", "Size of Raft's log.", float64(log)),
+		gauge("raftlease_snapshot_bytes", "Size of the newest snapshot.", float64(snapshot)),
+		spread("raftlease_write_seconds", "Time of a write to the disk, flushed, with its wait for others.", writes),
+	}
+	for _, l := range s.Limits {
+		all = append(all,
+			labelled(gauge("raftlease_limit_used", "How much there is of what a node takes from outside. Some only the leader knows.", float64(l.Used)), "of", l.Of),
+			labelled(gauge("raftlease_limit_most", "How much there may be of it.", float64(l.Most)), "of", l.Of),
+		)
+	}
+	select {
+	case <-n.formed:
+	default:
+		return all
+	}
+	m := n.replica.Metrics()
+	use, serves := n.replica.Use()
+	leads := 0.0
+	if serves {
+		leads = 1
+	}
+	const ended = "raftlease_endings_total"
+	const endedHelp = "Grants that ended while this node led, by the reason."
+	return append(all,
+		gauge("raftlease_leader", "1 while this node serves as the leader.", leads),
+		gauge("raftlease_waiting", "Acquires that wait for a lease; the leader knows them.", float64(use.Waiters)),
+		counter("raftlease_grants_total", "Leases granted while this node led.", float64(m.Granted.Load())),
+		counter("raftlease_refusals_total", "Acquires that were refused, because another owner had the lease.", float64(m.Refused.Load())),
+		labelled(counter(ended, endedHelp, float64(m.Released.Load())), "reason", "released"),
+		labelled(counter(ended, endedHelp, float64(m.Expired.Load())), "reason", "expired"),
+		labelled(counter(ended, endedHelp, float64(m.Broken.Load())), "reason", "broken"),
+		spread("raftlease_renewal_seconds", "Time of a renewal at the leader.", m.Renewal),
+		spread("raftlease_renewal_left_ratio", "Part of the ttl that was left when a renewal came; 0.67 is usual.", m.Left),
+		spread("raftlease_confirm_seconds", "Time in which a majority confirmed the leader.", m.Confirmation),
+		spread("raftlease_expiry_lag_seconds", "Time from the end of an expired grant until its name was free.", m.Late),
+	)
+}
+
+func gauge(name, help string, v float64) Metric { return Metric{Name: name, Help: help, Value: v} }
+
+func counter(name, help string, v float64) Metric {
+	return Metric{Name: name, Help: help, Value: v, Counter: true}
+}
+
+func labelled(m Metric, label, of string) Metric {
+	m.Label, m.Of = label, of
+	return m
+}
+
+func spread(name, help string, h *metric.Histogram) Metric {
+	upTo, count, sum := h.Snapshot()
+	return Metric{Name: name, Help: help, Distribution: &cluster.Distribution{Count: count, Sum: sum, UpTo: upTo}}
+}

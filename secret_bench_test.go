@@ -1,0 +1,69 @@
+package raftlease
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// What a secret costs clients of three nodes. Blocks with and without it take turns, since
+// what else the machine does weighs more.
+func BenchmarkSecret_Costs(b *testing.B) {
+	type side struct {
+		name   string
+		client *client.Client
+		grants []lease.Grant
+		one    []time.Duration // renewals one at a time
+		many   []time.Duration // rounds of all grants at once
+	}
+	const together, block = 64, 50
+	member := secure.New()
+	sides := []*side{{name: "plain"}, {name: "secret"}}
+	for _, s := range sides {
+		secret := map[string]string{"secret": member}[s.name]
+		c := openWith(b, secret, "a", "b", "c")
+		s.client = c.clientWith(secret, c.peers["a"], c.peers["b"], c.peers["c"])
+		for i := range together {
+			g, err := s.client.Acquire(testContext(b), fmt.Sprint("job ", i), "a", time.Hour)
+			if err != nil {
+				b.Fatal(err)
+			}
+			s.grants = append(s.grants, g)
+		}
+	}
+	renew := func(s *side, g lease.Grant) {
+		if _, err := s.client.Renew(b.Context(), g, time.Hour); err != nil {
+			b.Error(err)
+		}
+	}
+	for b.Loop() {
+		for _, s := range sides {
+			for range block {
+				began := time.Now()
+				renew(s, s.grants[0])
+				s.one = append(s.one, time.Since(began))
+			}
+			for range block / 5 {
+				began := time.Now()
+				var all sync.WaitGroup
+				for _, g := range s.grants {
+					all.Go(func() { renew(s, g) })
+				}
+				all.Wait()
+				s.many = append(s.many, time.Since(began))
+			}
+		}
+	}
+	for _, s := range sides {
+		slices.Sort(s.one)
+		slices.Sort(s.many)
+		b.ReportMetric(float64(s.one[len(s.one)/2].Microseconds()), s.name+"-p50-µs")
+		b.ReportMetric(together/s.many[len(s.many)/2].Seconds(), s.name+"-renewals/s")
+	}
+}

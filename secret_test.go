@@ -1,0 +1,247 @@
+package raftlease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+func secretFor(t testing.TB, r secure.Role, member string) string {
+	t.Helper()
+	text, err := secure.For(secure.Peer{Role: r}, member)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func (c *testCluster) clientWith(secret string, addrs ...string) *client.Client {
+	c.t.Helper()
+	return c.client(client.Config{Addrs: addrs, Secret: secret})
+}
+
+// openWith opens nodes that have a secret.
+func openWith(t testing.TB, secret string, ids ...string) *testCluster {
+	t.Helper()
+	c := prepare(t, ids...)
+	c.secret = secret
+	for _, id := range ids {
+		c.start(id)
+	}
+	c.ready()
+	return c
+}
+
+func TestSecret_WhoMayDoWhat(t *testing.T) {
+	t.Parallel()
+	member := secure.New()
+	c := openWith(t, member, "a")
+	addr, ctx := c.nodes["a"].Addr(), testContext(t)
+	for role, may := range map[secure.Role]struct{ leases, cluster bool }{
+		secure.Client: {leases: true}, secure.Operator: {true, true}, secure.Member: {true, true},
+	} {
+		text := member
+		if role != secure.Member {
+			text = secretFor(t, role, member)
+		}
+		cl := c.clientWith(text, addr)
+		name := role.String()
+		if _, err := cl.Acquire(ctx, name, "x", ttl); (err == nil) != may.leases {
+			t.Errorf("%v acquires: %v", role, err)
+		}
+		if _, err := cl.Status(ctx, ""); err != nil {
+			t.Errorf("%v asks for the status: %v", role, err)
+		}
+		_, err := cl.Break(ctx, name)
+		if (err == nil) != may.cluster {
+			t.Errorf("%v breaks a lease: %v", role, err)
+		}
+		if !may.cluster && (!errors.Is(err, lease.ErrDenied) || !strings.Contains(err.Error(), "operator")) {
+			t.Errorf("%v is told %v, want who may", role, err)
+		}
+	}
+}
+
+// Both sides say at once what is wrong with a secret. Nothing was done (G6).
+func TestSecret_WrongOrMissing(t *testing.T) {
+	t.Parallel()
+	locked, open := openWith(t, secure.New(), "a"), openWith(t, "", "a")
+	for what, c := range map[string]struct {
+		secret string
+		to     *testCluster
+		says   string
+	}{
+		"another secret":             {secretFor(t, secure.Client, secure.New()), locked, "another secret"},
+		"none":                       {"", locked, "this client has none"},
+		"one, and the node has none": {secure.New(), open, "Secret is set here (member"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			cl := c.to.clientWith(c.secret, c.to.nodes["a"].Addr())
+			_, err := cl.Acquire(testContext(t), "job", "x", ttl)
+			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("got %v, want a word about %q", err, c.says)
+			}
+			err = c.to.clientWith(c.secret, c.to.nodes["a"].Addr()).Watch(testContext(t), "", 0, func(lease.Event) error { return nil })
+			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("a watch got %v, want a word about %q", err, c.says)
+			}
+		})
+	}
+}
+
+// A replica with another secret says why it does not come into the cluster.
+func TestSecret_NodeWithAnother(t *testing.T) {
+	t.Parallel()
+	c := prepare(t, "a", "b")
+	c.secret = secure.New()
+	c.start("a")
+	c.secret = secure.New()
+	n := c.start("b")
+	c.eventually("it tells why", func() bool {
+		return strings.Contains(n.Status().Waiting, "another secret") && n.Started() != nil
+	})
+}
+
+// Whoever prints what has a secret does not see it.
+func TestConfig_ShowsNoSecret(t *testing.T) {
+	t.Parallel()
+	member := secure.New()
+	n, err := Open(Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone(), Secret: member, Logger: testLogger(t)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	if n.cfg.Secret != "" {
+		t.Error("a node keeps its secret where fmt shows it")
+	}
+	proof, err := secure.ForNode(member)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, v := range []any{
+		Config{Secret: member}, &Config{Secret: member}, client.Config{Secret: member}, struct{ C Config }{Config{Secret: member}},
+		proof, struct{ p *secure.Secrets }{proof},
+	} {
+		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q"} {
+			if text := fmt.Sprintf(verb, v); strings.Contains(text, member) {
+				t.Errorf("%s shows it: %s", verb, text)
+			}
+		}
+	}
+	cfg := Config{Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: Alone(), Secret: member[:40]}
+	if _, err := Open(cfg); err == nil || strings.Contains(err.Error(), member[:40]) || !strings.Contains(err.Error(), "Secret is damaged") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// holders are a hundred jobs that hold their leases through clients while something is
+// done to the cluster.
+type holders struct {
+	t        testing.TB
+	c        *testCluster
+	renewals atomic.Int64
+}
+
+const manyHolders = 100
+
+// hold begins them, and returns when all have their leases. At the end of the test none
+// may have lost it.
+func hold(t testing.TB, c *testCluster, clients ...*client.Client) *holders {
+	t.Helper()
+	h := &holders{t: t, c: c}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		stop()
+		running.Wait()
+	})
+	held := make(chan struct{}, manyHolders)
+	for i := range manyHolders {
+		running.Go(func() {
+			job := lease.Job{Name: fmt.Sprint("job ", i), TTL: time.Minute, Events: func(e lease.HoldEvent) {
+				if e.Kind == lease.HoldRenewed {
+					h.renewals.Add(1)
+				}
+			}}
+			err := lease.Run(ctx, clients[i%len(clients)], job, func(ctx context.Context, _ lease.Grant) error {
+				held <- struct{}{}
+				<-ctx.Done()
+				return nil
+			})
+			if ctx.Err() == nil {
+				t.Errorf("holder %d ended: %v", i, err)
+			}
+		})
+	}
+	for range manyHolders {
+		<-held
+	}
+	return h
+}
+
+// goOn waits until they have renewed.
+func (h *holders) goOn(after string) {
+	h.t.Helper()
+	n := h.renewals.Load()
+	h.c.eventually("renewals after "+after, func() bool { return h.renewals.Load() > n+manyHolders })
+	time.Sleep(time.Minute) // who renews no more has lost its lease by then
+}
+
+// restart restarts one node after the other.
+func (c *testCluster) restart() {
+	c.t.Helper()
+	for _, id := range slices.Sorted(maps.Keys(c.peers)) {
+		c.close(c.nodes[id])
+		c.start(id)
+		c.ready()
+	}
+}
+
+// G3: a hundred holders renew while the secret of a cluster is replaced and all its nodes
+// are restarted. None loses its lease, and lease.Run returns no error.
+func TestSecret_RotatesUnderHolders(t *testing.T) {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		before, after := secure.New(), secure.New()
+		c.secret = before
+		for id := range c.peers {
+			c.start(id)
+		}
+		c.ready()
+		addrs := slices.Collect(maps.Values(c.peers))
+		one, other := c.clientWith(secretFor(t, secure.Client, before), addrs...), c.clientWith(before, addrs...)
+		h := hold(t, c, one, other)
+		set := func(secret string) {
+			t.Helper()
+			c.secret = secret
+			for _, n := range c.nodes {
+				if err := n.SetSecret(secret); err != nil {
+					t.Error(err)
+				}
+				c.ready()
+			}
+		}
+		set(after + " " + before)
+		if err := errors.Join(one.SetSecret(secretFor(t, secure.Client, after)), other.SetSecret(after)); err != nil {
+			t.Error(err)
+		}
+		set(after)
+		h.goOn("the old secret is gone")
+		c.restart()
+		h.goOn("a rolling restart")
+		if _, err := c.clientWith(before, addrs...).Acquire(testContext(t), "late", "x", ttl); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("the old secret got %v", err)
+		}
+	})
+}

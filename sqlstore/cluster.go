@@ -1,0 +1,188 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"sync/atomic"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Cluster is the Raft cluster of that name, whose record is a row of db. Its replicas find
+// each other there, too; its leases are in the cluster, strictly exclusive, and not in db:
+//
+//	node, err := raftlease.Open(raftlease.Config{
+//		Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
+//		Cluster: sqlstore.Cluster(db, sqlstore.Postgres, "orders"),
+//	})
+//
+// A name is 1 to 64 letters, digits, dots, underscores and hyphens; the node that gets
+// another one does not open. The table is raftlease_cluster, and made when it is missing.
+// The caller closes db after the node. While db is away leases go on, and only the voters
+// stay as they are.
+//
+// The database does not know which disks are lost. When a majority of the voters is, a person
+// has to say so: raftlease cluster gone.
+func Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
+	return Config{}.Cluster(db, d, name)
+}
+
+// Cluster is the function Cluster on the table whose name is c's with "_cluster" behind it.
+// Of the rest of c only Timeout counts.
+func (c Config) Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
+	c = Config{Table: c.withDefaults().Table, Timeout: c.Timeout}
+	r := &registry{name: name}
+	if r.store, r.invalid = c.Open(db, d); r.invalid == nil {
+		r.text = d.clusterStatements(d.table(c.Table + clusterSuffix))
+	}
+	return cluster.Recorded(r)
+}
+
+// clusterSuffix is behind the name of the table of leases.
+const clusterSuffix = "_cluster"
+
+// registry is the cluster.Registry of a replica with a database. Its rows are the record,
+// which has the name of the cluster, and one for each replica, see replicaRow.
+type registry struct {
+	name    string
+	store   *Store // for its connections
+	text    clusterStatements
+	invalid error       // what is wrong with the configuration
+	ready   atomic.Bool // the table is there
+}
+
+var (
+	_ cluster.Registry  = (*registry)(nil)
+	_ cluster.Validator = (*registry)(nil)
+	_ cluster.Declarer  = (*registry)(nil)
+)
+
+// String returns the name of the cluster with that of the database.
+func (r *registry) String() string { return fmt.Sprintf("%s:%s", r.store.dialect, r.name) }
+
+var clusterName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,64}$`)
+
+// Validate implements cluster.Validator.
+func (r *registry) Validate() error {
+	if !clusterName.MatchString(r.name) {
+		return errors.New("a name of 1 to 64 letters, digits, dots, underscores or hyphens")
+	}
+	return r.invalid
+}
+
+// Load implements cluster.Registry.
+func (r *registry) Load(ctx context.Context) (cluster.Record, error) {
+	record, _, err := r.record(ctx)
+	return record, err
+}
+
+// Swap implements cluster.Registry.
+func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
+	text, err := json.Marshal(to)
+	if err != nil {
+		return fmt.Errorf("record: %w", err)
+	}
+	latest, seen, err := r.record(ctx)
+	switch {
+	case err != nil:
+		return err
+	case !latest.Equal(from):
+		return cluster.ErrChanged
+	}
+	return r.swap(ctx, r.name, string(text), seen)
+}
+
+func (r *registry) record(ctx context.Context) (record cluster.Record, seen version, err error) {
+	value, seen, _, err := r.read(ctx, r.name)
+	if err != nil || value == "" {
+		return record, seen, err
+	}
+	if err := json.Unmarshal([]byte(value), &record); err != nil {
+		return cluster.Record{}, seen, fmt.Errorf("the record of cluster %q is damaged: %w; restore its row, or delete it while a replica "+
+			"that still leads the cluster runs: it writes it again", r.name, err)
+	}
+	return record, seen, nil
+}
+
+// version is when a row was written, by the database's clock in milliseconds, or one more
+// than before. No row is ever written twice with the same one; 0 is that of a missing row.
+type version int64
+
+// read returns a row and how many milliseconds ago it was written; "" and 0 if there is none.
+func (r *registry) read(ctx context.Context, name string) (value string, seen version, age int64, err error) {
+	if err := r.prepare(ctx); err != nil {
+		return "", 0, 0, err
+	}
+	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
+		var now int64
+		found, err := r.store.row(ctx, r.text.read, []any{name}, &value, (*int64)(&seen), &now)
+		if !found {
+			value, seen, now = "", 0, 0
+		}
+		age = now - int64(seen)
+		return err
+	})
+	return value, seen, age, err
+}
+
+// swap writes a row if nobody has since it was seen, in one statement. Else the error is
+// cluster.ErrChanged.
+func (r *registry) swap(ctx context.Context, name, value string, seen version) error {
+	text, args := r.text.change, []any{name, value, int64(seen)}
+	if seen == 0 {
+		text, args = r.text.create, args[:2]
+	}
+	c := &call{Store: r.store}
+	written := int64(0)
+	err := c.retry(ctx, writes, func(ctx context.Context) (err error) {
+		written, err = r.exec(ctx, text, args...)
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case written == 0 && c.doubt: // perhaps by an earlier attempt
+		return lease.ErrUnknownOutcome
+	case written == 0:
+		return cluster.ErrChanged
+	}
+	return nil
+}
+
+// exec runs a change and returns how many rows it has changed. None if the row of an insert
+// is there.
+func (r *registry) exec(ctx context.Context, text string, args ...any) (rows int64, err error) {
+	result, err := r.store.exec(ctx, text, args...)
+	if err != nil && r.store.dialect.judge(err) == exists {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+// prepare makes the table unless it is there. Where it is, no right to make one is needed.
+func (r *registry) prepare(ctx context.Context) error {
+	if r.ready.Load() {
+		return nil
+	}
+	if err := r.store.readable(ctx, r.text.probe); err != nil {
+		if ctx.Err() != nil || errors.As(err, new(notSent)) {
+			return err // the database is away
+		}
+		if err := r.store.create(ctx, r.text.schema); err != nil {
+			return fmt.Errorf("create the table of clusters: %w; where this user may not, run\n%s;", err, r.text.schema)
+		}
+		if err := r.store.readable(ctx, r.text.probe); err != nil {
+			return fmt.Errorf("the table of clusters is not as this version needs it: %w; rename it, or bring it to this shape:\n%s;", err, r.text.schema)
+		}
+	}
+	r.ready.Store(true)
+	return nil
+}

@@ -1,0 +1,83 @@
+package sqltest
+
+import (
+	"context"
+	"testing"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// registry returns that of a replica with this handle.
+func (d database) registry(t testing.TB) cluster.Registry {
+	t.Helper()
+	c := sqlstore.Config{Table: d.table, Timeout: timeout(d.dialect)}
+	r := c.Cluster(d.again(t), d.dialect, "orders").Registry()
+	if _, err := r.Load(bg); err != nil { // on the stand-in for SQL Server it takes long to create a table
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestCluster_Contract(t *testing.T) {
+	onEach(t, func(t *testing.T, d database) {
+		clustertest.Run(t, "/var/lib/orders", func(t testing.TB) (replicas []cluster.Registry) {
+			d.table = uniqueTable()
+			for range 3 {
+				r := d.registry(t)
+				if d.dialect.String() == "sqlserver" {
+					r = patient{r}
+				}
+				replicas = append(replicas, r)
+			}
+			return replicas
+		})
+	})
+}
+
+// G1: whoever says that a disk is lost does so at every database in the same way.
+func TestCluster_DeclareGone(t *testing.T) {
+	onEach(t, func(t *testing.T, d database) {
+		d.table = uniqueTable()
+		r := d.registry(t)
+		self := cluster.Replica{Node: "a", Server: "1", Address: "a:7400"}
+		place, _ := r.Place(bg, self)
+		if err := r.Swap(bg, cluster.Record{}, cluster.Record{Cluster: "x", Voters: [][]cluster.Voter{{{Server: "1", Place: place}}}}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := r.Find(bg, self); err != nil {
+			t.Fatal(err)
+		}
+		people := r.(cluster.Declarer)
+		if err := people.DeclareGone(bg, place); err == nil {
+			t.Error("a replica that is there was declared lost")
+		}
+		d.do(t, "UPDATE "+d.table+"_cluster SET updated = updated - 3600000 WHERE name <> 'orders'")
+		if err := people.DeclareGone(bg, place); err != nil {
+			t.Error(err)
+		}
+		if gone, err := r.Gone(bg, place); !gone || err != nil {
+			t.Errorf("gone %v, error %v", gone, err)
+		}
+	})
+}
+
+// patient ends no call that has begun: the stand-in for SQL Server notices late that a caller
+// has gone, and its next connection takes longer than the suite waits.
+type patient struct{ cluster.Registry }
+
+func (p patient) Load(ctx context.Context) (cluster.Record, error) {
+	return p.Registry.Load(begun(ctx))
+}
+
+func (p patient) Swap(ctx context.Context, from, to cluster.Record) error {
+	return p.Registry.Swap(begun(ctx), from, to)
+}
+
+func begun(ctx context.Context) context.Context {
+	if ctx.Err() != nil {
+		return ctx
+	}
+	return context.WithoutCancel(ctx)
+}

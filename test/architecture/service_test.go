@@ -1,0 +1,200 @@
+package architecture
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var update = flag.Bool("update", false, "write what a service gets today to testdata/service.txt")
+
+// What a service may get besides the modules of testdata/service.txt.
+const (
+	maxPackages = 300      // compiled, with those of the standard library: 288 at last
+	maxBytes    = 13800000 // of the program, stripped, for linux/amd64: 13.4 million at last, 0.6 of them for TLS
+)
+
+// embedding is a plain service.
+const embedding = `package main
+
+import (
+	"context"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/lease"
+)
+
+func main() {
+	node, err := raftlease.Open(raftlease.Config{Dir: "data", Listen: "127.0.0.1:7400", Cluster: raftlease.Alone()})
+	if err != nil {
+		panic(err)
+	}
+	defer node.Close()
+	lease.RunLoop(context.Background(), node, lease.Job{Name: "job"}, func(context.Context, lease.Grant) error { return nil })
+}
+`
+
+// A service that embeds a node gets few modules, and none that it has no use for. The table
+// has all that "go list -m all" then names, with their lines in go.sum and their packages
+// that are compiled. To take what has changed: go test ./test/architecture -run Service -update
+func TestService_GetsWhatTheTableSays(t *testing.T) {
+	t.Parallel()
+	readFolders(t, "../..")
+	s := newService(t)
+	modules := s.modules()
+	if *update {
+		if err := os.WriteFile("testdata/service.txt", []byte(table(modules)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, err := os.ReadFile("testdata/service.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	was := map[string]string{}
+	for line := range strings.Lines(string(b)) {
+		was[strings.Fields(line)[0]] = line
+	}
+	for _, path := range slices.Sorted(maps.Keys(modules)) {
+		switch line := modules[path].line(path); was[path] {
+		case line:
+		case "":
+			t.Errorf("a service gets another module, %s, by %s", path, s.way(path, modules[path]))
+		default:
+			t.Errorf("a service gets another part of a module, by %s:\n  now %s  was %s", s.way(path, modules[path]), line, was[path])
+		}
+		delete(was, path)
+	}
+	for path := range was {
+		t.Errorf("a service does not get %s any more: run this test with -update", path)
+	}
+
+	if n := len(s.imports); n > maxPackages {
+		t.Errorf("a service has %d packages, want at most %d: %s", n, maxPackages, slices.Sorted(maps.Keys(s.imports)))
+	}
+	if size := s.size(); size > maxBytes && runtime.GOOS+"/"+runtime.GOARCH == "linux/amd64" {
+		t.Errorf("the program of a service has %d bytes, want at most %d; its packages are %s", size, maxBytes, slices.Sorted(maps.Keys(s.imports)))
+	}
+}
+
+// service is a module outside of this tree that embeds a node.
+type service struct {
+	t       testing.TB
+	dir     string
+	imports Graph             // of packages
+	module  map[string]string // of each package that is not of the standard library
+}
+
+func newService(t testing.TB) *service {
+	t.Helper()
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &service{t: t, dir: t.TempDir(), imports: Graph{}, module: map[string]string{}}
+	for name, text := range map[string]string{
+		"main.go": embedding,
+		"go.mod":  fmt.Sprintf("module service\n\ngo 1.26.0\n\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, root),
+	} {
+		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.run("mod", "tidy")
+	for _, line := range s.run("list", "-deps", "-f", "{{.ImportPath}} {{with .Module}}{{.Path}}{{else}}std{{end}} {{join .Imports \" \"}}", ".") {
+		f := strings.Fields(line)
+		s.imports[f[0]] = f[2:]
+		if f[1] != "std" {
+			s.module[f[0]] = f[1]
+		}
+	}
+	return s
+}
+
+// run returns the lines that a go command prints in the service's module.
+func (s *service) run(args ...string) []string {
+	s.t.Helper()
+	cmd := exec.Command("go", args...)
+	cmd.Dir = s.dir
+	cmd.Env = append(os.Environ(), "GOWORK=off")
+	var out, problems bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &problems
+	if err := cmd.Run(); err != nil {
+		s.t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, problems.Bytes())
+	}
+	return strings.Split(strings.TrimSpace(out.String()), "\n")
+}
+
+// part is what a service gets of a module: lines in go.sum, and packages.
+type part struct{ sums, packages int }
+
+func (p part) line(path string) string {
+	return fmt.Sprintf("%-55s %d in go.sum, %2d packages\n", path, p.sums, p.packages)
+}
+
+func table(modules map[string]part) string {
+	var b strings.Builder
+	for _, path := range slices.Sorted(maps.Keys(modules)) {
+		b.WriteString(modules[path].line(path))
+	}
+	return b.String()
+}
+
+// modules returns what the service gets of other modules than the library.
+func (s *service) modules() map[string]part {
+	s.t.Helper()
+	parts := map[string]part{}
+	for _, path := range s.run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
+		parts[path] = part{}
+	}
+	sums, err := os.ReadFile(filepath.Join(s.dir, "go.sum"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for line := range strings.Lines(string(sums)) {
+		p := parts[strings.Fields(line)[0]]
+		p.sums++
+		parts[strings.Fields(line)[0]] = p
+	}
+	for _, path := range s.module {
+		p := parts[path]
+		p.packages++
+		parts[path] = p
+	}
+	delete(parts, module)
+	delete(parts, "service")
+	delete(parts, "")
+	return parts
+}
+
+// way returns how a module comes into the service: by imports, or by what modules require.
+func (s *service) way(path string, p part) string {
+	if p.packages > 0 {
+		return "imports: " + arrows(s.imports.chain("service", func(pkg string) bool { return s.module[pkg] == path })...)
+	}
+	requires := Graph{}
+	for _, line := range s.run("mod", "graph") {
+		from, to, _ := strings.Cut(line, " ")
+		requires[from] = append(requires[from], to)
+	}
+	return "requirements: " + arrows(requires.chain("service", func(m string) bool { return strings.HasPrefix(m, path+"@") })...)
+}
+
+// size returns the length of the program in bytes.
+func (s *service) size() int64 {
+	s.t.Helper()
+	s.run("build", "-ldflags=-s -w", "-o", "service", ".")
+	info, err := os.Stat(filepath.Join(s.dir, "service"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return info.Size()
+}

@@ -1,0 +1,203 @@
+package browser
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+// ttl of the leases that are held.
+const ttl = 4 * time.Second
+
+// cluster is three nodes, each a process that can be killed, and those who hold leases.
+type cluster struct {
+	testing.TB
+	dir, command, founders string
+	listen, pages          map[string]string // by node
+	nodes                  map[string]*exec.Cmd
+	client                 *client.Client
+	owners                 map[string]context.CancelFunc // they crash
+	working                sync.WaitGroup
+}
+
+func startCluster(t testing.TB, ids ...string) *cluster {
+	t.Helper()
+	c := &cluster{
+		TB: t, dir: t.TempDir(), listen: map[string]string{}, pages: map[string]string{}, nodes: map[string]*exec.Cmd{},
+		owners: map[string]context.CancelFunc{},
+	}
+	c.command = filepath.Join(c.dir, "raftlease")
+	build := exec.Command("go", "build", "-o", c.command, ".")
+	build.Dir = "../../cmd/raftlease"
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build the command: %v\n%s", err, out)
+	}
+	var all []string
+	for _, id := range ids {
+		c.listen[id], c.pages[id] = loopback.Addr(t), loopback.Addr(t)
+		all = append(all, c.listen[id])
+	}
+	c.founders = "founders:" + strings.Join(all, ",")
+	t.Cleanup(func() {
+		for id := range c.nodes {
+			c.kill(id)
+		}
+	})
+	for _, id := range ids {
+		c.start(id)
+	}
+	var err error
+	if c.client, err = client.Dial(all...); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		for _, crash := range c.owners {
+			crash()
+		}
+		c.working.Wait()
+		c.client.Close()
+	})
+	for _, id := range ids {
+		c.ready(id)
+	}
+	return c
+}
+
+func (c *cluster) start(id string) {
+	c.Helper()
+	cmd := exec.Command(c.command, "node", "--id", id, "--dir", filepath.Join(c.dir, id), "--listen", c.listen[id], "--http", c.pages[id],
+		"--cluster", c.founders, "--log-level", "error")
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		c.Fatal(err)
+	}
+	c.nodes[id] = cmd
+}
+
+// kill ends a node as a crash does.
+func (c *cluster) kill(id string) {
+	_ = c.nodes[id].Process.Kill()
+	_ = c.nodes[id].Wait() // it says that it was killed
+	delete(c.nodes, id)
+}
+
+// ready waits until a node serves.
+func (c *cluster) ready(id string) {
+	c.Helper()
+	late := time.After(patience)
+	for {
+		if res, err := http.Get("http://" + c.pages[id] + "/readyz"); err == nil {
+			res.Body.Close()
+			if res.StatusCode == http.StatusOK {
+				return
+			}
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-late:
+			c.Fatalf("node %s is not ready after %v", id, patience)
+		}
+	}
+}
+
+func (c *cluster) leader() string {
+	c.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	s, err := c.client.Status(ctx, "")
+	if err != nil {
+		c.Fatal(err)
+	}
+	return s.Leader
+}
+
+// holds has an owner hold a lease, or wait for it, until the owner crashes or is asked to
+// hand it over; then it waits again. It returns when the owner holds the lease or waits.
+func (c *cluster) holds(name, owner string) {
+	ctx, crash := context.WithCancel(context.Background())
+	before := c.owners[owner]
+	c.owners[owner] = func() {
+		if before != nil {
+			before()
+		}
+		crash()
+	}
+	c.working.Go(func() {
+		for ctx.Err() == nil {
+			g, err := c.client.AcquireWait(ctx, name, owner, ttl)
+			for err == nil && g.Wanted() == "" {
+				select {
+				case <-time.After(ttl / 4):
+				case <-ctx.Done():
+					return
+				}
+				var next lease.Grant
+				if next, err = c.client.Renew(ctx, g, ttl); err == nil {
+					g = next
+				} else if !errors.Is(err, lease.ErrLost) {
+					err = nil // asked again
+				}
+			}
+			if err == nil {
+				_ = c.client.Release(ctx, g) // else it expires
+			}
+		}
+	})
+}
+
+// crash ends all owners of this host. Nothing is released.
+func (c *cluster) crash(host string) {
+	for owner, crash := range c.owners {
+		if strings.HasPrefix(owner, host+"/") {
+			crash()
+		}
+	}
+}
+
+// granted waits until somebody has the lease.
+func (c *cluster) granted(name string) {
+	c.Helper()
+	late := time.After(patience)
+	for {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		_, err := c.client.Get(ctx, name)
+		cancel()
+		if err == nil {
+			return
+		}
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case <-late:
+			c.Fatalf("nobody has %s after %v: %v", name, patience, err)
+		}
+	}
+}
+
+// handsOver has the lease handed over to somebody of this host, and returns when that one
+// has it.
+func (c *cluster) handsOver(name, host string) {
+	c.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	for owner := range c.owners {
+		if strings.HasPrefix(owner, host+"/") {
+			if _, err := c.client.Handover(ctx, name, owner); err == nil {
+				return
+			} else if !errors.Is(err, lease.ErrInvalid) {
+				c.Fatal(err)
+			}
+		}
+	}
+	c.Fatalf("nobody of %s waits for %s", host, name)
+}

@@ -1,0 +1,209 @@
+package browser
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/performance"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+var picture = flag.String("picture", "", "write the picture of README.md to this file")
+
+// The page tells a failover as it happens, also when it comes from a node that neither led
+// nor held anything.
+func TestPage_TellsAFailover(t *testing.T) {
+	c := startCluster(t, "pay-0", "pay-1", "pay-2")
+	leader := c.leader()
+	others := slices.DeleteFunc([]string{"pay-0", "pay-1", "pay-2"}, func(id string) bool { return id == leader })
+	for _, line := range [][]string{ // the lease, who holds it, who waits
+		{"billing/invoice-run", leader, others[0]}, {"billing/payouts", others[0], others[1], leader}, {"catalog/reindex", "batch-x8f2r", "batch-q2vrz"},
+		{"mail/digest", "mailer-7qceh", "mailer-4no4t"}, {"mail/outbox", others[1]}, {"queue/webhooks-eu", leader, others[1]},
+		{"queue/webhooks-us", others[0], leader}, {"sessions/sweep", others[1], others[0]},
+	} {
+		for i, host := range line[1:] {
+			c.holds(line[0], fmt.Sprintf("%s/7-55jx9s/%d", host, i+1+len(line[0])%7))
+			c.granted(line[0])
+		}
+	}
+	b := open(t, "http://"+c.pages[others[0]], 1440, 900)
+	b.until("h1", "All is well")
+	b.until("#why", leader+" leads. 3 of 3 voters answer, one more may fail.")
+	b.until("#members .row", leader+" leads", others[0]+" follows")
+	b.until("#rows .row", "billing/payouts "+others[0]+"/7-55jx9s", "catalog/reindex batch-x8f2r")
+	b.until("#rows .row .lf", " s")
+	b.until("#rows .row .wt", "batch-q2vrz", " +1")
+	b.keys("+++") // shows the last 37 s
+
+	// A holder dies: it is silent first, and then somebody else has the lease.
+	c.crash("mailer-7qceh")
+	b.until("h1", "The holder of mail/digest is silent")
+	b.until("#why", "If it stays so, mailer-4no4t takes over in")
+	b.until("#side .ev", "mail/digest", "expired, mailer-7qceh → mailer-4no4t")
+	b.until("h1", "All is well")
+
+	c.handsOver("billing/payouts", others[1])
+	b.until("#side .ev", fmt.Sprintf("handed over, %s → %s", others[0], others[1]))
+
+	// The leader dies, and all that it held.
+	c.crash(leader)
+	c.kill(leader)
+	b.until("#side .ev", leader+" is lost", "without a leader")
+	b.until("h1", "Works, but no more may fail")
+	b.until("#members .row", leader+" lost for")
+	b.until("#side .ev", "expired, "+leader+" → "+others[0], "expired, "+leader+" → "+others[1])
+	c.start(leader)
+	b.until("#side .ev", leader+" is back")
+	b.until("h1", "All is well")
+	if *picture != "" {
+		b.shoot(*picture)
+	}
+
+	// The node that the page comes from dies: nothing is live any more, and it says so.
+	c.kill(others[0])
+	b.until("h1", others[0]+" does not answer")
+	c.start(others[0])
+	b.until("#conn", "Live, from "+others[0])
+}
+
+// alone is the page of a node that is a cluster by itself.
+func alone(t testing.TB) (*raftlease.Node, string) {
+	t.Helper()
+	n, err := raftlease.Open(raftlease.Config{ID: "one", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.Close() })
+	s := httptest.NewServer(n.Handler())
+	t.Cleanup(s.Close)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := n.Ready(ctx); err != nil {
+		t.Fatal(err)
+	}
+	return n, s.URL
+}
+
+func acquire(t testing.TB, n *raftlease.Node, name, owner string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if _, err := n.Acquire(ctx, name, owner, time.Hour); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestPage_Keys(t *testing.T) {
+	n, url := alone(t)
+	b := open(t, url, 1440, 900)
+	b.until("#empty", "No lease yet")
+	for _, name := range []string{"a/one", "a/two", "b/three", `<img src=x onerror="document.title='run'">`} {
+		acquire(t, n, name, "somebody/1")
+	}
+	b.until("#sets", "All 4")
+	b.until("#rows .row", `<img src=x`)
+	b.keys("/a/")
+	b.until("#sets", "2 of 4")
+	b.keys(kb.ArrowDown + kb.ArrowDown + kb.Enter)
+	b.until("#side h2", "a/two")
+	b.until("#side", "Held by somebody/1", "Nobody waits.")
+	if got := b.js("document.activeElement.id + ' ' + document.activeElement.getAttribute('aria-activedescendant')"); got != "rows r1" {
+		t.Errorf("the keys are on %q, want %q", got, "rows r1")
+	}
+	b.keys(kb.Escape)
+	b.until("#side h2", "What happened")
+	b.keys("/" + kb.Escape)
+	b.until("#sets", "All 4")
+	b.keys(kb.ArrowLeft)
+	b.until("#zoom", "Back to now")
+	b.keys("0")
+	if got := b.text("#zoom"); strings.Contains(got, "Back to now") {
+		b.until("#zoom", "1 min")
+	}
+	if got := b.js("document.title"); strings.Contains(got, "run") {
+		t.Error("the name of a lease was run as a script")
+	}
+}
+
+// frames are measured at a time.
+const frames = 300
+
+// gaps scrolls by so many pixels a frame and returns the time between frames that 95 of
+// 100 did not exceed.
+func (b tab) gaps(pixels int) time.Duration {
+	b.Helper()
+	gaps := get(b, chromedp.Evaluate[[]float64](fmt.Sprintf(`new Promise(done => {
+		const gaps = []
+		let last = performance.now()
+		requestAnimationFrame(function frame() {
+			const t = performance.now()
+			gaps.push(t - last)
+			last = t
+			scrollBy(0, %d)
+			if (gaps.length < %d) requestAnimationFrame(frame)
+			else done(gaps)
+		})
+	})`, pixels, frames), chromedp.EvalAwaitPromise))
+	slices.Sort(gaps)
+	return time.Duration(gaps[len(gaps)*95/100] * float64(time.Millisecond))
+}
+
+// worked returns how much processor time the page has taken so far on its main thread.
+func (b tab) worked() time.Duration {
+	b.Helper()
+	r := get(b, func(ctx context.Context, t *chromedp.Target) (performance.GetMetricsResult, error) {
+		return cdp.Call(ctx, t, performance.GetMetrics, cdp.Empty{})
+	})
+	for _, m := range r.Metrics {
+		if m.Name == "TaskDuration" {
+			return time.Duration(m.Value * float64(time.Second))
+		}
+	}
+	b.Fatal("the browser does not tell how long it worked")
+	return 0
+}
+
+// 100,000 leases scroll: a frame takes little processor time. The gaps between frames depend
+// on what else the machine does, also for an empty page, and are only told.
+func TestPage_Scrolls100000Leases(t *testing.T) {
+	const leases, atOnce, most = 100_000, 500, 35 * time.Millisecond
+	n, url := alone(t)
+	var wg sync.WaitGroup
+	for i := range atOnce {
+		wg.Go(func() {
+			for j := i; j < leases; j += atOnce {
+				acquire(t, n, fmt.Sprintf("tenant-%05d/job", j), fmt.Sprintf("worker-%d/1", j%40))
+			}
+		})
+	}
+	wg.Wait()
+	blank := open(t, "about:blank", 1440, 900).gaps(0)
+	b := open(t, url, 1440, 900)
+	b.until("#sets", "All 100")
+	b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
+		_, err := cdp.Call(ctx, t, performance.Enable, performance.EnableParams{TimeDomain: performance.EnableTimeDomainThreadTicks})
+		return err
+	}))
+	before := b.worked()
+	gap := b.gaps(40)
+	work := (b.worked() - before) / frames
+	t.Logf("p95 of the gaps between frames %v, on an empty page %v; work for a frame %v", gap, blank, work)
+	if work > most {
+		t.Errorf("a frame takes %v of processor time, want at most %v", work, most)
+	}
+	b.until("#rows .row", "tenant-00")
+	b.keys(kb.End)
+	b.until("#rows .row", "tenant-99999/job worker-39/1")
+}

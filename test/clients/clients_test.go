@@ -1,0 +1,183 @@
+package clients
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+const (
+	vectors    = "../../clients/vectors.json"
+	typescript = "../../clients/typescript"
+)
+
+// cluster is three processes that can be killed and frozen.
+type cluster struct {
+	testing.TB
+	path      string   // of the program
+	secret    []string // in the environment; none in a cluster without
+	addresses []string // of the members "0", "1" and "2"
+	processes []*os.Process
+}
+
+func start(t testing.TB, secret bool) *cluster {
+	t.Helper()
+	dir := t.TempDir()
+	c := &cluster{TB: t, path: filepath.Join(dir, "raftlease"), addresses: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
+	c.output(exec.Command("go", "build", "-o", c.path, "github.com/raftlease/raftlease/cmd/raftlease"))
+	if secret {
+		c.secret = []string{"RAFTLEASE_SECRET=" + strings.TrimSpace(c.output(c.command("secret")))}
+	}
+	for i, addr := range c.addresses {
+		id := fmt.Sprint(i)
+		node := c.command("node", "--id", id, "--dir", filepath.Join(dir, id), "--listen", addr,
+			"--cluster", "founders:"+strings.Join(c.addresses, ","), "--log-level", "error")
+		node.Stderr = os.Stderr
+		if err := node.Start(); err != nil {
+			t.Fatal(err)
+		}
+		c.processes = append(c.processes, node.Process)
+		t.Cleanup(func() {
+			_ = node.Process.Kill()
+			_ = node.Wait()
+		})
+	}
+	return c
+}
+
+func (c *cluster) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(c.path, args...)
+	cmd.Env = append(os.Environ(), c.secret...)
+	return cmd
+}
+
+// output runs a program that has to work.
+func (c *cluster) output(cmd *exec.Cmd) string {
+	c.Helper()
+	out, err := cmd.Output()
+	if err != nil {
+		c.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	return string(out)
+}
+
+// credentials are what a client's program needs for the secret: a file and a name.
+func (c *cluster) credentials() []string {
+	c.Helper()
+	if c.secret == nil {
+		return []string{"", ""}
+	}
+	var made struct{ Name, PEM string }
+	if err := json.Unmarshal([]byte(c.output(c.command("secret", "--curl", "-o", "json"))), &made); err != nil {
+		c.Fatal(err)
+	}
+	file := filepath.Join(c.TempDir(), "client.pem")
+	if err := os.WriteFile(file, []byte(made.PEM), 0o600); err != nil {
+		c.Fatal(err)
+	}
+	return []string{file, made.Name}
+}
+
+// killLeader waits until a node leads.
+func (c *cluster) killLeader() {
+	c.Helper()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(20 * time.Millisecond) {
+		var status struct{ LeaderID string }
+		out, _ := c.command("cluster", "status", "-o", "json", "--addr", strings.Join(c.addresses, ",")).Output()
+		if json.Unmarshal(out, &status) != nil || status.LeaderID == "" {
+			continue
+		}
+		if err := c.processes[status.LeaderID[0]-'0'].Kill(); err != nil {
+			c.Error(err)
+		}
+		return
+	}
+	c.Fatal("nobody leads within a minute")
+}
+
+// asks runs a client's program on the vectors. After the first one that passes the leader is
+// killed, and when the program says so all others are frozen.
+func asks(t *testing.T, program ...string) {
+	for name, secret := range map[string]bool{"in plain text": false, "with a secret": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := start(t, secret)
+			args := slices.Concat(program[1:], []string{vectors}, c.credentials(), c.addresses)
+			cmd := exec.CommandContext(t.Context(), program[0], args...)
+			cmd.Stderr = os.Stderr
+			out, err := cmd.StdoutPipe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := cmd.Start(); err != nil {
+				t.Fatal(err)
+			}
+			passed, lost := 0, []string{}
+			for lines := bufio.NewScanner(out); lines.Scan(); {
+				switch what, rest, _ := strings.Cut(lines.Text(), " "); what {
+				case "passed":
+					if passed++; passed == 1 {
+						c.killLeader()
+					}
+				case "lost":
+					lost = append(lost, rest)
+				case "freeze":
+					for _, p := range c.processes {
+						_ = p.Signal(syscall.SIGSTOP) // one is dead
+					}
+				}
+			}
+			if err := cmd.Wait(); err != nil {
+				t.Errorf("the program: %v", err)
+			}
+			text, err := os.ReadFile(vectors)
+			if want := strings.Count(string(text), `{"case"`); err != nil || passed != want || want < 20 {
+				t.Errorf("%d of %d vectors passed (%v)", passed, want, err)
+			}
+			// G4: the second one without a word from the cluster.
+			if got := strings.Join(lost, ", "); got != "released, expired" {
+				t.Errorf("lost because %q", got)
+			}
+		})
+	}
+}
+
+func TestPython(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("there is no python3")
+	}
+	asks(t, "python3", "vectors.py")
+}
+
+// The program knows an interface of three methods, which the client has to have (tsc).
+func TestTypeScript(t *testing.T) {
+	t.Parallel()
+	if exec.Command("npm", "--version").Run() != nil || exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20)").Run() != nil {
+		t.Skip("there is no Node.js 20 or later with npm")
+	}
+	dist := t.TempDir()
+	for _, args := range [][]string{
+		{"npm", "--prefix", typescript, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
+		{"node", typescript + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../..", "--module", "nodenext",
+			"--target", "es2022", "--strict", "--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts"},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%q: %v\n%s", args, err, out)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dist, "package.json"), []byte(`{"type": "module"}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	asks(t, "node", filepath.Join(dist, "test/clients/vectors.mjs"))
+}

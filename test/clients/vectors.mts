@@ -1,0 +1,89 @@
+// Asks a cluster the vectors through the provider alone, and then what run promises.
+// Usage: vectors.mjs VECTORS PEM NAME ADDRESS…; PEM and NAME are empty for a cluster without a secret.
+import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, RefusedError } from "../../clients/typescript/index.js";
+
+interface LeaseProvider {
+  acquire(key: string, owner: string, ttlMs: number): Promise<{ token: number } | null>;
+  renew(key: string, owner: string, token: number, ttlMs: number): Promise<boolean>;
+  release(key: string, owner: string, token: number): Promise<void>;
+}
+
+interface Step {
+  call: string;
+  name: string;
+  owner: string;
+  token?: number;
+  ttl?: number;
+  want: unknown; // lease/leasetest/vectors_test.go says what it means
+  after?: number;
+}
+
+async function ask(provider: LeaseProvider, step: Step, tokens: Map<number, number>): Promise<unknown> {
+  const token = tokens.get(step.token ?? 0) ?? step.token ?? 0;
+  try {
+    switch (step.call) {
+      case "acquire": {
+        const grant = await provider.acquire(step.name, step.owner, step.ttl ?? 0);
+        if (grant === null) return false;
+        const want = Number(step.want);
+        if (!tokens.has(want) && grant.token > Math.max(0, ...tokens.values())) tokens.set(want, grant.token);
+        return tokens.get(want) === grant.token ? want : `token ${grant.token} after ${[...tokens.values()]}`;
+      }
+      case "renew":
+        return await provider.renew(step.name, step.owner, token, step.ttl ?? 0);
+      default:
+        await provider.release(step.name, step.owner, token);
+        return true;
+    }
+  } catch (error) {
+    if (error instanceof RefusedError && error.code === "invalid") return error.detail.faults?.map((fault) => fault.field);
+    throw error;
+  }
+}
+
+async function replay(provider: LeaseProvider, steps: Step[], run: string): Promise<void> {
+  const tokens = new Map<number, number>(); // ours by those of the vector
+  for (const step of steps) {
+    for (let tries = 1; ; tries++) {
+      await sleep(step.after ?? 0);
+      const got = await ask(provider, { ...step, name: step.name.replace("########", run) }, tokens);
+      if (JSON.stringify(got) === JSON.stringify(step.want)) break;
+      if (!step.after || tries === 5) throw new Error(`${JSON.stringify(step)}: got ${JSON.stringify(got)}`);
+    }
+  }
+}
+
+const [vectors, file, servername, ...addresses] = process.argv.slice(2);
+const pem = file ? readFileSync(file) : undefined;
+const client = new Client(addresses, pem ? { tls: { ca: pem, cert: pem, key: pem, servername } } : {});
+const run = Math.random().toString(16).slice(2, 10).padEnd(8, "0");
+
+// One lease is held all the while.
+await client.run(`${run}/held`, async (signal, grant) => {
+  const all: { case: string; steps: Step[] }[] = JSON.parse(readFileSync(vectors!, "utf8"));
+  await Promise.all(all.map(async (vector) => {
+    await replay(client, vector.steps, run).catch((error) => { throw new Error(`${vector.case}: ${error}`); });
+    console.log("passed", vector.case);
+  }));
+  if (signal.aborted || grant.remaining() <= 0) throw new Error(`the lease was not kept: ${signal.reason}`);
+  if (await client.acquire(grant.name, "another", 1_000)) throw new Error("another owner was granted the lease");
+});
+if (!(await client.acquire(`${run}/held`, "another", 3_000))) throw new Error("the lease was not released");
+await client.run(`${run}/held`, async () => {}, { ttlMs: 1_000 }); // waits for longer than one call does
+
+// What is lost ends the job, with the reason.
+async function loses(ttlMs: number, job: (token: number, owner: string) => unknown): Promise<string | undefined> {
+  let heard: unknown;
+  const lost = await client.run(`${run}/lost`, async (signal, grant) => {
+    job(grant.token, grant.owner);
+    const since = performance.now();
+    while (!signal.aborted) await sleep(10);
+    if (performance.now() - since > ttlMs + 500) throw new Error("it was told late");
+    heard = signal.reason;
+  }, { ttlMs }).catch((error) => error);
+  return lost instanceof RefusedError && lost === heard ? lost.detail.reason : `${lost}, ${heard}`;
+}
+console.log("lost", await loses(10_000, (token, owner) => client.release(`${run}/lost`, owner, token)));
+console.log("lost", await loses(3_000, () => console.log("freeze")));

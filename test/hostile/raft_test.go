@@ -1,0 +1,120 @@
+package hostile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"math"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/raft"
+)
+
+// First bytes of connections among members, and of raft's messages.
+const (
+	raftStream = 0x1d
+	memberLink = 0x1e
+
+	appendEntries   = 0
+	requestVote     = 1
+	installSnapshot = 2
+)
+
+// member opens a connection as the server from, which need not exist: what it takes to know is
+// told by Status.
+func (c *cluster) member(t testing.TB, first byte, from string, to *node) net.Conn {
+	t.Helper()
+	conn, err := net.DialTimeout("tcp", to.addr, patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	hello := []byte{first, 1}
+	for _, s := range []string{c.id, from, to.disk} {
+		hello = append(append(hello, byte(len(s))), s...)
+	}
+	var reply [3]byte
+	_ = conn.SetDeadline(time.Now().Add(patience))
+	if _, err := conn.Write(hello); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(conn, reply[:]); err != nil || reply[1] != 0 {
+		t.Fatalf("handshake: %v, %v", reply, err)
+	}
+	return conn
+}
+
+func encode(t testing.TB, kind byte, message any) []byte {
+	t.Helper()
+	b := bytes.NewBuffer([]byte{kind})
+	if err := codec.NewEncoder(b, &codec.MsgpackHandle{}).Encode(message); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// say sends b to a member as somebody who is none, and waits until the member ends the connection or answers.
+func (c *cluster) say(t testing.TB, to *node, b []byte) (answer []byte) {
+	conn := c.member(t, raftStream, "zz", to)
+	defer conn.Close()
+	_, _ = conn.Write(b) // it may be cut off
+	answer = make([]byte, 64)
+	n, _ := conn.Read(answer)
+	return answer[:n]
+}
+
+// Terms that leap: the last one there is would be the end of the cluster.
+func terms(t testing.TB, c *cluster, to *node, _ int) {
+	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("zz"), Addr: []byte("zz")}
+	for _, term := range []uint64{math.MaxUint64, math.MaxUint64 - 1, 1 << 63, 1 << 40} {
+		c.say(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}))
+		c.say(t, to, encode(t, requestVote, &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogTerm: term, LastLogIndex: 1 << 40, LeadershipTransfer: true}))
+		c.say(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: 1 << 40, LastLogTerm: term, Size: 1 << 40}))
+	}
+}
+
+// Configurations that nobody can read, and entries that follow nothing.
+func entries(t testing.TB, c *cluster, to *node, _ int) {
+	term := c.status(to).Term
+	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("zz"), Addr: []byte("zz")}
+	for _, e := range []raft.Log{
+		{Index: 1 << 40, Term: term, Type: raft.LogConfiguration, Data: []byte("garbage")},
+		{Index: math.MaxUint64, Term: term, Type: raft.LogCommand, Data: []byte("garbage")},
+		{Index: 1, Term: math.MaxUint64, Type: raft.LogCommand},
+	} {
+		c.say(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: []*raft.Log{&e}}))
+	}
+	c.say(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{
+		SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: math.MaxUint64, LastLogTerm: term, Configuration: []byte("garbage"), Size: 10,
+	}))
+}
+
+// Byte strings of 256 MiB, and frames and arrays that say they are as long as can be.
+func lengths(t testing.TB, c *cluster, to *node, size int) {
+	var wg sync.WaitGroup
+	send := func(first byte, head []byte, n int) {
+		conn := c.member(t, first, "zz", to)
+		wg.Go(func() {
+			defer conn.Close()
+			_, err := conn.Write(head)
+			for b := make([]byte, 1<<20); err == nil && n > 0; n -= len(b) {
+				_, err = conn.Write(b)
+			}
+		})
+	}
+	long := binary.BigEndian.AppendUint32([]byte{appendEntries, 0x81, 0xa4, 'T', 'e', 'r', 'm', 0xc6}, 256<<20)
+	array := []byte{appendEntries, 0x81, 0xa7, 'E', 'n', 't', 'r', 'i', 'e', 's', 0xdd, 0xff, 0xff, 0xff, 0xff}
+	deep := append([]byte{appendEntries}, bytes.Repeat([]byte{0x91}, 1<<20)...)
+	frame := binary.BigEndian.AppendUint32(nil, 1<<30)
+	for range 8 {
+		send(raftStream, long, size<<20)
+		send(raftStream, array, size<<20)
+		send(raftStream, deep, size<<20)
+		send(memberLink, append(frame, 1, 0, 0, 0, 0, 0, 0, 0, 0), size<<20)
+	}
+	wg.Wait()
+}

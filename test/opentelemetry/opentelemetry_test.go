@@ -1,0 +1,53 @@
+// Package opentelemetry is how docs/OPERATIONS.md hands the metrics of raftlease to OpenTelemetry.
+package opentelemetry
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	upstream "github.com/prometheus/client_golang/prometheus"
+	bridge "go.opentelemetry.io/contrib/bridges/prometheus"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+
+	"github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+// What jobs count reaches a reader of OpenTelemetry.
+func TestBridge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		registry, jobs := upstream.NewRegistry(), prometheus.NewJobs()
+		registry.MustRegister(jobs)
+		reader := metric.NewManualReader(metric.WithProducer(bridge.NewMetricProducer(bridge.WithGatherer(registry))))
+		defer metric.NewMeterProvider(metric.WithReader(reader)).Shutdown(context.Background())
+
+		job := lease.Job{Name: "x", TTL: 3 * time.Second, Events: jobs.Events("orders")}
+		err := lease.Run(t.Context(), memstore.New(), job, func(context.Context, lease.Grant) error {
+			time.Sleep(10 * time.Second)
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var told metricdata.ResourceMetrics
+		if err := reader.Collect(t.Context(), &told); err != nil {
+			t.Fatal(err)
+		}
+		for _, scope := range told.ScopeMetrics {
+			for _, m := range scope.Metrics {
+				if h, ok := m.Data.(metricdata.Histogram[float64]); ok && m.Name == "raftlease_job_renewal_seconds" {
+					if n := h.DataPoints[0].Count; n < 9 {
+						t.Errorf("%d renewals in 10 s under a ttl of 3 s", n)
+					}
+					return
+				}
+			}
+		}
+		t.Errorf("no renewals among %+v", told)
+	})
+}

@@ -1,0 +1,164 @@
+package raftlease
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"maps"
+	"math/big"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// issued returns a certificate for this DNS name, or of an authority for "".
+func issued(t testing.TB, by *tls.Certificate, name string) *tls.Certificate {
+	t.Helper()
+	return issuedUntil(t, by, name, time.Now().Add(time.Hour))
+}
+
+func issuedUntil(t testing.TB, by *tls.Certificate, name string, end time.Time) *tls.Certificate {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &x509.Certificate{
+		SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
+		DNSNames: []string{name}, BasicConstraintsValid: true,
+	}
+	parent, signer := c, key
+	if by != nil {
+		parent, signer = by.Leaf, by.PrivateKey.(*ecdsa.PrivateKey)
+	} else {
+		c.DNSNames, c.IsCA, c.KeyUsage = nil, true, x509.KeyUsageCertSign
+	}
+	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaf, err := x509.ParseCertificate(der)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
+}
+
+// G3: the authority of a cluster is replaced while a hundred holders renew, and all nodes
+// are restarted. None loses its lease.
+func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		const service = "leases.example"
+		before, after := issued(t, nil, ""), issued(t, nil, "")
+		// source returns the source of a process's certificates, and what replaces them.
+		source := func(name string) (func() (*tls.Config, error), func(by *tls.Certificate, believed ...*tls.Certificate)) {
+			var now atomic.Pointer[tls.Config]
+			set := func(by *tls.Certificate, believed ...*tls.Certificate) {
+				roots := x509.NewCertPool()
+				for _, c := range believed {
+					roots.AddCert(c.Leaf)
+				}
+				now.Store(&tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*issued(t, by, name)}})
+			}
+			set(before, before)
+			return func() (*tls.Config, error) { return now.Load(), nil }, set
+		}
+		nodes, setNodes := source(service)
+		clients, setClients := source("client." + service)
+		c.tls = nodes
+		for id := range c.peers {
+			c.start(id)
+		}
+		c.ready()
+		addrs := slices.Collect(maps.Values(c.peers))
+		open := func(source func() (*tls.Config, error)) *client.Client {
+			return c.client(client.Config{Addrs: addrs, TLS: source})
+		}
+		cl := open(clients)
+		h := hold(t, c, cl)
+		setNodes(before, before, after)
+		setClients(after, before, after)
+		setNodes(after, before, after)
+		c.restart()
+		setNodes(after, after)
+		c.restart()
+		h.goOn("the old authority is gone")
+		if _, err := cl.Break(testContext(t), "job 0"); !errors.Is(err, lease.ErrDenied) {
+			t.Errorf("a client breaks a lease: %v", err)
+		}
+		late, _ := source("client." + service)
+		if _, err := open(late).Acquire(testContext(t), "late", "x", ttl); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("the old authority got %v", err)
+		}
+	})
+}
+
+// The certificate of a client expires while its service runs. Its schedule goes on when there is a new one,
+// and tells meanwhile what is wrong.
+func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
+	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+		const service = "leases.example"
+		authority := issued(t, nil, "")
+		roots := x509.NewCertPool()
+		roots.AddCert(authority.Leaf)
+		config := func(c *tls.Certificate) *tls.Config {
+			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*c}}
+		}
+		nodes := config(issued(t, authority, service))
+		c.tls = func() (*tls.Config, error) { return nodes, nil }
+		c.start("a")
+		c.ready()
+		var now atomic.Pointer[tls.Config]
+		now.Store(config(issued(t, authority, "client."+service)))
+		cl := c.client(client.Config{Addrs: []string{c.peers["a"]}, TLS: func() (*tls.Config, error) { return now.Load(), nil }})
+		ctx, stop := context.WithCancel(testContext(t))
+		defer stop()
+		runs, told, ended := make(chan struct{}, 1000), make(chan error, 1000), make(chan error, 1)
+		go func() {
+			job := lease.Job{Name: "x", TTL: time.Second, Events: func(e lease.HoldEvent) {
+				if errors.Is(e.Err, lease.ErrDenied) {
+					told <- e.Err
+				}
+			}}
+			ended <- lease.RunSchedule(ctx, cl, job, lease.Every(time.Second), func(context.Context, time.Time, lease.Grant) error {
+				runs <- struct{}{}
+				return nil
+			})
+		}()
+		<-runs
+		now.Store(config(issuedUntil(t, authority, "client."+service, time.Now().Add(-time.Minute))))
+		c.close(c.nodes["a"]) // connections that exist go on
+		c.start("a")
+		c.ready()
+		select {
+		case err := <-told:
+			if !strings.Contains(err.Error(), "not valid now") {
+				t.Errorf("it tells %v", err)
+			}
+		case err := <-ended:
+			t.Fatalf("the schedule ended: %v", err)
+		}
+		now.Store(config(issued(t, authority, "client."+service)))
+		for len(runs) > 0 {
+			<-runs
+		}
+		select {
+		case <-runs:
+		case err := <-ended:
+			t.Fatalf("the schedule ended: %v", err)
+		}
+		stop()
+		if err := <-ended; err != nil {
+			t.Errorf("the schedule ended: %v", err)
+		}
+	})
+}

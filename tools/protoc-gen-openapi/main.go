@@ -1,0 +1,141 @@
+// Command protoc-gen-openapi describes the services for clients as OpenAPI 3.1, in the JSON that
+// nodes speak (transport/rpc/json.go): it is not the one of protobuf. tools/generate runs it. A
+// stream has no description in OpenAPI.
+package main
+
+import (
+	"encoding/json"
+	"strings"
+
+	"google.golang.org/protobuf/compiler/protogen"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+type object = map[string]any
+
+func main() {
+	protogen.Options{}.Run(func(p *protogen.Plugin) error {
+		paths, schemas := object{}, object{}
+		for _, f := range p.Files {
+			for _, s := range f.Services {
+				if f.Generate && s.Desc.Name() != "PeerService" {
+					describe(s, paths, schemas)
+				}
+			}
+		}
+		out, err := json.MarshalIndent(document(paths, schemas), "", " ")
+		if err != nil {
+			return err
+		}
+		_, err = p.NewGeneratedFile("openapi.json", "").Write(append(out, '\n'))
+		return err
+	})
+}
+
+func document(paths, schemas object) object {
+	failed := object{"type": "object", "properties": object{
+		"code":    object{"type": "string", "description": "of Connect; error.code tells more"},
+		"message": object{"type": "string"},
+		"error": object{"allOf": []any{ref("ErrorDetail"), object{"properties": object{
+			"message": object{"type": "string"},
+		}}}},
+	}}
+	responses := object{}
+	for name, text := range map[string]string{
+		"Invalid":     "invalid: a field of the request is not as allowed",
+		"NotFound":    "not_found",
+		"Conflict":    "held by another owner, or lost: the grant is no longer the live one",
+		"Denied":      "denied: the caller may not do that; nothing was done",
+		"Unknown":     "unknown_outcome: it may have been done; repeat the call",
+		"Unavailable": "unavailable or closed: nothing was done; ask another member",
+	} {
+		responses[name] = object{"description": text, "content": content(ref("Failed"))}
+	}
+	schemas["Failed"] = failed
+	return object{
+		"openapi": "3.1.0",
+		"info": object{
+			"title": "raftlease", "version": "v1", "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
+			"description": "Leases with fencing tokens. Any member answers, and every call may be repeated. Durations are whole milliseconds. A field that is absent is zero.",
+		},
+		"servers":    []any{object{"url": "http://127.0.0.1:7400"}},
+		"paths":      paths,
+		"components": object{"schemas": schemas, "responses": responses},
+	}
+}
+
+func describe(s *protogen.Service, paths, schemas object) {
+	for _, m := range s.Methods {
+		if m.Desc.IsStreamingServer() {
+			continue
+		}
+		responses := object{"200": object{"description": "done", "content": content(schema(m.Output, schemas))}}
+		for status, name := range map[string]string{"400": "Invalid", "404": "NotFound", "403": "Denied", "409": "Conflict", "500": "Unknown", "503": "Unavailable"} {
+			responses[status] = object{"$ref": "#/components/responses/" + name}
+		}
+		post := object{
+			"operationId": m.GoName, "tags": []string{s.GoName}, "responses": responses,
+			"requestBody": object{"required": true, "content": content(schema(m.Input, schemas))},
+		}
+		paths["/"+string(s.Desc.FullName())+"/"+m.GoName] = object{"post": commented(post, m.Comments)}
+	}
+}
+
+func content(schema object) object { return object{"application/json": object{"schema": schema}} }
+
+func ref(name string) object { return object{"$ref": "#/components/schemas/" + name} }
+
+// schema adds m, and all that it has, to schemas and returns a reference to it.
+func schema(m *protogen.Message, schemas object) object {
+	name := m.GoIdent.GoName
+	if schemas[name] != nil {
+		return ref(name)
+	}
+	properties := object{}
+	s := object{"type": "object", "properties": properties}
+	schemas[name] = commented(s, m.Comments)
+	for _, f := range m.Fields {
+		if f.Desc.Name() == "lease" { // its fields stand beside those of m
+			s["allOf"] = []any{schema(f.Message, schemas)}
+			continue
+		}
+		v := value(f, schemas)
+		if f.Desc.IsList() {
+			v = object{"type": "array", "items": v}
+		}
+		properties[f.Desc.JSONName()] = commented(v, f.Comments)
+	}
+	return ref(name)
+}
+
+func value(f *protogen.Field, schemas object) object {
+	switch f.Desc.Kind() {
+	case protoreflect.BoolKind:
+		return object{"type": "boolean"}
+	case protoreflect.StringKind:
+		return object{"type": "string"}
+	case protoreflect.BytesKind:
+		return object{"type": "string", "contentEncoding": "base64"}
+	case protoreflect.EnumKind:
+		var names []string
+		prefix := strings.TrimSuffix(string(f.Enum.Values[0].Desc.Name()), "UNSPECIFIED")
+		for _, v := range f.Enum.Values[1:] {
+			names = append(names, strings.ToLower(strings.TrimPrefix(string(v.Desc.Name()), prefix)))
+		}
+		return object{"type": "string", "enum": names}
+	case protoreflect.MessageKind:
+		if f.Message.Desc.FullName() == "google.protobuf.Duration" {
+			return object{"type": "integer", "title": "milliseconds"}
+		}
+		return schema(f.Message, schemas)
+	}
+	return object{"type": "integer", "minimum": 0}
+}
+
+// commented adds what the schema says of something.
+func commented(o object, c protogen.CommentSet) object {
+	if text := strings.Join(strings.Fields(string(c.Leading)+" "+string(c.Trailing)), " "); text != "" {
+		o["description"] = text
+	}
+	return o
+}

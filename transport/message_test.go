@@ -1,0 +1,164 @@
+package transport
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"math"
+	"reflect"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/raft"
+)
+
+// encode is a message as hashicorp's transport sends it, without the byte for its kind.
+func encode(t testing.TB, message any) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	if err := codec.NewEncoder(&b, &codec.MsgpackHandle{}).Encode(message); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+func read(b []byte) (raft.WithRPCHeader, error) {
+	d := newDecoder(bufio.NewReader(bytes.NewReader(b[1:])))
+	return d.message(b[0])
+}
+
+var (
+	from       = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("a"), Addr: []byte("a")}
+	voters     = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}})
+	someAppend = raft.AppendEntriesRequest{RPCHeader: from, Term: 7, PrevLogEntry: 10, PrevLogTerm: 5, LeaderCommitIndex: 9, Entries: []*raft.Log{
+		{Index: 11, Term: 5, Type: raft.LogCommand, Data: make([]byte, 300<<10)}, {Index: 12, Term: 7, Type: raft.LogConfiguration, Data: voters},
+	}}
+	someSnapshot = raft.InstallSnapshotRequest{RPCHeader: from, SnapshotVersion: 1, Term: 7, LastLogIndex: 100, LastLogTerm: 7, Configuration: voters, ConfigurationIndex: 12, Size: 1 << 30}
+)
+
+// What raft sends is read as raft reads it.
+func TestMessage_IsAsRaftSendsIt(t *testing.T) {
+	for kind, want := range []raft.WithRPCHeader{
+		appendEntries:   &someAppend,
+		requestVote:     &raft.RequestVoteRequest{RPCHeader: from, Term: 8, LastLogIndex: 12, LastLogTerm: 7, LeadershipTransfer: true},
+		installSnapshot: &someSnapshot,
+		timeoutNow:      &raft.TimeoutNowRequest{RPCHeader: from},
+		requestPreVote:  &raft.RequestPreVoteRequest{RPCHeader: from, Term: 8, LastLogIndex: 12, LastLogTerm: 7},
+	} {
+		got, err := read(append([]byte{byte(kind)}, encode(t, want)...))
+		if err == nil {
+			err = check(got)
+		}
+		if a, ok := got.(*raft.AppendEntriesRequest); ok { // which has Entries without a location
+			for i := range a.Entries {
+				a.Entries[i].AppendedAt = someAppend.Entries[i].AppendedAt
+			}
+		}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("kind %d: got %+v and %v, want %+v", kind, got, err, want)
+		}
+	}
+}
+
+// What raft would panic on, or go wrong for ever, does not reach it (G8).
+func TestMessage_RefusesWhatNoMemberSends(t *testing.T) {
+	entry := func(change func(*raft.Log)) raft.WithRPCHeader {
+		q, e := someAppend, *someAppend.Entries[1]
+		change(&e)
+		q.Entries = []*raft.Log{someAppend.Entries[0], &e}
+		return &q
+	}
+	snapshot := func(change func(*raft.InstallSnapshotRequest)) raft.WithRPCHeader {
+		q := someSnapshot
+		change(&q)
+		return &q
+	}
+	for what, q := range map[string]raft.WithRPCHeader{
+		"an entry that does not follow":       entry(func(e *raft.Log) { e.Index = 14 }),
+		"an entry of an earlier term":         entry(func(e *raft.Log) { e.Term = 4 }),
+		"an entry of a later term":            entry(func(e *raft.Log) { e.Term = 8 }),
+		"an entry of a kind of old":           entry(func(e *raft.Log) { e.Type = raft.LogAddPeerDeprecated }),
+		"an empty configuration":              entry(func(e *raft.Log) { e.Data = nil }),
+		"a configuration of garbage":          entry(func(e *raft.Log) { e.Data = []byte("garbage") }),
+		"a configuration without voters":      entry(func(e *raft.Log) { e.Data = raft.EncodeConfiguration(raft.Configuration{}) }),
+		"a snapshot of less than nothing":     snapshot(func(q *raft.InstallSnapshotRequest) { q.Size = -1 }),
+		"a snapshot that fills any disk":      snapshot(func(q *raft.InstallSnapshotRequest) { q.Size = math.MaxInt64 }),
+		"a snapshot of an old version":        snapshot(func(q *raft.InstallSnapshotRequest) { q.SnapshotVersion = 0 }),
+		"a snapshot of a later term":          snapshot(func(q *raft.InstallSnapshotRequest) { q.LastLogTerm = 8 }),
+		"a snapshot at the end of the log":    snapshot(func(q *raft.InstallSnapshotRequest) { q.LastLogIndex = math.MaxUint64 }),
+		"a snapshot without a configuration":  snapshot(func(q *raft.InstallSnapshotRequest) { q.Configuration = nil }),
+		"a configuration behind the snapshot": snapshot(func(q *raft.InstallSnapshotRequest) { q.ConfigurationIndex = 101 }),
+	} {
+		if err := check(q); err == nil {
+			t.Errorf("%s is taken", what)
+		}
+	}
+	for _, q := range []raft.WithRPCHeader{&someAppend, &someSnapshot} {
+		if err := check(q); err != nil {
+			t.Errorf("what is right is refused: %v", err)
+		}
+	}
+}
+
+// endless is a byte again and again, and counts them.
+type endless struct {
+	b byte
+	n int
+}
+
+func (e *endless) Read(b []byte) (int, error) {
+	for i := range b {
+		b[i] = e.b
+	}
+	e.n += len(b)
+	return len(b), nil
+}
+
+// A message costs no more than its kind may, whatever it says of its length.
+func TestMessage_IsBounded(t *testing.T) {
+	entries := "\x81\xa7Entries\xdd\xff\xff\xff\xff"
+	for what, c := range map[string]struct {
+		begin string
+		rest  byte
+	}{
+		"a long string":         {"\x00\x81\xa4Addr\xc6\xff\xff\xff\xff", 0},
+		"a long unknown field":  {"\x00\x81\xa4What\xc6\xff\xff\xff\xff", 0},
+		"many entries":          {"\x00" + entries, 0x80},
+		"no entries, but many":  {"\x00" + entries, 0xc0},
+		"arrays in arrays":      {"\x00", 0x91},
+		"a vote with a long id": {"\x01\x81\xa2ID\xc6\xff\xff\xff\xff", 0},
+	} {
+		var before, after runtime.MemStats
+		rest := &endless{b: c.rest}
+		runtime.ReadMemStats(&before)
+		d := newDecoder(bufio.NewReader(io.MultiReader(strings.NewReader(c.begin[1:]), rest)))
+		_, err := d.message(c.begin[0])
+		runtime.ReadMemStats(&after)
+		if took := after.TotalAlloc - before.TotalAlloc; err == nil || rest.n > maxAppend+8192 || took > 64<<20 {
+			t.Errorf("%s: got %v after %d bytes, and %d bytes of memory", what, err, rest.n, took)
+		}
+	}
+}
+
+// What is taken comes back as it was.
+func FuzzMessage(f *testing.F) {
+	f.Add(append([]byte{appendEntries}, encode(f, &raft.AppendEntriesRequest{RPCHeader: from, Term: 7, Entries: []*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: voters}}})...))
+	f.Add(append([]byte{installSnapshot}, encode(f, &someSnapshot)...))
+	f.Add(append([]byte{requestVote}, encode(f, &raft.RequestVoteRequest{RPCHeader: from, Term: 8})...))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if len(b) == 0 {
+			return
+		}
+		q, err := read(b)
+		if err != nil || check(q) != nil {
+			return
+		}
+		again, err := read(append([]byte{b[0]}, encode(t, q)...))
+		if err = errors.Join(err, check(again)); err != nil || termOf(again) != termOf(q) {
+			t.Errorf("%+v is read as %+v, %v", q, again, err)
+		}
+	})
+}

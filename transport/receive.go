@@ -1,0 +1,138 @@
+package transport
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/intake"
+)
+
+const (
+	// stallFactor times Timeout is how long a message may take to come, and the other side
+	// to read its answer; and how long it may pause within a snapshot. Without a limit raft's
+	// main loop would wait in the middle of one for a leader that is cut off.
+	stallFactor = 5
+
+	receiveBuffer = 32 << 10
+)
+
+// inbound is a raft connection that another member opened. Its messages are read here and
+// not by raft, which would take anything.
+type inbound struct {
+	net.Conn
+	from  string // as the handshake has it
+	to    *Raft
+	idle  time.Duration // longest silence between messages
+	stall time.Duration // see stallFactor
+
+	arriving *intake.Message // nil between messages, and in a snapshot
+}
+
+// Read implements io.Reader.
+func (c *inbound) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.arriving != nil {
+		c.arriving.Add(n)
+	}
+	return n, err
+}
+
+// serve takes messages until the connection ends. It returns an error when one was refused.
+func (c *inbound) serve() error {
+	in, out := bufio.NewReaderSize(c, receiveBuffer), bufio.NewWriter(c.Conn)
+	messages, answers := newDecoder(in), codec.NewEncoder(out, format)
+	for {
+		c.SetReadDeadline(time.Now().Add(c.idle))
+		kind, err := in.ReadByte()
+		if err != nil {
+			return nil
+		}
+		c.SetReadDeadline(time.Now().Add(c.stall))
+		a, err := c.take(messages, kind)
+		if errors.Is(err, net.ErrClosed) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		text := ""
+		if a.Error != nil {
+			text = a.Error.Error()
+		}
+		c.SetWriteDeadline(time.Now().Add(c.stall))
+		if errors.Join(answers.Encode(text), answers.Encode(a.Response), out.Flush()) != nil {
+			return nil
+		}
+	}
+}
+
+// take reads one message and returns raft's answer to it.
+func (c *inbound) take(messages *decoder, kind byte) (raft.RPCResponse, error) {
+	c.arriving = c.to.arriving.Begin(func() { c.Conn.Close() })
+	defer c.arriving.Done()
+	command, err := messages.message(kind)
+	if err == nil {
+		err = c.believe(command)
+	}
+	if err != nil {
+		return raft.RPCResponse{}, err
+	}
+	answer := make(chan raft.RPCResponse, 1)
+	rpc := raft.RPC{Command: command, RespChan: answer}
+	if q, ok := command.(*raft.InstallSnapshotRequest); ok {
+		c.arriving.Done() // the rest goes to the disk
+		rpc.Reader = io.LimitReader(patient{c, messages.from.Reader}, q.Size)
+	}
+	over := c.to.streams.ctx.Done()
+	select {
+	case c.to.received <- rpc:
+	case <-over:
+		return raft.RPCResponse{}, net.ErrClosed
+	}
+	select {
+	case a := <-answer:
+		return a, nil
+	case <-over:
+		return raft.RPCResponse{}, net.ErrClosed
+	}
+}
+
+// patient reads a snapshot, which may take any time as long as it goes on.
+type patient struct {
+	c *inbound
+	r io.Reader
+}
+
+// Read implements io.Reader.
+func (p patient) Read(b []byte) (int, error) {
+	p.c.SetReadDeadline(time.Now().Add(p.c.stall))
+	return p.r.Read(b)
+}
+
+// believe returns why a message cannot be what it says. A member speaks for itself, nobody
+// else leads in a term in which this server does, and a term that leaps is known to whoever
+// names it, also where that one is reached.
+func (c *inbound) believe(command raft.WithRPCHeader) error {
+	if id := string(command.GetRPCHeader().ID); id != c.from {
+		return fmt.Errorf("message of server %q on a connection of server %q", id, c.from)
+	}
+	term := termOf(command)
+	if _, votes := command.(*raft.RequestVoteRequest); !votes && term > 0 && term == c.to.led.Load() {
+		return fmt.Errorf("server %q says that it leads in term %d, in which this one does", c.from, term)
+	}
+	if cfg := c.to.streams.cfg; cfg.Promised != nil && term > cfg.Promised()+maxLeap {
+		ctx, cancel := context.WithTimeout(c.to.streams.ctx, cfg.Timeout)
+		defer cancel()
+		if known, err := cfg.Confirm(ctx, c.from); err != nil || known < term {
+			return fmt.Errorf("server %q names term %d, this one knows of %d: asked for it, it names %d, %v", c.from, term, cfg.Promised(), known, err)
+		}
+	}
+	return check(command)
+}

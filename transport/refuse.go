@@ -1,0 +1,69 @@
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// encrypted is a network whose dialled connections have shaken hands by credentials.
+// Accepted ones do that one by one, in Mux.
+type encrypted struct {
+	Network
+	as secure.Credentials
+}
+
+// Dial implements Network.
+func (e encrypted) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := e.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return e.as.Connect(ctx, conn)
+}
+
+// tlsMagic is the first byte of a TLS connection.
+const tlsMagic = 0x16
+
+// turnAway ends a connection on which nobody has shaken hands. To who does not encrypt it
+// says so, in the words of what that one speaks.
+func (m *Mux) turnAway(conn net.Conn, err error) {
+	var last []byte
+	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+		switch begin := plain.RecordHeader; {
+		case begin[0] == raftMagic, begin[0] == linkMagic:
+			last = appendReply(nil, RefusedStranger, secure.PlainRefusal)
+		case string(begin[:3]) == "PRI":
+			last = []byte(secure.PlainHTTP2)
+		default:
+			last = []byte(httpRefusal(secure.PlainRefusal))
+		}
+		err = errors.New("it does not encrypt")
+	}
+	if !errors.Is(err, io.EOF) && m.refusals.News(conn.RemoteAddr()) { // else it was a look whether the port is open
+		m.cfg.Logger.Warn("turned a connection away", "addr", conn.RemoteAddr(), "err", err)
+	}
+	m.part(conn, last)
+}
+
+// part says something last and ends conn. It reads until the other side has hung up, or
+// for as long as a newcomer has: what is not read would take the last words with it.
+func (m *Mux) part(conn net.Conn, last []byte) {
+	if _, err := conn.Write(last); err == nil && len(last) > 0 {
+		if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
+			_, _ = io.CopyN(io.Discard, conn, 1<<20) // whatever it ends with, it is over
+		}
+	}
+	m.known(conn)
+	conn.Close()
+}
+
+func httpRefusal(text string) string {
+	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s\n",
+		len(text)+1, text)
+}

@@ -1,0 +1,133 @@
+package rpc
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/intake"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+)
+
+// Bounds of requests, in bytes. Names and owners have up to 255, and six times as many as
+// JSON with escapes.
+const (
+	maxSmall   = 8 << 10
+	maxPut     = 128 << 10 // 64 KiB of data, in base64
+	maxRenewal = 512 << 10 // 512 renewals
+	maxNames   = 128 << 10 // 64 names
+
+	// maxArriving is what may have come of requests that have not begun to be carried out.
+	maxArriving = 32 << 20
+	// maxUnread is what there may be of answers that their callers have not read, and mostUnread how
+	// many: fewer than calls of any kind that matters, so that they leave room for others. Smaller ones than
+	// leastUnread need no caller who reads: net/http keeps them, and the call is over.
+	maxUnread   = 32 << 20
+	mostUnread  = 1024
+	leastUnread = 4 << 10
+)
+
+// largest returns how many bytes a request to this path may have.
+func largest(path string) int {
+	switch path {
+	case raftleasev1connect.LeaseServicePutProcedure:
+		return maxPut
+	case raftleasev1connect.LeaseServiceRenewManyProcedure:
+		return maxRenewal
+	case raftleasev1connect.LeaseServiceAcquireAllProcedure:
+		return maxNames
+	}
+	return maxSmall
+}
+
+// kind of a call, by which calls are limited. Urgent are those of holders, of members, and of
+// whoever looks what is wrong: nobody else can take their place, and none of them waits.
+type kind int
+
+const (
+	others kind = iota // among them those who wait for a lease
+	urgent
+	watchers
+	followers // one call for each client that is open; who is refused asks now and then
+	kinds     // how many there are
+)
+
+// mostCalls is how many calls of a kind are carried out at a time. One that waits takes some 20 kB
+// while it comes over HTTP.
+var mostCalls = [kinds]int{others: 4096, urgent: 4096, watchers: 512, followers: 1024}
+
+func kindOf(path string) kind {
+	switch path {
+	case raftleasev1connect.LeaseServiceRenewProcedure, raftleasev1connect.LeaseServiceRenewManyProcedure,
+		raftleasev1connect.LeaseServiceReleaseProcedure,
+		raftleasev1connect.ClusterServiceStatusProcedure, raftleasev1connect.PeerServiceHelloProcedure:
+		return urgent
+	case raftleasev1connect.LeaseServiceWatchProcedure, raftleasev1connect.ClusterServiceSnapshotProcedure:
+		return watchers
+	case raftleasev1connect.ClusterServiceFollowProcedure:
+		return followers
+	}
+	return others
+}
+
+// Use is how many calls of a kind are carried out, and how many may be.
+type Use struct {
+	Of         string
+	Used, Most int
+}
+
+// Use returns that for every kind.
+func (s *Server) Use() []Use {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return []Use{
+		{"urgent calls", s.open[urgent], s.most[urgent]}, {"watches", s.open[watchers], s.most[watchers]},
+		{"clients that follow the members", s.open[followers], s.most[followers]}, {"other calls", s.open[others], s.most[others]},
+	}
+}
+
+// busy refuses a call because there are too many of its kind. Whoever has a lease goes on at
+// once, at another member; the others are told what is full, and would only add to it.
+func (s *Server) busy(k kind) (*pb.ErrorDetail, string) {
+	d := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}
+	if allowed := fmt.Sprintf("at most %d at a time", s.most[k]); k != urgent {
+		d.Faults = []*pb.Fault{{Field: "calls to this member", Value: fmt.Sprint(s.open[k]), Allowed: allowed}}
+	}
+	return d, fmt.Sprintf("this member carries out %d such calls already, which is the most", s.most[k])
+}
+
+func tooLarge(path string) (*pb.ErrorDetail, string) {
+	allowed := fmt.Sprintf("at most %d bytes", largest(path))
+	return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: []*pb.Fault{{Field: "request", Value: "longer", Allowed: allowed}}},
+		"invalid argument: request is longer, want " + allowed
+}
+
+// prompt ends a call whose caller does not read: it would keep its place, and what it is sent, for
+// ever. When there is too much that is not read, what began first goes before its time.
+type prompt struct {
+	http.ResponseWriter
+	conn   *http.ResponseController
+	within time.Duration
+	unread *intake.Bytes
+}
+
+// Unwrap is for http.ResponseController.
+func (w prompt) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// Write implements http.ResponseWriter.
+func (w prompt) Write(b []byte) (int, error) {
+	_ = w.conn.SetWriteDeadline(time.Now().Add(w.within)) // where there is none, nobody stalls
+	if len(b) >= leastUnread {
+		answer := w.unread.Begin(func() { _ = w.conn.SetWriteDeadline(time.Unix(1, 0)) })
+		defer answer.Done()
+		answer.Add(max(len(b), maxUnread/mostUnread))
+	}
+	return w.ResponseWriter.Write(b)
+}
+
+// Flush implements http.Flusher. It is for watches, which may be silent for long.
+func (w prompt) Flush() {
+	_ = w.conn.Flush() // an error shows at the next Write
+	_ = w.conn.SetWriteDeadline(time.Time{})
+}

@@ -1,0 +1,109 @@
+package rpc
+
+import (
+	"encoding/binary"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+)
+
+// G8: who asks and does not read the answers keeps neither memory nor the places of others. By HTTP/2
+// a caller says how much it will read; this one says nothing.
+func TestServer_CallersWhoDoNotRead(t *testing.T) {
+	for _, c := range []struct {
+		name               string
+		calls, ends, stays int
+		within             time.Duration
+	}{
+		{"too much for all", 50, 50 - maxUnread>>20, maxUnread >> 20, 2 * limit},
+		{"for too long", 5, 5, 0, 100 * time.Millisecond},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			page := &pb.ListResponse{Leases: []*pb.Lease{{Name: "n", Data: make([]byte, 1<<20)}}}
+			n := &node{list: func() *pb.ListResponse { return page }}
+			s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: c.within})
+			t.Cleanup(func() {
+				if err := s.Close(within(t)); err != nil {
+					t.Errorf("Close: %v", err)
+				}
+			})
+			conn, err := net.Dial("tcp", s.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(limit))
+			if _, err := conn.Write(lists(c.calls)); err != nil {
+				t.Fatal(err)
+			}
+			for head, ends := make([]byte, 9), 0; ends < c.ends; { // each by a RST_STREAM
+				if _, err := io.ReadFull(conn, head); err != nil {
+					t.Fatalf("after the end of %d calls: %v", ends, err)
+				}
+				if _, err := io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint32(head)>>8)); err != nil {
+					t.Fatal(err)
+				}
+				if head[3] == 3 {
+					ends++
+				}
+			}
+			for began := time.Now(); s.Use()[3].Used > c.stays; <-time.After(time.Millisecond) {
+				if time.Since(began) > limit {
+					t.Fatalf("%d calls go on", s.Use()[3].Used)
+				}
+			}
+		})
+	}
+}
+
+// lists are calls of List by HTTP/2 whose answers may have no byte.
+func lists(calls int) []byte {
+	frame := func(kind, flags byte, stream int, payload string) []byte {
+		b := binary.BigEndian.AppendUint32([]byte{0, 0, byte(len(payload)), kind, flags}, uint32(stream))
+		return append(b, payload...)
+	}
+	path := raftleasev1connect.LeaseServiceListProcedure
+	headers := "\x83\x86\x04" + string(rune(len(path))) + path + "\x01\x01x" + "\x0f\x10\x11application/proto" // POST, http, :path, :authority, content-type
+	say := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(4, 0, 0, "\x00\x04\x00\x00\x00\x00")...)   // SETTINGS: a window of 0
+	for i := range calls {
+		say = append(append(say, frame(1, 4, 2*i+1, headers)...), frame(0, 1, 2*i+1, "")...)
+	}
+	return say
+}
+
+// A connection outlives the time that there was for reading its first answer.
+func TestServer_AnswersOnOneConnection(t *testing.T) {
+	const timeout = 100 * time.Millisecond
+	n := &node{list: func() *pb.ListResponse {
+		<-time.After(2 * timeout)
+		return &pb.ListResponse{}
+	}}
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: timeout})
+	t.Cleanup(func() {
+		if err := s.Close(within(t)); err != nil {
+			t.Errorf("Close: %v", err)
+		}
+	})
+	one := &http.Transport{MaxConnsPerHost: 1}
+	defer one.CloseIdleConnections()
+	for i := range 3 {
+		res, err := (&http.Client{Transport: one}).Post("http://"+s.addr+raftleasev1connect.LeaseServiceListProcedure, "application/json", strings.NewReader("{}"))
+		if err != nil {
+			t.Fatalf("call %d: %v", i, err)
+		}
+		body, err := io.ReadAll(res.Body)
+		res.Body.Close()
+		if err != nil || res.StatusCode != http.StatusOK {
+			t.Errorf("call %d: %s %s, %v", i, res.Status, body, err)
+		}
+	}
+	if n := s.conns.Load(); n != 1 {
+		t.Errorf("%d connections, want one", n)
+	}
+}

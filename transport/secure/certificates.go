@@ -1,0 +1,180 @@
+package secure
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Certificates are the Credentials of a process in a public key infrastructure. A
+// certificate gives its owner a role by a DNS name in it, where N is the ServerName of
+// the configuration, such as leases.example: N is that of a node, operator.N and
+// client.N those of the others. That of a client with a name has NAME.client.N; of several the
+// first counts. A wildcard gives no role. It has to be valid at the time of day.
+type Certificates struct {
+	config func() (*tls.Config, error)
+	warn   func(error)
+
+	mu   sync.Mutex
+	told string // the last warning
+}
+
+var _ Credentials = (*Certificates)(nil)
+
+// NewCertificates returns credentials by the configuration that config returns for each
+// new connection. An error beside a configuration is given to warn, once. It has to
+// have a ServerName, a certificate, and RootCAs or ClientCAs, each of which stands in for
+// the other. What it says of versions, of tickets and of who has to show a
+// certificate does not count.
+func NewCertificates(config func() (*tls.Config, error), warn func(error)) (*Certificates, error) {
+	c := &Certificates{config: config, warn: warn}
+	_, err := c.current()
+	return c, err
+}
+
+// current returns a configuration of its own for one connection.
+func (c *Certificates) current() (*tls.Config, error) {
+	given, err := c.config()
+	if given == nil {
+		return nil, errors.Join(err, errors.New("there is no TLS configuration"))
+	}
+	c.report(err)
+	cfg := given.Clone()
+	if cfg.RootCAs == nil {
+		cfg.RootCAs = cfg.ClientCAs
+	}
+	if cfg.ClientCAs == nil {
+		cfg.ClientCAs = cfg.RootCAs
+	}
+	switch {
+	case cfg.ServerName == "":
+		return nil, errors.New("ServerName is empty: want the DNS name in the certificates of all nodes, such as leases.example")
+	case cfg.RootCAs == nil:
+		return nil, errors.New("RootCAs is empty: want the authority that issues the certificates of this cluster")
+	case cfg.InsecureSkipVerify:
+		return nil, errors.New("InsecureSkipVerify is set: then anybody could play a node")
+	case len(cfg.Certificates) == 0 && cfg.GetCertificate == nil && cfg.GetClientCertificate == nil:
+		return nil, errors.New("there is no certificate: set Certificates")
+	}
+	cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS13, 0
+	cfg.SessionTicketsDisabled, cfg.ClientSessionCache = true, nil
+	cfg.GetConfigForClient = nil
+	return cfg, nil
+}
+
+func (c *Certificates) report(err error) {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	c.mu.Lock()
+	news := text != c.told
+	c.told = text
+	c.mu.Unlock()
+	if news && err != nil && c.warn != nil {
+		c.warn(err)
+	}
+}
+
+// Connect implements Credentials.
+func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
+	cfg, err := c.current()
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	cfg.NextProtos = nil
+	raw := &bounded{Conn: conn, left: maxHandshake}
+	t := tls.Client(raw, cfg)
+	if err := raw.finish(t.HandshakeContext(ctx)); err != nil {
+		conn.Close()
+		if bad := (*tls.CertificateVerificationError)(nil); errors.As(err, &bad) {
+			err = &DeniedError{"its certificate proves nothing: " + reason(bad.Err)}
+		}
+		return nil, err
+	}
+	if !named(shown(t.ConnectionState()), cfg.ServerName) {
+		conn.Close()
+		return nil, &DeniedError{"its certificate has the name " + cfg.ServerName + " by a wildcard only"}
+	}
+	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member}}, nil
+}
+
+// Accept implements Credentials.
+func (c *Certificates) Accept(conn net.Conn) (*Conn, error) {
+	cfg, err := c.current()
+	if err != nil {
+		return nil, err
+	}
+	cfg.ClientAuth = tls.RequestClientCert
+	believed := cfg.ClientCAs
+	cfg.ClientCAs = nil // else the caller is sent the names of all of them, 17 KB for those that a system believes
+	cfg.NextProtos = []string{"h2", "http/1.1"}
+	raw := &bounded{Conn: conn, left: maxHandshake}
+	t := tls.Server(raw, cfg)
+	if err := t.Handshake(); err != nil {
+		return nil, err
+	}
+	raw.left = -1
+	return &Conn{Conn: t, raw: conn, peer: peer(cfg, believed, t.ConnectionState().PeerCertificates)}, nil
+}
+
+// reason is why a certificate is not believed. It stays the same until that changes, so
+// that it is logged once: x509 names the time of day.
+func reason(err error) string {
+	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
+		return fmt.Sprintf("by the clock here it is not valid now, but from %s to %s",
+			bad.Cert.NotBefore.Format(time.RFC3339), bad.Cert.NotAfter.Format(time.RFC3339))
+	}
+	return err.Error()
+}
+
+// named reports whether c has this name in full: one for *.example is no operator's.
+func named(c *x509.Certificate, name string) bool {
+	full := *c // which connections share
+	full.DNSNames = slices.DeleteFunc(slices.Clone(c.DNSNames), func(n string) bool { return strings.HasPrefix(n, "*") })
+	return full.VerifyHostname(name) == nil
+}
+
+// peer returns who has shown these certificates, its own first.
+func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) Peer {
+	if len(chain) == 0 {
+		return Peer{Doubt: "it has shown no certificate"}
+	}
+	own, between := chain[0], x509.NewCertPool()
+	for _, c := range chain[1:] {
+		between.AddCert(c)
+	}
+	o := x509.VerifyOptions{Roots: believed, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	if cfg.Time != nil {
+		o.CurrentTime = cfg.Time()
+	}
+	if _, err := own.Verify(o); err != nil {
+		return Peer{Doubt: reason(err)}
+	}
+	for _, is := range []struct {
+		prefix string
+		role   Role
+	}{{"", Member}, {"operator.", Operator}} {
+		if named(own, is.prefix+cfg.ServerName) {
+			return Peer{Role: is.role}
+		}
+	}
+	for _, dns := range own.DNSNames {
+		name, of := strings.CutSuffix(strings.ToLower(dns), strings.ToLower(".client."+cfg.ServerName))
+		if of && IsName(name) {
+			return Peer{Role: Client, Name: name}
+		}
+	}
+	if named(own, "client."+cfg.ServerName) {
+		return Peer{Role: Client}
+	}
+	return Peer{Doubt: "its certificate has none of the names " + cfg.ServerName + ", operator." + cfg.ServerName + ", client." + cfg.ServerName}
+}

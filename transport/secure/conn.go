@@ -1,0 +1,89 @@
+package secure
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"strings"
+)
+
+// Conn is an encrypted connection.
+type Conn struct {
+	*tls.Conn
+	raw   net.Conn
+	peer  Peer
+	ended func() // nil for none
+}
+
+// Peer returns what the other end has proved to be.
+func (c *Conn) Peer() Peer { return c.peer }
+
+// Close implements net.Conn. It says no goodbye, as TLS would: that waits up to
+// 5 s for a peer that reads nothing. All protocols here know where a message ends.
+func (c *Conn) Close() error {
+	if c.ended != nil {
+		c.ended()
+	}
+	return c.raw.Close()
+}
+
+// maxHandshake is the most bytes of a handshake that are read from the other side.
+// Go takes a certificate of 256 KiB, which costs milliseconds to parse.
+const maxHandshake = 16 << 10
+
+var errHandshakeSize error = &DeniedError{"its handshake is longer than 16 KiB: its certificate has too long a chain"}
+
+// bounded is a connection during its handshake.
+type bounded struct {
+	net.Conn
+	left int // bytes that may be read; negative for any number
+}
+
+// Read implements net.Conn.
+func (b *bounded) Read(p []byte) (int, error) {
+	if b.left < 0 {
+		return b.Conn.Read(p)
+	}
+	if b.left == 0 {
+		return 0, errHandshakeSize
+	}
+	n, err := b.Conn.Read(p[:min(len(p), b.left)])
+	b.left -= n
+	return n, err
+}
+
+// finish ends the handshake on b, and says what its error means to the dialler.
+func (b *bounded) finish(err error) error {
+	var plain tls.RecordHeaderError
+	var denied *DeniedError
+	switch {
+	case err == nil:
+		b.left = -1
+		return nil
+	case errors.As(err, &denied):
+		return denied
+	case errors.As(err, &plain):
+		return &DeniedError{NotEncrypted}
+	case strings.Contains(err.Error(), "remote error: tls"): // Go has no type for it
+		return &DeniedError{"it has another secret, or none that this process knows (" + err.Error() + ")"}
+	}
+	return err
+}
+
+// common is what all TLS configurations have here.
+func common() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13,
+		// A resumed connection would prove nothing anew.
+		SessionTicketsDisabled: true,
+	}
+}
+
+// shown returns the certificate that the other end has shown, nil for none.
+func shown(s tls.ConnectionState) *x509.Certificate {
+	if len(s.PeerCertificates) == 0 {
+		return nil
+	}
+	return s.PeerCertificates[0]
+}

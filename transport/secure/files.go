@@ -1,0 +1,106 @@
+package secure
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"sync"
+	"time"
+)
+
+// Files returns a configuration for NewCertificates from files in PEM: a certificate
+// with its chain, its key, and the authorities that are believed. name is the
+// ServerName. The files are read again when one of them has changed; while that does
+// not work the last good ones count, and the error is beside them.
+func Files(name, cert, key, ca string) func() (*tls.Config, error) {
+	f := &files{name: name, paths: [3]string{cert, key, ca}}
+	return f.config
+}
+
+type files struct {
+	name  string
+	paths [3]string // certificate, key, authorities
+
+	mu    sync.Mutex
+	state [3]fileState // of the files that were read last
+	last  *tls.Config
+	err   error
+}
+
+// fileState differs when a file was replaced or written.
+type fileState struct {
+	size     int64
+	modified time.Time
+}
+
+func (f *files) config() (*tls.Config, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var now [3]fileState
+	for i, path := range f.paths {
+		if s, err := os.Stat(path); err == nil { // else reading it says why
+			now[i] = fileState{s.Size(), s.ModTime()}
+		}
+	}
+	if f.err == nil && f.last != nil && now == f.state { // an error may go without a trace in them, as by chmod
+		return f.last, nil
+	}
+	cfg, err := f.read()
+	if err == nil {
+		f.last = cfg
+	}
+	f.state, f.err = now, err
+	return f.last, err
+}
+
+func (f *files) read() (*tls.Config, error) {
+	cert, err := os.ReadFile(f.paths[0])
+	if err != nil {
+		return nil, fmt.Errorf("certificate: %w", err)
+	}
+	key, err := ReadPrivate(f.paths[1])
+	if err != nil {
+		return nil, fmt.Errorf("key: %w", err)
+	}
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("certificate %s with key %s: %w", f.paths[0], f.paths[1], err)
+	}
+	ca, err := os.ReadFile(f.paths[2])
+	if err != nil {
+		return nil, fmt.Errorf("authorities: %w", err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(ca) {
+		return nil, fmt.Errorf("authorities: %s has no certificate in PEM", f.paths[2])
+	}
+	return &tls.Config{ServerName: f.name, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
+}
+
+// private is how a secret or a key begins.
+var private = regexp.MustCompile(prefix + `(` + memberKind + `|operator|client)-[\w.-]{20}|-----BEGIN`)
+
+// ReadPrivate reads a file with a secret or a key. It refuses one that every user of
+// the machine can read or change. A group may: that is how Kubernetes gives a file to
+// a process that is not root.
+func ReadPrivate(path string) ([]byte, error) {
+	s, err := os.Stat(path)
+	if err != nil && private.MatchString(path) { // and err would show it
+		return nil, errors.New("got what belongs into a file, want the path of that file")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if mode := s.Mode().Perm(); mode&0o007 != 0 && runtime.GOOS != "windows" {
+		return nil, fmt.Errorf("every user of this machine can get at %s (mode %04o): make it chmod 600", path, mode)
+	}
+	b, err := os.ReadFile(path)
+	if err == nil && len(b) == 0 {
+		err = errors.New(path + " is empty")
+	}
+	return b, err
+}

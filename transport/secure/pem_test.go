@@ -1,0 +1,133 @@
+package secure
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// file is what PEM gives for a client of the nodes with the secret known(1).
+func file(t testing.TB) (name, path string) {
+	t.Helper()
+	name, pem, err := PEM(Peer{Role: Client}, known(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	path = filepath.Join(t.TempDir(), "client.pem")
+	if err := os.WriteFile(path, pem, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name, path
+}
+
+// answering serves HTTP on connections that credentials accept, and says who calls.
+func answering(t testing.TB, c Credentials) (addr string) {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	type caller struct{}
+	server := http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, PeerOf(r.Context().Value(caller{}).(net.Conn)).Role)
+		}),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, caller{}, c) },
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = server.Serve(accepting{ln, c})
+	}()
+	t.Cleanup(func() {
+		server.Close()
+		<-done
+	})
+	return ln.Addr().String()
+}
+
+// accepting is a listener whose connections have shaken hands.
+type accepting struct {
+	net.Listener
+	as Credentials
+}
+
+func (l accepting) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if c, err := l.as.Accept(conn); err == nil {
+			return c, nil
+		}
+		conn.Close()
+	}
+}
+
+func TestPEM_Curl(t *testing.T) {
+	curl, err := exec.LookPath("curl")
+	if err != nil {
+		t.Skip("there is no curl")
+	}
+	name, path := file(t)
+	call := func(addr string) (string, error) {
+		out, err := exec.Command(curl, "--silent", "--show-error", "--http1.1", "--cacert", path, "--cert", path,
+			"--connect-to", "::"+addr, "https://"+name+"/").CombinedOutput()
+		return string(out), err
+	}
+	if out, err := call(answering(t, node(t, known(1)))); err != nil || out != "client" {
+		t.Errorf("curl is a %q, %v", out, err)
+	}
+	// The same file cannot play the node, whatever certificate its key signs.
+	for what, shown := range impostors(t, name) {
+		if out, err := call(answering(t, rogue{shows: shown})); err == nil {
+			t.Errorf("%s: curl takes it for the node: %s", what, out)
+		} else if !strings.Contains(out, "certificate") {
+			t.Errorf("%s: %s", what, out)
+		}
+	}
+}
+
+// impostors are certificates that the owner of a client's secret can show.
+func impostors(t testing.TB, name string) map[string]tls.Certificate {
+	t.Helper()
+	s, err := parse(forRole(t, Client, known(1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	own := newKeys(s).caller
+	forged := certificate(s.callerKey(), "client", name)
+	issued := forged
+	issued.Certificate = append(issued.Certificate[:1:1], own.Certificate...)
+	return map[string]tls.Certificate{"its own": own, "with the nodes' name": forged, "issued by its own": issued}
+}
+
+func TestPEM_OtherClientsInGo(t *testing.T) {
+	name, path := file(t)
+	pem, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := tls.X509KeyPair(pem, pem)
+	if err != nil {
+		t.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	for what, shown := range impostors(t, name) {
+		dialled, accepted := wire(t)
+		go func() { _, _ = rogue{shows: shown}.Accept(accepted) }()
+		if err := tls.Client(dialled, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{pair}}).Handshake(); err == nil {
+			t.Errorf("%s: taken for the node", what)
+		}
+	}
+}

@@ -1,0 +1,317 @@
+package secure
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+func TestSecrets_Roles(t *testing.T) {
+	member := known(1)
+	for role, text := range map[Role]string{
+		Member: member, Operator: forRole(t, Operator, member), Client: forRole(t, Client, member),
+	} {
+		t.Run(role.String(), func(t *testing.T) {
+			m := meet(t, caller(t, text), node(t, member))
+			m.talks(t, role)
+			state := m.node.ConnectionState()
+			// What was recorded stays secret when the secret leaks later.
+			if state.Version != tls.VersionTLS13 || state.CurveID != tls.X25519MLKEM768 || state.DidResume {
+				t.Errorf("got version %x, key exchange %v, resumed %v", state.Version, state.CurveID, state.DidResume)
+			}
+		})
+	}
+}
+
+// rogue is a node that has a certificate of its own choice.
+type rogue struct {
+	Credentials
+	shows tls.Certificate
+}
+
+func (r rogue) Accept(conn net.Conn) (*Conn, error) {
+	cfg := common()
+	cfg.Certificates, cfg.ClientAuth = []tls.Certificate{r.shows}, tls.RequestClientCert
+	c := tls.Server(conn, cfg)
+	err := c.Handshake()
+	if len(c.ConnectionState().PeerCertificates) > 0 {
+		err = errors.New("the caller has shown its certificate")
+	}
+	return &Conn{Conn: c, raw: conn}, err
+}
+
+// Whoever answers without the nodes' key hears nothing: no request, and not who calls.
+func TestConnect_ManInTheMiddle(t *testing.T) {
+	member := known(1)
+	s, err := parse(member)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := newKeys(s).name + domain
+	stolen := newKeys(s).server.Certificates[0]
+	stolen.PrivateKey = own
+	for what, shown := range map[string]tls.Certificate{
+		"with a key of its own":                  certificate(own, "node", name),
+		"with a certificate that it saw":         stolen,
+		"with the secret of a client":            certificate(s.derived(Client, "").callerKey(), "node", name),
+		"with the secret of an operator":         certificate(s.derived(Operator, "").callerKey(), "node", name),
+		"with another key of the nodes' secret":  certificate(s.callerKey(), "node", name),
+		"with the seed of a client as a node's":  certificate(s.derived(Client, "").nodeKey(), "node", name),
+		"with the secret of another cluster":     newKeys(secret{role: Member}).server.Certificates[0],
+		"with the certificate of a known client": newKeys(s.derived(Client, "")).caller,
+	} {
+		t.Run(what, func(t *testing.T) {
+			for _, text := range []string{member, forRole(t, Client, member), forRole(t, Operator, member)} {
+				m := meet(t, caller(t, text), rogue{shows: shown})
+				if m.callerErr == nil {
+					t.Error("the caller takes it for a node")
+				}
+				if m.nodeErr == nil || strings.Contains(m.nodeErr.Error(), "has shown") {
+					t.Errorf("it got %v", m.nodeErr)
+				}
+			}
+		})
+	}
+}
+
+func TestSecrets_AnotherSecret(t *testing.T) {
+	t.Parallel()
+	member := known(1)
+	for what, text := range map[string]string{"member": known(2), "client": forRole(t, Client, known(2))} {
+		t.Run(what, func(t *testing.T) {
+			m := meet(t, caller(t, text), node(t, member))
+			m.denied(t)
+			if !errors.Is(m.nodeErr, errUnknownSecret) {
+				t.Errorf("the node got %v", m.nodeErr)
+			}
+		})
+	}
+}
+
+func TestConnect_WhatDoesNotEncrypt(t *testing.T) {
+	m := meet(t, caller(t, known(1)), plain("HTTP/1.1 400 Bad Request\r\n\r\n"))
+	m.denied(t)
+	if !strings.Contains(m.callerErr.Error(), "does not encrypt") {
+		t.Errorf("got %v", m.callerErr)
+	}
+}
+
+// plain is a process that answers in plain text.
+type plain string
+
+func (p plain) Connect(context.Context, net.Conn) (*Conn, error) { panic("not called") }
+func (p plain) Accept(conn net.Conn) (*Conn, error) {
+	_, err := conn.Write([]byte(p))
+	return nil, errors.Join(err, errors.New("plain text"))
+}
+
+// Who names no secret sees no key to guess against, and nothing is computed for it.
+func TestAccept_ShowsNothingToStrangers(t *testing.T) {
+	member := node(t, known(1))
+	for what, name := range map[string]string{"another name": "0123456789abcdef.raftlease", "none": "", "the domain": "raftlease"} {
+		t.Run(what, func(t *testing.T) {
+			dialled, accepted := wire(t)
+			go func() {
+				_, _ = member.Accept(accepted)
+				accepted.Close()
+			}()
+			shown := false
+			c := tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name, VerifyConnection: func(tls.ConnectionState) error {
+				shown = true
+				return nil
+			}})
+			if err := c.Handshake(); err == nil || shown {
+				t.Errorf("got %v, and the certificate: %v", err, shown)
+			}
+		})
+	}
+}
+
+// The name in a ClientHello can be read by everybody on the way. It proves nothing.
+func TestAccept_WhoRepeatsTheName(t *testing.T) {
+	dialled, accepted := wire(t)
+	member := node(t, known(1))
+	name := member.keys[0].name + domain
+	shaken := make(chan error, 1)
+	go func() {
+		shaken <- tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name}).Handshake()
+	}()
+	c, err := member.Accept(accepted)
+	if err := errors.Join(err, <-shaken); err != nil {
+		t.Fatal(err)
+	}
+	if p := c.Peer(); p.Role != Stranger {
+		t.Errorf("it is %s", p.Role.Noun())
+	}
+}
+
+// standard is the configuration of any TLS client that was told the certificate of the
+// nodes, as by "raftlease secret --curl".
+func standard(t testing.TB, text string) *tls.Config {
+	t.Helper()
+	s, err := parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	k := newKeys(s)
+	roots := x509.NewCertPool()
+	roots.AddCert(k.server.Certificates[0].Leaf)
+	return &tls.Config{RootCAs: roots, ServerName: k.name + domain, NextProtos: []string{"h2"}}
+}
+
+func TestAccept_StandardClients(t *testing.T) {
+	member := known(1)
+	accept := func(t *testing.T, cfg *tls.Config) (client *tls.Conn, served *Conn, err error) {
+		t.Helper()
+		dialled, accepted := wire(t)
+		var both sync.WaitGroup
+		both.Go(func() {
+			if served, err = node(t, member).Accept(accepted); err != nil {
+				accepted.Close()
+			}
+		})
+		client = tls.Client(dialled, cfg)
+		if e := client.Handshake(); e != nil {
+			t.Logf("client: %v", e)
+		}
+		both.Wait()
+		return client, served, err
+	}
+	t.Run("are strangers without a certificate", func(t *testing.T) {
+		c, n, err := accept(t, standard(t, member))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n.Peer().Role != Stranger || n.Peer().Doubt == "" || c.ConnectionState().NegotiatedProtocol != "h2" {
+			t.Errorf("got %+v, protocol %q", n.Peer(), c.ConnectionState().NegotiatedProtocol)
+		}
+	})
+	t.Run("are clients with that of one", func(t *testing.T) {
+		cfg := standard(t, member)
+		s, err := parse(forRole(t, Client, member))
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg.Certificates = []tls.Certificate{newKeys(s).caller}
+		if _, n, err := accept(t, cfg); err != nil || n.Peer().Role != Client {
+			t.Errorf("got %+v, %v", n, err)
+		}
+	})
+	t.Run("are refused with TLS 1.2", func(t *testing.T) {
+		cfg := standard(t, member)
+		cfg.MaxVersion = tls.VersionTLS12
+		if _, _, err := accept(t, cfg); err == nil {
+			t.Error("taken")
+		}
+	})
+	t.Run("get no ticket to resume with", func(t *testing.T) {
+		cfg := standard(t, member)
+		cache := &counting{}
+		cfg.ClientSessionCache = cache
+		c, n, err := accept(t, cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := n.Write([]byte("x")); err != nil { // a ticket would come before it
+			t.Fatal(err)
+		}
+		if _, err := io.ReadFull(c, make([]byte, 1)); err != nil || cache.put > 0 {
+			t.Errorf("got %d tickets, %v", cache.put, err)
+		}
+	})
+	t.Run("are refused with a handshake that is too long", func(t *testing.T) {
+		cfg := standard(t, member)
+		cfg.NextProtos = nil
+		for range 200 {
+			cfg.NextProtos = append(cfg.NextProtos, strings.Repeat("x", 200))
+		}
+		if _, _, err := accept(t, cfg); !errors.Is(err, errHandshakeSize) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// counting counts the tickets that a client gets.
+type counting struct{ put int }
+
+func (*counting) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
+func (c *counting) Put(_ string, s *tls.ClientSessionState)  { c.put++ }
+
+// recorder records what is written to a connection.
+type recorder struct {
+	net.Conn
+	sent []byte
+}
+
+func (r *recorder) Write(b []byte) (int, error) {
+	r.sent = append(r.sent, b...)
+	return r.Conn.Write(b)
+}
+
+func TestAccept_Replay(t *testing.T) {
+	member := node(t, known(1))
+	dialled, accepted := wire(t)
+	record := &recorder{Conn: dialled}
+	m := meetOver(t, caller(t, known(1)), member, record, accepted)
+	m.talks(t, Member)
+
+	dialled, accepted = wire(t)
+	go func() {
+		_, _ = dialled.Write(record.sent)
+		_, _ = io.Copy(io.Discard, dialled)
+	}()
+	if c, err := member.Accept(accepted); err == nil {
+		t.Errorf("a recorded connection is taken, from a %v", c.Peer().Role)
+	}
+}
+
+// In a bubble it is the year 2000, long before the certificates begin.
+func TestConnect_ClocksDoNotMatter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dialled, accepted := net.Pipe()
+		defer dialled.Close()
+		defer accepted.Close()
+		from, to := caller(t, known(1)), node(t, known(1))
+		if begin := to.keys[0].server.Certificates[0].Leaf.NotBefore; !time.Now().Before(begin) {
+			t.Fatalf("it is %v, and certificates begin at %v", time.Now(), begin)
+		}
+		m := meetOver(t, from, to, dialled, accepted)
+		if m.callerErr != nil || m.nodeErr != nil || m.node.Peer().Role != Member {
+			t.Errorf("caller: %v; node: %v", m.callerErr, m.nodeErr)
+		}
+	})
+}
+
+// Close must not wait for a peer that reads nothing.
+func TestConn_CloseSaysNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dialled, accepted := net.Pipe()
+		m := meetOver(t, caller(t, known(1)), node(t, known(1)), dialled, accepted)
+		if m.callerErr != nil || m.nodeErr != nil {
+			t.Fatal(m.callerErr, m.nodeErr)
+		}
+		began := time.Now()
+		m.node.Close()
+		m.caller.Close()
+		if d := time.Since(began); d > 0 {
+			t.Errorf("it took %v", d)
+		}
+	})
+}
