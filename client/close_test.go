@@ -125,13 +125,11 @@ func TestClient_ConnectionThatComesTooLateIsClosed(t *testing.T) {
 	m := start(t, newStore(t))
 	var open atomic.Int64
 	dialling, goOn := make(chan struct{}), make(chan struct{})
-	var returned sync.WaitGroup
-	returned.Add(1)
+	began := sync.OnceFunc(func() { close(dialling) }) // the client also asks for the members
 	c := dial(t, client.Config{Dial: func(_ context.Context, addr string) (net.Conn, error) {
-		defer returned.Done()
-		close(dialling)
-		<-goOn
 		open.Add(1)
+		began()
+		<-goOn
 		conn, err := net.Dial("tcp", addr)
 		return &counted{Conn: conn, open: &open}, err
 	}}, m.addr)
@@ -146,7 +144,6 @@ func TestClient_ConnectionThatComesTooLateIsClosed(t *testing.T) {
 		t.Errorf("get: %v, want ErrClosed", err)
 	}
 	close(goOn)
-	returned.Wait()
 	until(t, "the late connection is closed", func() bool { return open.Load() == 0 })
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
@@ -11,15 +12,16 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Pauses of a client that follows. Changes come in rows, and all clients of a member that
-// ended come to others at the same time: each waits for a random moment.
+// Pauses of a client that follows. All clients of a member that ended come to others at the same
+// time, so each pause is cut short by chance.
 const (
+	// next is the least time between the beginnings of two calls. While none is open the client
+	// hears nothing, and an update may replace all members within a second.
+	next = 100 * time.Millisecond
+
+	// The pause after a round in which no member told anything grows from soon to seldom.
 	soon   = time.Second
 	seldom = 10 * time.Second
-
-	// next is the pause between two members in a round: one after the other may have gone since
-	// the last news, and the rest are about to.
-	next = 250 * time.Millisecond
 
 	lookUpLimit = 2 * time.Second
 )
@@ -35,23 +37,24 @@ type follower struct {
 	known string // what stands for the members that were told last
 	index uint64 // what the member that told them had applied
 	in    string // its cluster: one that follows another begins at index 0
+
+	addrs []string // that it told, and that others have told since
 }
 
 // follow runs until the client closes.
 func (f *follower) follow() {
-	rounds := soon // the pause after a round in which no member told anything
-	for pause, asked := soon, 0; f.sleep(pause); {
-		pause = soon
-		if f.hear(f.members.first()) {
+	rounds := soon
+	for pause, asked := time.Duration(0), 0; f.sleep(pause); {
+		began := time.Now()
+		heard := f.hear(f.members.first())
+		if pause = next - time.Since(began); heard {
 			asked, rounds = 0, soon
 			continue
 		}
 		f.findNames(f.ctx)
-		if asked++; asked < f.members.count() {
-			pause = next
-			continue
+		if asked++; asked >= f.members.count() {
+			pause, rounds, asked = rounds, min(2*rounds, seldom), 0
 		}
-		pause, rounds, asked = rounds, min(2*rounds, seldom), 0
 	}
 }
 
@@ -84,7 +87,10 @@ func (f *follower) hear(m *member) bool {
 
 // sleep returns after half of d to d, and false when the client closes.
 func (f *follower) sleep(d time.Duration) bool {
-	timer := time.NewTimer(d/2 + rand.N(d/2))
+	if d <= 0 {
+		return f.ctx.Err() == nil
+	}
+	timer := time.NewTimer(d/2 + rand.N(d/2+1))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -94,14 +100,14 @@ func (f *follower) sleep(d time.Duration) bool {
 	}
 }
 
-// believe takes over the addresses that a member tells. One that is cut off or lags may tell of
-// members that are long gone: so one without a leader is not believed, nor one that has applied
-// less than the one that was believed last.
+// believe takes over the addresses that a member tells. One that is cut off or lags may lack the
+// latest: so one without a leader is not believed, nor one that has applied less than the one that
+// was believed last. Its addresses count beside the known ones, not in their place: a leader that
+// stops may know no successor, and is the last to tell where the others are.
 func (f *follower) believe(s *pb.StatusResponse) bool {
-	if s.GetLeaderId() == "" || s.ClusterId == "" || s.AppliedIndex < f.index && s.ClusterId == f.in {
+	if s.GetClusterId() == "" {
 		return false
 	}
-	f.index, f.in = s.AppliedIndex, s.ClusterId
 	var addrs []string
 	for _, m := range s.Members {
 		var bad lease.Faults
@@ -109,10 +115,17 @@ func (f *follower) believe(s *pb.StatusResponse) bool {
 			addrs = append(addrs, m.Address)
 		}
 	}
-	if len(addrs) > 0 {
-		f.members.tell(addrs)
+	current := s.LeaderId != "" && (s.AppliedIndex >= f.index || s.ClusterId != f.in)
+	if current {
+		f.index, f.in = s.AppliedIndex, s.ClusterId
 	}
-	return true
+	if !current || len(addrs) == 0 {
+		addrs = append(addrs, f.addrs...)
+	}
+	slices.Sort(addrs)
+	f.addrs = slices.Compact(addrs)
+	f.members.tell(slices.Clone(f.addrs))
+	return current
 }
 
 // findNames asks anew what the configured names stand for: that of a service may be

@@ -103,6 +103,39 @@ func TestClient_FollowsAQuickUpdate(t *testing.T) {
 	}
 }
 
+// The one member that a client was told of ends right after the first call.
+func TestClient_FollowsFromItsFirstCall(t *testing.T) {
+	inTown(t, func(t *town) {
+		b := t.cluster("ours", "a", "b", "c")
+		lost := t.hold(t.client("client", at("a")), 10)
+		time.Sleep(time.Millisecond)
+		b.close("a")
+		time.Sleep(time.Minute)
+		if n := lost(); n > 0 {
+			t.Errorf("%d of 10 leases were lost", n)
+		}
+	})
+}
+
+// A leader that stops has handed leadership over, and may not know to whom. It is the last one to
+// tell where the others are.
+func TestClient_FollowsAMemberWithoutALeader(t *testing.T) {
+	inTown(t, func(t *town) {
+		b := t.cluster("ours", "a")
+		b.patient = time.Second
+		lost := t.hold(t.client("client", at("a")), 10)
+		time.Sleep(10 * time.Second)
+		b.stick("a", func(s *pb.StatusResponse) {
+			s.LeaderId, s.Members = "", append(s.Members, &pb.Member{Address: at("b")})
+		})
+		b.replace("a", "b")
+		time.Sleep(time.Minute)
+		if n := lost(); n > 0 {
+			t.Errorf("%d of 10 leases were lost", n)
+		}
+	})
+}
+
 // G1: the address of a member that is gone comes to belong to another cluster, which
 // names members of its own.
 func TestClient_NeverFollowsAnotherCluster(t *testing.T) {

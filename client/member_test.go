@@ -270,3 +270,9 @@ func (l leases) Watch(ctx context.Context, req *pb.WatchRequest, stream *connect
 func (m *member) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
 	return &pb.StatusResponse{Id: m.addr}, nil
 }
+
+// Follow has no news, ever.
+func (m *member) Follow(ctx context.Context, _ *pb.FollowRequest) (*pb.FollowResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
