@@ -53,12 +53,13 @@ func (c *Client) bound(ctx context.Context, v call) (context.Context, context.Ca
 
 // judge says what err tells of an attempt.
 func judge(err error) (effect, error) {
+	if err == nil {
+		return answered, nil
+	}
 	told := wire.Err(rpc.Detail(err)) // nil where no member said anything
 	var full *lease.FullError
 	var denied *lease.DeniedError
 	switch {
-	case err == nil:
-		return answered, nil
 	case rpc.NotSent(err):
 		return notSent, err
 	case errors.As(told, &full), errors.As(told, &denied): // so it is at every member

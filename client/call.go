@@ -13,11 +13,12 @@ import (
 
 // call says how a call is tried.
 type call struct {
-	what  string  // what is being done to what, for errors
-	reads bool    // it changes nothing, so no attempt can have had an effect
-	waits bool    // a member may take any time to answer
-	once  bool    // it is not repeated when it may have been carried out
-	only  *member // ask this one and only once; nil for any
+	what   string  // what is being done to what, for errors
+	reads  bool    // it changes nothing, so no attempt can have had an effect
+	waits  bool    // a member may take any time to answer
+	writes bool    // it takes turns with others, see maxWrites
+	once   bool    // it is not repeated when it may have been carried out
+	only   *member // ask this one and only once; nil for any
 	// acquires says that it would be tried for ever, and to no end when the cluster is gone.
 	acquires bool
 	// leaves says that an attempt that was carried out leaves something behind
@@ -34,6 +35,9 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 		return err
 	}
 	defer end()
+	if v.writes {
+		send = inTurn(send)
+	}
 	var (
 		unknown bool
 		inRow   int // attempts since the last pause

@@ -13,7 +13,7 @@ import (
 
 // Acquire implements lease.Store.
 func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, call{acquires: true}, name, owner, ttl)
+	return c.acquire(ctx, call{acquires: true, writes: true}, name, owner, ttl)
 }
 
 // AcquireWait implements lease.Waiter. A caller who leaves while the grant is on its
@@ -48,7 +48,7 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 	}
 	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl)}
 	grants := make([]lease.Grant, len(names))
-	err := c.call(ctx, call{acquires: true, what: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, call{acquires: true, writes: true, what: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
 		anchor := lease.NewAnchor()
 		resp, err := m.lease.AcquireAll(ctx, req)
 		if err != nil {
@@ -109,7 +109,7 @@ func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("release lease %q", g.Name)}
+	v := call{what: fmt.Sprintf("release lease %q", g.Name), writes: true}
 	req := &pb.ReleaseRequest{Name: g.Name, Owner: g.Owner, Token: g.Token}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Release(ctx, req)
@@ -122,7 +122,7 @@ func (c *Client) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("put data of lease %q", g.Name), leaves: true}
+	v := call{what: fmt.Sprintf("put data of lease %q", g.Name), leaves: true, writes: true}
 	req := &pb.PutRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data, Writer: c.writer, Number: c.puts.Add(1)}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Put(ctx, req)

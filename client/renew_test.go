@@ -177,3 +177,38 @@ func TestClient_AnswersToManyRenewalsThatSayNothing(t *testing.T) {
 		})
 	}
 }
+
+// Thousands of jobs that begin at once must not take the member's time from those that have begun.
+func TestClient_AcquiresTakeTurnsAndRenewalsPass(t *testing.T) {
+	inTown(t, func(t *town) {
+		b := t.cluster("ours", "a")
+		var arrived atomic.Int64
+		goOn := make(chan struct{})
+		b.members[at("a")].intercept = func(_ context.Context, verb string) error {
+			if verb == "acquire" {
+				arrived.Add(1)
+				<-goOn
+			}
+			return nil
+		}
+		g, err := b.store.Acquire(bg, "held", "a", time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := t.client("client", at("a"))
+		var all sync.WaitGroup
+		for i := range 300 {
+			all.Go(func() {
+				if _, err := c.Acquire(bg, fmt.Sprint("job ", i), "a", time.Minute); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		if _, err := c.Renew(bg, g, time.Minute); err != nil || arrived.Load() != 256 {
+			t.Errorf("renewal: %v, beside %d acquires at the member, want 256", err, arrived.Load())
+		}
+		close(goOn)
+		all.Wait()
+	})
+}

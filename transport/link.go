@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/transport/link"
 )
 
 // LinkConfig says who this node is to the others, and what it does for them.
@@ -23,12 +25,22 @@ type LinkConfig struct {
 	// goroutine, and has to be soon after ctx has ended: when the caller gave up, when
 	// the connection broke, and at Close.
 	Handle func(ctx context.Context, from string, request []byte, answer func([]byte))
+	// AtOnce may answer a call in the place of Handle, and else returns nil. It runs on the goroutine that
+	// reads, so it must not wait. May be nil.
+	AtOnce func(request []byte) (answer []byte)
 	// Logger defaults to none.
 	Logger hclog.Logger
 }
 
-// linkDialTimeout bounds connecting to a member, with the handshake.
-const linkDialTimeout = 2 * time.Second
+const (
+	// linkDialTimeout bounds connecting to a member, with the handshake.
+	linkDialTimeout = 2 * time.Second
+	// maxRequest is the largest one: an operation with the data of a lease.
+	maxRequest = 128 << 10
+	// maxCalls is the number of unanswered calls on a connection. Every waiting
+	// acquire is one.
+	maxCalls = 1 << 16
+)
 
 // Link carries calls among the members of a cluster: any number at a time on one
 // lasting connection to each, and each is answered when it is done, so that a
@@ -42,14 +54,12 @@ type Link struct {
 	ctx     context.Context // of dialling; ends at Close
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup // Add only under mu while open, or within one of its goroutines
-	calls   sync.Pool      // of *linkCall
-	limit   int            // maxCalls, except in tests
-	largest int            // maxRequest, except in tests
+	bounds  link.Config
 
 	mu     sync.Mutex
 	closed bool
 	peers  map[linkPeer]*linkDial
-	conns  map[*linkConn]struct{}
+	conns  map[*link.Conn]string // the member that has opened it; empty for this one
 }
 
 // linkPeer is whom a connection is for. A member that moved gets another one.
@@ -58,7 +68,7 @@ type linkPeer struct{ id, addr string }
 // linkDial is a connection that is being opened, or is open.
 type linkDial struct {
 	done chan struct{} // closed when the fields below are set
-	conn *linkConn
+	conn *link.Conn
 	err  error
 }
 
@@ -68,8 +78,11 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	l := &Link{mux: m, cfg: cfg, limit: maxCalls, largest: maxRequest, peers: map[linkPeer]*linkDial{}, conns: map[*linkConn]struct{}{}}
-	l.calls.New = func() any { return &linkCall{done: make(chan linkAnswer, 1)} }
+	if cfg.AtOnce == nil {
+		cfg.AtOnce = func([]byte) []byte { return nil }
+	}
+	l := &Link{mux: m, cfg: cfg, peers: map[linkPeer]*linkDial{}, conns: map[*link.Conn]string{}}
+	l.bounds = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.service = &service{cfg.Cluster, cfg.ID, l.accept, l.Close}
 	if !m.serve(linkMagic, l.service) {
@@ -84,30 +97,22 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 func (l *Link) Call(ctx context.Context, to string, request []byte) ([]byte, error) {
 	c, err := l.connect(ctx, to)
 	if err != nil {
-		return nil, fmt.Errorf("call node %q: %w", to, notSentError{err})
+		return nil, fmt.Errorf("call node %q: %w", to, link.NotSentError{Err: err})
 	}
-	answer, err := c.call(ctx, request)
+	answer, err := c.Call(ctx, request)
 	if err != nil {
 		return nil, fmt.Errorf("call node %q: %w", to, err)
 	}
 	return answer, nil
 }
 
-// notSentError marks a call that nobody has handled or will handle.
-type notSentError struct{ error }
-
-func (e notSentError) Unwrap() error { return e.error }
-
 // NotSent reports whether the call that returned err never left this process, or
 // was refused before anybody handled it: nothing was done.
-func NotSent(err error) bool {
-	var e notSentError
-	return errors.As(err, &e)
-}
+func NotSent(err error) bool { return link.NotSent(err) }
 
 // connect returns the connection to a member. One that is being opened serves
 // everybody who waits for it, and also those who come after them.
-func (l *Link) connect(ctx context.Context, to string) (*linkConn, error) {
+func (l *Link) connect(ctx context.Context, to string) (*link.Conn, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -148,9 +153,8 @@ func (l *Link) dial(p linkPeer, d *linkDial) {
 		delete(l.peers, p)
 	}
 	if err == nil {
-		d.conn = newLinkConn(l, p.id, conn)
-		d.conn.calls = map[uint64]*linkCall{}
-		if !l.add(d.conn) {
+		d.conn = link.Calling(conn, l.bounds)
+		if !l.add(d.conn, "") {
 			conn.Close()
 			err = net.ErrClosed
 		}
@@ -162,20 +166,37 @@ func (l *Link) dial(p linkPeer, d *linkDial) {
 		return
 	}
 	close(d.done)
-	d.conn.run(forget)
+	l.run(d.conn, conn, p.id, forget)
 }
 
 // accept serves a connection that another member opened.
 func (l *Link) accept(conn net.Conn, from string) {
-	c := newLinkConn(l, from, conn)
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.running = map[uint64]context.CancelFunc{}
+	c := link.Serving(context.Background(), conn, l.bounds, func(ctx context.Context, request []byte, answer func([]byte)) {
+		if a := l.cfg.AtOnce(request); a != nil {
+			answer(a)
+			return
+		}
+		go l.cfg.Handle(ctx, from, request, answer) // run waits for the answer
+	})
 	l.endOlder(from)
-	if !l.add(c) {
+	if !l.add(c, from) {
 		conn.Close()
 		return
 	}
-	c.run(func() {})
+	l.run(c, conn, from, func() {})
+}
+
+// run runs a connection that was added, see link.Conn.Run.
+func (l *Link) run(c *link.Conn, conn net.Conn, peer string, ended func()) {
+	defer l.wg.Done()
+	err := c.Run(ended)
+	if errors.Is(err, link.ErrFrame) {
+		l.mux.refused(conn, peer, err)
+	}
+	l.cfg.Logger.Debug("link ended", "node", peer, "addr", conn.RemoteAddr(), "err", err)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.conns, c)
 }
 
 // endOlder ends the connections that a member had opened before. It has given them
@@ -183,11 +204,9 @@ func (l *Link) accept(conn net.Conn, from string) {
 func (l *Link) endOlder(from string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c := range l.conns {
-		if c.peer == from && c.ctx != nil {
-			c.mu.Lock()
-			c.fail(errReplaced)
-			c.mu.Unlock()
+	for c, opener := range l.conns {
+		if opener == from {
+			c.Abort(errReplaced)
 		}
 	}
 }
@@ -195,12 +214,12 @@ func (l *Link) endOlder(from string) {
 var errReplaced = errors.New("the member has opened another connection")
 
 // add notes a connection, whose run has to follow; false after Close.
-func (l *Link) add(c *linkConn) bool {
+func (l *Link) add(c *link.Conn, opener string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.closed {
 		l.wg.Add(1)
-		l.conns[c] = struct{}{}
+		l.conns[c] = opener
 	}
 	return !l.closed
 }
@@ -213,14 +232,14 @@ func (l *Link) Close() error {
 	l.mux.leave(linkMagic, l.service)
 	l.mu.Lock()
 	l.closed = true
-	conns := make([]*linkConn, 0, len(l.conns))
+	conns := make([]*link.Conn, 0, len(l.conns))
 	for c := range l.conns {
 		conns = append(conns, c)
 	}
 	l.mu.Unlock()
 	l.cancel()
 	for _, c := range conns {
-		c.close()
+		c.Close()
 	}
 	l.wg.Wait()
 	return nil

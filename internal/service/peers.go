@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -44,9 +45,9 @@ var (
 // NewPeers returns the peers of a node that is in no cluster yet.
 func NewPeers(clients *rpc.Clients) *Peers { return &Peers{clients: clients} }
 
-// Open connects the node with the members of its cluster. cfg.Handle is set here.
+// Open connects the node with the members of its cluster. cfg.Handle and cfg.AtOnce are set here.
 func (p *Peers) Open(mux *transport.Mux, cfg transport.LinkConfig) {
-	cfg.Handle = p.handle
+	cfg.Handle, cfg.AtOnce = p.handle, p.confirm
 	p.link.Store(transport.NewLink(mux, cfg))
 }
 
@@ -110,8 +111,20 @@ func fromServer(s *pb.Server) membership.Server {
 // Confirm implements replica.Peers. The link's handshake made sure that server
 // answers, and nobody else at its address.
 func (p *Peers) Confirm(ctx context.Context, server string) (promised uint64, err error) {
-	a, err := p.call(ctx, server, &pb.PeerCall{Call: &pb.PeerCall_Confirm{Confirm: &pb.Confirm{}}})
+	a, err := p.send(ctx, server, confirmCall)
 	return a.GetPromised(), err
+}
+
+// confirmCall is the question of every round. A message without text can always be written.
+var confirmCall, _ = proto.Marshal(&pb.PeerCall{Call: &pb.PeerCall_Confirm{Confirm: &pb.Confirm{}}})
+
+// confirm answers confirmCall, which needs no goroutine, and returns nil for other requests.
+func (p *Peers) confirm(request []byte) []byte {
+	here := p.here.Load()
+	if here == nil || !bytes.Equal(request, confirmCall) {
+		return nil
+	}
+	return response(&pb.PeerAnswer{Promised: here.replica.Promised()}, nil)
 }
 
 // Yield implements replica.Peers.
@@ -144,13 +157,18 @@ func (p *Peers) Do(ctx context.Context, server string, r granter.Request) (grant
 // call asks a server one thing. The error is a refusal, granter.ErrNotLeader or
 // lease.ErrUnknownOutcome.
 func (p *Peers) call(ctx context.Context, server string, c *pb.PeerCall) (*pb.PeerAnswer, error) {
-	link := p.link.Load()
-	if link == nil {
-		return nil, granter.ErrNotLeader
-	}
 	request, err := proto.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
+	}
+	return p.send(ctx, server, request)
+}
+
+// send is call with the question in bytes.
+func (p *Peers) send(ctx context.Context, server string, request []byte) (*pb.PeerAnswer, error) {
+	link := p.link.Load()
+	if link == nil {
+		return nil, granter.ErrNotLeader
 	}
 	response, err := link.Call(ctx, server, request)
 	switch {

@@ -73,6 +73,7 @@ var Rooms = []Room{
 	{Path: "test/hostile", Top: true, May: []string{anyRoom, anyModule}},
 	{Path: "integration/prometheus", May: []string{"cluster", "lease", "github.com/prometheus"}},
 	{Path: "test/architecture", Top: true},
+	{Path: "bench", Top: true},
 	{Path: "test/bubble"},
 	{Path: "test/loopback"},
 	{Path: "test/servers", May: []string{"test/loopback"}},
@@ -114,11 +115,12 @@ var Rooms = []Room{
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},
 
 	{Path: "transport", Never: heavy, May: []string{
-		"internal/intake", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
+		"internal/intake", "transport/link", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
 	}},
+	{Path: "transport/link", Never: light, May: []string{"internal/intake"}},
 	{Path: "transport/secure", Never: light},
 	{Path: "transport/memnet", Never: heavy, May: []string{"transport"}},
-	{Path: "transport/rpc", Never: light, May: []string{"internal/intake", "transport/secure", generated, connect, protobuf, hclog}},
+	{Path: "transport/rpc", Never: light, May: []string{"internal/intake", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
 	{Path: generated, Tree: true, Never: light, May: []string{connect, protobuf}},
 
 	// The pure machine: what it does follows from the log alone. Its own test

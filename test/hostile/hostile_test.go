@@ -55,6 +55,7 @@ var attacks = []attack{
 	{"large and deep JSON", bodies, 4, 64},
 	{"connections that stall", stalls, 500, 5000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
+	{"links that are flooded", links, 1000, 100000},
 	{"watchers that never read", watchers, 50, 2000},
 	{"members that are none", strangers, 50, 1000},
 	{"waiters", crowd, 300, 20000},

@@ -15,7 +15,7 @@ import (
 func needed(path string) secure.Role {
 	switch {
 	case path == raftleasev1connect.ClusterServiceStatusProcedure, path == raftleasev1connect.ClusterServiceFollowProcedure,
-		strings.HasPrefix(path, "/"+raftleasev1connect.LeaseServiceName+"/"):
+		strings.HasPrefix(path, "/"+raftleasev1connect.LeaseServiceName+"/"), path == linkPath:
 		return secure.Client
 	case strings.HasPrefix(path, "/"+raftleasev1connect.ClusterServiceName+"/"):
 		return secure.Operator

@@ -17,15 +17,15 @@ const clusterHeader = "Raftlease-Cluster"
 // another one carry out nothing for it. Status may be asked of anybody. Call it
 // before the first call.
 func (c *Clients) OneCluster() *Cluster {
-	o := &Cluster{next: c.transport}
+	o := &Cluster{clients: c}
 	c.http.Transport = o
 	return o
 }
 
 // Cluster is the one that Clients stay with. Safe for concurrent use.
 type Cluster struct {
-	next http.RoundTripper
-	id   atomic.Pointer[string] // nil until somebody has answered
+	clients *Clients
+	id      atomic.Pointer[string] // nil until somebody has answered
 }
 
 // is reports whether the cluster with this id is the one. It is from then on if no
@@ -51,13 +51,13 @@ func OfOwnCluster(ctx context.Context) context.Context { return context.WithValu
 // RoundTrip implements http.RoundTripper.
 func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isStatus(r) && r.Context().Value(ofOwn{}) == nil {
-		return o.next.RoundTrip(r)
+		return o.clients.transport.RoundTrip(r)
 	}
 	if id := o.id.Load(); id != nil {
 		r = r.Clone(r.Context())
 		r.Header.Set(clusterHeader, *id)
 	}
-	res, err := o.next.RoundTrip(r)
+	res, err := o.clients.transport.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}

@@ -50,12 +50,13 @@ const (
 	urgent
 	watchers
 	followers // one call for each client that is open; who is refused asks now and then
+	links     // one for each busy client; who is refused stays with HTTP
 	kinds     // how many there are
 )
 
 // mostCalls is how many calls of a kind are carried out at a time. One that waits takes some 20 kB
 // while it comes over HTTP.
-var mostCalls = [kinds]int{others: 4096, urgent: 4096, watchers: 512, followers: 1024}
+var mostCalls = [kinds]int{others: 4096, urgent: 4096, watchers: 512, followers: 1024, links: 512}
 
 func kindOf(path string) kind {
 	switch path {
@@ -67,6 +68,8 @@ func kindOf(path string) kind {
 		return watchers
 	case raftleasev1connect.ClusterServiceFollowProcedure:
 		return followers
+	case linkPath:
+		return links
 	}
 	return others
 }
@@ -84,6 +87,7 @@ func (s *Server) Use() []Use {
 	return []Use{
 		{"urgent calls", s.open[urgent], s.most[urgent]}, {"watches", s.open[watchers], s.most[watchers]},
 		{"clients that follow the members", s.open[followers], s.most[followers]}, {"other calls", s.open[others], s.most[others]},
+		{"links of clients", s.open[links], s.most[links]},
 	}
 }
 

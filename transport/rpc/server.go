@@ -38,7 +38,10 @@ type ServerConfig struct {
 // (secure.PeerOf).
 type Server struct {
 	http    http.Server
+	cfg     ServerConfig
 	cancel  context.CancelFunc
+	late    context.Context      // ends when Close waits for no client any more
+	cut     context.CancelFunc   // of late
 	stopped *connect.ErrorWriter // for calls that are not carried out
 	most    [kinds]int           // calls at a time, by kind
 
@@ -68,8 +71,7 @@ func NewServer(cfg ServerConfig) *Server {
 		connect.WithCompression("gzip", nil, nil),
 		connect.WithSendMaxBytes(maxMessage),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
-			cfg.Logger.Error("handler panicked", "procedure", spec.Procedure, "panic", v, "stack", string(debug.Stack()))
-			return connect.NewError(connect.CodeInternal, fmt.Errorf("internal error in %s", spec.Procedure))
+			return cfg.panicked(spec.Procedure, v)
 		}),
 	)
 	mux := http.NewServeMux()
@@ -82,7 +84,8 @@ func NewServer(cfg ServerConfig) *Server {
 	protocols.SetUnencryptedHTTP2(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	arriving, unread := intake.NewBytes(maxArriving), intake.NewBytes(maxUnread)
-	s := &Server{cancel: cancel, most: mostCalls, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
+	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
+	s.late, s.cut = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler: withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
 			defer begun(r)()
@@ -111,6 +114,8 @@ func NewServer(cfg ServerConfig) *Server {
 			case err != nil:
 				w.Header().Set("Connection", "close")
 				http.Error(w, "the request did not come within "+cfg.RequestTimeout.String(), http.StatusRequestTimeout)
+			case kind == links:
+				s.serveLink(w, r, unread)
 			default:
 				conn := http.NewResponseController(w)
 				if r.ProtoMajor == 1 {
@@ -134,6 +139,12 @@ func NewServer(cfg ServerConfig) *Server {
 	return s
 }
 
+// panicked logs the panic of a handler, and returns the error for its caller.
+func (cfg *ServerConfig) panicked(procedure string, v any) error {
+	cfg.Logger.Error("handler panicked", "procedure", procedure, "panic", v, "stack", string(debug.Stack()))
+	return connect.NewError(connect.CodeInternal, fmt.Errorf("internal error in %s", procedure))
+}
+
 // Serve accepts connections from ln until Close. It returns nil after Close, else
 // why it stopped.
 func (s *Server) Serve(ln net.Listener) error {
@@ -150,12 +161,20 @@ func (s *Server) begin(k kind) (refusal *pb.ErrorDetail, why string) {
 	switch {
 	case s.closed:
 		return closed, "this member is stopping"
-	case s.open[k] >= s.most[k]:
+	case !s.take(k, s.most[k]):
 		return s.busy(k)
+	}
+	return nil, ""
+}
+
+// take notes a call, unless so many of its kind are under way or s is closed. s.mu is held.
+func (s *Server) take(k kind, most int) bool {
+	if s.closed || s.open[k] >= most {
+		return false
 	}
 	s.calls++
 	s.open[k]++
-	return nil, ""
+	return true
 }
 
 func (s *Server) end(k kind) {
@@ -190,7 +209,11 @@ func (s *Server) drain(ctx context.Context) {
 		round, cancel := context.WithTimeout(ctx, drainRound)
 		err := s.http.Shutdown(round)
 		cancel()
-		if err == nil {
+		if err == nil { // links are not its business
+			select {
+			case <-s.ended:
+			case <-ctx.Done():
+			}
 			return
 		}
 		s.mu.Lock()
@@ -215,6 +238,7 @@ func (s *Server) Close(ctx context.Context) error {
 	s.mu.Unlock()
 	s.cancel()
 	s.drain(ctx)
+	s.cut()
 	err := s.http.Close()
 	late := time.NewTimer(lateTimeout)
 	defer late.Stop()

@@ -154,7 +154,7 @@ func TestServer_HoldersComeFirst(t *testing.T) {
 		<-end
 		return &pb.AcquireResponse{}, nil
 	}})
-	s.most = [4]int{others: 2, urgent: 1}
+	s.most = [kinds]int{others: 2, urgent: 1}
 	member := clients(t, dialTCP).Lease(s.addr)
 	var wg sync.WaitGroup
 	for range 2 {

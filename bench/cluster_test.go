@@ -1,0 +1,104 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+// cluster is three nodes, which close with the test.
+type cluster struct {
+	testing.TB
+	configs []raftlease.Config
+	nodes   []*raftlease.Node
+}
+
+func open(tb testing.TB) *cluster {
+	return openAt(tb, raftlease.Open, loopback.Addr(tb), loopback.Addr(tb), loopback.Addr(tb))
+}
+
+func openAt(tb testing.TB, open func(raftlease.Config) (*raftlease.Node, error), addrs ...string) *cluster {
+	tb.Helper()
+	c := &cluster{TB: tb}
+	for i, addr := range addrs {
+		cfg := raftlease.Config{
+			ID: fmt.Sprint("n", i), Dir: tb.TempDir(), Listen: addr, Cluster: raftlease.Founders(addrs...),
+			Quota: raftlease.Quota{Names: 2_000_000}, Logger: slog.New(slog.DiscardHandler),
+		}
+		n, err := open(cfg)
+		c.must(err)
+		c.configs, c.nodes = append(c.configs, cfg), append(c.nodes, n)
+		tb.Cleanup(func() { c.nodes[i].Close() })
+	}
+	c.ready()
+	return c
+}
+
+func (c *cluster) must(err error) {
+	if err != nil {
+		c.Helper()
+		c.Fatal(err)
+	}
+}
+
+func (c *cluster) ready() {
+	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
+	defer cancel()
+	for _, n := range c.nodes {
+		c.must(n.Ready(ctx))
+	}
+}
+
+// roles returns the leader and the followers.
+func (c *cluster) roles() (leader *raftlease.Node, followers []*raftlease.Node) {
+	for {
+		c.ready()
+		if i := slices.IndexFunc(c.nodes, func(n *raftlease.Node) bool { return n.Status().State == "leader" }); i >= 0 {
+			return c.nodes[i], slices.Delete(slices.Clone(c.nodes), i, i+1)
+		}
+	}
+}
+
+// paths are the ways on which a call comes to the leader.
+var paths = []string{"leader", "follower", "client"}
+
+// store returns the beginning of a path. The client is one of the leader.
+func (c *cluster) store(path string) lease.FullStore {
+	leader, followers := c.roles()
+	switch path {
+	case "leader":
+		return leader
+	case "follower":
+		return followers[0]
+	}
+	cl, err := client.Dial(leader.Addr())
+	c.must(err)
+	c.Cleanup(func() { cl.Close() })
+	return cl
+}
+
+// onEveryPath runs f for each path, in a cluster of its own.
+func onEveryPath(b *testing.B, f func(*testing.B, lease.FullStore)) {
+	for _, path := range paths {
+		b.Run(path, func(b *testing.B) { f(b, open(b).store(path)) })
+	}
+}
+
+// latencies are the times of one kind of call.
+type latencies []time.Duration
+
+func (l *latencies) since(began time.Time) { *l = append(*l, time.Since(began)) }
+
+func (l latencies) report(b *testing.B) {
+	slices.Sort(l)
+	b.ReportMetric(l[len(l)/2].Seconds()*1000, "p50-ms")
+	b.ReportMetric(l[len(l)-1].Seconds()*1000, "max-ms")
+}

@@ -1,0 +1,257 @@
+package link
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/intake"
+)
+
+// A frame is: length of the payload (4 bytes), kind (1), id of the call (8),
+// payload. The kinds' numbers are part of the wire format.
+const (
+	frameRequest = 1
+	frameAnswer  = 2
+	frameFailed  = 3 // handled, but there is no answer; the payload says why
+	frameCancel  = 4 // the caller gave up
+	framePing    = 5
+	framePong    = 6
+	frameBye     = 7 // what has no answer by now was not handled and will not be
+
+	frameHead = 13
+)
+
+const (
+	// MaxAnswer is the largest payload. It has to pass within the time that a
+	// silent member is allowed.
+	MaxAnswer = 4 << 20
+
+	// tickPause is how often a connection in use is looked at: after one interval
+	// without a byte from the other side it is asked, after three it is given up.
+	tickPause = 750 * time.Millisecond
+	// byeTimeout is how long the other side may take to read the last answers.
+	byeTimeout = time.Second
+)
+
+// Config has the bounds of a Conn. Both sides need the same MaxCalls and MaxRequest.
+type Config struct {
+	MaxCalls   int // unanswered ones
+	MaxRequest int // bytes
+	// Unread bounds the answers that the callers of many connections have not read, and closes the
+	// connection that is furthest behind. Without it handlers wait while a mebibyte is queued.
+	Unread *intake.Bytes
+}
+
+// Conn is one side of a link: it calls, or it serves. Safe for concurrent use.
+//
+// One goroutine reads and one writes. The reader of the side that calls never waits for a
+// write: if the readers of both sides did, two full buffers would stop both for ever.
+type Conn struct {
+	cfg      Config
+	conn     net.Conn
+	heard    atomic.Bool     // something since the last tick
+	handle   Handler         // nil on the side that calls
+	values   context.Context // for handlers
+	handlers sync.WaitGroup  // that have not answered
+	idle     sync.Pool       // of *call
+
+	mu     sync.Mutex
+	wake   sync.Cond       // the writer: queue, busy or err changed
+	over   chan struct{}   // closed with err
+	err    error           // why the connection is over; nil before
+	queue  []byte          // frames to be written
+	spare  []byte          // the next queue
+	unread *intake.Message // counts queue in cfg.Unread; nil while that is small
+	offset uint64          // of queue in the stream: all before it has left
+	room   chan struct{}   // closed when queue was taken; nil while nobody waits for that
+	busy   bool            // somebody writes
+	ticks  *time.Timer     // nil while the connection is idle
+	silent int             // ticks without a byte
+
+	calls   map[uint64]*call              // unanswered; nil for one that was given up
+	bye     bool                          // the other side handles no more
+	running map[uint64]context.CancelFunc // handlers, by call
+	closing bool                          // handle nothing new
+}
+
+// Calling returns the side of conn that calls. Run has to follow.
+func Calling(conn net.Conn, cfg Config) *Conn {
+	c := &Conn{cfg: cfg, conn: conn, over: make(chan struct{}), calls: map[uint64]*call{}}
+	c.wake.L = &c.mu
+	c.idle.New = func() any { return &call{done: make(chan result, 1)} }
+	return c
+}
+
+// Serving returns the side of conn that handles calls. Their contexts have the values of ctx, not its
+// end. Run has to follow.
+func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
+	c := Calling(conn, cfg)
+	c.calls, c.running = nil, map[uint64]context.CancelFunc{}
+	c.handle, c.values = h, context.WithoutCancel(ctx)
+	return c
+}
+
+// Run reads and writes until c is over and all handlers have answered, and returns why it is over.
+// ended is called before the callers learn of it.
+func (c *Conn) Run(ended func()) error {
+	var writer sync.WaitGroup
+	writer.Go(c.write)
+	c.Abort(c.read())
+	writer.Wait()
+	ended()
+	c.abandon()
+	c.handlers.Wait()
+	return c.err
+}
+
+// Abort ends c at once, unless it is over.
+func (c *Conn) Abort(why error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fail(why)
+}
+
+// fail ends c for the first reason given. c.mu is held.
+func (c *Conn) fail(err error) {
+	if c.err != nil {
+		return
+	}
+	c.err = err
+	close(c.over)
+	c.wake.Signal()
+	if c.ticks != nil {
+		c.ticks.Stop()
+	}
+	c.cancel()
+	c.conn.Close()
+}
+
+// listening reads from a Conn.
+type listening struct{ *Conn }
+
+// Read implements io.Reader: it notes that the other side is there.
+func (c listening) Read(b []byte) (int, error) {
+	n, err := c.conn.Read(b)
+	if n > 0 {
+		c.heard.Store(true)
+	}
+	return n, err
+}
+
+// read takes frames until it cannot.
+func (c *Conn) read() error {
+	r := bufio.NewReaderSize(listening{c}, 8<<10)
+	var head [frameHead]byte
+	for {
+		if _, err := io.ReadFull(r, head[:]); err != nil {
+			return err
+		}
+		size, kind, id := binary.BigEndian.Uint32(head[:]), head[4], binary.BigEndian.Uint64(head[5:])
+		if most := c.longest(kind); size > most {
+			return fmt.Errorf("%w: frame of kind %d with %d bytes, want at most %d", ErrFrame, kind, size, most)
+		}
+		payload := make([]byte, size)
+		if _, err := io.ReadFull(r, payload); err != nil {
+			return err
+		}
+		if err := c.take(kind, id, payload); err != nil {
+			return err
+		}
+	}
+}
+
+// ErrFrame marks what no Conn sends.
+var ErrFrame = errors.New("not a frame of a link")
+
+// longest returns how long a frame of this kind may be that comes here.
+func (c *Conn) longest(kind byte) uint32 {
+	switch {
+	case (kind == frameRequest || kind == frameCancel) && c.running != nil: // a withdrawn request is a cancellation
+		return uint32(c.cfg.MaxRequest)
+	case (kind == frameAnswer || kind == frameFailed) && c.calls != nil:
+		return MaxAnswer
+	}
+	return 0
+}
+
+// take acts on a frame.
+func (c *Conn) take(kind byte, id uint64, payload []byte) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.err != nil && c.running != nil: // nobody would end its handler
+		return c.err
+	case kind == framePing:
+		if len(c.queue) < maxQueued { // else there is enough to be heard
+			c.put(framePong, 0, nil)
+		}
+	case kind == framePong:
+	case kind == frameRequest && c.running != nil:
+		return c.begin(id, payload)
+	case kind == frameCancel && c.running != nil:
+		if cancel := c.running[id]; cancel != nil {
+			cancel()
+		}
+	case kind == frameAnswer && c.calls != nil:
+		c.answered(id, result{payload: payload})
+	case kind == frameFailed && c.calls != nil:
+		c.answered(id, result{err: errors.New(string(payload))})
+	case kind == frameBye && c.calls != nil:
+		c.bye = true
+		return errBye
+	default:
+		return fmt.Errorf("%w: unexpected frame of kind %d", ErrFrame, kind)
+	}
+	return nil
+}
+
+var errBye = errors.New("the member is stopping")
+
+// tick looks whether the other side is still there. An idle connection is left
+// alone. Intervals are counted instead of time, so that a process which was
+// paused does not take its own pause for the silence of the others.
+func (c *Conn) tick() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.err != nil:
+		return
+	case len(c.calls)+len(c.running)+len(c.queue) == 0 && !c.busy:
+		c.ticks = nil
+		return
+	case c.heard.Swap(false):
+		c.silent = 0
+	default:
+		c.silent++
+	}
+	switch c.silent {
+	case 1:
+		c.put(framePing, 0, nil)
+	case 3:
+		c.fail(fmt.Errorf("silent for %v", 3*tickPause))
+		return
+	}
+	c.ticks.Reset(tickPause)
+}
+
+// Close ends c: at once on the side that calls. The side that serves ends the contexts of its
+// handlers, sends their answers, and says that it did nothing else. Close does not wait; Run does.
+func (c *Conn) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running == nil {
+		c.fail(net.ErrClosed)
+		return
+	}
+	c.closing = true
+	c.cancel()
+	c.leave()
+}

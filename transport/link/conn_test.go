@@ -1,0 +1,43 @@
+package link
+
+import (
+	"context"
+	"encoding/binary"
+	"net"
+	"testing"
+	"testing/synctest"
+
+	"github.com/raftlease/raftlease/internal/intake"
+)
+
+// G8: callers that keep no rule lose their connection before they cost much. Package transport has the
+// tests with two good sides.
+func TestConn_EndsForCallersThat(t *testing.T) {
+	hangs := func(ctx context.Context, _ []byte, answer func([]byte)) {
+		context.AfterFunc(ctx, func() { answer(nil) })
+	}
+	for name, c := range map[string]struct {
+		handle Handler
+		step   uint64 // from one id to the next
+	}{
+		"make too many calls": {hangs, 1},
+		"use one id for all":  {hangs, 0},
+		"read no answers":     {func(_ context.Context, _ []byte, answer func([]byte)) { answer(make([]byte, 2*small)) }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const most = 10
+				caller, member := net.Pipe()
+				defer caller.Close()
+				go Serving(t.Context(), member, Config{MaxCalls: most, Unread: intake.NewBytes(most * 2 * small)}, c.handle).Run(func() {})
+				for i := range uint64(most + 2) {
+					if _, err := caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, i*c.step)); err != nil {
+						return
+					}
+					synctest.Wait()
+				}
+				t.Error("the connection is still open")
+			})
+		})
+	}
+}

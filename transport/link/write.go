@@ -1,0 +1,112 @@
+package link
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+const (
+	// maxQueued is the number of bytes that wait to be written, above which a caller or a
+	// handler waits before it adds a frame.
+	maxQueued = 1 << 20
+	// small is what fits into the empty buffer of any connection.
+	small = 2 << 10
+)
+
+// put queues a frame for the writer. c.mu is held.
+func (c *Conn) put(kind byte, id uint64, payload []byte) {
+	c.enqueue(kind, id, payload)
+	c.wake.Signal()
+}
+
+// putAlone is put for the frame of the only call that is under way. Nothing would gather behind it, and
+// the other side has read what came before, so this goroutine writes a small one itself: to wake the
+// writer takes as long as the way over loopback. c.mu is held, but not meanwhile.
+func (c *Conn) putAlone(kind byte, id uint64, payload []byte) {
+	c.enqueue(kind, id, payload)
+	if !c.busy && len(c.queue) <= small {
+		c.flush()
+	}
+	if len(c.queue) > 0 || c.err != nil {
+		c.wake.Signal()
+	}
+}
+
+func (c *Conn) enqueue(kind byte, id uint64, payload []byte) {
+	c.queue = binary.BigEndian.AppendUint32(c.queue, uint32(len(payload)))
+	c.queue = binary.BigEndian.AppendUint64(append(c.queue, kind), id)
+	c.queue = append(c.queue, payload...)
+	if c.cfg.Unread != nil && len(c.queue) > small {
+		if c.unread == nil {
+			c.unread = c.cfg.Unread.Begin(func() { c.conn.Close() })
+		}
+		c.unread.Add(frameHead + len(payload))
+	}
+	if c.ticks == nil {
+		c.silent = 0
+		c.ticks = time.AfterFunc(tickPause, c.tick)
+	}
+}
+
+// wait waits until the queue has room, c is over or done is closed. c.mu is
+// held, but not meanwhile.
+func (c *Conn) wait(done <-chan struct{}) {
+	for len(c.queue) >= maxQueued && c.err == nil {
+		if c.room == nil {
+			c.room = make(chan struct{})
+		}
+		room := c.room
+		c.mu.Unlock()
+		select {
+		case <-room:
+		case <-c.over:
+		case <-done:
+			c.mu.Lock()
+			return
+		}
+		c.mu.Lock()
+	}
+}
+
+// write writes what has gathered in the queue. It returns when c is over and nobody writes.
+func (c *Conn) write() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for {
+		for c.busy || len(c.queue) == 0 && c.err == nil {
+			c.wake.Wait()
+		}
+		if c.err != nil {
+			break
+		}
+		c.flush()
+	}
+	if c.unread != nil {
+		c.unread.Done()
+	}
+}
+
+// flush writes the queue. c.mu is held, but not meanwhile.
+func (c *Conn) flush() {
+	b, unread := c.queue, c.unread
+	c.queue, c.spare, c.unread, c.busy = c.spare[:0], nil, nil, true
+	c.offset += uint64(len(b))
+	if c.room != nil {
+		close(c.room)
+		c.room = nil
+	}
+	c.mu.Unlock()
+	n, err := c.conn.Write(b)
+	if unread != nil {
+		unread.Done()
+	}
+	c.mu.Lock()
+	c.busy = false
+	if err != nil {
+		c.offset -= uint64(len(b) - n)
+		c.fail(err)
+	}
+	if cap(b) <= c.cfg.MaxRequest {
+		c.spare = b
+	}
+}

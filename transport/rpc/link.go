@@ -1,0 +1,96 @@
+package rpc
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+// A busy client sends the calls of holders over a link (package link), where one costs a fraction of
+// what it does over HTTP/2. The link is only a faster way to the same handlers, under the same limits:
+// whatever it does not carry goes over HTTP. It is opened by an upgrade of HTTP/1.1 (RFC 9110, 7.8).
+//
+// A request is the procedure (1 byte), the time that the caller waits (varint of nanoseconds, 0 for
+// no limit) and the message. An answer is its kind (1 byte), and then what that kind says. The
+// numbers are part of the wire format.
+const (
+	linkPath     = "/raftlease.link"
+	linkProtocol = "raftlease-link/1"
+
+	linkAcquire   = 1
+	linkRenew     = 2
+	linkRenewMany = 3
+	linkRelease   = 4
+
+	linkAnswered = 1 // the message
+	linkRefused  = 2 // an ErrorDetail behind its length, and a text
+	linkFailed   = 3 // a text: it may have been carried out
+	linkDeclined = 4 // nothing was done: ask over HTTP
+
+	// maxLinkCalls is how many calls may be under way on one link.
+	maxLinkCalls = 512
+)
+
+var errDeclined = errors.New("the link does not carry this call")
+
+func encodeRequest(procedure byte, timeout time.Duration, m proto.Message) ([]byte, error) {
+	b := binary.AppendUvarint(append(make([]byte, 0, 128), procedure), uint64(timeout))
+	return proto.MarshalOptions{}.MarshalAppend(b, m)
+}
+
+// decodeRequest returns the procedure 0 for what is no request.
+func decodeRequest(b []byte) (procedure byte, timeout time.Duration, message []byte) {
+	if len(b) == 0 {
+		return 0, 0, nil
+	}
+	ns, n := binary.Uvarint(b[1:])
+	if n <= 0 || time.Duration(ns) < 0 {
+		return 0, 0, nil
+	}
+	return b[0], time.Duration(ns), b[1+n:]
+}
+
+// encodeAnswer returns the answer for what a handler has returned.
+func encodeAnswer(m proto.Message, err error) []byte {
+	b := make([]byte, 0, 32)
+	if err == nil {
+		answer, failure := proto.MarshalOptions{}.MarshalAppend(append(b, linkAnswered), m)
+		if err = failure; err == nil {
+			return answer
+		}
+	}
+	if errors.Is(err, errDeclined) {
+		return append(b, linkDeclined)
+	}
+	if e, ok := errors.AsType[*connect.Error](err); ok && len(e.Details()) > 0 {
+		return append(protowire.AppendBytes(append(b, linkRefused), e.Details()[0].Bytes()), e.Message()...)
+	}
+	return append(append(b, linkFailed), err.Error()...)
+}
+
+// decodeAnswer fills m, or returns the error of the handler, or errDeclined.
+func decodeAnswer(b []byte, m proto.Message) error {
+	if len(b) > 0 {
+		switch kind, rest := b[0], b[1:]; kind {
+		case linkAnswered:
+			return proto.Unmarshal(rest, m)
+		case linkRefused:
+			var d pb.ErrorDetail
+			if detail, n := protowire.ConsumeBytes(rest); n > 0 && proto.Unmarshal(detail, &d) == nil {
+				return Error(&d, string(rest[n:]))
+			}
+		case linkFailed:
+			return errors.New(string(rest))
+		case linkDeclined:
+			return errDeclined
+		}
+	}
+	return fmt.Errorf("an answer of %d bytes that this version cannot read", len(b))
+}
