@@ -4,30 +4,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// confirmPause is the time before a voter that did not answer is asked again in
-// the same round.
-const confirmPause = 50 * time.Millisecond
+const (
+	// confirmPause is the time before a voter that did not answer is asked again in
+	// the same round.
+	confirmPause = 50 * time.Millisecond
+
+	// aloneLimit is for how long a round waits for the quickest voter before it asks all, and
+	// quickestTime for how long a voter counts as that. Then all are asked again: another may be quicker.
+	aloneLimit   = 10 * time.Millisecond
+	quickestTime = time.Second
+)
 
 var errNoMajority = errors.New("no majority of the voters confirmed the term")
 
 // round asks voters whether a term is still the highest one that they promised
-// (docs/DESIGN.md, the confirm round).
+// (docs/DESIGN.md, the confirm round). One call at a time.
 type round struct {
 	self     string                                               // this server's id
 	servers  func() []raft.Server                                 // the latest configuration
 	promised func() uint64                                        // this server's own promise
 	ask      func(ctx context.Context, id string) (uint64, error) // another's
 	start    func(func())                                         // runs a function on a goroutine that somebody waits for
+
+	quickest string    // the voter that was the first to confirm when all were asked
+	until    time.Time // it is asked alone before that
 }
 
 // confirmer returns what confirms that no later term than term has begun.
 func (r *Replica) confirmer(term uint64) func(context.Context) error {
-	q := round{
+	q := &round{
 		self: r.cfg.Self, promised: r.Promised, ask: r.cfg.Peers.Confirm, start: r.wg.Go,
 		servers: func() []raft.Server { return r.Members().servers },
 	}
@@ -37,40 +48,70 @@ func (r *Replica) confirmer(term uint64) func(context.Context) error {
 // confirm returns nil when a majority of the voters said so. It reads one
 // configuration after the call and counts each of its voters once, and nobody else
 // (rule 14): this server too only if it is a voter.
-func (q round) confirm(ctx context.Context, term uint64) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // of the questions that are no longer needed
+func (q *round) confirm(ctx context.Context, term uint64) error {
 	m := Members{servers: q.servers()}
-	need := m.Voters()/2 + 1
-	confirmed, open := 0, 0
-	answers := make(chan error, len(m.servers))
+	missing := m.Voters()/2 + 1
+	others := make([]string, 0, 8)
 	for _, s := range m.servers {
 		switch {
 		case s.Suffrage != raft.Voter:
 		case string(s.ID) != q.self:
-			open++
-			q.start(func() { answers <- q.question(ctx, string(s.ID), term) })
+			others = append(others, string(s.ID))
 		case q.promised() == term:
-			confirmed++
+			missing--
 		}
 	}
+	if missing == 0 || missing == 1 && slices.Contains(others, q.quickest) && q.askQuickest(ctx, term) {
+		return nil
+	}
+	return q.askAll(ctx, term, others, missing)
+}
+
+// askQuickest reports whether the quickest voter confirms. Of three voters one other is enough, which
+// takes half of the messages and no goroutine. Which majority confirms does not matter.
+func (q *round) askQuickest(ctx context.Context, term uint64) bool {
+	if !time.Now().Before(q.until) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, aloneLimit)
+	defer cancel()
+	promised, err := q.ask(ctx, q.quickest)
+	return err == nil && promised == term
+}
+
+// askAll asks voters until missing of them have confirmed, or so many no longer can.
+func (q *round) askAll(ctx context.Context, term uint64, voters []string, missing int) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // of the questions that are no longer needed
+	type answer struct {
+		voter string
+		err   error
+	}
+	answers, began := make(chan answer, len(voters)), time.Now()
+	for _, id := range voters {
+		q.start(func() { answers <- answer{id, q.question(ctx, id, term)} })
+	}
+	q.quickest = ""
 	var refusal error
-	for confirmed < need && confirmed+open >= need {
-		open--
-		if err := <-answers; err != nil {
-			refusal = err
-		} else {
-			confirmed++
+	for open := len(voters); missing > 0 && open >= missing; open-- {
+		a := <-answers
+		if a.err != nil {
+			refusal = a.err
+			continue
+		}
+		missing--
+		if q.quickest == "" && time.Since(began) < aloneLimit/2 { // else it is too far away to be waited for
+			q.quickest, q.until = a.voter, began.Add(quickestTime)
 		}
 	}
-	if confirmed < need {
-		return fmt.Errorf("%w %d: %d of %d did, the last that did not: %v", errNoMajority, term, confirmed, m.Voters(), refusal)
+	if missing > 0 {
+		return fmt.Errorf("%w %d: %d more had to, the last that did not: %v", errNoMajority, term, missing, refusal)
 	}
 	return nil
 }
 
 // question asks one voter until it answers or ctx ends.
-func (q round) question(ctx context.Context, id string, term uint64) error {
+func (q *round) question(ctx context.Context, id string, term uint64) error {
 	for {
 		promised, err := q.ask(ctx, id)
 		switch {

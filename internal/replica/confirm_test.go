@@ -17,6 +17,8 @@ type electorate struct {
 	promised map[string]uint64 // by id; who is missing does not answer
 	asked    map[string]int
 	mu       sync.Mutex
+	last     round
+	hangs    string // the id of one that says nothing
 }
 
 func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
@@ -26,12 +28,17 @@ func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
 	e.asked = map[string]int{}
 	ctx, cancel := context.WithTimeout(context.Background(), confirmLimit)
 	defer cancel()
-	return round{
+	e.last = round{
+		quickest: e.last.quickest, until: e.last.until,
 		self:     self,
 		servers:  func() []raft.Server { return e.servers },
 		promised: func() uint64 { return e.promised[self] },
 		start:    wg.Go,
-		ask: func(_ context.Context, id string) (uint64, error) {
+		ask: func(ctx context.Context, id string) (uint64, error) {
+			if id == e.hangs {
+				<-ctx.Done()
+				return 0, ctx.Err()
+			}
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			e.asked[id]++
@@ -40,7 +47,8 @@ func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
 			}
 			return e.promised[id], nil
 		},
-	}.confirm(ctx, term)
+	}
+	return e.last.confirm(ctx, term)
 }
 
 // members makes servers, those whose id begins with n without a vote.
@@ -142,4 +150,36 @@ func TestRound_RoundEndsWithItsContext(t *testing.T) {
 			t.Errorf("asked b %d times", e.asked["b"])
 		}
 	})
+}
+
+// G3: the voter that was the quickest is asked alone only where its word makes a majority.
+func TestRound_AsksTheQuickestFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*electorate)
+		ok     bool
+		asked  int
+	}{
+		"nothing has changed":         {func(*electorate) {}, true, 1},
+		"a while later":               {func(*electorate) { time.Sleep(quickestTime) }, true, 2},
+		"it hangs":                    {func(e *electorate) { e.hangs, e.promised["c"] = "b", 3 }, true, 1},
+		"it promised a later term":    {func(e *electorate) { e.promised["b"] = 4 }, false, 2},
+		"the leader did":              {func(e *electorate) { e.promised["a"] = 4 }, false, 2},
+		"rule 14: it has no vote":     {func(e *electorate) { e.servers[1].Suffrage = raft.Nonvoter }, false, 1},
+		"rule 14: there are now more": {func(e *electorate) { e.servers = members("a", "b", "c", "d") }, false, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := &electorate{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3, "b": 3}}
+				if err := e.confirm(t, "a", 3); err != nil {
+					t.Fatal(err)
+				}
+				c.change(e)
+				began := time.Now()
+				err := e.confirm(t, "a", 3)
+				if (err == nil) != c.ok || len(e.asked) != c.asked || c.ok && time.Since(began) > aloneLimit {
+					t.Errorf("got %v after %v from %v, want confirmed %v and %d asked", err, time.Since(began), e.asked, c.ok, c.asked)
+				}
+			})
+		})
+	}
 }
