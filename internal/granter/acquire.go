@@ -75,7 +75,7 @@ func (g *Granter) ask(ctx context.Context, r Request, arrived time.Duration) (*w
 	}
 	w := &waiter{name: r.Name, owner: r.Owner, ttl: r.TTL, arrived: arrived, offered: g.cfg.Clock(), done: make(chan struct{})}
 	g.mu.Lock()
-	s := g.slots[r.Name]
+	s := g.find(r.Name)
 	decided := s != nil && s.live && s.ending == nil // who has the lease, as far as this leader has applied
 	switch {
 	case decided && s.owner == r.Owner:
@@ -126,7 +126,7 @@ func (g *Granter) refuse(ctx context.Context, name, owner string, token uint64) 
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.slots[name].is(owner, token) {
+	if !g.find(name).is(owner, token) {
 		return errChanged
 	}
 	return g.held(name, owner, token)
@@ -152,7 +152,7 @@ func (g *Granter) await(ctx context.Context, w *waiter, q *proposal) (Answer, er
 func (g *Granter) conclusion(ctx context.Context, w *waiter) (Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch s := g.slots[w.name]; {
+	switch s := g.find(w.name); {
 	case w.replied && w.err == nil && ctx.Err() != nil:
 		g.abandon(w, w.answer.Token)
 		return Answer{}, lease.ErrUnknownOutcome
@@ -185,7 +185,7 @@ func (g *Granter) conclude(w *waiter, r state.Result) {
 // abandon ends the grant that w got and whose caller has left, unless another
 // call of the owner relies on it. g.mu is held.
 func (g *Granter) abandon(w *waiter, token uint64) {
-	if s := g.slots[w.name]; s.is(w.owner, token) && !s.claimed && s.ending == nil {
+	if s := g.find(w.name); s.is(w.owner, token) && !s.claimed && s.ending == nil {
 		g.agenda.drop(s)
 		g.end([]*slot{s})
 	}

@@ -93,7 +93,7 @@ func (g *Granter) endAgain(ends []state.End) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, e := range ends {
-		if s := g.slots[e.Name]; s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.ending != nil {
+		if s := g.find(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.ending != nil {
 			g.schedule(s, g.cfg.Clock()+retryPause)
 		}
 	}

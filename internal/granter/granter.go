@@ -49,9 +49,12 @@ type Granter struct {
 
 	mu      sync.Mutex // is never held across a call out or for long
 	closed  bool
-	slots   map[string]*slot
+	slots   map[string]*slot // see find
 	agenda  agenda
 	waiters int // in all queues
+
+	inherited *state.Snapshot // the state at the take-over; nil when all its grants have had a slot
+	passed    string          // up to this name they have
 
 	notes    notes
 	listened time.Duration // when listen was called last
@@ -77,38 +80,6 @@ func New(cfg Config) *Granter {
 	g.proposer = newProposer(cfg.Term, cfg.Log, g.End)
 	g.confirm = confirmer{ask: cfg.Confirm, limit: cfg.ConfirmLimit, ctx: ctx, took: cfg.Metrics.Confirmation}
 	return g
-}
-
-// TakeOver gives every lease in m a fresh full ttl from now (rule 2) and starts
-// to serve. m must contain the Epoch entry of the term, and Applied must be
-// called for every entry after it. The caller sees to it that no entry is applied
-// during TakeOver.
-//
-// Why fresh and full: what the leader before promised, it promised before this
-// one was elected, and for no longer than the recorded ttl.
-func (g *Granter) TakeOver(m *state.Machine) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.closed {
-		return
-	}
-	g.machine = m
-	g.slots, g.agenda = make(map[string]*slot, m.Live()), make(agenda, 0, m.Live())
-	now := g.cfg.Clock()
-	g.began = now
-	for l := range m.Snapshot().All("") {
-		if l.Token == 0 { // it only keeps data
-			continue
-		}
-		s := g.slot(l.Name)
-		s.follow(l, now, l.TTL)
-		if l.TTL <= mostlyRenewed {
-			s.heard(l.TTL)
-		}
-		g.agenda.schedule(s, s.deadline)
-	}
-	g.wg.Go(g.expire)
-	g.serving.Store(true)
 }
 
 // Term returns the term served.
@@ -152,7 +123,7 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 	defer g.mu.Unlock()
 	now := g.cfg.Clock()
 	late := func(l state.Lease) time.Duration {
-		if s := g.slots[l.Name]; s != nil {
+		if s := g.find(l.Name); s != nil {
 			return max(now-s.deadline, 0)
 		}
 		return 0
@@ -180,7 +151,7 @@ func (g *Granter) granted(c state.Command, r state.Result, now time.Duration) {
 
 // freed follows the end of a grant. g.mu is held.
 func (g *Granter) freed(l state.Lease) {
-	if s := g.slots[l.Name]; s != nil && s.live && s.token == l.Token {
+	if s := g.find(l.Name); s != nil && s.live && s.token == l.Token {
 		s.free()
 		g.agenda.drop(s)
 		g.offer(s)
@@ -190,18 +161,25 @@ func (g *Granter) freed(l state.Lease) {
 
 // slot returns the slot of name, made when there is none. g.mu is held.
 func (g *Granter) slot(name string) *slot {
-	s := g.slots[name]
-	if s == nil {
-		s = &slot{name: name, heapPos: -1, notes: &g.notes}
-		g.slots[name] = s
+	if s := g.find(name); s != nil {
+		return s
 	}
+	return g.newSlot(name)
+}
+
+func (g *Granter) newSlot(name string) *slot {
+	s := &slot{name: name, heapPos: -1, notes: &g.notes}
+	g.slots[name] = s
 	return s
 }
 
 // tidy forgets a slot with neither a grant nor a queue. g.mu is held.
 func (g *Granter) tidy(s *slot) {
-	if !s.live && s.queue.empty() {
-		g.agenda.drop(s)
+	if s.live || !s.queue.empty() {
+		return
+	}
+	g.agenda.drop(s)
+	if _, ahead := g.ahead(s.name); !ahead { // else a grant that has ended would be inherited again
 		delete(g.slots, s.name)
 	}
 }

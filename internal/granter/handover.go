@@ -26,7 +26,7 @@ const returnTime = 5 * time.Second
 // first. Only this leader knows of it, so it is repeated at the next one.
 func (g *Granter) handover(ctx context.Context, name, to string) (Answer, error) {
 	g.mu.Lock()
-	s := g.slots[name]
+	s := g.find(name)
 	switch {
 	case (s == nil || s.queue.first(to) == nil && !s.is(to, s.token)) && g.cfg.Clock() < g.began+returnTime:
 		g.mu.Unlock()

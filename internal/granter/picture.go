@@ -78,7 +78,7 @@ func (g *Granter) Picture(term, after uint64, names []string) Picture {
 
 // standing returns what is known of name. g.mu is held.
 func (g *Granter) standing(name string) Standing {
-	s := g.slots[name]
+	s := g.find(name)
 	if s == nil {
 		return Standing{Name: name}
 	}

@@ -205,7 +205,7 @@ func (p *proposer) appendEntries() {
 }
 
 func commands(batch []*proposal) []state.Command {
-	var cmds []state.Command
+	cmds := make([]state.Command, 0, len(batch))
 	for _, q := range batch {
 		cmds = append(cmds, q.cmds...)
 	}

@@ -153,7 +153,7 @@ func (g *Granter) offered(ws []*waiter, rs []state.Result, err error) {
 	defer g.mu.Unlock()
 	later := errors.Is(err, ErrNotAppended) && !errors.Is(err, ErrTermOver)
 	for i, w := range ws {
-		s := g.slots[w.name] // there is one as long as somebody waits
+		s := g.find(w.name) // there is one as long as somebody waits
 		s.next = nil
 		switch keeps := later || err == nil && rs[i].Code == state.Held; {
 		case keeps && !w.gone && s.live && s.owner == w.owner:

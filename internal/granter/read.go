@@ -78,7 +78,7 @@ func (g *Granter) waiting(ctx context.Context, name string) (Answer, error) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.slots[name]
+	s := g.find(name)
 	if s == nil {
 		return Answer{}, nil
 	}

@@ -15,7 +15,7 @@ const longestTTL = 366 * 24 * time.Hour
 
 func (g *Granter) renew(ctx context.Context, r Request) (Answer, error) {
 	g.mu.Lock()
-	s := g.slots[r.Name]
+	s := g.find(r.Name)
 	switch {
 	case !s.is(r.Owner, r.Token):
 		g.mu.Unlock()
@@ -39,7 +39,7 @@ func (g *Granter) renew(ctx context.Context, r Request) (Answer, error) {
 	g.cfg.Metrics.Renewal.Observe((g.cfg.Clock() - began).Seconds())
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if s := g.slots[r.Name]; s.is(r.Owner, r.Token) {
+	if s := g.find(r.Name); s.is(r.Owner, r.Token) {
 		return Answer{WantedBy: s.wantedBy()}, nil
 	}
 	return Answer{}, nil
@@ -79,7 +79,7 @@ func (g *Granter) extend(ctx context.Context, s *slot, cmd state.Command) (uint6
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if s := g.slots[cmd.Name]; !s.is(owner, token) || s.ending != nil {
+	if s := g.find(cmd.Name); !s.is(owner, token) || s.ending != nil {
 		return 0, errChanged // it was released, broken or expired during the round (rule 5)
 	}
 	return token, nil
@@ -91,7 +91,7 @@ func (g *Granter) notLive(ctx context.Context, r Request) error {
 		return err
 	}
 	g.mu.Lock()
-	live := g.slots[r.Name].is(r.Owner, r.Token)
+	live := g.find(r.Name).is(r.Owner, r.Token)
 	g.mu.Unlock()
 	if live {
 		return errChanged

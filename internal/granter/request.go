@@ -138,7 +138,7 @@ func (g *Granter) lost(r Request) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if s := g.slots[r.Name]; s != nil && s.live {
+	if s := g.find(r.Name); s != nil && s.live {
 		e.NewOwner, e.NewToken = s.owner, s.token
 		if e.Reason == lease.ReasonGone || e.Reason == lease.ReasonExpired {
 			e.Reason = lease.ReasonTaken
@@ -159,7 +159,7 @@ func rejected(r state.Result) error {
 // remaining returns how long that grant still lasts, 0 when it is not live.
 // g.mu is held.
 func (g *Granter) remaining(name string, token uint64) time.Duration {
-	if s := g.slots[name]; s != nil && s.live && s.token == token {
+	if s := g.find(name); s != nil && s.live && s.token == token {
 		return max(s.deadline-g.cfg.Clock(), 0)
 	}
 	return 0

@@ -52,7 +52,7 @@ func (g *Granter) acquireAll(ctx context.Context, r Request, arrived time.Durati
 func (g *Granter) refuseAll(ctx context.Context, r Request) error {
 	g.mu.Lock()
 	for _, name := range r.Names {
-		if s := g.slots[name]; s != nil && s.live && s.ending == nil && s.owner != r.Owner {
+		if s := g.find(name); s != nil && s.live && s.ending == nil && s.owner != r.Owner {
 			owner, token := s.owner, s.token
 			g.mu.Unlock()
 			return g.refuse(ctx, name, owner, token)

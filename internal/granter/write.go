@@ -12,7 +12,7 @@ import (
 // same entry, so that both cost one commit.
 func (g *Granter) release(ctx context.Context, r Request) error {
 	g.mu.Lock()
-	s := g.slots[r.Name]
+	s := g.find(r.Name)
 	if !s.is(r.Owner, r.Token) {
 		g.mu.Unlock()
 		if err := g.notLive(ctx, r); !errors.Is(err, lease.ErrLost) {
@@ -30,7 +30,7 @@ func (g *Granter) put(ctx context.Context, r Request) error {
 	// The command names the token alone. Whose token it is never changes, so no
 	// round is needed to refuse another owner.
 	g.mu.Lock()
-	s := g.slots[r.Name]
+	s := g.find(r.Name)
 	foreign, live := s != nil && s.live && s.token == r.Token && s.owner != r.Owner, s.is(r.Owner, r.Token)
 	g.mu.Unlock()
 	if foreign {
@@ -54,7 +54,7 @@ func (g *Granter) put(ctx context.Context, r Request) error {
 // breakLease ends the grant of name, whoever has it; with a token only that one.
 func (g *Granter) breakLease(ctx context.Context, name string, token uint64) (Answer, error) {
 	g.mu.Lock()
-	next := g.nextWaiter(g.slots[name])
+	next := g.nextWaiter(g.find(name))
 	g.mu.Unlock()
 	r, err := g.propose(ctx, state.Command{Kind: state.KindBreak, Name: name, Token: token}, next...)
 	switch {

@@ -51,6 +51,14 @@ func (c *contents) get(name string) *Lease {
 	return l
 }
 
+// record is get for callers outside, who get a copy.
+func (c *contents) record(name string) (Lease, bool) {
+	if l := c.get(name); l != nil {
+		return *l, true
+	}
+	return Lease{}, false
+}
+
 // view returns the present contents. Neither they nor c are changed by what is later
 // written to the other.
 func (c *contents) view() contents {
@@ -92,11 +100,7 @@ func (m *Machine) ApplyEntry(index, term uint64, e Entry) []Result {
 func (m *Machine) Get(name string) (Lease, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	l := m.get(name)
-	if l == nil {
-		return Lease{}, false
-	}
-	return *l, true
+	return m.record(name)
 }
 
 // Live returns the number of grants.

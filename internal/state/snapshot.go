@@ -40,6 +40,9 @@ func (s *Snapshot) Live() int { return s.live }
 // Size returns how many names have a record, and how many bytes of data they keep.
 func (s *Snapshot) Size() (names, data int) { return s.leases.Len(), s.data }
 
+// Get is Machine.Get at that index.
+func (s *Snapshot) Get(name string) (Lease, bool) { return s.record(name) }
+
 // NextToken is Machine.NextToken at that index.
 func (s *Snapshot) NextToken() uint64 { return s.next }
 

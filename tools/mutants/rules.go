@@ -32,7 +32,7 @@ var mutants = []mutant{
 		patch("internal/granter/confirm.go", "\t\tclose(r.done)\n", "\t\tc.mu.Lock()\n\t\tc.next = nil\n\t\tc.mu.Unlock()\n\t\tclose(r.done)\n"),
 	}},
 	{rule: 2, patches: []overlay.Patch{
-		patch("internal/granter/granter.go", "s.follow(l, now, l.TTL)", "s.follow(l, now, 0)"),
+		patch("internal/granter/takeover.go", "s.follow(l, g.began, l.TTL)", "s.follow(l, g.began, 0)"),
 	}},
 	{rule: 3, patches: []overlay.Patch{
 		patch("internal/granter/granter.go", "if term != g.cfg.Term {", "if term > g.cfg.Term {"),
