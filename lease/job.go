@@ -42,7 +42,7 @@ type Job struct {
 	Owner string
 
 	// TTL is how long the name stays taken when this process dies. Defaults to
-	// DefaultTTL. It is renewed every third of it.
+	// DefaultTTL. It is renewed within every third of it.
 	TTL time.Duration
 
 	// Margin is how much earlier than the grant's deadline the job's context

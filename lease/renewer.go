@@ -57,7 +57,7 @@ func (r *renewer) run() {
 		}
 		// Timers stand still in a suspend, and know nothing of a wall clock that is
 		// set: whoever slept until the deadline would see it late (rule 8).
-		pause := min(left, r.job.TTL/20, time.Second)
+		pause := min(left, r.lookEvery()-sinceTick(time.Now(), r.lookEvery()))
 		if !r.busy {
 			pause = min(pause, left-r.renewAt)
 		}
@@ -119,11 +119,25 @@ func (r *renewer) handle(a answer) {
 	}
 }
 
-// nextRenewal returns the time that remains of a new grant when a third of it is
-// used up, and up to a fifth of that third more, so that holders do not go in step.
+// lookEvery is the time between two looks at the holder's clock.
+func (r *renewer) lookEvery() time.Duration { return min(r.job.TTL/20, time.Second) }
+
+// nextRenewal returns the time that remains of a new grant when a third of it is used up, and a
+// little more: by chance, so that leases which began together do not stay in step, and back to the
+// last tick. What is renewed at one tick shares messages and confirm rounds, and wakes the process once.
 func (r *renewer) nextRenewal() time.Duration {
 	third := r.job.usable() / 3
-	return r.job.usable() - third + rand.N(third/5+1)
+	at := r.job.usable() - third + rand.N(third/10+1)
+	return at + sinceTick(time.Now().Add(r.tenure.remaining()-at), r.lookEvery()/2)
+}
+
+// tickOffset keeps the ticks of this process apart from those of others.
+var tickOffset = rand.N(time.Second)
+
+// sinceTick returns how long before t the last of this process's ticks is, which are so far apart.
+// No deadline rests on them.
+func sinceTick(t time.Time, apart time.Duration) time.Duration {
+	return time.Duration(uint64(t.UnixNano()+int64(tickOffset)) % uint64(apart))
 }
 
 // backoff returns the pause before the next call, after a number of failures.

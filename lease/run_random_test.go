@@ -181,7 +181,7 @@ func TestRunLoop_NoOverlap(t *testing.T) {
 	}
 }
 
-// A job costs one goroutine besides its own, and its renewals do not go in step.
+// A job costs one goroutine besides its own, and renewals come at shared ticks, not all at one.
 func TestRun_ManyJobs(t *testing.T) {
 	const jobs = 200
 	inBubble(t, func(t *testing.T, s *faulty) {
@@ -190,7 +190,7 @@ func TestRun_ManyJobs(t *testing.T) {
 		begun := time.Now()
 		s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			s.mu.Lock()
-			renewals[time.Since(begun).Truncate(100*time.Millisecond)]++
+			renewals[time.Since(begun).Truncate(10*time.Millisecond)]++
 			s.mu.Unlock()
 			return call(ctx)
 		}
@@ -212,8 +212,8 @@ func TestRun_ManyJobs(t *testing.T) {
 			total += n
 			most = max(most, n)
 		}
-		if most > total/10 {
-			t.Errorf("%d of %d renewals within 100ms", most, total)
+		if most == jobs || len(renewals) > total/15 {
+			t.Errorf("%d renewals at %d moments, %d at one", total, len(renewals), most)
 		}
 	})
 }
