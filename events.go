@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/history"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -20,7 +21,7 @@ const (
 // and they are not replicated. Safe for concurrent use.
 type eventLog struct {
 	mu      sync.Mutex
-	events  []lease.Event
+	events  history.Window[lease.Event]
 	data    int    // bytes of data in events
 	floor   uint64 // all changes after this index are in events
 	changed chan struct{}
@@ -37,7 +38,7 @@ func newEventLog() *eventLog {
 func (l *eventLog) record(index uint64, cmds []state.Command, results []state.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := len(l.events)
+	before := len(l.events.All())
 	for i, c := range cmds {
 		r := results[i]
 		switch {
@@ -55,7 +56,7 @@ func (l *eventLog) record(index uint64, cmds []state.Command, results []state.Re
 			l.end(ended.Token, reason)
 		}
 	}
-	if len(l.events) == before {
+	if len(l.events.All()) == before {
 		return
 	}
 	l.trim()
@@ -74,7 +75,7 @@ func ending(k state.Kind) (lease.EventKind, lease.Reason) {
 }
 
 func (l *eventLog) add(index uint64, kind lease.EventKind, of state.Lease) {
-	l.events = append(l.events, lease.Event{Index: index, Kind: kind, Record: granter.Record(of)})
+	l.events.Add(lease.Event{Index: index, Kind: kind, Record: granter.Record(of)})
 	l.data += len(of.Data)
 }
 
@@ -90,23 +91,22 @@ func (l *eventLog) end(token uint64, why lease.Reason) {
 // trim forgets the oldest events, whole entries at a time, so that floor is
 // true.
 func (l *eventLog) trim() {
-	n := 0
-	for n < len(l.events) && (len(l.events)-n > keepEvents || l.data > keepData) {
-		l.floor = l.events[n].Index
-		for n < len(l.events) && l.events[n].Index == l.floor {
-			l.data -= len(l.events[n].Record.Data)
+	n, all := 0, l.events.All()
+	for n < len(all) && (len(all)-n > keepEvents || l.data > keepData) {
+		l.floor = all[n].Index
+		for n < len(all) && all[n].Index == l.floor {
+			l.data -= len(all[n].Record.Data)
 			n++
 		}
 	}
-	clear(l.events[:n])
-	l.events = l.events[n:]
+	l.events.Drop(n)
 }
 
 // reset forgets everything: the state was replaced by a snapshot of that index.
 func (l *eventLog) reset(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.events, l.data, l.floor = nil, 0, index
+	l.events, l.data, l.floor = history.Window[lease.Event]{}, 0, index
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -119,11 +119,12 @@ func (l *eventLog) since(after uint64) (events []lease.Event, ok bool, changed <
 	if after < l.floor {
 		return nil, false, l.changed
 	}
-	i := len(l.events)
-	for i > 0 && l.events[i-1].Index > after {
+	all := l.events.All()
+	i := len(all)
+	for i > 0 && all[i-1].Index > after {
 		i--
 	}
-	return append(events, l.events[i:]...), true, l.changed
+	return append(events, all[i:]...), true, l.changed
 }
 
 // ended tells why the grant with this token ended, if it is still known.

@@ -8,7 +8,8 @@ import (
 )
 
 // past tells what one log entry did to the grants, for people. at is when the leader wrote it.
-func past(index uint64, at time.Time, cmds []state.Command, results []state.Result) (events []history.Event) {
+func past(index uint64, at time.Time, cmds []state.Command, results []state.Result) []history.Event {
+	events := make([]history.Event, 0, len(cmds))
 	add := func(kind history.Kind, l state.Lease) {
 		events = append(events, history.Event{At: at, Kind: kind, Index: index, Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL})
 	}

@@ -33,12 +33,12 @@ type Holding struct {
 // Begun is how a live grant began. The state has the rest.
 type Begun struct {
 	Token  uint64
-	At     int64 // microseconds since 1970; 0 for a grant that has ended
+	At     int64 // microseconds since 1970; 0 for not known
 	Waited int64 // microseconds
 }
 
-// Begins are live grants, in the order of their tokens. A copy of a million takes some
-// milliseconds, which a map would not.
+// Begins are live grants and some that have ended lately, in the order of their tokens. They are only
+// ever added to, so a snapshot of a million needs no copy. Nobody may change them.
 type Begins []Begun
 
 // Of returns when the grant with this token began, and how long its owner had waited for it;
@@ -55,10 +55,19 @@ func (b Begins) find(token uint64) (int, bool) {
 	return slices.BinarySearchFunc(b, token, func(one Begun, token uint64) int { return cmp.Compare(one.Token, token) })
 }
 
+// without returns a copy of b that lacks the grants at these positions.
+func (b Begins) without(gone []int) Begins {
+	b = slices.Clone(b)
+	for _, i := range gone {
+		b[i].At = 0
+	}
+	return slices.DeleteFunc(b, func(one Begun) bool { return one.At == 0 })
+}
+
 // holdings are the grants of the past, and how the live ones began.
 type holdings struct {
 	live   Begins
-	gone   int        // of live, that have ended
+	gone   []int      // positions in live of those that have ended
 	ended  *list.List // of Holding, in the order in which they ended
 	ofName map[string][]*list.Element
 }
@@ -78,9 +87,8 @@ func (h *holdings) end(e Event) (held time.Duration) {
 	if !since.IsZero() {
 		held = max(e.At.Sub(since), time.Millisecond)
 		i, _ := h.live.find(e.Token)
-		h.live[i].At = 0
-		if h.gone++; h.gone > len(h.live)/2 {
-			h.live, h.gone = slices.DeleteFunc(h.live, func(b Begun) bool { return b.At == 0 }), 0
+		if h.gone = append(h.gone, i); len(h.gone) > len(h.live)/2 {
+			h.live, h.gone = h.live.without(h.gone), nil
 		}
 	}
 	h.keep(Holding{Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL, Since: since, Until: time.UnixMicro(e.At.UnixMicro()), End: e.Kind, Waited: waited})
@@ -110,13 +118,14 @@ func (h *holdings) forget(name string) {
 type Holdings struct {
 	Ended []Holding // in the order in which they ended
 	Live  Begins
+	gone  []int // positions in Live
 }
 
 // Holdings returns those of the lease name, or with "" all.
 func (l *Log) Holdings(name string) Holdings {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := Holdings{Live: slices.Clone(l.holdings.live)}
+	all := Holdings{Live: l.holdings.live, gone: l.holdings.gone}
 	if name != "" {
 		for _, e := range l.holdings.ofName[name] {
 			all.Ended = append(all.Ended, e.Value.(Holding))
@@ -132,6 +141,7 @@ func (l *Log) Holdings(name string) Holdings {
 // Notes returns h for a snapshot.
 func (h Holdings) Notes() []byte {
 	var b bytes.Buffer
+	h.Live = h.Live.without(h.gone)
 	_ = gob.NewEncoder(&b).Encode(h) // which cannot fail for these types
 	return b.Bytes()
 }

@@ -86,14 +86,15 @@ func TestBegins_OfManyGrants(t *testing.T) {
 			l.Add(Event{Kind: Released, At: noon, Token: token})
 		}
 	}
-	live := l.Holdings("").Live
+	all := l.Holdings("")
+	live := restored(all.Notes()).live
 	var got []uint64
 	for token := uint64(0); token <= 1001; token++ {
 		if since, _ := live.Of(token); !since.IsZero() {
 			got = append(got, token)
 		}
 	}
-	if !reflect.DeepEqual(got, want) || len(live) > 2*len(want) {
-		t.Errorf("live are %v in %d places, want every tenth", got, len(live))
+	if !reflect.DeepEqual(got, want) || len(all.Live) > 2*len(want) {
+		t.Errorf("live are %v in %d places, want every tenth", got, len(all.Live))
 	}
 }

@@ -24,7 +24,7 @@ type Log struct {
 	number   uint64 // of the latest event
 	floor    uint64 // all events after this number are in recent
 	full     time.Time
-	recent   []Event
+	recent   Window[Event]
 	older    []Event
 	holdings holdings
 	changed  chan struct{} // closed with the next event
@@ -59,7 +59,7 @@ func (l *Log) Add(events ...Event) {
 		if e.At.After(now) { // the leader's clock is ahead of this one
 			e.At = now
 		}
-		l.recent = append(l.recent, e)
+		l.recent.Add(e)
 	}
 	l.trim()
 	l.wake()
@@ -68,17 +68,16 @@ func (l *Log) Add(events ...Event) {
 // trim moves what is too old and matters, with what stands in the same log entry, such as
 // the grant to the next holder.
 func (l *Log) trim() {
-	for len(l.recent) > keepRecent {
+	for recent := l.recent.All(); len(recent) > keepRecent; recent = l.recent.All() {
 		n := 1
-		for first := l.recent[0]; first.Index > 0 && n < len(l.recent) && l.recent[n].Index == first.Index; {
+		for first := recent[0]; first.Index > 0 && n < len(recent) && recent[n].Index == first.Index; {
 			n++
 		}
-		if entry := l.recent[:n]; slices.ContainsFunc(entry, Event.matters) {
+		if entry := recent[:n]; slices.ContainsFunc(entry, Event.matters) {
 			l.older = append(l.older, entry...)
 		}
-		l.floor, l.full = l.recent[n-1].Number, l.recent[n-1].At
-		clear(l.recent[:n])
-		l.recent = l.recent[n:]
+		l.floor, l.full = recent[n-1].Number, recent[n-1].At
+		l.recent.Drop(n)
 	}
 	if n := len(l.older) - keepOlder; n > 0 {
 		l.older = slices.Delete(l.older, 0, n)
@@ -97,8 +96,8 @@ func (l *Log) Skip(notes []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.holdings = before
-	l.older = append(l.older, slices.DeleteFunc(l.recent, func(e Event) bool { return !e.matters() })...)
-	l.recent = nil
+	l.older = append(l.older, slices.DeleteFunc(l.recent.All(), func(e Event) bool { return !e.matters() })...)
+	l.recent = Window[Event]{}
 	l.number++ // so that whoever has seen everything starts anew, too
 	l.floor, l.full = l.number, time.Now()
 	l.trim()
@@ -113,8 +112,8 @@ func (l *Log) Since(after uint64) (events []Event, changed <-chan struct{}, ok b
 	if after < l.floor || after > l.number {
 		return nil, l.changed, false
 	}
-	i, _ := slices.BinarySearchFunc(l.recent, after+1, func(e Event, n uint64) int { return int(int64(e.Number) - int64(n)) })
-	return slices.Clone(l.recent[i:]), l.changed, true
+	i, _ := slices.BinarySearchFunc(l.recent.All(), after+1, func(e Event, n uint64) int { return int(int64(e.Number) - int64(n)) })
+	return slices.Clone(l.recent.All()[i:]), l.changed, true
 }
 
 // Past is everything that a Log has kept.
@@ -130,5 +129,5 @@ type Past struct {
 func (l *Log) Past() Past {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Past{Number: l.number, Began: l.began, Full: l.full, Events: slices.Concat(l.older, l.recent), Live: slices.Clone(l.holdings.live)}
+	return Past{Number: l.number, Began: l.began, Full: l.full, Events: slices.Concat(l.older, l.recent.All()), Live: l.holdings.live}
 }
