@@ -135,3 +135,15 @@ func TestRun_ReleasedOnlyWhenItIs(t *testing.T) {
 		isFree(t, s, "x")
 	})
 }
+
+// Whoever counts the leases that are held needs an event for the end of each.
+func TestRun_LostWhileKeptForAtLeast(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faulty) {
+		var told events
+		job := lease.Job{Name: "x", TTL: ttl, AtLeast: time.Minute, Events: told.add}
+		if err := lease.Run(bg, s, job, s.Store.Release); err != nil {
+			t.Error(err)
+		}
+		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost)
+	})
+}

@@ -25,6 +25,9 @@ func (r *runner) giveBack(ctx, drain context.Context, t *tenure, until time.Time
 	for ; left > 0; left = time.Until(until) {
 		g, err = r.extend(ctx, g, left)
 		if errors.Is(err, ErrLost) {
+			if lost == nil {
+				r.events.add(HoldEvent{Kind: HoldLost, Grant: g, Err: err})
+			}
 			return
 		}
 		pause := left
@@ -35,16 +38,17 @@ func (r *runner) giveBack(ctx, drain context.Context, t *tenure, until time.Time
 			break
 		}
 	}
-	event := HoldEvent{Kind: HoldReleased, Grant: g}
 	if left <= 0 {
 		ctx, cancel := beyond(ctx, limit)
 		defer cancel()
 		err = r.release(ctx, g)
 	}
-	if left > 0 || err != nil {
-		event.Kind, event.Remaining, event.Err = HoldExpiring, r.stays(g), err
+	switch {
+	case left > 0 || err != nil:
+		r.events.add(HoldEvent{Kind: HoldExpiring, Grant: g, Remaining: r.stays(g), Err: err})
+	case lost == nil:
+		r.events.add(HoldEvent{Kind: HoldReleased, Grant: g})
 	}
-	r.events.add(event)
 }
 
 // stays returns how long the name of g stays taken, with the margin that was taken

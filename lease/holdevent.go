@@ -9,8 +9,8 @@ import (
 type HoldEventKind string
 
 // The kinds of events, in their order: waiting, unless the name was free; acquired;
-// renewed, jeopardy and handover while the job runs; lost, if it was; released or
-// expiring.
+// renewed, jeopardy and handover while the job runs; then released, lost or expiring.
+// Expiring may also follow lost.
 const (
 	// HoldWaiting: the lease could not be acquired yet; Err says why. Reported
 	// when the kind of reason changes.
@@ -28,11 +28,11 @@ const (
 	// ended, and the lease is held until the job returns. Err is a
 	// *HandoverError. Reported once.
 	HoldHandover HoldEventKind = "handover"
-	// HoldLost: the job's context has ended, perhaps before the job returns. Err
-	// is a *LostError.
+	// HoldLost: the job's context has ended, perhaps before the job returns; or the
+	// lease was lost while it was kept for Job.AtLeast. Err is or wraps a *LostError.
 	HoldLost HoldEventKind = "lost"
-	// HoldReleased: the job has returned, and the lease was released. Not reported
-	// after a loss that leaves nothing to release.
+	// HoldReleased: the job has returned, and the lease was released. Never reported
+	// after HoldLost.
 	HoldReleased HoldEventKind = "released"
 	// HoldExpiring comes in place of HoldReleased when the name stays taken until
 	// the grant expires, in Remaining at the latest: as Job.AtLeast wants, or because

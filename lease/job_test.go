@@ -169,7 +169,7 @@ func TestRun_EventsHandlerBlocks(t *testing.T) {
 		}
 		close(free)
 		lostBecause(t, <-done, lease.ReasonExpired)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost, lease.HoldReleased)
+		wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost)
 		if n := len(told.all); n < 6 {
 			t.Errorf("%d events, some were dropped", n)
 		}

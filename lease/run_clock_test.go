@@ -38,7 +38,7 @@ func TestRun_AnswerToARenewalIsLate(t *testing.T) {
 			return nil
 		})
 		lostBecause(t, err, lease.ReasonExpired)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost, lease.HoldReleased)
+		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost)
 		isFree(t, s, "x")
 	})
 }
@@ -64,7 +64,7 @@ func TestRun_WakesWithTheAnswer(t *testing.T) {
 			return g.Check()
 		})
 		lostBecause(t, err, lease.ReasonExpired)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost, lease.HoldReleased)
+		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost)
 	})
 }
 

@@ -84,7 +84,7 @@ func (j *Jobs) Events(job string) func(lease.HoldEvent) {
 	}
 }
 
-// holds notes that a grant begins or ends. A grant that is lost may be released as well.
+// holds notes that a grant begins or ends. A grant that is lost may be reported as expiring as well.
 func (j *Jobs) holds(job string, g lease.Grant, begins bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
