@@ -50,8 +50,10 @@ func Once(ctx context.Context, store Store, job Job, slot time.Time, f func(cont
 func runOnce(ctx context.Context, store Store, job Job, slot time.Time, f func(context.Context, Grant) error) (ran bool, e end) {
 	f = job.retrying(f)
 	o := &once{slot: slot}
+	var r *runner
 	r, err := newRunner(store, job, func(ctx context.Context, g Grant) error {
 		if done, err := o.begin(ctx, g); done || err != nil {
+			r.job.AtLeast = 0 // nothing has run, and another replica may still run the slot
 			return err
 		}
 		ran = true
@@ -146,21 +148,30 @@ func (o *once) on(s Store) error {
 	return f.Err()
 }
 
-// done reports whether this slot or a later one was begun.
-func (o *once) done(ctx context.Context) (bool, error) {
+// mark returns the latest slot that was begun, or the zero time when none was.
+func (o *once) mark(ctx context.Context) (time.Time, error) {
 	r, err := o.read.Get(ctx, o.job.Name)
 	if errors.Is(err, ErrNotFound) || err == nil && len(r.Data) == 0 {
-		return false, nil
+		return time.Time{}, nil
 	}
 	if err != nil {
-		return false, err
+		return time.Time{}, err
 	}
 	text, ok := strings.CutPrefix(string(r.Data), onceMark)
 	mark, bad := time.Parse(time.RFC3339Nano, text)
 	if !ok || bad != nil {
 		var f Faults
 		f.Add("data", string(r.Data), "a mark of lease.Once; keep other data under another name")
-		return false, f.Err()
+		return time.Time{}, f.Err()
+	}
+	return mark, nil
+}
+
+// done reports whether this slot or a later one was begun.
+func (o *once) done(ctx context.Context) (bool, error) {
+	mark, err := o.mark(ctx)
+	if err != nil || mark.IsZero() {
+		return false, err
 	}
 	if mark.After(o.slot) && time.Until(mark) > farAhead {
 		var f Faults

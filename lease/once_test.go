@@ -257,3 +257,16 @@ func TestOnce_AfterASlotFarAhead(t *testing.T) {
 		}
 	})
 }
+
+// A replica that could not mark the slot leaves it to the others.
+func TestOnce_AtLeastIsForAJobThatRan(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faulty) {
+		begun := time.Now()
+		job := lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second, AtLeast: time.Hour}
+		ran, err := lease.Once(bg, dataAway{faulty: s, puts: begun.Add(time.Minute)}, job, noon, untilEnd)
+		if ran || err == nil || time.Since(begun) > job.MaxWait {
+			t.Errorf("ran: %v, %v after %v; want an error after %v", ran, err, time.Since(begun), job.MaxWait)
+		}
+		isFree(t, s, "x")
+	})
+}

@@ -43,34 +43,82 @@ func Daily(hour, minute int, zone *time.Location) Schedule {
 
 // RunSchedule calls f once for each time of schedule, on one of the replicas that call
 // RunSchedule, until ctx ends or the schedule does. Then it returns nil. Each call is
-// one of Once, whose slot is that time. Of the times that passed while f ran or the
-// store was away the latest is made up for; none from before the call of RunSchedule
-// is.
+// one of Once, whose slot is that time.
+//
+// A time at which the store is away is run when the store is back. Of the times that
+// passed meanwhile, or while f ran, or while no replica was up, the latest is made up
+// for, however late that is: f can tell by its slot. That includes a time which a changed
+// schedule has between the last run and now. A job that has never run begins with its
+// next time.
 //
 // It ends with an error of f as RunLoop does: an error that need not end the schedule
 // belongs into Job.Retry or a log. Where another replica keeps the lease for longer
 // than the job may wait (Job.NoWait, Job.MaxWait), or the store is away for as long,
 // this replica leaves that time out.
 func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f func(ctx context.Context, slot time.Time, g Grant) error) error {
-	for slot := schedule(time.Now()); !slot.IsZero(); slot = schedule.due(slot) {
-		if !sleepTo(ctx, slot) {
-			return nil
-		}
+	slot, err := schedule.first(ctx, store, job)
+	if err != nil {
+		return err
+	}
+	for !slot.IsZero() && sleepTo(ctx, slot) {
 		ran, e := runOnce(ctx, store, job, slot, func(ctx context.Context, g Grant) error { return f(ctx, slot, g) })
-		if !ran && ctx.Err() == nil && !errors.Is(e.err, ErrInvalid) && !errors.Is(e.err, ErrClosed) {
-			continue
+		if ran || errors.Is(e.err, ErrInvalid) || errors.Is(e.err, ErrClosed) {
+			if over, err := e.last(ctx); over {
+				return err
+			}
 		}
-		if over, err := e.last(ctx); over {
-			return err
+		if ran || !e.lost && !e.asked { // else the lease ended before the slot was marked
+			slot = schedule.due(slot)
 		}
 	}
 	return nil
 }
 
+// first returns the time with which a replica begins: the latest that was missed since the
+// job last began, or else the next. Its error is ErrInvalid.
+func (s Schedule) first(ctx context.Context, store Store, job Job) (time.Time, error) {
+	now := time.Now()
+	next := s(now)
+	r, err := newRunner(store, job, func(context.Context, Grant) error { return nil })
+	if err != nil || job.Disabled {
+		return next, err
+	}
+	ctx, cancel := r.job.early(ctx)
+	defer cancel()
+	if !next.IsZero() { // from then on it is the latest, whatever was missed
+		ctx, cancel = context.WithDeadline(ctx, next)
+		defer cancel()
+	}
+	o := &once{job: r.job, slot: now}
+	var mark time.Time
+	if err = o.on(store); err == nil {
+		err = o.job.retry(ctx, func(ctx context.Context) (err error) {
+			mark, err = o.mark(ctx)
+			return err
+		})
+	}
+	switch {
+	case errors.Is(err, ErrInvalid):
+		return time.Time{}, fmt.Errorf("run a schedule under lease %q: %w", job.Name, err)
+	case mark.IsZero() || mark.After(now):
+		return next, nil
+	}
+	return s.due(mark.Local()), nil // a cron expression is read in the zone of the time that it is given
+}
+
 // due returns the time that comes after slot, or the latest such that has passed.
 func (s Schedule) due(slot time.Time) time.Time {
-	slot = s(slot)
-	for later := slot; !later.IsZero() && !later.After(time.Now()); later = s(slot) {
+	now := time.Now()
+	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
+	if slot = s(slot); !passed(slot) {
+		return slot
+	}
+	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // millions of times may have passed
+		if later := s(slot.Add(step)); passed(later) {
+			slot = later
+		}
+	}
+	for later := s(slot); passed(later); later = s(slot) {
 		slot = later
 	}
 	return slot
