@@ -52,8 +52,8 @@ other signals are passed on. The lease is kept while the program is stopped.
 When the lease is lost or somebody else is to have it ("raftlease handover"), when
 --max is over and when this command gets SIGTERM, the program and all that it has
 started get SIGTERM, and SIGKILL if they are not gone after --grace; after a loss that
-is never later than the deadline of the grant. What is left when the program has ended
-is killed, also a process that has put itself into the background, because the lease is
+is never later than the deadline of the grant. What is left when the program ends by
+itself is killed, also a process that has put itself into the background: the lease is
 released then. So it is when this command is killed. A process of another user cannot
 be: run "sudo raftlease run", not "raftlease run … sudo".
 
@@ -97,7 +97,7 @@ ran out).`,
 				return err
 			}
 			if cmd.Flags().Changed("timeout") {
-				o.answer = c.timeout
+				o.answer = min(c.timeout, cmp.Or(o.job.MaxWait, c.timeout))
 			} else if o.job.NoWait {
 				o.answer = noWaitLimit
 			}
@@ -180,9 +180,10 @@ func noProgram(err error) error {
 	return codedError{err, exitNotRunnable}
 }
 
-// held gives a refusal the exit code that the user wants.
+// held gives a refusal the exit code that the user wants, but not a program that
+// has ended with the code of a refusal.
 func (c *cli) held(cmd *cobra.Command, o runOptions, err error) error {
-	if exitCode(err) != exitHeld || o.conflict == exitHeld {
+	if exitCode(err) != exitHeld || !errors.Is(err, lease.ErrHeld) || o.conflict == exitHeld {
 		return err
 	}
 	if o.conflict != 0 {
@@ -222,7 +223,11 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 		argv: argv, streams: c.streams, grace: o.grace, longest: o.longest, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
 	}
 	go p.forward(keeper.Signals()) // ends with the process
+	asked := time.Now()
 	if err = c.reach(ctx, to, o); err == nil {
+		if o.job.MaxWait > 0 && o.answer > 0 {
+			o.job.MaxWait = max(o.job.MaxWait-time.Since(asked).Truncate(time.Millisecond), time.Millisecond)
+		}
 		err = c.hold(ctx, to, o, p)
 	}
 	onLost := strings.Fields(o.onLost)

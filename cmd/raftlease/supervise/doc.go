@@ -18,7 +18,8 @@
 //
 // What is not: when both are killed at the same moment, only the program itself dies.
 // A process of another user (sudo) cannot be killed, and one that another service
-// starts (systemd-run, docker run) is none of the program's.
+// starts (systemd-run, docker run) is none of the program's. A signal that reaches the
+// program past the keeper, as that of "kill %1" does, may end it before a grace has begun.
 //
 // Elsewhere there is one process. The program has a group of its own, so it cannot
 // read from a terminal; it ends as a group, and outlives a supervisor that is killed.

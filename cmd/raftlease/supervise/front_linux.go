@@ -41,6 +41,7 @@ func Split(killed int) (*Keeper, error) {
 		}
 	}
 	f := front{}
+	f.tree.spareChildren()
 	if f.terminal, _ = os.Open("/dev/tty"); f.terminal != nil { // else there is none
 		f.modes, _ = unix.IoctlGetTermios(int(f.terminal.Fd()), unix.TCGETS)
 	}
@@ -70,6 +71,7 @@ func Split(killed int) (*Keeper, error) {
 
 // front is the process that the user has started.
 type front struct {
+	tree     tree
 	link     *os.File // to the keeper
 	terminal *os.File
 	modes    *unix.Termios // of the terminal at the start
@@ -88,7 +90,7 @@ func (f *front) endedBy(code int) bool {
 func (f *front) run(signals <-chan os.Signal, keeper int) unix.WaitStatus {
 	ended := make(chan unix.WaitStatus, 1)
 	go func() {
-		ended <- reap(keeper, func(unix.Signal) {}, func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) })
+		ended <- f.tree.reap(keeper, func(unix.Signal) {}, func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) })
 	}()
 	messages := readMessages(f.link)
 	for {

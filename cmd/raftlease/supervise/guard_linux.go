@@ -83,13 +83,14 @@ func guard(link *os.File, cmd *exec.Cmd) int {
 		complain(err)
 		return 126 // as a shell has it
 	}
+	var t tree
 	go func() {
 		for m := range readMessages(link) {
-			if err := deliver(cmd.Process, syscall.Signal(m)); err != nil {
+			if err := t.deliver(cmd.Process, syscall.Signal(m)); err != nil {
 				complain(err)
 			}
 		}
-		_ = signalAll(unix.SIGKILL) // reap complains
+		_ = t.signalAll(unix.SIGKILL) // reap complains
 	}()
-	return exitCode(reap(cmd.Process.Pid, func(unix.Signal) {}, complain))
+	return exitCode(t.reap(cmd.Process.Pid, func(unix.Signal) {}, complain))
 }

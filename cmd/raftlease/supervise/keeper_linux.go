@@ -82,6 +82,7 @@ func (k *Keeper) Begin(ctx context.Context) error {
 type Job struct {
 	keeper *Keeper
 	cmd    *exec.Cmd
+	tree   tree
 	timer  *killTimer
 	guard  *os.File // takes the orders for the program, if that is apart; else nil
 }
@@ -109,10 +110,10 @@ func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
 }
 
 // Signal sends s to the program, and if it is to end, stop or continue, to everything
-// that it has started.
+// that it has started. SIGKILL has to follow SIGTERM, unless Wait returns before.
 func (j *Job) Signal(s os.Signal) error {
 	if j.guard == nil {
-		return deliver(j.cmd.Process, s.(syscall.Signal))
+		return j.tree.deliver(j.cmd.Process, s.(syscall.Signal))
 	}
 	_, _ = j.guard.Write([]byte{byte(s.(syscall.Signal))}) // it has ended otherwise
 	_ = j.cmd.Process.Signal(unix.SIGCONT)                 // a stopped one takes no orders
@@ -121,15 +122,15 @@ func (j *Job) Signal(s os.Signal) error {
 
 // deliver sends s to the program p below this process, and to the others there if s is
 // for them, too.
-func deliver(p *os.Process, s unix.Signal) error {
+func (t *tree) deliver(p *os.Process, s unix.Signal) error {
 	switch s {
 	case unix.SIGUSR1, unix.SIGUSR2, unix.SIGWINCH:
 		_ = p.Signal(s) // it has ended otherwise
 		return nil
 	}
-	err := signalAll(s)
+	err := t.signalAll(s)
 	if s == unix.SIGTERM { // which a stopped process does not see
-		_ = signalAll(unix.SIGCONT)
+		_ = t.signalAll(unix.SIGCONT)
 	}
 	return err
 }
@@ -147,13 +148,13 @@ func (j *Job) Close() {
 }
 
 // Wait waits until the program has ended and nothing is left of what it has started,
-// which is killed. It returns the exit code, or 128 and the number of the signal that
-// ended the program. complain is told what cannot be killed.
+// which is killed unless it has got SIGTERM. It returns the exit code, or 128 and the number
+// of the signal that ended the program. complain is told what cannot be killed.
 func (j *Job) Wait(complain func(error)) int {
 	if j.guard != nil {
 		return j.waitGuard()
 	}
-	end := reap(j.cmd.Process.Pid, j.changed, complain)
+	end := j.tree.reap(j.cmd.Process.Pid, j.changed, complain)
 	_ = j.cmd.Process.Release()
 	return exitCode(end)
 }

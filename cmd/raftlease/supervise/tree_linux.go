@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -28,8 +30,28 @@ func readProcess(pid string) (process, error) {
 	return p, err
 }
 
-// descendants returns the processes below this one, parents first.
-func descendants() ([]int, error) {
+// tree is the processes below this one.
+type tree struct {
+	// foreign are the children that were there before the program. They are left alone, with all
+	// below them: a shell that becomes this process by exec leaves it its children, such as
+	// the reader of "> >(logger)". Only the caller of reap may use a tree that has some.
+	foreign []int
+
+	termed, killed atomic.Bool // SIGTERM and SIGKILL were sent to all
+}
+
+// spareChildren makes the children that this process has now foreign.
+func (t *tree) spareChildren() {
+	all, _ := t.descendants() // none is spared otherwise
+	for _, pid := range all {
+		if p, err := readProcess(strconv.Itoa(pid)); err == nil && p.parent == os.Getpid() {
+			t.foreign = append(t.foreign, pid)
+		}
+	}
+}
+
+// descendants returns the processes of t, parents first.
+func (t *tree) descendants() ([]int, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, err
@@ -44,7 +66,7 @@ func descendants() ([]int, error) {
 		if name[0] < '0' || name[0] > '9' {
 			continue
 		}
-		if p, err := readProcess(name); err == nil { // else it has just ended
+		if p, err := readProcess(name); err == nil && !slices.Contains(t.foreign, p.pid) { // with an error it has just ended
 			children[p.parent] = append(children[p.parent], p.pid)
 		}
 	}
@@ -68,8 +90,14 @@ func adopt() error {
 }
 
 // signalAll sends s to all descendants. It returns why one did not get it.
-func signalAll(s unix.Signal) error {
-	all, err := descendants()
+func (t *tree) signalAll(s unix.Signal) error {
+	switch s {
+	case unix.SIGTERM:
+		t.termed.Store(true)
+	case unix.SIGKILL:
+		t.killed.Store(true)
+	}
+	all, err := t.descendants()
 	for _, pid := range all {
 		if e := unix.Kill(pid, s); e != nil && e != unix.ESRCH {
 			err = fmt.Errorf("send %v to process %d, which belongs to another user: %w", s, pid, e)
@@ -79,13 +107,15 @@ func signalAll(s unix.Signal) error {
 }
 
 // reap waits until no descendant is left, and returns how the child with the number
-// pid ended. When that child ends, the others are killed. changed is called with the
-// signal that stopped the child, and with SIGCONT when it goes on.
+// pid ended. When that child ends, the others are killed; but after SIGTERM they have
+// their time until SIGKILL, because a script ends at once while its worker cleans up.
+// changed is called with the signal that stopped the child, and with SIGCONT when it
+// goes on.
 //
 // A process that is born while the others are killed is seen later: its parent dies,
 // so it becomes a child of this process before the parent is reaped here, and every
 // reaping is followed by another look.
-func reap(pid int, changed func(unix.Signal), complain func(error)) unix.WaitStatus {
+func (t *tree) reap(pid int, changed func(unix.Signal), complain func(error)) unix.WaitStatus {
 	var end unix.WaitStatus
 	for ended := false; ; {
 		var status unix.WaitStatus
@@ -102,9 +132,18 @@ func reap(pid int, changed func(unix.Signal), complain func(error)) unix.WaitSta
 		case child == pid:
 			end, ended = status, true
 		}
-		if ended {
-			if err := signalAll(unix.SIGKILL); err != nil {
-				complain(err)
+		if i := slices.Index(t.foreign, child); i >= 0 && (status.Exited() || status.Signaled()) {
+			t.foreign = slices.Delete(t.foreign, i, i+1) // the program may get its number
+		}
+		if !ended || t.termed.Load() && !t.killed.Load() {
+			continue
+		}
+		if err := t.signalAll(unix.SIGKILL); err != nil {
+			complain(err)
+		}
+		if len(t.foreign) > 0 { // then there are children for as long as those live
+			if left, err := t.descendants(); err == nil && len(left) == 0 {
+				return end
 			}
 		}
 	}

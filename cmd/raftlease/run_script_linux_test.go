@@ -1,0 +1,44 @@
+package main
+
+import (
+	"os/exec"
+	"syscall"
+	"testing"
+)
+
+// What run meets in shell scripts.
+func TestRun_InScripts(t *testing.T) {
+	addr := oneNode(t)
+	// The worker needs a while to stop when its script is gone.
+	const wrapped = `(trap 'while kill -0 $$; do sleep 0.02; done; sleep 0.1; echo cleaned; exit' TERM
+		echo ready; while :; do sleep 0.02; done); echo after`
+	t.Run("the worker has the grace when its script ends at once", func(t *testing.T) {
+		r := background(t, "run", "job", "--addr", addr, "--grace", "1m", "--", "sh", "-c", wrapped)
+		r.says("ready")
+		r.signal(syscall.SIGTERM)
+		r.says("cleaned")
+		r.ends(-int(syscall.SIGTERM))
+	})
+	t.Run("the worker has no more than the grace", func(t *testing.T) {
+		r := background(t, "run", "job", "--addr", addr, "--grace", "100ms", "--",
+			"sh", "-c", `sh -c 'trap "" TERM; echo $$; exec sleep 1000'; echo after`)
+		worker := r.process()
+		r.signal(syscall.SIGTERM)
+		dies(t, "the worker", worker)
+		r.ends(-int(syscall.SIGTERM))
+	})
+	t.Run("the process that reads the output is none of the program's", func(t *testing.T) {
+		cmd := start(t, "run", "job", "--addr", addr, "--", "echo", "logged")
+		cmd.Args = append([]string{"bash", "-c", `exec > >(sort); exec "$0" "$@"`, cmd.Path}, cmd.Args[1:]...)
+		cmd.Path, cmd.Err = exec.LookPath("bash")
+		if out, err := cmd.Output(); err != nil || string(out) != "logged\n" {
+			t.Errorf("output %q, %v; want that of the program", out, err)
+		}
+	})
+	t.Run("exit code 75 of the program is no conflict", func(t *testing.T) {
+		background(t, "run", "job", "--addr", addr, "--conflict-exit-code", "0", "--", "sh", "-c", "exit 75").ends(75)
+	})
+	t.Run("a longer --timeout does not lengthen --wait", func(t *testing.T) {
+		background(t, "run", "job", "--addr", "127.0.0.1:1", "--wait", "100ms", "--timeout", "3s", "--", "true").ends(exitUnavailable, "within 100ms")
+	})
+}
