@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/raftlease/raftlease/tools/overlay"
@@ -89,22 +90,47 @@ func build(dir string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("go env: %w", err)
 	}
-	binary, err := overlay.BuildTests(context.Background(), dir, "test/cluster", filepath.Join(strings.TrimSpace(string(root)), "src"), patches)
+	ours, err := filepath.Abs("..") // of the tools
+	if err != nil {
+		return "", err
+	}
+	all := append(below(filepath.Join(strings.TrimSpace(string(root)), "src"), patches), below(ours, virtualHolders)...)
+	binary, err := overlay.BuildTests(context.Background(), dir, "test/cluster", "", all)
 	if err != nil {
 		return "", fmt.Errorf("Go 1.26 without chance: %w", err)
 	}
 	return binary, nil
 }
 
+// virtualHolders leaves clients only the virtual time of day. Simulated nodes are given their clocks,
+// but clients read the machine's, so on a busy machine a seed would do something else.
+var virtualHolders = []overlay.Patch{{File: "internal/clock/holder.go", Old: "Boot: boottime(), ", New: ""}}
+
+// below returns patches with the whole paths of their files.
+func below(dir string, patches []overlay.Patch) (whole []overlay.Patch) {
+	for _, p := range patches {
+		p.File = filepath.Join(dir, p.File)
+		whole = append(whole, p)
+	}
+	return whole
+}
+
+// runLimit is a hundred times what a seed takes.
+const runLimit = 2 * time.Minute
+
 var summary = regexp.MustCompile(`seed \d+: .*, fingerprint [0-9a-f]+`)
 
 // run runs one seed, and returns what it did in one line.
 func run(binary string, seed uint64) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), runLimit)
+	defer cancel()
 	// Neither where it is nor what its environment says may matter: both lie on the
 	// heap before everything else.
-	cmd := exec.Command("./"+filepath.Base(binary), "-test.run=^TestSimulation$", "-test.v", "-test.timeout=5m",
+	cmd := exec.CommandContext(ctx, "./"+filepath.Base(binary), "-test.run=^TestSimulation$", "-test.v",
 		"-sim.runs=1", fmt.Sprintf("-sim.seed=%d", seed), "-sim.faults="+*faults)
 	cmd.Dir = filepath.Dir(binary)
+	// Where nothing is preempted a loop keeps the test's own timer from running. The signal prints all stacks.
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }, 10*time.Second
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=8GiB", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
