@@ -181,6 +181,29 @@ func ordinaryLife(t *testing.T, b *binaries) {
 	b.run["c"] = b.start("c")
 	b.says("3 of 3 voters are up: one more may fail\n")
 
+	// It is lost again, and the node comes back to a member that lacks a grant. The two elect nobody.
+	b.settled("a", "b", "c")
+	b.kill("b")
+	missed, err := b.cl.Acquire(testContext(t), "missed", "the test", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.kill("a", "c")
+	if err := os.RemoveAll(b.dirOf("c")); err != nil {
+		t.Fatal(err)
+	}
+	b.run["b"], b.run["c"] = b.start("b"), b.start("c")
+	eventually(t, "the empty node has found the cluster", func() bool {
+		s, err := b.cl.Status(testContext(t), b.peers["c"])
+		return err == nil && s.Cluster != ""
+	})
+	b.says("b waits: ")
+	b.run["a"] = b.start("a")
+	b.says("3 of 3 voters are up: one more may fail\n")
+	if r, err := b.cl.Get(testContext(t), "missed"); err != nil || r.Token != missed.Token {
+		t.Errorf("the lease is %+v, %v; want token %d", r, err, missed.Token)
+	}
+
 	// A node that is not in the list stands by. One that is removed ends, and whoever
 	// starts it again gets another server.
 	b.peers["d"] = loopback.Addr(t)
@@ -212,6 +235,27 @@ func ordinaryLife(t *testing.T, b *binaries) {
 	if r, err := b.cl.Get(testContext(t), "kept"); err != nil || r.Owner != "the test" {
 		t.Errorf("the lease is %+v, %v; want the one of before", r, err)
 	}
+}
+
+// settled waits until each of these nodes has exactly their disks as the members, all with a vote.
+func (b *binaries) settled(ids ...string) {
+	b.t.Helper()
+	eventually(b.t, "all nodes know the same voters", func() bool {
+		votes := map[string]int{}
+		for _, id := range ids {
+			s, err := b.cl.Status(testContext(b.t), b.peers[id])
+			if err != nil || len(s.Members) != len(ids) {
+				return false
+			}
+			for _, m := range s.Members {
+				if !m.Voter {
+					return false
+				}
+				votes[m.Server]++
+			}
+		}
+		return len(votes) == len(ids)
+	})
 }
 
 func (b *binaries) dirOf(id string) string { return filepath.Join(b.dir, "node "+id) }

@@ -49,6 +49,10 @@ func withARecord(t *testing.T, b *binaries) {
 	b.stop("d", "e")
 	b.says("3 of 3 voters are up: one more may fail", "voters: f, g, h")
 
+	// It grows again on a volume that was kept, and shrinks.
+	b.join("d")
+	b.stop("d")
+
 	// A disk is lost, and the node comes back without it. Nobody takes its vote from the
 	// living meanwhile.
 	b.kill("f")
