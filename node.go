@@ -280,10 +280,13 @@ func (n *Node) Ready(ctx context.Context) error {
 
 // Started returns nil once the node has come into its cluster and has everything that was
 // acknowledged by then, and the reason why not before. It is for startup probes: a rollout
-// then waits for each replica, and stops at the first that cannot work. While the others
-// have no leader either, it returns nil too, since no replica could do better.
+// then waits for each replica, and stops at the first that cannot work. While the members
+// have no leader either, or wait for the leases of a cluster that was lost, it returns nil too,
+// since no replica could do better.
 func (n *Node) Started() error {
-	if n.started.Load() || n.members.Leaderless() {
+	waits := false
+	n.onceFormed(func(r *replica.Replica) { waits = r.Waits() > 0 })
+	if n.started.Load() || waits || n.members.Leaderless() {
 		return nil
 	}
 	why := "it has not caught up with its leader yet"

@@ -97,7 +97,11 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting {
 	began := time.Now()
 	answers := m.greet(ctx, m.addresses())
 	led, reached := map[string]bool{}, map[string]string{}
+	witness, leader := false, false
 	for addr, g := range answers {
+		// New replicas that reach only each other know nothing about the cluster of their record.
+		witness = witness || m.cfg.Cluster.Registry() == nil || g.Cluster != "" && !g.Joins
+		leader = leader || g.Leads || g.Led && len(g.Members) > 1 // the only member may wait for the grants of a lost cluster
 		if g.Leads {
 			led[g.Cluster] = true
 		}
@@ -108,7 +112,7 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reached, m.clusters = reached, led
-	m.leaderless, m.asked = len(answers) > 0 && len(led) == 0, began
+	m.leaderless, m.asked = witness && !leader, began
 	return answers
 }
 
@@ -148,7 +152,7 @@ func (m *Membership) Missing() []string {
 	return all
 }
 
-// Leaderless reports whether other nodes are there and none of them leads.
+// Leaderless reports whether other members or founders are there and none of them serves as leader or follows one.
 func (m *Membership) Leaderless() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

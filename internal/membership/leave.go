@@ -8,7 +8,8 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// passTime is for how long a server that will come back tries to pass its vote on.
+// passTime is for how long a server that will come back tries to pass its vote on, while the voters
+// stay the same. Several that stop at once have their turns one after the other.
 const passTime = 5 * time.Second
 
 // Leave gives this server's vote up, while the process is being stopped: to another server if
@@ -22,20 +23,16 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica) {
 	}
 	leaving, err := registry.Leaving(ctx, m.self())
 	m.try("ask whether this node will come back", err)
-	if !leaving {
-		if !m.replaceable(r) {
-			return
-		}
-		brief, cancel := context.WithTimeout(ctx, passTime) // nobody has to wait for that
-		defer cancel()
-		ctx = brief
+	if !leaving && !m.replaceable(ctx, r) {
+		return
 	}
 	m.mu.Lock()
 	m.leaving = true
 	m.mu.Unlock()
 	look := time.NewTicker(lookPause)
 	defer look.Stop()
-	for {
+	voters, changed := r.Members().VoterIDs(), time.Now()
+	for leaving || time.Since(changed) < passTime {
 		change := r.Change()
 		if _, voter := r.Members().Has(m.Self()); !voter || len(r.Members().All()) == 1 {
 			return
@@ -47,10 +44,31 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica) {
 		case <-ctx.Done():
 			return
 		}
+		if now := r.Members().VoterIDs(); !slices.Equal(now, voters) {
+			voters, changed = now, time.Now()
+		}
 	}
 }
 
-// replaceable reports whether a leader is there, and a server that can have this one's vote.
-func (m *Membership) replaceable(r *replica.Replica) bool {
-	return r.Leader() != "" && slices.ContainsFunc(m.Members(), func(s Member) bool { return !s.Voter && s.Disk != m.Self() && m.Silent(s.Disk) == 0 })
+// replaceable reports whether a server is there that can have this one's vote, and a leader is or was a moment ago.
+// It asks the stand-bys: they may have come or gone since the last round of greetings.
+func (m *Membership) replaceable(ctx context.Context, r *replica.Replica) bool {
+	if r.Leader() == "" && m.withoutLeader() >= passTime {
+		return false
+	}
+	var disks, addresses []string
+	for _, s := range m.Members() {
+		if !s.Voter && s.Disk != m.Self() {
+			disks, addresses = append(disks, s.Disk), append(addresses, s.Address)
+		}
+	}
+	if slices.Contains(addresses, "") { // one has just joined
+		addresses = m.addresses()
+	}
+	for _, g := range m.greet(ctx, addresses) {
+		if slices.Contains(disks, g.From.Disk) && !g.From.Leaving {
+			return true
+		}
+	}
+	return false
 }

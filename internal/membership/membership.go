@@ -48,6 +48,7 @@ type Membership struct {
 	deciding chan struct{}
 	locating chan whereabouts // gets the answer that Enter or Keep waits for; nil when none is due
 	forming  string           // the cluster that Enter was about to form, for the next call
+	vacant   time.Time        // since when Enter has found the record without a cluster that goes on, at every look
 
 	mu             sync.Mutex
 	address        string               // at which the others reach this node; "" while that is not known
@@ -68,7 +69,7 @@ type Membership struct {
 	unkept         trouble              // while this server leads and cannot write the record
 	unequal        trouble              // while another member has other founders
 	clusters       map[string]bool      // whose leader answered the last greetings
-	leaderless     bool                 // others answered the last greetings, and none of them leads
+	leaderless     bool                 // see Leaderless; by the last greetings
 	complete       bool                 // this server leads, and there is nothing to change
 	standby        bool                 // a leader said that this server needs no vote
 	committed      map[string]uint64    // by disk, the highest that a server told of itself

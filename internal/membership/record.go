@@ -22,6 +22,8 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 	if !m.mayAsk(&m.loaded) {
 		return id, false, nil
 	}
+	vacant := m.vacant
+	m.vacant = time.Time{}
 	registry := m.cfg.Cluster.Registry()
 	load, cancel := context.WithTimeout(ctx, stepTimeout)
 	record, err := registry.Load(load)
@@ -76,8 +78,10 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 		if unfound != nil { // somebody may lead a cluster whose record was deleted a moment ago
 			missing = fmt.Sprintf("%s; it is not known where they are: %v", cmp.Or(missing, "others may be in a cluster"), unfound)
 		}
-		if silent := m.unheard(answers); missing == "" && len(silent) > 0 && time.Since(m.began) < settleTime {
-			missing = "before it forms a cluster, the node looks for a moment whether others start who have one, at " + strings.Join(silent, ", ")
+		if silent := m.unheard(answers); missing == "" && len(silent) > 0 {
+			if m.vacant = cmp.Or(vacant, time.Now()); time.Since(m.vacant) < mendTime {
+				missing = "before it forms a cluster, the node looks for a moment whether others start who have one, at " + strings.Join(silent, ", ")
+			}
 		}
 		if missing != "" {
 			m.waitFor(missing)
@@ -219,6 +223,8 @@ const (
 	// askPause is the time between two questions of one kind to the registry, by a node
 	// that waits for an answer.
 	askPause = 2 * time.Second
+	// mendTime is more than a leader needs to write a record again that was deleted or set back.
+	mendTime = greetPause + 3*greetTimeout
 	// enrolTimeout is for everything that a new server has to ask, once the registry answers.
 	enrolTimeout = 15 * time.Second
 )
