@@ -172,3 +172,21 @@ func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
 		}
 	})
 }
+
+// The first cluster of a service has no grants to wait for, whichever generation the date gives it. One that
+// forms while other replicas are silent may have: their record was lost (G1).
+func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
+		began := time.Now()
+		g, err := s.begin("a").Acquire(testContext(t), "job", "owner", 30*time.Second)
+		if took := time.Since(began); err != nil || took > 5*time.Second {
+			t.Errorf("the first grant took %v: %v", took, err)
+		}
+		s.close(s.nodes["a"])
+		s.memory.SetRecord(cluster.Record{})
+		if acquire(t, s.begin("b"), "job", "another"); g.Check() == nil {
+			t.Error("two owners hold the lease")
+		}
+	})
+}

@@ -95,7 +95,9 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 	}
 	id = founded(id, id.Disk)
 	id.Generation, id.Origin = record.Generation, record.Origin
-	if id.Generation > 1 {
+	// The generation does not tell whether a cluster came before: it also rises with the date. Replicas
+	// that are silent may have had one whose record is lost.
+	if record.Origin != record.Cluster || len(m.unheard(answers)) > 0 {
 		id.Wait = record.TTL
 	}
 	return id, true, nil
