@@ -104,6 +104,7 @@ var Rooms = []Room{
 	{Path: "sqlstore", Tree: true, Never: light, May: []string{"cluster", "lease", "internal/clock"}},
 	{Path: "memstore", Never: light, May: []string{"lease", "internal/clock"}},
 	{Path: "fence", Tree: true, Never: light, May: []string{"lease"}},
+	{Path: "bench/load", Never: light, May: []string{"lease"}},
 	{Path: "cluster", Never: light},
 	{Path: "kube", Never: light, May: []string{"cluster"}},
 	{Path: "kube/internal/apitest"},
