@@ -100,7 +100,7 @@ unavailable and nothing was done, 70 the outcome is unknown, 77 you may not do t
 		c.nodeCommand(), c.acquireCommand(), c.renewCommand(), c.releaseCommand(), c.getCommand(), c.listCommand(),
 		c.watchCommand(), c.putCommand(), c.waitersCommand(), c.historyCommand(), c.whyCommand(), c.topCommand(), c.handoverCommand(),
 		c.runCommand(), c.clusterCommand(), c.snapshotCommand(), c.demoCommand(), c.demoNodeCommand(), c.sqlCommand(), c.versionCommand(), c.statusCommand(), c.secretCommand(),
-		c.authCommand(),
+		c.authCommand(), c.benchCommand(),
 	)
 	root.SetFlagErrorFunc(unknownFlag)
 	c.complete(root)

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/raftlease/raftlease/bench/load"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// benchConnections leaves most connections of a database server to its other users.
+const benchConnections = 32
+
+func (c *cli) benchCommand() *cobra.Command {
+	var config load.Config
+	var workers int
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use:   "bench",
+		Short: "Put load on a cluster or a table, and measure its speed",
+		Long: `Each worker acquires a name, renews it three times, releases it and goes on to its next
+name, as fast as the store answers. All names begin with --prefix. Times are in milliseconds.
+
+The load is real: other holders get slower answers, watchers get every change, and the
+grants push older ones out of a cluster's history. A table keeps a free row for each name.
+
+Ctrl-C or the first error ends the run early: it releases its leases and shows what it has
+measured. A lease that cannot be released expires after --ttl.`,
+		Example: `  raftlease bench
+  raftlease bench --workers 256 --duration 1m -o json
+  raftlease bench --store sqlite:leases.db --workers 1`,
+		Args: cobra.NoArgs,
+		RunE: asks(c, c.open, nil, func(ctx context.Context, to store, _ []string) error {
+			config.Timeout = c.timeout
+			if err := config.Validate(workers); err != nil {
+				return err
+			}
+			c.sizePool(to)
+			holders, run := make([]load.Holder, workers), rand.Text()[:8]
+			for i := range holders {
+				holders[i] = load.NewHolder(to, fmt.Sprintf("bench/%s/%d", run, i), ttl)
+			}
+			r, err := c.bench(ctx, config, holders)
+			if errors.Is(err, lease.ErrHeld) {
+				err = plainError{fmt.Errorf("%w; runs at the same time need a --prefix each", err)}
+			}
+			if r.Calls() == 0 {
+				return err
+			}
+			return errors.Join(err, c.showBench(r))
+		}),
+	}
+	flags := cmd.Flags()
+	flags.IntVar(&workers, "workers", 16, "how many calls are made at the same time")
+	flags.DurationVar(&config.Duration, "duration", 10*time.Second, "how long to run")
+	flags.IntVar(&config.Names, "names", load.Names, "how many names are divided among the workers")
+	flags.StringVar(&config.Prefix, "prefix", "raftlease-bench/", "the beginning of all names")
+	flags.DurationVar(&ttl, "ttl", 30*time.Second, "the ttl of each lease")
+	return cmd
+}
+
+// sizePool keeps the connections to a table open. With the two that database/sql keeps, a run
+// would measure how long it takes to connect.
+func (c *cli) sizePool(to store) {
+	t, ok := to.(table)
+	if !ok {
+		return
+	}
+	n := benchConnections
+	if strings.HasPrefix(c.store, "sqlite:") {
+		n = 1 // there is one writer at a time, and the others would poll for its lock
+	}
+	t.db.SetMaxOpenConns(n)
+	t.db.SetMaxIdleConns(n)
+}
+
+// bench runs the workload, with a progress line if stderr is a terminal.
+func (c *cli) bench(ctx context.Context, config load.Config, holders []load.Holder) (load.Result, error) {
+	if screen, ok := c.err.(*os.File); ok && term.IsTerminal(int(screen.Fd())) {
+		const erase = "\r\x1b[K"
+		defer fmt.Fprint(screen, erase)
+		config.Progress = func(r load.Result) {
+			fmt.Fprintf(screen, erase+"%.0fs of %v  %.0f calls/s  acquire %v ms  renew %v ms ",
+				r.Elapsed/1000, config.Duration, r.PerSecond, r.Acquire.P50, r.Renew.P50)
+		}
+	}
+	return load.Run(ctx, config, holders)
+}
+
+func (c *cli) showBench(r load.Result) error {
+	return c.show(r, func(w io.Writer) {
+		row(w, "CALL", "COUNT", "P50 MS", "P99 MS", "MAX MS")
+		kind := func(name string, l load.Latency) { row(w, name, l.Calls, l.P50, l.P99, l.Max) }
+		kind("acquire", r.Acquire)
+		kind("renew", r.Renew)
+		kind("release", r.Release)
+		fmt.Fprintf(w, "\n%.0f calls a second, %d at a time, for %.1fs\n", r.PerSecond, r.Workers, r.Elapsed/1000)
+	})
+}
