@@ -38,7 +38,8 @@ type Server struct {
 	uid, gid   int            // whom it runs as; negative for this process's user
 	program    string
 	args       []string
-	cmd        *exec.Cmd // nil while it does not run
+	ping       func() error // nil for a server that is asked through Driver
+	cmd        *exec.Cmd    // nil while it does not run
 	log        bytes.Buffer
 }
 
@@ -89,14 +90,19 @@ func (s *Server) Start() error {
 
 // answers waits until the server answers.
 func (s *Server) answers() error {
-	db, err := sql.Open(s.Driver, s.DSN)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if e := until(ctx, func() (bool, error) { err = db.PingContext(ctx); return err == nil, nil }); e != nil {
+	ping := s.ping
+	if ping == nil {
+		db, err := sql.Open(s.Driver, s.DSN)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		ping = func() error { return db.PingContext(ctx) }
+	}
+	var err error
+	if e := until(ctx, func() (bool, error) { err = ping(); return err == nil, nil }); e != nil {
 		return fmt.Errorf("%s does not answer: %w\n%s", s.product, err, s.log.String())
 	}
 	return nil
