@@ -1,5 +1,5 @@
 # What people type. `make` alone checks and tests.
-.PHONY: all generate check test bench demo fuzz sim replay year mutants chaos drills hostile vuln model release
+.PHONY: all generate check test bench compare demo fuzz sim replay year mutants chaos drills hostile vuln model release
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -17,6 +17,9 @@ test: ## all tests; the longest packages begin first
 
 bench:
 	go test -run '^$$' -bench . -benchmem ./... ./cmd/raftlease/...
+
+compare: ## the same load on raftlease, etcd, NATS, Redis and others, for three minutes; ARGS=-h lists the flags
+	go -C bench/compare run -tags peers . $(ARGS)
 
 demo: ## three nodes on loopback, crashed, frozen and cut off
 	go run ./cmd/raftlease demo --once

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"fmt"
+	"html"
+	"strings"
+
+	"github.com/raftlease/raftlease/bench/load"
+)
+
+// Sizes in the chart, in pixels.
+const (
+	margin      = 20
+	headHeight  = 84
+	labelWidth  = 230
+	panelWidth  = 220
+	numberWidth = 64 // of a panel, behind its longest bar
+	rowHeight   = 19
+	leastWidth  = 760 // for the lines of the head
+)
+
+// The chart has a background of its own, so that it can be read on a dark page too.
+const chartStyle = `text{font:12px system-ui,Helvetica,Arial,sans-serif;fill:#1f2328}.title{font-size:16px;font-weight:600}` +
+	`.head{font-size:13px;font-weight:600}.note{fill:#59636e}.label{text-anchor:end}path{stroke:#1f2328}`
+
+// quantity is a row of panels, one for each number of workers.
+type quantity struct {
+	title  string
+	value  func(load.Result) float64
+	format func(float64) string
+}
+
+var quantities = []quantity{
+	{"Calls a second (more is better)", perSecond, thousands},
+	{"Acquire, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Acquire.P50) }, milliseconds},
+	{"Renew, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Renew.P50) }, milliseconds},
+}
+
+func milliseconds(v float64) string { return load.Milliseconds(v).String() }
+
+// chart returns r as SVG.
+func (r report) chart() string {
+	var c canvas
+	panelHeight := (len(r.Systems) + 3) * rowHeight
+	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n",
+		max(2*margin+labelWidth+len(r.Workers)*panelWidth, leastWidth), headHeight+len(quantities)*panelHeight)
+	fmt.Fprintf(&c, `<title>%s</title><style>%s</style><rect width="100%%" height="100%%" fill="#fff"/>`+"\n", workload(), chartStyle)
+	c.text(margin, 30, "title", workload())
+	c.text(margin, 50, "note", r.conditions())
+	c.text(margin, 67, "note", "A line spans all rounds. Pale bars are systems without replication. Each panel has its own scale from zero.")
+	for row, q := range quantities {
+		y := headHeight + row*panelHeight + rowHeight
+		c.text(margin, y-5, "head", q.title)
+		for n, s := range r.Systems {
+			c.text(margin+labelWidth-8, y+(n+2)*rowHeight-6, "label", s.label())
+		}
+		for i := range r.Workers {
+			c.panel(margin+labelWidth+i*panelWidth, y+rowHeight-6, r, q, i)
+		}
+	}
+	return c.String() + "</svg>\n"
+}
+
+type canvas struct{ strings.Builder }
+
+// panel draws q for the number of workers at index i, with its heading at x and y.
+func (c *canvas) panel(x, y int, r report, q quantity, i int) {
+	c.text(x, y, "note", count(r.Workers[i], "worker"))
+	var longest float64
+	for _, s := range r.Systems {
+		_, most := s.span(i, q.value)
+		longest = max(longest, most)
+	}
+	length := func(v float64) int { return max(int(v/longest*(panelWidth-numberWidth)+0.5), 1) }
+	for _, s := range r.Systems {
+		y += rowHeight
+		color, opacity := "#8c959f", 1.0
+		if s.ours {
+			color = "#2f81f7"
+		}
+		if s.single {
+			opacity = 0.4
+		}
+		v := q.value(s.Medians[i])
+		least, most := s.span(i, q.value)
+		fmt.Fprintf(c, `<rect x="%d" y="%d" width="%d" height="13" fill="%s" opacity="%g"/>`, x, y-11, length(v), color, opacity)
+		fmt.Fprintf(c, `<path d="M%d %d.5H%d"/>`, x+length(least), y-5, x+length(most))
+		c.text(x+length(most)+5, y, "number", q.format(v))
+	}
+}
+
+func (c *canvas) text(x, y int, class, text string) {
+	fmt.Fprintf(c, `<text x="%d" y="%d" class="%s">%s</text>`+"\n", x, y, class, html.EscapeString(text))
+}

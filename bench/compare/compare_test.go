@@ -1,0 +1,74 @@
+package main
+
+import (
+	"encoding/json"
+	"encoding/xml"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/raftlease/raftlease/bench/load"
+	"github.com/raftlease/raftlease/test/servers"
+)
+
+func TestMain(m *testing.M) {
+	if os.Getenv(turnVariable) != "" {
+		main()
+		return
+	}
+	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each turn takes a second to end
+	os.Exit(m.Run())
+}
+
+// How fast a system is does not matter here.
+func TestCompare_RunsEverySystem(t *testing.T) {
+	for _, s := range systems {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			var out strings.Builder
+			err := compare(t.Context(), []string{"-systems", s.name, "-workers=1,2", "-rounds=1", "-duration=1ms", "-out", dir}, &out, &out)
+			if strings.Contains(out.String(), servers.ErrNotInstalled.Error()) && os.Getenv("CI") == "" {
+				t.Skip(&out)
+			}
+			if err != nil {
+				t.Fatalf("%v\n%s", err, &out)
+			}
+			read := func(name string) []byte {
+				b, err := os.ReadFile(filepath.Join(dir, name))
+				if err != nil {
+					t.Fatal(err)
+				}
+				return b
+			}
+			var r report
+			if err := json.Unmarshal(read("compare.json"), &r); err != nil || r.Systems[0].Medians[1].Release.Calls < 2 {
+				t.Errorf("JSON: %+v, %v; want a release by each of two workers", r, err)
+			}
+			if err := xml.Unmarshal(read("compare.svg"), &struct{}{}); err != nil {
+				t.Errorf("chart: %v", err)
+			}
+			if table := string(read("compare.md")); !strings.Contains(table, "| "+s.title) {
+				t.Errorf("the table has no row for the system:\n%s", table)
+			}
+		})
+	}
+}
+
+func TestReport_HasTheMedianOfEachNumber(t *testing.T) {
+	s := series{system: system{title: "x"}}
+	for _, r := range []load.Result{
+		{PerSecond: 90_000, Acquire: load.Latency{P50: 2}, Renew: load.Latency{P50: 0.01}},
+		{PerSecond: 100, Acquire: load.Latency{P50: 9}, Renew: load.Latency{P50: 0.02}},
+		{PerSecond: 2000, Acquire: load.Latency{P50: 1}, Renew: load.Latency{P50: 0.09}},
+	} {
+		s.add(outcome{Results: []load.Result{r}})
+	}
+	got := report{Workers: []int{1}, Systems: []series{s}}.table()
+	for _, want := range []string{"| x | 2.00 · 0.020 · 2,000 |", " 100 to 90,000 |"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%s\nlacks %q", got, want)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+// Command compare runs the workload of package load on raftlease and on other systems, and
+// writes a table, a chart and JSON. README.md says how each system is set up, and what the
+// numbers do not tell.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/raftlease/raftlease/bench/load"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	var err error
+	if order := os.Getenv(turnVariable); order != "" {
+		err = takeTurn(ctx, order, os.Stdout)
+	} else {
+		err = compare(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	}
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "compare:", err)
+		os.Exit(1)
+	}
+}
+
+// plan is what the command line asks for.
+type plan struct {
+	systems  []system
+	workers  []int
+	rounds   int
+	duration time.Duration
+	out      string
+}
+
+func parse(args []string) (plan, error) {
+	var p plan
+	flags := flag.NewFlagSet("compare", flag.ExitOnError)
+	names := flags.String("systems", systemNames(), "the systems to measure")
+	workers := flags.String("workers", "1,16,256", "the numbers of workers")
+	flags.IntVar(&p.rounds, "rounds", 3, "how many turns each system gets")
+	flags.DurationVar(&p.duration, "duration", time.Second, "the length of one measurement; a quarter as much warm-up comes first")
+	flags.StringVar(&p.out, "out", "results", "the `directory` for compare.md, compare.svg and compare.json")
+	faults := []error{flags.Parse(args)}
+	if flags.NArg() > 0 {
+		faults = append(faults, fmt.Errorf("%q is no flag", flags.Arg(0)))
+	}
+	if p.rounds < 1 || p.duration < time.Millisecond {
+		faults = append(faults, errors.New("want -rounds of at least 1 and a -duration of at least 1ms"))
+	}
+	for name := range strings.SplitSeq(*names, ",") {
+		s, err := findSystem(name)
+		p.systems, faults = append(p.systems, s), append(faults, err)
+	}
+	for text := range strings.SplitSeq(*workers, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 || n > load.Names {
+			faults = append(faults, fmt.Errorf("-workers has %q: want 1 to %d", text, load.Names))
+		}
+		p.workers = append(p.workers, n)
+	}
+	return p, errors.Join(faults...)
+}
+
+// compare carries out a command line. A system whose turn ends with an error is left out of
+// the report, and named in the error.
+func compare(ctx context.Context, args []string, out, progress io.Writer) error {
+	p, err := parse(args)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(p.out, 0o755); err != nil {
+		return err
+	}
+	r, err := newReport(p)
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(p.systems))
+	for round := range p.rounds {
+		for n := range p.systems {
+			// Each round begins with another system, so that none is always the last.
+			i := (n + round*len(p.systems)/p.rounds) % len(p.systems)
+			if errs[i] != nil {
+				continue
+			}
+			o, err := turn{System: p.systems[i].name, Workers: p.workers, Duration: p.duration}.spawn(ctx, progress)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err != nil {
+				errs[i] = fmt.Errorf("%s is left out: %w", p.systems[i].name, err)
+				continue
+			}
+			r.Systems[i].add(o)
+			fmt.Fprintf(progress, "round %d of %d  %-14s%v\n", round+1, p.rounds, p.systems[i].name, o)
+		}
+	}
+	r.Systems = slices.DeleteFunc(r.Systems, func(s series) bool { return len(s.Rounds) < p.rounds })
+	if len(r.Systems) > 0 {
+		fmt.Fprint(out, r.table())
+		errs = append(errs, r.write(p.out))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/bench/load"
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+)
+
+func startLeader(ctx context.Context, dir string) (instance, error) {
+	return startNodes(ctx, dir, func(leader, _ *raftlease.Node) (lease.Store, error) { return leader, nil })
+}
+
+func startFollower(ctx context.Context, dir string) (instance, error) {
+	return startNodes(ctx, dir, func(_, follower *raftlease.Node) (lease.Store, error) { return follower, nil })
+}
+
+func startClient(ctx context.Context, dir string) (instance, error) {
+	return startNodes(ctx, dir, func(leader, _ *raftlease.Node) (lease.Store, error) { return client.Dial(leader.Addr()) })
+}
+
+// startNodes starts a cluster, whose holders use the store that path returns.
+func startNodes(ctx context.Context, dir string, path func(leader, follower *raftlease.Node) (lease.Store, error)) (in instance, err error) {
+	addrs, err := freeAddrs(members)
+	if err != nil {
+		return in, err
+	}
+	nodes := make([]*raftlease.Node, members)
+	for i, addr := range addrs {
+		id := fmt.Sprint("m", i)
+		nodes[i], err = raftlease.Open(raftlease.Config{
+			ID: id, Dir: filepath.Join(dir, id), Listen: addr, Cluster: raftlease.Founders(addrs...), Logger: slog.New(slog.DiscardHandler),
+		})
+		if err != nil {
+			return in, err
+		}
+	}
+	for _, n := range nodes {
+		if err := n.Ready(ctx); err != nil {
+			return in, err
+		}
+	}
+	l, err := leaderOf(ctx, nodes, leadsAll)
+	if err != nil {
+		return in, err
+	}
+	store, err := path(nodes[l], nodes[(l+1)%members])
+	return instance{version: "raftlease " + raftlease.Version, holder: holderOf(store), leads: func() bool { return leadsAll(nodes[l]) }}, err
+}
+
+// leadsAll reports whether n leads and every member votes: fewer voters would be faster.
+func leadsAll(n *raftlease.Node) bool {
+	status, voters := n.Status(), 0
+	for _, m := range status.Members {
+		if m.Voter {
+			voters++
+		}
+	}
+	return status.State == "leader" && voters == members
+}
+
+func holderOf(s lease.Store) func(context.Context, string) (load.Holder, error) {
+	return func(_ context.Context, owner string) (load.Holder, error) { return load.NewHolder(s, owner, ttl), nil }
+}

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/bench/load"
+)
+
+// report is all that a run measured, and the form of compare.json.
+type report struct {
+	Date     string            `json:"date"`
+	Machine  string            `json:"machine"`
+	Flush    load.Milliseconds `json:"flush"`
+	Rounds   int               `json:"rounds"`
+	Duration load.Milliseconds `json:"duration"`
+	Workers  []int             `json:"workers"`
+	Systems  []series          `json:"systems"`
+}
+
+// series is what was measured of one system.
+type series struct {
+	system
+	Name    string          `json:"name"`
+	Version string          `json:"version"`
+	Medians []load.Result   `json:"medians"` // for each number of workers
+	Rounds  [][]load.Result `json:"rounds"`
+	// LeaderChanges counts the rounds at whose end another member led.
+	LeaderChanges int `json:"leaderChanges"`
+}
+
+func newReport(p plan) (report, error) {
+	flush, err := flushTime()
+	if err != nil {
+		return report{}, fmt.Errorf("measure the disk: %w", err)
+	}
+	r := report{
+		Date:    time.Now().UTC().Format(time.DateOnly),
+		Machine: fmt.Sprintf("%s/%s, %d cores, %s", runtime.GOOS, runtime.GOARCH, runtime.GOMAXPROCS(0), runtime.Version()),
+		Flush:   flush, Rounds: p.rounds, Duration: load.InMilliseconds(p.duration), Workers: p.workers,
+	}
+	for _, s := range p.systems {
+		r.Systems = append(r.Systems, series{system: s, Name: s.name})
+	}
+	return r, nil
+}
+
+// flushTime is how long a small durable append takes where the systems have their files.
+func flushTime() (load.Milliseconds, error) {
+	f, err := os.CreateTemp("", "raftlease-compare")
+	if err != nil {
+		return 0, err
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	var times []time.Duration
+	for range 51 {
+		began := time.Now()
+		_, err := f.Write(make([]byte, 64))
+		if err := errors.Join(err, f.Sync()); err != nil {
+			return 0, err
+		}
+		times = append(times, time.Since(began))
+	}
+	return median(times, load.InMilliseconds), nil
+}
+
+func (r report) write(dir string) error {
+	document, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.WriteFile(filepath.Join(dir, "compare.json"), append(document, '\n'), 0o644),
+		os.WriteFile(filepath.Join(dir, "compare.md"), []byte(r.table()), 0o644),
+		os.WriteFile(filepath.Join(dir, "compare.svg"), []byte(r.chart()), 0o644),
+	)
+}
+
+// conditions says how the numbers were taken.
+func (r report) conditions() string {
+	return fmt.Sprintf("Medians of %s of %g s. %s; a flush takes %v ms; %s.", count(r.Rounds, "round"), r.Duration/1000, r.Machine, r.Flush, r.Date)
+}
+
+// add adds a round, and takes the median of each number anew.
+func (s *series) add(o outcome) {
+	s.Version, s.Rounds, s.Medians = o.Version, append(s.Rounds, o.Results), nil
+	if o.LeaderChanged {
+		s.LeaderChanges++
+	}
+	for i, last := range o.Results {
+		var acquire, renew, release []load.Latency
+		for _, r := range s.Rounds {
+			acquire, renew, release = append(acquire, r[i].Acquire), append(renew, r[i].Renew), append(release, r[i].Release)
+		}
+		s.Medians = append(s.Medians, load.Result{
+			Workers:   last.Workers,
+			Elapsed:   median(s.Rounds, func(r []load.Result) load.Milliseconds { return r[i].Elapsed }),
+			PerSecond: median(s.Rounds, func(r []load.Result) float64 { return r[i].PerSecond }),
+			Acquire:   medianLatency(acquire), Renew: medianLatency(renew), Release: medianLatency(release),
+		})
+	}
+}
+
+// span returns the least and the most of a value in any round, for the number of workers at index i.
+func (s series) span(i int, value func(load.Result) float64) (least, most float64) {
+	var values []float64
+	for _, r := range s.Rounds {
+		values = append(values, value(r[i]))
+	}
+	return slices.Min(values), slices.Max(values)
+}
+
+func (s series) label() string {
+	if s.single {
+		return s.title + ", one node"
+	}
+	return s.title
+}
+
+func perSecond(r load.Result) float64 { return r.PerSecond }
+
+func medianLatency(all []load.Latency) load.Latency {
+	return load.Latency{
+		Calls: median(all, func(l load.Latency) int64 { return l.Calls }),
+		P50:   median(all, func(l load.Latency) load.Milliseconds { return l.P50 }),
+		P99:   median(all, func(l load.Latency) load.Milliseconds { return l.P99 }),
+		Max:   median(all, func(l load.Latency) load.Milliseconds { return l.Max }),
+	}
+}
+
+func median[E any, N ~int64 | ~float64](all []E, value func(E) N) N {
+	var values []N
+	for _, e := range all {
+		values = append(values, value(e))
+	}
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+}

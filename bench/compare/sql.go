@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"path/filepath"
+
+	_ "github.com/jackc/pgx/v5/stdlib" // driver "pgx"
+	_ "modernc.org/sqlite"             // driver "sqlite"
+
+	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/servers"
+)
+
+func startPostgres(ctx context.Context, _ string) (instance, error) {
+	s, err := servers.Postgres("fsync=on", "synchronous_commit=on")
+	if err != nil {
+		return instance{}, err
+	}
+	in, err := startTable(ctx, sqlstore.Postgres, s.Driver, s.DSN, 32, "SELECT 'PostgreSQL ' || split_part(version(), ' ', 2)")
+	in.server = s
+	return in, err
+}
+
+// startSQLite uses one connection: there is one writer at a time, and others would poll for its lock.
+func startSQLite(ctx context.Context, dir string) (instance, error) {
+	dsn := filepath.Join(dir, "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(full)"
+	return startTable(ctx, sqlstore.SQLite, "sqlite", dsn, 1, "SELECT 'SQLite ' || sqlite_version()")
+}
+
+func startTable(ctx context.Context, d sqlstore.Dialect, driver, dsn string, connections int, versionQuery string) (in instance, err error) {
+	db, err := sql.Open(driver, dsn)
+	if err != nil {
+		return in, err
+	}
+	db.SetMaxOpenConns(connections)
+	db.SetMaxIdleConns(connections)
+	if err := db.QueryRowContext(ctx, versionQuery).Scan(&in.version); err != nil {
+		return in, err
+	}
+	store, err := sqlstore.Config{Timeout: patience}.Open(db, d)
+	if err != nil {
+		return in, err
+	}
+	in.holder = holderOf(store)
+	return in, store.Migrate(ctx)
+}
