@@ -7,6 +7,7 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { types } from "node:util";
 import { LeaseError, NotDoneError, PerhapsDoneError, RefusedError, type Detail } from "./errors.js";
 
 export { LeaseError, NotDoneError, PerhapsDoneError, RefusedError, type Detail, type Fault } from "./errors.js";
@@ -21,6 +22,8 @@ export interface Options {
 export interface RunOptions {
   /** How long the name stays taken when this process dies. Defaults to 15,000. */
   ttlMs?: number;
+  /** How much earlier than the lease's deadline the signal aborts, for a job that needs time to stop. 0 to ttlMs / 2. */
+  marginMs?: number;
   /** False: a RefusedError with the code "held" instead of waiting until the name is free. */
   wait?: boolean;
   /** Ends the wait, and the signal of the job. */
@@ -43,6 +46,8 @@ class Clock {
 export class Grant {
   #clock: Clock;
   #lasts: number;
+  /** @internal */
+  marginMs = 0;
 
   /** @internal The clock was started before the request was sent. */
   constructor(readonly name: string, readonly owner: string, readonly token: number, readonly ttlMs: number, clock: Clock, parked = 0) {
@@ -50,9 +55,9 @@ export class Grant {
     this.#lasts = this.#counted(parked);
   }
 
-  /** Milliseconds for which the holder may still act, by its own clock; 0 when the grant is over. */
+  /** Milliseconds for which the holder may still act, by its own clock; 0 when the grant is over. Only run keeps it up to date. */
   remaining(): number {
-    return Math.max(this.#lasts - this.#clock.elapsed(), 0);
+    return Math.max(this.#lasts - this.marginMs - this.#clock.elapsed(), 0);
   }
 
   /** @internal Clocks of two machines differ in their rates by up to 0.1 %. */
@@ -95,7 +100,9 @@ export class Client {
 
   /** @param addresses of members, as "host:port" */
   constructor(addresses: string[], options: Options = {}) {
-    if (addresses.length === 0) throw new TypeError('addresses: want one or more, such as ["10.0.0.1:7400"]');
+    if (addresses.length === 0 || !addresses.every((address) => /^[^/]+:\d+$/.test(address) && URL.canParse(`http://${address}`))) {
+      throw new TypeError(`addresses ${JSON.stringify(addresses)}: want one or more, such as ["10.0.0.1:7400"]`);
+    }
     this.#addresses = [...addresses];
     this.#timeoutMs = options.timeoutMs ?? 10_000;
     this.#tls = options.tls;
@@ -133,12 +140,14 @@ export class Client {
    * until job has ended, also after its signal, which aborts when options.signal does, when
    * another owner is to have the lease, and when the lease is lost: before anybody else is granted
    * it, by the clock of this process, and with a RefusedError whose code is "lost" and whose detail
-   * has the reason. Run rejects with that error then, whatever job does.
+   * has the reason. Run rejects with that error then, whatever job does. The signal also aborts
+   * when job has ended, for what job has left running.
    */
   async run<T>(name: string, job: (signal: AbortSignal, grant: Grant) => T | Promise<T>, options: RunOptions = {}): Promise<T> {
-    const { ttlMs = 15_000, wait = true, signal } = options;
+    const { ttlMs = 15_000, marginMs = 0, wait = true, signal } = options;
+    if (!(marginMs >= 0 && marginMs <= ttlMs / 2)) throw new RangeError(`marginMs ${marginMs}: want 0 to half of ttlMs, which is ${ttlMs}`);
     const owner = `${hostname().slice(0, 60)}/${process.pid}/${randomUUID()}`; // never used again, so no late message can meet a later grant
-    const grant = await this.#wait(name, owner, ttlMs, wait, signal);
+    const grant = await this.#wait(name, owner, ttlMs, marginMs, wait, signal);
     const stop = new AbortController();
     const done = new AbortController();
     const abort = () => stop.abort(signal?.reason);
@@ -153,22 +162,28 @@ export class Client {
       stop.abort(lost);
       done.abort();
     };
-    let timer: NodeJS.Timeout;
-    const look = () => { // often, because timers stand still in a suspend
-      const left = grant.remaining();
-      if (left > 0) timer = setTimeout(look, Math.min(left, ttlMs / 20, 1_000));
-      else lose({ name, owner, token: grant.token, reason: "expired" }, `lease "${name}" is lost: expired`);
+    const look = () => {
+      if (!(grant.remaining() > 0)) lose({ name, owner, token: grant.token, reason: "expired" }, `lease "${name}" is lost: expired`);
     };
-    look();
+    beforeReading(stop.signal, look);
+    let timer: NodeJS.Timeout | undefined;
+    const watch = () => { // often, because timers stand still in a suspend
+      look();
+      if (!lost) timer = setTimeout(watch, Math.min(grant.remaining(), ttlMs / 20, 1_000));
+    };
+    watch();
     const renewing = this.#keep(grant, done.signal, stop).catch((error) => {
       if (error instanceof RefusedError) lose(error.detail, error.message);
     });
     try {
-      return await job(stop.signal, grant);
+      const result = await job(stop.signal, grant);
+      if (types.isGeneratorObject(result)) throw new TypeError("job returned a generator, which would run after the lease is released");
+      return result;
     } finally {
       look();
-      clearTimeout(timer!);
+      clearTimeout(timer);
       done.abort();
+      stop.abort();
       await renewing;
       signal?.removeEventListener("abort", abort);
       grant.end();
@@ -177,27 +192,33 @@ export class Client {
     }
   }
 
-  async #wait(name: string, owner: string, ttlMs: number, wait: boolean, signal?: AbortSignal): Promise<Grant> {
-    for (;;) {
+  async #wait(name: string, owner: string, ttlMs: number, marginMs: number, wait: boolean, signal?: AbortSignal): Promise<Grant> {
+    for (let held = false; ; ) {
       signal?.throwIfAborted();
       try {
-        // A member that hangs delays a waiter by a ttl at most.
-        const patience = wait ? { timeoutMs: ttlMs, attemptMs: ttlMs, signal } : { timeoutMs: this.#timeoutMs, signal };
-        const grant = await this.#acquire(name, owner, ttlMs, wait, patience);
+        // It gets in line at a member that has just answered. If that member hangs then, the delay is a ttl at most.
+        const patience = held ? { timeoutMs: ttlMs, attemptMs: ttlMs, signal } : { timeoutMs: this.#timeoutMs, signal };
+        const grant = await this.#acquire(name, owner, ttlMs, held, patience);
+        grant.marginMs = marginMs;
         if (grant.remaining() > 0) return grant;
+        throw new PerhapsDoneError(`acquire "${name}": the grant was over when it arrived`, {});
       } catch (error) {
         signal?.throwIfAborted();
-        if (!wait || (error instanceof RefusedError && error.code !== "held")) throw error;
-        if ((error as LeaseError).detail?.faults) await sleep(1_000); // a limit of the cluster, which says so at once
+        if (!wait || !(error instanceof LeaseError)) throw error;
+        held = error.code === "held";
+        if (error instanceof RefusedError && !held) throw error;
+        if (error.detail.faults) await sleep(1_000, undefined, { signal }).catch(() => {}); // a limit or a rule of the cluster, which says so at once
       }
     }
   }
 
-  /** Renews after a third of the ttl, or up to a fifth of that sooner, so that holders do not go in step. */
+  /** Renews when a third of the grant is used up, or up to a fifth of that sooner, so that holders do not go in step. */
   async #keep(grant: Grant, done: AbortSignal, stop: AbortController): Promise<void> {
     const { name, owner, token, ttlMs } = grant;
+    const third = (ttlMs - grant.marginMs) / 3;
     for (;;) {
-      await sleep((ttlMs / 3) * (1 - Math.random() / 5), undefined, { signal: done }); // rejects when the job has ended
+      const due = grant.remaining() - third * (2 + Math.random() / 5);
+      await sleep(Math.max(due, Math.min(ttlMs / 20, 250)), undefined, { signal: done }); // rejects when the job has ended
       const patience = { timeoutMs: grant.remaining(), attemptMs: ttlMs / 5, signal: done };
       try {
         const { body, clock } = await this.#call("Renew", { name, owner, token, ttl: ttlMs }, patience);
@@ -267,7 +288,9 @@ export class Client {
           clearTimeout(timer);
           try {
             const body = parse(response.statusCode!, Buffer.concat(chunks).toString(), address);
-            this.#cluster ||= String(response.headers["raftlease-cluster"] ?? "");
+            const cluster = String(response.headers["raftlease-cluster"] ?? "");
+            this.#cluster ||= cluster;
+            if (cluster !== this.#cluster) throw new PerhapsDoneError(`${address}: the answer is not from cluster "${this.#cluster}"`, {});
             resolve({ body, clock });
           } catch (error) {
             reject(error);
@@ -279,6 +302,19 @@ export class Client {
   }
 }
 
+/** Calls look whenever signal is asked whether it has aborted: no timer runs while a job keeps the event loop busy. */
+function beforeReading(signal: AbortSignal, look: () => void): void {
+  Object.defineProperty(signal, "aborted", {
+    get() {
+      look();
+      return Reflect.get(AbortSignal.prototype, "aborted", signal);
+    },
+  });
+  signal.throwIfAborted = () => {
+    if (signal.aborted) throw signal.reason;
+  };
+}
+
 /** Returns the body of an answer, or throws what it says. */
 function parse(status: number, text: string, address: string): any {
   let body: any;
@@ -288,18 +324,20 @@ function parse(status: number, text: string, address: string): any {
     body = undefined; // not of a node, but perhaps of a proxy before it
   }
   if (status === 200 && body) return body;
-  const detail: Detail = body?.error ?? {};
+  const detail: Detail = typeof body?.error?.code === "string" ? body.error : {};
   const message = `${address}: ${body?.message ?? `HTTP status ${status}`}`;
   switch (detail.code) {
     case "unavailable":
     case "closed":
     case "denied":
       throw new NotDoneError(message, detail);
-    case "unknown_outcome":
-      throw new PerhapsDoneError(message, detail);
-    case undefined:
-      if (status < 400 || status >= 500) throw new PerhapsDoneError(message, detail);
-      detail.code = "invalid";
+    case "held":
+    case "lost":
+    case "invalid":
+    case "not_found":
+      throw new RefusedError(message, detail);
   }
-  throw new RefusedError(message, detail);
+  // A member could not read the request. Anything else may come from a proxy, or from a new owner of the address.
+  if (["invalid_argument", "resource_exhausted"].includes(body?.code)) throw new RefusedError(message, { code: "invalid" });
+  throw new PerhapsDoneError(message, detail);
 }

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -152,11 +153,23 @@ func asks(t *testing.T, program ...string) {
 	}
 }
 
+// holds runs a client's tests of run, which need no cluster.
+func holds(t *testing.T, interpreter, file string) {
+	t.Run("with faulty members and jobs", func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		if out, err := exec.CommandContext(ctx, interpreter, file).CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+	})
+}
+
 func TestPython(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("there is no python3")
 	}
+	holds(t, "python3", "holder.py")
 	asks(t, "python3", "vectors.py")
 }
 
@@ -170,7 +183,7 @@ func TestTypeScript(t *testing.T) {
 	for _, args := range [][]string{
 		{"npm", "--prefix", typescript, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
 		{"node", typescript + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../..", "--module", "nodenext",
-			"--target", "es2022", "--strict", "--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts"},
+			"--target", "es2022", "--strict", "--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)
@@ -179,5 +192,6 @@ func TestTypeScript(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dist, "package.json"), []byte(`{"type": "module"}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	holds(t, "node", filepath.Join(dist, "test/clients/holder.mjs"))
 	asks(t, "node", filepath.Join(dist, "test/clients/vectors.mjs"))
 }

@@ -5,10 +5,13 @@ Every call may be repeated after every error. Times are in milliseconds.
 
 from __future__ import annotations
 
+import contextlib
 import http.client
+import inspect
 import json
 import os
 import random
+import re
 import selectors
 import socket
 import ssl
@@ -30,8 +33,19 @@ class Signal(threading.Event):
 
     reason: Exception | None = None
 
+    def __init__(self, look: Callable[[], object] = lambda: None) -> None:
+        super().__init__()
+        self._look = look  # reads the clock: after a freeze the job may run before the thread that watches
+
+    def is_set(self) -> bool:
+        self._look()
+        return super().is_set()
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self.is_set() or super().wait(timeout) or self.is_set()
+
     def abort(self, reason: Exception) -> None:
-        if not self.is_set():
+        if not super().is_set():
             self.reason = reason
             self.set()
 
@@ -53,14 +67,15 @@ class Grant:
     def __init__(self, name: str, owner: str, token: int, ttl_ms: int, clock: _Clock, parked: int = 0) -> None:
         self.name, self.owner, self.token, self.ttl_ms = name, owner, token, ttl_ms
         self._end = self._count(clock, parked)
+        self._margin_ms = 0
 
     def __repr__(self) -> str:
         return f"Grant(name={self.name!r}, owner={self.owner!r}, token={self.token}, ttl_ms={self.ttl_ms})"
 
     def remaining(self) -> float:
-        """For how long the holder may still act, by its own clock; 0 when the grant is over."""
+        """For how long the holder may still act, by its own clock; 0 when the grant is over. Only run keeps it up to date."""
         clock, lasts = self._end
-        return max(lasts - clock.elapsed(), 0.0)
+        return max(lasts - self._margin_ms - clock.elapsed(), 0.0)
 
     def _count(self, clock: _Clock, parked: int) -> tuple[_Clock, float]:
         # The clock was started before the request was sent. Those of two machines differ in their rates by up to 0.1 %.
@@ -83,12 +98,12 @@ class Client:
     """
 
     def __init__(self, addresses: list[str], *, timeout_ms: int = 10_000, tls: ssl.SSLContext | None = None, server_name: str = "") -> None:
-        if not addresses or isinstance(addresses, str):
-            raise ValueError('addresses: want a list of one or more, such as ["10.0.0.1:7400"]')
+        if not addresses or not all(map(_is_address, addresses)):
+            raise ValueError(f'addresses {addresses!r}: want a list of one or more, such as ["10.0.0.1:7400"]')
         self._addresses = list(addresses)  # the first is asked, and goes to the end when it does not answer
         self._timeout_ms, self._tls, self._server_name = timeout_ms, tls, server_name
         self._cluster = ""  # the one that answered first; others would grant the same lease again
-        self._lock = threading.Lock()  # guards _addresses
+        self._lock = threading.Lock()  # guards _addresses and _cluster
 
     def acquire(self, key: str, owner: str, ttl_ms: int) -> Grant | None:
         """One try: a grant, the same one if owner has it already, or None while another owner holds the name."""
@@ -113,7 +128,7 @@ class Client:
         """Frees the name. It does nothing when the grant is no longer the live one."""
         self._call("Release", {"name": key, "owner": owner, "token": token}, self._timeout_ms)
 
-    def run(self, name: str, job: Callable[[Signal, Grant], T], *, ttl_ms: int = 15_000, wait: bool = True,
+    def run(self, name: str, job: Callable[[Signal, Grant], T], *, ttl_ms: int = 15_000, margin_ms: int = 0, wait: bool = True,
             stop: threading.Event | None = None) -> T:
         """Runs job while this process holds the lease, and returns what job does.
 
@@ -121,14 +136,18 @@ class Client:
         another thread, until job has ended, also after its signal. That is set when stop is, when
         another owner is to have the lease, and when the lease is lost: before anybody else is granted
         it, by the clock of this process, and with a RefusedError whose code is "lost" and whose detail
-        has the reason. run raises that error then, whatever job does.
+        has the reason. run raises that error then, whatever job returns. The signal is also set when job
+        has ended, for what job has left running. margin_ms, up to half of ttl_ms, is how much earlier than
+        the lease's deadline the signal is set, for a job that needs time to stop.
 
         Without wait it raises a RefusedError with the code "held" while another owner holds the name.
         When stop is set before job has begun it raises a NotDoneError.
         """
+        if not 0 <= margin_ms <= ttl_ms / 2:
+            raise ValueError(f"margin_ms {margin_ms}: want 0 to half of ttl_ms, which is {ttl_ms}")
         owner = f"{socket.gethostname()[:60]}/{os.getpid()}/{uuid.uuid4()}"  # never used again, so no late message can meet a later grant
-        grant = self._wait(name, owner, ttl_ms, wait, stop)
-        signal, done, lock = Signal(), threading.Event(), threading.Lock()
+        grant = self._wait(name, owner, ttl_ms, margin_ms, wait, stop)
+        signal, done, lock = Signal(lambda: look()), threading.Event(), threading.RLock()
         lost: list[RefusedError] = []
 
         def lose(message: str, detail: dict[str, Any]) -> None:
@@ -161,40 +180,52 @@ class Client:
         threads = [threading.Thread(target=f, name=f"lease {name}", daemon=True) for f in (watch, keep)]
         for thread in threads:
             thread.start()
+        exits = False
         try:
-            return job(signal, grant)
+            result = job(signal, grant)
+            if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+                raise TypeError(f"job returned {result!r}, which would run after the lease is released")
+            return result
+        except (KeyboardInterrupt, SystemExit):
+            exits = True
+            raise
         finally:
             look()
             with lock:
                 done.set()
+            signal.abort(NotDoneError("the job has ended", {}))
             for thread in threads:
                 thread.join()
             grant._over()
-            if lost:
+            if not lost:
+                with contextlib.suppress(LeaseError):  # the name is free after its ttl
+                    self.release(name, owner, grant.token)
+            elif not exits:
                 raise lost[0]
-            try:
-                self.release(name, owner, grant.token)
-            except LeaseError:
-                pass  # the name is free after its ttl
 
-    def _wait(self, name: str, owner: str, ttl_ms: int, wait: bool, stop: threading.Event | None) -> Grant:
-        while stop is None or not stop.is_set():
+    def _wait(self, name: str, owner: str, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> Grant:
+        held, stop = False, stop or threading.Event()
+        while not stop.is_set():
             try:
-                # A member that hangs delays a waiter by a ttl at most.
-                grant = self._acquire(name, owner, ttl_ms, wait, ttl_ms if wait else self._timeout_ms, stop)
+                # It gets in line at a member that has just answered. If that member hangs then, the delay is a ttl at most.
+                grant = self._acquire(name, owner, ttl_ms, held, ttl_ms if held else self._timeout_ms, stop)
+                grant._margin_ms = margin_ms
                 if grant.remaining() > 0:
                     return grant
+                raise PerhapsDoneError(f'acquire "{name}": the grant was over when it arrived', {})
             except LeaseError as error:
-                if not wait or isinstance(error, RefusedError) and error.code != "held":
+                held = error.code == "held"
+                if not wait or isinstance(error, RefusedError) and not held:
                     raise
                 if "faults" in error.detail:
-                    time.sleep(1)  # a limit of the cluster, which says so at once
+                    stop.wait(1)  # a limit or a rule of the cluster, which says so at once
         raise NotDoneError(f'run "{name}": stopped before it began', {})
 
     def _keep(self, grant: Grant, signal: Signal, done: threading.Event) -> None:
-        """Renews after a third of the ttl, or up to a fifth of that sooner, so that holders do not go in step."""
+        """Renews when a third of the grant is used up, or up to a fifth of that sooner, so that holders do not go in step."""
         request = {"name": grant.name, "owner": grant.owner, "token": grant.token, "ttl": grant.ttl_ms}
-        while not done.wait(grant.ttl_ms / 3000 * random.uniform(0.8, 1)):
+        third, pause = (grant.ttl_ms - grant._margin_ms) / 3, min(grant.ttl_ms / 20, 250)
+        while not done.wait(max(grant.remaining() - third * random.uniform(2, 2.2), pause) / 1000):
             try:
                 body, clock = self._call("Renew", request, grant.remaining(), grant.ttl_ms / 5, done)
                 grant._renewed(clock)
@@ -244,7 +275,7 @@ class Client:
         }
         if self._cluster:
             headers["Raftlease-Cluster"] = self._cluster
-        connection = http.client.HTTPConnection(address, timeout=timeout / 1000)
+        connection = http.client.HTTPConnection(address, timeout=min(timeout, 5_000) / 1000)  # stop cannot end a connect or a handshake
         try:
             connection.connect()
             if self._tls is not None:
@@ -258,12 +289,21 @@ class Client:
                         raise TimeoutError(f"no answer within {clock.elapsed():.0f} ms")
             response = connection.getresponse()
             body = _parse(response.status, response.read(), address)
-            self._cluster = self._cluster or response.getheader("Raftlease-Cluster", "")
+            cluster = response.getheader("Raftlease-Cluster", "")
+            with self._lock:
+                self._cluster = self._cluster or cluster
+            if cluster != self._cluster:
+                raise PerhapsDoneError(f'{address}: the answer is not from cluster "{self._cluster}"', {})
             return body, clock
         except (OSError, http.client.HTTPException) as error:
             raise (PerhapsDoneError if sent else NotDoneError)(f"{address}: {error}", {}) from error
         finally:
             connection.close()
+
+
+def _is_address(address: str) -> bool:
+    match = re.fullmatch(r"(\[\S+\]|[\w.-]+):(\d+)", address)
+    return match is not None and int(match[2]) < 2**16
 
 
 def _parse(status: int, text: bytes, address: str) -> dict[str, Any]:
@@ -275,11 +315,14 @@ def _parse(status: int, text: bytes, address: str) -> dict[str, Any]:
     if status == 200 and isinstance(body, dict):
         return body
     told = body if isinstance(body, dict) else {}
-    detail = told.get("error", {})
+    detail = told["error"] if isinstance(told.get("error"), dict) else {}
     message = f"{address}: {told.get('message', f'HTTP status {status}')}"
     code = detail.get("code")
     if code in ("unavailable", "closed", "denied"):
         raise NotDoneError(message, detail)
-    if code == "unknown_outcome" or code is None and not 400 <= status < 500:
-        raise PerhapsDoneError(message, detail)
-    raise RefusedError(message, detail or {"code": "invalid"})
+    if code in ("held", "lost", "invalid", "not_found"):
+        raise RefusedError(message, detail)
+    # A member could not read the request. Anything else may come from a proxy, or from a new owner of the address.
+    if told.get("code") in ("invalid_argument", "resource_exhausted"):
+        raise RefusedError(message, {"code": "invalid"})
+    raise PerhapsDoneError(message, detail)
