@@ -137,8 +137,11 @@ func TestSpread_BadInput(t *testing.T) {
 			{"Weight", s, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}, Weight: -1}},
 			{"Settle", s, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}, Settle: -1}},
 			{"ttl", s, lease.Job{Name: "x", TTL: 100 * time.Millisecond}, lease.Shards{Names: []string{"a"}}}, // the store says so
+			{"ttl", s, lease.Job{Name: "x", TTL: 48 * time.Hour}, lease.Shards{Names: []string{"a"}}},         // of the shards only
 		} {
-			err := lease.Spread(bg, c.store, c.job, c.shards, func(context.Context, string, lease.Grant) error {
+			ctx, cancel := context.WithTimeout(bg, time.Minute)
+			defer cancel()
+			err := lease.Spread(ctx, c.store, c.job, c.shards, func(context.Context, string, lease.Grant) error {
 				t.Errorf("%s: began", c.field)
 				return nil
 			})

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -23,6 +24,8 @@ type spreader struct {
 	wake  chan struct{} // the view has changed
 	again chan struct{} // the list is too old
 	work  sync.WaitGroup
+
+	refused func(error) // ends the call: the store will never grant a shard as the job asks for it
 
 	mu    sync.Mutex
 	here  bool // the presence is held
@@ -74,6 +77,14 @@ func newSpreader(store Store, job Job, shards Shards, f func(context.Context, st
 
 // run returns when ctx has ended or the store closes, after everything that it began.
 func (s *spreader) run(ctx context.Context) error {
+	ctx, leave := context.WithCancelCause(ctx)
+	defer leave(nil)
+	var refusal error
+	var first sync.Once
+	s.refused = func(err error) {
+		first.Do(func() { refusal = err })
+		leave(err)
+	}
 	if s.job.Disabled {
 		return s.runAll(ctx)
 	}
@@ -93,7 +104,7 @@ func (s *spreader) run(ctx context.Context) error {
 	}
 	end(err)
 	s.work.Wait()
-	return err
+	return cmp.Or(err, refusal)
 }
 
 // attend holds the lease by which this replica is present until ctx ends. It lasts half as
@@ -243,12 +254,17 @@ func (s *spreader) take(ctx context.Context, shard string) {
 func (s *spreader) hold(ctx context.Context, shard string, began func(Grant)) (failed bool) {
 	job := s.job
 	job.Name = shardPrefix(job.Name) + shard
-	_ = Run(ctx, s.store, job, func(ctx context.Context, g Grant) error {
+	granted := false
+	err := Run(ctx, s.store, job, func(ctx context.Context, g Grant) error {
+		granted = true
 		began(g)
 		err := s.f(ctx, shard, g)
 		failed = ctx.Err() == nil
 		return err
 	})
+	if !granted && errors.Is(err, ErrInvalid) {
+		s.refused(err)
+	}
 	return failed
 }
 
