@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strconv"
 	"time"
 
 	"github.com/raftlease/raftlease"
@@ -38,6 +39,49 @@ func pollOrders(ctx context.Context, node *raftlease.Node, poll func(ctx context
 		}
 		return nil
 	})
+}
+
+// A service whose replicas share the partitions of a queue. Each partition keeps its offset with
+// its lease, so that the next consumer goes on from there.
+func Example_partitions() {
+	nodes, end := openThree()
+	defer end()
+	ctx, stop := context.WithCancel(context.Background()) // in a service: signal.NotifyContext
+	consumed, stopped := make(chan string), make(chan error)
+	for _, node := range nodes { // in a service: one node in each process
+		consume := func(ctx context.Context, partition string, g lease.Grant) error {
+			record, err := node.Get(ctx, g.Name)
+			if err != nil {
+				return err
+			}
+			for offset, _ := strconv.Atoi(string(record.Data)); offset < 3; offset++ {
+				// Handle the message at offset here. Only the holder can record that it is done.
+				if err := node.Put(ctx, g, []byte(strconv.Itoa(offset+1))); err != nil {
+					return err
+				}
+			}
+			select {
+			case consumed <- partition:
+			case <-ctx.Done():
+			}
+			<-ctx.Done() // a queue would bring more messages until then
+			return nil
+		}
+		go func() {
+			job := lease.Job{Name: "orders", TTL: 5 * time.Second}
+			stopped <- lease.Spread(ctx, node, job, lease.Shards{Names: lease.Numbered(6)}, consume)
+		}()
+	}
+	done := map[string]bool{}
+	for len(done) < 6 {
+		done[<-consumed] = true
+	}
+	stop()
+	fmt.Println("partitions consumed:", len(done))
+	fmt.Println("stopped:", <-stopped, <-stopped, <-stopped)
+	// Output:
+	// partitions consumed: 6
+	// stopped: <nil> <nil> <nil>
 }
 
 // Three replicas, of which one polls. When it stops, another one does.
