@@ -42,7 +42,7 @@ func poller(ctx context.Context, store lease.Store, poll func(context.Context) e
 }
 
 func partitions(ctx context.Context, store lease.Store, consume func(ctx context.Context, partition string) error) error {
-	shards := lease.Shards{Names: lease.Numbered(64)} // "00" to "63"
+	shards := lease.Shards{Names: lease.Numbered(64)} // "0" to "63"
 	return lease.Spread(ctx, store, lease.Job{Name: "orders"}, shards,
 		func(ctx context.Context, partition string, g lease.Grant) error {
 			return consume(ctx, partition) // until ctx ends

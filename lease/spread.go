@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -24,11 +25,12 @@ type Shards struct {
 	Settle time.Duration
 }
 
-// Numbered returns the names of n shards, "00" to "63" for 64.
+// Numbered returns the names of n shards, "0" to "63" for 64. A shard keeps its name, and so
+// its lease, when n changes.
 func Numbered(n int) []string {
 	names := make([]string, n)
 	for i := range names {
-		names[i] = fmt.Sprintf("%0*d", len(fmt.Sprint(n-1)), i)
+		names[i] = strconv.Itoa(i)
 	}
 	return names
 }

@@ -3,6 +3,7 @@ package lease_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -98,6 +99,13 @@ func TestSpread_MoreShards(t *testing.T) {
 		}
 		w.isEven(t, "after the rollout")
 	})
+}
+
+// With two names, such as "3" and "03", a partition would have two holders during a rollout.
+func TestNumbered_KeepsNamesWhenThereAreMore(t *testing.T) { // G1
+	if few, many := lease.Numbered(8), lease.Numbered(16); !slices.Equal(few, many[:8]) {
+		t.Errorf("8 shards are %q, and 16 are %q", few, many)
+	}
 }
 
 // Ten minutes in which replicas come, leave, die, freeze and lose the store, one on top

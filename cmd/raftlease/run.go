@@ -72,7 +72,7 @@ in no order.
 
 With --shards NAME --count N, a job of N parts is shared out among all hosts that run the
 same command. Each runs the program once for each shard that is its own, with the shard,
-such as 07, in place of {shard} in the arguments and in RAFTLEASE_SHARD. Shards move when
+such as 7, in place of {shard} in the arguments and in RAFTLEASE_SHARD. Shards move when
 hosts come and go, and each has a lease of its own, kept as above. A program that ends by
 itself begins again; one that keeps doing so is tried on another host. These programs have
 no input and cannot use the terminal. SIGTERM ends them all, and then the exit code is 0.
