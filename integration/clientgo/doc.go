@@ -16,4 +16,5 @@
 // Not promised: client-go notices late what it cannot see, such as a freeze or an operator who
 // breaks the lease; Lock.Grant tells in time. It also releases (ReleaseOnCancel) when its context
 // ends, and not when the work has. lease.RunLoop has neither fault, and needs no client-go.
+// An elector ignores a request for a handover.
 package clientgo

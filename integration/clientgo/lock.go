@@ -16,6 +16,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+// longestGet bounds a read of a candidate, which client-go does not.
+const longestGet = 10 * time.Second
+
 // Store is what a Lock needs: every store of raftlease is one.
 type Store interface {
 	lease.Store
@@ -31,6 +34,8 @@ type Lock struct {
 	mu       sync.Mutex
 	grant    lease.Grant // of this leadership; zero when there is none
 	acquired metav1.Time
+	leading  bool   // the elector was told that it has the lease, and has not said that it stopped
+	failing  bool   // the last renewal failed
 	lost     error  // why it is over; until the elector has stopped leading
 	spent    uint64 // token of a grant that was given back: nobody leads with it again
 }
@@ -57,6 +62,13 @@ func (l *Lock) Grant() lease.Grant {
 // a lease that nobody holds is not found, and every other was renewed in time. LeaderTransitions
 // is the fencing token, which rises with every leader.
 func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+	// An elector that gives up reads once more before it ends the context of its work.
+	patience := longestGet
+	if g, _ := l.current(); g.Token != 0 {
+		patience = min(g.TTL/5, g.Remaining()/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	r, err := l.store.Get(ctx, l.name)
 	if errors.Is(err, lease.ErrNotFound) || err == nil && !r.Held() {
 		return nil, nil, apierrors.NewNotFound(schema.GroupResource{Group: "raftlease", Resource: "leases"}, l.name)
@@ -110,6 +122,9 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		l.failing = true // unless all that follows goes well
+	}
 	switch {
 	case errors.Is(err, lease.ErrLost):
 		l.lost = err
@@ -128,15 +143,19 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 	if late := ttl - next.Remaining(); late > ttl/10 {
 		return fmt.Errorf("the answer about lease %q took %v: ask again", l.name, late)
 	}
+	l.leading, l.failing = true, false
 	return nil
 }
 
-// current returns the grant and why it is over, if it is.
+// current returns the grant and why it is over, if it is. A candidate forgets a grant that is over.
 func (l *Lock) current() (lease.Grant, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.grant.Token != 0 && l.lost == nil {
 		l.lost = l.grant.Check()
+	}
+	if l.lost != nil && !l.leading {
+		l.grant, l.lost = lease.Grant{}, nil
 	}
 	return l.grant, l.lost
 }
@@ -147,17 +166,22 @@ func (l *Lock) release(ctx context.Context, g lease.Grant) error {
 	}
 	l.mu.Lock()
 	l.grant, l.spent = lease.Grant{}, g.Token
+	failing := l.failing
 	l.mu.Unlock()
+	if failing {
+		// An elector that gives up releases first and ends the context of its work afterwards.
+		return nil // the lease expires
+	}
 	return l.store.Release(ctx, g)
 }
 
 // RecordEvent implements resourcelock.Interface. An elector calls it when it begins to lead and when
 // it has stopped.
-func (l *Lock) RecordEvent(string) {
+func (l *Lock) RecordEvent(event string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lost != nil {
-		l.grant, l.lost = lease.Grant{}, nil
+	if event == "stopped leading" {
+		l.leading = false
 	}
 }
 
