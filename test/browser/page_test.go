@@ -17,6 +17,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
@@ -135,6 +136,24 @@ func TestPage_Keys(t *testing.T) {
 	if got := b.js("document.title"); strings.Contains(got, "run") {
 		t.Error("the name of a lease was run as a script")
 	}
+}
+
+func TestPage_Shards(t *testing.T) {
+	n, url := alone(t)
+	acquire(t, n, "<orders>/shard/x", "other/1/1")
+	var replica sync.WaitGroup
+	t.Cleanup(replica.Wait)
+	replica.Go(func() {
+		job, shards := lease.Job{Name: "<orders>", TTL: 5 * time.Second}, lease.Shards{Names: lease.Numbered(4)}
+		if err := lease.Spread(t.Context(), n, job, shards, func(ctx context.Context, _ string, _ lease.Grant) error {
+			<-ctx.Done()
+			return nil
+		}); err != nil {
+			t.Error(err)
+		}
+	})
+	b := open(t, url, 1440, 900)
+	b.until("#shards", "<orders> 5 shards held:", " 4", "other 1")
 }
 
 // frames are measured at a time.

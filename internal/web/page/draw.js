@@ -43,6 +43,7 @@ function draw() {
   attribute($('#mark').firstChild, 'href', '#i-' + sign)
   put($('#conn'), `<span>${S.live ? 'Live, from ' + esc(S.self) : 'Not live'}</span><span>Read only</span>`)
   put($('#ticks'), ticks())
+  shards(t)
   members()
   rows(top)
   put($('#over'), over(box))
