@@ -173,6 +173,7 @@ func (s *spreader) decide(ctx context.Context) time.Duration {
 		case run == nil || to[shard] == "":
 		case run.grant.Token == 0:
 			run.stop(nil) // it only waits
+		case s.view.held[shard].token < run.grant.Token: // the plan is older than the grant
 		default:
 			if run.unwanted.IsZero() {
 				run.unwanted = time.Now()
