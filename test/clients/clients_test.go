@@ -176,14 +176,15 @@ func TestPython(t *testing.T) {
 // The program knows an interface of three methods, which the client has to have (tsc).
 func TestTypeScript(t *testing.T) {
 	t.Parallel()
-	if exec.Command("npm", "--version").Run() != nil || exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20)").Run() != nil {
+	if exec.Command("npm", "--version").Run() != nil || exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run() != nil {
 		t.Skip("there is no Node.js 20 or later with npm")
 	}
 	dist := t.TempDir()
 	for _, args := range [][]string{
 		{"npm", "--prefix", typescript, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
 		{"node", typescript + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../..", "--module", "nodenext",
-			"--target", "es2022", "--strict", "--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
+			"--target", "es2022", "--strict", "--skipLibCheck",
+			"--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)

@@ -57,7 +57,7 @@ async function replay(provider: LeaseProvider, steps: Step[], run: string): Prom
 
 const [vectors, file, servername, ...addresses] = process.argv.slice(2);
 const pem = file ? readFileSync(file) : undefined;
-const client = new Client(addresses, pem ? { tls: { ca: pem, cert: pem, key: pem, servername } } : {});
+const client = new Client(addresses, { timeoutMs: 60_000, tls: pem && { ca: pem, cert: pem, key: pem, servername } });
 const run = Math.random().toString(16).slice(2, 10).padEnd(8, "0");
 
 // One lease is held all the while.

@@ -20,7 +20,7 @@ tls = None
 if pem:
     tls = ssl.create_default_context(cafile=pem)
     tls.load_cert_chain(pem)
-client = Client(addresses, tls=tls, server_name=server_name)
+client = Client(addresses, timeout_ms=60_000, tls=tls, server_name=server_name)
 run = uuid.uuid4().hex[:8]
 
 
