@@ -18,6 +18,7 @@ type acquisition struct {
 // acquire returns a grant with the margin taken off, or an error. With an error it
 // has given back what the store may have granted, as far as the store answers.
 func (a *acquisition) acquire(ctx context.Context) (Grant, error) {
+	returnBy := a.job.waitsUntil()
 	wait, cancel := a.job.early(ctx)
 	defer cancel()
 	g, err := a.loop(wait)
@@ -28,7 +29,7 @@ func (a *acquisition) acquire(ctx context.Context) (Grant, error) {
 		return g, nil
 	}
 	if a.unused {
-		a.giveBackUnused(ctx, wait)
+		a.giveBackUnused(ctx, returnBy)
 	}
 	if ctx.Err() != nil {
 		if cause := context.Cause(ctx); !errors.Is(err, cause) || errors.Is(err, ErrHeld) {

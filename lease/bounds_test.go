@@ -97,14 +97,17 @@ func TestOnce_StoreAnswersOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faulty) {
 		gone := marking{s, func(func() error) error { s.cut(); return lease.ErrUnavailable }}
 		begun := time.Now()
-		job := lease.Job{Name: "x", TTL: 24 * time.Hour, MaxWait: time.Minute, ReleaseTimeout: time.Second}
+		job := lease.Job{Name: "x", TTL: 24 * time.Hour, MaxWait: time.Minute, ReleaseTimeout: time.Minute}
 		did, err := lease.Once(bg, gone, job, noon, notCalled(t))
 		if did || !errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("%v, %v, want that the store was away", did, err)
 		}
-		if d := time.Since(begun); d > time.Minute+time.Second {
+		if d := time.Since(begun); d > time.Minute {
 			t.Errorf("returned after %v", d)
 		}
+		s.noCut()
+		time.Sleep(time.Minute)
+		isFree(t, s, "x")
 	})
 }
 

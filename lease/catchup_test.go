@@ -113,3 +113,32 @@ func TestRunSchedule_RefusesBeforeTheFirstNight(t *testing.T) {
 		}
 	})
 }
+
+// stopping is a store that closes when drain ends.
+type stopping struct {
+	*faulty
+	drain context.Context
+}
+
+func (s stopping) Hold() (context.Context, func()) { return s.drain, func() {} }
+
+func TestRun_StoreStopsBetweenTwoRuns(t *testing.T) {
+	job := lease.Job{Name: "x", Pause: day}
+	for name, run := range map[string]func(lease.Store) error{
+		"RunLoop": func(s lease.Store) error {
+			return lease.RunLoop(bg, s, job, func(context.Context, lease.Grant) error { return nil })
+		},
+		"RunSchedule": func(s lease.Store) error {
+			return lease.RunSchedule(bg, s, job, lease.Every(day), func(context.Context, time.Time, lease.Grant) error { return nil })
+		},
+	} {
+		inBubble(t, func(t *testing.T, s *faulty) {
+			drain, cancel := context.WithTimeoutCause(bg, time.Second, errCable)
+			defer cancel()
+			begun := time.Now()
+			if err := run(stopping{s, drain}); !errors.Is(err, lease.ErrClosed) || !errors.Is(err, errCable) || time.Since(begun) > time.Second {
+				t.Errorf("%s: %v after %v, want why the store stopped, after a second", name, err, time.Since(begun))
+			}
+		})
+	}
+}

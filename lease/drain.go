@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 	"fmt"
+	"time"
 )
 
 // Drainer is a Store that lets running jobs stop before it closes.
@@ -20,6 +21,20 @@ func register(s Store) (drain context.Context, release func()) {
 		return d.Hold()
 	}
 	return context.Background(), func() {}
+}
+
+// idle waits for d between two runs of j. It returns early when ctx ends, and with the
+// reason when s is about to close.
+func (j Job) idle(ctx context.Context, s Store, d time.Duration) error {
+	if j.Disabled {
+		s = nil
+	}
+	drain, release := register(s)
+	defer release()
+	if !sleepUntil(ctx, d, drain.Done()) {
+		return nil
+	}
+	return closing(j.Name, drain)
 }
 
 // closing returns the cause of a job's context that ends because the store closes, or

@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -39,9 +40,7 @@ func (r *runner) giveBack(ctx, drain context.Context, t *tenure, until time.Time
 		}
 	}
 	if left <= 0 {
-		ctx, cancel := beyond(ctx, limit)
-		defer cancel()
-		err = r.release(ctx, g)
+		err = r.behind(ctx, r.returnBy, limit, func(ctx context.Context) error { return r.release(ctx, g) })
 	}
 	switch {
 	case left > 0 || err != nil:
@@ -92,30 +91,45 @@ func (r *runner) release(ctx context.Context, g Grant) error {
 }
 
 // giveBackUnused gives back what the store may have granted to an acquire without
-// an answer. It goes on behind a caller whose wait is over (Job.MaxWait), but not
-// behind one whose ctx has ended: the process may be about to exit.
-func (r *runner) giveBackUnused(ctx, wait context.Context) {
-	back, cancel := beyond(ctx, r.job.ReleaseTimeout)
-	_, release := register(r.store)
-	done := make(chan struct{})
-	go func() { // ends with back
-		defer close(done)
-		defer release()
-		defer cancel()
+// an answer.
+func (r *runner) giveBackUnused(ctx context.Context, returnBy time.Time) {
+	_ = r.behind(ctx, returnBy, r.job.ReleaseTimeout, func(ctx context.Context) error {
 		var g Grant
-		err := r.job.retry(back, func(ctx context.Context) (err error) { // which tells the token
+		err := r.job.retry(ctx, func(ctx context.Context) (err error) { // which tells the token
 			g, err = r.store.Acquire(ctx, r.job.Name, r.job.Owner, r.job.TTL)
 			return err
 		})
-		if err == nil {
-			_ = r.release(back, g)
+		if err != nil {
+			return err
 		}
+		return r.release(ctx, g)
+	})
+}
+
+// behind calls back, which gives a grant back, with a context that ends after limit. From
+// returnBy on, unless that is zero, back goes on behind the caller; but not behind one that
+// has ended ctx: the process may be about to exit.
+func (r *runner) behind(ctx context.Context, returnBy time.Time, limit time.Duration, back func(context.Context) error) error {
+	limited, cancel := beyond(ctx, limit)
+	if returnBy.IsZero() {
+		defer cancel()
+		return back(limited)
+	}
+	_, release := register(r.store)
+	done := make(chan error, 1)
+	go func() { // ends with limited
+		err := back(limited)
+		cancel()
+		release()
+		done <- err
 	}()
 	select {
-	case <-done:
-	case <-wait.Done():
-		if ctx.Err() != nil {
-			<-done
-		}
+	case err := <-done:
+		return err
+	case <-time.After(time.Until(returnBy)):
 	}
+	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), errBegun) {
+		return <-done
+	}
+	return fmt.Errorf("release lease %q: no answer within Job.MaxWait: %w", r.job.Name, ErrUnknownOutcome)
 }

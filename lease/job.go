@@ -170,6 +170,14 @@ func (j Job) retrying(f func(context.Context, Grant) error) func(context.Context
 // usable is the part of a ttl in which the job may run.
 func (j Job) usable() time.Duration { return Shorter(j.TTL) - j.Margin }
 
+// waitsUntil returns the end of a MaxWait that begins now, or the zero time when there is none.
+func (j Job) waitsUntil() time.Time {
+	if j.MaxWait == 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(j.MaxWait)
+}
+
 // early returns a context that ends with MaxWait.
 func (j Job) early(ctx context.Context) (context.Context, context.CancelFunc) {
 	if j.MaxWait == 0 {

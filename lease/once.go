@@ -34,9 +34,9 @@ var errBegun = errors.New("the slot was begun")
 // f is called at most once for a slot, with any number of replicas, wrong clocks
 // and crashes: Once marks the slot in the lease's data, with the grant's token,
 // before it calls f. The slot is not run again when f returns an error or its
-// process dies, nor when a later slot was run first. For work that has to be done at
-// least once, record the progress in the data of another lease, or beside the
-// work's results.
+// process dies, when the lease is lost right after the mark, nor when a later slot
+// was run first. For work that has to be done at least once, record the progress in
+// the data of another lease, or beside the work's results.
 //
 // The store has to be a DataStore and an Inspector. The name can have no other data
 // than the mark, which stays when the name is free. A slot in the future blocks all slots
@@ -54,6 +54,7 @@ func runOnce(ctx context.Context, store Store, job Job, slot time.Time, f func(c
 	r, err := newRunner(store, job, func(ctx context.Context, g Grant) error {
 		if done, err := o.begin(ctx, g); done || err != nil {
 			r.job.AtLeast = 0 // nothing has run, and another replica may still run the slot
+			r.returnBy = o.until
 			return err
 		}
 		ran = true
@@ -67,7 +68,7 @@ func runOnce(ctx context.Context, store Store, job Job, slot time.Time, f func(c
 	if !job.Disabled {
 		early, cancel := r.job.early(ctx)
 		defer cancel()
-		o.until, _ = early.Deadline()
+		o.until = r.job.waitsUntil()
 		// Not under the lease: most replicas come when the slot has been run.
 		done, err := o.look(early, store)
 		if done || errors.Is(err, ErrInvalid) || err != nil && early.Err() != nil {
@@ -199,6 +200,9 @@ func (o *once) begin(ctx context.Context, g Grant) (done bool, err error) {
 	if !done && err == nil {
 		mark := []byte(onceMark + o.slot.UTC().Format(time.RFC3339Nano))
 		err = o.job.retry(ctx, func(ctx context.Context) error { return o.data.Put(ctx, g, mark) })
+	}
+	if !done && err == nil {
+		return false, g.Check() // the answer may have come after the end of the grant
 	}
 	if ctx.Err() != nil && err != nil {
 		err = fmt.Errorf("mark the slot: %w; last answer: %w", context.Cause(ctx), err)

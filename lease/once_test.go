@@ -267,6 +267,7 @@ func TestOnce_AtLeastIsForAJobThatRan(t *testing.T) {
 		if ran || err == nil || time.Since(begun) > job.MaxWait {
 			t.Errorf("ran: %v, %v after %v; want an error after %v", ran, err, time.Since(begun), job.MaxWait)
 		}
+		time.Sleep(time.Millisecond) // MaxWait is over: the release goes on behind the call
 		isFree(t, s, "x")
 	})
 }

@@ -57,7 +57,9 @@ func RunLoop(ctx context.Context, store Store, job Job, f func(context.Context, 
 		if over, err := r.run(ctx).last(ctx); over {
 			return err
 		}
-		sleep(ctx, r.job.Pause)
+		if err := r.job.idle(ctx, r.store, r.job.Pause); err != nil {
+			return err
+		}
 	}
 }
 
@@ -71,6 +73,10 @@ type runner struct {
 	// pointless waits until f need not be called any more, and returns false when ctx
 	// ended first. It is called while the lease is waited for. nil for Run.
 	pointless func(ctx context.Context) bool
+
+	// returnBy is when the call stops waiting for its release: the end of Job.MaxWait if
+	// Once did not get to its function, and else zero.
+	returnBy time.Time
 
 	// last is the token of the tenure before. Its grant is over, also when the store
 	// still gives it to its owner: its release may be under way (rules 11 and 15).

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,20 +55,29 @@ func Daily(hour, minute int, zone *time.Location) Schedule {
 // It ends with an error of f as RunLoop does: an error that need not end the schedule
 // belongs into Job.Retry or a log. Where another replica keeps the lease for longer
 // than the job may wait (Job.NoWait, Job.MaxWait), or the store is away for as long,
-// this replica leaves that time out.
+// this replica leaves that time out. When the store closes (Drainer) it returns ErrClosed
+// at once, also between two times.
 func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f func(ctx context.Context, slot time.Time, g Grant) error) error {
 	slot, err := schedule.first(ctx, store, job)
 	if err != nil {
 		return err
 	}
-	for !slot.IsZero() && sleepTo(ctx, slot) {
+	for !slot.IsZero() && ctx.Err() == nil {
+		if left := time.Until(slot); left > 0 { // a clock that is set brings the time nearer or puts it off
+			if err := job.idle(ctx, store, min(left, time.Minute)); err != nil {
+				return err
+			}
+			continue
+		}
 		ran, e := runOnce(ctx, store, job, slot, func(ctx context.Context, g Grant) error { return f(ctx, slot, g) })
 		if ran || errors.Is(e.err, ErrInvalid) || errors.Is(e.err, ErrClosed) {
 			if over, err := e.last(ctx); over {
 				return err
 			}
 		}
-		if ran || !e.lost && !e.asked { // else the lease ended before the slot was marked
+		if !ran && e.began && (e.asked || errors.Is(e.err, ErrLost)) { // perhaps before the slot was marked
+			sleep(ctx, backoff(0, cmp.Or(job.TTL, DefaultTTL)))
+		} else {
 			slot = schedule.due(slot)
 		}
 	}
@@ -122,18 +132,4 @@ func (s Schedule) due(slot time.Time) time.Time {
 		slot = later
 	}
 	return slot
-}
-
-// sleepTo waits for a time of day, which a clock that is set brings nearer or puts
-// off. It returns false when ctx ended first.
-func sleepTo(ctx context.Context, at time.Time) bool {
-	for {
-		left := time.Until(at)
-		if left <= 0 {
-			return ctx.Err() == nil
-		}
-		if !sleep(ctx, min(left, time.Minute)) {
-			return false
-		}
-	}
 }
