@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync"
 )
 
 // File is Marks in one file, for a resource on the same disk. Raise returns when
@@ -20,7 +19,7 @@ import (
 type File struct {
 	path string
 
-	mu      sync.Mutex
+	turn    chan struct{} // who has put something into it may use what follows
 	marks   map[string]uint64
 	unsaved bool // marks may be ahead of the disk
 }
@@ -28,8 +27,8 @@ type File struct {
 // OpenFile opens the marks at path, or makes the file where there is none. Damage is
 // refused. There is nothing to close.
 func OpenFile(path string) (*File, error) {
-	f := &File{path: path, marks: map[string]uint64{}}
-	unlock, err := lock(path)
+	f := &File{path: path, turn: make(chan struct{}, 1), marks: map[string]uint64{}}
+	unlock, err := lock(context.Background(), path)
 	if err == nil {
 		defer unlock()
 		if err = f.load(); err == nil {
@@ -73,11 +72,16 @@ func (f *File) parse(text []byte) error {
 }
 
 // Raise implements Marks. After an error of the disk the mark is raised for this
-// process, and the next call writes it again.
-func (f *File) Raise(_ context.Context, name string, token uint64) (uint64, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	unlock, err := lock(f.path)
+// process, and the next call writes it again. A process that is frozen while it has
+// locked the file holds up the call until ctx ends.
+func (f *File) Raise(ctx context.Context, name string, token uint64) (uint64, error) {
+	select {
+	case f.turn <- struct{}{}:
+		defer func() { <-f.turn }()
+	case <-ctx.Done():
+		return 0, fmt.Errorf("lock fencing marks %q: %w", f.path, context.Cause(ctx))
+	}
+	unlock, err := lock(ctx, f.path)
 	if err != nil {
 		return 0, fmt.Errorf("lock fencing marks %q: %w", f.path, err)
 	}

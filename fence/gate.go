@@ -63,7 +63,7 @@ func (g *Gate) Do(ctx context.Context, name string, token uint64, act func(conte
 	if err := l.enter(ctx, name, token, cancel); err != nil {
 		return err
 	}
-	defer l.exit()
+	defer l.exit(ctx)
 	// Only here, where no other token can come between the check and the act.
 	if err := g.Check(ctx, name, token); err != nil {
 		return err

@@ -282,3 +282,17 @@ func TestNewGate_WithoutMarks(t *testing.T) {
 	}()
 	NewGate(nil)
 }
+
+// At a busy resource some act is always under way.
+func TestGate_ForgetsActsThatHaveReturned(t *testing.T) {
+	g := NewGate(NewMemory())
+	_ = g.Do(bg, "job", 1, func(context.Context) error {
+		for range 100 {
+			_ = g.Do(bg, "job", 1, func(context.Context) error { return nil })
+		}
+		if n := len(g.lanes["job"].stop); n != 1 {
+			t.Errorf("%d acts are remembered, want 1", n)
+		}
+		return nil
+	})
+}

@@ -10,14 +10,15 @@ import (
 type lane struct {
 	users int // guarded by Gate.mu
 
-	changed *sync.Cond // its lock guards what follows
-	highest uint64     // that wanted in
-	inside  uint64     // the token of the acts that are in
-	acts    int        // that are in
-	stop    []func()   // ends the contexts of those
+	changed *sync.Cond                 // its lock guards what follows
+	highest uint64                     // that wanted in
+	inside  uint64                     // the token of the acts that are in
+	stop    map[context.Context]func() // for each act that is in, what ends its context
 }
 
-func newLane() *lane { return &lane{changed: sync.NewCond(&sync.Mutex{})} }
+func newLane() *lane {
+	return &lane{changed: sync.NewCond(&sync.Mutex{}), stop: map[context.Context]func(){}}
+}
 
 // enter waits until only acts with the same token are in, and adds one, whose
 // context cancel ends when a larger token comes.
@@ -29,7 +30,6 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 		for _, stop := range l.stop {
 			stop()
 		}
-		l.stop = nil
 		l.changed.Broadcast()
 	}
 	defer context.AfterFunc(ctx, func() {
@@ -42,10 +42,9 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 		switch {
 		case token < l.highest:
 			return stale()
-		case l.acts == 0 || l.inside == token:
+		case len(l.stop) == 0 || l.inside == token:
 			l.inside = token
-			l.acts++
-			l.stop = append(l.stop, func() { cancel(stale()) })
+			l.stop[ctx] = func() { cancel(stale()) }
 			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("wait for acts with smaller tokens of lease %q: %w", name, context.Cause(ctx))
@@ -54,12 +53,11 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 	}
 }
 
-// exit takes one act out.
-func (l *lane) exit() {
+// exit takes out the act that entered with ctx.
+func (l *lane) exit(ctx context.Context) {
 	l.changed.L.Lock()
 	defer l.changed.L.Unlock()
-	if l.acts--; l.acts == 0 {
-		l.stop = nil
+	if delete(l.stop, ctx); len(l.stop) == 0 {
 		l.changed.Broadcast()
 	}
 }

@@ -2,5 +2,7 @@
 
 package fence
 
+import "context"
+
 // lock does nothing: on this system one process at a time may use a File.
-func lock(string) (unlock func(), err error) { return func() {}, nil }
+func lock(context.Context, string) (unlock func(), err error) { return func() {}, nil }

@@ -38,23 +38,32 @@ func (t Table) Check(ctx context.Context, tx *sql.Tx, name string, token uint64)
 // its hash, which also tells names apart where a database folds case.
 func (t Table) raise(ctx context.Context, tx *sql.Tx, name string, token uint64) error {
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(name)))
-	// uses makes it a change also when the token is the same: MySQL counts only those.
-	done, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET token = %d, uses = uses + 1 WHERE lease = '%s' AND token <= %d", t, token, id, token))
-	if err != nil {
+	update := func() (raised bool, err error) {
+		// uses makes it a change also when the token is the same: MySQL counts only those.
+		done, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET token = %d, uses = uses + 1 WHERE lease = '%s' AND token <= %d", t, token, id, token))
+		if err != nil {
+			return false, err
+		}
+		n, err := done.RowsAffected()
+		return n > 0, err
+	}
+	if raised, err := update(); raised || err != nil {
 		return err
 	}
-	if n, err := done.RowsAffected(); n > 0 || err != nil {
-		return err
-	}
-	// Either there is no mark, or it is higher, also if tx sees an older one.
 	var highest uint64
-	err = tx.QueryRowContext(ctx, fmt.Sprintf("SELECT token FROM %s WHERE lease = '%s'", t, id)).Scan(&highest)
+	err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT token FROM %s WHERE lease = '%s'", t, id)).Scan(&highest)
 	if errors.Is(err, sql.ErrNoRows) {
 		_, err = tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s (lease, token, uses) VALUES ('%s', %d, 1)", t, id, token))
 		return err
 	}
 	if err != nil {
 		return err
+	}
+	// Either another transaction has made the first mark just now, or tx sees an older one.
+	if highest <= token {
+		if raised, err := update(); raised || err != nil {
+			return err
+		}
 	}
 	return &StaleError{Name: name, Token: token, Highest: max(highest, token+1)}
 }
