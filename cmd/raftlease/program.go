@@ -62,6 +62,9 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	go func() { ended <- job.Wait(p.complain) }()
 	code, err := p.attend(ctx, g, job, ended)
 	p.forget()
+	if p.shard == "" {
+		p.keeper.End()
+	}
 	if err == nil && code != 0 {
 		err = exitStatus{code}
 	}
@@ -180,7 +183,8 @@ func (p *program) left(g lease.Grant, err error) time.Duration {
 }
 
 // forward passes signals on to the program. Before the program is started they end
-// the wait for the lease. When they end, so does the program.
+// the wait for the lease, and after its end the wait of --at-least. When they end, so
+// does the program.
 func (p *program) forward(signals <-chan os.Signal) {
 	for s := range signals {
 		p.mu.Lock()

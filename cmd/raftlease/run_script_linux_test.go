@@ -2,6 +2,7 @@ package main
 
 import (
 	"os/exec"
+	"path/filepath"
 	"syscall"
 	"testing"
 )
@@ -34,6 +35,25 @@ func TestRun_InScripts(t *testing.T) {
 		if out, err := cmd.Output(); err != nil || string(out) != "logged\n" {
 			t.Errorf("output %q, %v; want that of the program", out, err)
 		}
+	})
+	t.Run("a script without #! is run by sh", func(t *testing.T) {
+		script := filepath.Join(t.TempDir(), "script")
+		// Not written by this process, whose other children would keep the file busy.
+		output(t, "sh", "-c", `echo 'echo "got $1"; exit 7' >"$0"; chmod +x "$0"`, script)
+		r := background(t, "run", "job", "--addr", addr, "--", script, "a  b")
+		r.says("got a  b")
+		r.ends(7)
+		r = background(t, "run", "--shards", "parts", "--count", "1", "--ttl", "5s", "--addr", addr, "--", script, "{shard}")
+		r.says("got 0")
+		r.signal(syscall.SIGTERM)
+		r.ends(exitDone)
+	})
+	t.Run("SIGTERM ends the wait of --at-least too, and the name stays taken", func(t *testing.T) {
+		r := background(t, "run", "long", "--addr", addr, "--at-least", "1h", "--", "sh", "-c", "echo ready; exec sleep 1000")
+		r.says("ready")
+		r.signal(syscall.SIGTERM)
+		r.ends(-int(syscall.SIGTERM))
+		command(t, nil, "acquire", "long", "--addr", addr, "--owner", "another").want(t, exitHeld)
 	})
 	t.Run("exit code 75 of the program is no conflict", func(t *testing.T) {
 		background(t, "run", "job", "--addr", addr, "--conflict-exit-code", "0", "--", "sh", "-c", "exit 75").ends(75)

@@ -156,6 +156,11 @@ func TestTerminal_CtrlC(t *testing.T) {
 		t.Errorf("the program got Ctrl-C %d times", n)
 	}
 	x.shows("code 0")
+	// It ends the wait of --at-least, whether the program has ended by then or not.
+	x.types("raftlease run x --at-least 1h -- echo ready\n")
+	x.shows("ready")
+	x.types(ctrlC)
+	x.shows("$ ")
 }
 
 func TestTerminal_CtrlZ(t *testing.T) {

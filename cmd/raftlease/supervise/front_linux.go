@@ -14,9 +14,11 @@ import (
 // the link.
 const keeperVariable = "RAFTLEASE_KEEPER_LINK"
 
-// begin is the message by which the keeper asks whether the program may begin, and
-// by which the front agrees. All other messages are numbers of signals.
-const begin = 0
+// The messages that are not numbers of signals.
+const (
+	begin = 0   // the keeper asks whether the program may begin, and the front agrees
+	over  = 255 // the keeper says that the program has ended
+)
 
 // passed are the signals that the front passes on.
 var passed = []os.Signal{
@@ -76,6 +78,7 @@ type front struct {
 	terminal *os.File
 	modes    *unix.Termios // of the terminal at the start
 	began    bool          // the program has
+	over     bool          // the program has ended
 	asked    unix.Signal   // to end: by Ctrl-C, SIGTERM or SIGHUP; 0 if not
 }
 
@@ -147,7 +150,7 @@ func (f *front) signal(s unix.Signal) {
 		if continuable() {
 			stop()
 		}
-	case !f.began || !terminal:
+	case !f.began || f.over || !terminal:
 		f.send(byte(s))
 	}
 }
@@ -180,13 +183,18 @@ func (f *front) restoreTerminal() {
 	}
 }
 
-// message carries out a message of the keeper: the program is about to begin, or was
-// stopped by a signal.
+// message carries out a message of the keeper: the program is about to begin, has ended,
+// or was stopped by a signal.
 func (f *front) message(m byte) {
 	switch s := unix.Signal(m); {
 	case m == begin:
 		f.began = true
 		f.send(begin)
+	case m == over:
+		f.over = true
+		if f.asked != 0 {
+			f.send(byte(f.asked))
+		}
 	case continuable():
 		stop()
 	case s == unix.SIGTTIN || s == unix.SIGTTOU: // as the kernel does with a group that nobody can continue

@@ -76,7 +76,7 @@ func guard(link *os.File, cmd *exec.Cmd) int {
 	catch()
 	err := adopt()
 	if err == nil {
-		err = cmd.Start()
+		cmd, err = start(cmd)
 	}
 	complain := func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) }
 	if err != nil {

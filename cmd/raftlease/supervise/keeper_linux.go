@@ -78,6 +78,10 @@ func (k *Keeper) Begin(ctx context.Context) error {
 	}
 }
 
+// End says that the program has ended. From then on Signals has Ctrl-C too, and once more
+// the signal by which the user has asked for the end, if there was one.
+func (k *Keeper) End() { _, _ = k.link.Write([]byte{over}) } // the front is gone otherwise
+
 // Job is a running program with everything that it has started.
 type Job struct {
 	keeper *Keeper
@@ -102,7 +106,7 @@ func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmd.Start(); err != nil {
+	if cmd, err = start(cmd); err != nil {
 		timer.remove()
 		return nil, err
 	}

@@ -25,13 +25,17 @@ func Split(int) (*Keeper, error) {
 // Begin allows the program to begin.
 func (k *Keeper) Begin(context.Context) error { return nil }
 
+// End does nothing: Signals has all signals here, once.
+func (k *Keeper) End() {}
+
 // Job is a running program with its process group.
 type Job struct{ cmd *exec.Cmd }
 
 // Start starts cmd.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	cmd.SysProcAttr = Attributes()
-	if err := cmd.Start(); err != nil {
+	cmd, err := start(cmd)
+	if err != nil {
 		return nil, err
 	}
 	return &Job{cmd}, nil

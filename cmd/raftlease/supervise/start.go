@@ -1,0 +1,18 @@
+package supervise
+
+import (
+	"errors"
+	"os/exec"
+	"syscall"
+)
+
+// start starts cmd and returns it. As under env, a file that the kernel cannot execute is
+// a script without "#!": then the command that is returned is its shell.
+func start(cmd *exec.Cmd) (*exec.Cmd, error) {
+	if err := cmd.Start(); !errors.Is(err, syscall.ENOEXEC) {
+		return cmd, err
+	}
+	sh := exec.Command("/bin/sh", append([]string{"--", cmd.Path}, cmd.Args[1:]...)...)
+	sh.Stdin, sh.Stdout, sh.Stderr, sh.Env, sh.SysProcAttr = cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env, cmd.SysProcAttr
+	return sh, sh.Start()
+}
