@@ -62,7 +62,11 @@ func value(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 		}
 		return object(v.Message())
 	case protoreflect.EnumKind:
-		return strings.ToLower(strings.TrimPrefix(string(f.Enum().Values().ByNumber(v.Enum()).Name()), enumPrefix(f)))
+		known := f.Enum().Values().ByNumber(v.Enum())
+		if known == nil { // from a later version
+			return v.Enum()
+		}
+		return strings.ToLower(strings.TrimPrefix(string(known.Name()), enumPrefix(f)))
 	case protoreflect.BytesKind:
 		return base64.StdEncoding.EncodeToString(v.Bytes())
 	}

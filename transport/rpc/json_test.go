@@ -193,3 +193,10 @@ func fill(m protoreflect.Message) {
 		m.Set(f, v)
 	}
 }
+
+// A node of a later version may know more values.
+func TestMarshalJSON_UnknownValueOfAnEnum(t *testing.T) {
+	if got, err := MarshalJSON(&pb.ErrorDetail{Code: 999}); err != nil || !strings.Contains(string(got), `"code":999`) {
+		t.Errorf("%s, %v, want the number", got, err)
+	}
+}
