@@ -1,7 +1,9 @@
 package raftlease
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -88,6 +90,12 @@ func (q *logQueue) log(name string, level hclog.Level, msg string, args ...any) 
 		}
 		h.Log(level, msg, args...)
 		return
+	}
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if f, ok := arg.(hclog.Format); ok {
+			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
+		}
 	}
 	switch level {
 	case hclog.Error:

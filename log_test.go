@@ -280,3 +280,14 @@ func TestNode_LoggerThatHangs(t *testing.T) {
 		})
 	}
 }
+
+// raft leaves the formatting of some values to its logger.
+func TestLogQueue_FormatsForSlog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &lines{}
+		h, q := loggerOf(slog.New(slog.NewTextHandler(log, nil)))
+		h.Info("snapshot", "received", hclog.Fmt("%d / %d", 1, 2))
+		q.flush()
+		log.expect(t, "a value with a format", `.* received="1 / 2"`)
+	})
+}
