@@ -14,6 +14,7 @@ import (
 var (
 	commands = regexp.MustCompile("(?ms)^```(sh|console|ini|cron)\n(.*?)^```$")
 	unit     = regexp.MustCompile(`\]\(\.\./(deploy/[^)]*\.service)\)`) // that a page links to
+	indented = regexp.MustCompile(`(?m)^    (?:\$ )?((?:raftlease|curl) .*)`)
 	inline   = regexp.MustCompile("`raftlease ([a-z][^`]*)`")
 
 	// elsewhere are commands that a page has besides: the demo (TestCommand_Demo), one
@@ -27,13 +28,18 @@ var (
 func TestDocuments_CommandsWork(t *testing.T) {
 	found := 0
 	for path, text := range pages(t) {
-		text = unit.ReplaceAllStringFunc(text, func(link string) string {
-			file, err := os.ReadFile("../../" + unit.FindStringSubmatch(link)[1])
+		for _, m := range indented.FindAllStringSubmatch(commands.ReplaceAllString(text, ""), -1) {
+			if !strings.HasPrefix(m[1], "raftlease cluster gone ") { // which needs lost disks
+				t.Errorf("%s: %q is not run: put it into a block of sh or console", path, m[1])
+			}
+		}
+		if link := unit.FindStringSubmatch(text); link != nil { // its nodes are there for the whole page
+			file, err := os.ReadFile("../../" + link[1])
 			if err != nil {
 				t.Fatal(err)
 			}
-			return "\n```ini\n" + string(file) + "```\n"
-		})
+			text = "```ini\n" + string(file) + "```\n```sh\nraftlease ls --timeout 1m\n```\n" + text
+		}
 		var blocks [][]string
 		for _, m := range commands.FindAllStringSubmatch(text, -1) {
 			if !elsewhere.MatchString(m[2]) {

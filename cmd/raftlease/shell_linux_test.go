@@ -43,12 +43,15 @@ func newShell(t testing.TB) *shell {
 	var names []string
 	for i, addr := range s.hosts {
 		names = append(names, fmt.Sprintf("127.0.0.1:%d", 7400+i), addr, fmt.Sprintf("host-%d:7400", i+1), addr)
+		names = append(names, fmt.Sprintf(" %d", 7400+i), strings.Replace(addr, "127.0.0.1:", " ", 1))
 	}
-	s.local = strings.NewReplacer(append(names, "/tmp/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
+	s.local = strings.NewReplacer(append(names, "/tmp/", dir+"/", "/etc/raftlease/", dir+"/", "/var/backups/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
 
 	// Under the race detector each process would sleep for a second before it ends.
 	s.write(filepath.Join(dir, "bin", "raftlease"), "exec env "+asRaftlease+"=1 "+os.Args[0]+` "$@"`)
 	s.write(filepath.Join(dir, "bin", "report"), "echo report begins")
+	s.write(filepath.Join(dir, "bin", "import"), "echo import begins")
+	s.write(filepath.Join(dir, "bin", "consume"), "[ $2 = 0 ] && echo consume begins; exec sleep 1000")
 	s.write(filepath.Join(dir, "bin", "poll"), "echo poll begins; exec sleep 1000")
 
 	read, write, err := os.Pipe()
@@ -62,13 +65,14 @@ func newShell(t testing.TB) *shell {
 	s.cmd.Stdout, s.cmd.Stderr = s, s
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	s.cmd.Env = append(os.Environ(), "TMPDIR="+dir, "GOPATH="+dir+"/go", "GOBIN=", "GOMODCACHE="+output(t, "go", "env", "GOMODCACHE"))
+	s.cmd.Env = append(s.cmd.Env, "RAFTLEASE_ADDR="+s.hosts[0]) // in place of the default
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	read.Close()
 	t.Cleanup(func() { _ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL) })
-	// The youngest first: a program that ends needs the nodes to release its lease.
-	s.feed(`trap 'for p in $(jobs -p | tac); do kill $p 2>/dev/null && wait $p || :; done' EXIT`)
+	// Programs first: they need the nodes to release their leases.
+	s.feed(`trap 'for p in $(jobs -l | awk "/raftlease run / {print \$2}") $(jobs -p | tac); do kill $p 2>/dev/null && wait $p || :; done' EXIT`)
 	return s
 }
 
@@ -115,9 +119,11 @@ func (s *shell) block(language, text string) {
 	case "console":
 		for line := range strings.Lines(text) {
 			command, ok := strings.CutPrefix(line, "$ ")
-			if !ok {
-				want, _, _ := strings.Cut(strings.TrimSpace(line), "…")
+			if !ok && !strings.HasPrefix(line, "  ") { // else the command goes on
+				want, _, _ := strings.Cut(strings.Trim(line, "…\n"), "…")
+				want = s.local.Replace(want)
 				s.waitFor(before, want)
+				before += strings.Index(s.printed()[before:], want) // the next line comes after it
 				continue
 			}
 			before = len(s.printed())

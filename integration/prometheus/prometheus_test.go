@@ -2,6 +2,8 @@ package prometheus_test
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -117,5 +119,27 @@ raftlease_job_losses_total{name="orders",reason="broken"} 1
 `), "raftlease_job_held", "raftlease_job_losses_total")
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// What docs/OPERATIONS.md has a service do with its node.
+func TestService(t *testing.T) {
+	node, registry, mux := openNode(t), upstream.NewRegistry(), http.NewServeMux()
+	registry.MustRegister(prometheus.New(node)) // github.com/raftlease/raftlease/integration/prometheus
+	jobs := prometheus.NewJobs()
+	registry.MustRegister(jobs)
+	job := lease.Job{Name: "orders", Events: jobs.Events("orders")} // on any store
+	if err := lease.Run(t.Context(), node, job, func(context.Context, lease.Grant) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := registry.Gather(); err != nil {
+		t.Error(err)
+	}
+
+	mux.Handle("/leases/", http.StripPrefix("/leases", node.Handler()))
+	page := httptest.NewRecorder()
+	mux.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "http://localhost/leases/", nil))
+	if page.Code != http.StatusOK {
+		t.Errorf("the status page answers %d, want 200", page.Code)
 	}
 }

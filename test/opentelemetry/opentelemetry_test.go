@@ -23,7 +23,8 @@ func TestBridge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry, jobs := upstream.NewRegistry(), prometheus.NewJobs()
 		registry.MustRegister(jobs)
-		reader := metric.NewManualReader(metric.WithProducer(bridge.NewMetricProducer(bridge.WithGatherer(registry))))
+		option := metric.WithProducer(bridge.NewMetricProducer(bridge.WithGatherer(registry)))
+		reader := metric.NewManualReader(option)
 		defer metric.NewMeterProvider(metric.WithReader(reader)).Shutdown(context.Background())
 
 		job := lease.Job{Name: "x", TTL: 3 * time.Second, Events: jobs.Events("orders")}
