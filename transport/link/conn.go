@@ -48,6 +48,8 @@ type Config struct {
 	// Unread bounds the answers that the callers of many connections have not read, and closes the
 	// connection that is furthest behind. Without it handlers wait while a mebibyte is queued.
 	Unread *intake.Bytes
+	// Idle is the time without a call after which this side closes the connection; 0 for never.
+	Idle time.Duration
 }
 
 // Conn is one side of a link: it calls, or it serves. Safe for concurrent use.
@@ -74,6 +76,7 @@ type Conn struct {
 	room   chan struct{}   // closed when queue was taken; nil while nobody waits for that
 	busy   bool            // somebody writes
 	ticks  *time.Timer     // nil while the connection is idle
+	expiry *time.Timer     // of cfg.Idle; nil without that
 	silent int             // ticks without a byte
 
 	calls   map[uint64]*call              // unanswered; nil for one that was given up
@@ -102,6 +105,12 @@ func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 // Run reads and writes until c is over and all handlers have answered, and returns why it is over.
 // ended is called before the callers learn of it.
 func (c *Conn) Run(ended func()) error {
+	if c.cfg.Idle > 0 {
+		c.mu.Lock()
+		c.expiry = time.AfterFunc(c.cfg.Idle, c.closeIfIdle)
+		c.mu.Unlock()
+		defer c.expiry.Stop()
+	}
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 	c.Abort(c.read())
@@ -215,6 +224,14 @@ func (c *Conn) take(kind byte, id uint64, payload []byte) error {
 
 var errBye = errors.New("the member is stopping")
 
+// startTicks notes that c is in use. c.mu is held.
+func (c *Conn) startTicks() {
+	if c.ticks == nil {
+		c.silent = 0
+		c.ticks = time.AfterFunc(tickPause, c.tick)
+	}
+}
+
 // tick looks whether the other side is still there. An idle connection is left
 // alone. Intervals are counted instead of time, so that a process which was
 // paused does not take its own pause for the silence of the others.
@@ -226,6 +243,9 @@ func (c *Conn) tick() {
 		return
 	case len(c.calls)+len(c.running)+len(c.queue) == 0 && !c.busy:
 		c.ticks = nil
+		if c.expiry != nil {
+			c.expiry.Reset(c.cfg.Idle)
+		}
 		return
 	case c.heard.Swap(false):
 		c.silent = 0
@@ -247,6 +267,20 @@ func (c *Conn) tick() {
 func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.close()
+}
+
+// closeIfIdle is Close unless c is in use. A call that is on its way just then is NotSent.
+func (c *Conn) closeIfIdle() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ticks == nil {
+		c.close()
+	}
+}
+
+// close is Close. c.mu is held.
+func (c *Conn) close() {
 	if c.running == nil {
 		c.fail(net.ErrClosed)
 		return

@@ -3,9 +3,11 @@ package link
 import (
 	"context"
 	"encoding/binary"
+	"io"
 	"net"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/intake"
 )
@@ -40,4 +42,17 @@ func TestConn_EndsForCallersThat(t *testing.T) {
 			})
 		})
 	}
+}
+
+// G8, G6: a caller that never says anything is told that nothing was handled, and loses its connection.
+func TestConn_EndsWhenIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, member := net.Pipe()
+		defer caller.Close()
+		go Serving(t.Context(), member, Config{Idle: time.Minute}, nil).Run(func() {})
+		caller.SetDeadline(time.Now().Add(2 * time.Minute))
+		if got, err := io.ReadAll(caller); err != nil || len(got) < frameHead || got[4] != frameBye {
+			t.Errorf("got %q, %v, want a goodbye", got, err)
+		}
+	})
 }

@@ -23,6 +23,7 @@ func (c *Conn) begin(id uint64, request []byte) error {
 	}
 	ctx, cancel := context.WithCancel(c.values)
 	c.running[id] = cancel
+	c.startTicks() // the caller may be gone before anything is written to it
 	c.handlers.Add(1)
 	c.mu.Unlock()
 	defer c.mu.Lock()

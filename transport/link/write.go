@@ -1,9 +1,6 @@
 package link
 
-import (
-	"encoding/binary"
-	"time"
-)
+import "encoding/binary"
 
 const (
 	// maxQueued is the number of bytes that wait to be written, above which a caller or a
@@ -42,10 +39,7 @@ func (c *Conn) enqueue(kind byte, id uint64, payload []byte) {
 		}
 		c.unread.Add(frameHead + len(payload))
 	}
-	if c.ticks == nil {
-		c.silent = 0
-		c.ticks = time.AfterFunc(tickPause, c.tick)
-	}
+	c.startTicks()
 }
 
 // wait waits until the queue has room, c is over or done is closed. c.mu is

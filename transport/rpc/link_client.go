@@ -141,7 +141,7 @@ func (l *linked) keep() {
 	if upgrade(conn, l.addr, *l.cluster.id.Load()) != nil {
 		return
 	}
-	c := link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall})
+	c := link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Idle: idleTimeout})
 	if l.link.CompareAndSwap(nil, c) {
 		_ = c.Run(func() { l.link.Store(nil) })
 	}

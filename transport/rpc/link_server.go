@@ -63,7 +63,7 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 	}
 	conn.SetDeadline(time.Time{})
 	cluster := r.Header.Get(clusterHeader)
-	c := link.Serving(r.Context(), conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread},
+	c := link.Serving(r.Context(), conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout},
 		func(ctx context.Context, request []byte, answer func([]byte)) {
 			number, timeout, message := decodeRequest(request)
 			p, known := procedures[number]

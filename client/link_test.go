@@ -1,0 +1,73 @@
+package client_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/transport/memnet"
+	"github.com/raftlease/raftlease/transport/rpc"
+)
+
+// uses returns how many places of this kind are taken at m.
+func (m *member) uses(kind string) int {
+	synctest.Wait()
+	all := m.server.Use()
+	return all[slices.IndexFunc(all, func(u rpc.Use) bool { return u.Of == kind })].Used
+}
+
+// linked returns a client that holds the lease x and has a link to its member, which has been at rest
+// for some seconds.
+func (t *town) linked() (*client.Client, *member) {
+	m, c := t.cluster("ours", "a").members[at("a")], t.client("client", at("a"))
+	for m.uses("links of clients") == 0 {
+		if _, err := c.Acquire(within(t), "x", "holder", time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(5 * time.Second)
+	return c, m
+}
+
+// G8: a client that was busy once does not keep one of the member's few links for ever.
+func TestClient_IdleLinkEnds(t *testing.T) {
+	inTown(t, func(t *town) {
+		c, m := t.linked()
+		for range 10 {
+			if _, err := c.Acquire(within(t), "x", "holder", time.Hour); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		ctx, cancel := context.WithTimeout(bg, 5*time.Minute)
+		defer cancel()
+		_, _ = c.AcquireWait(ctx, "x", "waiter", time.Hour)
+		if n := m.uses("links of clients"); n != 1 {
+			t.Errorf("%d links after calls and a long wait, want 1", n)
+		}
+		time.Sleep(3 * time.Minute)
+		if n := m.uses("links of clients"); n != 0 {
+			t.Errorf("%d links after minutes without a call", n)
+		}
+	})
+}
+
+// A waiter whose machine is gone would be granted the lease, and keep all others out for its ttl.
+func TestClient_WaiterOnALinkGoesSilent(t *testing.T) {
+	inTown(t, func(t *town) {
+		c, m := t.linked()
+		go c.AcquireWait(bg, "x", "waiter", time.Hour)
+		if n := m.uses("other calls"); n != 1 {
+			t.Fatalf("%d waiters, want 1", n)
+		}
+		t.network.SetLink("client", "a", memnet.Link{Cut: true})
+		t.network.SetLink("a", "client", memnet.Link{Cut: true})
+		time.Sleep(10 * time.Second)
+		if m.uses("other calls") > 0 {
+			t.Error("the waiter is still in line")
+		}
+	})
+}
