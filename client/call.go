@@ -36,7 +36,7 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 	}
 	defer end()
 	if v.writes {
-		send = inTurn(send)
+		send = v.inTurn(send)
 	}
 	var (
 		unknown bool

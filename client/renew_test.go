@@ -179,7 +179,7 @@ func TestClient_AnswersToManyRenewalsThatSayNothing(t *testing.T) {
 }
 
 // Thousands of jobs that begin at once must not take the member's time from those that have begun.
-func TestClient_AcquiresTakeTurnsAndRenewalsPass(t *testing.T) {
+func TestClient_AcquiresTakeTurnsAndHoldersPass(t *testing.T) {
 	inTown(t, func(t *town) {
 		b := t.cluster("ours", "a")
 		var arrived atomic.Int64
@@ -207,6 +207,11 @@ func TestClient_AcquiresTakeTurnsAndRenewalsPass(t *testing.T) {
 		time.Sleep(time.Second)
 		if _, err := c.Renew(bg, g, time.Minute); err != nil || arrived.Load() != 256 {
 			t.Errorf("renewal: %v, beside %d acquires at the member, want 256", err, arrived.Load())
+		}
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		if err := errors.Join(c.Put(ctx, g, []byte("done")), c.Release(ctx, g)); err != nil {
+			t.Errorf("the holder waits behind the acquires: %v", err)
 		}
 		close(goOn)
 		all.Wait()
