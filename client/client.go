@@ -113,7 +113,7 @@ func (c *Client) begin(ctx context.Context, v call) (_ context.Context, end func
 	case ctx.Err() != nil:
 		return nil, nil, fmt.Errorf("%s: %w: %w", v.what, lease.ErrUnavailable, context.Cause(ctx))
 	}
-	if !c.following {
+	if !c.following && v.only == nil { // a call to one address needs no other members
 		c.following = true
 		c.calls.Go((&follower{Client: c}).follow)
 	}

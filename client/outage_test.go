@@ -75,3 +75,17 @@ func TestClient_TellsOfAnOutage(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+// The status of one address is asked for once. Nothing is tried again, and the log does not say so.
+func TestClient_StatusOfOneMemberTellsOfNoOutage(t *testing.T) {
+	inTown(t, func(t *town) {
+		log := said{make(chan string, 100)}
+		c := dial(t, client.Config{Logger: log, Dial: t.network.Host("client").Dial}, at("a"))
+		if _, err := c.Status(bg, at("a")); !errors.Is(err, lease.ErrUnavailable) {
+			t.Errorf("got %v, want ErrUnavailable", err)
+		}
+		if synctest.Wait(); len(log.lines) > 0 {
+			t.Error(<-log.lines)
+		}
+	})
+}
