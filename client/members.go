@@ -30,16 +30,18 @@ func newMembers(fixed []string, open func(addr string) *member) *members {
 func (m *members) first() *member { return (*m.all.Load())[0] }
 func (m *members) count() int     { return len(*m.all.Load()) }
 
-// behind returns the member so many places behind the first, which follows the last.
-func (m *members) behind(n int) *member {
-	all := *m.all.Load()
-	return all[n%len(all)]
+// besides returns the first member that some lacks; nil if there is none.
+func (m *members) besides(some []*member) *member {
+	for _, one := range *m.all.Load() {
+		if !slices.Contains(some, one) {
+			return one
+		}
+	}
+	return nil
 }
 
 // within reports whether some has all of m.
-func (m *members) within(some []*member) bool {
-	return !slices.ContainsFunc(*m.all.Load(), func(one *member) bool { return !slices.Contains(some, one) })
-}
+func (m *members) within(some []*member) bool { return m.besides(some) == nil }
 
 // pass lets everybody begin at the next member, if this one is still the first.
 func (m *members) pass(by *member) {

@@ -28,22 +28,28 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 	defer end()
 
 	w := &watch{client: c, prefix: prefix, fn: fn, place: newPlace(after)}
-	at, full := 0, 0 // behind the first member; members in a row that carry out as many watches as they can
+	var (
+		full    []*member // in a row, that carry out as many watches as they can
+		skipped []*member // since one was full, by this watch alone: other calls have room there
+	)
 	for {
-		m := c.members.behind(at)
+		m := c.members.besides(skipped)
+		if m == nil {
+			m, skipped = c.members.first(), nil
+		}
 		effect, err := c.try(ctx, v, m, w.stream)
 		switch {
 		case w.refused != nil:
 			return w.refused
-		case errors.As(err, new(*lease.FullError)) && full+1 < c.members.count():
-			at, full = at+1, full+1 // for this watch alone: the others have room there
+		case errors.As(err, new(*lease.FullError)) && !c.members.within(append(full, m)):
+			full, skipped = append(full, m), append(skipped, m)
 			continue
 		case ctx.Err() == nil && effect == answered:
 			return refusal(v, err)
 		}
-		full = 0
-		if c.moveOn(ctx, v, m); at > 0 {
-			at++
+		full = nil
+		if c.moveOn(ctx, v, m); skipped != nil {
+			skipped = append(skipped, m)
 		}
 		if final := w.deny.note(ctx, c, v, m, err); final != nil {
 			return final

@@ -163,6 +163,33 @@ func TestClient_WatchGoesWhereThereIsRoom(t *testing.T) {
 	}
 }
 
+// The first call of a client learns who the members are while it goes from one to the next, which
+// puts them in another order.
+func TestClient_WatchFindsRoomWhileTheOrderChanges(t *testing.T) {
+	for range 20 {
+		inTown(t, func(t *town) {
+			b := t.cluster("ours", "a", "b", "c")
+			for _, host := range []string{"a", "b"} {
+				b.members[at(host)].intercept = func(context.Context, string) error {
+					time.Sleep(2 * time.Second)
+					return sent(&lease.FullError{Fault: lease.Fault{Field: "calls to this member"}})
+				}
+			}
+			b.stick("a", func(s *pb.StatusResponse) { s.Members = nil })
+			time.AfterFunc(3*time.Second, func() { // b is being asked
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				b.members[at("a")].cluster.(*clerk).stuck = nil
+				b.index++
+			})
+			c := t.client("client", at("a"), at("b"), at("c"))
+			if err := c.Watch(within(t), "", 0, func(lease.Event) error { return errEnough }); err != errEnough {
+				t.Errorf("one has room: got %v, want its events", err)
+			}
+		})
+	}
+}
+
 func TestClient_WatchWithoutAMemberEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(bg, slow, errEnough)
 	defer cancel()
