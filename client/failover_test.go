@@ -55,6 +55,7 @@ func TestClient_GoesOnAtTheNextMember(t *testing.T) {
 				var d net.Dialer
 				return d.DialContext(ctx, "tcp", addr)
 			}}, first, m.addr)
+			c.DoNotFollow()
 			ctx := within(t)
 			g, err := c.Acquire(ctx, "x", "a", time.Minute)
 			if err != nil {

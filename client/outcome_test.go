@@ -148,6 +148,7 @@ func TestClient_SaysWhetherItMayHaveBeenDone(t *testing.T) {
 					}
 					return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 				}}, m.addr, other)
+				cl.DoNotFollow()
 				want := lease.ErrUnavailable
 				if c.unknown && !v.reads {
 					want = lease.ErrUnknownOutcome
