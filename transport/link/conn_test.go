@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/intake"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // G8: callers that keep no rule lose their connection before they cost much. Package transport has the
