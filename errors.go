@@ -28,7 +28,7 @@ var (
 	// ErrFounders: the nodes were given different lists of founders.
 	ErrFounders = membership.ErrFounders
 
-	// ErrVersion: another version of raftlease wrote the data directory, or a member with a
-	// newer one wrote what this node has to apply.
+	// ErrVersion: another version of raftlease wrote the data directory, or the cluster uses
+	// formats of a newer one.
 	ErrVersion = raftstore.ErrVersion
 )

@@ -27,6 +27,8 @@ type fsm struct {
 	past   *history.Log // for people
 	broken func(error)  // asks the node to stop; must not block
 
+	use func(raftstore.Level) error // allows a snapshot what not every build reads
+
 	// mu orders an apply with the readers that must see state, granter and
 	// events at one index.
 	mu      sync.RWMutex
@@ -35,8 +37,8 @@ type fsm struct {
 	risen   chan struct{}    // closed when the index has risen; nil while nobody waits
 }
 
-func newFSM(cluster string, past *history.Log, broken func(error)) *fsm {
-	return &fsm{state: state.New(cluster), events: newEventLog(), past: past, broken: broken}
+func newFSM(cluster string, past *history.Log, use func(raftstore.Level) error, broken func(error)) *fsm {
+	return &fsm{state: state.New(cluster), events: newEventLog(), past: past, use: use, broken: broken}
 }
 
 // Follow implements replica.Machine.
@@ -120,7 +122,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	return fsmSnapshot{f.state.Snapshot(), f.past.Holdings("")}, nil
+	return fsmSnapshot{f.state.Snapshot(), f.past.Holdings(""), f.use}, nil
 }
 
 // Restore implements raft.FSM. A damaged snapshot is refused whole.
@@ -153,11 +155,14 @@ func (f *fsm) restore(r io.Reader) error {
 type fsmSnapshot struct {
 	*state.Snapshot
 	past history.Holdings
+	use  func(raftstore.Level) error
 }
 
 // Persist implements raft.FSMSnapshot.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	s.Notes = s.past.Notes()
+	if s.use(raftstore.LevelNotes) == nil { // also on a follower, which may lead and send it later
+		s.Notes = s.past.Notes()
+	}
 	if err := s.Write(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}

@@ -39,7 +39,8 @@ func (n *Node) acquire(ctx context.Context, r granter.Request) (lease.Grant, err
 	return sent.Grant(r.Name, r.Owner, a.Token, a.TTL, a.Parked), nil
 }
 
-// AcquireAll implements lease.MultiStore, by one entry of the log.
+// AcquireAll implements lease.MultiStore, by one entry of the log. While a member has a version
+// that cannot read such an entry, the error is a *lease.FullError that names the member.
 func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	a, sent, err := n.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: names, Owner: owner, TTL: ttl})
 	if err != nil {

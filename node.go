@@ -152,6 +152,7 @@ func (n *Node) start() error {
 	n.peers = service.NewPeers(n.clients)
 	n.members = membership.New(membership.Config{
 		Store: n.store, Listen: n.addr, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters, Calls: n.peers, Logger: n.log,
+		Reads: raftstore.NewestLevel - n.host.Behind,
 	})
 	serve := service.Config(served{n}, n.members)
 	serve.Logger = n.log
@@ -221,10 +222,11 @@ func (n *Node) enter() (entered bool, err error) {
 		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm,
 	})
 	n.peers.Open(n.mux, transport.LinkConfig{Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: n.log.Named("link")})
-	n.machine = newFSM(id.Cluster, n.observer.log, n.fail)
+	n.machine = newFSM(id.Cluster, n.observer.log, n.members.Use, n.fail)
 	r, err := replica.Open(replica.Config{
 		Self: id.Disk, Store: n.store, Transport: n.stream, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
 		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server, Found: n.members.Founding(), Cover: n.members.Cover, SnapshotEvery: n.host.SnapshotEvery,
+		Use: n.members.Use,
 	}, id.Founders)
 	if err != nil {
 		return false, err

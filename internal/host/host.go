@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// Host is what a node stands on. All but the last is required.
+// Host is what a node stands on. All but the last two are required.
 type Host struct {
 	Network transport.Network
 	Disk    raftstore.Disk
@@ -19,6 +19,9 @@ type Host struct {
 	// SnapshotEvery is after how many log entries a snapshot is taken, besides
 	// those that the disk asks for; 0 for none.
 	SnapshotEvery uint64
+
+	// Behind makes the node play a build that is so many format levels older.
+	Behind raftstore.Level
 }
 
 // Machine returns the real one, with the data directory dir.

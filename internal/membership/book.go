@@ -63,7 +63,7 @@ func (b *book) enter(id raftstore.Identity) error {
 		*now = id
 		now.Servers = maps.Clone(id.Servers)
 		for disk, s := range learned {
-			if s.Incarnation > now.Servers[disk].Incarnation {
+			if supersedes(s, now.Servers[disk]) {
 				now.Servers[disk] = s
 			}
 		}
@@ -87,7 +87,7 @@ func (b *book) giveUp() error {
 func (b *book) learn(servers ...Server) error {
 	return b.update(func(id *raftstore.Identity) (news bool) {
 		for _, s := range servers {
-			if s.Disk == "" || s.Disk == id.Disk || s.Incarnation <= id.Servers[s.Disk].Incarnation {
+			if s.Disk == "" || s.Disk == id.Disk || !supersedes(s, id.Servers[s.Disk]) {
 				continue
 			}
 			if id.Servers == nil {
@@ -97,4 +97,10 @@ func (b *book) learn(servers ...Server) error {
 		}
 		return news
 	})
+}
+
+// supersedes reports whether s is of a later process than known, or tells more of the same one:
+// a build of level 0 passes on no levels.
+func supersedes(s, known Server) bool {
+	return s.Incarnation > known.Incarnation || s.Incarnation > 0 && s.Incarnation == known.Incarnation && s.Reads > known.Reads
 }

@@ -33,7 +33,8 @@ func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 	default:
 		id, found, err = m.form(ctx, id)
 	}
-	if err != nil || !found {
+	id.Uses = max(id.Uses, m.usedBy(id.Cluster))
+	if err = cmp.Or(err, m.checkLevel(id)); err != nil || !found {
 		return false, err
 	}
 	m.waitFor("")

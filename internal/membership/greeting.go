@@ -43,6 +43,7 @@ type Greeting struct {
 	Process   uint64   // random, so that a node knows itself, also by another address
 	Caller    string   // where the greeting came from: a founder's address, or only a host
 	Standby   bool     // the sender leads, and has no vote to give to the member that asked
+	Uses      Level    // the highest that its cluster uses, as far as it knows
 }
 
 // Greet answers the greeting of another node. It believes nothing of it: anybody could say
@@ -53,7 +54,7 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 	id := m.book.identity()
 	g := Greeting{
 		From: m.me(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: m.Members(),
-		Joins: id.Cluster != "" && !id.Member, Process: m.process,
+		Joins: id.Cluster != "" && !id.Member, Process: m.process, Uses: id.Uses,
 	}
 	if r := m.part(); r != nil {
 		g.Leads, g.Led, g.Term = r.Serves(), r.Leader() != "", r.Stats().Term
@@ -96,9 +97,10 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting {
 	m.locate(ctx)
 	began := time.Now()
 	answers := m.greet(ctx, m.addresses())
-	led, reached := map[string]bool{}, map[string]string{}
+	led, reached, used := map[string]bool{}, map[string]string{}, levels{}
 	witness, leader := false, false
 	for addr, g := range answers {
+		used[g.Cluster] = max(used[g.Cluster], g.Uses)
 		// New replicas that reach only each other know nothing about the cluster of their record.
 		witness = witness || m.cfg.Cluster.Registry() == nil || g.Cluster != "" && !g.Joins
 		leader = leader || g.Leads || g.Led && len(g.Members) > 1 // the only member may wait for the grants of a lost cluster
@@ -111,7 +113,7 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.reached, m.clusters = reached, led
+	m.reached, m.clusters, m.used = reached, led, used
 	m.leaderless, m.asked = witness && !leader, began
 	return answers
 }

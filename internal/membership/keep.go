@@ -70,6 +70,7 @@ func (m *Membership) busy(r *replica.Replica) bool {
 // may be something else.
 func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, err error) {
 	answers := m.round(ctx)
+	m.try("note the format level", m.raise(m.usedBy(m.Cluster())))
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if err := cmp.Or(m.checkAlone(answers), m.checkFollowed(answers)); err != nil {

@@ -24,7 +24,8 @@ type Config struct {
 	Listen  string // the address at which this node listens; its host may be a wildcard
 	Dir     string // the data directory, for a registry
 	Cluster cluster.Cluster
-	Voters  int // wanted; with a registry only
+	Voters  int   // wanted; with a registry only
+	Reads   Level // the newest of this build
 	Calls   Calls
 	Logger  hclog.Logger
 }
@@ -73,6 +74,7 @@ type Membership struct {
 	complete       bool                 // this server leads, and there is nothing to change
 	standby        bool                 // a leader said that this server needs no vote
 	committed      map[string]uint64    // by disk, the highest that a server told of itself
+	used           levels               // by cluster, as the last greetings told
 	denied         map[string]string    // by address, why a node there does not talk to this one
 	callers, hints map[string]time.Time // by address: who of this cluster greeted from there, or is said to have
 }
@@ -113,7 +115,7 @@ func (m *Membership) Identity() raftstore.Identity { return m.book.identity() }
 func (m *Membership) me() Server {
 	id := m.book.identity()
 	m.mu.Lock()
-	s := Server{Disk: id.Disk, Node: id.Node, Address: m.address, Incarnation: id.Incarnation, Place: cmp.Or(m.at, id.Place), Leaving: m.leaving}
+	s := Server{Disk: id.Disk, Node: id.Node, Address: m.address, Incarnation: id.Incarnation, Place: cmp.Or(m.at, id.Place), Leaving: m.leaving, Reads: m.cfg.Reads}
 	r := m.replica
 	m.mu.Unlock()
 	s.LastTerm, s.LastIndex = m.cfg.Store.Last()

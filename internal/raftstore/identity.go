@@ -49,6 +49,8 @@ type Identity struct {
 	Place string `json:",omitempty"`
 	// Servers are those that this one knows, by their disks.
 	Servers map[string]Server `json:",omitempty"`
+	// Uses is the highest level that a server of the cluster may have written. It never falls.
+	Uses Level `json:",omitempty"`
 	// GivenUp says that the next start begins with an empty disk.
 	GivenUp bool `json:",omitempty"`
 }
@@ -61,6 +63,7 @@ type Server struct {
 	Incarnation uint64 // of the process that had this address
 	Committed   uint64 // a log index up to which that process knew the log as committed
 	Place       string `json:",omitempty"` // cluster.Registry.Place; empty without a record
+	Reads       Level  `json:",omitempty"` // the newest level of that process
 	Leaving     bool   `json:"-"`          // it asks to be without a vote
 	LastTerm    uint64 `json:"-"`          // of the last entry in its log
 	LastIndex   uint64 `json:"-"`

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -129,13 +130,27 @@ func (r *Replica) once(ctx context.Context, id string, req granter.Request) (gra
 	if id == r.cfg.Self {
 		return r.Here(ctx, req)
 	}
+	if err := r.understood(req); err != nil {
+		return granter.Answer{}, err
+	}
 	return r.cfg.Peers.Do(ctx, id, req)
+}
+
+// understood returns an error while a member could not read req, or the log entry for it.
+func (r *Replica) understood(req granter.Request) error {
+	if req.Verb == granter.AcquireAll {
+		return r.cfg.Use(raftstore.LevelTogether)
+	}
+	return nil
 }
 
 // Here carries out req if this server leads, else the error is
 // granter.ErrNotLeader.
 func (r *Replica) Here(ctx context.Context, req granter.Request) (granter.Answer, error) {
 	g, err := r.granter(ctx, req.TTL)
+	if err == nil {
+		err = r.understood(req)
+	}
 	if err != nil {
 		return granter.Answer{}, err
 	}

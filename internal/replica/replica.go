@@ -82,6 +82,9 @@ type Config struct {
 	// Cover is called before a grant is promised for longer than is recorded.
 	Cover func(ctx context.Context, ttl time.Duration) error
 
+	// Use is called before something of this level is proposed, or sent to the leader.
+	Use func(raftstore.Level) error
+
 	// SnapshotEvery is after how many log entries a snapshot is taken besides; 0 for
 	// none.
 	SnapshotEvery uint64

@@ -71,6 +71,7 @@ func (p *Peers) Hello(ctx context.Context, address string, from membership.Serve
 	g := membership.Greeting{
 		From: fromServer(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Follows: a.Follows, Joins: a.Joins,
 		Leads: a.Leads, Term: a.Term, Process: a.Process, Callers: a.Callers, Caller: a.Caller, Standby: a.Standby, Led: a.Led,
+		Uses: membership.Level(a.Uses),
 	}
 	for _, s := range a.Members {
 		g.Members = append(g.Members, membership.Member{Server: fromServer(s), Voter: s.GetVoter()})
@@ -84,6 +85,7 @@ func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) 
 	res := &pb.HelloResponse{
 		From: server(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Follows: g.Follows, Joins: g.Joins,
 		Leads: g.Leads, Term: g.Term, Process: g.Process, Callers: g.Callers, Caller: g.Caller, Standby: g.Standby, Led: g.Led,
+		Uses: uint32(g.Uses),
 	}
 	if call, ok := connect.CallInfoForHandlerContext(ctx); ok && res.Caller == "" {
 		res.Caller, _, _ = net.SplitHostPort(call.Peer().Addr)
@@ -98,13 +100,13 @@ func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) 
 
 func server(s membership.Server) *pb.Server {
 	return &pb.Server{Disk: s.Disk, Id: s.Node, Address: s.Address, Incarnation: s.Incarnation, Committed: s.Committed,
-		Place: s.Place, Leaving: s.Leaving, LastTerm: s.LastTerm, LastIndex: s.LastIndex}
+		Place: s.Place, Leaving: s.Leaving, LastTerm: s.LastTerm, LastIndex: s.LastIndex, Reads: uint32(s.Reads)}
 }
 
 func fromServer(s *pb.Server) membership.Server {
 	return membership.Server{
 		Disk: s.GetDisk(), Node: s.GetId(), Address: s.GetAddress(), Incarnation: s.GetIncarnation(), Committed: s.GetCommitted(),
-		Place: s.GetPlace(), Leaving: s.GetLeaving(), LastTerm: s.GetLastTerm(), LastIndex: s.GetLastIndex(),
+		Place: s.GetPlace(), Leaving: s.GetLeaving(), LastTerm: s.GetLastTerm(), LastIndex: s.GetLastIndex(), Reads: membership.Level(s.GetReads()),
 	}
 }
 

@@ -88,6 +88,7 @@ type Server struct {
 	Leaving       bool   `protobuf:"varint,8,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // it asks to be without a vote
 	LastTerm      uint64 `protobuf:"varint,9,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"` // of the last entry in its log
 	LastIndex     uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	Reads         uint32 `protobuf:"varint,11,opt,name=reads,proto3" json:"reads,omitempty"` // the newest format level of its process (DESIGN, upgrades)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -192,6 +193,13 @@ func (x *Server) GetLastIndex() uint64 {
 	return 0
 }
 
+func (x *Server) GetReads() uint32 {
+	if x != nil {
+		return x.Reads
+	}
+	return 0
+}
+
 type HelloRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          *Server                `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -263,6 +271,7 @@ type HelloResponse struct {
 	Standby       bool     `protobuf:"varint,12,opt,name=standby,proto3" json:"standby,omitempty"` // the sender leads, and has no vote to give to the member that asked
 	Follows       []string `protobuf:"bytes,13,rep,name=follows,proto3" json:"follows,omitempty"`  // the clusters from which this one has its state, the first one first
 	Led           bool     `protobuf:"varint,14,opt,name=led,proto3" json:"led,omitempty"`         // the sender knows a leader
+	Uses          uint32   `protobuf:"varint,15,opt,name=uses,proto3" json:"uses,omitempty"`       // the highest format level that the cluster uses, as far as the sender knows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +402,13 @@ func (x *HelloResponse) GetLed() bool {
 		return x.Led
 	}
 	return false
+}
+
+func (x *HelloResponse) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
 }
 
 // PeerCall is one question of a member to another.
@@ -1120,7 +1136,7 @@ var File_raftlease_v1_peer_proto protoreflect.FileDescriptor
 
 const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17raftlease/v1/peer.proto\x12\fraftlease.v1\x1a\x18raftlease/v1/lease.proto\"\x88\x02\n" +
+	"\x17raftlease/v1/peer.proto\x12\fraftlease.v1\x1a\x18raftlease/v1/lease.proto\"\x9e\x02\n" +
 	"\x06Server\x12\x12\n" +
 	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1133,11 +1149,12 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\tlast_term\x18\t \x01(\x04R\blastTerm\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\n" +
-	" \x01(\x04R\tlastIndex\"W\n" +
+	" \x01(\x04R\tlastIndex\x12\x14\n" +
+	"\x05reads\x18\v \x01(\rR\x05reads\"W\n" +
 	"\fHelloRequest\x12(\n" +
 	"\x04from\x18\x01 \x01(\v2\x14.raftlease.v1.ServerR\x04from\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\x94\x03\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\xa8\x03\n" +
 	"\rHelloResponse\x12(\n" +
 	"\x04from\x18\x01 \x01(\v2\x14.raftlease.v1.ServerR\x04from\x12\x1d\n" +
 	"\n" +
@@ -1154,7 +1171,8 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\x06caller\x18\v \x01(\tR\x06caller\x12\x18\n" +
 	"\astandby\x18\f \x01(\bR\astandby\x12\x18\n" +
 	"\afollows\x18\r \x03(\tR\afollows\x12\x10\n" +
-	"\x03led\x18\x0e \x01(\bR\x03led\"\x8e\x02\n" +
+	"\x03led\x18\x0e \x01(\bR\x03led\x12\x12\n" +
+	"\x04uses\x18\x0f \x01(\rR\x04uses\"\x8e\x02\n" +
 	"\bPeerCall\x121\n" +
 	"\aconfirm\x18\x01 \x01(\v2\x15.raftlease.v1.ConfirmH\x00R\aconfirm\x127\n" +
 	"\toperation\x18\x02 \x01(\v2\x17.raftlease.v1.OperationH\x00R\toperation\x12.\n" +

@@ -1,0 +1,68 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Level counts the additions to the formats that members share.
+type Level = raftstore.Level
+
+// levels are those that clusters use, by their ids.
+type levels map[string]Level
+
+// Use returns nil if this server may write or send something of level: when the cluster uses
+// that level already, or every member reads it, and then it is in use from now on. Else the
+// error is a *lease.FullError that names the older members, or granter.ErrNotLeader after a
+// fault of the disk.
+//
+// A member that is down counts as it was last heard of. One that this server has never heard
+// of does not count: its address is not known either, so this server sends it nothing.
+func (m *Membership) Use(level Level) error {
+	if level <= m.book.identity().Uses {
+		return nil
+	}
+	older := slices.DeleteFunc(m.Members(), func(s Member) bool { return s.Reads >= level || s.Address == "" })
+	if len(older) > 0 {
+		return &lease.FullError{Fault: lease.Fault{
+			Field: "members whose version is too old for this call", Value: names(older), Allowed: "none: upgrade or remove them",
+		}}
+	}
+	if err := m.raise(level); err != nil {
+		return fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
+	}
+	return nil
+}
+
+// raise notes on disk that the cluster uses level.
+func (m *Membership) raise(level Level) error {
+	return m.book.update(func(id *raftstore.Identity) bool {
+		if level <= id.Uses {
+			return false
+		}
+		m.log.Info("format level in use", "formats", level)
+		id.Uses = level
+		return true
+	})
+}
+
+// usedBy returns the highest level that servers of cluster told in the last round of greetings.
+func (m *Membership) usedBy(cluster string) Level {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.used[cluster]
+}
+
+// checkLevel keeps a build out of a cluster that uses what the build cannot read. It would
+// get as far as a vote, and stop at some later entry.
+func (m *Membership) checkLevel(id raftstore.Identity) error {
+	if id.Uses <= m.cfg.Reads {
+		return nil
+	}
+	return raftstore.Mark(raftstore.ErrVersion, fmt.Errorf("the cluster uses format level %d, and this version of raftlease reads up to level %d: "+
+		"run the newer version", id.Uses, m.cfg.Reads))
+}

@@ -1,0 +1,34 @@
+package membership
+
+import (
+	"testing"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+func TestUse(t *testing.T) {
+	b := func(incarnation uint64, reads Level) Server {
+		return Server{Disk: "b1", Node: "b", Address: "b:7400", Incarnation: incarnation, Reads: reads}
+	}
+	for name, c := range map[string]struct {
+		uses  Level
+		heard []Server
+		want  bool
+	}{
+		"a member that was never heard of does not count": {0, nil, true},
+		"the later process counts":                        {0, []Server{b(1, 1), b(2, 0), b(1, 1)}, false},
+		"an older build has passed a member on":           {0, []Server{b(1, 0), b(1, 1), b(1, 0)}, true},
+		"a level in use stays":                            {1, []Server{b(1, 0)}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newcomer(t, cluster.Founders("a:7400", "b:7400"), nil)
+			m.cfg.Reads = 1
+			m.book.id = founded(m.book.id, m.Self(), "b1")
+			m.book.id.Uses = c.uses
+			m.learn(c.heard...)
+			if err := m.Use(1); (err == nil) != c.want {
+				t.Errorf("got %v, want allowed: %t", err, c.want)
+			}
+		})
+	}
+}
