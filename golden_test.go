@@ -1,0 +1,133 @@
+package raftlease
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+var newGolden = flag.String("golden.add", "", "add testdata/NAME.zip and NAME.backup, written by this build")
+
+// addGolden keeps what a node has written: a snapshot with notes, and log entries behind it.
+func addGolden(t *testing.T, c *testCluster) {
+	inThisYear()
+	n := c.start("a")
+	g := acquire(t, n, "kept", "owner")
+	put(t, n, g, "in the snapshot")
+	released := n.Release(testContext(t), g)
+	n.replica.Snapshot(0)
+	acquireBoth(t, n, "")
+	put(t, n, acquire(t, n, "one", "owner"), "in the log")
+	var backup, dir bytes.Buffer
+	z, path := zip.NewWriter(&dir), filepath.Join("testdata", *newGolden)
+	err := errors.Join(released, n.SaveSnapshot(testContext(t), &backup), n.Close(), z.AddFS(os.DirFS(n.cfg.Dir)), z.Close())
+	if err := errors.Join(err, os.WriteFile(path+".zip", dir.Bytes(), 0o644), os.WriteFile(path+".backup", backup.Bytes(), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eachGolden calls f for the files with this ending, each with a node "a" that is not started yet.
+func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *testCluster, file *bytes.Reader)) {
+	paths, _ := filepath.Glob("testdata/*" + ending)
+	if len(paths) == 0 {
+		t.Fatal("no golden files")
+	}
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			b, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+				inThisYear()
+				time.Sleep(time.Hour)
+				f(t, c, bytes.NewReader(b))
+			})
+		})
+	}
+}
+
+func hasRecords(t *testing.T, n *Node, want string) {
+	t.Helper()
+	records, err := n.List(testContext(t), "")
+	var got []string
+	for _, r := range records {
+		got = append(got, fmt.Sprintf("%s/%s/%s", r.Name, r.Owner, r.Data))
+	}
+	if err != nil || strings.Join(got, ", ") != want {
+		t.Errorf("got %q, %v; want %s", got, err, want)
+	}
+}
+
+// G5: a node goes on with the data directory of every earlier version.
+func TestGolden_Directory(t *testing.T) {
+	if *newGolden != "" {
+		inMemory(t, abc[:1], addGolden)
+	}
+	eachGolden(t, ".zip", func(t *testing.T, c *testCluster, file *bytes.Reader) {
+		z, err := zip.NewReader(file, file.Size())
+		if err == nil {
+			err = os.CopyFS(c.config("a").Dir, z)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := c.start("a")
+		hasRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
+		past, err := n.History(testContext(t), "kept", 0)
+		if err != nil || len(past) != 1 {
+			t.Fatalf("history %v, %v; want one grant", past, err)
+		}
+		if got, want := acquire(t, n, "next", "owner").Token, past[0].Token+3; got != want {
+			t.Errorf("G2: token %d, want %d", got, want)
+		}
+	})
+}
+
+// The backup of every earlier version is restored. It has no level, so it is the way back to an
+// older build too.
+func TestGolden_Backup(t *testing.T) {
+	eachGolden(t, ".backup", func(t *testing.T, c *testCluster, file *bytes.Reader) {
+		if _, err := RestoreSnapshot(c.config("a").Dir, file, time.Second); err != nil {
+			t.Fatal(err)
+		}
+		c.deploy(oldBuild, "a")
+		hasRecords(t, c.nodes["a"], "kept//in the snapshot, one//in the log")
+	})
+}
+
+// A member of this version shakes hands and asks for the promised term, byte by byte.
+func TestGolden_Link(t *testing.T) {
+	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+		n := c.start("a")
+		c.ready()
+		conn, err := c.network.Host("b").Dial(testContext(t), c.addr("a"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(patience))
+		field := func(s string) string { return string(rune(len(s))) + s }
+		const call = "\x00\x00\x00\x00\x00\x00\x00\x07"
+		for _, turn := range [][2]string{
+			{"\x1e\x01" + field(n.members.Cluster()) + field("b") + field(n.members.Self()), "\x1d\x00\x00"},
+			{"\x00\x00\x00\x02\x01" + call + "\x0a\x00", "\x00\x00\x00\x04\x02" + call + "\x08\x01\x18" + string(rune(n.Status().Term))},
+		} {
+			got := make([]byte, len(turn[1]))
+			if _, err = io.WriteString(conn, turn[0]); err == nil {
+				_, err = io.ReadFull(conn, got)
+			}
+			if err != nil || string(got) != turn[1] {
+				t.Fatalf("answer to %x: %x, %v; want %x", turn[0], got, err, turn[1])
+			}
+		}
+	})
+}
