@@ -344,3 +344,35 @@ func TestNode_FollowerWithABadDisk(t *testing.T) {
 		}
 	})
 }
+
+// A node that is told to stop while its disk hangs does so within the bound of OPERATIONS.md.
+func TestNode_ClosesWhileItsDiskHangs(t *testing.T) {
+	for _, leader := range []string{"a", "b"} {
+		inMemory(t, abc, func(t *testing.T, c *testCluster) {
+			cfg := c.config("a")
+			on, d := c.host(cfg), &faultyDisk{Directory: raftstore.Directory(cfg.Dir)}
+			on.Disk = d
+			n, err := OpenOn(cfg, on)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.nodes["a"] = n
+			c.start("b")
+			c.start("c")
+			c.ready()
+			c.ledBy(leader)
+			hang := make(chan struct{})
+			defer close(hang)
+			d.hang.Store(&hang)
+			ctx, cancel := contextWithTimeout(100 * time.Millisecond)
+			defer cancel()
+			_, _ = n.Acquire(ctx, "job", "owner", ttl) // for a write
+			began := time.Now()
+			err = n.Close()
+			if took := time.Since(began); took > 2*defaultDiskTimeout+2*time.Second {
+				t.Errorf("led by %s: closed after %v: %v", leader, took, err)
+			}
+			acquire(t, c.nodes["c"], "next", "owner")
+		})
+	}
+}
