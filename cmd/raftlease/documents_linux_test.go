@@ -52,7 +52,7 @@ func TestDocuments_CommandsWork(t *testing.T) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			t.Parallel()
 			s := newShell(t)
-			if !strings.Contains(text, "go install ./cmd/raftlease\n") {
+			if !strings.Contains(text, "go install ./cmd/raftlease ") {
 				s.feed(s.local.Replace("PATH=/usr/local/bin/:$PATH"))
 			}
 			for _, b := range blocks {

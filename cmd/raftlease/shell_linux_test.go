@@ -45,7 +45,7 @@ func newShell(t testing.TB) *shell {
 		names = append(names, fmt.Sprintf("127.0.0.1:%d", 7400+i), addr, fmt.Sprintf("host-%d:7400", i+1), addr)
 		names = append(names, fmt.Sprintf(" %d", 7400+i), strings.Replace(addr, "127.0.0.1:", " ", 1))
 	}
-	s.local = strings.NewReplacer(append(names, "/tmp/", dir+"/", "/etc/raftlease/", dir+"/", "/var/backups/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
+	s.local = strings.NewReplacer(append(names, ":$((port+80))", ":0", "/tmp/", dir+"/", "/etc/raftlease/", dir+"/", "/var/backups/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
 
 	// Under the race detector each process would sleep for a second before it ends.
 	s.write(filepath.Join(dir, "bin", "raftlease"), "exec env "+asRaftlease+"=1 "+os.Args[0]+` "$@"`)
