@@ -150,7 +150,7 @@ nodes have been down for some time.`,
 			if err != nil {
 				return offline(err)
 			}
-			return c.showBegun(info, dir)
+			return c.showBegun(info, dir, wait)
 		}),
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "the data directory of the node, missing or empty")
@@ -200,7 +200,7 @@ For --wait see "raftlease snapshot restore --help".`,
 			if info, err = raftlease.Recover(args[0], wait); err != nil {
 				return offline(err)
 			}
-			return c.showBegun(info, args[0])
+			return c.showBegun(info, args[0], wait)
 		}),
 	}
 	waitFlag(cmd.Flags(), &wait)
@@ -254,7 +254,11 @@ func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 	})
 }
 
-func (c *cli) showBegun(i raftlease.SnapshotInfo, dir string) error {
+func (c *cli) showBegun(i raftlease.SnapshotInfo, dir string, wait time.Duration) error {
+	if wait < i.Longest {
+		fmt.Fprintf(c.err, "raftlease: --wait is %v, but a lease had a ttl of %v: start no node until %v after the last node "+
+			"of the lost cluster stopped, or two holders may be at work\n", wait, i.Longest, i.Longest-wait)
+	}
 	return c.show(viewSnapshot(i), func(w io.Writer) {
 		fmt.Fprintf(w, "A new cluster begins with the data of %s when a node is started with %s.\n", names(i.WithData), line(dir))
 		fmt.Fprintln(w, "Start the others with empty directories.")

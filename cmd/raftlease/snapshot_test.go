@@ -55,9 +55,9 @@ func TestCommand_Snapshot(t *testing.T) {
 		t.Errorf("a backup that failed has changed the last one: %v", err)
 	}
 	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data of 1 name", "nothing was changed")
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitDone)
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitDone, "9s after the last node")
 	command(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "1s").want(t, exitFailed, "belongs to a node")
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "1s").want(t, exitDone)
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "1s").want(t, exitDone, "9s after the last node")
 	if left, err := filepath.Glob(at("*.new-*")); len(left) > 0 || err != nil {
 		t.Errorf("files are left: %v, %v", left, err)
 	}
