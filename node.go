@@ -286,9 +286,7 @@ func (n *Node) Ready(ctx context.Context) error {
 // have no leader either, or wait for the leases of a cluster that was lost, it returns nil too,
 // since no replica could do better.
 func (n *Node) Started() error {
-	waits := false
-	n.onceFormed(func(r *replica.Replica) { waits = r.Waits() > 0 })
-	if n.started.Load() || waits || n.members.Leaderless() {
+	if n.started.Load() || n.waits() > 0 || n.members.Leaderless() {
 		return nil
 	}
 	why := "it has not caught up with its leader yet"
@@ -296,6 +294,17 @@ func (n *Node) Started() error {
 		why = s.Waiting
 	}
 	return fmt.Errorf("node %q has not started: %s", n.cfg.ID, why)
+}
+
+// waits returns for how long the cluster still waits for the leases of one that was lost. A cluster that has
+// taken a second member in has begun, also when this node has restarted and applied nothing yet.
+func (n *Node) waits() (left time.Duration) {
+	n.onceFormed(func(r *replica.Replica) {
+		if len(r.Members().All()) == 1 {
+			left = r.Waits()
+		}
+	})
+	return left
 }
 
 // Done is closed when the node has stopped, by Close or because it had to.

@@ -1,12 +1,14 @@
 package raftlease
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -187,6 +189,51 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 		s.memory.SetRecord(cluster.Record{})
 		if acquire(t, s.begin("b"), "job", "another"); g.Check() == nil {
 			t.Error("two owners hold the lease")
+		}
+	})
+}
+
+// G5: the replica that began the next cluster restarts long after its wait, and does not reach the leader. Its
+// log is not applied yet, which is no reason for a rolling restart to go on.
+func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		s.begin("lost")
+		s.ready()
+		s.lose("lost")
+		s.three()
+		s.close(s.nodes["a"])
+		s.part("a", s.leader().ID())
+		time.Sleep(time.Second)
+		a := s.begin("a")
+		time.Sleep(5 * time.Second)
+		if err, waiting := a.Started(), a.Status().Waiting; err == nil || waiting != "" {
+			t.Errorf("Started is %v and the status says %q; want an error, and no wait for a lost cluster", err, waiting)
+		}
+	})
+}
+
+// G5: a voter restarts while the only stand-by is being stopped and waits for its job. The vote does not go to that one.
+func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		s.three()
+		n, standby := s.follower(), s.begin("d")
+		s.ready()
+		var stopping sync.WaitGroup
+		stopping.Go(func() {
+			_ = lease.Run(t.Context(), standby, lease.Job{Name: "slow"}, func(ctx context.Context, _ lease.Grant) error {
+				<-ctx.Done()
+				time.Sleep(8 * time.Second)
+				return nil
+			})
+		})
+		time.Sleep(time.Second)
+		delete(s.nodes, "d")
+		stopping.Go(func() { standby.Close() })
+		time.Sleep(time.Second)
+		s.close(n)
+		stopping.Wait()
+		if isVoter(s.leader(), "d") || !isVoter(s.leader(), n.ID()) {
+			t.Errorf("the members are %+v, want the voters of before", s.leader().Status().Members)
 		}
 	})
 }

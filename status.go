@@ -53,7 +53,7 @@ func (n *Node) describe(s *Status) {
 	if !raft.LastContact.IsZero() {
 		s.LastContact, s.HasContact = time.Since(raft.LastContact).Truncate(time.Millisecond), true
 	}
-	if left := n.replica.Waits(); left > 0 {
+	if left := n.waits(); left > 0 {
 		s.Waiting = fmt.Sprintf("nothing is granted for another %v, while leases of the cluster that was lost may be believed", left.Round(time.Second))
 	}
 	leader := n.members.Server(n.replica.Leader())

@@ -23,7 +23,8 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica) {
 	}
 	leaving, err := registry.Leaving(ctx, m.self())
 	m.try("ask whether this node will come back", err)
-	if !leaving && !m.replaceable(ctx, r) {
+	// A stand-by always says that it stops, or it could get a vote while it waits for its jobs.
+	if _, voter := r.Members().Has(m.Self()); voter && !leaving && !m.replaceable(ctx, r) {
 		return
 	}
 	m.mu.Lock()
