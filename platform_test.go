@@ -100,6 +100,9 @@ func (y *year) allAtOnce() {
 func (y *year) disturbRegistry() {
 	link := clustertest.Link{Cut: y.coin(), Delay: time.Duration(y.rng.Int64N(int64(3 * time.Second)))}
 	all := y.coin()
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.disturbed = true
 	for _, p := range y.pods {
 		if all || y.coin() {
 			p.place.SetLink(link)
@@ -114,22 +117,25 @@ func (y *year) cutNetwork() {
 	defer y.mu.Unlock()
 	for _, p := range y.pods {
 		if p != alone && (all || y.coin()) {
-			y.cuts = append(y.cuts, [2]string{p.host, alone.host}, [2]string{alone.host, p.host})
+			y.cuts = append(y.cuts, [2]string{alone.host, p.host})
 		}
 	}
 	for _, c := range y.cuts {
-		y.network.SetLink(c[0], c[1], memnet.Link{Cut: true})
+		y.part(c[0], c[1])
 	}
 }
 
 func (y *year) mend() {
+	y.mu.Lock()
+	defer y.mu.Unlock()
 	for _, p := range y.pods {
 		p.place.SetLink(clustertest.Link{})
 	}
 	for _, c := range y.cuts {
 		y.network.SetLink(c[0], c[1], memnet.Link{})
+		y.network.SetLink(c[1], c[0], memnet.Link{})
 	}
-	y.cuts = nil
+	y.cuts, y.disturbed = nil, false
 }
 
 // withFounders lives on six hosts with a list of founders, which changes as

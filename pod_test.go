@@ -41,7 +41,9 @@ func (y *year) add(founders ...string) *pod {
 	if len(founders) > 0 {
 		p.cluster = Founders(founders...)
 	}
-	y.pods = append(y.pods, p)
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.pods, y.all = append(y.pods, p), append(y.all, p)
 	y.running.Go(func() { y.run(p) })
 	return p
 }
@@ -112,6 +114,7 @@ func (y *year) open(p *pod) *Node {
 	y.workers++
 	rng := rand.New(rand.NewPCG(y.seed, y.workers))
 	y.running.Go(func() { y.work(n, rng) })
+	y.running.Go(func() { y.probe(n) })
 	return n
 }
 

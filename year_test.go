@@ -28,22 +28,26 @@ type year struct {
 	seed    uint64
 	rng     *rand.Rand // of the plan
 	pods    []*pod
-	added   int         // pods and addresses
-	cuts    [][2]string // links between hosts
+	added   int // pods and addresses
 	running sync.WaitGroup
 	began   time.Time
 
-	mu      sync.Mutex // guards everything below, and some of each pod
-	story   []string
-	workers uint64
-	held    map[uint64]lease.Grant // by token, the latest of each
-	token   uint64                 // the largest one, and whose it was
-	owner   string
-	grants  int
+	mu        sync.Mutex // guards everything below, and some of each pod
+	story     []string
+	all       []*pod        // also those that were ended
+	cuts      [][2]string   // a host that was cut off, and from which
+	disturbed bool          // the registry is away or slow for some
+	served    time.Time     // when a probe last had an answer
+	outage    time.Duration // the longest of a majority
+	workers   uint64
+	held      map[uint64]lease.Grant // by token, the latest of each
+	token     uint64                 // the largest one, and whose it was
+	owner     string
+	grants    int
 }
 
 // G1, G2, G5: whatever a platform does in the ordinary course of things, in any order,
-// there are never two holders, tokens rise, and once all is mended every replica is ready.
+// there are never two holders, tokens rise, a majority serves within 5 s, and once all is mended every replica is ready.
 func TestYear(t *testing.T) {
 	first := *yearSeed
 	if first == 0 {
@@ -57,21 +61,25 @@ func TestYear(t *testing.T) {
 		{"founders whose list changes", (*year).withFounders},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
-			grants := 0
+			grants, outage := 0, time.Duration(0)
 			for i := range uint64(*yearRuns) {
-				grants += liveAYear(t, first+i, kind.live) // which ends the test when something is wrong
+				y := liveAYear(t, first+i, kind.live) // which ends the test when something is wrong
+				grants, outage = grants+y.grants, max(outage, y.outage)
 			}
-			t.Logf("%d from seed %d on: %d grants, nothing wrong", *yearRuns, first, grants)
+			t.Logf("%d from seed %d on: %d grants, a majority served within %v, nothing wrong", *yearRuns, first, grants, outage)
 		})
 	}
 }
 
-// liveAYear returns how many grants there were.
-func liveAYear(t *testing.T, seed uint64, live func(y *year) error) (grants int) {
+// liveAYear returns the year when it is over.
+func liveAYear(t *testing.T, seed uint64, live func(y *year) error) (y *year) {
 	inReplicas(t, func(t *testing.T, s *replicas) {
 		s.memory = clustertest.NewMemory(seed)
-		y := &year{replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
-		if err := live(y); err != nil {
+		y = &year{replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
+		ctx, cancel := context.WithCancel(t.Context())
+		y.running.Go(func() { y.watch(ctx) })
+		err := live(y)
+		if cancel(); err != nil {
 			t.Errorf("%v; the record is %+v", err, s.memory.Record())
 			for _, p := range y.pods {
 				if n := y.nodeOf(p); n != nil {
@@ -86,9 +94,8 @@ func liveAYear(t *testing.T, seed uint64, live func(y *year) error) (grants int)
 		if t.Failed() || *yearRuns == 1 {
 			t.Logf("all that happened, and again by go test . -run 'TestYear$' -v -year.runs=1 -year.seed=%d:\n%s", seed, strings.Join(y.story, "\n"))
 		}
-		grants = y.grants
 	})
-	return grants
+	return y
 }
 
 // ready waits until every pod is ready and sees the founders of its list vote, if it has one.

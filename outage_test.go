@@ -1,0 +1,104 @@
+package raftlease
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// longestOutage is for how long no lease may be served while a majority of the voters is up and connected.
+const longestOutage = 5 * time.Second
+
+// watch fails the test when the same majority has served nothing for longestOutage (G5). It ends with ctx.
+func (y *year) watch(ctx context.Context) {
+	var majority []*Node
+	var since time.Time
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		y.mu.Lock()
+		if now := y.majority(); now == nil || !slices.Equal(now, majority) {
+			majority, since = now, time.Now()
+		}
+		outage := min(time.Since(since), time.Since(y.served))
+		if y.outage = max(y.outage, outage); outage > longestOutage {
+			y.wrong("nothing was served for %v, while a majority of the voters was up and connected", longestOutage)
+			for _, n := range majority {
+				y.say("%+v", n.Status())
+			}
+			since = time.Now()
+		}
+		y.mu.Unlock()
+	}
+}
+
+// probe keeps a lease of its own until the node closes, and notes when it was served.
+func (y *year) probe(n *Node) {
+	var g lease.Grant
+	for {
+		select {
+		case <-n.Done():
+			return
+		case <-time.After(500 * time.Millisecond):
+		}
+		y.mu.Lock()
+		due := time.Since(y.served) >= 500*time.Millisecond
+		y.mu.Unlock()
+		if !due {
+			continue
+		}
+		ctx, cancel := contextWithTimeout(time.Minute)
+		var err error
+		if g.Token == 0 || g.Check() != nil {
+			g, err = n.Acquire(ctx, "probe of "+n.Owner(), n.Owner(), 30*time.Second)
+		} else {
+			g, err = n.Renew(ctx, g, g.TTL)
+		}
+		if cancel(); err != nil {
+			g = lease.Grant{}
+			continue
+		}
+		y.mu.Lock()
+		y.served = time.Now()
+		y.mu.Unlock()
+	}
+}
+
+// majority returns the voters that are open and reach each other, if they are a majority by the latest log of the
+// latest cluster, and that cluster does not wait for the leases of the one before. The caller has the lock.
+func (y *year) majority() []*Node {
+	open := slices.DeleteFunc(slices.Clone(y.all), func(p *pod) bool { return p.node == nil || p.node.ctx.Err() != nil })
+	if len(open) == 0 {
+		return nil
+	}
+	latest := slices.MaxFunc(open, func(a, b *pod) int {
+		aTerm, aIndex := a.node.store.Last()
+		bTerm, bIndex := b.node.store.Last()
+		return cmp.Or(cmp.Compare(a.node.members.Identity().Generation, b.node.members.Identity().Generation),
+			cmp.Compare(aTerm, bTerm), cmp.Compare(aIndex, bIndex))
+	}).node
+	if latest.waits() > 0 {
+		return nil
+	}
+	var voters []string
+	for _, m := range latest.members.Members() {
+		if m.Voter {
+			voters = append(voters, m.Disk)
+		}
+	}
+	// Only the registry tells where a pod has moved to.
+	up := slices.DeleteFunc(open, func(p *pod) bool {
+		return !slices.Contains(voters, p.node.members.Self()) || y.disturbed && p.host != p.id
+	})
+	var connected []*Node
+	for _, p := range up {
+		if !slices.ContainsFunc(up, func(other *pod) bool { return slices.Contains(y.cuts, [2]string{p.host, other.host}) }) {
+			connected = append(connected, p.node)
+		}
+	}
+	if 2*len(connected) <= len(voters) {
+		return nil
+	}
+	return connected
+}
