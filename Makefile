@@ -1,5 +1,5 @@
 # What people type. `make` alone checks and tests.
-.PHONY: all generate check test bench compare demo fuzz sim replay year mutants chaos drills hostile vuln model release
+.PHONY: all generate check test bench compare demo fuzz sim replay year operations mutants chaos drills hostile vuln model release
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -47,6 +47,10 @@ sim: ## RUNS simulated clusters under faults, from a random seed
 
 year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
 	go test . -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0
+
+STEPS ?= 100
+operations: ## real processes through STEPS ordinary operations in any order, from a random seed
+	go test ./test/cluster -run 'TestBinary/operations' -timeout 4h -v -operations.steps=$(STEPS) -operations.seed=0
 
 SEED ?= 1
 replay: ## RUNS simulated clusters from SEED on, each of which does the same again to the last event

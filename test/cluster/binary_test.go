@@ -102,6 +102,8 @@ func TestBinary(t *testing.T) {
 	t.Run("ordinary life", func(t *testing.T) { ordinaryLife(t, newBinaries(t, path, "a", "b", "c")) })
 	t.Run("one configuration, with a record", func(t *testing.T) { withARecord(t, newBinaries(t, path, "a", "b", "c")) })
 	t.Run("all disks lost, with a record", func(t *testing.T) { losesAll(t, newBinaries(t, path, "a", "b", "c")) })
+	t.Run("host names", func(t *testing.T) { withNames(t, newBinaries(t, path, "a", "b", "c")) })
+	t.Run("operations in random order", func(t *testing.T) { inRandomOrder(t, newBinaries(t, path, "a", "b", "c")) })
 	t.Run("faults", func(t *testing.T) { binaryFaults(t, newBinaries(t, path, "a", "b", "c")) })
 }
 

@@ -17,6 +17,7 @@ import (
 // cluster. What they believe goes on when it is lost.
 type load struct {
 	cl    *client.Client
+	ttl   time.Duration // the longest
 	began time.Time
 	stop  chan struct{}
 	work  sync.WaitGroup
@@ -30,8 +31,8 @@ type load struct {
 	wrong  []error
 }
 
-func startLoad(cl *client.Client, seed uint64) *load {
-	l := &load{cl: cl, began: time.Now(), stop: make(chan struct{}), tokens: map[uint64]string{}, last: map[string]int{}, kept: map[string]int{}}
+func startLoad(cl *client.Client, seed uint64, ttl time.Duration) *load {
+	l := &load{cl: cl, ttl: ttl, began: time.Now(), stop: make(chan struct{}), tokens: map[uint64]string{}, last: map[string]int{}, kept: map[string]int{}}
 	for i := range 8 {
 		rng := rand.New(rand.NewPCG(seed, uint64(100+i)))
 		l.work.Go(func() {
@@ -70,7 +71,7 @@ func (l *load) end() {
 // tenure is one of an owner: it acquires the name, renews and writes for a while, and
 // releases it or dies. One that is dead may still have believed in its grant.
 func (l *load) tenure(rng *rand.Rand, name, owner string) (released bool) {
-	ttl := time.Second + time.Duration(rng.Int64N(int64(drillTTL-time.Second))).Truncate(time.Millisecond)
+	ttl := time.Second + time.Duration(rng.Int64N(int64(l.ttl-time.Second))).Truncate(time.Millisecond)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	g, err := l.cl.AcquireWait(ctx, name, owner, ttl)
@@ -82,8 +83,12 @@ func (l *load) tenure(rng *rand.Rand, name, owner string) (released bool) {
 	hold := oracle.Hold{Name: name, Owner: owner, Token: g.Token, From: l.now()}
 	hold.To = hold.From
 	alive := time.Now().Add(time.Duration(rng.Int64N(int64(ttl))))
-	for next := time.Now().Add(ttl / 3); g.Check() == nil; time.Sleep(drillStep) {
-		hold.To = l.now()
+	for next := time.Now().Add(ttl / 3); ; time.Sleep(drillStep) {
+		now := l.now() // before the check: real time may pass between the two
+		if g.Check() != nil {
+			break
+		}
+		hold.To = now
 		if time.Now().After(alive) {
 			if rng.IntN(2) == 0 && !l.over() {
 				l.release(g)
@@ -101,7 +106,9 @@ func (l *load) tenure(rng *rand.Rand, name, owner string) (released bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.holds = append(l.holds, hold)
+	if hold.To > hold.From {
+		l.holds = append(l.holds, hold)
+	}
 	return released
 }
 

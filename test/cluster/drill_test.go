@@ -101,7 +101,7 @@ func newDrill(t *testing.T, seed uint64) *drill {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.load = startLoad(d.cl, seed)
+	d.load = startLoad(d.cl, seed, drillTTL)
 	d.pause(5*time.Second, 40*time.Second)
 	return d
 }
