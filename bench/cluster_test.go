@@ -97,8 +97,10 @@ type latencies []time.Duration
 
 func (l *latencies) since(began time.Time) { *l = append(*l, time.Since(began)) }
 
-func (l latencies) report(b *testing.B) {
+func (l latencies) report(b *testing.B) { l.reportAs(b, "") }
+
+func (l latencies) reportAs(b *testing.B, prefix string) {
 	slices.Sort(l)
-	b.ReportMetric(l[len(l)/2].Seconds()*1000, "p50-ms")
-	b.ReportMetric(l[len(l)-1].Seconds()*1000, "max-ms")
+	b.ReportMetric(l[len(l)/2].Seconds()*1000, prefix+"p50-ms")
+	b.ReportMetric(l[len(l)-1].Seconds()*1000, prefix+"max-ms")
 }
