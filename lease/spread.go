@@ -72,7 +72,8 @@ func (s Shards) Validate() error {
 //
 // The store has to be an Inspector. At a Watcher that is a Waiter, too, shards move
 // without a gap that matters; at others within a quarter of a ttl. After a crash a shard
-// is free with its ttl, as everywhere.
+// is free with its ttl, as everywhere. When ctx ends, f goes on under its lease until the
+// other replicas have had time to get in line: 0.15 s at a Watcher, up to 3.75 s elsewhere.
 func Spread(ctx context.Context, store Store, job Job, shards Shards, f func(ctx context.Context, shard string, g Grant) error) error {
 	if f == nil {
 		panic("lease: Spread without a function")

@@ -74,6 +74,50 @@ func TestSpread(t *testing.T) {
 	}
 }
 
+// A replica that learns of changes late is in line before a shard is released for it.
+func TestSpread_NoGapOnAFollower(t *testing.T) {
+	inWorld(t, 30, false, func(t *testing.T, w *world) {
+		w.measure(func() { w.add(t, lease.Shards{}) })
+		w.lag = 100 * time.Millisecond
+		_, joins := w.measure(func() { w.add(t, lease.Shards{}) })
+		_, leaves := w.measure(func() { w.leaves(w.all[0], false) })
+		if max(joins, leaves) > 3*roundTrip {
+			t.Errorf("a gap of %v when a replica joins, and of %v when one leaves", joins, leaves)
+		}
+	})
+}
+
+// A replica that has seen another one work does not wait for more replicas when that one leaves.
+func TestSpread_NoGapWhenAllAreReplacedAtOnce(t *testing.T) {
+	inWorld(t, 4, false, func(t *testing.T, w *world) {
+		w.measure(func() { w.add(t, lease.Shards{}) })
+		_, gap := w.measure(func() {
+			w.add(t, lease.Shards{})
+			time.Sleep(time.Second)
+			w.leaves(w.all[0], false)
+		})
+		if gap > 3*roundTrip {
+			t.Errorf("a gap of %v", gap)
+		}
+	})
+}
+
+// A replica that leaves does not stay in line for the shards of one that left just before.
+func TestSpread_BeginsNothingWhileItLeaves(t *testing.T) {
+	inWorld(t, 30, false, func(t *testing.T, w *world) {
+		first, second := w.add(t, lease.Shards{}), w.add(t, lease.Shards{})
+		w.measure(func() { w.add(t, lease.Shards{}) })
+		moves, _ := w.measure(func() {
+			first.stop()
+			time.Sleep(50 * time.Millisecond)
+			second.stop()
+		})
+		if moves != 20 {
+			t.Errorf("%d moves, want 20", moves)
+		}
+	})
+}
+
 // A rollout that brings half as many shards more: what the old replicas leave goes to
 // the new ones, which would get it anyway. 150 moves are the least, and one new replica
 // has all the new shards at first.

@@ -22,6 +22,7 @@ type world struct {
 	store  *memstore.Store
 	listed bool // the store can only be listed
 	ttl    time.Duration
+	lag    time.Duration // replicas added from now on get events only this often, as on a follower
 	away   atomic.Bool
 	calls  atomic.Int64
 	names  []string
@@ -42,6 +43,7 @@ type member struct {
 	w    *world
 	stop context.CancelFunc
 	done chan struct{}
+	lag  time.Duration
 	fail bool // its jobs return at once
 
 	mu     sync.Mutex
@@ -84,7 +86,7 @@ func (w *world) know(names []string) {
 
 // add starts a replica.
 func (w *world) add(t testing.TB, shards lease.Shards) *member {
-	m := &member{w: w, done: make(chan struct{})}
+	m := &member{w: w, lag: w.lag, done: make(chan struct{})}
 	m.connect()
 	w.mu.Lock()
 	w.all = append(w.all, m)
@@ -331,6 +333,7 @@ func (o *port) List(ctx context.Context, prefix string) (all []lease.Record, err
 func (o *line) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	return o.call(ctx, func(ctx context.Context) error {
 		return o.m.w.store.Watch(ctx, prefix, after, func(e lease.Event) error {
+			time.Sleep(time.Until(time.Now().Add(o.m.lag - 1).Truncate(o.m.lag)))
 			if !o.m.gate(ctx) {
 				return lease.ErrUnavailable
 			}

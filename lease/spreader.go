@@ -27,11 +27,12 @@ type spreader struct {
 
 	refused func(error) // ends the call: the store will never grant a shard as the job asks for it
 
-	mu    sync.Mutex
-	here  bool // the presence is held
-	view  view
-	blame blame
-	runs  map[string]*shardRun
+	mu     sync.Mutex
+	here   bool   // the presence is held
+	joined uint64 // token of the presence under which this replica has seen a replica work
+	view   view
+	blame  blame
+	runs   map[string]*shardRun
 }
 
 // timing is what depends on the ttl and on the store.
@@ -43,6 +44,10 @@ type timing struct {
 	lead   time.Duration // from the plan to the gift, in which the receiver gets in line
 	late   time.Duration // after which a free shard is no longer left to whom it was meant for
 }
+
+// watchLead is the lead at a store that can be watched. A follower learns of a commit up to 0.1 s
+// after the leader.
+const watchLead = 150 * time.Millisecond
 
 // shardRun is a shard that this replica has or waits for.
 type shardRun struct {
@@ -60,7 +65,7 @@ func newSpreader(store Store, job Job, shards Shards, f func(context.Context, st
 	}
 	s := &spreader{
 		store: store, job: job, f: f, shards: slices.Sorted(slices.Values(shards.Names)),
-		timing: timing{beat: beat, settle: shards.Settle, gather: beat / 5, late: 1750 * time.Millisecond},
+		timing: timing{beat: beat, settle: shards.Settle, gather: beat / 5, lead: watchLead, late: 1750 * time.Millisecond},
 		wake:   make(chan struct{}, 1), again: make(chan struct{}, 1),
 		view: view{name: job.Name, held: map[string]holding{}, seen: map[string]presence{}}, blame: newBlame(beat), runs: map[string]*shardRun{},
 	}
@@ -99,12 +104,24 @@ func (s *spreader) run(ctx context.Context) error {
 	// Others know first that this replica leaves, and get in line for what it has.
 	err := s.attend(ctx)
 	if err == nil {
+		s.stopWaiting()
 		sleep(working, s.lead)
 		end(context.Cause(ctx))
 	}
 	end(err)
 	s.work.Wait()
 	return cmp.Or(err, refusal)
+}
+
+// stopWaiting takes this replica out of the line for every shard that it does not have yet.
+func (s *spreader) stopWaiting() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, run := range s.runs {
+		if run.grant.Token == 0 {
+			run.stop(nil)
+		}
+	}
 }
 
 // attend holds the lease by which this replica is present until ctx ends. It lasts half as
@@ -196,11 +213,12 @@ func (s *spreader) ready(due *agenda) bool {
 	for _, p := range s.view.seen {
 		for _, h := range s.view.held {
 			if h.owner == p.owner {
+				s.joined = me.token
 				return true // somebody works already
 			}
 		}
 	}
-	return due.passed(me.since, s.gather)
+	return s.joined == me.token || due.passed(me.since, s.gather)
 }
 
 // plan returns the present state as everybody sees it.
