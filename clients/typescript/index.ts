@@ -290,7 +290,7 @@ export class Client {
             const body = parse(response.statusCode!, Buffer.concat(chunks).toString(), address);
             const cluster = String(response.headers["raftlease-cluster"] ?? "");
             this.#cluster ||= cluster;
-            if (cluster !== this.#cluster) throw new PerhapsDoneError(`${address}: the answer is not from cluster "${this.#cluster}"`, {});
+            if (!cluster || cluster !== this.#cluster) throw new PerhapsDoneError(`${address}: the answer is not from a member of this client's cluster`, {});
             resolve({ body, clock });
           } catch (error) {
             reject(error);

@@ -67,6 +67,11 @@ test("G4 the answer of a stranger is neither a renewal nor a refusal", async () 
   }
 });
 
+test("G4 a stranger is not believed in the first call", async () => {
+  const leases = new Client([await member(() => [200, {}]), await member(() => [409, { error: { code: "lost" } }])]);
+  assert.equal(await leases.renew("x", "me", 1, ttlMs), false);
+});
+
 test("a grant that comes late is renewed at once", patience, async (t) => {
   const seen = new EventTarget();
   const address = await member((verb) => {

@@ -9,7 +9,7 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "clients" / "python"))
-from raftlease import Client, PerhapsDoneError, RefusedError  # noqa: E402
+from raftlease import Client, NotDoneError, PerhapsDoneError, RefusedError  # noqa: E402
 
 TTL, PATIENCE = 3_600_000, 30
 
@@ -81,6 +81,15 @@ class Run(unittest.TestCase):
                 client = Client([member(lambda verb, _: verb == "Renew" and answer), member(lambda *_: renewed.set())])
                 client.acquire("x", "me", TTL)
                 self.assertTrue(client.renew("x", "me", 1, TTL) and renewed.is_set())
+
+    def test_a_stranger_is_not_believed_in_the_first_call(self):  # G4
+        client = Client([member(lambda *_: (200, {})), member(lambda *_: (409, {"error": {"code": "lost"}}))])
+        self.assertFalse(client.renew("x", "me", 1, TTL))
+
+    def test_a_job_does_not_begin_after_stop(self):
+        stop = threading.Event()
+        with self.assertRaises(NotDoneError):
+            Client([member(lambda *_: stop.set())]).run("x", lambda *_: self.fail("the job began"), ttl_ms=TTL, stop=stop)
 
     def test_a_grant_that_comes_late_is_renewed_at_once(self):
         renewed = threading.Event()

@@ -182,6 +182,8 @@ class Client:
             thread.start()
         exits = False
         try:
+            if stop is not None and stop.is_set():
+                raise NotDoneError(f'run "{name}": stopped before it began', {})
             result = job(signal, grant)
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
                 raise TypeError(f"job returned {result!r}, which would run after the lease is released")
@@ -292,8 +294,8 @@ class Client:
             cluster = response.getheader("Raftlease-Cluster", "")
             with self._lock:
                 self._cluster = self._cluster or cluster
-            if cluster != self._cluster:
-                raise PerhapsDoneError(f'{address}: the answer is not from cluster "{self._cluster}"', {})
+            if not cluster or cluster != self._cluster:
+                raise PerhapsDoneError(f"{address}: the answer is not from a member of this client's cluster", {})
             return body, clock
         except (OSError, http.client.HTTPException) as error:
             raise (PerhapsDoneError if sent else NotDoneError)(f"{address}: {error}", {}) from error
