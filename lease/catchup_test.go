@@ -123,8 +123,11 @@ type stopping struct {
 func (s stopping) Hold() (context.Context, func()) { return s.drain, func() {} }
 
 func TestRun_StoreStopsBetweenTwoRuns(t *testing.T) {
-	job := lease.Job{Name: "x", Pause: day}
+	job := lease.Job{Name: "x", Pause: day, Retry: func(error) time.Duration { return day }}
 	for name, run := range map[string]func(lease.Store) error{
+		"the pause of Retry": func(s lease.Store) error {
+			return lease.RunLoop(bg, s, job, func(context.Context, lease.Grant) error { return errors.New("it will pass") })
+		},
 		"RunLoop": func(s lease.Store) error {
 			return lease.RunLoop(bg, s, job, func(context.Context, lease.Grant) error { return nil })
 		},

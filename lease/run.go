@@ -226,7 +226,7 @@ func (r *runner) outcome(ctx context.Context, err error, lost *LostError, asked 
 		return fmt.Errorf("run under lease %q: %w", r.job.Name, lost)
 	case lost != nil && !errors.Is(err, ErrLost):
 		return fmt.Errorf("%w; %w", lost, err)
-	case closes != nil && ctx.Err() == nil && errors.Is(err, context.Canceled):
+	case closes != nil && ctx.Err() == nil && err != nil && !errors.Is(err, ErrClosed):
 		return fmt.Errorf("%w; %w", closes, err)
 	case asked != nil && ctx.Err() == nil && errors.Is(err, context.Canceled):
 		return fmt.Errorf("%w; %w", asked, err)
