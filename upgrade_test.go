@@ -13,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // Builds, by the newest level that they read.
@@ -191,5 +192,23 @@ func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 		refused("b", "a follower that has nobody to ask")
 		c.deploy(newBuild, "b", "c")
 		acquireBoth(t, c.leader(), "")
+	})
+}
+
+// A node that joins hears of the leader before its log names any member. A call at that moment
+// must not put a level into use that the members cannot read.
+func TestUpgrade_ANewerNodeJoins(t *testing.T) {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		c.deploy(oldBuild, abc...)
+		c.deploy(newBuild, "a")
+		c.ledBy("a")
+		c.network.SetLink("a", "d", memnet.Link{Delay: func() time.Duration { return 20 * time.Millisecond }})
+		if err := c.openBuild("d", newBuild); err != nil {
+			t.Fatal(err)
+		}
+		acquireBoth(t, c.nodes["d"], "b")
+		time.Sleep(2 * greeted)
+		acquireBoth(t, c.nodes["a"], "b")
+		c.deploy(oldBuild, "b")
 	})
 }

@@ -26,7 +26,14 @@ func (m *Membership) Use(level Level) error {
 	if level <= m.book.identity().Uses {
 		return nil
 	}
-	older := slices.DeleteFunc(m.Members(), func(s Member) bool { return s.Reads >= level || s.Address == "" })
+	members := m.Members()
+	if !slices.ContainsFunc(members, func(s Member) bool { return s.Disk == m.Self() }) {
+		members = nil // the log of a server that joins names no members yet, or former ones
+		for _, s := range m.book.identity().Servers {
+			members = append(members, Member{Server: s})
+		}
+	}
+	older := slices.DeleteFunc(members, func(s Member) bool { return s.Reads >= level || s.Address == "" })
 	if len(older) > 0 {
 		return &lease.FullError{Fault: lease.Fault{
 			Field: "members whose version is too old for this call", Value: names(older), Allowed: "none: upgrade or remove them",
