@@ -96,7 +96,10 @@ func TestGolden_Directory(t *testing.T) {
 // older build too.
 func TestGolden_Backup(t *testing.T) {
 	eachGolden(t, ".backup", func(t *testing.T, c *testCluster, file *bytes.Reader) {
-		if _, err := RestoreSnapshot(c.config("a").Dir, file, time.Second); err != nil {
+		if _, err := RestoreSnapshot(c.config("a").Dir, file, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Recover(c.config("a").Dir, time.Second); err != nil { // the hour has passed
 			t.Fatal(err)
 		}
 		c.deploy(oldBuild, "a")

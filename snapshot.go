@@ -94,8 +94,9 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 // handed out.
 //
 // wait is for how long leases of the last cluster may still be believed in: the longest ttl
-// in use, or less if all its nodes have been down for some time. Nothing is granted before
-// that has passed after the start of the node, and at least 30 s.
+// in use. Nothing is granted before that has passed after the start of the node, and at least
+// 30 s. A wait below the ttl of a lease in the backup is lease.ErrInvalid. If all nodes have
+// been down for long enough, Recover on dir afterwards sets a shorter one.
 //
 // A backup that is cut off, damaged, of something else or of a later format is refused
 // before anything is written.
@@ -182,7 +183,7 @@ func survivor(dir string, f func(*raftstore.Store, backup.Backup) error) (Snapsh
 
 func checkWait(wait time.Duration, b backup.Backup) error {
 	var f lease.Faults
-	if wait <= 0 {
+	if wait <= 0 || wait < b.State.Longest() {
 		f.Add("wait", wait, fmt.Sprintf("the longest ttl in use: a lease may be believed in for so long. The longest known of was %v", b.State.Longest()))
 	}
 	return f.Err()

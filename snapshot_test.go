@@ -378,6 +378,35 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 	}
 }
 
+// G1: a wait below the ttl of a known lease is refused. Only a second step shortens the pause.
+func TestRecover_WaitCoversKnownLeases(t *testing.T) {
+	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+		inThisYear()
+		n := c.start("a")
+		var file bytes.Buffer
+		g, err := n.Acquire(testContext(t), "job", "one", time.Hour)
+		put(t, n, g, "data")
+		if err := errors.Join(err, n.SaveSnapshot(testContext(t), &file)); err != nil {
+			t.Fatal(err)
+		}
+		c.close(n)
+		time.Sleep(time.Second)
+		if _, err := RestoreSnapshot(t.TempDir(), &file, time.Minute); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("restore: %v, want %v", err, lease.ErrInvalid)
+		}
+		if _, err := Recover(n.cfg.Dir, time.Minute); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("recover: %v, want %v", err, lease.ErrInvalid)
+		}
+		time.Sleep(time.Hour)
+		for _, wait := range []time.Duration{time.Hour, time.Second} {
+			if _, err := Recover(n.cfg.Dir, wait); err != nil {
+				t.Fatal(err)
+			}
+		}
+		hasRecords(t, c.start("a"), "job//data")
+	})
+}
+
 // formed reports whether n has its part in a cluster.
 func formed(n *Node) (yes bool) {
 	n.onceFormed(func(*replica.Replica) { yes = true })

@@ -133,8 +133,9 @@ Before that stop all nodes, and remove or rename their data directories. Then st
 node of DIR, and the others with empty directories.
 
 Who had a lease may still believe in it. So the new cluster grants nothing for --wait
-after its start, and for 30 s at least. That is the longest ttl in use, or less if all
-nodes have been down for some time.`,
+after its start, and for 30 s at least. That is the longest ttl in use; less than the
+ttl of a known lease is refused. If all nodes have been down for long enough, set a
+shorter --wait afterwards with "raftlease cluster recover DIR".`,
 		Example: `  raftlease snapshot restore orders.backup --dir /var/lib/orders --wait 1m`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
@@ -150,7 +151,7 @@ nodes have been down for some time.`,
 			if err != nil {
 				return offline(err)
 			}
-			return c.showBegun(info, dir, wait)
+			return c.showBegun(info, dir)
 		}),
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "the data directory of the node, missing or empty")
@@ -200,7 +201,7 @@ For --wait see "raftlease snapshot restore --help".`,
 			if info, err = raftlease.Recover(args[0], wait); err != nil {
 				return offline(err)
 			}
-			return c.showBegun(info, args[0], wait)
+			return c.showBegun(info, args[0])
 		}),
 	}
 	waitFlag(cmd.Flags(), &wait)
@@ -254,11 +255,7 @@ func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 	})
 }
 
-func (c *cli) showBegun(i raftlease.SnapshotInfo, dir string, wait time.Duration) error {
-	if wait < i.Longest {
-		fmt.Fprintf(c.err, "raftlease: --wait is %v, but a lease had a ttl of %v: start no node until %v after the last node "+
-			"of the lost cluster stopped, or two holders may be at work\n", wait, i.Longest, i.Longest-wait)
-	}
+func (c *cli) showBegun(i raftlease.SnapshotInfo, dir string) error {
 	return c.show(viewSnapshot(i), func(w io.Writer) {
 		fmt.Fprintf(w, "A new cluster begins with the data of %s when a node is started with %s.\n", names(i.WithData), line(dir))
 		fmt.Fprintln(w, "Start the others with empty directories.")

@@ -55,9 +55,10 @@ func TestCommand_Snapshot(t *testing.T) {
 		t.Errorf("a backup that failed has changed the last one: %v", err)
 	}
 	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data of 1 name", "nothing was changed")
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitDone, "9s after the last node")
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "1s").want(t, exitFailed, "belongs to a node")
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "1s").want(t, exitDone, "9s after the last node")
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "known of was 10s")
+	command(t, env, "cluster", "recover", at("a"), "--wait", "10s", "--yes").want(t, exitDone)
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "10s").want(t, exitFailed, "belongs to a node")
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "10s").want(t, exitDone)
 	if left, err := filepath.Glob(at("*.new-*")); len(left) > 0 || err != nil {
 		t.Errorf("files are left: %v, %v", left, err)
 	}
