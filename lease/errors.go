@@ -39,14 +39,15 @@ func (e *HeldError) Error() string {
 // Is reports whether target is ErrHeld.
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 
-// FullError is the refusal of a call that would make the store keep more than it may. It is
-// ErrUnavailable: nothing was done, and later there may be room. Nobody who has a lease gets
-// it for a renewal, for a release or for data that is no longer than before.
+// FullError is the refusal of a call that would make the store keep more than it may, or,
+// during an upgrade, something that a member cannot read yet. It is ErrUnavailable: nothing
+// was done, and later there may be room. Nobody who has a lease gets it for a renewal, for a
+// release or for data that is no longer than before.
 type FullError struct{ Fault } // what there is too much of, how much there is, and how much may be
 
 // Error implements error.
 func (e *FullError) Error() string {
-	return fmt.Sprintf("lease store is full: %s: %s, want %s", e.Field, e.Value, e.Allowed)
+	return fmt.Sprintf("lease store refuses for now: %s: %s, want %s", e.Field, e.Value, e.Allowed)
 }
 
 // Is reports whether target is ErrUnavailable.
