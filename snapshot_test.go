@@ -261,8 +261,10 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 			if !errors.Is(n.Err(), ErrRemoved) {
 				t.Errorf("node %s ends with %v, want %v", id, n.Err(), ErrRemoved)
 			}
-			c.startOn(network, id)
 		}
+		// Only now: an empty disk may join the last cluster while that has a leader, and end again.
+		c.startOn(network, "b")
+		c.startOn(network, "c")
 		next, err := a.AcquireWait(testContext(t), "job", "another", ttl)
 		if err != nil {
 			t.Fatal(err)
