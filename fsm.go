@@ -27,7 +27,7 @@ type fsm struct {
 	past   *history.Log // for people
 	broken func(error)  // asks the node to stop; must not block
 
-	use func(raftstore.Level) error // allows a snapshot what not every build reads
+	use func(context.Context, raftstore.Level) error // allows a snapshot what not every build reads
 
 	// mu orders an apply with the readers that must see state, granter and
 	// events at one index.
@@ -37,7 +37,7 @@ type fsm struct {
 	risen   chan struct{}    // closed when the index has risen; nil while nobody waits
 }
 
-func newFSM(cluster string, past *history.Log, use func(raftstore.Level) error, broken func(error)) *fsm {
+func newFSM(cluster string, past *history.Log, use func(context.Context, raftstore.Level) error, broken func(error)) *fsm {
 	return &fsm{state: state.New(cluster), events: newEventLog(), past: past, use: use, broken: broken}
 }
 
@@ -155,12 +155,12 @@ func (f *fsm) restore(r io.Reader) error {
 type fsmSnapshot struct {
 	*state.Snapshot
 	past history.Holdings
-	use  func(raftstore.Level) error
+	use  func(context.Context, raftstore.Level) error
 }
 
 // Persist implements raft.FSMSnapshot.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	if s.use(raftstore.LevelNotes) == nil { // also on a follower, which may lead and send it later
+	if s.use(context.Background(), raftstore.LevelNotes) == nil { // also on a follower, which may lead and send it later
 		s.Notes = s.past.Notes()
 	}
 	if err := s.Write(sink); err != nil {

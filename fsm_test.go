@@ -32,7 +32,7 @@ func newTestFSM(t *testing.T, broken func(error)) *fsm {
 	if broken == nil {
 		broken = func(err error) { t.Errorf("the state machine stopped: %v", err) }
 	}
-	return newFSM("x", history.New(), func(raftstore.Level) error { return nil }, broken)
+	return newFSM("x", history.New(), func(context.Context, raftstore.Level) error { return nil }, broken)
 }
 
 // G8: an entry that this build cannot read stops the node before anything of it

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -18,11 +19,11 @@ type levels map[string]Level
 // Use returns nil if this server may write or send something of level: when the cluster uses
 // that level already, or every member reads it, and then it is in use from now on. Else the
 // error is a *lease.FullError that names the older members, or granter.ErrNotLeader after a
-// fault of the disk.
+// fault of the disk, or when ctx ends before the disk has answered.
 //
 // A member that is down counts as it was last heard of. One that this server has never heard
 // of does not count: its address is not known either, so this server sends it nothing.
-func (m *Membership) Use(level Level) error {
+func (m *Membership) Use(ctx context.Context, level Level) error {
 	if level <= m.book.identity().Uses {
 		return nil
 	}
@@ -39,7 +40,15 @@ func (m *Membership) Use(level Level) error {
 			Field: "members whose version is too old for this call", Value: names(older), Allowed: "none: upgrade or remove them",
 		}}
 	}
-	if err := m.raise(level); err != nil {
+	raised := make(chan error, 1)
+	go func() { raised <- m.raise(level) }() // ends within the time that the disk has for a write
+	var err error
+	select {
+	case err = <-raised:
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
 	}
 	return nil

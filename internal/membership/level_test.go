@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -26,9 +28,20 @@ func TestUse(t *testing.T) {
 			m.book.id = founded(m.book.id, m.Self(), "b1")
 			m.book.id.Uses = c.uses
 			m.learn(c.heard...)
-			if err := m.Use(1); (err == nil) != c.want {
+			if err := m.Use(t.Context(), 1); (err == nil) != c.want {
 				t.Errorf("got %v, want allowed: %t", err, c.want)
 			}
 		})
+	}
+}
+
+func TestUse_EndsWithItsContextWhileTheDiskHangs(t *testing.T) {
+	m := newcomer(t, cluster.Alone(), nil)
+	m.book.writing <- struct{}{}
+	defer func() { <-m.book.writing }()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := m.Use(ctx, 1); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
 	}
 }

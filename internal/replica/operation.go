@@ -130,16 +130,16 @@ func (r *Replica) once(ctx context.Context, id string, req granter.Request) (gra
 	if id == r.cfg.Self {
 		return r.Here(ctx, req)
 	}
-	if err := r.understood(req); err != nil {
+	if err := r.understood(ctx, req); err != nil {
 		return granter.Answer{}, err
 	}
 	return r.cfg.Peers.Do(ctx, id, req)
 }
 
 // understood returns an error while a member could not read req, or the log entry for it.
-func (r *Replica) understood(req granter.Request) error {
+func (r *Replica) understood(ctx context.Context, req granter.Request) error {
 	if req.Verb == granter.AcquireAll {
-		return r.cfg.Use(raftstore.LevelTogether)
+		return r.cfg.Use(ctx, raftstore.LevelTogether)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (r *Replica) understood(req granter.Request) error {
 func (r *Replica) Here(ctx context.Context, req granter.Request) (granter.Answer, error) {
 	g, err := r.granter(ctx, req.TTL)
 	if err == nil {
-		err = r.understood(req)
+		err = r.understood(ctx, req)
 	}
 	if err != nil {
 		return granter.Answer{}, err

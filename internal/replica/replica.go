@@ -83,7 +83,7 @@ type Config struct {
 	Cover func(ctx context.Context, ttl time.Duration) error
 
 	// Use is called before something of this level is proposed, or sent to the leader.
-	Use func(raftstore.Level) error
+	Use func(context.Context, raftstore.Level) error
 
 	// SnapshotEvery is after how many log entries a snapshot is taken besides; 0 for
 	// none.
