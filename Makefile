@@ -50,7 +50,7 @@ year: ## RUNS services of each kind through restarts, updates and moves in any o
 
 STEPS ?= 100
 operations: ## real processes through STEPS ordinary operations in any order, from a random seed
-	go test ./test/cluster -run 'TestBinary/operations' -timeout 4h -v -operations.steps=$(STEPS) -operations.seed=0
+	go test ./test/cluster -run 'TestBinary/operations' -timeout 4h -v -operations.steps=$(STEPS) -operations.seed=0 -operations.outages
 
 SEED ?= 1
 replay: ## RUNS simulated clusters from SEED on, each of which does the same again to the last event

@@ -26,6 +26,7 @@ type binaries struct {
 	peers   map[string]string
 	run     map[string]*daemon
 	cl      *client.Client
+	launch  func(id string, cmd *exec.Cmd) error // starts the process of a node
 }
 
 // daemon is one run of raftlease node.
@@ -40,6 +41,7 @@ type daemon struct {
 func newBinaries(t *testing.T, path string, ids ...string) *binaries {
 	t.Helper()
 	b := &binaries{t: t, path: path, dir: t.TempDir(), peers: map[string]string{}, run: map[string]*daemon{}}
+	b.launch = func(_ string, cmd *exec.Cmd) error { return cmd.Start() }
 	for _, id := range ids {
 		b.peers[id] = loopback.Addr(t)
 	}
@@ -59,7 +61,7 @@ func (b *binaries) start(id string, flags ...string) *daemon {
 	d.cmd = exec.Command(b.path, append([]string{"node", "--id", id, "--dir", b.dirOf(id),
 		"--listen", b.peers[id], "--cluster", b.cluster}, flags...)...)
 	d.cmd.Stderr = &d.log
-	if err := d.cmd.Start(); err != nil {
+	if err := b.launch(id, d.cmd); err != nil {
 		b.t.Fatal(err)
 	}
 	go func() {

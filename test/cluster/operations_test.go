@@ -13,13 +13,14 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/cluster/netns"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
-	"github.com/raftlease/raftlease/test/loopback"
 )
 
 var (
-	operationSteps = flag.Int("operations.steps", 2, "ordinary operations that real processes live through")
-	operationSeed  = flag.Uint64("operations.seed", 1, "seed of their order; 0 takes a random one")
+	operationSteps   = flag.Int("operations.steps", 2, "ordinary operations that real processes live through")
+	operationSeed    = flag.Uint64("operations.seed", 1, "seed of their order; 0 takes a random one")
+	operationOutages = flag.Bool("operations.outages", false, "also cut nodes off and lock their database, which takes longer")
 )
 
 // service is a cluster of the program with a record in a database, and what a platform does with it.
@@ -28,6 +29,10 @@ type service struct {
 	rng  *rand.Rand
 	ids  []string // of the nodes that are to run
 	made int
+
+	database string            // the file with the record
+	hosts    *netns.Net        // nil for loopback
+	hostOf   map[string]string // by node
 
 	// Of these two, one is granted at the start and has to stay, the other after every operation.
 	kept, last lease.Grant
@@ -43,9 +48,10 @@ func inRandomOrder(t *testing.T, b *binaries) {
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	t.Logf("the same order again: -operations.seed=%d -operations.steps=%d", seed, *operationSteps)
-	b.cluster = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
-	s := &service{binaries: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}}
+	t.Logf("the same order again: -operations.seed=%d -operations.steps=%d -operations.outages=%t", seed, *operationSteps, *operationOutages)
+	s := &service{binaries: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, database: filepath.Join(b.dir, "app.db")}
+	b.cluster = "sqlite:" + s.database + "#orders"
+	operations := s.prepare()
 	s.join(s.ids...)
 	var err error
 	if s.kept, err = b.cl.Acquire(testContext(t), "kept", "the test", time.Hour); err != nil {
@@ -61,10 +67,24 @@ func inRandomOrder(t *testing.T, b *binaries) {
 		}
 		t.Logf("%d grants; leases were served at most %v after an operation", holders.count(), s.slowest.Round(time.Millisecond))
 	}()
-	operations := []struct {
-		name string
-		do   func()
-	}{
+	for step := range *operationSteps {
+		s.rng.Shuffle(len(s.ids), func(i, j int) { s.ids[i], s.ids[j] = s.ids[j], s.ids[i] })
+		o := operations[s.rng.IntN(len(operations))]
+		t.Logf("%d: %s, of %v", step+1, o.name, s.ids)
+		o.do()
+		s.serves()
+		s.recovers()
+	}
+}
+
+type operation struct {
+	name string
+	do   func()
+}
+
+// prepare returns the operations of this run, and makes the hosts that they need.
+func (s *service) prepare() []operation {
+	operations := []operation{
 		{"scale", s.scale},
 		{"down to one and back", s.shrink},
 		{"rolling update", s.update},
@@ -75,14 +95,15 @@ func inRandomOrder(t *testing.T, b *binaries) {
 		{"lost disk", s.wipe},
 		{"freeze", s.freeze},
 	}
-	for step := range *operationSteps {
-		s.rng.Shuffle(len(s.ids), func(i, j int) { s.ids[i], s.ids[j] = s.ids[j], s.ids[i] })
-		o := operations[s.rng.IntN(len(operations))]
-		t.Logf("%d: %s, of %v", step+1, o.name, s.ids)
-		o.do()
-		s.serves()
-		s.recovers()
+	if !*operationOutages {
+		return operations
 	}
+	operations = append(operations, operation{"registry away", s.withoutRegistry})
+	if err := s.onHosts(); err != nil {
+		s.t.Logf("no node is cut off: %v", err)
+		return operations
+	}
+	return append(operations, operation{"cut off", s.cutOff})
 }
 
 // serves checks that the client of the first day gets a larger token, and still has its first lease.
@@ -126,6 +147,7 @@ func (s *service) add() {
 	s.made++
 	id := fmt.Sprint("n", s.made)
 	s.ids = append(s.ids, id)
+	s.place(id)
 	s.join(id)
 }
 
@@ -186,19 +208,23 @@ func (s *service) crash(ids ...string) {
 // move gives all nodes but one a new address at once. By that one the client finds them.
 func (s *service) move() {
 	for _, id := range s.ids[1:] {
-		s.peers[id] = loopback.Addr(s.t)
+		s.place(id)
 	}
 	s.crash(s.ids[1:]...)
 }
 
 func (s *service) wipe() {
-	id := s.ids[0]
+	s.lose(s.ids[0])
+	s.join(s.ids[0])
+}
+
+// lose ends a node with its disk.
+func (s *service) lose(id string) {
 	s.kill(id)
 	if err := os.RemoveAll(s.dirOf(id)); err != nil {
 		s.t.Fatal(err)
 	}
 	s.serves()
-	s.join(id)
 }
 
 // freeze is a cut, as the others see it.

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/test/cluster/netns"
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+// serviceHosts are enough for a rolling update of five nodes.
+var serviceHosts = []string{"1", "2", "3", "4", "5", "6"}
+
+// onHosts gives each node a network namespace, if the machine allows it. The client reaches all of them at all times.
+func (s *service) onHosts() (err error) {
+	if s.hosts, err = netns.New(serviceHosts...); err != nil {
+		return err
+	}
+	s.t.Cleanup(s.hosts.Close)
+	s.hostOf = map[string]string{}
+	s.launch = func(id string, cmd *exec.Cmd) error {
+		cmd.Args = append(cmd.Args, "--insecure")
+		return s.hosts.Start(s.hostOf[id], cmd)
+	}
+	cfg := client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) { return s.hosts.Dial(ctx, "", addr) }}
+	for _, id := range s.ids {
+		s.place(id)
+		cfg.Addrs = append(cfg.Addrs, s.peers[id])
+	}
+	cl, err := client.Open(cfg)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.cl.Close()
+	s.cl = cl
+	return nil
+}
+
+// place gives a node a new address for its next start.
+func (s *service) place(id string) {
+	s.peers[id] = loopback.Addr(s.t)
+	if s.hosts == nil {
+		return
+	}
+	free := slices.IndexFunc(serviceHosts, func(host string) bool {
+		return !slices.ContainsFunc(s.ids, func(id string) bool { return s.hostOf[id] == host })
+	})
+	s.hostOf[id] = serviceHosts[free]
+	_, port, _ := strings.Cut(s.peers[id], ":")
+	s.peers[id] = net.JoinHostPort(s.hosts.Addr(s.hostOf[id]), port)
+}
+
+// until waits for a status of a node.
+func (s *service) until(id, what string, ok func(client.Status) bool) {
+	s.t.Helper()
+	var status client.Status
+	var err error
+	eventually(s.t, fmt.Sprintf("node %s %s", id, what), func() bool {
+		status, err = s.cl.Status(testContext(s.t), s.peers[id])
+		return err == nil && ok(status)
+	}, func() { s.t.Logf("status %+v, %v", status, err) })
+}
+
+// cutOff drops the packets between one node and the others, at times for so long that a stand-by gets its vote.
+// The node still reaches the record.
+func (s *service) cutOff() {
+	id, l := s.ids[0], links{t: s.t, ids: serviceHosts, hosts: s.hosts}
+	ways := slices.Concat(l.toAndFrom(s.hostOf[id]))
+	l.cut(true, ways...)
+	s.serves()
+	s.until(id, "knows no leader", func(status client.Status) bool { return status.Leader == "" })
+	time.Sleep(time.Duration(s.rng.IntN(20)) * time.Second)
+	s.serves()
+	l.cut(false, ways...)
+}
+
+// withoutRegistry replaces a crashed node while nobody can read or write the database. The other nodes serve, and the
+// new one waits for the record.
+func (s *service) withoutRegistry() {
+	defer s.lockDatabase().Close()
+	s.serves()
+	id := s.ids[0]
+	s.lose(id)
+	s.run[id] = s.start(id)
+	s.until(id, "waits for the record", func(status client.Status) bool { return strings.Contains(status.Waiting, "cannot be read") })
+	s.serves()
+}
+
+// lockDatabase keeps readers and writers out until the file is closed. It takes the eight locks of SQLite's write-ahead
+// log (https://www.sqlite.org/walformat.html), since this module has no driver.
+func (s *service) lockDatabase() *os.File {
+	f, err := os.OpenFile(s.database+"-shm", os.O_RDWR, 0)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	eventually(s.t, "the database is locked", func() bool {
+		return syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK, Start: 120, Len: 8}) == nil
+	})
+	return f
+}
