@@ -131,7 +131,7 @@ func (s *service) recovers() {
 			if status, err = s.cl.Status(testContext(s.t), s.peers[id]); err != nil || status.Leader == "" {
 				return false
 			}
-			voters := slices.DeleteFunc(slices.Clone(status.Members), func(m client.Member) bool { return !m.Voter })
+			voters := votersOf(status)
 			for _, m := range voters {
 				if m.Silent > 0 || !slices.Contains(s.ids, m.ID) || len(voters) != 3 {
 					return false
@@ -141,6 +141,10 @@ func (s *service) recovers() {
 		}
 		return len(votes) == 3
 	}, func() { s.t.Logf("status %+v, %v", status, err) })
+}
+
+func votersOf(status client.Status) []client.Member {
+	return slices.DeleteFunc(slices.Clone(status.Members), func(m client.Member) bool { return !m.Voter })
 }
 
 func (s *service) add() {
@@ -167,15 +171,16 @@ func (s *service) scale() {
 }
 
 // shrink goes down to one node and back to three. A database cannot tell that a voter will not return, so an
-// operator removes the last two.
+// operator stops and removes the last two, as docs/SQL.md says.
 func (s *service) shrink() {
 	s.retire(len(s.ids) - 3)
 	s.recovers()
 	for _, id := range s.ids[1:] {
+		s.stop(id)
 		if err := s.cl.RemoveMember(testContext(s.t), id); err != nil {
 			s.t.Fatal(err)
 		}
-		s.ends(s.run[id], 67)
+		s.until(s.ids[0], "knows one voter", func(status client.Status) bool { return len(votersOf(status)) == 1 })
 	}
 	s.ids = s.ids[:1]
 	s.serves()
