@@ -237,3 +237,21 @@ func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 		}
 	})
 }
+
+// G5: an operator goes from three replicas to one, soon after a stand-by has stopped. A database does not know that
+// the stand-by is gone. It is no reason to keep two voters, of which neither may stop.
+func TestRollout_DownToOneAfterAStandbyHasStopped(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		s.three()
+		standby := s.begin("d")
+		s.ready()
+		s.close(standby)
+		s.close(s.nodes["c"])
+		if err := s.leader().RemoveMember(testContext(t), "c"); err != nil {
+			t.Fatal(err)
+		}
+		s.votes(1)
+		s.close(s.leader())
+		acquire(t, s.leader(), "job", "owner")
+	})
+}

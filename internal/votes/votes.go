@@ -98,11 +98,11 @@ func ByNumber(members []Member, wanted int) (steps []Step) {
 }
 
 // Number returns how many voters there should be: the largest odd number that is not above
-// most and the servers that stay.
+// most and the servers that stay. A silent stand-by does not count: it cannot take a vote.
 func Number(members []Member, most int) int {
 	stay := 0
 	for _, s := range members {
-		if !s.Leaving && !s.Lost {
+		if !s.Leaving && !s.Lost && (s.Voter || !s.Silent) {
 			stay++
 		}
 	}

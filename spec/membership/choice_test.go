@@ -63,7 +63,7 @@ func choice(members []seen, voters int) int {
 func wanted(members []seen, voters int) int {
 	var all []votes.Member
 	for _, m := range members {
-		all = append(all, votes.Member{Leaving: m.is == leaving, Lost: m.is == lost})
+		all = append(all, votes.Member{Voter: m.voter, Leaving: m.is == leaving, Silent: m.is == silent, Lost: m.is == lost})
 	}
 	return votes.Number(all, voters)
 }
