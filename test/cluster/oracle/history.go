@@ -80,7 +80,9 @@ type lease struct {
 func (l lease) free() lease { return lease{token: l.token, since: l.since, data: l.data} }
 
 // expired is l when its grant has ended by itself.
-func (l lease) expired() lease { return lease{token: l.token, since: l.until, data: l.data} }
+func (l lease) expired() lease {
+	return lease{token: l.token, since: max(l.since, l.until), data: l.data}
+}
 
 // is returns l when its grant can be that of owner with token.
 func (l lease) is(owner string, token uint64) (lease, bool) {
@@ -312,6 +314,12 @@ func (o Operation) unheard() (_ Operation, may bool) {
 	return o, true
 }
 
+// waitsTwice returns ops with each wait of unknown outcome once more. A store repeats within a call, and on
+// a link that is cut again and again two attempts may be granted whose answers are both lost.
+func waitsTwice(ops []Operation) []Operation {
+	return slices.Concat(ops, slices.DeleteFunc(slices.Clone(ops), func(o Operation) bool { return o.Kind != Wait || o.Answer != Unknown }))
+}
+
 // History returns nil when some order of the operations explains all answers, each
 // between its call and its return, with expiries where they are allowed: no grant
 // was lost, doubled or ended early (G1, G2, G3, G6). What cannot be decided within
@@ -326,7 +334,11 @@ func History(ops []Operation, limit time.Duration) error {
 	}
 	var faults []error
 	for name, ops := range byName {
-		switch check(ops, limit) {
+		result := check(ops, limit)
+		if result == porcupine.Illegal && check(waitsTwice(ops), limit) == porcupine.Ok { // only now: it is a longer search
+			continue
+		}
+		switch result {
 		case porcupine.Unknown:
 			faults = append(faults, fmt.Errorf("history of %d operations of %q: undecided after %v", len(ops), name, limit))
 		case porcupine.Illegal:

@@ -105,6 +105,8 @@ func TestHistory(t *testing.T) {
 		{"and the token is told to a later call", []Operation{op(Acquire, "a", 0, 0, Never, Unknown), held("b", 2*s, 3*s, "a", 1), op(Acquire, "a", 1, 4*s, 5*s, Done)}, true},
 		{"a wait that ended leaves nothing for long", []Operation{op(Wait, "a", 0, 0, Never, Unknown), op(Acquire, "b", 2, 2*s, 3*s, Done)}, true},
 		{"a call that was granted twice, and heard of one", []Operation{op(Wait, "a", 2, 0, 6*s, Done), held("b", 2*s, 3*s, "a", 1)}, true},
+		{"a wait that was granted twice, and heard of neither", []Operation{op(Wait, "a", 0, 0, Never, Unknown), held("b", 2*s, 3*s, "a", 1), held("b", 4*s, 5*s, "a", 2)}, true},
+		{"and the second time with a smaller token", []Operation{op(Wait, "a", 0, 0, Never, Unknown), held("b", 2*s, 3*s, "a", 2), held("b", 4*s, 5*s, "a", 1)}, false},
 		{"a wait that was given up, granted, and given back", []Operation{op(Wait, "a", 0, 0, 3*s, NotDone), held("b", 2*s, 4*s, "a", 1), op(Acquire, "b", 2, 5*s, 6*s, Done)}, true},
 		{"a wait that was given up has the name", []Operation{op(Wait, "a", 0, 0, 3*s, NotDone), op(Acquire, "b", 1, 1*s, 2*s, Done), held("c", 3*s, 4*s, "a", 2)}, false},
 		{"a call that was granted, and heard that another has it since", []Operation{held("a", 0, 6*s, "b", 2), held("c", 2*s, 3*s, "a", 1), op(Wait, "b", 2, 3*s, 5*s, Done)}, true},
