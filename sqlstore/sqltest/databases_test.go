@@ -161,6 +161,15 @@ func (d database) do(t testing.TB, text string, args ...any) {
 	if _, err := d.ExecContext(bg, text, args...); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
+	// No operator and no failover is done within the millisecond of a grant, whose token would come again.
+	now := func() (ms float64) {
+		if err := d.QueryRowContext(bg, "SELECT "+clockOf(d.dialect)).Scan(&ms); err != nil {
+			t.Fatal(err)
+		}
+		return ms
+	}
+	done := now()
+	poll(t, "the next millisecond", func() bool { return now() > done+1 })
 }
 
 func (d database) begin(t testing.TB) *sql.Tx {
