@@ -93,3 +93,18 @@ func BenchmarkHandOver(b *testing.B) {
 		took.report(b)
 	})
 }
+
+// The load of bench/compare, for profiles.
+func BenchmarkCycle(b *testing.B) {
+	byWorkers(b, func(tb testing.TB, s lease.Store, beside lease.Grant) { cycle(tb, s, beside.Name+"/brief") })
+}
+
+const cycleCalls = 5
+
+func cycle(tb testing.TB, s lease.Store, name string) {
+	g := acquire(tb, s, name)
+	for range cycleCalls - 2 {
+		renew(tb, s, g)
+	}
+	release(tb, s, g)
+}

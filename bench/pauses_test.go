@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"runtime/metrics"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -47,7 +48,7 @@ func BenchmarkFailover(b *testing.B) {
 	}
 }
 
-// Leadership is handed over: the time until the next leader renews, with its election and take-over.
+// Leadership is handed over: the longest renewal meanwhile, which waits for the election and the take-over.
 func BenchmarkTransfer(b *testing.B) {
 	for _, leases := range []int{1000, 1_000_000} {
 		b.Run(fmt.Sprint("leases=", leases), func(b *testing.B) {
@@ -58,11 +59,20 @@ func BenchmarkTransfer(b *testing.B) {
 			for b.Loop() {
 				<-time.After(time.Second + time.Duration(leases)*time.Microsecond) // the last one is over
 				leader, followers := c.roles()
-				began := time.Now()
-				_, err := leader.Transfer(b.Context(), followers[0].ID())
-				c.must(err)
-				renew(b, followers[0], g)
-				took.since(began)
+				moved := make(chan error, 1)
+				go func() {
+					_, err := leader.Transfer(b.Context(), followers[0].ID())
+					moved <- err
+				}()
+				var renewals latencies
+				for over := false; !over; {
+					over = len(moved) > 0
+					began := time.Now()
+					renew(b, followers[0], g)
+					renewals.since(began)
+				}
+				c.must(<-moved)
+				took = append(took, slices.Max(renewals))
 			}
 			took.report(b)
 		})
