@@ -13,12 +13,12 @@ import (
 
 // call says how a call is tried.
 type call struct {
-	what   string  // what is being done to what, for errors
-	reads  bool    // it changes nothing, so no attempt can have had an effect
-	waits  bool    // a member may take any time to answer
-	writes bool    // it takes turns with others, see maxWrites
-	once   bool    // it is not repeated when it may have been carried out
-	only   *member // ask this one and only once; nil for any
+	what  string  // what is being done to what, for errors
+	reads bool    // it changes nothing, so no attempt can have had an effect
+	waits bool    // a member may take any time to answer
+	turn  turn    // with which others it takes turns
+	once  bool    // it is not repeated when it may have been carried out
+	only  *member // ask this one and only once; nil for any
 	// acquires says that it would be tried for ever, and to no end when the cluster is gone.
 	acquires bool
 	// leaves says that an attempt that was carried out leaves something behind
@@ -35,9 +35,6 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 		return err
 	}
 	defer end()
-	if v.writes {
-		send = v.inTurn(send)
-	}
 	var (
 		unknown bool
 		inRow   int // attempts since the last pause
@@ -96,12 +93,15 @@ func (c *Client) moveOn(ctx context.Context, v call, m *member) {
 // refusal is the error of an answer. Those that carry data stand for
 // themselves.
 func refusal(v call, err error) error {
+	if err == nil {
+		return nil
+	}
 	var (
 		held    *lease.HeldError
 		lost    *lease.LostError
 		invalid *lease.InvalidError
 	)
-	if err == nil || errors.As(err, &held) || errors.As(err, &lost) || errors.As(err, &invalid) {
+	if errors.As(err, &held) || errors.As(err, &lost) || errors.As(err, &invalid) {
 		return err
 	}
 	return fmt.Errorf("%s: %w", v.what, err)

@@ -1,7 +1,6 @@
 package granter
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -203,7 +202,7 @@ func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
 				g.TakeOver(w.log.machine)
 				w.fails(w.do(renewOf("a", "x", token, ttl)), ErrNotLeader)
 				before := len(w.quorum.rounds())
-				err := g.confirm.join(context.Background())
+				err := w.do(Request{Verb: List}).err
 				synctest.Wait()
 				if n := len(w.quorum.rounds()); err == nil || n != before {
 					t.Errorf("a round after Close: got %v and %d rounds, want an error and none", err, n-before)
