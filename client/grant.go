@@ -26,7 +26,7 @@ func (c *Client) acquire(ctx context.Context, v call, name, owner string, ttl ti
 	if err := lease.CheckAcquire(name, owner, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	v.what = fmt.Sprintf("acquire lease %q", name)
+	v.what, v.name = "acquire lease", name
 	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: v.waits}
 	var g lease.Grant
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
@@ -91,7 +91,7 @@ func (c *Client) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (l
 	if err := lease.CheckRenew(g, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	v := call{what: fmt.Sprintf("renew lease %q", g.Name), turn: renewTurn}
+	v := call{what: "renew lease", name: g.Name, turn: renewTurn}
 	req := &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(ttl)}
 	var next lease.Grant
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
@@ -110,7 +110,7 @@ func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("release lease %q", g.Name), turn: writeTurn}
+	v := call{what: "release lease", name: g.Name, turn: writeTurn}
 	req := &pb.ReleaseRequest{Name: g.Name, Owner: g.Owner, Token: g.Token}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Release(ctx, req)
@@ -123,7 +123,7 @@ func (c *Client) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("put data of lease %q", g.Name), leaves: true, turn: writeTurn}
+	v := call{what: "put data of lease", name: g.Name, leaves: true, turn: writeTurn}
 	req := &pb.PutRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data, Writer: c.writer, Number: c.puts.Add(1)}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Put(ctx, req)
