@@ -203,11 +203,9 @@ func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
 					}
 					return fate{hold: gate}
 				})
-				for i := range maxInFlight {
-					if packed { // what comes now waits for one of these and is packed
-						w.async(acquireOf(fmt.Sprint("b", i), "x", ttl))
-						synctest.Wait()
-					}
+				if packed { // what comes now waits for this one and is packed
+					w.async(acquireOf("b", "x", ttl))
+					synctest.Wait()
 				}
 				gone := w.asyncCtx(ctx, acquireOf("a", "x", ttl))
 				var again <-chan reply
@@ -327,10 +325,8 @@ func TestGranter_WithdrawnProposalNeverEntersTheLog(t *testing.T) {
 		waiter := w.async(waitFor("held", "y", ttl))
 		gate := make(chan struct{})
 		w.log.set(func(state.Entry) fate { return fate{hold: gate} })
-		for i := range maxInFlight {
-			w.async(acquireOf(fmt.Sprint("b", i), "x", ttl))
-			synctest.Wait()
-		}
+		w.async(acquireOf("b", "x", ttl))
+		synctest.Wait()
 		ctx, cancel := context.WithCancel(w.Context())
 		answers := []<-chan reply{
 			w.asyncCtx(ctx, acquireOf("a", "x", ttl)), w.asyncCtx(ctx, renewOf("held", "x", held, 2*ttl)),
