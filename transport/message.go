@@ -91,8 +91,7 @@ var format = func() *codec.MsgpackHandle {
 
 // decoder reads messages from a connection.
 type decoder struct {
-	from     bounded
-	appended appended // reused, and empty between messages
+	from bounded
 	*codec.Decoder
 }
 
@@ -109,8 +108,7 @@ func (d *decoder) message(kind byte) (raft.WithRPCHeader, error) {
 	switch kind {
 	case appendEntries:
 		d.from.left = maxAppend
-		into = &d.appended
-		defer func() { d.appended = appended{} }()
+		into = &appended{}
 	case requestVote:
 		into = &raft.RequestVoteRequest{}
 	case installSnapshot:

@@ -113,8 +113,7 @@ func (c *chaos) ask(ctx context.Context, r Request) (Answer, error) {
 		g = c.old
 	}
 	c.rmu.Unlock()
-	got := ask(ctx, g, r)
-	return got.Answer, got.err
+	return g.Do(ctx, r)
 }
 
 const owners = 8

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/raftlease/raftlease/internal/async"
 )
 
 // electorate is a made-up cluster whose servers answer a round.
@@ -28,32 +26,29 @@ func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	e.asked = map[string]int{}
+	ctx, cancel := context.WithTimeout(context.Background(), confirmLimit)
+	defer cancel()
 	e.last = round{
 		quickest: e.last.quickest, until: e.last.until,
 		self:     self,
 		servers:  func() []raft.Server { return e.servers },
 		promised: func() uint64 { return e.promised[self] },
 		start:    wg.Go,
-		patience: time.NewTimer(0), promises: make(chan uint64, 1),
-		ask: func(t *async.Task, id string, done func(uint64, error)) {
-			t.Go(func(ctx context.Context) { done(e.answer(ctx, id)) })
+		ask: func(ctx context.Context, id string) (uint64, error) {
+			if id == e.hangs {
+				<-ctx.Done()
+				return 0, ctx.Err()
+			}
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			e.asked[id]++
+			if e.promised[id] == 0 {
+				return 0, errors.New("no answer")
+			}
+			return e.promised[id], nil
 		},
 	}
-	return e.last.confirm(context.Background(), term)
-}
-
-func (e *electorate) answer(ctx context.Context, id string) (uint64, error) {
-	if id == e.hangs {
-		<-ctx.Done()
-		return 0, ctx.Err()
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.asked[id]++
-	if e.promised[id] == 0 {
-		return 0, errors.New("no answer")
-	}
-	return e.promised[id], nil
+	return e.last.confirm(ctx, term)
 }
 
 // members makes servers, those whose id begins with n without a vote.

@@ -1,13 +1,10 @@
 package link
 
-import (
-	"context"
-	"encoding/binary"
-)
+import "encoding/binary"
 
 const (
-	// maxQueued is the number of bytes that wait to be written, above which a request or an
-	// answer waits before it is added.
+	// maxQueued is the number of bytes that wait to be written, above which a caller or a
+	// handler waits before it adds a frame.
 	maxQueued = 1 << 20
 	// small is what fits into the empty buffer of any connection.
 	small = 2 << 10
@@ -45,14 +42,10 @@ func (c *Conn) enqueue(kind byte, id uint64, payload []byte) {
 	c.startTicks()
 }
 
-// full reports whether a frame has to wait for room in the queue. c.mu is held.
-func (c *Conn) full() bool { return len(c.queue) >= maxQueued && c.err == nil }
-
-// awaitRoom waits until the queue has room, c is over or ctx ends.
-func (c *Conn) awaitRoom(ctx context.Context) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for c.full() && ctx.Err() == nil {
+// wait waits until the queue has room, c is over or done is closed. c.mu is
+// held, but not meanwhile.
+func (c *Conn) wait(done <-chan struct{}) {
+	for len(c.queue) >= maxQueued && c.err == nil {
 		if c.room == nil {
 			c.room = make(chan struct{})
 		}
@@ -61,7 +54,9 @@ func (c *Conn) awaitRoom(ctx context.Context) {
 		select {
 		case <-room:
 		case <-c.over:
-		case <-ctx.Done():
+		case <-done:
+			c.mu.Lock()
+			return
 		}
 		c.mu.Lock()
 	}
