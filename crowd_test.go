@@ -1,26 +1,31 @@
 package raftlease
 
 import (
-	"context"
+	"bufio"
+	"encoding/binary"
 	"fmt"
-	"os"
+	"net"
+	"net/http"
 	"runtime"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/transport/link"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // Thousands who wait for one name through a follower outlive a change of leader, without a
-// second one, and the lease goes on being renewed. RAFTLEASE_CROWD says how many.
+// second one, and the lease goes on being renewed. Each takes little memory (G8).
 func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
-	crowd := 1000
-	if n, err := strconv.Atoi(os.Getenv("RAFTLEASE_CROWD")); err == nil {
-		crowd = n
-	}
+	const crowd = 20_000
 	c := openCluster(t, "a", "b", "c")
 	n := c.follower()
-	const ttl = 15 * time.Second
+	const ttl = time.Hour
 	g, err := n.Acquire(testContext(t), "wanted", "holder", ttl)
 	if err != nil {
 		t.Fatal(err)
@@ -31,23 +36,26 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc + m.StackInuse)
 	}
+	conn := linkTo(t, n)
 	before := size()
-	ctx, leave := context.WithCancel(t.Context())
-	var waiting sync.WaitGroup
 	for i := range crowd {
-		waiting.Go(func() {
-			if g, err := n.AcquireWait(ctx, "wanted", fmt.Sprint("waiter ", i), ttl); err == nil {
-				t.Errorf("waiter %d has got the lease: %+v", i, g)
-			}
-		})
+		const acquire = 1
+		request, err := proto.MarshalOptions{}.MarshalAppend(binary.AppendUvarint([]byte{acquire}, uint64(time.Hour)),
+			&pb.AcquireRequest{Name: "wanted", Owner: fmt.Sprint("waiter ", i), Ttl: durationpb.New(ttl), Wait: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Start(async.New(t.Context()), request, func([]byte, error) {})
 	}
-	defer func() { leave(); waiting.Wait() }()
 	all := func() bool {
 		use, leads := c.leader().replica.Use()
 		return leads && use.Waiters == crowd
 	}
 	c.eventually("all wait", all)
-	t.Logf("one who waits takes %d bytes on all three members together", (size()-before)/crowd)
+	each := (size() - before) / crowd
+	if t.Logf("a waiter takes %d bytes on all three members together", each); each > 4000 {
+		t.Error("want at most 4000")
+	}
 
 	term := n.Status().Term
 	began := time.Now()
@@ -64,4 +72,22 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 	if now := n.Status().Term; now != term+1 {
 		t.Errorf("term %d, want %d: one change of leader", now, term+1)
 	}
+}
+
+// linkTo returns a client's link to n. Its calls take next to no memory on this side.
+func linkTo(t *testing.T, n *Node) *link.Conn {
+	t.Helper()
+	conn, err := net.Dial("tcp", n.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintf(conn, "GET /raftlease.link HTTP/1.1\r\nHost: x\r\nUpgrade: raftlease-link/2\r\nRaftlease-Cluster: %s\r\n\r\n", n.members.Origin())
+	if res, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || res.StatusCode != http.StatusSwitchingProtocols {
+		t.Fatalf("no link: %v, %v", res, err)
+	}
+	c := link.Calling(conn, link.Config{MaxCalls: 1 << 16, MaxRequest: 1 << 10})
+	var running sync.WaitGroup
+	running.Go(func() { _ = c.Run(func() {}) })
+	t.Cleanup(func() { c.Close(); running.Wait() })
+	return c
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
@@ -118,37 +119,58 @@ var attempts = map[granter.Verb]string{
 	granter.Waiters: "list who waits for lease", granter.AcquireAll: "acquire leases",
 }
 
-// do checks the arguments of r and has it carried out at the leader. The anchor is
-// that of the attempt that was answered (rule 6). Errors name what was tried.
+// do has r carried out for this process. The anchor is that of the attempt that was answered (rule 6).
 func (n *Node) do(ctx context.Context, r granter.Request) (granter.Answer, lease.Anchor, error) {
+	res, err := async.Wait(ctx, func(t *async.Task, done func(replica.Result, error)) { n.operate(t, r, replica.Local, done) })
+	if res.Parked > 0 {
+		// What was parked was under way: a leader that says more must not make the
+		// holder believe for longer (G4).
+		res.Parked = min(res.Parked, res.Sent.Elapsed())
+	}
+	return res.Answer, res.Sent, err
+}
+
+// operate checks the arguments of r and has it carried out at the leader, by the rules of package async.
+// Errors name what was tried.
+func (n *Node) operate(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
 	if err := check(r, n.cfg.Limits); err != nil {
-		return granter.Answer{}, lease.Anchor{}, err
+		done(replica.Result{}, err)
+		return
 	}
 	if r.Verb == granter.Put && r.Order == (granter.Order{}) {
 		r.Order = granter.Order{Writer: n.writer, Number: n.puts.Add(1)}
 	}
-	call, cancel := n.while(ctx)
-	defer cancel()
-	part, err := n.part(call)
-	var a granter.Answer
-	var sent lease.Anchor
-	if err == nil {
-		a, sent, err = part.Do(call, r)
-	}
-	if errors.Is(err, lease.ErrUnavailable) && errors.Is(context.Cause(call), lease.ErrClosed) {
-		err = context.Cause(call)
-	}
-	if err != nil {
-		of := fmt.Sprintf("%q", r.Name)
-		if r.Verb == granter.AcquireAll {
-			of = fmt.Sprintf("%q", r.Names)
+	named := func(res replica.Result, err error) {
+		if err != nil {
+			res, err = replica.Result{}, n.failed(r, err)
 		}
-		return granter.Answer{}, lease.Anchor{}, fmt.Errorf("%s %s: %w", attempts[r.Verb], of, err)
+		done(res, err)
 	}
-	// What was parked was under way: a leader that says more must not make the
-	// holder believe for longer (G4).
-	a.Parked = min(a.Parked, sent.Elapsed())
-	return a, sent, nil
+	select {
+	case <-n.formed:
+		n.replica.Start(t, r, caller, named)
+	default:
+		t.Go(func(ctx context.Context) {
+			ctx, cancel := n.while(ctx)
+			defer cancel()
+			if _, err := n.part(ctx); err != nil {
+				named(replica.Result{}, err)
+				return
+			}
+			n.replica.Start(t, r, caller, named)
+		})
+	}
+}
+
+// failed is the error of r for its caller.
+func (n *Node) failed(r granter.Request, err error) error {
+	if closed := context.Cause(n.ctx); errors.Is(err, lease.ErrUnavailable) && errors.Is(err, closed) {
+		err = closed
+	}
+	if r.Verb == granter.AcquireAll {
+		return fmt.Errorf("%s %q: %w", attempts[r.Verb], r.Names, err)
+	}
+	return fmt.Errorf("%s %q: %w", attempts[r.Verb], r.Name, err)
 }
 
 // check refuses what can never succeed.

@@ -226,7 +226,7 @@ func (n *Node) enter() (entered bool, err error) {
 	r, err := replica.Open(replica.Config{
 		Self: id.Disk, Store: n.store, Transport: n.stream, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
 		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server, Found: n.members.Founding(), Cover: n.members.Cover, SnapshotEvery: n.host.SnapshotEvery,
-		Use: n.members.Use,
+		Use: n.members.Use, Operating: n.ctx,
 	}, id.Founders)
 	if err != nil {
 		return false, err

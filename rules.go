@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/access"
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
@@ -22,15 +23,8 @@ const rulesPause = time.Second
 // passes a call on: what members ask each other is nobody's but their own.
 type rules struct {
 	file    *access.File // nil: clients may use all leases
-	waiting sync.Map     // *wait: the acquires of clients that wait
+	waiting sync.Map     // *async.Task to the name: the acquires of clients that wait
 	told    sync.Map     // names of clients, about whom the log has complained
-}
-
-// wait is an acquire that waits.
-type wait struct {
-	ctx  context.Context
-	name string
-	end  context.CancelFunc
 }
 
 // allow reports whether the caller of ctx may do that.
@@ -66,19 +60,17 @@ func rightTo(v granter.Verb) access.Right {
 	return access.Hold
 }
 
-// whileAllowed returns a context for an acquire that waits. It ends when the rules change and no longer
-// allow that: the client asks again then, and is denied. The granter knows whether the lease was
-// granted meanwhile, and ends that grant if nobody can have heard of it.
-func (r *rules) whileAllowed(ctx context.Context, name string) (context.Context, func()) {
-	waits, cancel := context.WithCancel(ctx)
+// whileAllowed has an acquire that waits cancelled when the rules change and no longer allow it: the client
+// asks again then, and is denied. The granter knows whether the lease was granted meanwhile, and ends that
+// grant if nobody can have heard of it. It returns what has to be called in the place of done.
+func (r *rules) whileAllowed(t *async.Task, name string, done func(granter.Answer, error)) func(granter.Answer, error) {
 	if r.file == nil {
-		return waits, cancel
+		return done
 	}
-	w := &wait{ctx, name, cancel}
-	r.waiting.Store(w, nil)
-	return waits, func() {
-		r.waiting.Delete(w)
-		cancel()
+	r.waiting.Store(t, name)
+	return func(a granter.Answer, err error) {
+		r.waiting.Delete(t)
+		done(a, err)
 	}
 }
 
@@ -101,9 +93,9 @@ func (n *Node) followRules() {
 		}
 		n.log.Info("access rules are in force", "rules", n.rules.file.Rules())
 		n.rules.told.Clear()
-		n.rules.waiting.Range(func(key, _ any) bool {
-			if w := key.(*wait); !n.rules.allow(w.ctx, access.Hold, w.name) {
-				w.end()
+		n.rules.waiting.Range(func(task, name any) bool {
+			if t := task.(*async.Task); !n.rules.allow(t.Context(), access.Hold, name.(string)) {
+				t.Cancel(context.Canceled)
 			}
 			return true
 		})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/access"
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
@@ -18,34 +19,40 @@ type served struct{ *Node }
 // Closing implements service.Node.
 func (s served) Closing() <-chan struct{} { return s.ctx.Done() }
 
-// Do implements service.Node. A client can ask another member when this one is cut off, so
-// that it does not wait here for a leader.
-func (s served) Do(ctx context.Context, r granter.Request) (granter.Answer, error) {
-	cancel := func() {}
-	s.onceFormed(func(r *replica.Replica) { ctx, cancel = r.InTouch(ctx) })
-	defer cancel()
+// Start implements service.Node.
+func (s served) Start(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
 	if r.Verb == granter.List {
-		return s.rules.shown(ctx, r, func(r granter.Request) (granter.Answer, error) {
-			a, _, err := s.do(ctx, r)
-			return a, err
-		})
+		s.startList(t, r, done)
+		return
 	}
 	if r.Verb == granter.Acquire && r.Wait {
-		waits, end := s.rules.whileAllowed(ctx, r.Name) // before it is allowed: rules that change after that find it
-		defer end()
-		ctx = waits
+		done = s.rules.whileAllowed(t, r.Name, done) // before it is allowed: rules that change after that find it
 	}
 	names := []string{r.Name}
 	if r.Verb == granter.AcquireAll {
 		names = r.Names
 	}
 	for _, name := range names {
-		if err := s.allowed(ctx, rightTo(r.Verb), name); err != nil {
-			return granter.Answer{}, err
+		if err := s.allowed(t.Context(), rightTo(r.Verb), name); err != nil {
+			done(granter.Answer{}, err)
+			return
 		}
 	}
-	a, _, err := s.do(ctx, r)
-	return a, err
+	s.pass(t, r, done)
+}
+
+// startList answers with a page of what the caller may read.
+func (s served) startList(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+	t.Go(func(ctx context.Context) {
+		done(s.rules.shown(ctx, r, func(r granter.Request) (granter.Answer, error) {
+			return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { s.pass(t, r, done) })
+		}))
+	})
+}
+
+// pass passes on what is allowed.
+func (s served) pass(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+	s.operate(t, r, replica.Remote, func(res replica.Result, err error) { done(res.Answer, err) })
 }
 
 // GetStale implements service.Node.

@@ -17,28 +17,48 @@ const heldTTL = 10 * time.Second
 
 // 10,000 jobs hold their leases: the processor time of the holders and all three nodes.
 func BenchmarkHeld(b *testing.B) {
-	onEveryPath(b, func(b *testing.B, s lease.FullStore) {
-		var jobs sync.WaitGroup
-		defer jobs.Wait()
-		ctx, cancel := context.WithCancel(b.Context())
-		defer cancel()
-		for i := range 10_000 {
-			if i%10 == 0 {
-				<-time.After(heldTTL / 3 / 1000) // so that their renewals are due evenly
-			}
-			jobs.Go(func() {
-				err := lease.Run(ctx, s, lease.Job{Name: fmt.Sprint("job/", i), TTL: heldTTL}, func(ctx context.Context, _ lease.Grant) error {
-					<-ctx.Done()
-					return nil
-				})
-				if err != nil && !b.Failed() {
-					b.Error(err)
-				}
-			})
+	onEveryPath(b, func(b *testing.B, s lease.FullStore) { hold(b, s) })
+}
+
+// The holders' share of BenchmarkHeld.
+func BenchmarkHolders(b *testing.B) { hold(b, atOnce{}) }
+
+// atOnce is a store that renews at no cost.
+type atOnce struct{ lease.Store }
+
+func (atOnce) Renew(_ context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	return lease.NewAnchor().Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
+}
+
+func (s atOnce) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	return s.Renew(ctx, lease.Grant{Name: name, Owner: owner, Token: 1}, ttl)
+}
+
+func (atOnce) Release(context.Context, lease.Grant) error { return nil }
+
+func (atOnce) Guarantee() lease.Guarantee { return lease.Eventual }
+
+func hold(b *testing.B, s lease.Store) {
+	var jobs sync.WaitGroup
+	defer jobs.Wait()
+	ctx, cancel := context.WithCancel(b.Context())
+	defer cancel()
+	for i := range 10_000 {
+		if i%10 == 0 {
+			<-time.After(heldTTL / 3 / 1000) // so that their renewals are due evenly
 		}
-		<-time.After(heldTTL / 3)
-		reportProcessor(b)
-	})
+		jobs.Go(func() {
+			err := lease.Run(ctx, s, lease.Job{Name: fmt.Sprint("job/", i), TTL: heldTTL}, func(ctx context.Context, _ lease.Grant) error {
+				<-ctx.Done()
+				return nil
+			})
+			if err != nil && !b.Failed() {
+				b.Error(err)
+			}
+		})
+	}
+	<-time.After(heldTTL / 3)
+	reportProcessor(b)
 }
 
 func BenchmarkIdle(b *testing.B) {

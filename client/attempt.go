@@ -27,7 +27,7 @@ const (
 func (c *Client) try(ctx context.Context, v call, m *member, send sender) (effect, error) {
 	bound, cancel := c.bound(ctx, v)
 	defer cancel()
-	effect, err := judge(send(earlier(bound), m))
+	effect, err := judge(m.inTurn(earlier(bound), v.turn, send))
 	switch {
 	case effect == answered:
 		c.outage.over()

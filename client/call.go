@@ -13,17 +13,26 @@ import (
 
 // call says how a call is tried.
 type call struct {
-	what   string  // what is being done to what, for errors
-	reads  bool    // it changes nothing, so no attempt can have had an effect
-	waits  bool    // a member may take any time to answer
-	writes bool    // it takes turns with others, see maxWrites
-	once   bool    // it is not repeated when it may have been carried out
-	only   *member // ask this one and only once; nil for any
+	what  string  // is being done, for errors
+	name  string  // of the lease to which that is done; may be empty
+	reads bool    // it changes nothing, so no attempt can have had an effect
+	waits bool    // a member may take any time to answer
+	turn  turn    // with which others it takes turns
+	once  bool    // it is not repeated when it may have been carried out
+	only  *member // ask this one and only once; nil for any
 	// acquires says that it would be tried for ever, and to no end when the cluster is gone.
 	acquires bool
 	// leaves says that an attempt that was carried out leaves something behind
 	// when a later one is refused: then the refusal is not the whole answer (G6).
 	leaves bool
+}
+
+// String says what is being done to what.
+func (v call) String() string {
+	if v.name == "" {
+		return v.what
+	}
+	return fmt.Sprintf("%s %q", v.what, v.name)
 }
 
 // call tries v at one member after the other until one gives an answer or ctx
@@ -35,9 +44,6 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 		return err
 	}
 	defer end()
-	if v.writes {
-		send = v.inTurn(send)
-	}
 	var (
 		unknown bool
 		inRow   int // attempts since the last pause
@@ -67,7 +73,7 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 			return final
 		}
 		if v.acquires && c.outage.replaced() {
-			return fmt.Errorf("%s: %w: the cluster of this client is gone: %v", v.what, lease.ErrClosed, err)
+			return fmt.Errorf("%s: %w: the cluster of this client is gone: %v", v, lease.ErrClosed, err)
 		}
 		err = fmt.Errorf("member %q: %w", m.addr, err)
 		if v.once && unknown || v.only != nil {
@@ -96,15 +102,18 @@ func (c *Client) moveOn(ctx context.Context, v call, m *member) {
 // refusal is the error of an answer. Those that carry data stand for
 // themselves.
 func refusal(v call, err error) error {
+	if err == nil {
+		return nil
+	}
 	var (
 		held    *lease.HeldError
 		lost    *lease.LostError
 		invalid *lease.InvalidError
 	)
-	if err == nil || errors.As(err, &held) || errors.As(err, &lost) || errors.As(err, &invalid) {
+	if errors.As(err, &held) || errors.As(err, &lost) || errors.As(err, &invalid) {
 		return err
 	}
-	return fmt.Errorf("%s: %w", v.what, err)
+	return fmt.Errorf("%s: %w", v, err)
 }
 
 // denials are the members that have denied this client, if all did that were asked last.
@@ -150,7 +159,7 @@ func (c *Client) strange(v call, m *member, why *secure.DeniedError) error {
 		is, want = "set here", "the same on the nodes, or none here"
 	}
 	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", is, m.addr, why.Reason)), want)
-	return fmt.Errorf("%s: %w", v.what, f.Err())
+	return fmt.Errorf("%s: %w", v, f.Err())
 }
 
 // ended is the error of a call without an answer. last is told but not wrapped: the
@@ -163,11 +172,11 @@ func (v call) ended(ctx context.Context, unknown bool, last error) error {
 	cause := context.Cause(ctx)
 	switch {
 	case cause == nil:
-		return fmt.Errorf("%s: %w: %v", v.what, kind, last)
+		return fmt.Errorf("%s: %w: %v", v, kind, last)
 	case errors.Is(cause, lease.ErrClosed) && !unknown:
-		return fmt.Errorf("%s: %w (last attempt: %v)", v.what, cause, last)
+		return fmt.Errorf("%s: %w (last attempt: %v)", v, cause, last)
 	}
-	return fmt.Errorf("%s: %w: %w (last attempt: %v)", v.what, kind, cause, last)
+	return fmt.Errorf("%s: %w: %w (last attempt: %v)", v, kind, cause, last)
 }
 
 // Pauses between attempts.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -35,6 +36,7 @@ type Client struct {
 	mu        sync.Mutex
 	closed    bool
 	following bool           // follow runs, or has
+	cancels   list.List      // of context.CancelCauseFunc: one for each call under way
 	calls     sync.WaitGroup // calls under way; Add only under mu, or within a call
 }
 
@@ -88,6 +90,9 @@ func Open(cfg Config) (*Client, error) {
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
+	for e := c.cancels.Front(); e != nil; e = e.Next() {
+		e.Value.(context.CancelCauseFunc)(lease.ErrClosed)
+	}
 	c.mu.Unlock()
 	c.cancel()
 	c.calls.Wait()
@@ -109,9 +114,9 @@ func (c *Client) begin(ctx context.Context, v call) (_ context.Context, end func
 	defer c.mu.Unlock()
 	switch {
 	case c.closed:
-		return nil, nil, fmt.Errorf("%s: %w", v.what, lease.ErrClosed)
+		return nil, nil, fmt.Errorf("%s: %w", v, lease.ErrClosed)
 	case ctx.Err() != nil:
-		return nil, nil, fmt.Errorf("%s: %w: %w", v.what, lease.ErrUnavailable, context.Cause(ctx))
+		return nil, nil, fmt.Errorf("%s: %w: %w", v, lease.ErrUnavailable, context.Cause(ctx))
 	}
 	if !c.following && v.only == nil { // a call to one address needs no other members
 		c.following = true
@@ -119,9 +124,11 @@ func (c *Client) begin(ctx context.Context, v call) (_ context.Context, end func
 	}
 	c.calls.Add(1)
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(c.ctx, func() { cancel(lease.ErrClosed) })
+	entry := c.cancels.PushBack(cancel)
 	return ctx, func() {
-		stop()
+		c.mu.Lock()
+		c.cancels.Remove(entry)
+		c.mu.Unlock()
 		cancel(nil)
 		c.calls.Done()
 	}, nil

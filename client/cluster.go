@@ -81,7 +81,7 @@ func (c *Client) BreakGrant(ctx context.Context, name string, token uint64) (lea
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	v := call{what: fmt.Sprintf("break lease %q", name), once: true}
+	v := call{what: "break lease", name: name, once: true}
 	var was lease.Record
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Break(ctx, &pb.BreakRequest{Name: name, Token: token})

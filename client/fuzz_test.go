@@ -43,24 +43,3 @@ func FuzzGranted(f *testing.F) {
 		}
 	})
 }
-
-// G6: whatever a member answers to many renewals, each is renewed only if the
-// answer to it says so.
-func FuzzRenewed(f *testing.F) {
-	for _, result := range []*pb.RenewResult{
-		{Renewed: &pb.RenewResponse{WantedBy: "x"}}, {}, {Error: &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_LOST}}, {Error: &pb.ErrorDetail{Code: 77}},
-	} {
-		b, _ := proto.Marshal(result)
-		f.Add(b)
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		var r pb.RenewResult
-		if proto.Unmarshal(b, &r) != nil {
-			return
-		}
-		_, err := renewed(&r)
-		if effect, err := judge(err); (effect == answered && err == nil) != (r.Error == nil && r.Renewed != nil) {
-			t.Errorf("%v became %v, %v", &r, effect, err)
-		}
-	})
-}

@@ -13,7 +13,7 @@ import (
 
 // Acquire implements lease.Store.
 func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, call{acquires: true, writes: true}, name, owner, ttl)
+	return c.acquire(ctx, call{acquires: true, turn: acquireTurn}, name, owner, ttl)
 }
 
 // AcquireWait implements lease.Waiter. A caller who leaves while the grant is on its
@@ -26,7 +26,7 @@ func (c *Client) acquire(ctx context.Context, v call, name, owner string, ttl ti
 	if err := lease.CheckAcquire(name, owner, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	v.what = fmt.Sprintf("acquire lease %q", name)
+	v.what, v.name = "acquire lease", name
 	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: v.waits}
 	var g lease.Grant
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
@@ -48,7 +48,7 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 	}
 	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl)}
 	grants := make([]lease.Grant, len(names))
-	err := c.call(ctx, call{acquires: true, writes: true, what: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, call{acquires: true, turn: acquireTurn, what: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
 		anchor := lease.NewAnchor()
 		resp, err := m.lease.AcquireAll(ctx, req)
 		if err != nil {
@@ -91,17 +91,18 @@ func (c *Client) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (l
 	if err := lease.CheckRenew(g, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	v := call{what: fmt.Sprintf("renew lease %q", g.Name)}
+	v := call{what: "renew lease", name: g.Name, turn: renewTurn}
 	req := &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(ttl)}
-	var r *renewal
+	var next lease.Grant
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
-		r = &renewal{ctx: ctx, req: req, answer: make(chan error, 1)}
-		return m.renewals.send(r)
+		anchor := lease.NewAnchor()
+		resp, err := m.lease.Renew(ctx, req)
+		if err == nil {
+			next = anchor.Grant(g.Name, g.Owner, g.Token, ttl, 0).WithWanted(resp.GetWantedBy())
+		}
+		return err
 	})
-	if err != nil {
-		return lease.Grant{}, err
-	}
-	return r.anchor.Grant(g.Name, g.Owner, g.Token, ttl, 0).WithWanted(r.wanted), nil
+	return next, err
 }
 
 // Release implements lease.Store.
@@ -109,7 +110,7 @@ func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("release lease %q", g.Name), writes: true}
+	v := call{what: "release lease", name: g.Name, turn: writeTurn}
 	req := &pb.ReleaseRequest{Name: g.Name, Owner: g.Owner, Token: g.Token}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Release(ctx, req)
@@ -122,7 +123,7 @@ func (c *Client) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("put data of lease %q", g.Name), leaves: true, writes: true}
+	v := call{what: "put data of lease", name: g.Name, leaves: true, turn: writeTurn}
 	req := &pb.PutRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data, Writer: c.writer, Number: c.puts.Add(1)}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Put(ctx, req)

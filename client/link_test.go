@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -60,14 +61,29 @@ func TestClient_WaiterOnALinkGoesSilent(t *testing.T) {
 	inTown(t, func(t *town) {
 		c, m := t.linked()
 		go c.AcquireWait(bg, "x", "waiter", time.Hour)
-		if n := m.uses("other calls"); n != 1 {
+		if n := m.uses("waiters on links"); n != 1 {
 			t.Fatalf("%d waiters, want 1", n)
 		}
 		t.network.SetLink("client", "a", memnet.Link{Cut: true})
 		t.network.SetLink("a", "client", memnet.Link{Cut: true})
 		time.Sleep(10 * time.Second)
-		if m.uses("other calls") > 0 {
+		if m.uses("waiters on links") > 0 {
 			t.Error("the waiter is still in line")
+		}
+	})
+}
+
+// G8: a crowd that is the first thing a client does waits where that is cheap for the member.
+func TestClient_ACrowdWaitsOnALink(t *testing.T) {
+	inTown(t, func(t *town) {
+		_, m := t.linked()
+		fresh := t.client("crowd", at("a"))
+		for i := range 100 {
+			go fresh.AcquireWait(bg, "x", fmt.Sprint("waiter ", i), time.Hour)
+		}
+		time.Sleep(time.Second)
+		if linked, others := m.uses("waiters on links"), m.uses("other calls"); linked+others != 100 || others > 8 {
+			t.Errorf("%d wait on a link and %d over HTTP, want at most 8 of 100 over HTTP", linked, others)
 		}
 	})
 }

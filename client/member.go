@@ -9,44 +9,51 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// maxWrites is how many acquires that do not wait are under way to one member. Thousands
-// of jobs that begin at once would else take all the time of both processes, and their acquires
-// would time out and come again while those that have a lease lose it. Releases and puts have as many
-// turns of their own, so that a holder does not wait behind those acquires.
-const maxWrites = 256
+// maxTurns is how many calls of one kind are under way to one member. Thousands of jobs that begin at once
+// would else take all the time of both processes, and their acquires would time out and come again while
+// those that have a lease lose it.
+const maxTurns = 256
+
+// turn is a kind of calls that take turns. Each has its own, so that a holder does not wait behind acquires,
+// nor a renewal behind the disk.
+type turn int
+
+const (
+	atOnce turn = iota // reads, and acquires that wait
+	acquireTurn
+	writeTurn // releases and puts
+	renewTurn
+	turns // how many there are
+)
 
 // member is an address at which a client asks, and what lasts there from one call
 // to the next.
 type member struct {
-	addr     string
-	lease    raftleasev1connect.LeaseServiceClient
-	cluster  raftleasev1connect.ClusterServiceClient
-	renewals renewals
-	acquires chan struct{} // one for each that is under way
-	writes   chan struct{} // the same for releases and puts
+	addr    string
+	lease   raftleasev1connect.LeaseServiceClient
+	cluster raftleasev1connect.ClusterServiceClient
+	turns   [turns]chan struct{} // an element for each call that is under way
 }
 
 // member returns a new member at addr. It connects to nobody.
 func (c *Client) member(addr string) *member {
 	m := &member{addr: addr, lease: c.cluster.Lease(addr), cluster: c.rpc.Cluster(addr)}
-	m.acquires, m.writes = make(chan struct{}, maxWrites), make(chan struct{}, maxWrites)
-	m.renewals.client, m.renewals.to = c, m
+	for i := range m.turns {
+		m.turns[i] = make(chan struct{}, maxTurns)
+	}
 	return m
 }
 
-// inTurn returns send as one of maxWrites.
-func (v call) inTurn(send sender) sender {
-	return func(ctx context.Context, m *member) error {
-		turns := m.writes
-		if v.acquires {
-			turns = m.acquires
-		}
-		select {
-		case turns <- struct{}{}:
-			defer func() { <-turns }()
-			return send(ctx, m)
-		case <-ctx.Done():
-			return rpc.Error(wire.Detail(lease.ErrUnavailable), "waited for answers to earlier calls")
-		}
+// inTurn calls send when its turn has come.
+func (m *member) inTurn(ctx context.Context, t turn, send sender) error {
+	if t == atOnce {
+		return send(ctx, m)
+	}
+	select {
+	case m.turns[t] <- struct{}{}:
+		defer func() { <-m.turns[t] }()
+		return send(ctx, m)
+	case <-ctx.Done():
+		return rpc.Error(wire.Detail(lease.ErrUnavailable), "waited for answers to earlier calls")
 	}
 }

@@ -1,16 +1,21 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"math"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
@@ -75,7 +80,7 @@ func startOn(t testing.TB, ln net.Listener, store *memstore.Store, set ...func(*
 	for _, f := range set {
 		f(m)
 	}
-	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }})
+	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Start: m.start, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }})
 	go func() { m.served <- m.server.Serve(members{ln}) }()
 	t.Cleanup(func() { m.stop(t) })
 	return m
@@ -193,22 +198,8 @@ func (l leases) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewRespo
 	})
 }
 
-// inMany marks the renewals of one message.
-type inMany struct{}
-
-func (l leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
-	return serve(ctx, l.member, "renew many", func() (*pb.RenewManyResponse, error) {
-		resp := &pb.RenewManyResponse{}
-		for _, r := range req.Renewals {
-			renewed, err := l.Renew(context.WithValue(ctx, inMany{}, true), r)
-			result := &pb.RenewResult{Renewed: renewed}
-			if err != nil {
-				result = &pb.RenewResult{Error: rpc.Detail(err)}
-			}
-			resp.Results = append(resp.Results, result)
-		}
-		return resp, nil
-	})
+func (leases) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
+	return nil, errors.New("this client sends each renewal by itself")
 }
 
 func (l leases) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
@@ -275,4 +266,20 @@ func (m *member) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse,
 func (m *member) Follow(ctx context.Context, _ *pb.FollowRequest) (*pb.FollowResponse, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
+}
+
+// start is rpc.ServerConfig.Start.
+func (m *member) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
+	t.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, math.MaxInt64))
+		defer cancel()
+		switch r := request.(type) {
+		case *pb.AcquireRequest:
+			done(m.lease.Acquire(ctx, r))
+		case *pb.RenewRequest:
+			done(m.lease.Renew(ctx, r))
+		case *pb.ReleaseRequest:
+			done(m.lease.Release(ctx, r))
+		}
+	})
 }

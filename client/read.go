@@ -45,7 +45,7 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 		return nil, err
 	}
 	var resp *pb.WaitersResponse
-	v := call{what: fmt.Sprintf("list who waits for lease %q", name), reads: true}
+	v := call{what: "list who waits for lease", name: name, reads: true}
 	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Waiters(ctx, &pb.WaitersRequest{Name: name})
 		return err
@@ -63,7 +63,7 @@ func (c *Client) History(ctx context.Context, name string, within time.Duration)
 		if err := lease.CheckName(name); err != nil {
 			return nil, err
 		}
-		v.what = fmt.Sprintf("history of lease %q", name)
+		v.what, v.name = "history of lease", name
 	}
 	req := &pb.HistoryRequest{Name: name}
 	if within > 0 {
@@ -82,7 +82,7 @@ func (c *Client) get(ctx context.Context, name string, stale bool) (lease.Record
 		return lease.Record{}, 0, err
 	}
 	var resp *pb.GetResponse
-	v := call{what: fmt.Sprintf("get lease %q", name), reads: true}
+	v := call{what: "get lease", name: name, reads: true}
 	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Get(ctx, &pb.GetRequest{Name: name, Stale: stale})
 		return err

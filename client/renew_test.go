@@ -11,7 +11,6 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
-	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // crowd is many leases, which are renewed at once at a member that answers
@@ -31,9 +30,6 @@ func newCrowd(t *testing.T, set ...func(*member)) *crowd {
 	c := &crowd{arrived: make(chan struct{}, 1), answer: make(chan struct{})}
 	gate := func(m *member) {
 		m.intercept = func(ctx context.Context, verb string) error {
-			if verb == "renew" && ctx.Value(inMany{}) != nil {
-				return nil
-			}
 			c.messages.Add(1)
 			select {
 			case c.arrived <- struct{}{}:
@@ -73,9 +69,8 @@ func (c *crowd) renewAll(ctx context.Context) ([]lease.Grant, []error) {
 	return grants, errs
 }
 
-// Renewals that come while others are under way share messages, and each gets
-// its own answer.
-func TestClient_ManyRenewalsShareMessages(t *testing.T) {
+// Of more renewals than may be under way, each gets its own answer.
+func TestClient_ManyRenewals(t *testing.T) {
 	c := newCrowd(t)
 	lost := map[int]bool{3: true, 77: true, crowdSize - 1: true}
 	for i := range lost {
@@ -93,88 +88,32 @@ func TestClient_ManyRenewalsShareMessages(t *testing.T) {
 			t.Errorf("%q: %+v, %v", c.grants[i].Name, g, err)
 		}
 	}
-	if n := c.messages.Load(); n > crowdSize/2 {
-		t.Errorf("%d messages for %d renewals", n, crowdSize)
-	}
 }
 
 // G6: a renewal that was given up while it waited for others was not sent.
 func TestClient_RenewalGivenUpBeforeItWasSent(t *testing.T) {
 	c := newCrowd(t)
 	var first sync.WaitGroup
-	for _, g := range c.grants[:4] { // as many messages as may be under way
+	for _, g := range c.grants[:256] { // as many messages as may be under way
 		first.Go(func() {
 			if _, err := c.client.Renew(within(t), g, time.Hour); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	for c.messages.Load() < 4 {
+	for c.messages.Load() < 256 {
 		<-c.arrived
 	}
 	ctx, cancel := context.WithTimeout(bg, 50*time.Millisecond)
 	defer cancel()
-	_, err := c.client.Renew(ctx, c.grants[4], time.Hour)
+	_, err := c.client.Renew(ctx, c.grants[256], time.Hour)
 	if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 	close(c.answer)
 	first.Wait()
-	if n := c.messages.Load(); n != 4 {
-		t.Errorf("%d messages, want 4", n)
-	}
-}
-
-// manyLying answers the first message with many renewals by a lie.
-type manyLying struct {
-	leases
-	lie            func(*pb.RenewManyResponse)
-	carried, about atomic.Int64 // renewals, and those of the lie
-}
-
-func (l *manyLying) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
-	l.carried.Add(1)
-	return l.leases.Renew(ctx, req)
-}
-
-func (l *manyLying) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
-	resp, err := l.leases.RenewMany(ctx, req)
-	l.carried.Add(int64(len(req.Renewals)))
-	if l.about.CompareAndSwap(0, int64(len(req.Renewals))) {
-		l.lie(resp)
-	}
-	return resp, err
-}
-
-// G6: an answer that does not say what happened to a renewal is none, so it is
-// repeated.
-func TestClient_AnswersToManyRenewalsThatSayNothing(t *testing.T) {
-	each := func(result *pb.RenewResult) func(*pb.RenewManyResponse) {
-		return func(r *pb.RenewManyResponse) {
-			for i := range r.Results {
-				r.Results[i] = result
-			}
-		}
-	}
-	for name, lie := range map[string]func(*pb.RenewManyResponse){
-		"too few":         func(r *pb.RenewManyResponse) { r.Results = r.Results[1:] },
-		"too many":        func(r *pb.RenewManyResponse) { r.Results = append(r.Results, r.Results[0]) },
-		"empty ones":      each(&pb.RenewResult{}),
-		"an unknown code": each(&pb.RenewResult{Error: &pb.ErrorDetail{Code: 99}}),
-	} {
-		t.Run(name, func(t *testing.T) {
-			l := &manyLying{lie: lie}
-			c := newCrowd(t, func(m *member) { l.leases = leases{m}; m.lease = l })
-			_, errs := c.renewAll(within(t))
-			for i, err := range errs {
-				if err != nil {
-					t.Errorf("%q: %v", c.grants[i].Name, err)
-				}
-			}
-			if carried, want := l.carried.Load(), crowdSize+l.about.Load(); carried != want || want == crowdSize {
-				t.Errorf("%d renewals were carried out, want %d: those of the lie twice", carried, want)
-			}
-		})
+	if n := c.messages.Load(); n != 256 {
+		t.Errorf("%d messages, want 256", n)
 	}
 }
 

@@ -28,12 +28,12 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 		for stream.Receive() {
 			begun = true
 			if _, err := w.Write(stream.Msg().GetData()); err != nil {
-				broken = fmt.Errorf("%s: %w", v.what, err)
+				broken = fmt.Errorf("%s: %w", v, err)
 				return nil
 			}
 		}
 		if err = stream.Err(); err != nil && begun {
-			broken = fmt.Errorf("%s: %w: member %q has sent a part of it: %v", v.what, lease.ErrUnavailable, m.addr, err)
+			broken = fmt.Errorf("%s: %w: member %q has sent a part of it: %v", v, lease.ErrUnavailable, m.addr, err)
 			return nil
 		}
 		return err

@@ -173,3 +173,11 @@ func (g Grant) Check() error {
 	}
 	return &LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: ReasonExpired}
 }
+
+// clock returns the clock on which the deadline of g counts.
+func (g Grant) clock() clock.Holder {
+	if g.deadline == nil {
+		return clock.System()
+	}
+	return g.deadline.anchor.clock
+}

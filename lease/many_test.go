@@ -34,8 +34,7 @@ func many(s lease.Store, n int, ended func()) (stop func()) {
 	return func() { cancel(); done.Wait() }
 }
 
-// A held lease costs one goroutine besides that of its job, and one more only
-// while it is renewed.
+// A held lease costs a goroutine besides that of its job only while it is renewed.
 func TestRun_ManyJobsCostLittle(t *testing.T) {
 	const n = 2000 // the race detector allows for some thousand goroutines
 	synctest.Test(t, func(t *testing.T) {
@@ -47,8 +46,8 @@ func TestRun_ManyJobsCostLittle(t *testing.T) {
 		for range 5 {
 			time.Sleep(ttl)
 			synctest.Wait() // no renewal is under way
-			if got := runtime.NumGoroutine() - before; got > 2*n+10 {
-				t.Fatalf("%d goroutines for %d jobs, want two for each, with the job's own", got, n)
+			if got := runtime.NumGoroutine() - before; got > n+10 {
+				t.Fatalf("%d goroutines for %d jobs, want only the jobs' own", got, n)
 			}
 		}
 	})

@@ -7,115 +7,131 @@ import (
 	"time"
 )
 
-// renewer renews the grant of a tenure and ends the tenure at its deadline. It is
-// one goroutine, and one more while a renewal is under way, so that a store that
-// hangs does not keep the deadline from being seen.
+// renewer renews the grant of a tenure and ends the tenure at its deadline. It is one timer,
+// and a goroutine only while a renewal is under way. The timer is set to the deadline before the
+// store is called, so that a store that hangs does not keep the deadline from being seen.
 type renewer struct {
+	ctx    context.Context // has the values for renewals, and never ends
 	store  Store
 	job    Job
 	tenure *tenure
 	events *eventQueue
+	work   sync.WaitGroup // stop, and the renewal that is under way
 
-	ctx    context.Context // of renewals; the caller's cancellation does not reach it
-	cancel context.CancelFunc
-	work   sync.WaitGroup
-
-	failures int           // renewals that have not worked since one did
-	renewAt  time.Duration // the next renewal is due when this much remains
-	answers  chan answer
-	busy     bool // a renewal is under way
+	mu       sync.Mutex // keeps the events in order, too
+	timer    *time.Timer
+	cancel   context.CancelFunc // of the renewal that is under way, or nil
+	failures int                // renewals that have not worked since one did
+	renewAt  time.Duration      // the next renewal is due when this much remains; 0 while one is under way
 }
 
-type answer struct {
-	grant Grant
-	err   error
-}
-
-// startRenewer starts a renewer. It takes the values of ctx, not its end.
+// startRenewer starts a renewer for a new tenure. It takes the values of ctx, not its end.
 func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQueue) *renewer {
-	r := &renewer{store: s, job: j, tenure: t, events: events, answers: make(chan answer, 1)}
-	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	r.renewAt = r.nextRenewal()
-	r.work.Go(r.run)
+	r := &renewer{ctx: context.WithoutCancel(ctx), store: s, job: j, tenure: t, events: events}
+	remove := lookoutsOn(t.latest().clock()).add(r, r.lookEvery())
+	r.work.Add(1)
+	t.ended = func() {
+		go func() {
+			defer r.work.Done()
+			remove()
+			r.stop()
+		}()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	left := t.remaining()
+	r.renewAt = r.nextRenewal(left)
+	r.timer = time.AfterFunc(left-r.renewAt, r.look)
 	return r
 }
 
 // wait returns when the tenure is over and no call of the store is under way.
 func (r *renewer) wait() { r.work.Wait() }
 
-func (r *renewer) run() {
-	timer := time.NewTimer(r.tenure.remaining())
-	defer timer.Stop()
-	for {
-		left := r.tenure.remaining()
-		if left <= 0 {
-			r.stop()
-			return
-		}
-		if !r.busy && left <= r.renewAt {
-			r.renew(left)
-		}
-		// Timers stand still in a suspend, and know nothing of a wall clock that is
-		// set: whoever slept until the deadline would see it late (rule 8).
-		pause := min(left, r.lookEvery()-sinceTick(time.Now(), r.lookEvery()))
-		if !r.busy {
-			pause = min(pause, left-r.renewAt)
-		}
-		timer.Reset(pause)
-		select {
-		case <-timer.C:
-		case a := <-r.answers:
-			r.busy = false
-			r.handle(a)
-		case <-r.tenure.ended:
-			r.stop()
-			return
-		}
-	}
-}
-
-// stop reports a loss, and ends the renewal that is under way.
+// stop stops the timer, ends the renewal that is under way and reports a loss.
 func (r *renewer) stop() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.timer.Stop()
+	if r.cancel != nil {
+		r.cancel()
+	}
 	if lost := r.tenure.lost(); lost != nil {
 		r.events.add(HoldEvent{Kind: HoldLost, Grant: r.tenure.latest(), Err: lost})
 	}
-	r.cancel()
 }
 
-// renew starts one renewal.
-func (r *renewer) renew(left time.Duration) {
-	r.busy = true
-	r.work.Go(func() {
-		ctx, cancel := context.WithTimeout(r.ctx, min(r.job.callTimeout(), left))
-		defer cancel()
+// wake implements sleeper.
+func (r *renewer) wake() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.timer != nil { // or else startRenewer has yet to read the clock
+		r.timer.Reset(0)
+	}
+}
+
+// plan sets the timer to the moment at which renewAt remains of left. r.mu is held.
+func (r *renewer) plan(left, renewAt time.Duration) {
+	r.renewAt = max(renewAt, 0)
+	r.timer.Reset(left - r.renewAt)
+}
+
+// look is what the timer calls.
+func (r *renewer) look() {
+	growStack(-1)
+	if ctx, due := r.begin(); due {
+		defer r.work.Done()
 		g, err := r.store.Renew(ctx, r.tenure.latest(), r.job.TTL)
-		r.answers <- answer{g.WithMargin(r.job.Margin), err}
-	})
+		r.handle(g.WithMargin(r.job.Margin), err)
+	}
+}
+
+// begin reads the clock, which ends the tenure at its deadline. If a renewal is due, begin returns
+// its context, and the renewal counts as under way.
+func (r *renewer) begin() (ctx context.Context, due bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	left := r.tenure.remaining()
+	if left <= 0 {
+		return nil, false
+	}
+	if left > r.renewAt {
+		r.plan(left, r.renewAt)
+		return nil, false
+	}
+	r.plan(left, 0)
+	r.work.Add(1)
+	ctx, r.cancel = context.WithTimeout(r.ctx, min(r.job.callTimeout(), left))
+	return ctx, true
 }
 
 // handle takes in the answer to a renewal. A refusal ends the tenure; any other
 // error leaves the deadline where it was.
-func (r *renewer) handle(a answer) {
-	if a.err == nil {
-		a.err = r.tenure.renewed(a.grant)
+func (r *renewer) handle(g Grant, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cancel()
+	r.cancel = nil
+	var left time.Duration
+	if err == nil {
+		left, err = r.tenure.renewed(g)
 	}
 	switch {
-	case a.err == nil:
+	case err == nil:
 		r.failures = 0
-		r.renewAt = r.nextRenewal()
-		r.events.add(HoldEvent{Kind: HoldRenewed, Grant: a.grant, Remaining: a.grant.Remaining()})
-		if asked := r.tenure.askFor(a.grant.Wanted()); asked != nil {
-			r.events.add(HoldEvent{Kind: HoldHandover, Grant: a.grant, Remaining: a.grant.Remaining(), Err: asked})
+		r.plan(left, r.nextRenewal(left))
+		r.events.add(HoldEvent{Kind: HoldRenewed, Grant: g, Remaining: left})
+		if asked := r.tenure.askFor(g.Wanted()); asked != nil {
+			r.events.add(HoldEvent{Kind: HoldHandover, Grant: g, Remaining: left, Err: asked})
 		}
-	case r.tenure.refused(a.err):
+	case r.tenure.refused(err):
 	default:
-		left := r.tenure.remaining()
-		if left <= 0 {
+		if left = r.tenure.remaining(); left <= 0 {
 			return
 		}
-		r.renewAt = left - backoff(r.failures, r.job.TTL)
+		r.plan(left, left-backoff(r.failures, r.job.TTL))
 		r.failures++
-		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latest(), Remaining: left, Err: a.err})
+		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latest(), Remaining: left, Err: err})
 	}
 }
 
@@ -125,10 +141,10 @@ func (r *renewer) lookEvery() time.Duration { return min(r.job.TTL/20, time.Seco
 // nextRenewal returns the time that remains of a new grant when a third of it is used up, and a
 // little more: by chance, so that leases which began together do not stay in step, and back to the
 // last tick. What is renewed at one tick shares messages and confirm rounds, and wakes the process once.
-func (r *renewer) nextRenewal() time.Duration {
+func (r *renewer) nextRenewal(left time.Duration) time.Duration {
 	third := r.job.usable() / 3
 	at := r.job.usable() - third + rand.N(third/10+1)
-	return at + sinceTick(time.Now().Add(r.tenure.remaining()-at), r.lookEvery()/2)
+	return at + sinceTick(time.Now().Add(left-at), r.lookEvery()/2)
 }
 
 // tickOffset keeps the ticks of this process apart from those of others.
@@ -146,4 +162,16 @@ func backoff(failures int, ttl time.Duration) time.Duration {
 	longest := min(ttl/10, 10*time.Second)
 	d := min(first<<min(failures, 20), longest)
 	return d/2 + rand.N(d/2+1)
+}
+
+// growStack(-1) gives a new goroutine a stack of 16 kB in one step. Growing costs by the number
+// of frames on the stack: deep inside a store it would cost more than the renewal itself.
+//
+//go:noinline
+func growStack(i int) byte {
+	if i < 0 {
+		return 0
+	}
+	var frame [9 << 10]byte
+	return frame[i]
 }

@@ -241,3 +241,27 @@ func TestRun_RenewalThatHangs(t *testing.T) {
 		lostBecause(t, err, lease.ReasonExpired)
 	})
 }
+
+// G4, rule 8: nor can such a store hide a suspend, or hold back the report of the loss.
+func TestRun_SuspendedWhileARenewalHangs(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faulty) {
+		var told events
+		s.renews = late(time.Hour)
+		begun := time.Now()
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(ctx context.Context, _ lease.Grant) error {
+			time.Sleep(ttl / 2)
+			s.clock.jumps(ttl/4, 0)
+			<-ctx.Done()
+			if got, want := time.Since(begun), lease.Shorter(ttl)-ttl/4; got != want {
+				t.Errorf("stopped after %v, want %v", got, want)
+			}
+			synctest.Wait()
+			wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost)
+			return nil
+		})
+		lostBecause(t, err, lease.ReasonExpired)
+		if got := s.count("renew"); got != 1 {
+			t.Errorf("%d renewals, want only the one that hung", got)
+		}
+	})
+}

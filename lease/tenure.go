@@ -14,7 +14,7 @@ import (
 // for ever (rule 11).
 type tenure struct {
 	cancel context.CancelCauseFunc // of the job's context
-	ended  chan struct{}           // closed when over is set
+	ended  func()                  // called when over is set, with mu held
 	free   bool                    // Job.Disabled: no lease, no deadline
 
 	mu    sync.Mutex
@@ -25,7 +25,7 @@ type tenure struct {
 }
 
 func newTenure(g Grant, cancel context.CancelCauseFunc) *tenure {
-	return &tenure{cancel: cancel, ended: make(chan struct{}), grant: g}
+	return &tenure{cancel: cancel, ended: func() {}, grant: g}
 }
 
 // jobGrant returns the grant for the job, which follows the renewals.
@@ -58,7 +58,7 @@ func (t *tenure) end(lost *LostError, done bool) {
 		return
 	}
 	t.over, t.done = lost, done
-	close(t.ended)
+	t.ended()
 	if !done {
 		t.cancel(lost)
 	}
@@ -99,23 +99,24 @@ func (t *tenure) snapshot() Grant {
 	return g
 }
 
-// renewed replaces the grant by the one that a renewal returned. It returns an
-// error instead when t is over, or when the deadline would not move.
-func (t *tenure) renewed(g Grant) error {
+// renewed replaces the grant by the one that a renewal returned, and returns the time left.
+// It returns an error instead when t is over, or when the deadline would not move.
+func (t *tenure) renewed(g Grant) (time.Duration, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	left, over := t.update()
+	longer := g.Remaining()
 	switch {
 	case over != nil:
-		return over
+		return 0, over
 	case g.Name != t.grant.Name || g.Owner != t.grant.Owner || g.Token != t.grant.Token:
-		return fmt.Errorf("renew lease %q with token %d: the store answered with lease %q of %q with token %d",
+		return 0, fmt.Errorf("renew lease %q with token %d: the store answered with lease %q of %q with token %d",
 			t.grant.Name, t.grant.Token, g.Name, g.Owner, g.Token)
-	case g.Remaining() < left:
-		return fmt.Errorf("renew lease %q: the answer came too late: %w", g.Name, ErrUnknownOutcome)
+	case longer < left:
+		return 0, fmt.Errorf("renew lease %q: the answer came too late: %w", g.Name, ErrUnknownOutcome)
 	}
 	t.grant = g
-	return nil
+	return longer, nil
 }
 
 // refused ends t if err, of a renewal, says that the lease is lost, and returns

@@ -1,11 +1,15 @@
 package transport
 
 import (
+	"bytes"
+	"context"
 	"net"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/raftlease/raftlease/internal/async"
 )
 
 // limit is generous: it only ends tests that hang.
@@ -119,4 +123,11 @@ func until(t testing.TB, what string, ok func() bool) {
 			t.Fatalf("no %s within %v", what, limit)
 		}
 	}
+}
+
+// Call is Start for a caller who waits.
+func (l *Link) Call(ctx context.Context, to string, request []byte) ([]byte, error) {
+	return async.Wait(ctx, func(t *async.Task, done func([]byte, error)) {
+		l.Start(t, to, request, func(answer []byte, err error) { done(bytes.Clone(answer), err) })
+	})
 }

@@ -3,13 +3,13 @@ package transport
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/transport/link"
 )
 
@@ -20,13 +20,9 @@ type LinkConfig struct {
 	// Address returns where a member is to be dialled, by its id; false when
 	// that is not known yet.
 	Address func(id string) (addr string, ok bool)
-	// Handle deals with a call of the member from, on a goroutine of its own, and calls
-	// answer once. That may be after it has returned, so that a long wait needs no
-	// goroutine, and has to be soon after ctx has ended: when the caller gave up, when
-	// the connection broke, and at Close.
-	Handle func(ctx context.Context, from string, request []byte, answer func([]byte))
-	// AtOnce may answer a call in the place of Handle, and else returns nil. It runs on the goroutine that
-	// reads, so it must not wait. May be nil.
+	// Handle starts a call of the member from, see link.Handler.
+	Handle func(t *async.Task, from string, request []byte, answer func([]byte))
+	// AtOnce is that of link.Config.
 	AtOnce func(request []byte) (answer []byte)
 	// Logger defaults to none.
 	Logger hclog.Logger
@@ -78,11 +74,8 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	if cfg.AtOnce == nil {
-		cfg.AtOnce = func([]byte) []byte { return nil }
-	}
 	l := &Link{mux: m, cfg: cfg, peers: map[linkPeer]*linkDial{}, conns: map[*link.Conn]string{}}
-	l.bounds = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest}
+	l.bounds = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest, AtOnce: cfg.AtOnce}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.service = &service{cfg.Cluster, cfg.ID, l.accept, l.Close}
 	if !m.serve(linkMagic, l.service) {
@@ -91,19 +84,35 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 	return l
 }
 
-// Call sends request to a member and waits for the answer, or for ctx. After an
-// error for which NotSent is false the request may have been handled, or may
-// still be. It does not keep request.
-func (l *Link) Call(ctx context.Context, to string, request []byte) ([]byte, error) {
-	c, err := l.connect(ctx, to)
+// Start sends request to a member, see link.Conn.Start.
+func (l *Link) Start(t *async.Task, to string, request []byte, done func(answer []byte, err error)) {
+	d, err := l.connect(to)
 	if err != nil {
-		return nil, fmt.Errorf("call node %q: %w", to, link.NotSentError{Err: err})
+		done(nil, link.NotSentError{Err: err})
+		return
 	}
-	answer, err := c.Call(ctx, request)
-	if err != nil {
-		return nil, fmt.Errorf("call node %q: %w", to, err)
+	select {
+	case <-d.done:
+		d.start(t, request, done)
+	default:
+		t.Go(func(ctx context.Context) {
+			select {
+			case <-d.done:
+				d.start(t, request, done)
+			case <-ctx.Done():
+				done(nil, link.NotSentError{Err: context.Cause(ctx)})
+			}
+		})
 	}
-	return answer, nil
+}
+
+// start sends request, once d is done.
+func (d *linkDial) start(t *async.Task, request []byte, done func([]byte, error)) {
+	if d.err != nil {
+		done(nil, link.NotSentError{Err: d.err})
+		return
+	}
+	d.conn.Start(t, request, done)
 }
 
 // NotSent reports whether the call that returned err never left this process, or
@@ -112,33 +121,24 @@ func NotSent(err error) bool { return link.NotSent(err) }
 
 // connect returns the connection to a member. One that is being opened serves
 // everybody who waits for it, and also those who come after them.
-func (l *Link) connect(ctx context.Context, to string) (*link.Conn, error) {
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
+func (l *Link) connect(to string) (*linkDial, error) {
 	addr, ok := l.cfg.Address(to)
 	if !ok {
 		return nil, errors.New("its address is not known yet")
 	}
 	p := linkPeer{to, addr}
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	d := l.peers[p]
 	if d == nil {
 		if l.closed {
-			l.mu.Unlock()
 			return nil, net.ErrClosed
 		}
 		d = &linkDial{done: make(chan struct{})}
 		l.peers[p] = d
 		l.wg.Go(func() { l.dial(p, d) })
 	}
-	l.mu.Unlock()
-	select {
-	case <-d.done:
-		return d.conn, d.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
+	return d, nil
 }
 
 // dial opens the connection of d and serves it until it ends.
@@ -171,12 +171,8 @@ func (l *Link) dial(p linkPeer, d *linkDial) {
 
 // accept serves a connection that another member opened.
 func (l *Link) accept(conn net.Conn, from string) {
-	c := link.Serving(context.Background(), conn, l.bounds, func(ctx context.Context, request []byte, answer func([]byte)) {
-		if a := l.cfg.AtOnce(request); a != nil {
-			answer(a)
-			return
-		}
-		go l.cfg.Handle(ctx, from, request, answer) // run waits for the answer
+	c := link.Serving(context.Background(), conn, l.bounds, func(t *async.Task, request []byte, answer func([]byte)) {
+		l.cfg.Handle(t, from, request, answer)
 	})
 	l.endOlder(from)
 	if !l.add(c, from) {
@@ -225,7 +221,7 @@ func (l *Link) add(c *link.Conn, opener string) bool {
 }
 
 // Close ends all calls. Callers of this node get an error. Those of the others
-// get the answers that Handle gives when its contexts have ended, and learn that
+// get the answers that Handle gives when its tasks are cancelled, and learn that
 // nothing else was done. It waits for Handle, and up to 1 s for each member to
 // take its answers. Idempotent. Handle must not call it.
 func (l *Link) Close() error {

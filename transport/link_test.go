@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
@@ -21,8 +22,9 @@ import (
 type handler func(ctx context.Context, from string, request []byte) []byte
 
 // handle is LinkConfig.Handle.
-func (h handler) handle(ctx context.Context, from string, request []byte, answer func([]byte)) {
-	answer(h(ctx, from, request))
+func (h handler) handle(t *async.Task, from string, request []byte, answer func([]byte)) {
+	request = bytes.Clone(request)
+	t.Go(func(ctx context.Context) { answer(h(ctx, from, request)) })
 }
 
 // member listens as the host id in a network and handles calls. It closes with

@@ -91,7 +91,8 @@ var format = func() *codec.MsgpackHandle {
 
 // decoder reads messages from a connection.
 type decoder struct {
-	from bounded
+	from     bounded
+	appended appended // reused, and empty between messages
 	*codec.Decoder
 }
 
@@ -108,7 +109,8 @@ func (d *decoder) message(kind byte) (raft.WithRPCHeader, error) {
 	switch kind {
 	case appendEntries:
 		d.from.left = maxAppend
-		into = &appended{}
+		into = &d.appended
+		defer func() { d.appended = appended{} }()
 	case requestVote:
 		into = &raft.RequestVoteRequest{}
 	case installSnapshot:

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/state"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
@@ -110,7 +111,6 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	w := newWorld(t)
 	w.lead("n1", 1)
 	w.got(w.do(acquireOf("a", "x", time.Hour)))
-	ctx, leave := context.WithCancel(t.Context())
 	var answers sync.WaitGroup
 	size := func() (bytes, goroutines int) {
 		runtime.GC()
@@ -120,11 +120,9 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	}
 	before, alone := size()
 	for i := range crowd {
-		one, cancel := context.WithCancel(ctx) // as each has its own
 		answers.Add(1)
-		w.leader().Park(one, waitFor("a", fmt.Sprint("w", i), ttl), func(_ Answer, err error) {
+		w.leader().Start(async.New(t.Context()), waitFor("a", fmt.Sprint("w", i), ttl), func(_ Answer, err error) {
 			defer answers.Done()
-			defer cancel()
 			if !errors.Is(err, ErrNotLeader) {
 				t.Errorf("got %v, want %v", err, ErrNotLeader)
 			}
@@ -136,6 +134,6 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	} else {
 		t.Logf("a waiter takes %d bytes", each)
 	}
-	leave()
+	w.leader().End()
 	answers.Wait()
 }

@@ -15,8 +15,9 @@
 // A Granter serves exactly one term. When that term is over every request is
 // answered with ErrNotLeader, and a new leader has a new Granter.
 //
-// To read: request.go says what can be asked. acquire.go, together.go, renew.go,
-// write.go, read.go and handover.go answer it. slot.go and queue.go hold what is known about
+// To read: request.go says what can be asked, and call.go how a request waits for its answer.
+// acquire.go, together.go, renew.go, write.go, read.go and handover.go have a method for each verb, which
+// is called with the granter's lock held. slot.go and queue.go hold what is known about
 // a name, and expire.go ends grants. There are two ways to be certain of an answer:
 // confirm.go asks the voters, proposer.go writes to the log.
 package granter

@@ -47,7 +47,7 @@ func (g *Granter) proposeDue() (wait time.Duration, some bool) {
 		case !s.live:
 			g.agenda.drop(s)
 			g.offer(s)
-		case s.deadline > now && s.ending == nil: // renewed since it was put here
+		case s.deadline > now && !s.ending: // renewed since it was put here
 			g.agenda.schedule(s, s.deadline)
 		default:
 			g.agenda.drop(s)
@@ -71,15 +71,13 @@ func (g *Granter) proposeDue() (wait time.Duration, some bool) {
 // for the outcome (rule 4). g.mu is held.
 func (g *Granter) end(slots []*slot) {
 	cmd := state.Command{Kind: state.KindExpire}
-	var next []*waiter
+	var next []*call
 	for _, s := range slots {
-		if s.ending == nil {
-			s.ending = make(chan struct{})
-		}
+		s.ending = true
 		cmd.Ends = append(cmd.Ends, state.End{Name: s.name, Token: s.token, Revision: s.revision})
 		next = append(next, g.nextWaiter(s)...)
 	}
-	_ = g.proposer.propose(g.proposal(cmd, next, func(_ state.Result, err error) {
+	_ = g.proposer.propose(g.proposal([]state.Command{cmd}, next, func(_ []state.Result, err error) {
 		if err != nil {
 			g.log.Debug("expire again", "term", g.cfg.Term, "leases", len(cmd.Ends), "err", err)
 			g.endAgain(cmd.Ends)
@@ -88,12 +86,10 @@ func (g *Granter) end(slots []*slot) {
 }
 
 // endAgain has an Expire proposed again whose entry failed: renewals wait for its
-// outcome. Where it was carried out after all it is harmless twice.
+// outcome. Where it was carried out after all it is harmless twice. g.mu is held.
 func (g *Granter) endAgain(ends []state.End) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	for _, e := range ends {
-		if s := g.find(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.ending != nil {
+		if s := g.find(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.ending {
 			g.schedule(s, g.cfg.Clock()+retryPause)
 		}
 	}

@@ -51,7 +51,7 @@ func TestGranter_RenewalAnswersNothingWhileAnExpiryIsInFlight(t *testing.T) {
 		token := w.got(w.do(acquireOf("a", "x", time.Second)))
 		gate := make(chan struct{})
 		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
-		w.leader().confirm.limit = time.Hour
+		w.limit = time.Hour
 		renewal := w.async(renewOf("a", "x", token, time.Second))
 		expiry := make(chan struct{})
 		w.log.set(once(state.KindExpire, fate{hold: expiry}))

@@ -1,6 +1,7 @@
 package granter
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"sync"
@@ -21,11 +22,11 @@ type Config struct {
 	// Confirm asks the voters whether Term is still the highest term they
 	// promised. It returns nil when a majority of the voters of the configuration
 	// that was the latest at some moment after the call said so, each in answer to
-	// a message sent after the call; it returns soon after ctx has ended.
-	Confirm      func(ctx context.Context) error
-	ConfirmLimit time.Duration // longest call of Confirm
-	Log          Log
-	Quota        Quota
+	// a message sent after the call; it returns within a bounded time, and soon after
+	// ctx has ended. One call at a time.
+	Confirm func(ctx context.Context) error
+	Log     Log
+	Quota   Quota
 	// Ended tells why a grant that is no longer live ended, if that is known. It
 	// is called without any lock held. May be nil.
 	Ended   func(token uint64) (lease.Reason, bool)
@@ -38,11 +39,11 @@ type Granter struct {
 	cfg      Config
 	log      hclog.Logger
 	proposer *proposer
-	confirm  confirmer
 	ctx      context.Context // ends with the term
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 	rearm    chan struct{} // capacity 1: the agenda has an earlier first slot
+	roundDue chan struct{} // capacity 1: a call waits for a confirm round
 	serving  atomic.Bool   // set by TakeOver; machine is set before it
 	machine  *state.Machine
 	began    time.Duration // when TakeOver was called, set with machine
@@ -52,6 +53,10 @@ type Granter struct {
 	slots   map[string]*slot // see find
 	agenda  agenda
 	waiters int // in all queues
+
+	calls       list.List // of *call: those without an answer
+	unconfirmed []*call   // wait for the next confirm round
+	answered    []*call   // see unlock
 
 	inherited *state.Snapshot // the state at the take-over; nil when all its grants have had a slot
 	passed    string          // up to this name they have
@@ -70,15 +75,17 @@ func New(cfg Config) *Granter {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &Granter{
-		cfg:    cfg,
-		log:    cfg.Logger,
-		ctx:    ctx,
-		cancel: cancel,
-		rearm:  make(chan struct{}, 1),
-		slots:  map[string]*slot{},
+		cfg:      cfg,
+		log:      cfg.Logger,
+		ctx:      ctx,
+		cancel:   cancel,
+		rearm:    make(chan struct{}, 1),
+		roundDue: make(chan struct{}, 1),
+		slots:    map[string]*slot{},
 	}
 	g.proposer = newProposer(cfg.Term, cfg.Log, g.End)
-	g.confirm = confirmer{ask: cfg.Confirm, limit: cfg.ConfirmLimit, ctx: ctx, took: cfg.Metrics.Confirmation}
+	g.wg.Go(g.confirmRounds)
+	g.wg.Go(g.cancelAtEnd)
 	return g
 }
 
@@ -92,7 +99,7 @@ func (g *Granter) Over() bool { return g.ctx.Err() != nil }
 // Done is closed when the term is over.
 func (g *Granter) Done() <-chan struct{} { return g.ctx.Done() }
 
-// End says that the term is over: requests under way return at once. It does not
+// End says that the term is over: requests under way are answered at once. It does not
 // wait.
 func (g *Granter) End() { g.cancel() }
 
@@ -105,7 +112,6 @@ func (g *Granter) Close() {
 	g.closed = true
 	g.mu.Unlock()
 	g.proposer.close()
-	g.confirm.close()
 	g.wg.Wait()
 }
 
@@ -136,6 +142,10 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 		for _, l := range r.Ended {
 			g.freed(l)
 		}
+	}
+	if len(g.answered) > 0 {
+		go g.deliver(g.answered) // the state machine's lock is held here; the callers wait for this
+		g.answered = nil
 	}
 }
 
@@ -196,59 +206,42 @@ func (g *Granter) schedule(s *slot, due time.Duration) {
 	}
 }
 
-// propose has cmd carried out through the log, and behind it, in the same entry,
-// the acquires of next. When ctx or the term ends first it is withdrawn; where it
-// is too late for that the outcome is unknown.
-func (g *Granter) propose(ctx context.Context, cmd state.Command, next ...*waiter) (state.Result, error) {
-	var result state.Result
-	var failure error
-	done := make(chan struct{})
-	q := g.proposal(cmd, next, func(r state.Result, err error) {
-		result, failure = r, err
-		close(done)
+// propose has the commands of c carried out through the log, and behind them, in the same entry, the
+// acquires of next. applied is called with their results and g.mu held, also when c was cancelled
+// meanwhile. g.mu is held.
+func (g *Granter) propose(c *call, cmds []state.Command, next []*call, applied func([]state.Result)) {
+	c.proposal = g.proposal(cmds, next, func(rs []state.Result, err error) {
+		if err != nil {
+			c.fail(refusal(err))
+			return
+		}
+		applied(rs)
 	})
-	q.extra = cmd.Kind == state.KindPut
-	if err := g.proposer.propose(q); err != nil {
-		return state.Result{}, err
-	}
-	select {
-	case <-done:
-	case <-ctx.Done():
-	case <-g.ctx.Done():
-	}
-	g.proposer.withdraw(q)
-	select {
-	case <-done:
-		return result, refusal(failure)
-	default:
-		return state.Result{}, lease.ErrUnknownOutcome
+	c.proposal.extra = c.Verb == Acquire || c.Verb == AcquireAll || c.Verb == Put
+	if err := g.proposer.propose(c.proposal); err != nil {
+		c.fail(err)
 	}
 }
 
-// proposal makes a proposal of cmd and the acquires of next behind it. done is
-// called with the outcome of cmd.
-func (g *Granter) proposal(cmd state.Command, next []*waiter, done func(state.Result, error)) *proposal {
-	cmds := []state.Command{cmd}
+// proposal makes a proposal of cmds and the acquires of next behind them. done is
+// called with the outcome of cmds, and g.mu held.
+func (g *Granter) proposal(cmds []state.Command, next []*call, done func([]state.Result, error)) *proposal {
+	own := len(cmds)
 	for _, w := range next {
 		cmds = append(cmds, w.command())
 	}
 	return &proposal{cmds: cmds, done: func(rs []state.Result, err error) {
-		if err != nil {
-			done(state.Result{}, err)
-			g.offered(next, nil, err)
-			return
-		}
-		done(rs[0], nil)
-		g.offered(next, rs[1:], nil)
+		g.mu.Lock()
+		defer g.unlock()
+		n := min(own, len(rs)) // an error comes without results
+		done(rs[:n], err)
+		g.offered(next, rs[n:], err)
 	}}
 }
 
-// refusal turns an error of the log into one of Do.
+// refusal turns an error of the log into one of Start.
 func refusal(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, ErrNotAppended):
+	if errors.Is(err, ErrNotAppended) {
 		return ErrNotLeader
 	}
 	return lease.ErrUnknownOutcome

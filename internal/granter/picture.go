@@ -86,7 +86,7 @@ func (g *Granter) standing(name string) Standing {
 		Name: name, Token: s.token, Remaining: g.remaining(name, s.token), Waiting: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.silent,
 	}
 	for _, w := range s.inLine(maxLine) {
-		st.Line = append(st.Line, w.owner)
+		st.Line = append(st.Line, w.Owner)
 	}
 	return st
 }

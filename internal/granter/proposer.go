@@ -3,6 +3,7 @@ package granter
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/raftlease/raftlease/internal/state"
@@ -58,7 +59,8 @@ func (q *proposal) size() (n int) {
 }
 
 // proposer packs proposals into log entries. It has no timer: while entries are
-// in flight, commands gather into the next one. Safe for concurrent use.
+// in flight, commands gather into the next one, which follows early only when it
+// is full. Safe for concurrent use.
 type proposer struct {
 	term uint64 // in which everything proposed is decided
 	log  Log
@@ -113,11 +115,16 @@ func (p *proposer) propose(q *proposal) error {
 	}
 	p.queue = append(p.queue, q)
 	p.size += q.size()
+	p.signal()
+	return nil
+}
+
+// signal makes appendEntries look at the queue.
+func (p *proposer) signal() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
 	}
-	return nil
 }
 
 // backlog returns the size of what waits for the log, in bytes.
@@ -156,6 +163,10 @@ func (p *proposer) close() {
 func (p *proposer) take() (batch []*proposal, refuse bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	refuse = p.closed || p.ended
+	if !refuse && p.inFlight > 0 && p.size < maxEntryBytes {
+		return nil, false
+	}
 	n, cmds, size := 0, 0, 0
 	for ; n < len(p.queue); n++ {
 		q := p.queue[n]
@@ -177,7 +188,6 @@ func (p *proposer) take() (batch []*proposal, refuse bool) {
 	if len(p.queue) == 0 {
 		p.queue = nil
 	}
-	refuse = p.closed || p.ended
 	if len(batch) > 0 && !refuse {
 		p.inFlight++
 	}
@@ -216,6 +226,9 @@ func (p *proposer) awaitOutcomes() {
 	for e := range p.entries {
 		results, err := e.outcome()
 		finish(e.batch, results, err)
+		if err == nil && len(e.batch) > 1 {
+			runtime.Gosched() // what these callers ask next can then share the next entry
+		}
 		if p.finished(err) {
 			p.over()
 		}
@@ -229,6 +242,9 @@ func (p *proposer) finished(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.inFlight--
+	if len(p.queue) > 0 {
+		p.signal()
+	}
 	p.ended = p.ended || errors.Is(err, ErrTermOver)
 	return p.ended && p.inFlight == 0
 }

@@ -2,6 +2,7 @@ package granter
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -60,4 +61,39 @@ func TestProposer_StrangeAnswersAreUnknown(t *testing.T) {
 			p.close()
 		}
 	})
+}
+
+// heldLog counts entries, and refuses them when gate is closed.
+type heldLog struct {
+	entries atomic.Int32
+	gate    chan struct{}
+}
+
+// Append implements Log.
+func (l *heldLog) Append([]byte) func() ([]state.Result, error) {
+	l.entries.Add(1)
+	return func() ([]state.Result, error) { <-l.gate; return nil, ErrNotAppended }
+}
+
+func TestProposer_OnlyFullEntriesFollowOneInFlight(t *testing.T) {
+	for data, want := range map[int]struct{ inFlight, all int32 }{1: {1, 2}, maxEntryBytes: {maxInFlight, 10}} {
+		synctest.Test(t, func(t *testing.T) {
+			log := &heldLog{gate: make(chan struct{})}
+			p := newProposer(1, log, func() {})
+			defer p.close()
+			for range 10 {
+				put := state.Command{Kind: state.KindPut, Data: make([]byte, data)}
+				if err := p.propose(&proposal{cmds: []state.Command{put}, done: func([]state.Result, error) {}}); err != nil {
+					t.Error(err)
+				}
+				synctest.Wait()
+			}
+			inFlight := log.entries.Load()
+			close(log.gate)
+			synctest.Wait()
+			if all := log.entries.Load(); inFlight != want.inFlight || all != want.all {
+				t.Errorf("commands with %d bytes: got %d entries in flight and %d in all, want %+v", data, inFlight, all, want)
+			}
+		})
+	}
 }

@@ -113,7 +113,8 @@ func (c *chaos) ask(ctx context.Context, r Request) (Answer, error) {
 		g = c.old
 	}
 	c.rmu.Unlock()
-	return g.Do(ctx, r)
+	got := ask(ctx, g, r)
+	return got.Answer, got.err
 }
 
 const owners = 8

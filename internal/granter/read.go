@@ -2,7 +2,6 @@ package granter
 
 import (
 	"bytes"
-	"context"
 	"strings"
 
 	"github.com/raftlease/raftlease/internal/state"
@@ -15,28 +14,34 @@ const (
 	maxPageBytes   = 1 << 20
 )
 
-// get and list are linearizable: every change that was acknowledged before the
+// read answers c by look, on a goroutine of its own: a page takes long, and renewals wait for the next round.
+//
+// That is linearizable: every change that was acknowledged before the
 // call is applied here, those of this term because this leader acknowledged them
 // after applying, earlier ones because the Epoch entry came after them; and the
 // round proves that no later term had begun when it began. Each page of a list is
 // so for itself.
+func (g *Granter) read(c *call, look func(Request) (Answer, error)) {
+	g.confirm(c, func() {
+		g.wg.Go(func() {
+			a, err := look(c.Request)
+			g.mu.Lock()
+			defer g.unlock()
+			c.reply(a, err)
+		})
+	})
+}
 
-func (g *Granter) get(ctx context.Context, name string) (Answer, error) {
-	if err := g.confirm.join(ctx); err != nil {
-		return Answer{}, err
-	}
+func (g *Granter) get(r Request) (Answer, error) {
 	index := g.machine.Index() // first: the record has everything up to it
-	l, ok := g.machine.Get(name)
+	l, ok := g.machine.Get(r.Name)
 	if !ok {
 		return Answer{}, lease.ErrNotFound
 	}
 	return Answer{Records: []lease.Record{g.timed(Record(l))}, Index: index}, nil
 }
 
-func (g *Granter) list(ctx context.Context, r Request) (Answer, error) {
-	if err := g.confirm.join(ctx); err != nil {
-		return Answer{}, err
-	}
+func (g *Granter) list(r Request) (Answer, error) {
 	a := Page(g.machine.Snapshot(), r)
 	for i, r := range a.Records {
 		a.Records[i] = g.timed(r)
@@ -72,30 +77,27 @@ func Page(view *state.Snapshot, r Request) Answer {
 }
 
 // waiting tells who waits at this leader. After a change of leader they come back one by one.
-func (g *Granter) waiting(ctx context.Context, name string) (Answer, error) {
-	if err := g.confirm.join(ctx); err != nil {
-		return Answer{}, err
-	}
+func (g *Granter) waiting(r Request) (Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.find(name)
+	s := g.find(r.Name)
 	if s == nil {
 		return Answer{}, nil
 	}
 	var a Answer
 	for _, w := range s.inLine(maxPageRecords) {
-		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.owner, Waited: g.cfg.Clock() - w.arrived})
+		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.Owner, Waited: g.cfg.Clock() - w.arrived})
 	}
 	return a, nil
 }
 
 // inLine returns the first waiter of each owner, who may wait in several calls, in order and
 // at most so many. Granter.mu is held.
-func (s *slot) inLine(most int) (first []*waiter) {
+func (s *slot) inLine(most int) (first []*call) {
 	seen := map[string]bool{}
 	for e := s.queue.all.Front(); e != nil && len(first) < most; e = e.Next() {
-		if w := e.Value.(*waiter); !w.gone && !seen[w.owner] {
-			seen[w.owner] = true
+		if w := e.Value.(*call); !w.answered && !seen[w.Owner] {
+			seen[w.Owner] = true
 			first = append(first, w)
 		}
 	}

@@ -1,7 +1,6 @@
 package granter
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -69,82 +68,34 @@ var ErrNotLeader = errors.New("this node is not serving as the leader")
 // that the request has to be carried out from the start.
 var errChanged = errors.New("the lease has changed")
 
-// Do carries out one request. It returns when the answer is known, ctx has ended
-// or the term is over. Arguments are expected to be valid; the state machine
-// refuses what would harm it.
-//
-// The refusals are *lease.HeldError, *lease.LostError, *lease.InvalidError and
-// lease.ErrNotFound. ErrNotLeader means that nothing was done,
-// lease.ErrUnknownOutcome that the request may have been carried out. Each
-// request may be repeated after both.
-func (g *Granter) Do(ctx context.Context, r Request) (Answer, error) {
-	arrived := g.cfg.Clock()
-	for {
-		if g.idle(ctx) {
-			return Answer{}, ErrNotLeader
-		}
-		if a, err := g.do(ctx, r, arrived); !errors.Is(err, errChanged) {
-			return a, err
-		}
-	}
-}
-
-// idle reports whether nothing is to be begun for ctx.
-func (g *Granter) idle(ctx context.Context) bool {
-	return g.Over() || !g.serving.Load() || ctx.Err() != nil
-}
-
-func (g *Granter) do(ctx context.Context, r Request, arrived time.Duration) (Answer, error) {
-	switch r.Verb {
-	case Acquire:
-		return g.acquire(ctx, r, arrived)
-	case Renew:
-		return g.renew(ctx, r)
-	case Release:
-		return Answer{}, g.release(ctx, r)
-	case Put:
-		return Answer{}, g.put(ctx, r)
-	case Get:
-		return g.get(ctx, r.Name)
-	case List:
-		return g.list(ctx, r)
-	case Break:
-		return g.breakLease(ctx, r.Name, r.Token)
-	case Handover:
-		return g.handover(ctx, r.Name, r.Owner)
-	case Waiters:
-		return g.waiting(ctx, r.Name)
-	case AcquireAll:
-		return g.acquireAll(ctx, r, arrived)
-	}
-	var f lease.Faults
-	f.Add("verb", r.Verb, "one that the leader's version knows: upgrade the leader first")
-	return Answer{}, f.Err()
-}
-
 // held is the refusal of an acquire. g.mu is held.
 func (g *Granter) held(name, owner string, token uint64) error {
 	g.cfg.Metrics.Refused.Add(1)
 	return &lease.HeldError{Name: name, Owner: owner, Token: token, Remaining: g.remaining(name, token)}
 }
 
-// lost is the refusal of a request for a grant that is not live.
-func (g *Granter) lost(r Request) error {
-	e := &lease.LostError{Name: r.Name, Owner: r.Owner, Token: r.Token, Reason: lease.ReasonGone}
-	if g.cfg.Ended != nil {
-		if reason, ok := g.cfg.Ended(r.Token); ok {
-			e.Reason = reason
-		}
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if s := g.find(r.Name); s != nil && s.live {
+// lost is the refusal of a call for a grant that is not live. It gets its reason when it is delivered.
+// g.mu is held.
+func (g *Granter) lost(c *call) error {
+	e := &lease.LostError{Name: c.Name, Owner: c.Owner, Token: c.Token}
+	if s := g.find(c.Name); s != nil && s.live {
 		e.NewOwner, e.NewToken = s.owner, s.token
-		if e.Reason == lease.ReasonGone || e.Reason == lease.ReasonExpired {
-			e.Reason = lease.ReasonTaken
-		}
 	}
 	return e
+}
+
+// reason tells why a grant was lost. g.mu is not held.
+func (g *Granter) reason(e *lease.LostError) lease.Reason {
+	reason := lease.ReasonGone
+	if g.cfg.Ended != nil {
+		if known, ok := g.cfg.Ended(e.Token); ok {
+			reason = known
+		}
+	}
+	if e.NewToken != 0 && (reason == lease.ReasonGone || reason == lease.ReasonExpired) {
+		return lease.ReasonTaken
+	}
+	return reason
 }
 
 // rejected is the refusal of a command that breaks the limits of the state.

@@ -26,10 +26,10 @@ type slot struct {
 	// claimed says that another call of the owner relies on the grant, so that it
 	// is not ended when the call that won it has gone.
 	claimed bool
-	// ending is set while an Expire of this grant at this revision is under way,
-	// and is closed when its outcome is known. A renewal waits for that: if it were
-	// answered now, the expiry could follow it in the log (rule 4).
-	ending chan struct{}
+	// ending is set while an Expire of this grant at this revision is under way. Renewals wait
+	// for its outcome: if they were answered now, the expiry could follow them in the log (rule 4).
+	ending   bool
+	renewals []*call
 
 	// For a Picture only.
 	renewed time.Duration // for how long the holder has renewed last; 0 when it has not
@@ -37,8 +37,8 @@ type slot struct {
 	notes   *notes
 
 	queue     queue
-	next      *waiter     // the one in the queue whose Acquire is under way; or nil
-	handovers []*handover // that are pending; the first one counts
+	next      *call   // the one in the queue whose Acquire is under way; or nil
+	handovers []*call // that are pending; the first one counts
 
 	due     time.Duration // when the granter looks at the slot next
 	heapPos int           // -1 when it does not
@@ -76,10 +76,10 @@ func (s *slot) free() {
 }
 
 func (s *slot) endingDecided() {
-	if s.ending != nil {
-		close(s.ending)
-		s.ending = nil
+	for _, c := range s.renewals {
+		c.fail(errChanged)
 	}
+	s.ending, s.renewals = false, nil
 }
 
 // agenda is a heap of slots by the time at which to look at them. Renewals do

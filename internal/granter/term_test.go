@@ -1,7 +1,6 @@
 package granter
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -143,7 +142,10 @@ func TestGranter_EndWakesEverybody(t *testing.T) {
 		held := w.got(w.do(acquireOf("held", "x", ttl)))
 		mine := w.got(w.do(acquireOf("mine", "x", ttl)))
 		free := w.got(w.do(acquireOf("free", "x", ttl)))
-		gate := make(chan struct{})
+		first, gate := make(chan struct{}), make(chan struct{})
+		w.log.set(func(state.Entry) fate { return fate{hold: first} })
+		w.async(acquireOf("first", "x", ttl)) // behind which the next ones gather into one entry
+		synctest.Wait()
 		w.log.set(func(state.Entry) fate { return fate{hold: gate} })
 		w.quorum.set(func(q *fakeQuorum) { q.hold, q.deaf = gate, true })
 		unknown := []<-chan reply{}
@@ -154,10 +156,13 @@ func TestGranter_EndWakesEverybody(t *testing.T) {
 			unknown = append(unknown, w.async(op))
 			synctest.Wait()
 		}
+		close(first)
+		time.Sleep(w.log.latency)
+		synctest.Wait()
 		not := []<-chan reply{
 			w.async(waitFor("held", "y", ttl)), w.async(acquireOf("held", "y", ttl)), w.async(renewOf("held", "x", held, ttl)),
 			w.async(renewOf("held", "y", 99, ttl)), w.async(releaseOf("held", "y", 99)), w.async(Request{Verb: Get, Name: "a"}), w.async(Request{Verb: List}),
-			w.async(Request{Verb: Put, Name: "mine", Owner: "x", Token: mine}), // in no entry yet: four are under way
+			w.async(Request{Verb: Put, Name: "mine", Owner: "x", Token: mine}), // in no entry yet: one is under way
 		}
 		synctest.Wait()
 		begin := time.Now()
@@ -165,12 +170,8 @@ func TestGranter_EndWakesEverybody(t *testing.T) {
 		for _, c := range not {
 			w.fails(<-c, ErrNotLeader)
 		}
-		for i, c := range unknown {
-			want := lease.ErrUnknownOutcome
-			if i >= maxInFlight {
-				want = ErrNotLeader
-			}
-			w.fails(<-c, want)
+		for _, c := range unknown {
+			w.fails(<-c, lease.ErrUnknownOutcome)
 		}
 		if d := time.Since(begin); d != 0 {
 			t.Errorf("woken after %v, want at once", d)
@@ -203,7 +204,7 @@ func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
 				g.TakeOver(w.log.machine)
 				w.fails(w.do(renewOf("a", "x", token, ttl)), ErrNotLeader)
 				before := len(w.quorum.rounds())
-				err := g.confirm.join(context.Background())
+				err := w.do(Request{Verb: List}).err
 				synctest.Wait()
 				if n := len(w.quorum.rounds()); err == nil || n != before {
 					t.Errorf("a round after Close: got %v and %d rounds, want an error and none", err, n-before)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -202,11 +203,9 @@ func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
 					}
 					return fate{hold: gate}
 				})
-				for i := range maxInFlight {
-					if packed { // what comes now waits for one of these and is packed
-						w.async(acquireOf(fmt.Sprint("b", i), "x", ttl))
-						synctest.Wait()
-					}
+				if packed { // what comes now waits for this one and is packed
+					w.async(acquireOf("b", "x", ttl))
+					synctest.Wait()
 				}
 				gone := w.asyncCtx(ctx, acquireOf("a", "x", ttl))
 				var again <-chan reply
@@ -240,16 +239,11 @@ func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
 func TestGranter_GrantThatComesWithTheEndOfItsContextIsEnded(t *testing.T) {
 	bubble(t, func(w *world) {
 		ctx, cancel := context.WithCancel(w.Context())
-		cancel()
-		g := w.leader()
-		for i := range 32 { // both are ready, and either may be seen first
-			name := fmt.Sprint("a", i)
-			r := w.command(state.Command{Kind: state.KindAcquire, Name: name, Owner: "x", TTL: ttl})
-			wt := &waiter{name: name, owner: "x", ttl: ttl, done: make(chan struct{})}
-			wt.reply(wt.granted(r.Lease.Token), nil)
-			_, err := g.await(ctx, wt, nil)
-			w.fails(reply{err: err}, lease.ErrUnknownOutcome)
-		}
+		w.log.set(func(state.Entry) fate { return fate{late: 100 * time.Millisecond} })
+		answer := make(chan reply, 1)
+		w.leader().Start(async.New(ctx), acquireOf("a", "x", ttl), func(a Answer, err error) { answer <- reply{a, err} })
+		cancel() // and the task is not cancelled yet
+		w.fails(<-answer, lease.ErrUnknownOutcome)
 		time.Sleep(time.Second)
 		if n := w.log.machine.Live(); n != 0 {
 			t.Errorf("live: got %d, want 0", n)
@@ -331,10 +325,8 @@ func TestGranter_WithdrawnProposalNeverEntersTheLog(t *testing.T) {
 		waiter := w.async(waitFor("held", "y", ttl))
 		gate := make(chan struct{})
 		w.log.set(func(state.Entry) fate { return fate{hold: gate} })
-		for i := range maxInFlight {
-			w.async(acquireOf(fmt.Sprint("b", i), "x", ttl))
-			synctest.Wait()
-		}
+		w.async(acquireOf("b", "x", ttl))
+		synctest.Wait()
 		ctx, cancel := context.WithCancel(w.Context())
 		answers := []<-chan reply{
 			w.asyncCtx(ctx, acquireOf("a", "x", ttl)), w.asyncCtx(ctx, renewOf("held", "x", held, 2*ttl)),

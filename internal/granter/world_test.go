@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
@@ -85,6 +86,7 @@ func (q *fakeQuorum) rounds() []time.Time {
 // world is a cluster as one granter sees it.
 type world struct {
 	testing.TB
+	limit  time.Duration // of a confirm round
 	log    *fakeLog
 	quorum *fakeQuorum
 	clock  clock.Granter // of the next leader
@@ -107,7 +109,7 @@ func bubble(t *testing.T, f func(w *world)) {
 }
 
 func newWorld(t testing.TB) *world {
-	return &world{TB: t, log: newFakeLog(t), quorum: &fakeQuorum{trip: trip}, clock: clock.Monotonic(), quota: Quota{Names: 1 << 20, Data: 1 << 30}}
+	return &world{TB: t, limit: limit, log: newFakeLog(t), quorum: &fakeQuorum{trip: trip}, clock: clock.Monotonic(), quota: Quota{Names: 1 << 20, Data: 1 << 30}}
 }
 
 // lead makes node the leader of term. The granter before it goes on by itself
@@ -124,8 +126,12 @@ func (w *world) lead(node string, term uint64) *Granter {
 
 // build makes a granter that is not told of anything yet.
 func (w *world) build(node string, term uint64) *Granter {
-	confirm := func(ctx context.Context) error { return w.quorum.confirm(ctx, term) }
-	g := New(Config{Term: term, Clock: w.clock, Confirm: confirm, Log: nodeLog{w.log, node}, ConfirmLimit: limit, Ended: w.ended, Quota: w.quota})
+	confirm := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, w.limit)
+		defer cancel()
+		return w.quorum.confirm(ctx, term)
+	}
+	g := New(Config{Term: term, Clock: w.clock, Confirm: confirm, Log: nodeLog{w.log, node}, Ended: w.ended, Quota: w.quota})
 	w.Cleanup(g.Close)
 	return g
 }
@@ -136,7 +142,7 @@ func (w *world) leader() *Granter {
 	return w.g
 }
 
-// reply is what Do returned.
+// reply is what a request was answered.
 type reply struct {
 	Answer
 	err error
@@ -147,14 +153,8 @@ func (w *world) do(r Request) reply { return w.doCtx(w.Context(), r) }
 
 func (w *world) doCtx(ctx context.Context, r Request) reply { return ask(ctx, w.leader(), r) }
 
-// ask has acquires that wait parked, as those of other members are. Whole clusters do the rest.
 func ask(ctx context.Context, g *Granter, r Request) reply {
-	if r.Verb == Acquire && r.Wait {
-		answer := make(chan reply, 1)
-		g.Park(ctx, r, func(a Answer, err error) { answer <- reply{a, err} })
-		return <-answer
-	}
-	a, err := g.Do(ctx, r)
+	a, err := async.Wait(ctx, func(t *async.Task, done func(Answer, error)) { g.Start(t, r, done) })
 	return reply{a, err}
 }
 

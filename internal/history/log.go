@@ -27,13 +27,13 @@ type Log struct {
 	recent   Window[Event]
 	older    []Event
 	holdings holdings
-	changed  chan struct{} // closed with the next event
+	changed  chan struct{} // closed with the next event; nil while nobody waits
 }
 
 // New returns an empty log, which begins now.
 func New() *Log {
 	now := time.Now()
-	return &Log{began: now, full: now, holdings: newHoldings(), changed: make(chan struct{})}
+	return &Log{began: now, full: now, holdings: newHoldings()}
 }
 
 // Add takes in what happened at one moment, which is now unless At is set.
@@ -85,8 +85,10 @@ func (l *Log) trim() {
 }
 
 func (l *Log) wake() {
-	close(l.changed)
-	l.changed = make(chan struct{})
+	if l.changed != nil {
+		close(l.changed)
+		l.changed = nil
+	}
 }
 
 // Skip says that changes of leases were missed: the state was replaced by a snapshot with these
@@ -109,6 +111,9 @@ func (l *Log) Skip(notes []byte) {
 func (l *Log) Since(after uint64) (events []Event, changed <-chan struct{}, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.changed == nil {
+		l.changed = make(chan struct{})
+	}
 	if after < l.floor || after > l.number {
 		return nil, l.changed, false
 	}

@@ -24,6 +24,8 @@ const (
 type guard struct {
 	limit time.Duration
 	turn  chan struct{}     // held by the write under way
+	done  chan error        // the outcome of that write
+	tick  *time.Ticker      // runs during that write
 	dead  chan struct{}     // closed when err is set
 	took  *metric.Histogram // of each write, in seconds
 	read  atomic.Int64      // bytes of snapshots: a disk that delivers them does not hang
@@ -34,7 +36,9 @@ type guard struct {
 }
 
 func newGuard(limit time.Duration) *guard {
-	return &guard{limit: limit, turn: make(chan struct{}, 1), dead: make(chan struct{}), took: metric.Times()}
+	tick := time.NewTicker(limit)
+	tick.Stop()
+	return &guard{limit: limit, turn: make(chan struct{}, 1), done: make(chan error, 1), tick: tick, dead: make(chan struct{}), took: metric.Times()}
 }
 
 // write runs f, whose error is the end of the disk. It measures the time with that
@@ -70,15 +74,19 @@ func (g *guard) try(what string, f func() error) error {
 		<-g.turn
 		return err
 	}
-	done := make(chan error, 1)
-	go func() {
-		defer func() { <-g.turn }()
-		done <- f()
-	}()
-	err := await(done, g.limit)
-	if err == errLate {
-		err = g.fail(fmt.Errorf("%s: no answer within %v", what, g.limit))
+	g.tick.Reset(g.limit / ticks)
+	go func() { g.done <- f() }()
+	err := count(g.done, g.tick.C)
+	g.tick.Stop()
+	if err != errLate {
+		<-g.turn
+		return err
 	}
+	err = g.fail(fmt.Errorf("%s: no answer within %v", what, g.limit))
+	go func() {
+		<-g.done
+		<-g.turn
+	}()
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 const (
@@ -61,6 +62,7 @@ func openJournal(path string, records Records) (*journal, error) {
 	if err != nil {
 		return nil, err
 	}
+	byPages(f)
 	if err := j.read(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -82,7 +84,11 @@ func (j *journal) make(path string) error {
 	b := make([]byte, 2*journalSize)
 	copy(b, j.id[:])
 	copy(b[journalSize:], j.id[:])
-	_, err = f.Write(b)
+	for page := range slices.Chunk(b, os.Getpagesize()) { // see byPages
+		if _, err = f.Write(page); err != nil {
+			break
+		}
+	}
 	if err = errors.Join(err, f.Sync(), syncDir(filepath.Dir(path))); err != nil {
 		return errors.Join(err, f.Close(), os.Remove(path))
 	}

@@ -15,7 +15,13 @@ import (
 // one place of the table.
 const entryKey = "entry "
 
-func keyOf(index uint64) string { return fmt.Sprintf("%s%020d", entryKey, index) }
+func keyOf(index uint64) string {
+	key := []byte(entryKey + "00000000000000000000")
+	for i := len(key) - 1; index > 0; i, index = i-1, index/10 {
+		key[i] += byte(index % 10)
+	}
+	return string(key)
+}
 
 const (
 	entryCost = 128     // what an entry takes beside its data, in memory and on disk

@@ -127,3 +127,12 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 	}
 	mustClose(t, vol)
 }
+
+// The keys are part of the format on disk.
+func TestLog_Keys(t *testing.T) {
+	for index, want := range map[uint64]string{1090: "entry 00000000000000001090", 1<<64 - 1: "entry 18446744073709551615"} {
+		if got := keyOf(index); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

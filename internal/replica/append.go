@@ -19,10 +19,13 @@ const commitLook = 2 * time.Millisecond
 // an outage is one failure.
 func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
+	<-t.started
 	if heartbeat {
+		if t.untilQuiet(string(id)); !t.r.leadsIn(req.Term) {
+			return raft.ErrLeadershipLost // it would put the next election off
+		}
 		return t.send(id, at, req, res)
 	}
-	<-t.started
 	if len(req.Entries) > 0 {
 		if err := t.r.untilDue(string(id), req); err != nil {
 			return err
@@ -39,6 +42,9 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 		t.r.untilAnswers(string(id))
 	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
 		t.r.follows.Store(string(id), time.Now())
+		if held, ok := t.held.Load(string(id)); ok {
+			held.(*time.Timer).Reset(t.quiet())
+		}
 	}
 	return err
 }
@@ -51,6 +57,30 @@ func (t *raftTransport) send(id raft.ServerID, at raft.ServerAddress, req *raft.
 	return err
 }
 
+// quiet returns raft's longest pause between two heartbeats.
+func (t *raftTransport) quiet() time.Duration { return t.r.cfg.Timeouts.Heartbeat / 5 }
+
+// untilQuiet holds a heartbeat back for as long as the server accepts appends, which tell both
+// sides all that a heartbeat does. An idle leader sends as many empty appends as heartbeats.
+func (t *raftTransport) untilQuiet(id string) {
+	at, ok := t.r.follows.Load(id)
+	if !ok {
+		return
+	}
+	held := time.NewTimer(t.quiet() - time.Since(at.(time.Time)))
+	defer held.Stop()
+	t.held.Store(id, held)
+	defer t.held.CompareAndDelete(id, held)
+	select {
+	case <-held.C:
+	case <-t.r.ctx.Done():
+	}
+}
+
+func (r *Replica) leadsIn(term uint64) bool {
+	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term
+}
+
 // untilDue waits until a server may have the entries of req: one without a vote when they
 // are committed, or when it gets its vote. Else the one that is about to lose its vote
 // could have the change before a majority has: it would never stand again, and refuse all
@@ -60,7 +90,7 @@ func (r *Replica) untilDue(id string, req *raft.AppendEntriesRequest) error {
 	for {
 		due := r.votes(id, req) || last <= r.raft.CommitIndex()
 		// Only now: a later leader may have changed the members, or committed another entry there.
-		if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != req.Term {
+		if !r.leadsIn(req.Term) {
 			return raft.ErrLeadershipLost
 		}
 		if due {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/async"
 )
 
 const (
@@ -26,20 +28,23 @@ var errNoMajority = errors.New("no majority of the voters confirmed the term")
 // round asks voters whether a term is still the highest one that they promised
 // (docs/DESIGN.md, the confirm round). One call at a time.
 type round struct {
-	self     string                                               // this server's id
-	servers  func() []raft.Server                                 // the latest configuration
-	promised func() uint64                                        // this server's own promise
-	ask      func(ctx context.Context, id string) (uint64, error) // another's
-	start    func(func())                                         // runs a function on a goroutine that somebody waits for
+	self     string                                         // this server's id
+	servers  func() []raft.Server                           // the latest configuration
+	promised func() uint64                                  // this server's own promise
+	ask      func(*async.Task, string, func(uint64, error)) // another's
+	start    func(func())                                   // runs a function on a goroutine that somebody waits for
 
-	quickest string    // the voter that was the first to confirm when all were asked
-	until    time.Time // it is asked alone before that
+	quickest string      // the voter that was the first to confirm when all were asked
+	until    time.Time   // it is asked alone before that
+	patience *time.Timer // with that voter
+	promises chan uint64 // capacity 1: its answer, 0 for none
 }
 
 // confirmer returns what confirms that no later term than term has begun.
 func (r *Replica) confirmer(term uint64) func(context.Context) error {
 	q := &round{
-		self: r.cfg.Self, promised: r.Promised, ask: r.cfg.Peers.Confirm, start: r.wg.Go,
+		self: r.cfg.Self, promised: r.Promised, ask: r.cfg.Peers.StartConfirm, start: r.wg.Go,
+		patience: time.NewTimer(aloneLimit), promises: make(chan uint64, 1),
 		servers: func() []raft.Server { return r.Members().servers },
 	}
 	return func(ctx context.Context) error { return q.confirm(ctx, term) }
@@ -73,15 +78,26 @@ func (q *round) askQuickest(ctx context.Context, term uint64) bool {
 	if !time.Now().Before(q.until) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, aloneLimit)
-	defer cancel()
-	promised, err := q.ask(ctx, q.quickest)
-	return err == nil && promised == term
+	t := async.New(ctx)
+	q.patience.Reset(aloneLimit)
+	q.ask(t, q.quickest, func(promised uint64, err error) {
+		if err != nil {
+			promised = 0
+		}
+		q.promises <- promised
+	})
+	select {
+	case promised := <-q.promises:
+		return promised == term
+	case <-q.patience.C:
+		t.Cancel(context.DeadlineExceeded)
+		return <-q.promises == term // no later round may find this answer
+	}
 }
 
 // askAll asks voters until missing of them have confirmed, or so many no longer can.
 func (q *round) askAll(ctx context.Context, term uint64, voters []string, missing int) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
 	defer cancel() // of the questions that are no longer needed
 	type answer struct {
 		voter string
@@ -113,7 +129,7 @@ func (q *round) askAll(ctx context.Context, term uint64, voters []string, missin
 // question asks one voter until it answers or ctx ends.
 func (q *round) question(ctx context.Context, id string, term uint64) error {
 	for {
-		promised, err := q.ask(ctx, id)
+		promised, err := async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { q.ask(t, id, done) })
 		switch {
 		case err == nil && promised == term:
 			return nil

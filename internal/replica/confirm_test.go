@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/async"
 )
 
 // electorate is a made-up cluster whose servers answer a round.
@@ -26,29 +28,32 @@ func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	e.asked = map[string]int{}
-	ctx, cancel := context.WithTimeout(context.Background(), confirmLimit)
-	defer cancel()
 	e.last = round{
 		quickest: e.last.quickest, until: e.last.until,
 		self:     self,
 		servers:  func() []raft.Server { return e.servers },
 		promised: func() uint64 { return e.promised[self] },
 		start:    wg.Go,
-		ask: func(ctx context.Context, id string) (uint64, error) {
-			if id == e.hangs {
-				<-ctx.Done()
-				return 0, ctx.Err()
-			}
-			e.mu.Lock()
-			defer e.mu.Unlock()
-			e.asked[id]++
-			if e.promised[id] == 0 {
-				return 0, errors.New("no answer")
-			}
-			return e.promised[id], nil
+		patience: time.NewTimer(0), promises: make(chan uint64, 1),
+		ask: func(t *async.Task, id string, done func(uint64, error)) {
+			t.Go(func(ctx context.Context) { done(e.answer(ctx, id)) })
 		},
 	}
-	return e.last.confirm(ctx, term)
+	return e.last.confirm(context.Background(), term)
+}
+
+func (e *electorate) answer(ctx context.Context, id string) (uint64, error) {
+	if id == e.hangs {
+		<-ctx.Done()
+		return 0, ctx.Err()
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.asked[id]++
+	if e.promised[id] == 0 {
+		return 0, errors.New("no answer")
+	}
+	return e.promised[id], nil
 }
 
 // members makes servers, those whose id begins with n without a vote.

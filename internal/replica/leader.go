@@ -1,12 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -18,29 +20,27 @@ type leader struct {
 	ctx  context.Context // ends when that changes
 	end  context.CancelFunc
 
-	touch context.Context // ends when nobody has led for outOfTouch
-	lose  context.CancelFunc
-	late  *time.Timer // calls lose
+	outOfTouch bool        // nobody has led for so long
+	late       *time.Timer // calls loseTouch
 }
+
+// lately returns who leads or led last: a server whose own disk is slow loses sight of a leader that
+// still leads.
+func (l leader) lately() string { return cmp.Or(l.id, l.last) }
 
 // outOfTouch is more than an election takes.
 const outOfTouch = 3 * time.Second
 
-// InTouch returns a context that ends when no leader has been known for some time. It is
-// for callers who can ask another server.
-func (r *Replica) InTouch(ctx context.Context) (context.Context, context.CancelFunc) {
+// loseTouch ends the operations of those who can ask another server.
+func (r *Replica) loseTouch() {
 	r.mu.Lock()
-	touch := r.leader.touch
-	r.mu.Unlock()
-	if touch.Err() != nil {
-		return context.WithTimeout(ctx, outOfTouch)
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(touch, cancel)
-	return ctx, func() {
-		stop()
-		cancel()
-	}
+	r.leader.outOfTouch = r.leader.id == ""
+	r.cancelAndUnlock(context.Canceled, func(o *operation) *async.Task {
+		if r.leader.outOfTouch && o.caller == Remote {
+			return o.task
+		}
+		return nil
+	})
 }
 
 // followLeader keeps r.leader. raft drops observations that nobody takes, so each
@@ -70,23 +70,21 @@ func (r *Replica) followLeader() {
 // setLeader reports whether that is news.
 func (r *Replica) setLeader(id string) bool {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	if id == r.leader.id {
+		r.mu.Unlock()
 		return false
 	}
 	r.leader.end()
 	r.leader.id = id
 	r.leader.late.Stop()
 	if id == "" {
-		r.leader.late = time.AfterFunc(outOfTouch, r.leader.lose)
+		r.leader.late.Reset(outOfTouch)
 	} else {
-		r.leader.last = id
-		if r.leader.touch.Err() != nil {
-			r.leader.touch, r.leader.lose = context.WithCancel(r.ctx)
-		}
+		r.leader.last, r.leader.outOfTouch = id, false
 	}
 	r.leader.ctx, r.leader.end = context.WithCancel(r.ctx)
 	r.broadcast()
+	r.cancelAndUnlock(context.Canceled, func(o *operation) *async.Task { return o.attempt })
 	return true
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
@@ -20,18 +21,24 @@ type leaderFar struct {
 	asked int
 }
 
-func (l *leaderFar) Do(_ context.Context, _ string, r granter.Request) (granter.Answer, error) {
+func (l *leaderFar) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Answer, error)) {
 	l.asked++
-	time.Sleep(l.takes)
-	if l.asked <= len(l.errs) {
-		return granter.Answer{}, l.errs[l.asked-1]
-	}
-	return granter.Answer{Token: 7, TTL: r.TTL}, nil
+	time.AfterFunc(l.takes, func() {
+		if l.asked <= len(l.errs) {
+			done(granter.Answer{}, l.errs[l.asked-1])
+			return
+		}
+		done(granter.Answer{Token: 7, TTL: r.TTL}, nil)
+	})
+}
+
+func (r *Replica) do(ctx context.Context, req granter.Request) (Result, error) {
+	return async.Wait(ctx, func(t *async.Task, done func(Result, error)) { r.Start(t, req, Local, done) })
 }
 
 // follower is a replica that knows who leads and has no raft.
 func follower(far *leaderFar) *Replica {
-	r := &Replica{cfg: Config{Self: "a", Peers: far, Holder: clock.System()}, changed: make(chan struct{})}
+	r := &Replica{cfg: Config{Self: "a", Peers: far, Holder: clock.System(), Operating: context.Background()}, changed: make(chan struct{})}
 	r.leader = leader{id: "b", ctx: context.Background(), end: func() {}}
 	return r
 }
@@ -65,7 +72,7 @@ func TestReplica_Do(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				far := &leaderFar{errs: c.errs}
-				_, _, err := follower(far).Do(t.Context(), granter.Request{Verb: c.verb, Name: "x"})
+				_, err := follower(far).do(t.Context(), granter.Request{Verb: c.verb, Name: "x"})
 				if !errors.Is(err, c.want) || (c.want == nil) != (err == nil) || far.asked != c.asked {
 					t.Errorf("%v after %d attempts, want %v after %d", err, far.asked, c.want, c.asked)
 				}
@@ -88,7 +95,7 @@ func TestReplica_DoWithoutAnAnswer(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			_, _, err := follower(far).Do(ctx, granter.Request{Verb: verb})
+			_, err := follower(far).do(ctx, granter.Request{Verb: verb})
 			if !errors.Is(err, want) || !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("verb %d: %v, want %v", verb, err, want)
 			}
@@ -102,11 +109,11 @@ func TestReplica_DoAnchorsTheAttemptThatWasAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const takes = 3 * time.Second
 		far := &leaderFar{errs: []error{granter.ErrNotLeader}, takes: takes}
-		_, sent, err := follower(far).Do(t.Context(), granter.Request{Verb: granter.Acquire, TTL: time.Minute})
+		res, err := follower(far).do(t.Context(), granter.Request{Verb: granter.Acquire, TTL: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := sent.Elapsed(); got < takes || got > takes+time.Second {
+		if got := res.Sent.Elapsed(); got < takes || got > takes+time.Second {
 			t.Errorf("the answered attempt was sent %v ago, want %v", got, takes)
 		}
 	})

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/raftstore"
@@ -43,8 +45,10 @@ type Peers interface {
 	// Confirm returns the highest term that server ever promised. Only the process
 	// that has the server's disk may answer.
 	Confirm(ctx context.Context, server string) (promised uint64, err error)
-	// Do carries out r on server, if that leads.
-	Do(ctx context.Context, server string, r granter.Request) (granter.Answer, error)
+	// StartConfirm is Confirm by the rules of package async.
+	StartConfirm(t *async.Task, server string, done func(promised uint64, err error))
+	// Start carries out r on server, if that leads, by the same rules.
+	Start(t *async.Task, server string, r granter.Request, done func(granter.Answer, error))
 	// Picture asks server, if that leads, for a Granter.Picture.
 	Picture(ctx context.Context, server string, term, after uint64, names []string) (granter.Picture, error)
 	// Yield makes server hand over the leadership of term, see Replica.Yield.
@@ -75,6 +79,9 @@ type Config struct {
 	Logger    hclog.Logger
 	Quota     granter.Quota
 	Found     Founding // of a cluster in which nothing was granted yet
+
+	// Operating has to end before Close. Operations end then, with its cause.
+	Operating context.Context
 
 	// Server tells what the log calls the server with this id.
 	Server func(id string) raftstore.Server
@@ -114,8 +121,10 @@ type Replica struct {
 
 	mu         sync.Mutex
 	leader     leader
-	check      *leaderCheck  // the last one; nil before the first
-	admissions chan struct{} // see admit
+	operations list.List     // of *operation: all that are under way
+	waiters    list.List     // of *operation: the acquires that wait for admit
+	queued     chan struct{} // capacity 1: there is another one
+	doubted    bool          // the attempt of one has failed
 	led        time.Time     // since when this server serves as leader; zero when it does not
 	committed  Members
 	yielded    time.Time     // when leadership was last given up for a slow disk
@@ -126,15 +135,14 @@ type Replica struct {
 // being formed, the same on each of them; nil for a server that joins or comes
 // back.
 func Open(cfg Config, founders []string) (*Replica, error) {
-	r := &Replica{cfg: cfg, log: cfg.Logger, began: cfg.Granter(), metrics: granter.NewMetrics(), changed: make(chan struct{}), admissions: make(chan struct{})}
+	r := &Replica{cfg: cfg, log: cfg.Logger, began: cfg.Granter(), metrics: granter.NewMetrics(), changed: make(chan struct{}), queued: make(chan struct{}, 1)}
 	conf := r.raftConfig()
 	if err := bootstrap(conf, cfg.Store, cfg.Transport, founders); err != nil {
 		return nil, fmt.Errorf("form cluster: %w", err)
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.leader.ctx, r.leader.end = context.WithCancel(r.ctx)
-	r.leader.touch, r.leader.lose = context.WithCancel(r.ctx)
-	r.leader.late = time.AfterFunc(outOfTouch, r.leader.lose)
+	r.leader.late = time.AfterFunc(outOfTouch, r.loseTouch)
 	var err error
 	r.transport = newRaftTransport(r)
 	r.raft, err = raft.NewRaft(conf, observed{cfg.Machine, r}, cfg.Store.Logs, cfg.Store.Stable, cfg.Store.Snapshots, r.transport)
@@ -145,7 +153,8 @@ func Open(cfg Config, founders []string) (*Replica, error) {
 	r.transport.start()
 	r.wg.Go(r.followLeader)
 	r.wg.Go(r.serveTerms)
-	r.wg.Go(r.pace)
+	r.wg.Go(r.admit)
+	context.AfterFunc(cfg.Operating, r.endOperations)
 	return r, nil
 }
 

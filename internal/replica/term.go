@@ -66,15 +66,14 @@ func (r *Replica) takeOver() (*granter.Granter, error) {
 		return nil, fmt.Errorf("propose epoch: %w", err)
 	}
 	g := granter.New(granter.Config{
-		Term:         term,
-		Clock:        r.cfg.Granter,
-		Confirm:      r.confirmer(term),
-		ConfirmLimit: confirmLimit,
-		Log:          raftLog{r.raft},
-		Quota:        r.cfg.Quota,
-		Ended:        r.cfg.Machine.Ended,
-		Metrics:      r.metrics,
-		Logger:       r.log.Named("granter"),
+		Term:    term,
+		Clock:   r.cfg.Granter,
+		Confirm: r.confirmer(term),
+		Log:     raftLog{r.raft},
+		Quota:   r.cfg.Quota,
+		Ended:   r.cfg.Machine.Ended,
+		Metrics: r.metrics,
+		Logger:  r.log.Named("granter"),
 	})
 	r.cfg.Machine.Follow(g)
 	r.cover(r.cfg.Machine.Longest())

@@ -24,6 +24,7 @@ type raftTransport struct {
 	ctx      context.Context // ends when raft has stopped
 	stop     context.CancelFunc
 	receiver sync.WaitGroup
+	held     sync.Map // by id, the timer of a heartbeat that waits; see untilQuiet
 }
 
 func newRaftTransport(r *Replica) *raftTransport {

@@ -12,12 +12,14 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/internal/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport"
+	"github.com/raftlease/raftlease/transport/link"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -29,6 +31,13 @@ type Peers struct {
 	clients *rpc.Clients
 	link    atomic.Pointer[transport.Link]
 	here    atomic.Pointer[answers]
+	promise atomic.Pointer[promise] // the last that was sent or received
+}
+
+// promise is an answer to confirmCall. It stays the same for a whole term, so it is encoded once.
+type promise struct {
+	term   uint64
+	answer []byte
 }
 
 // answers is what this node answers others with.
@@ -113,8 +122,32 @@ func fromServer(s *pb.Server) membership.Server {
 // Confirm implements replica.Peers. The link's handshake made sure that server
 // answers, and nobody else at its address.
 func (p *Peers) Confirm(ctx context.Context, server string) (promised uint64, err error) {
-	a, err := p.send(ctx, server, confirmCall)
-	return a.GetPromised(), err
+	return async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { p.StartConfirm(t, server, done) })
+}
+
+// StartConfirm implements replica.Peers.
+func (p *Peers) StartConfirm(t *async.Task, server string, done func(promised uint64, err error)) {
+	p.send(t, server, confirmCall, func(response []byte, err error) {
+		if last := p.promise.Load(); err == nil && last != nil && bytes.Equal(response, last.answer) {
+			done(last.term, nil)
+			return
+		}
+		a, err := outcome(response, err)
+		if err == nil {
+			p.promised(a.Promised)
+		}
+		done(a.GetPromised(), err)
+	})
+}
+
+// promised returns the answer that promises term.
+func (p *Peers) promised(term uint64) []byte {
+	last := p.promise.Load()
+	if last == nil || last.term != term {
+		last = &promise{term, response(&pb.PeerAnswer{Promised: term}, nil)}
+		p.promise.Store(last)
+	}
+	return last.answer
 }
 
 // confirmCall is the question of every round. A message without text can always be written.
@@ -126,7 +159,7 @@ func (p *Peers) confirm(request []byte) []byte {
 	if here == nil || !bytes.Equal(request, confirmCall) {
 		return nil
 	}
-	return response(&pb.PeerAnswer{Promised: here.replica.Promised()}, nil)
+	return p.promised(here.replica.Promised())
 }
 
 // Yield implements replica.Peers.
@@ -141,38 +174,53 @@ func (p *Peers) Remove(ctx context.Context, server, node string) error {
 	return err
 }
 
-// Do implements replica.Peers.
-func (p *Peers) Do(ctx context.Context, server string, r granter.Request) (granter.Answer, error) {
-	a, err := p.call(ctx, server, &pb.PeerCall{Call: &pb.PeerCall_Operation{Operation: &pb.Operation{
+// Start implements replica.Peers.
+func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func(granter.Answer, error)) {
+	p.start(t, server, &pb.PeerCall{Call: &pb.PeerCall_Operation{Operation: &pb.Operation{
 		Verb: uint32(r.Verb), Name: r.Name, After: r.After, Owner: r.Owner, Token: r.Token, Ttl: int64(r.TTL), Wait: r.Wait, Data: r.Data,
 		Writer: r.Order.Writer, Number: r.Order.Number, Names: r.Names,
-	}}})
-	if err != nil {
-		return granter.Answer{}, err
-	}
-	return granter.Answer{
-		Token: a.Token, Tokens: a.Tokens, TTL: time.Duration(a.Ttl), Parked: time.Duration(a.Parked), WantedBy: a.WantedBy,
-		Records: wire.Records(a.Leases), Waiting: wire.Waiting(a.Waiting), More: a.More, Index: a.Index,
-	}, nil
+	}}}, func(response []byte, err error) {
+		a, err := outcome(response, err)
+		if err != nil {
+			done(granter.Answer{}, err)
+			return
+		}
+		done(granter.Answer{
+			Token: a.Token, Tokens: a.Tokens, TTL: time.Duration(a.Ttl), Parked: time.Duration(a.Parked), WantedBy: a.WantedBy,
+			Records: wire.Records(a.Leases), Waiting: wire.Waiting(a.Waiting), More: a.More, Index: a.Index,
+		}, nil)
+	})
 }
 
-// call asks a server one thing. The error is a refusal, granter.ErrNotLeader or
-// lease.ErrUnknownOutcome.
+// call asks a server one thing, and waits for the outcome.
 func (p *Peers) call(ctx context.Context, server string, c *pb.PeerCall) (*pb.PeerAnswer, error) {
+	return async.Wait(ctx, func(t *async.Task, done func(*pb.PeerAnswer, error)) {
+		p.start(t, server, c, func(response []byte, err error) { done(outcome(response, err)) })
+	})
+}
+
+// start sends c to a server, see transport.Link.Start.
+func (p *Peers) start(t *async.Task, server string, c *pb.PeerCall, done func([]byte, error)) {
 	request, err := proto.Marshal(c)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
+		done(nil, link.NotSentError{Err: err})
+		return
 	}
-	return p.send(ctx, server, request)
+	p.send(t, server, request, done)
 }
 
-// send is call with the question in bytes.
-func (p *Peers) send(ctx context.Context, server string, request []byte) (*pb.PeerAnswer, error) {
-	link := p.link.Load()
-	if link == nil {
-		return nil, granter.ErrNotLeader
+// send is start with the question in bytes.
+func (p *Peers) send(t *async.Task, server string, request []byte, done func([]byte, error)) {
+	if l := p.link.Load(); l != nil {
+		l.Start(t, server, request, done)
+		return
 	}
-	response, err := link.Call(ctx, server, request)
+	done(nil, link.NotSentError{Err: errors.New("this node is in no cluster yet")})
+}
+
+// outcome reads what has come of a call. The error is a refusal, granter.ErrNotLeader or
+// lease.ErrUnknownOutcome.
+func outcome(response []byte, err error) (*pb.PeerAnswer, error) {
 	switch {
 	case transport.NotSent(err):
 		return nil, fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
@@ -193,7 +241,7 @@ func (p *Peers) send(ctx context.Context, server string, request []byte) (*pb.Pe
 }
 
 // handle answers another member.
-func (p *Peers) handle(ctx context.Context, _ string, request []byte, answer func([]byte)) {
+func (p *Peers) handle(t *async.Task, _ string, request []byte, answer func([]byte)) {
 	here, c := p.here.Load(), &pb.PeerCall{}
 	if err := proto.Unmarshal(request, c); here == nil || err != nil {
 		answer(response(nil, granter.ErrNotLeader))
@@ -201,24 +249,19 @@ func (p *Peers) handle(ctx context.Context, _ string, request []byte, answer fun
 	}
 	o := c.GetOperation()
 	if o == nil {
-		answer(response(here.answer(ctx, c)))
+		t.Go(func(ctx context.Context) { answer(response(here.answer(ctx, c))) })
 		return
 	}
 	r := granter.Request{
 		Verb: granter.Verb(o.Verb), Name: o.Name, After: o.After, Owner: o.Owner, Token: o.Token, TTL: time.Duration(o.Ttl),
 		Wait: o.Wait, Data: o.Data, Order: granter.Order{Writer: o.Writer, Number: o.Number}, Names: o.Names,
 	}
-	done := func(a granter.Answer, err error) {
+	here.replica.StartHere(t, r, func(a granter.Answer, err error) {
 		answer(response(&pb.PeerAnswer{
 			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
 			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
 		}, err))
-	}
-	if r.Verb == granter.Acquire && r.Wait {
-		here.replica.Park(ctx, r, done)
-		return
-	}
-	done(here.replica.Here(ctx, r))
+	})
 }
 
 // response is what another member is answered.

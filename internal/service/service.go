@@ -2,15 +2,14 @@ package service
 
 import (
 	"context"
-	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/wire"
@@ -22,8 +21,8 @@ import (
 // Node is what the services are about.
 type Node interface {
 	lease.Watcher
-	// Do carries out r at the leader, after it has checked the arguments.
-	Do(ctx context.Context, r granter.Request) (granter.Answer, error)
+	// Start carries out r at the leader, after it has checked the arguments, by the rules of package async.
+	Start(t *async.Task, r granter.Request, done func(granter.Answer, error))
 	GetStale(ctx context.Context, name string) (lease.Record, uint64, error)
 	// PageStale is a page of what the node itself knows.
 	PageStale(ctx context.Context, prefix, after string) (granter.Answer, error)
@@ -40,7 +39,7 @@ type Node interface {
 // Config returns the services of n, whose place in its cluster m knows.
 func Config(n Node, m *membership.Membership) rpc.ServerConfig {
 	members := &digest{members: func() []cluster.Member { return n.Status().Members }, closing: n.Closing()}
-	return rpc.ServerConfig{Lease: leases{n}, Cluster: operators{n, members}, Peer: greeter{m}, ClusterID: m.Origin}
+	return rpc.ServerConfig{Lease: leases{n}, Start: leases{n}.start, Cluster: operators{n, members}, Peer: greeter{m}, ClusterID: m.Origin}
 }
 
 // callLimit bounds calls that came without a deadline, so that a client that
@@ -69,88 +68,18 @@ type leases struct{ n Node }
 func (s leases) do(ctx context.Context, r granter.Request) (granter.Answer, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
-	a, err := s.n.Do(ctx, r)
+	a, err := await(ctx, s.n, r)
 	return a, failed(err)
 }
 
-// lastLook is the time left of a wait in which to see who has the lease.
-const lastLook = 500 * time.Millisecond
-
-// wait waits in line for as long as the deadline of ctx allows. When that was not long enough it says who
-// has the lease.
-func (s leases) wait(ctx context.Context, r granter.Request) (granter.Answer, error) {
-	waiting, cancel := context.WithCancel(ctx)
-	if at, ok := ctx.Deadline(); ok {
-		waiting, cancel = context.WithDeadline(ctx, at.Add(-min(time.Until(at)/4, lastLook)))
-	}
-	defer cancel()
-	a, err := s.n.Do(waiting, r)
-	if err == nil || waiting.Err() == nil || ctx.Err() != nil {
-		return a, err
-	}
-	now, noAnswer := s.n.Do(ctx, granter.Request{Verb: granter.Get, Name: r.Name})
-	if noAnswer == nil && now.Records[0].Held() && now.Records[0].Owner != r.Owner {
-		l := now.Records[0]
-		err = &lease.HeldError{Name: l.Name, Owner: l.Owner, Token: l.Token, Remaining: l.Remaining}
-	}
-	return a, err
-}
-
-// Acquire waits as long as the client's deadline allows, if it is to wait.
-func (s leases) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-	r := granter.Request{Verb: granter.Acquire, Name: req.Name, Owner: req.Owner, TTL: req.Ttl.AsDuration(), Wait: req.Wait}
-	var a granter.Answer
-	var err error
-	if r.Wait {
-		a, err = s.wait(ctx, r)
-		err = failed(err)
-	} else {
-		a, err = s.do(ctx, r)
-	}
-	return &pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.Parked)}, err
+// await carries out r at n, and waits for the answer or for ctx.
+func await(ctx context.Context, n Node, r granter.Request) (granter.Answer, error) {
+	return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { n.Start(t, r, done) })
 }
 
 func (s leases) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
 	a, err := s.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: req.Names, Owner: req.Owner, TTL: req.Ttl.AsDuration()})
 	return &pb.AcquireAllResponse{Tokens: a.Tokens, Ttl: durationpb.New(a.TTL)}, err
-}
-
-func renewal(req *pb.RenewRequest) granter.Request {
-	return granter.Request{Verb: granter.Renew, Name: req.GetName(), Owner: req.GetOwner(), Token: req.GetToken(), TTL: req.GetTtl().AsDuration()}
-}
-
-func (s leases) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
-	a, err := s.do(ctx, renewal(req))
-	return &pb.RenewResponse{WantedBy: a.WantedBy}, err
-}
-
-// RenewMany renews all at once, so that they share a confirm round.
-func (s leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
-	if n := len(req.Renewals); n > wire.MaxRenewals {
-		var f lease.Faults
-		f.Add("renewals", n, fmt.Sprintf("at most %d in one message", wire.MaxRenewals))
-		return nil, failed(f.Err())
-	}
-	ctx, cancel := limited(ctx)
-	defer cancel()
-	res := &pb.RenewManyResponse{Results: make([]*pb.RenewResult, len(req.Renewals))}
-	var wg sync.WaitGroup
-	for i, r := range req.Renewals {
-		wg.Go(func() {
-			a, err := s.n.Do(ctx, renewal(r))
-			res.Results[i] = &pb.RenewResult{Renewed: &pb.RenewResponse{WantedBy: a.WantedBy}}
-			if err != nil {
-				res.Results[i] = &pb.RenewResult{Error: wire.Detail(err)}
-			}
-		})
-	}
-	wg.Wait()
-	return res, nil
-}
-
-func (s leases) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
-	_, err := s.do(ctx, granter.Request{Verb: granter.Release, Name: req.Name, Owner: req.Owner, Token: req.Token})
-	return &pb.ReleaseResponse{}, err
 }
 
 func (s leases) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, error) {
@@ -271,7 +200,7 @@ func (s operators) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.T
 func (s operators) Break(ctx context.Context, req *pb.BreakRequest) (*pb.BreakResponse, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
-	a, err := s.n.Do(ctx, granter.Request{Verb: granter.Break, Name: req.Name, Token: req.Token})
+	a, err := await(ctx, s.n, granter.Request{Verb: granter.Break, Name: req.Name, Token: req.Token})
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -281,7 +210,7 @@ func (s operators) Break(ctx context.Context, req *pb.BreakRequest) (*pb.BreakRe
 // Handover takes as long as the holder takes to finish: only the client's
 // deadline bounds it.
 func (s operators) Handover(ctx context.Context, req *pb.HandoverRequest) (*pb.HandoverResponse, error) {
-	a, err := s.n.Do(ctx, granter.Request{Verb: granter.Handover, Name: req.Name, Owner: req.To})
+	a, err := await(ctx, s.n, granter.Request{Verb: granter.Handover, Name: req.Name, Owner: req.To})
 	return &pb.HandoverResponse{Token: a.Token}, failed(err)
 }
 

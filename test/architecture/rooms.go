@@ -81,7 +81,7 @@ var Rooms = []Room{
 
 	// The core knows no protobuf: internal/service and internal/wire translate.
 	{Path: ".", Never: heavy, May: []string{
-		"internal/access", "internal/backup", "internal/clock", "internal/granter", "internal/history", "internal/host", "internal/membership", "internal/metric", "internal/raftstore",
+		"internal/access", "internal/async", "internal/backup", "internal/clock", "internal/granter", "internal/history", "internal/host", "internal/membership", "internal/metric", "internal/raftstore",
 		"internal/replica", "internal/service", "internal/state", "internal/web", "transport", "transport/rpc", "transport/secure", "cluster", "lease", raft, hclog,
 	}},
 	{Path: "internal/backup", Never: heavy, May: []string{"internal/membership", "internal/raftstore", "internal/replica", "internal/state", raft}},
@@ -90,13 +90,13 @@ var Rooms = []Room{
 	{Path: "internal/access", Never: light, May: []string{"lease", "transport/secure"}},
 	{Path: "internal/metric", Never: light},
 	{Path: "internal/service", Never: heavy, May: []string{
-		"internal/granter", "internal/membership", "internal/replica", "internal/wire", "transport", "transport/rpc", generated,
+		"internal/async", "internal/granter", "internal/membership", "internal/replica", "internal/wire", "transport", "transport/link", "transport/rpc", generated,
 		"cluster", "lease", connect, protobuf,
 	}},
 	{Path: "internal/votes"},
 	{Path: "internal/membership", Never: heavy, May: []string{"internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
 	{Path: "internal/replica", Never: heavy, May: []string{
-		"internal/clock", "internal/granter", "internal/raftstore", "internal/state", "lease", raft, hclog,
+		"internal/async", "internal/clock", "internal/granter", "internal/raftstore", "internal/state", "lease", raft, hclog,
 	}},
 	{Path: "client", Tree: true, Never: light, May: []string{
 		"internal/wire", "internal/clock", "transport/rpc", "transport/secure", generated, "cluster", "lease", connect, protobuf,
@@ -109,19 +109,20 @@ var Rooms = []Room{
 	{Path: "kube", Never: light, May: []string{"cluster"}},
 	{Path: "kube/internal/apitest"},
 
-	{Path: "internal/granter", Never: light, May: []string{"internal/state", "internal/clock", "internal/metric", "lease", hclog}},
+	{Path: "internal/granter", Never: light, May: []string{"internal/async", "internal/state", "internal/clock", "internal/metric", "lease", hclog}},
 	{Path: "internal/host", Never: heavy, May: []string{"internal/clock", "internal/raftstore", "transport"}},
-	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/metric", raft, bbolt, hclog}},
+	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/metric", raft, bbolt, hclog, unix}},
 	{Path: "internal/intake"},
+	{Path: "internal/async"},
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},
 
 	{Path: "transport", Never: heavy, May: []string{
-		"internal/intake", "transport/link", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
+		"internal/async", "internal/intake", "transport/link", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
 	}},
-	{Path: "transport/link", Never: light, May: []string{"internal/intake"}},
+	{Path: "transport/link", Never: light, May: []string{"internal/async", "internal/intake"}},
 	{Path: "transport/secure", Never: light},
 	{Path: "transport/memnet", Never: heavy, May: []string{"transport"}},
-	{Path: "transport/rpc", Never: light, May: []string{"internal/intake", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
+	{Path: "transport/rpc", Never: light, May: []string{"internal/async", "internal/intake", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
 	{Path: generated, Tree: true, Never: light, May: []string{connect, protobuf}},
 
 	// The pure machine: what it does follows from the log alone. Its own test

@@ -37,7 +37,7 @@ func links(t testing.TB, c *cluster, to *node, size int) {
 		}
 		defer conn.Close()
 		_ = conn.SetDeadline(time.Now().Add(patience))
-		fmt.Fprintf(conn, "GET /raftlease.link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftlease-link/1\r\nRaftlease-Cluster: %s\r\n\r\n", c.id)
+		fmt.Fprintf(conn, "GET /raftlease.link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftlease-link/2\r\nRaftlease-Cluster: %s\r\n\r\n", c.id)
 		if res, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || res.StatusCode != http.StatusSwitchingProtocols {
 			t.Fatalf("no link: %v, %v", res, err)
 		}

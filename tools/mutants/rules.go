@@ -28,8 +28,7 @@ func patch(file, old, new string) overlay.Patch { return overlay.Patch{File: fil
 
 var mutants = []mutant{
 	{rule: 1, faults: "transfer", patches: []overlay.Patch{
-		patch("internal/granter/confirm.go", "\t\tc.next = nil\n", ""),
-		patch("internal/granter/confirm.go", "\t\tclose(r.done)\n", "\t\tc.mu.Lock()\n\t\tc.next = nil\n\t\tc.mu.Unlock()\n\t\tclose(r.done)\n"),
+		patch("internal/granter/confirm.go", "\t\tfor _, c := range calls {\n", "\t\tcalls, g.unconfirmed = append(calls, g.unconfirmed...), nil\n\t\tfor _, c := range calls {\n"),
 	}},
 	{rule: 2, patches: []overlay.Patch{
 		patch("internal/granter/takeover.go", "s.follow(l, g.began, l.TTL)", "s.follow(l, g.began, 0)"),
@@ -39,14 +38,14 @@ var mutants = []mutant{
 		patch("internal/replica/term.go", "\tf := r.raft.Apply(", "\tif true {\n\t\treturn r.raft.CurrentTerm(), nil\n\t}\n\tf := r.raft.Apply("),
 	}},
 	{rule: 4, faults: "slow disk,transfer", patches: []overlay.Patch{
-		patch("internal/granter/acquire.go", "s.live && s.ending == nil //", "s.live //"),
-		patch("internal/granter/renew.go", "case s.ending != nil:", "case false:"),
-		patch("internal/granter/renew.go", " || s.ending != nil {", " {"),
+		patch("internal/granter/acquire.go", "s.live && !s.ending //", "s.live //"),
+		patch("internal/granter/renew.go", "case s.ending:", "case false:"),
+		patch("internal/granter/renew.go", " || s.ending {", " {"),
 	}},
 	// The rule is kept twice, since the deadline moves before the round as well.
 	{rule: 5, patches: []overlay.Patch{
-		patch("internal/granter/renew.go", "\tif cmd.TTL <= longestTTL {\n\t\ts.extend(g.cfg.Clock(), cmd.TTL)\n\t}\n", "\tsent := g.cfg.Clock()\n"),
-		patch("internal/granter/renew.go", "!s.is(owner, token) || s.ending != nil {\n\t\treturn 0, errChanged // it was released, broken or expired during the round (rule 5)\n\t}\n", "s.is(owner, token) {\n\t\ts.extend(sent, cmd.TTL)\n\t}\n"),
+		patch("internal/granter/renew.go", "\tif c.TTL <= longestTTL {\n\t\ts.extend(g.cfg.Clock(), c.TTL)\n\t}\n", "\tsent := g.cfg.Clock()\n"),
+		patch("internal/granter/renew.go", "!s.is(c.Owner, token) || s.ending {\n\t\t\tc.fail(errChanged) // it was released, broken or expired during the round (rule 5)\n\t\t\treturn\n", "s.is(c.Owner, token) {\n\t\t\ts.extend(sent, c.TTL)\n"),
 	}},
 	{rule: 6, patches: []overlay.Patch{
 		patch("lease/grant.go", "anchor: a, elapsed:", "anchor: AnchorOn(a.clock), elapsed:"),
@@ -63,7 +62,7 @@ var mutants = []mutant{
 	}},
 	{rule: 10, patches: []overlay.Patch{
 		patch("internal/state/apply.go", " && l.Revision == e.Revision {", " {"),
-		patch("internal/granter/renew.go", "if cmd.TTL <= longestTTL {", "if cmd.TTL <= s.recorded {"),
+		patch("internal/granter/renew.go", "if c.TTL <= longestTTL {", "if c.TTL <= s.recorded {"),
 	}},
 	{rule: 11, patches: []overlay.Patch{
 		patch("lease/grant.go", "if now <= seen {", "if false {"),
@@ -88,7 +87,7 @@ var mutants = []mutant{
 		patch("lease/acquire.go", "case err == nil && g.Token == a.last:", "case false:"),
 	}},
 	{rule: 16, patches: []overlay.Patch{
-		patch("internal/granter/renew.go", "if cmd.TTL > s.recorded {", "if false {"),
+		patch("internal/granter/renew.go", "if c.TTL > s.recorded {", "if false {"),
 	}},
 	{rule: 17, test: "TestAcquire_SameOwnerKeepsTokenAndLongerTTL", room: "internal/state", patches: []overlay.Patch{
 		patch("internal/state/apply.go", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = c.TTL, index\n"),

@@ -1,21 +1,23 @@
 package link
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/raftlease/raftlease/internal/async"
 )
 
 // call is a call of this side. Its id is the offset of its frame in the
 // stream, which also tells whether it has left.
 type call struct {
-	size int         // of its frame
-	done chan result // capacity 1
-}
-
-type result struct {
-	payload []byte
-	err     error
+	conn *Conn
+	id   uint64
+	size int // of its frame
+	done func([]byte, error)
 }
 
 // NotSentError marks a call that nobody has handled or will handle.
@@ -34,100 +36,105 @@ func NotSent(err error) bool {
 	return is
 }
 
-// Calls returns how many calls of this side are unanswered.
-func (c *Conn) Calls() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.calls)
+// Call is Start for a caller who waits, for the answer or for ctx. It may keep the answer.
+func (c *Conn) Call(ctx context.Context, request []byte) ([]byte, error) {
+	return async.Wait(ctx, func(t *async.Task, done func([]byte, error)) {
+		c.Start(t, request, func(answer []byte, err error) { done(bytes.Clone(answer), err) })
+	})
 }
 
-// Call sends request and waits for the answer, or for ctx. After an error for which NotSent is
-// false the request may have been handled, or may still be. It does not keep request.
-func (c *Conn) Call(ctx context.Context, request []byte) ([]byte, error) {
-	if len(request) > c.cfg.MaxRequest {
-		return nil, NotSentError{fmt.Errorf("request of %d bytes, want at most %d", len(request), c.cfg.MaxRequest)}
+// Start sends request, by the rules of package async. After an error for which NotSent is false the
+// request may have been handled, or may still be. It needs request until it calls done, and the answer
+// is valid until done returns.
+func (c *Conn) Start(t *async.Task, request []byte, done func(answer []byte, err error)) {
+	switch err := c.send(t, request, done); {
+	case errors.Is(err, errFull):
+		t.Go(func(ctx context.Context) {
+			c.awaitRoom(ctx)
+			c.Start(t, request, done)
+		})
+	case err != nil:
+		done(nil, NotSentError{err})
 	}
-	call := c.idle.Get().(*call)
-	id, err := c.send(ctx, call, request)
-	if err != nil {
-		return nil, NotSentError{err}
-	}
-	var a result
-	select {
-	case a = <-call.done:
-	case <-ctx.Done():
-		if err := c.giveUp(ctx, id); err != nil {
-			return nil, err
-		}
-		a = <-call.done
-	}
-	c.idle.Put(call)
-	return a.payload, a.err
 }
+
+var errFull = errors.New("the queue is full")
 
 // send queues a request. After an error it was not sent.
-func (c *Conn) send(ctx context.Context, call *call, request []byte) (id uint64, err error) {
+func (c *Conn) send(t *async.Task, request []byte, done func([]byte, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wait(ctx.Done())
-	switch {
+	k := &call{conn: c, id: c.offset + uint64(len(c.queue)), size: frameHead + len(request), done: done}
+	switch cancelled := t.Enter(k); {
+	case len(request) > c.cfg.MaxRequest:
+		return fmt.Errorf("request of %d bytes, want at most %d", len(request), c.cfg.MaxRequest)
 	case c.err != nil:
-		return 0, c.err
-	case ctx.Err() != nil:
-		return 0, context.Cause(ctx)
+		return c.err
+	case cancelled != nil:
+		return cancelled
 	case len(c.calls) >= c.cfg.MaxCalls:
-		return 0, fmt.Errorf("%d calls are unanswered, which is the most", c.cfg.MaxCalls)
+		return fmt.Errorf("%d calls are unanswered, which is the most", c.cfg.MaxCalls)
+	case c.full():
+		return errFull
 	}
-	id = c.offset + uint64(len(c.queue))
-	call.size = frameHead + len(request)
-	c.calls[id] = call
+	c.calls[k.id] = k
 	if len(c.calls) == 1 {
-		c.putAlone(frameRequest, id, request)
+		c.putAlone(frameRequest, k.id, request)
 	} else {
-		c.put(frameRequest, id, request)
+		c.put(frameRequest, k.id, request)
 	}
-	return id, nil
+	return nil
 }
 
-// giveUp ends a call whose caller waits no more; nil when its end is already on
+// Cancel implements async.Canceller.
+func (k *call) Cancel(cause error) {
+	if err := k.conn.giveUp(k, cause); err != nil {
+		k.done(nil, err)
+	}
+}
+
+// giveUp ends a call whose caller waits no more, and returns its error; nil when its end is already on
 // the way. One that is still in the queue will not be handled. Another one counts
-// as unanswered until its handler has returned.
-func (c *Conn) giveUp(ctx context.Context, id uint64) error {
+// as unanswered until its handler has answered.
+func (c *Conn) giveUp(k *call, cause error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.calls[id] == nil || c.err != nil:
+	case c.calls[k.id] != k || c.err != nil:
 		return nil
-	case id >= c.offset:
+	case k.id >= c.offset:
 		// Its frame becomes a cancellation of nothing.
-		c.queue[id-c.offset+4] = frameCancel
-		delete(c.calls, id)
-		return NotSentError{context.Cause(ctx)}
+		c.queue[k.id-c.offset+4] = frameCancel
+		delete(c.calls, k.id)
+		return NotSentError{cause}
 	}
-	c.calls[id] = nil
-	c.put(frameCancel, id, nil)
-	return context.Cause(ctx)
+	c.calls[k.id] = nil
+	c.put(frameCancel, k.id, nil)
+	return cause
 }
 
-// answered ends the call id. c.mu is held.
-func (c *Conn) answered(id uint64, a result) {
-	call := c.calls[id]
+// answered ends the call id. c.mu is held, but not meanwhile.
+func (c *Conn) answered(id uint64, answer []byte, err error) {
+	k := c.calls[id]
 	delete(c.calls, id)
-	if call != nil {
-		call.done <- a
+	if k != nil {
+		c.mu.Unlock()
+		defer c.mu.Lock()
+		k.done(answer, err)
 	}
 }
 
-// abandon ends all calls after c is over. Those of which not the whole frame has
+// abandon ends all calls after c is over, the oldest first. Those of which not the whole frame has
 // left cannot have been handled.
 func (c *Conn) abandon() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, call := range c.calls {
-		err := fmt.Errorf("connection ended: %w", c.err)
-		if call != nil && (c.bye || id+uint64(call.size) > c.offset) {
+	ended := fmt.Errorf("connection ended: %w", c.err)
+	for _, id := range slices.Sorted(maps.Keys(c.calls)) {
+		err := ended
+		if k := c.calls[id]; k != nil && (c.bye || id+uint64(k.size) > c.offset) {
 			err = NotSentError{err}
 		}
-		c.answered(id, result{err: err})
+		c.answered(id, nil, err)
 	}
 }

@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/intake"
 )
 
@@ -46,10 +48,13 @@ type Config struct {
 	MaxCalls   int // unanswered ones
 	MaxRequest int // bytes
 	// Unread bounds the answers that the callers of many connections have not read, and closes the
-	// connection that is furthest behind. Without it handlers wait while a mebibyte is queued.
+	// connection that is furthest behind. Without it answers wait while a mebibyte is queued.
 	Unread *intake.Bytes
 	// Idle is the time without a call after which this side closes the connection; 0 for never.
 	Idle time.Duration
+	// AtOnce may answer a request that comes alone, as the handler would, and else returns nil. It
+	// takes no lock. May be nil.
+	AtOnce func(request []byte) (answer []byte)
 }
 
 // Conn is one side of a link: it calls, or it serves. Safe for concurrent use.
@@ -61,9 +66,9 @@ type Conn struct {
 	conn     net.Conn
 	heard    atomic.Bool     // something since the last tick
 	handle   Handler         // nil on the side that calls
-	values   context.Context // for handlers
-	handlers sync.WaitGroup  // that have not answered
-	idle     sync.Pool       // of *call
+	ctx      context.Context // of their tasks
+	cancel   context.CancelFunc
+	handlers sync.WaitGroup // that have not answered
 
 	mu     sync.Mutex
 	wake   sync.Cond       // the writer: queue, busy or err changed
@@ -79,26 +84,28 @@ type Conn struct {
 	expiry *time.Timer     // of cfg.Idle; nil without that
 	silent int             // ticks without a byte
 
-	calls   map[uint64]*call              // unanswered; nil for one that was given up
-	bye     bool                          // the other side handles no more
-	running map[uint64]context.CancelFunc // handlers, by call
-	closing bool                          // handle nothing new
+	calls   map[uint64]*call       // unanswered; nil for one that was given up
+	bye     bool                   // the other side handles no more
+	running map[uint64]*async.Task // handlers, by call
+	peak    int                    // the most that running has held
+	closing bool                   // handle nothing new
 }
 
 // Calling returns the side of conn that calls. Run has to follow.
 func Calling(conn net.Conn, cfg Config) *Conn {
-	c := &Conn{cfg: cfg, conn: conn, over: make(chan struct{}), calls: map[uint64]*call{}}
+	c := &Conn{cfg: cfg, conn: conn, cancel: func() {}, over: make(chan struct{}), calls: map[uint64]*call{}}
 	c.wake.L = &c.mu
-	c.idle.New = func() any { return &call{done: make(chan result, 1)} }
 	return c
 }
 
-// Serving returns the side of conn that handles calls. Their contexts have the values of ctx, not its
+// Serving returns the side of conn that handles calls. Their tasks have the values of ctx, not its
 // end. Run has to follow.
 func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 	c := Calling(conn, cfg)
-	c.calls, c.running = nil, map[uint64]context.CancelFunc{}
-	c.handle, c.values = h, context.WithoutCancel(ctx)
+	c.calls, c.running = nil, map[uint64]*async.Task{}
+	c.handle = h
+	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(c.ctx, c.cancelTasks)
 	return c
 }
 
@@ -159,6 +166,7 @@ func (c listening) Read(b []byte) (int, error) {
 func (c *Conn) read() error {
 	r := bufio.NewReaderSize(listening{c}, 8<<10)
 	var head [frameHead]byte
+	buffer := make([]byte, 0, small)
 	for {
 		if _, err := io.ReadFull(r, head[:]); err != nil {
 			return err
@@ -167,7 +175,7 @@ func (c *Conn) read() error {
 		if most := c.longest(kind); size > most {
 			return fmt.Errorf("%w: frame of kind %d with %d bytes, want at most %d", ErrFrame, kind, size, most)
 		}
-		payload := make([]byte, size)
+		payload := slices.Grow(buffer, int(size))[:size]
 		if _, err := io.ReadFull(r, payload); err != nil {
 			return err
 		}
@@ -206,13 +214,11 @@ func (c *Conn) take(kind byte, id uint64, payload []byte) error {
 	case kind == frameRequest && c.running != nil:
 		return c.begin(id, payload)
 	case kind == frameCancel && c.running != nil:
-		if cancel := c.running[id]; cancel != nil {
-			cancel()
-		}
+		c.cancelTask(id)
 	case kind == frameAnswer && c.calls != nil:
-		c.answered(id, result{payload: payload})
+		c.answered(id, payload, nil)
 	case kind == frameFailed && c.calls != nil:
-		c.answered(id, result{err: errors.New(string(payload))})
+		c.answered(id, nil, errors.New(string(payload)))
 	case kind == frameBye && c.calls != nil:
 		c.bye = true
 		return errBye
@@ -262,7 +268,7 @@ func (c *Conn) tick() {
 	c.ticks.Reset(tickPause)
 }
 
-// Close ends c: at once on the side that calls. The side that serves ends the contexts of its
+// Close ends c: at once on the side that calls. The side that serves cancels the tasks of its
 // handlers, sends their answers, and says that it did nothing else. Close does not wait; Run does.
 func (c *Conn) Close() {
 	c.mu.Lock()

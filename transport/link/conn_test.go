@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/intake"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
@@ -16,8 +17,8 @@ import (
 // G8: callers that keep no rule lose their connection before they cost much. Package transport has the
 // tests with two good sides.
 func TestConn_EndsForCallersThat(t *testing.T) {
-	hangs := func(ctx context.Context, _ []byte, answer func([]byte)) {
-		context.AfterFunc(ctx, func() { answer(nil) })
+	hangs := func(t *async.Task, _ []byte, answer func([]byte)) {
+		t.Go(func(ctx context.Context) { <-ctx.Done(); answer(nil) })
 	}
 	for name, c := range map[string]struct {
 		handle Handler
@@ -25,7 +26,7 @@ func TestConn_EndsForCallersThat(t *testing.T) {
 	}{
 		"make too many calls": {hangs, 1},
 		"use one id for all":  {hangs, 0},
-		"read no answers":     {func(_ context.Context, _ []byte, answer func([]byte)) { answer(make([]byte, 2*small)) }, 1},
+		"read no answers":     {func(_ *async.Task, _ []byte, answer func([]byte)) { answer(make([]byte, 2*small)) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -56,4 +57,25 @@ func TestConn_EndsWhenIdle(t *testing.T) {
 			t.Errorf("got %q, %v, want a goodbye", got, err)
 		}
 	})
+}
+
+// G8: one goroutine has the answers for all holders, so a caller who does not read must not hold it up.
+func TestConn_AnAnswerNeverWaits(t *testing.T) {
+	for _, unread := range []*intake.Bytes{nil, intake.NewBytes(8 * maxQueued)} {
+		synctest.Test(t, func(t *testing.T) {
+			caller, member := net.Pipe()
+			defer caller.Close()
+			answers := make(chan func([]byte), 1)
+			go Serving(t.Context(), member, Config{MaxCalls: 10, Unread: unread}, func(_ *async.Task, _ []byte, answer func([]byte)) {
+				answers <- answer
+			}).Run(func() {})
+			began := time.Now()
+			for id, size := range []int{1, maxQueued, maxQueued, 1} {
+				caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, uint64(id)))
+				if (<-answers)(make([]byte, size)); time.Since(began) > 0 {
+					t.Fatalf("answer %d waited for %v", id, time.Since(began))
+				}
+			}
+		})
+	}
 }

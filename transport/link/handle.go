@@ -3,13 +3,17 @@ package link
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/async"
 )
 
-// Handler deals with a call of the other side, and calls answer once. It runs on the goroutine that
-// reads, so it leaves whatever may wait to another one. It has to answer soon after ctx has ended:
-// when the caller gave up, when the connection broke, and at Close. It may keep request.
-type Handler func(ctx context.Context, request []byte, answer func([]byte))
+// Handler starts a call of the other side, by the rules of package async: it runs on the goroutine that
+// reads. t is cancelled when the caller gave up, when the connection broke, and at Close. request is
+// valid until it returns.
+type Handler func(t *async.Task, request []byte, answer func([]byte))
 
 // begin handles a request of the other side. c.mu is held, but not meanwhile.
 func (c *Conn) begin(id uint64, request []byte) error {
@@ -21,46 +25,65 @@ func (c *Conn) begin(id uint64, request []byte) error {
 	case c.running[id] != nil: // it would not count
 		return fmt.Errorf("%w: call %d is under way already", ErrFrame, id)
 	}
-	ctx, cancel := context.WithCancel(c.values)
-	c.running[id] = cancel
+	if c.cfg.AtOnce != nil && len(c.running) == 0 && !c.full() {
+		if answer := c.cfg.AtOnce(request); answer != nil {
+			c.putAlone(frameAnswer, id, answer)
+			return nil
+		}
+	}
+	t := async.New(c.ctx)
+	c.running[id] = t
+	c.peak = max(c.peak, len(c.running))
 	c.startTicks() // the caller may be gone before anything is written to it
 	c.handlers.Add(1)
 	c.mu.Unlock()
 	defer c.mu.Lock()
-	c.handle(ctx, request, func(answer []byte) {
-		defer c.handlers.Done()
-		defer cancel()
-		c.finish(id, answer)
-	})
+	c.handle(t, request, func(answer []byte) { c.finish(id, answer) })
 	return nil
 }
 
-// finish sends an answer.
+// finish sends an answer. It neither writes nor waits itself: its goroutine has the answers for other
+// connections too, and this caller may not read.
 func (c *Conn) finish(id uint64, answer []byte) {
-	kind := byte(frameAnswer)
-	if len(answer) > MaxAnswer {
-		kind, answer = frameFailed, fmt.Appendf(nil, "answer of %d bytes, want at most %d", len(answer), MaxAnswer)
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cfg.Unread == nil { // else it has to count there
-		c.wait(nil)
+	if c.cfg.Unread == nil && c.full() { // else it has to count there
+		go func() { // Run waits for the answer
+			c.awaitRoom(context.Background())
+			c.finish(id, answer)
+		}()
+		return
 	}
+	defer c.handlers.Done()
 	delete(c.running, id)
+	if c.peak > 8*len(c.running)+1024 { // a map never shrinks by itself
+		c.running, c.peak = maps.Collect(maps.All(c.running)), len(c.running)
+	}
 	switch {
 	case c.err != nil:
-	case len(c.running) == 0 && !c.closing:
-		c.putAlone(kind, id, answer)
+	case len(answer) > MaxAnswer:
+		c.put(frameFailed, id, fmt.Appendf(nil, "answer of %d bytes, want at most %d", len(answer), MaxAnswer))
 	default:
-		c.put(kind, id, answer)
-		c.leave()
+		c.put(frameAnswer, id, answer)
+	}
+	c.leave()
+}
+
+// cancelTask cancels the handler of a call, if there is one. c.mu is held, but not meanwhile.
+func (c *Conn) cancelTask(id uint64) {
+	if t := c.running[id]; t != nil {
+		c.mu.Unlock()
+		defer c.mu.Lock()
+		t.Cancel(context.Canceled)
 	}
 }
 
-// cancel ends the contexts of all handlers. c.mu is held.
-func (c *Conn) cancel() {
-	for _, cancel := range c.running {
-		cancel()
+// cancelTasks cancels all handlers, after c.ctx has ended.
+func (c *Conn) cancelTasks() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(c.running)) {
+		c.cancelTask(id)
 	}
 }
 

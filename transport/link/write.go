@@ -1,10 +1,13 @@
 package link
 
-import "encoding/binary"
+import (
+	"context"
+	"encoding/binary"
+)
 
 const (
-	// maxQueued is the number of bytes that wait to be written, above which a caller or a
-	// handler waits before it adds a frame.
+	// maxQueued is the number of bytes that wait to be written, above which a request or an
+	// answer waits before it is added.
 	maxQueued = 1 << 20
 	// small is what fits into the empty buffer of any connection.
 	small = 2 << 10
@@ -42,10 +45,14 @@ func (c *Conn) enqueue(kind byte, id uint64, payload []byte) {
 	c.startTicks()
 }
 
-// wait waits until the queue has room, c is over or done is closed. c.mu is
-// held, but not meanwhile.
-func (c *Conn) wait(done <-chan struct{}) {
-	for len(c.queue) >= maxQueued && c.err == nil {
+// full reports whether a frame has to wait for room in the queue. c.mu is held.
+func (c *Conn) full() bool { return len(c.queue) >= maxQueued && c.err == nil }
+
+// awaitRoom waits until the queue has room, c is over or ctx ends.
+func (c *Conn) awaitRoom(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.full() && ctx.Err() == nil {
 		if c.room == nil {
 			c.room = make(chan struct{})
 		}
@@ -54,9 +61,7 @@ func (c *Conn) wait(done <-chan struct{}) {
 		select {
 		case <-room:
 		case <-c.over:
-		case <-done:
-			c.mu.Lock()
-			return
+		case <-ctx.Done():
 		}
 		c.mu.Lock()
 	}

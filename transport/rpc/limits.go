@@ -51,12 +51,13 @@ const (
 	watchers
 	followers // one call for each client that is open; who is refused asks now and then
 	links     // one for each busy client; who is refused stays with HTTP
+	waiters   // acquires that wait, on links
 	kinds     // how many there are
 )
 
 // mostCalls is how many calls of a kind are carried out at a time. One that waits takes some 20 kB
-// while it comes over HTTP.
-var mostCalls = [kinds]int{others: 4096, urgent: 4096, watchers: 512, followers: 1024, links: 512}
+// while it comes over HTTP, and 2 kB on a link.
+var mostCalls = [kinds]int{others: 4096, urgent: 4096, watchers: 512, followers: 1024, links: 512, waiters: 1 << 15}
 
 func kindOf(path string) kind {
 	switch path {
@@ -87,7 +88,7 @@ func (s *Server) Use() []Use {
 	return []Use{
 		{"urgent calls", s.open[urgent], s.most[urgent]}, {"watches", s.open[watchers], s.most[watchers]},
 		{"clients that follow the members", s.open[followers], s.most[followers]}, {"other calls", s.open[others], s.most[others]},
-		{"links of clients", s.open[links], s.most[links]},
+		{"links of clients", s.open[links], s.most[links]}, {"waiters on links", s.open[waiters], s.most[waiters]},
 	}
 }
 

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -22,39 +23,54 @@ import (
 // numbers are part of the wire format.
 const (
 	linkPath     = "/raftlease.link"
-	linkProtocol = "raftlease-link/1"
+	linkProtocol = "raftlease-link/2"
 
-	linkAcquire   = 1
-	linkRenew     = 2
-	linkRenewMany = 3
-	linkRelease   = 4
+	linkAcquire = 1
+	linkRenew   = 2
+	linkRelease = 4
 
 	linkAnswered = 1 // the message
 	linkRefused  = 2 // an ErrorDetail behind its length, and a text
 	linkFailed   = 3 // a text: it may have been carried out
 	linkDeclined = 4 // nothing was done: ask over HTTP
 
-	// maxLinkCalls is how many calls may be under way on one link.
-	maxLinkCalls = 512
+	// maxLinkCalls is how many calls may be under way on one link: more than a member takes.
+	maxLinkCalls = 1 << 16
 )
 
 var errDeclined = errors.New("the link does not carry this call")
+
+// Timeout returns the time until the deadline of ctx, which is more than 0; or 0 when it has none.
+func Timeout(ctx context.Context) time.Duration {
+	if at, ok := ctx.Deadline(); ok {
+		return max(time.Until(at), 1)
+	}
+	return 0
+}
 
 func encodeRequest(procedure byte, timeout time.Duration, m proto.Message) ([]byte, error) {
 	b := binary.AppendUvarint(append(make([]byte, 0, 128), procedure), uint64(timeout))
 	return proto.MarshalOptions{}.MarshalAppend(b, m)
 }
 
-// decodeRequest returns the procedure 0 for what is no request.
-func decodeRequest(b []byte) (procedure byte, timeout time.Duration, message []byte) {
+// decodeRequest returns nil for what is no request.
+func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	if len(b) == 0 {
-		return 0, 0, nil
+		return nil, 0
+	}
+	switch b[0] {
+	case linkAcquire:
+		request = &pb.AcquireRequest{}
+	case linkRenew:
+		request = &pb.RenewRequest{}
+	case linkRelease:
+		request = &pb.ReleaseRequest{}
 	}
 	ns, n := binary.Uvarint(b[1:])
-	if n <= 0 || time.Duration(ns) < 0 {
-		return 0, 0, nil
+	if request == nil || n <= 0 || time.Duration(ns) < 0 || proto.Unmarshal(b[1+n:], request) != nil {
+		return nil, 0
 	}
-	return b[0], time.Duration(ns), b[1+n:]
+	return request, time.Duration(ns)
 }
 
 // encodeAnswer returns the answer for what a handler has returned.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,12 +21,12 @@ import (
 )
 
 const (
-	// A link is opened after busyCalls answers within busyTime. A client with a few leases gains
-	// nothing from a second connection.
+	// A link is opened after busyCalls answers within busyTime, or when so many acquires wait. A client with
+	// a few leases gains nothing from a second connection.
 	busyCalls = 8
 	busyTime  = time.Second
 
-	// linkPause is the least time between two tries to open one. A proxy may not pass it on.
+	// linkPause is the time until the next try when the upgrade has failed. A proxy may not pass it on.
 	linkPause = 10 * time.Second
 )
 
@@ -35,24 +36,33 @@ func (o *Cluster) Lease(addr string) raftleasev1connect.LeaseServiceClient {
 	return &linked{LeaseServiceClient: o.clients.Lease(addr), cluster: o, addr: addr}
 }
 
-// linked is a lease service that has a link beside HTTP. No call waits for one to be opened.
+// linked is a lease service that has a link beside HTTP. Only acquires that wait anyway wait for one to be
+// opened.
 type linked struct {
 	raftleasev1connect.LeaseServiceClient // over HTTP
 	cluster                               *Cluster
 	addr                                  string
 	link                                  atomic.Pointer[link.Conn] // nil while there is none
+	waiters                               atomic.Int64
 
 	mu      sync.Mutex
-	answers int       // over HTTP
-	since   time.Time // when they were 0
-	tried   time.Time // to open a link
+	answers int           // over HTTP
+	since   time.Time     // when they were 0
+	next    time.Time     // before that no link is opened
+	opened  chan struct{} // closed when the last try has worked or failed
 }
 
-// Acquire implements raftleasev1connect.LeaseServiceClient. Acquires that wait leave most of a link
-// to others.
+// Acquire implements raftleasev1connect.LeaseServiceClient. On a link a waiter costs the member a
+// tenth of the memory, and it takes eight times as many.
 func (l *linked) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-	if c := l.link.Load(); r.GetWait() && c != nil && c.Calls() >= maxLinkCalls/4 {
-		return l.LeaseServiceClient.Acquire(ctx, r)
+	if r.GetWait() {
+		defer l.waiters.Add(-1)
+		if l.waiters.Add(1) > busyCalls {
+			select {
+			case <-l.open():
+			case <-ctx.Done():
+			}
+		}
 	}
 	return send(ctx, l, linkAcquire, r, l.LeaseServiceClient.Acquire)
 }
@@ -62,14 +72,15 @@ func (l *linked) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewRespon
 	return send(ctx, l, linkRenew, r, l.LeaseServiceClient.Renew)
 }
 
-// RenewMany implements raftleasev1connect.LeaseServiceClient.
-func (l *linked) RenewMany(ctx context.Context, r *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
-	return send(ctx, l, linkRenewMany, r, l.LeaseServiceClient.RenewMany)
-}
-
 // Release implements raftleasev1connect.LeaseServiceClient.
 func (l *linked) Release(ctx context.Context, r *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
 	return send(ctx, l, linkRelease, r, l.LeaseServiceClient.Release)
+}
+
+// message is a pointer to the generated type T.
+type message[T any] interface {
+	*T
+	proto.Message
 }
 
 // send makes one call. It goes over HTTP only when it is certain that the link has not carried it,
@@ -89,19 +100,15 @@ func send[T any, Response message[T], Request proto.Message](
 		}
 	}
 	res, err := overHTTP(ctx, r)
-	if err == nil && l.needsLink() {
-		go l.keep() // it ends with its connection at Clients.Close, as those of net/http do
+	if err == nil && l.busy() {
+		l.open()
 	}
 	return res, err
 }
 
 // overLink fills res with the answer to r. The error is errDeclined when nothing was done.
 func overLink(ctx context.Context, c *link.Conn, procedure byte, r, res proto.Message) error {
-	var timeout time.Duration
-	if at, ok := ctx.Deadline(); ok {
-		timeout = max(time.Until(at), 1)
-	}
-	request, err := encodeRequest(procedure, timeout, r)
+	request, err := encodeRequest(procedure, Timeout(ctx), r)
 	if err != nil {
 		return errDeclined
 	}
@@ -115,36 +122,65 @@ func overLink(ctx context.Context, c *link.Conn, procedure byte, r, res proto.Me
 	return err
 }
 
-// needsLink counts an answer over HTTP, and reports whether it is time to open a link.
-func (l *linked) needsLink() bool {
+// busy counts an answer over HTTP, and reports whether a link would pay.
+func (l *linked) busy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := time.Now()
-	if now.Sub(l.since) > busyTime {
+	if now := time.Now(); now.Sub(l.since) > busyTime {
 		l.since, l.answers = now, 0
 	}
-	if l.answers++; l.answers < busyCalls || now.Sub(l.tried) < linkPause || l.link.Load() != nil || !l.cluster.Known() {
-		return false
-	}
-	l.tried = now
-	return true
+	l.answers++
+	return l.answers == busyCalls
 }
 
-// keep opens a link and runs it until it ends. Why there is none matters to nobody: calls go over
-// HTTP, and tell what is wrong with the member.
-func (l *linked) keep() {
-	conn, err := l.cluster.clients.conns.dial(context.Background(), l.addr)
+// open opens a link, unless there is one or that was tried lately. The channel is closed when it has
+// worked or failed. Why it has failed matters to nobody: calls go over HTTP, and tell what is wrong with
+// the member.
+func (l *linked) open() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.opened != nil && (l.link.Load() != nil || time.Now().Before(l.next)) {
+		return l.opened
+	}
+	opened := make(chan struct{})
+	l.next, l.opened = time.Now().Add(linkPause), opened
+	go func() { // it ends with its connection at Clients.Close, as those of net/http do
+		c, err := l.connect()
+		l.link.Store(c)
+		if !errors.Is(err, errNoUpgrade) { // a member that is away, or goes, may be back in a moment
+			l.mu.Lock()
+			l.next = time.Time{}
+			l.mu.Unlock()
+		}
+		close(opened)
+		if c != nil {
+			_ = c.Run(func() { l.link.CompareAndSwap(c, nil) })
+		}
+	}()
+	return opened
+}
+
+var errNoUpgrade = errors.New("no upgrade to a link")
+
+// connect returns a new link, which is for the cluster of this client alone.
+func (l *linked) connect() (*link.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	defer cancel()
+	if !l.cluster.Known() {
+		_, err := l.cluster.clients.Cluster(l.addr).Status(OfOwnCluster(ctx), &pb.StatusRequest{})
+		if !l.cluster.Known() {
+			return nil, cmp.Or(err, errors.New("the member is in no cluster yet"))
+		}
+	}
+	conn, err := l.cluster.clients.conns.dial(ctx, l.addr)
 	if err != nil {
-		return
+		return nil, err
 	}
-	defer conn.Close()
-	if upgrade(conn, l.addr, *l.cluster.id.Load()) != nil {
-		return
+	if err := upgrade(conn, l.addr, *l.cluster.id.Load()); err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("%w: %w", errNoUpgrade, err)
 	}
-	c := link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Idle: idleTimeout})
-	if l.link.CompareAndSwap(nil, c) {
-		_ = c.Run(func() { l.link.Store(nil) })
-	}
+	return link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Idle: idleTimeout}), nil
 }
 
 // upgrade asks the member at addr to take conn as a link for the cluster with this id.

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/async"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/secure"
 )
@@ -23,6 +25,19 @@ type linkedPair struct {
 	*linked
 	server *served
 	id     atomic.Value // of the member's cluster
+}
+
+// start is ServerConfig.Start, for acquires.
+func (n *node) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
+	r := request.(*pb.AcquireRequest)
+	if r.Name == "panics" {
+		done(n.Acquire(t.Context(), r))
+	}
+	t.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		done(n.Acquire(ctx, r))
+	})
 }
 
 // newLinkedPair has acquires with a name handled by do.
@@ -40,7 +55,7 @@ func newLinkedPair(t *testing.T, do func(context.Context, *pb.AcquireRequest) er
 	p := &linkedPair{}
 	p.id.Store("ours")
 	p.server = serveTo(t, secure.Peer{Role: secure.Client, Name: "orders"},
-		ServerConfig{Lease: n, Cluster: n, Peer: n, ClusterID: func() string { return p.id.Load().(string) }})
+		ServerConfig{Lease: n, Start: n.start, Cluster: n, Peer: n, ClusterID: func() string { return p.id.Load().(string) }})
 	t.Cleanup(func() {
 		if err := p.server.Close(within(t)); err != nil {
 			t.Error(err)
@@ -109,8 +124,12 @@ func TestLink_LeavesRoom(t *testing.T) {
 		<-ctx.Done()
 		return Error(closed, "stopping")
 	})
+	const most = 100
+	p.server.mu.Lock()
+	p.server.most[waiters] = most
+	p.server.mu.Unlock()
 	var all sync.WaitGroup
-	for range maxLinkCalls / 4 {
+	for range most {
 		all.Go(func() {
 			if _, err := p.Acquire(within(t), &pb.AcquireRequest{Name: "x", Wait: true}); Detail(err).GetCode() != closed.Code {
 				t.Errorf("got %v, want the handler's answer", err)
@@ -121,7 +140,7 @@ func TestLink_LeavesRoom(t *testing.T) {
 	p.goes(t, &pb.AcquireRequest{Wait: true}, cameOverHTTP)
 	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
 	p.server.mu.Lock()
-	p.server.most[others] = maxLinkCalls
+	p.server.most[others] = 1
 	p.server.mu.Unlock()
 	p.goes(t, &pb.AcquireRequest{}, cameOverHTTP)
 	if err := p.server.Close(within(t)); err != nil {

@@ -12,7 +12,9 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/intake"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
@@ -25,6 +27,10 @@ type ServerConfig struct {
 	Cluster raftleasev1connect.ClusterServiceHandler
 	Peer    raftleasev1connect.PeerServiceHandler
 	Logger  hclog.Logger // Defaults to none
+
+	// Start does what Lease does for an AcquireRequest, a RenewRequest or a ReleaseRequest, by the rules of
+	// package async. It answers within timeout, unless that is 0. Nil for a server without links.
+	Start func(t *async.Task, timeout time.Duration, request proto.Message, done func(response proto.Message, err error))
 
 	// ClusterID returns the id of the node's cluster, empty while it is in none.
 	ClusterID func() string
