@@ -139,6 +139,18 @@ func (c *call) Cancel(error) {
 	}
 }
 
+func (c *call) hasAnswer() bool { return c.answered }
+
+// appendPruned is append that drops the elements which are over before it takes more memory. No limit
+// counts cancelled calls, so they must not pile up behind something slow (G8).
+func appendPruned[T any](s []T, v T, over func(T) bool) []T {
+	if len(s) == cap(s) {
+		s = slices.DeleteFunc(s, over)
+		s = slices.Grow(s, len(s)) // so that this is rare
+	}
+	return append(s, v)
+}
+
 // cancelAtEnd answers all calls when the term is over, the oldest first.
 func (g *Granter) cancelAtEnd() {
 	<-g.ctx.Done()

@@ -7,7 +7,7 @@ import "time"
 // known, and c is answered with ErrNotLeader. g.mu is held.
 func (g *Granter) confirm(c *call, then func()) {
 	c.confirmed = then
-	if g.unconfirmed = append(g.unconfirmed, c); len(g.unconfirmed) == 1 {
+	if g.unconfirmed = appendPruned(g.unconfirmed, c, (*call).hasAnswer); len(g.unconfirmed) == 1 {
 		select {
 		case g.roundDue <- struct{}{}:
 		default:

@@ -48,7 +48,7 @@ type proposal struct {
 
 	extra bool // it is refused when too much waits already
 
-	left bool // the queue: taken or withdrawn; guarded by proposer.mu
+	queued bool // and neither taken nor withdrawn; guarded by proposer.mu
 }
 
 func (q *proposal) size() (n int) {
@@ -68,7 +68,7 @@ type proposer struct {
 
 	mu       sync.Mutex
 	queue    []*proposal
-	size     int  // of queue, in bytes
+	size     int  // of what is queued, in bytes
 	inFlight int  // entries appended whose outcome is not known
 	ended    bool // the log has answered that the term is over
 	closed   bool
@@ -113,7 +113,8 @@ func (p *proposer) propose(q *proposal) error {
 	case q.extra && p.size >= maxBacklog:
 		return full("commands that wait for the log", p.size, maxBacklog, "bytes: try again, or look at the leader's disk")
 	}
-	p.queue = append(p.queue, q)
+	q.queued = true
+	p.queue = appendPruned(p.queue, q, func(q *proposal) bool { return !q.queued })
 	p.size += q.size()
 	p.signal()
 	return nil
@@ -138,8 +139,11 @@ func (p *proposer) backlog() int {
 // ErrNotAppended. On any other it has no effect.
 func (p *proposer) withdraw(q *proposal) {
 	p.mu.Lock()
-	queued := !q.left
-	q.left = true
+	queued := q.queued
+	if queued {
+		q.queued = false
+		p.size -= q.size()
+	}
 	p.mu.Unlock()
 	if queued {
 		q.done(nil, ErrNotAppended)
@@ -170,7 +174,7 @@ func (p *proposer) take() (batch []*proposal, refuse bool) {
 	n, cmds, size := 0, 0, 0
 	for ; n < len(p.queue); n++ {
 		q := p.queue[n]
-		if q.left { // withdrawn
+		if !q.queued { // withdrawn
 			continue
 		}
 		size += q.size()
@@ -178,11 +182,9 @@ func (p *proposer) take() (batch []*proposal, refuse bool) {
 		if len(batch) > 0 && (cmds > maxEntryCommands || size > maxEntryBytes) {
 			break
 		}
-		q.left = true
-		batch = append(batch, q)
-	}
-	for _, q := range p.queue[:n] {
+		q.queued = false
 		p.size -= q.size()
+		batch = append(batch, q)
 	}
 	p.queue = p.queue[n:]
 	if len(p.queue) == 0 {

@@ -17,7 +17,7 @@ func (g *Granter) renew(c *call) {
 	case !s.is(c.Owner, c.Token):
 		g.notLive(c)
 	case s.ending: // the outcome of the expiry decides (rule 4)
-		s.renewals = append(s.renewals, c)
+		s.renewals = appendPruned(s.renewals, c, (*call).hasAnswer)
 	default:
 		g.cfg.Metrics.Left.Observe(float64(s.deadline-c.arrived) / float64(lease.Longer(s.recorded)))
 		g.extend(c, s, state.KindRenew)
