@@ -42,6 +42,7 @@ type operation struct {
 	sent    lease.Anchor
 	change  <-chan struct{} // Replica.changed when the attempt began
 	pause   time.Duration
+	failed  time.Time   // when the last attempt did
 	unknown bool        // an attempt may have been carried out
 	late    *time.Timer // of one that began out of touch
 
@@ -104,17 +105,24 @@ func (o *operation) tried(a granter.Answer, err error) {
 	}
 }
 
-// repeat makes another attempt, in a while.
+// repeat makes another attempt, in a while. An acquire that waits needs a pause of its own, and a
+// goroutine for that, only when it keeps failing although admit finds that a leader serves.
 func (o *operation) repeat() {
+	again := time.Since(o.failed) < 4*lastPause
+	o.failed = time.Now()
 	switch {
 	case o.task.Err() != nil:
 		o.giveUp()
-	case o.req.Wait:
+	case o.req.Wait && !again:
 		o.queue(true)
 	default:
 		o.task.Go(func(ctx context.Context) {
 			o.pause = pause(ctx, o.change, o.pause)
-			o.try()
+			if o.req.Wait {
+				o.queue(true)
+			} else {
+				o.try()
+			}
 		})
 	}
 }
@@ -140,15 +148,22 @@ func (o *operation) finish(result Result, err error) {
 
 // cancelAndUnlock cancels the task that pick returns for each operation, if any, the oldest first. It is
 // called with r.mu held and returns without it.
+//
+// Acquires that wait come last: the leader refuses a handover whose waiter leaves before it.
 func (r *Replica) cancelAndUnlock(cause error, pick func(*operation) *async.Task) {
-	var tasks []*async.Task
+	var tasks, waiters []*async.Task
 	for e := r.operations.Front(); e != nil; e = e.Next() {
-		if t := pick(e.Value.(*operation)); t != nil {
+		o := e.Value.(*operation)
+		switch t := pick(o); {
+		case t == nil:
+		case o.req.Wait:
+			waiters = append(waiters, t)
+		default:
 			tasks = append(tasks, t)
 		}
 	}
 	r.mu.Unlock()
-	for _, t := range tasks {
+	for _, t := range append(tasks, waiters...) {
 		t.Cancel(cause)
 	}
 }

@@ -46,6 +46,9 @@ func (r *Replica) repeat(ctx context.Context, choose func(leader) string, try fu
 			return nil
 		}
 		length = pause(ctx, change, length)
+		if now.ctx.Err() != nil { // a new leader serves a moment after it is known
+			length = firstPause
+		}
 	}
 	return fmt.Errorf("%s: %w", r.trouble(), context.Cause(ctx))
 }

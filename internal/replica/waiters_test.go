@@ -1,0 +1,96 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// admitting is a follower that admits waiters until the test ends.
+func admitting(t *testing.T, peers Peers) *Replica {
+	r := follower(nil)
+	r.cfg.Peers, r.ctx, r.queued, r.leader.late = peers, t.Context(), make(chan struct{}, 1), time.NewTimer(outOfTouch)
+	r.leader.ctx, r.leader.end = context.WithCancel(r.ctx)
+	r.wg.Go(r.admit)
+	t.Cleanup(r.wg.Wait)
+	return r
+}
+
+// answering is a leader that answers at once.
+type answering struct {
+	Peers
+	with func(granter.Request) error
+}
+
+func (l answering) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Answer, error)) {
+	done(granter.Answer{}, l.with(r))
+}
+
+var waiter = granter.Request{Verb: granter.Acquire, Name: "x", Owner: "next", Wait: true}
+
+// G6: a waiter that moves to the next leader has not left, so a handover to it is not refused.
+func TestReplica_AHandoverMovesWithItsWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := state.New("c")
+		m.ApplyEntry(1, 1, state.Entry{Commands: []state.Command{{Kind: state.KindEpoch}}})
+		m.ApplyEntry(2, 1, state.Entry{Term: 1, Commands: []state.Command{{Kind: state.KindAcquire, Name: "x", Owner: "holder", TTL: time.Hour}}})
+		g := granter.New(granter.Config{Term: 1, Clock: clock.Monotonic()})
+		defer g.Close()
+		g.TakeOver(m)
+		r := admitting(t, answering{with: func(granter.Request) error { return nil }})
+		r.setServing(g)
+		r.setLeader("a")
+		go r.do(t.Context(), waiter)
+		synctest.Wait()
+		time.AfterFunc(time.Second, func() { r.setLeader("b") })
+		if _, err := r.do(t.Context(), granter.Request{Verb: granter.Handover, Name: "x", Owner: waiter.Owner}); err != nil {
+			t.Errorf("got %v, want the answer of the next leader", err)
+		}
+	})
+}
+
+// A leader may serve and still fail one waiter each time: it cannot record a long ttl while its database is away.
+func TestReplica_AWaiterThatKeepsFailingSlowsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int64
+		r := admitting(t, answering{with: func(r granter.Request) error {
+			if !r.Wait {
+				return nil
+			}
+			attempts.Add(1)
+			return granter.ErrNotLeader
+		}})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := r.do(ctx, waiter); !errors.Is(err, lease.ErrUnavailable) || attempts.Load() > 100 {
+			t.Errorf("%v after %d attempts in 10 s, want at most 100", err, attempts.Load())
+		}
+	})
+}
+
+// A follower knows a new leader a moment before that serves, and is not told when it does.
+func TestReplica_WaitersReturnSoonAfterALongElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const election = 2 * time.Second
+		serves := time.Now().Add(election + time.Millisecond)
+		r := admitting(t, answering{with: func(granter.Request) error {
+			if time.Now().Before(serves) {
+				return granter.ErrNotLeader
+			}
+			return nil
+		}})
+		time.AfterFunc(election, func() { r.setLeader("c") })
+		if _, err := r.do(t.Context(), waiter); err != nil || time.Since(serves) > 5*firstPause {
+			t.Errorf("%v, %v after the leader began to serve", err, time.Since(serves))
+		}
+	})
+}
