@@ -64,6 +64,7 @@ type Config struct {
 type Conn struct {
 	cfg      Config
 	conn     net.Conn
+	serves   bool            // else it calls
 	heard    atomic.Bool     // something since the last tick
 	handle   Handler         // nil on the side that calls
 	ctx      context.Context // of their tasks
@@ -103,7 +104,7 @@ func Calling(conn net.Conn, cfg Config) *Conn {
 func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 	c := Calling(conn, cfg)
 	c.calls, c.running = nil, map[uint64]*async.Task{}
-	c.handle = h
+	c.serves, c.handle = true, h
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(c.ctx, c.cancelTasks)
 	return c
@@ -191,9 +192,9 @@ var ErrFrame = errors.New("not a frame of a link")
 // longest returns how long a frame of this kind may be that comes here.
 func (c *Conn) longest(kind byte) uint32 {
 	switch {
-	case (kind == frameRequest || kind == frameCancel) && c.running != nil: // a withdrawn request is a cancellation
+	case (kind == frameRequest || kind == frameCancel) && c.serves: // a withdrawn request is a cancellation
 		return uint32(c.cfg.MaxRequest)
-	case (kind == frameAnswer || kind == frameFailed) && c.calls != nil:
+	case (kind == frameAnswer || kind == frameFailed) && !c.serves:
 		return MaxAnswer
 	}
 	return 0
@@ -204,22 +205,22 @@ func (c *Conn) take(kind byte, id uint64, payload []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.err != nil && c.running != nil: // nobody would end its handler
+	case c.err != nil && c.serves: // nobody would end its handler
 		return c.err
 	case kind == framePing:
 		if len(c.queue) < maxQueued { // else there is enough to be heard
 			c.put(framePong, 0, nil)
 		}
 	case kind == framePong:
-	case kind == frameRequest && c.running != nil:
+	case kind == frameRequest && c.serves:
 		return c.begin(id, payload)
-	case kind == frameCancel && c.running != nil:
+	case kind == frameCancel && c.serves:
 		c.cancelTask(id)
-	case kind == frameAnswer && c.calls != nil:
+	case kind == frameAnswer && !c.serves:
 		c.answered(id, payload, nil)
-	case kind == frameFailed && c.calls != nil:
+	case kind == frameFailed && !c.serves:
 		c.answered(id, nil, errors.New(string(payload)))
-	case kind == frameBye && c.calls != nil:
+	case kind == frameBye && !c.serves:
 		c.bye = true
 		return errBye
 	default:
@@ -287,7 +288,7 @@ func (c *Conn) closeIfIdle() {
 
 // close is Close. c.mu is held.
 func (c *Conn) close() {
-	if c.running == nil {
+	if !c.serves {
 		c.fail(net.ErrClosed)
 		return
 	}

@@ -79,3 +79,23 @@ func TestConn_AnAnswerNeverWaits(t *testing.T) {
 		})
 	}
 }
+
+// For the race detector: the map of handlers is replaced when a crowd has left, while the next frame arrives.
+func TestConn_ShrinksBesideItsReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const crowd = 1100
+		caller, member := net.Pipe()
+		defer caller.Close()
+		answers := make(chan func([]byte), crowd)
+		go Serving(t.Context(), member, Config{MaxCalls: crowd, MaxRequest: 1}, func(_ *async.Task, _ []byte, answer func([]byte)) {
+			answers <- answer
+		}).Run(func() {})
+		for id := range uint64(crowd) {
+			caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, id))
+		}
+		caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 1, frameRequest}, crowd))
+		for range crowd {
+			(<-answers)(nil)
+		}
+	})
+}
