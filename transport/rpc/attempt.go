@@ -12,13 +12,28 @@ import (
 
 // attempt is a call on its way to a connection.
 type attempt struct {
-	on  atomic.Pointer[conn]
-	end context.CancelFunc
+	on    atomic.Pointer[conn]
+	end   context.CancelFunc
+	dials atomic.Int32
+}
+
+// ofAttempt is the key of the attempt in its context.
+type ofAttempt struct{}
+
+// maxDials is how many connections are opened for one attempt. When a connection is sent away before
+// the request was looked at, net/http opens another one, without a pause and without an end.
+const maxDials = 8
+
+// mayDial counts a connection for the attempt of ctx, and reports whether it may be opened.
+func mayDial(ctx context.Context) bool {
+	a, ok := ctx.Value(ofAttempt{}).(*attempt)
+	return !ok || a.dials.Add(1) <= maxDials
 }
 
 func begin(ctx context.Context) (context.Context, *attempt) {
 	ctx, cancel := context.WithCancel(ctx)
 	a := &attempt{end: cancel}
+	ctx = context.WithValue(ctx, ofAttempt{}, a)
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) {
 		if a.turnedAway() { // net/http would try again for half a minute
 			cancel()

@@ -30,6 +30,9 @@ func NewClients(dial Dialer) *Clients {
 	t := &http.Transport{
 		Protocols: &protocols,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			if !mayDial(ctx) {
+				return nil, notSentError{fmt.Errorf("none of %d connections to %q took the call", maxDials, addr)}
+			}
 			conn, err := conns.dial(ctx, addr)
 			if err != nil {
 				return nil, notSentError{fmt.Errorf("dial %q: %w", addr, err)}

@@ -3,11 +3,14 @@ package rpc
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
@@ -245,4 +248,27 @@ func TestClients_NoRedirect(t *testing.T) {
 	if got := len(asked); got != 1 {
 		t.Errorf("got %d requests, want 1", got)
 	}
+}
+
+// A proxy that drains may send every connection away before it looks at a request.
+func TestClients_DoNotDialWithoutEnd(t *testing.T) {
+	const goAway = "\x00\x00\x00\x04\x00\x00\x00\x00\x00" + // SETTINGS
+		"\x00\x00\x08\x07\x00\x00\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00" // GOAWAY: no stream, no error
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int64
+		c := NewClients(func(context.Context, string) (net.Conn, error) {
+			if dials.Add(1) == 1000 {
+				return nil, errors.New("enough")
+			}
+			near, far := net.Pipe()
+			go io.Copy(io.Discard, far)
+			time.AfterFunc(time.Millisecond, func() { io.WriteString(far, goAway) })
+			return near, nil
+		})
+		defer c.Close()
+		_, err := c.Lease("proxy:1").Acquire(t.Context(), &pb.AcquireRequest{})
+		if n := dials.Load(); n > 20 || !NotSent(err) {
+			t.Errorf("%d connections for one call and %v, want a few, and that it was not sent", n, err)
+		}
+	})
 }
