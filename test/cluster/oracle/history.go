@@ -286,7 +286,9 @@ func telling(ops []Operation) []Operation {
 	})
 }
 
-func check(ops []Operation, limit time.Duration) porcupine.CheckResult {
+// check searches until end. The search looks at the clock itself: porcupine's limit is a timer, and
+// where nothing is preempted, as in tools/replay, no timer fires during a search.
+func check(ops []Operation, end time.Time) porcupine.CheckResult {
 	ops = telling(ops)
 	history := make([]porcupine.Operation, 0, len(ops))
 	for _, o := range ops {
@@ -294,7 +296,21 @@ func check(ops []Operation, limit time.Duration) porcupine.CheckResult {
 			ClientId: o.Caller, Input: o, Call: int64(o.Call), Return: int64(o.Return),
 		})
 	}
-	return porcupine.CheckOperationsTimeout(model, history, limit)
+	late, bounded := false, model
+	bounded.StepContext = nil
+	bounded.Step = func(state, input, output any) (bool, any) {
+		if late = late || !time.Now().Before(end); late {
+			return false, nil
+		}
+		return model.Step(state, input, output)
+	}
+	switch ok := porcupine.CheckOperations(bounded, history); {
+	case ok:
+		return porcupine.Ok
+	case late:
+		return porcupine.Unknown
+	}
+	return porcupine.Illegal
 }
 
 // unheard returns the grant that an acquire may have had besides its answer, and that nobody
@@ -334,15 +350,16 @@ func History(ops []Operation, limit time.Duration) error {
 	}
 	var faults []error
 	for name, ops := range byName {
-		result := check(ops, limit)
-		if result == porcupine.Illegal && check(waitsTwice(ops), limit) == porcupine.Ok { // only now: it is a longer search
+		end := time.Now().Add(limit)
+		result := check(ops, end)
+		if result == porcupine.Illegal && check(waitsTwice(ops), end) == porcupine.Ok { // only now: it is a longer search
 			continue
 		}
 		switch result {
 		case porcupine.Unknown:
 			faults = append(faults, fmt.Errorf("history of %d operations of %q: undecided after %v", len(ops), name, limit))
 		case porcupine.Illegal:
-			faults = append(faults, fmt.Errorf("history of %d operations of %q: no order of them explains %w", len(ops), name, first(ops, limit)))
+			faults = append(faults, fmt.Errorf("history of %d operations of %q: no order of them explains %w", len(ops), name, first(ops, time.Now().Add(limit))))
 		}
 	}
 	return errors.Join(faults...)
@@ -350,7 +367,7 @@ func History(ops []Operation, limit time.Duration) error {
 
 // first names the first answer that cannot be explained by what was called until
 // then.
-func first(ops []Operation, limit time.Duration) error {
+func first(ops []Operation, end time.Time) error {
 	slices.SortFunc(ops, func(a, b Operation) int { return cmp.Compare(a.Return, b.Return) })
 	for i, last := range ops {
 		known := slices.Clone(ops[:i+1])
@@ -360,7 +377,7 @@ func first(ops []Operation, limit time.Duration) error {
 				known = append(known, o)
 			}
 		}
-		if check(known, limit) == porcupine.Illegal {
+		if check(known, end) == porcupine.Illegal {
 			return fmt.Errorf("the answer %v", last)
 		}
 	}

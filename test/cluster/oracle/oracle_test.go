@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -126,5 +127,16 @@ func TestHistory(t *testing.T) {
 				t.Errorf("%v, want it to be accepted: %t", err, c.ok)
 			}
 		})
+	}
+}
+
+// Each subset of the reads is tried before the last answer is known to be wrong.
+func TestHistory_EndsASearchThatExplodes(t *testing.T) {
+	ops := []Operation{read("nobody", 1, 2*s, "")}
+	for range 60 {
+		ops = append(ops, read("", 0, s, ""))
+	}
+	if err := History(ops, 20*time.Millisecond); err == nil || !strings.Contains(err.Error(), "undecided") {
+		t.Errorf("%v, want undecided", err)
 	}
 }
