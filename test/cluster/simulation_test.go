@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -21,6 +20,7 @@ var (
 	simSeed   = flag.Uint64("sim.seed", 0, "seed of the first run; 0 takes a random one")
 	simFaults = flag.String("sim.faults", "", "kinds of faults, separated by commas; all runs have them")
 	simNodes  = flag.Int("sim.nodes", 0, "nodes; 0 draws how many")
+	simWatch  = flag.Bool("sim.watch", true, "end a run whose virtual time stands still, or whose memory grows")
 	simLog    = flag.Bool("sim.log", false, "print what the nodes log")
 )
 
@@ -118,7 +118,7 @@ func bubble(t *testing.T, o sim.Options) (r sim.Result) {
 	if *simSeed != 0 { // by itself in the process: other tests' connections draw random numbers too
 		cryptotest.SetGlobalRandom(t, o.Seed)
 	}
-	synctest.Test(t, func(*testing.T) { r = sim.Run(o) })
+	simGuard(o.Seed).run(t, func() { r = sim.Run(o) })
 	return r
 }
 

@@ -127,11 +127,12 @@ func run(binary string, seed uint64) (string, error) {
 	// Neither where it is nor what its environment says may matter: both lie on the
 	// heap before everything else.
 	cmd := exec.CommandContext(ctx, "./"+filepath.Base(binary), "-test.run=^TestSimulation$", "-test.v",
+		"-sim.watch=false", // a timer in real time would change who goes first
 		"-sim.runs=1", fmt.Sprintf("-sim.seed=%d", seed), "-sim.faults="+*faults)
 	cmd.Dir = filepath.Dir(binary)
 	// Where nothing is preempted a loop keeps the test's own timer from running. The signal prints all stacks.
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }, 10*time.Second
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=8GiB", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTRACEBACK=all", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("seed %d: %w\n%s", seed, err, out)

@@ -59,6 +59,14 @@ var readRandomFailed bool`},
 	{File: "runtime/proc.go", Old: "needUnlock := true", New: "needUnlock := false"},
 	{File: "runtime/proc.go", Old: "\tneedUnlock = false\n\tunlockOSThread()", New: "\tneedUnlock = false"},
 
+	// A loop that keeps what it allocates ends with all stacks, before it has taken the machine.
+	// No goroutine could see to that: it might never run.
+	{File: "runtime/mheap.go", Old: "func (h *mheap) grow(npage uintptr) (uintptr, bool) {\n", New: `func (h *mheap) grow(npage uintptr) (uintptr, bool) {
+	if gcController.mappedReady.Load() > 4<<30 {
+		throw("the run has taken 4 GiB of memory")
+	}
+`},
+
 	// The process is part of an owner's name.
 	{File: "os/exec.go", Old: "return syscall.Getpid()", New: "return 1"},
 }

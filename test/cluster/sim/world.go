@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -288,6 +289,7 @@ func (w *world) hangs(what string) {
 	w.seen.Lock()
 	defer w.seen.Unlock()
 	fmt.Println(strings.Join(w.trace, "\n"))
+	debug.SetTraceback("all")
 	panic(fmt.Sprintf("seed %d, faults %v: it hangs: %s", w.o.Seed, w.o.Faults, what))
 }
 
