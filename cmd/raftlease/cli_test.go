@@ -35,6 +35,7 @@ func TestCommand_Typos(t *testing.T) {
 
 // A mistyped id is no success.
 func TestCommand_RemoveAStranger(t *testing.T) {
+	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	command(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is no member`, "cluster status")
 	command(t, env, "cluster", "remove", "a").want(t, exitUsage, "not the last voter")
@@ -62,6 +63,7 @@ func TestCommand_Completion(t *testing.T) {
 }
 
 func TestCommand_GetRaw(t *testing.T) {
+	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	command(t, env, "put", "x", "--owner", "a", "--token", acquire(t, env, "x", "a"), "--data", "row\t7\n\x00").want(t, exitDone)
 	if got := command(t, env, "get", "x", "--raw").want(t, exitDone).out; got != "row\t7\n\x00" {

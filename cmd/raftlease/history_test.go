@@ -12,6 +12,7 @@ import (
 )
 
 func TestCommand_History(t *testing.T) {
+	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	if got := command(t, env, "history", "job").want(t, exitDone).out; got != "No such grant is remembered.\n" {
 		t.Errorf("history of nothing: %q", got)

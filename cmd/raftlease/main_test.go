@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asRaftlease) != "" {
 		main() // does not return
 	}
-	_ = flag.Set("test.parallel", "2")                             // most tests wait for processes; package test/bubble makes it one
+	_ = flag.Set("test.parallel", "3")                             // most tests wait for processes; package test/bubble makes it one
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each process takes a second to end
 	// A shell starts what it puts into the background with these ignored, and programs
 	// inherit that: no shell of a test could trap them.
@@ -191,6 +191,7 @@ func startNode(t testing.TB) (addr string, cmd *exec.Cmd, logs *strings.Builder)
 
 // A node as a process: it serves, and ends in good order on SIGTERM.
 func TestCommand_Node(t *testing.T) {
+	t.Parallel()
 	addr, cmd, logs := startNode(t)
 	command(t, nil, "--addr", addr, "acquire", "job", "--owner", "x", "--ttl", "10s").want(t, exitDone)
 	for range 2 { // as timeout does: to the process, and to its group

@@ -166,6 +166,7 @@ func TestRun_RefusesBeforeItAcquires(t *testing.T) {
 }
 
 func TestRun_ForwardsSignals(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1} {
 		r := background(t, "run", "job", "--addr", addr, "--", "sh", "-c",
@@ -187,6 +188,7 @@ func TestRun_ForwardsSignals(t *testing.T) {
 
 // As under env or nice: systemd takes the end by SIGTERM for a stop, and exit code 143 for a failure.
 func TestRun_EndsByTheSignalThatEndedItsProgram(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP} {
 		r := background(t, "run", "job", "--addr", addr, "--", "sh", "-c", "echo ready; exec sleep 1000")
@@ -198,6 +200,7 @@ func TestRun_EndsByTheSignalThatEndedItsProgram(t *testing.T) {
 
 // A message that nobody reads any more, as behind "2>&1 | head", ends neither the wait nor the program.
 func TestRun_NobodyReadsItsMessages(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	token := acquire(t, env, "job", "another")
@@ -222,6 +225,7 @@ func TestRun_NobodyReadsItsMessages(t *testing.T) {
 
 // What the program has started in its group ends with it: the lease is free then.
 func TestRun_NothingOfTheGroupIsLeft(t *testing.T) {
+	t.Parallel()
 	r := background(t, "run", "job", "--addr", oneNode(t), "--", "sh", "-c", "sleep 1000 & echo $!")
 	grandchild := r.process()
 	r.ends(0)
@@ -232,6 +236,7 @@ func TestRun_NothingOfTheGroupIsLeft(t *testing.T) {
 
 // The program does not outlive the process that holds its lease.
 func TestRun_DiesWithItsParent(t *testing.T) {
+	t.Parallel()
 	r := background(t, "run", "job", "--addr", oneNode(t), "--", "sh", "-c", "echo $$; while :; do sleep 0.02; done")
 	child := r.process()
 	r.signal(syscall.SIGKILL)
@@ -292,6 +297,7 @@ func TestRun_ClusterIsCutOff(t *testing.T) {
 
 // G1: an owner that two commands share gives the lease to one of them.
 func TestRun_TwoWithOneOwner(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	job := func(args ...string) *ran {
 		return background(t, append([]string{"run", "job", "--addr", addr, "--owner", "host-1"}, args...)...)
@@ -337,6 +343,7 @@ func TestRun_HandsOver(t *testing.T) {
 
 // One line for each event.
 func TestWatch_ALineForEachEvent(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	r := background(t, "watch", "--addr", addr, "-o", "json")

@@ -12,6 +12,7 @@ import (
 
 // Cron starts the job on three hosts, with clocks of their own: one of them runs it.
 func TestRun_Once(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	hosts := func(slot string) (count int) {
 		t.Helper()
@@ -42,6 +43,7 @@ func TestRun_Once(t *testing.T) {
 }
 
 func TestRun_Limits(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	began := time.Now()
 	background(t, "run", "job", "--addr", addr, "--at-least", "1s", "--", "true").ends(exitDone)
@@ -81,6 +83,7 @@ func TestRun_SaysForWhomItWaits(t *testing.T) {
 }
 
 func TestRun_Slots(t *testing.T) { // G1
+	t.Parallel()
 	table := "sqlite:" + filepath.Join(t.TempDir(), "leases")
 	command(t, nil, "sql", "create", "--store", table).want(t, exitDone)
 	for name, at := range map[string][]string{"cluster": {"--addr", oneNode(t)}, "table": {"--store", table}} {

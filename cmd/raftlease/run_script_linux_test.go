@@ -9,6 +9,7 @@ import (
 
 // What run meets in shell scripts.
 func TestRun_InScripts(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	// The worker needs a while to stop when its script is gone.
 	const wrapped = `(trap 'while kill -0 $$; do sleep 0.02; done; sleep 0.1; echo cleaned; exit' TERM

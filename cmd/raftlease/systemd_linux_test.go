@@ -12,6 +12,7 @@ import (
 
 // systemd hears from a node when it has started, that it lives, and that it stops.
 func TestCommand_NodeUnderSystemd(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "notify")
 	heard, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})

@@ -111,6 +111,7 @@ func (x *terminal) shows(text string) (before string) {
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
 func TestTerminal_TheProgramReads(t *testing.T) {
+	t.Parallel()
 	x := openTerminal(t, oneNode(t))
 	x.types("raftlease run x -- sh -c 'echo ready; read a; echo got $a'\n")
 	x.shows("ready")
@@ -124,6 +125,7 @@ func TestTerminal_TheProgramReads(t *testing.T) {
 }
 
 func TestTerminal_AnInteractiveShell(t *testing.T) {
+	t.Parallel()
 	x := openTerminal(t, oneNode(t))
 	x.types("PS1='inner ' raftlease run x -- bash --norc --noprofile -i; echo code $?\n")
 	x.shows("inner ")
@@ -184,6 +186,7 @@ func TestTerminal_CtrlZ(t *testing.T) {
 
 // A command that is stopped while it waits does not begin.
 func TestTerminal_CtrlZWhileItWaits(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	x := openTerminal(t, addr)
 	token := acquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "x", "y")
@@ -204,6 +207,7 @@ func TestTerminal_CtrlZWhileItWaits(t *testing.T) {
 }
 
 func TestTerminal_GoesAway(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	x := openTerminal(t, addr)
 	x.types("raftlease run x -- sh -c 'sleep 1000 & echo pid $!.; wait'\n")
@@ -221,6 +225,7 @@ func TestTerminal_GoesAway(t *testing.T) {
 
 // Without a shell that could continue it, nothing is stopped, as in a window of its own.
 func TestTerminal_CtrlZWithoutAShell(t *testing.T) {
+	t.Parallel()
 	x := openTerminal(t, oneNode(t))
 	x.types("exec " + os.Args[0] + " run x -- sh -c 'echo ready; read a; echo got $a; read a'\n")
 	x.shows("ready")
@@ -230,6 +235,7 @@ func TestTerminal_CtrlZWithoutAShell(t *testing.T) {
 }
 
 func TestTerminal_TheProgramIsKilled(t *testing.T) {
+	t.Parallel()
 	x := openTerminal(t, oneNode(t))
 	x.types("raftlease run x -- sh -c 'stty -icanon; kill -9 $$'; stty -a\n")
 	if got := x.shows("echoprt"); strings.Contains(got, "-icanon") {
@@ -240,6 +246,7 @@ func TestTerminal_TheProgramIsKilled(t *testing.T) {
 // In a container the command may be process 1, which no signal ends, and have come from outside, so that
 // the terminal does not send Ctrl-C to the program.
 func TestTerminal_CtrlCInAContainer(t *testing.T) {
+	t.Parallel()
 	const inside = "unshare --pid --fork --mount-proc "
 	if err := exec.Command("sh", "-c", inside+"true").Run(); err != nil {
 		t.Skip("no container here: ", err)
@@ -252,6 +259,7 @@ func TestTerminal_CtrlCInAContainer(t *testing.T) {
 }
 
 func TestTerminal_Top(t *testing.T) {
+	t.Parallel()
 	addr := oneNode(t)
 	x := openTerminal(t, addr)
 	for _, end := range []string{"q", ctrlC} {

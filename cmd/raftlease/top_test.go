@@ -11,6 +11,7 @@ import (
 )
 
 func TestCommand_TopOnce(t *testing.T) {
+	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	command(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h").want(t, exitDone)
 	inLine(t, env, "job", "y")

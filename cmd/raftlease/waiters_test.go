@@ -31,6 +31,7 @@ func inLine(t testing.TB, env map[string]string, name, owner string) {
 }
 
 func TestCommand_Waiters(t *testing.T) {
+	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	if got := command(t, env, "waiters", "job").want(t, exitDone).out; got != "Nobody waits for \"job\".\n" {
 		t.Errorf("waiters: %q", got)
