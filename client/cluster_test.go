@@ -94,6 +94,7 @@ var operations = []struct {
 }
 
 func TestClient_OperatorsCallsAreRepeatedUntilAnswered(t *testing.T) {
+	t.Parallel()
 	for _, op := range operations {
 		t.Run(op.asked, func(t *testing.T) {
 			c, o := operate(t, notDone, stopping)
@@ -110,6 +111,7 @@ func TestClient_OperatorsCallsAreRepeatedUntilAnswered(t *testing.T) {
 
 // A break that may have been carried out would break the next holder's grant.
 func TestClient_BreakIsNotRepeatedAfterAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	for _, op := range operations {
 		for name, answer := range map[string]error{"unknown": unknown, "no detail": noDetail} {
 			t.Run(op.asked+", "+name, func(t *testing.T) {

@@ -44,6 +44,7 @@ func threeNodes(t testing.TB) []string {
 // Three clients at three members of a cluster: a holder, its heir and an
 // operator.
 func TestClient_HandsOver(t *testing.T) {
+	t.Parallel()
 	addrs := threeNodes(t)
 	clients := make([]*client.Client, len(addrs))
 	for i, addr := range addrs {

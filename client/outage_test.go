@@ -51,7 +51,7 @@ func TestClient_TellsOfAnOutage(t *testing.T) {
 		}
 		ours.close("b")
 		hears("no member of the cluster answers")
-		time.Sleep(time.Hour)
+		time.Sleep(5 * time.Minute) // all pauses have long stopped growing
 		ours.open("b")
 		hears("the cluster answers again")
 		time.Sleep(time.Minute)

@@ -77,6 +77,7 @@ func scripted(verb string, calls *atomic.Int64, answers ...error) func(*member) 
 }
 
 func TestClient_RepeatsWhatGotNoAnswer(t *testing.T) {
+	t.Parallel()
 	for _, v := range verbs {
 		t.Run(v.name, func(t *testing.T) {
 			var calls atomic.Int64
@@ -126,6 +127,7 @@ func TestClient_RefusalsAreFinal(t *testing.T) {
 // G6: not done and perhaps done, by everything that happened before ctx ended.
 // It ends while the client connects to another member, where nothing is open.
 func TestClient_SaysWhetherItMayHaveBeenDone(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		answers []error

@@ -59,7 +59,8 @@ func New(t testing.TB) *Server {
 	t.Helper()
 	s := &Server{objects: map[key]Object{}, used: map[Right]bool{}}
 	s.http = httptest.NewUnstartedServer(s)
-	s.http.TLS = &tls.Config{Certificates: []tls.Certificate{certificate(t)}, CurvePreferences: []tls.CurveID{tls.X25519}}
+	// Each call has a handshake, and this curve costs least under the race detector.
+	s.http.TLS = &tls.Config{Certificates: []tls.Certificate{certificate(t)}, CurvePreferences: []tls.CurveID{tls.CurveP256}}
 	s.http.Config.ErrorLog = log.New(io.Discard, "", 0) // clients that leave in the middle are usual
 	s.http.StartTLS()
 	t.Cleanup(s.http.Close)
