@@ -5,12 +5,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/intake"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // peeked is a connection whose first byte was read already.
 type peeked struct {
-	net.Conn
+	*intake.Paced
 	first []byte
 	peer  secure.Peer
 }
@@ -25,7 +26,7 @@ func (c *peeked) Read(b []byte) (int, error) {
 		c.first = c.first[n:]
 		return n, nil
 	}
-	return c.Conn.Read(b)
+	return c.Paced.Read(b)
 }
 
 // outbound is a raft connection that this node opened. raft keeps such

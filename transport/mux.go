@@ -24,6 +24,10 @@ type Mux struct {
 	members  *intake.Conns
 	refusals intake.Refusals
 
+	// Where new connections and requests over HTTP give way to holders and members. There are two
+	// lines, so that a member that connects does not wait behind thousands of callers.
+	arrivals, requests *intake.Line
+
 	mu       sync.Mutex
 	closed   bool
 	services map[byte]*service // by first byte; none while the node is in no cluster
@@ -60,6 +64,9 @@ func Listen(cfg Config) (*Mux, error) {
 	}
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
 		clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
+	if _, polled := ln.(*net.TCPListener); polled {
+		m.arrivals, m.requests = intake.OpenLine(), intake.OpenLine()
+	}
 	m.wg.Go(m.accept)
 	return m, nil
 }
@@ -88,6 +95,8 @@ func (m *Mux) Close() error {
 		err = nil
 	}
 	m.http.Close()
+	m.arrivals.Close()
+	m.requests.Close()
 	for _, c := range unknown {
 		c.Close()
 	}
@@ -111,6 +120,7 @@ func (m *Mux) accept() {
 			if m.enter(conn) {
 				m.wg.Go(func() { m.sort(conn) })
 			}
+			m.arrivals.Wait()
 			continue
 		}
 		m.mu.Lock()
@@ -181,7 +191,9 @@ func (m *Mux) sort(raw net.Conn) {
 	// Without credentials everybody is trusted who reaches the port.
 	n := newcomer{Conn: raw, raw: raw, peer: secure.Peer{Role: secure.Member}}
 	if m.cfg.Credentials != nil {
-		c, err := m.cfg.Credentials.Accept(raw)
+		paced := m.arrivals.Pace(raw)
+		c, err := m.cfg.Credentials.Accept(paced)
+		paced.Exempt()
 		if err != nil {
 			m.turnAway(raw, err)
 			return
@@ -205,7 +217,7 @@ func (m *Mux) sort(raw net.Conn) {
 			n.Close() // raw is closed already; what lies over it has to hear of that
 			return
 		}
-		m.http.put(&peeked{Conn: m.clients.Add(n.Conn, hostOf(raw)), first: first[:], peer: n.peer})
+		m.http.put(&peeked{Paced: m.requests.Pace(m.clients.Add(n.Conn, hostOf(raw))), first: first[:], peer: n.peer})
 	}
 }
 

@@ -2,25 +2,26 @@ package intake
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // Conns are the open connections of one kind. One more than there may be closes another:
-// of those from where most come, the one that has said nothing for longest. Safe for
-// concurrent use.
+// of those from where most come, the one that has said nothing for longest. Those of holders,
+// who are silent between renewals, go last while they are at most half. Safe for concurrent use.
 type Conns struct {
 	max int
 
 	mu   sync.Mutex
-	open map[*Conn]struct{}
-	from map[string]int
+	open int
+	from map[string][]*Conn
 }
 
 // NewConns returns the place for up to max connections.
 func NewConns(max int) *Conns {
-	return &Conns{max: max, open: map[*Conn]struct{}{}, from: map[string]int{}}
+	return &Conns{max: max, from: map[string][]*Conn{}}
 }
 
 // Conn is a connection that leaves its Conns when it is closed.
@@ -29,6 +30,7 @@ type Conn struct {
 	all   *Conns
 	from  string
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
+	holds atomic.Bool  // see Paced.Prefer
 }
 
 // Add takes a connection in, which comes from there. Use what it returns instead.
@@ -37,11 +39,11 @@ func (s *Conns) Add(conn net.Conn, from string) *Conn {
 	c.heard.Store(time.Now().UnixNano())
 	s.mu.Lock()
 	var last *Conn
-	if len(s.open) >= s.max {
+	if s.open >= s.max {
 		last = s.quietest()
 	}
-	s.open[c] = struct{}{}
-	s.from[from]++
+	s.open++
+	s.from[from] = append(s.from[from], c)
 	s.mu.Unlock()
 	if last != nil {
 		last.Close()
@@ -50,21 +52,43 @@ func (s *Conns) Add(conn net.Conn, from string) *Conn {
 }
 
 // quietest returns the connection that has to go. s.mu is held.
-func (s *Conns) quietest() (last *Conn) {
-	for c := range s.open {
-		if last == nil || s.from[c.from] > s.from[last.from] ||
-			s.from[c.from] == s.from[last.from] && c.heard.Load() < last.heard.Load() {
-			last = c
+func (s *Conns) quietest() *Conn {
+	var ofAll, ofOthers *Conn
+	most, others := 0, 0 // others: how many more there are of them than of holders
+	for _, conns := range s.from {
+		if len(conns) < most {
+			continue
+		}
+		if len(conns) > most {
+			most, others, ofAll, ofOthers = len(conns), 0, nil, nil
+		}
+		for _, c := range conns {
+			if ofAll = c.quieter(ofAll); c.holds.Load() {
+				others--
+			} else {
+				others, ofOthers = others+1, c.quieter(ofOthers)
+			}
 		}
 	}
-	return last
+	if others < 0 { // else newcomers would only close each other
+		return ofAll
+	}
+	return ofOthers
+}
+
+// quieter returns the one that has said nothing for longer. other may be nil.
+func (c *Conn) quieter(other *Conn) *Conn {
+	if other == nil || c.heard.Load() < other.heard.Load() {
+		return c
+	}
+	return other
 }
 
 // Len returns how many there are.
 func (s *Conns) Len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.open)
+	return s.open
 }
 
 // Max returns how many there may be.
@@ -82,9 +106,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Close implements net.Conn.
 func (c *Conn) Close() error {
 	c.all.mu.Lock()
-	if _, open := c.all.open[c]; open {
-		delete(c.all.open, c)
-		if c.all.from[c.from]--; c.all.from[c.from] == 0 {
+	conns := c.all.from[c.from]
+	if i := slices.Index(conns, c); i >= 0 {
+		c.all.open--
+		if c.all.from[c.from] = slices.Delete(conns, i, i+1); len(conns) == 1 {
 			delete(c.all.from, c.from)
 		}
 	}

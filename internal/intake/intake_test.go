@@ -22,6 +22,24 @@ func (c ends) Close() error { *c.closed = append(*c.closed, c.name); return nil 
 
 func (c ends) Read(b []byte) (int, error) { return len(b), nil }
 
+// A holder is quiet between its renewals, and outlasts a flood from its own host. But holders do not
+// keep newcomers out.
+func TestConns_SpareHolders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var closed []string
+		s := NewConns(4)
+		for _, name := range []string{"H1", "a", "b", "c", "H2", "H3", "d"} {
+			time.Sleep(time.Second)
+			if c := s.Add(ends{name: name, closed: &closed}, "x"); name[0] == 'H' {
+				(*Line)(nil).Pace(c).Prefer()
+			}
+		}
+		if want := []string{"a", "b", "H1"}; !slices.Equal(closed, want) {
+			t.Errorf("closed %v, want %v", closed, want)
+		}
+	})
+}
+
 // One too many ends the quietest of those from where most come, so that a flood costs itself.
 func TestConns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

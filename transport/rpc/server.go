@@ -76,6 +76,7 @@ func NewServer(cfg ServerConfig) *Server {
 		// A small request could unpack to any size, and an answer is there sooner without.
 		connect.WithCompression("gzip", nil, nil),
 		connect.WithSendMaxBytes(maxMessage),
+		connect.WithInterceptors(pacing{}),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
 			return cfg.panicked(spec.Procedure, v)
 		}),
@@ -137,6 +138,7 @@ func NewServer(cfg ServerConfig) *Server {
 		},
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       withCaller,
+		ConnState:         exemptLinks,
 		ReadHeaderTimeout: pingAfter,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    16 << 10,

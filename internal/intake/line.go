@@ -1,0 +1,147 @@
+package intake
+
+import (
+	"errors"
+	"net"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const (
+	// A connection waits in line again after turn, or after so many steps: a read takes no time,
+	// but may start a handler.
+	turn  = 500 * time.Microsecond
+	steps = 32
+	// A poll that takes overdue was not made by a free processor. While that goes on, one more passes
+	// each time, up to mostExtra: a line has to move in a process that is always busy.
+	overdue   = 8 * time.Millisecond
+	mostExtra = 16
+	// preferred is how many reads Prefer saves from waiting. A call over HTTP/2 takes four.
+	preferred = 64
+)
+
+// Line gives work a lower priority than whatever else comes from the network.
+//
+// Go has no priorities. It polls the network when a processor has nothing to run, or else every
+// 10 ms, and queues what it finds behind all other goroutines. So a flood delays every hop of a
+// renewal by all the work that has piled up. The first in a Line writes to a pipe, and sleeps
+// until the poller finds that: then a processor is free, and what came earlier was found as well.
+// Work does not pile up, there is no rate to choose, and no processor idles while somebody waits.
+//
+// In a nil Line nobody waits. Safe for concurrent use.
+type Line struct {
+	r, w   *os.File
+	poller syscall.RawConn // of r
+
+	first  chan struct{} // a lock that keeps the order of arrival
+	passes int           // how many may go before the next poll
+	extra  int           // see overdue
+}
+
+// OpenLine returns a line, or nil if there is no pipe that Go polls, as on Windows.
+func OpenLine() *Line {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil
+	}
+	l := &Line{r: r, w: w, first: make(chan struct{}, 1)}
+	if l.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
+		l.Close()
+		return nil
+	}
+	return l
+}
+
+// Wait returns when it is the caller's turn.
+func (l *Line) Wait() {
+	if l == nil {
+		return
+	}
+	l.first <- struct{}{}
+	if l.passes == 0 {
+		began := time.Now()
+		l.poll()
+		if l.extra = min(l.extra+1, mostExtra); time.Since(began) < overdue {
+			l.extra = 0
+		}
+		l.passes = (runtime.GOMAXPROCS(0)+1)/2 + l.extra
+	}
+	l.passes--
+	<-l.first
+}
+
+// poll sleeps until Go has polled the network. Errors mean that l is closed.
+func (l *Line) poll() {
+	var b [1]byte
+	sent := false
+	_ = l.poller.Read(func(uintptr) (done bool) {
+		if sent {
+			return true
+		}
+		sent = true
+		_, err := l.w.Write(b[:])
+		return err != nil
+	})
+	_, _ = l.r.Read(b[:])
+}
+
+// Close lets everybody pass from now on. Idempotent.
+func (l *Line) Close() {
+	if l != nil {
+		l.w.Close()
+		l.r.Close()
+	}
+}
+
+// Paced is a connection that waits in a Line with what it has read. Meanwhile nothing more is
+// read, so a flood backs up to its sender.
+type Paced struct {
+	net.Conn
+	line   *Line
+	exempt atomic.Bool
+	free   atomic.Int64 // reads that need not wait
+
+	mu    sync.Mutex // held while it waits: a connection has one place in line
+	began time.Time  // its latest turn
+	steps int        // in that
+}
+
+// Pace returns conn as one that waits in l.
+func (l *Line) Pace(conn net.Conn) *Paced { return &Paced{Conn: conn, line: l} }
+
+// Read implements net.Conn. The end of the connection waits too, since it makes work.
+func (c *Paced) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if !c.exempt.Load() && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-1) < 0 {
+		c.Wait()
+	}
+	return n, err
+}
+
+// Wait returns when it is the turn of c.
+func (c *Paced) Wait() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.steps++; c.steps == steps || time.Since(c.began) > turn {
+		c.line.Wait()
+		c.began, c.steps = time.Now(), 0
+	}
+}
+
+// Prefer takes c for a holder's: its next few calls are read at once, and its Conns spare it.
+func (c *Paced) Prefer() {
+	c.free.Store(preferred)
+	if counted, ok := c.Conn.(*Conn); ok {
+		counted.holds.Store(true)
+	}
+}
+
+// Exempt is Prefer for all that is ever read.
+func (c *Paced) Exempt() {
+	c.exempt.Store(true)
+	c.Prefer()
+}

@@ -1,0 +1,83 @@
+//go:build unix
+
+package intake
+
+import (
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// What comes from outside overtakes those who wait in line, however many they are.
+func TestLine_IsOvertaken(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	l := OpenLine()
+	defer l.Close()
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	var all sync.WaitGroup
+	defer all.Wait()
+	var passed atomic.Int32
+	for range 2000 {
+		all.Go(func() {
+			if l.Wait(); passed.Add(1) == 100 {
+				w.Close()
+			}
+		})
+	}
+	_, _ = r.Read(make([]byte, 1))
+	if n := passed.Load(); n > 1000 {
+		t.Errorf("%d have passed, want little more than 100", n)
+	}
+}
+
+// A line moves in a process that is never idle, and when it is closed.
+func TestLine_Moves(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	l := OpenLine()
+	var passed atomic.Int32
+	for range 100 {
+		go func() {
+			l.Wait()
+			passed.Add(1)
+		}()
+	}
+	for began := time.Now(); passed.Load() < 100; runtime.Gosched() {
+		if passed.Load() >= 20 {
+			l.Close()
+		}
+		if time.Since(began) > time.Minute {
+			t.Fatalf("only %d have passed", passed.Load())
+		}
+	}
+	l.Close()
+}
+
+func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
+	for want, mark := range map[int32]func(*Paced){0: func(*Paced) {}, preferred: (*Paced).Prefer, 500: (*Paced).Exempt} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &Line{first: make(chan struct{}, 1), passes: 500}
+			l.first <- struct{}{}
+			c := l.Pace(ends{})
+			mark(c)
+			var reads atomic.Int32
+			go func() {
+				for range 500 {
+					_, _ = c.Read(make([]byte, 1))
+					reads.Add(1)
+				}
+			}()
+			if synctest.Wait(); reads.Load() != want {
+				t.Errorf("got %d reads, want %d", reads.Load(), want)
+			}
+			<-l.first
+		})
+	}
+}

@@ -1,0 +1,50 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+)
+
+// noting is a paced connection that notes what it was told.
+type noting struct {
+	net.Conn
+	told string
+}
+
+func (c *noting) Wait()   { c.told += "wait" }
+func (c *noting) Prefer() { c.told += "prefer" }
+func (c *noting) Exempt() { c.told += "exempt" }
+
+type requestFor struct {
+	connect.AnyRequest
+	procedure string
+}
+
+func (r requestFor) Spec() connect.Spec { return connect.Spec{Procedure: r.procedure} }
+
+// Neither a refused renewal nor another call brings a connection forward.
+func TestPacing_PrefersHolders(t *testing.T) {
+	for _, c := range []struct {
+		procedure string
+		err       error
+		want      string
+	}{
+		{raftleasev1connect.LeaseServiceRenewProcedure, nil, "prefer"},
+		{raftleasev1connect.LeaseServiceRenewProcedure, errors.New("lost"), ""},
+		{raftleasev1connect.ClusterServiceStatusProcedure, nil, ""},
+	} {
+		conn := &noting{}
+		exemptLinks(conn, http.StateActive)
+		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
+		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
+			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
+		}
+	}
+}
