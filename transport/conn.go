@@ -46,6 +46,12 @@ type outbound struct {
 	closed   bool
 }
 
+func (c *outbound) rested(d time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.atRest && time.Since(c.used) > d
+}
+
 func (c *outbound) current() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()

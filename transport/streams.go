@@ -20,6 +20,7 @@ type streams struct {
 	network Network
 	cfg     RaftConfig
 	left    func() // tells the Mux that there is nobody to accept connections
+	flush   func() // closes the connections in raft's pool
 	ctx     context.Context
 	cancel  context.CancelFunc
 	inbound sync.WaitGroup // their handlers
@@ -63,6 +64,22 @@ func (s *streams) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(string(id) + "@" + addr), nil
 }
 
+// maxUnused is how many unused connections make a new one empty raft's pool. raft keeps those to
+// former members for ever, each with a descriptor and a buffer of 256 KiB.
+const maxUnused = 16
+
+// unused returns how many outbound connections have been at rest for longer than a message may take.
+func (s *streams) unused() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for conn := range s.open {
+		if c, ok := conn.(*outbound); ok && c.rested(s.cfg.Timeout) {
+			n++
+		}
+	}
+	return n
+}
+
 // Dial implements raft.StreamLayer.
 func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	at := strings.LastIndexByte(string(target), '@') // an address has none, an id may
@@ -74,6 +91,9 @@ func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Co
 	conn, err := dial()
 	if err != nil {
 		return nil, err
+	}
+	if s.unused() >= maxUnused {
+		s.flush()
 	}
 	out := &outbound{dial: dial, idle: s.cfg.IdleTimeout / 2, conn: conn, used: time.Now(), atRest: true}
 	out.ended = func() { s.forget(out) }
