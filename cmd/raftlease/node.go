@@ -137,6 +137,7 @@ func (c *cli) serve(ctx context.Context, cfg raftlease.Config, page page) error 
 	defer c.following(ctx, n.SetSecret)()
 	waiting, cancel := context.WithCancel(ctx)
 	var tellers sync.WaitGroup
+	tellers.Go(func() { returnMemory(waiting) })
 	tellers.Go(func() { tellSystemd(waiting, n) })
 	tellers.Go(func() {
 		if n.Ready(waiting) == nil {
