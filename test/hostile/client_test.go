@@ -31,8 +31,8 @@ func TestLeakedSecret(t *testing.T) {
 		}
 		return text
 	}
-	c := start(t, program, nodes, "--rules", rules)
-	c.hold(12, 15*time.Second, secretOf("crew"))
+	c := start(t, proof{Secret: nodes}, "--rules", rules)
+	c.hold(crew{N: 12, TTL: 15 * time.Second, Proof: proof{Secret: secretOf("crew")}})
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	held, err := c.cl.List(ctx, "held/")

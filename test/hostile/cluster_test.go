@@ -26,7 +26,8 @@ type cluster struct {
 	cl      *client.Client
 	nodes   map[string]*node
 	id      string // of the cluster, as every member tells
-	secret  string // of its nodes; "" for none
+	keys    keys
+	addrs   []string // of the nodes
 	holders *holders
 }
 
@@ -38,39 +39,20 @@ type node struct {
 	done           chan struct{}
 }
 
-// start starts a cluster and waits until it serves. Its nodes have a secret, if any, and flags
+// start starts a cluster and waits until it serves. Its nodes have this proof, and flags
 // besides their own.
-func start(t testing.TB, program, secret string, flags ...string) *cluster {
+func start(t testing.TB, p proof, flags ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, nodes: map[string]*node{}, secret: secret}
-	var addrs []string
+	c := &cluster{t: t, nodes: map[string]*node{}}
 	for _, id := range []string{"a", "b", "c"} {
-		n := &node{id: id, addr: loopback.Addr(t), done: make(chan struct{})}
-		c.nodes[id], addrs = n, append(addrs, n.addr)
+		n := &node{id: id, addr: loopback.Addr(t)}
+		c.nodes[id], c.addrs = n, append(c.addrs, n.addr)
 	}
-	dir := t.TempDir()
-	for id, n := range c.nodes {
-		n.cmd = exec.Command(program, append([]string{"node", "--id", id, "--dir", filepath.Join(dir, id), "--listen", n.addr,
-			"--cluster", "founders:" + strings.Join(addrs, ",")}, flags...)...)
-		n.cmd.Env = append(os.Environ(), "RAFTLEASE_SECRET="+secret)
-		n.cmd.Stderr = &n.log
-		if err := n.cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		go func() {
-			defer close(n.done)
-			_ = n.cmd.Wait() // its log tells
-		}()
-		t.Cleanup(func() {
-			_ = n.cmd.Process.Kill()
-			<-n.done
-			if t.Failed() {
-				t.Logf("log of node %s:\n%s", id, tail(n.log.String()))
-			}
-		})
+	for _, n := range c.nodes {
+		c.run(n, p, flags...)
 	}
 	var err error
-	if c.cl, err = client.Open(client.Config{Addrs: addrs, Secret: secret}); err != nil {
+	if c.cl, err = p.open(c.addrs...); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.cl.Close() })
@@ -88,6 +70,42 @@ func start(t testing.TB, program, secret string, flags ...string) *cluster {
 		c.nodes[m.ID].disk = m.Server
 	}
 	return c
+}
+
+// run starts the process of n, which ends with the test.
+func (c *cluster) run(n *node, p proof, flags ...string) {
+	n.cmd = exec.Command(program, append([]string{"node", "--id", n.id, "--dir", filepath.Join(c.t.TempDir(), n.id), "--listen", n.addr,
+		"--cluster", "founders:" + strings.Join(c.addrs, ",")}, flags...)...)
+	if *full && c.nodes[n.id] == nil { // ten more nodes on this machine delay even a bystander's renewals
+		n.cmd = exec.Command("nice", append([]string{"-n", "19"}, n.cmd.Args...)...)
+	}
+	n.cmd.Env, n.cmd.Stderr = append(os.Environ(), p.environment()...), &n.log
+	must(c.t, n.cmd.Start())
+	n.done = make(chan struct{})
+	go func() {
+		defer close(n.done)
+		_ = n.cmd.Wait() // its log tells
+	}()
+	c.t.Cleanup(func() {
+		if n.kill(); c.t.Failed() && c.nodes[n.id] == n {
+			c.t.Logf("log of node %s:\n%s", n.id, tail(n.log.String()))
+		}
+	})
+}
+
+func (n *node) kill() {
+	_ = n.cmd.Process.Kill() // it may have ended
+	<-n.done
+}
+
+// used returns how much there is at n of what is limited; -1 when it does not tell.
+func (c *cluster) used(n *node, of string) int {
+	for _, l := range c.status(n).Limits {
+		if l.Of == of {
+			return l.Used
+		}
+	}
+	return -1
 }
 
 func tail(s string) string { return s[max(0, len(s)-8000):] }

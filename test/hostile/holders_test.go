@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -23,10 +25,11 @@ const holdEnv = "RAFTLEASE_TEST_HOLD"
 
 // crew is N jobs that run under a lease each, through a client of each address.
 type crew struct {
-	Addrs  []string
-	Secret string // of the clients
-	N      int
-	TTL    time.Duration
+	Addrs []string
+	Proof proof         // of the clients
+	Probe time.Duration // between the renewals of probe; 0 for none
+	N     int
+	TTL   time.Duration
 }
 
 // news is what has happened to a crew since it last told.
@@ -70,7 +73,7 @@ func work(spec string) error {
 	}()
 	var through []*client.Client
 	for _, addr := range c.Addrs {
-		cl, err := client.Open(client.Config{Addrs: []string{addr}, Secret: c.Secret})
+		cl, err := c.Proof.open(addr)
 		if err != nil {
 			return err
 		}
@@ -91,6 +94,15 @@ func work(spec string) error {
 			}
 		})
 	}
+	if c.Probe > 0 {
+		for _, addr := range c.Addrs {
+			jobs.Go(func() {
+				if err := c.probe(ctx, addr, tell); ctx.Err() == nil {
+					tell(func(n *news) { n.Lost = append(n.Lost, err.Error()) })
+				}
+			})
+		}
+	}
 	out, tick := json.NewEncoder(os.Stdout), time.NewTicker(50*time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -110,6 +122,38 @@ func work(spec string) error {
 	return nil
 }
 
+// probe renews one more lease at addr again and again: jobs renew too seldom for a 99th
+// percentile. It does not wait for answers, which would hide how long a stall was. Every other
+// renewal is made by a busy client, which has a link, and the rest by clients that stay with HTTP.
+func (c crew) probe(ctx context.Context, addr string, tell func(func(*news))) error {
+	var clients []timed
+	for range 11 {
+		cl, err := c.Proof.open(addr)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		clients = append(clients, timed{cl, tell})
+	}
+	g, err := clients[0].Acquire(ctx, "held/probe "+addr, "probe", c.TTL)
+	if err != nil {
+		return err
+	}
+	renewals, ctx := errgroup.WithContext(ctx)
+	for i, tick := 0, time.Tick(c.Probe); ctx.Err() == nil; i++ {
+		cl := clients[0]
+		if i%2 == 1 {
+			cl = clients[1+i/2%10]
+		}
+		renewals.Go(func() error {
+			_, err := cl.Renew(ctx, g, c.TTL)
+			return err
+		})
+		<-tick
+	}
+	return renewals.Wait()
+}
+
 // holders are what is known of the crew that works on a cluster.
 type holders struct {
 	mu    sync.Mutex
@@ -119,13 +163,10 @@ type holders struct {
 	took  []time.Duration // the same since the last look
 }
 
-// hold runs n jobs with this ttl until the test ends. Their clients have a secret, if any.
-func (c *cluster) hold(n int, ttl time.Duration, secret string) {
+// hold runs the jobs of spec, through all members, until the test ends.
+func (c *cluster) hold(spec crew) {
 	c.t.Helper()
-	spec := crew{N: n, TTL: ttl, Secret: secret}
-	for _, n := range c.nodes {
-		spec.Addrs = append(spec.Addrs, n.addr)
-	}
+	spec.Addrs = c.addrs
 	b, err := json.Marshal(spec)
 	if err != nil {
 		c.t.Fatal(err)
@@ -151,7 +192,7 @@ func (c *cluster) hold(n int, ttl time.Duration, secret string) {
 	c.eventually("all jobs run", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return h.began == n
+		return h.began == spec.N
 	})
 }
 
@@ -182,6 +223,21 @@ func (c *cluster) renew(t testing.TB) {
 	}
 	before := count()
 	c.eventually("leases are renewed", func() bool { return count() >= before+5 })
+}
+
+// outlast keeps an attack up while leases are renewed: with full force, for a second.
+func (c *cluster) outlast(t testing.TB) {
+	if *full {
+		<-time.After(time.Second)
+	}
+	c.renew(t)
+}
+
+// seen returns how many renewals there were since the last look.
+func (h *holders) seen() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.took)
 }
 
 // look returns the slow end of the renewals since the last look, and what was lost ever.

@@ -12,6 +12,11 @@ import (
 
 var full = flag.Bool("hostile.full", false, "attack with full force, and hold renewals to their quiet pace")
 
+var bystander = flag.Bool("hostile.bystander", false, "attack a second cluster instead: what renewals lose then is due to the shared machine")
+
+// samples is the least number of renewals from which a 99th percentile is taken.
+const samples = 1000
+
 // program is the path of the program that users run.
 var program string
 
@@ -54,53 +59,84 @@ var attacks = []attack{
 	{"compressed bombs", bombs, 8, 512},
 	{"large and deep JSON", bodies, 4, 64},
 	{"connections that stall", stalls, 500, 5000},
+	{"slowloris", slowloris, 50, 2000},
+	{"TLS at a plain port", hellos, 5, 1000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
 	{"links that are flooded", links, 1000, 100000},
 	{"watchers that never read", watchers, 50, 2000},
 	{"members that are none", strangers, 50, 1000},
+	{"members that come and go", churn, 2, 500},
 	{"waiters", crowd, 300, 20000},
+	{"waiters over HTTP", crowdOverHTTP, 100, 20000},
 	{"data", hoard, 40, 2000},
 }
 
 // Nobody who may only connect can take a lease from its holder, stop a node or change the
 // leader, or fill its memory (G8).
-func TestAttacks(t *testing.T) {
-	t.Parallel()
-	holders, ttl := 30, 15*time.Second
-	if *full {
-		holders, ttl = 100, 5*time.Second
-		patience = 6 * time.Minute // a process that does little looks for garbage every two minutes, and gives back slowly
-	}
-	c := start(t, program, "")
-	c.hold(holders, ttl, "")
-	for _, a := range attacks {
-		t.Run(a.name, func(t *testing.T) { c.withstands(t, a) })
-	}
-}
+func TestAttacks(t *testing.T) { besiege(t, keys{}, attacks) }
 
-// withstands lets a be done to the leader, and then to a follower.
-func (c *cluster) withstands(t *testing.T, a attack) {
-	here := *c
-	here.t = t
-	c = &here
-	leader, follower, term := c.roles()
-	before := c.memory()
+// besiege does the attacks, one after the other, to a cluster with these keys.
+func besiege(t *testing.T, k keys, attacks []attack) {
+	jobs := crew{N: 100, TTL: 5 * time.Second, Proof: k.client, Probe: 10 * time.Millisecond}
+	if !*full {
+		t.Parallel()
+		jobs.N, jobs.TTL, jobs.Probe = 30, 15*time.Second, 100*time.Millisecond
+	}
+	c := start(t, k.node)
+	c.hold(jobs)
+	target := c
+	if *bystander {
+		target = start(t, k.node)
+		jobs.Probe = 0
+		target.hold(jobs)
+	}
+	target.keys = k
 	var quiet time.Duration
-	size := a.short
 	if *full {
-		size = a.full
+		c.renew(t)
 		c.holders.look()
-		<-time.After(5 * time.Second) // to compare with
+		c.eventually("there are renewals to compare with", func() bool { return c.holders.seen() >= samples })
 		quiet, _, _, _ = c.holders.look()
 	}
-	began := time.Now()
-	for _, to := range []*node{leader, follower} {
-		a.run(t, c, to, size)
+	before := c.memory()
+	for _, a := range attacks {
+		t.Run(a.name, func(t *testing.T) { c.in(t).withstands(a, target.in(t), quiet) })
+	}
+	c.eventually(fmt.Sprintf("memory of %v MiB comes back from %v", before, c.memory()), func() bool {
+		for id, n := range c.nodes {
+			if n.memory() > before[id]+50 {
+				return false
+			}
+		}
+		return true
+	})
+	t.Logf("memory was %v, and is %v MiB", before, c.memory())
+}
+
+// in returns c for use in a subtest.
+func (c cluster) in(t testing.TB) *cluster {
+	c.t = t
+	return &c
+}
+
+// withstands lets a be done to the leader of target, and then to a follower. With full force it is
+// repeated until enough renewals were timed.
+func (c *cluster) withstands(a attack, target *cluster, quiet time.Duration) {
+	t, size := c.t, a.short
+	if *full {
+		size = a.full
+	}
+	_, _, term := c.roles()
+	leader, follower, _ := target.roles()
+	c.holders.look()
+	began, rounds := time.Now(), 0
+	for ; rounds == 0 || *full && c.holders.seen() < samples && time.Since(began) < patience; rounds++ {
+		a.run(t, target, leader, size)
+		a.run(t, target, follower, size)
 	}
 	c.renew(t)
-	took, most := time.Since(began), c.memory()
 	p99, worst, n, lost := c.holders.look()
-	t.Logf("%v; memory %v, then %v MiB; %d renewals, p99 %v, quiet %v, longest %v", took.Round(time.Millisecond), before, most, n, p99, quiet, worst)
+	t.Logf("%d rounds in %v; memory %v MiB; %d renewals, p99 %v, quiet %v, longest %v", rounds, time.Since(began).Round(time.Millisecond), c.memory(), n, p99, quiet, worst)
 	if len(lost) > 0 {
 		t.Fatalf("%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
@@ -109,18 +145,10 @@ func (c *cluster) withstands(t *testing.T, a attack) {
 			t.Fatalf("node %s has ended", id)
 		}
 	}
-	if lead, _, now := c.roles(); now != term {
-		t.Errorf("node %s led in term %d, now %s leads in term %d", leader.id, term, lead.id, now)
+	if _, _, now := c.roles(); now != term {
+		t.Errorf("the term is %d, and was %d", now, term)
 	}
 	if *full && p99 > 10*max(quiet, 2*time.Millisecond) {
 		t.Errorf("renewals took up to %v (p99), and %v before", p99, quiet)
 	}
-	c.eventually(fmt.Sprintf("memory of %v MiB comes back from %v", before, most), func() bool {
-		for id, n := range c.nodes {
-			if n.memory() > before[id]+50 {
-				return false
-			}
-		}
-		return true
-	})
 }

@@ -8,12 +8,18 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/transport"
+	"github.com/raftlease/raftlease/transport/rpc"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // post sends a request and waits for what is answered, if anything is.
@@ -84,7 +90,27 @@ func stalls(t testing.TB, c *cluster, to *node, size int) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, says[i%len(says)])
 	}
-	c.renew(t)
+	c.outlast(t)
+}
+
+// Headers that come one by one and never end. With full force they go on until the member has closed
+// every connection.
+func slowloris(t testing.TB, c *cluster, to *node, size int) {
+	conns := make([]net.Conn, size)
+	for i := range conns {
+		conns[i] = dial(t, to)
+		defer conns[i].Close()
+		_ = conns[i].SetDeadline(time.Time{})
+		_, _ = io.WriteString(conns[i], "GET / HTTP/1.1\r\n")
+	}
+	c.eventually("the member hangs up", func() bool {
+		<-time.After(100 * time.Millisecond)
+		conns = slices.DeleteFunc(conns, func(conn net.Conn) bool {
+			_, err := io.WriteString(conn, "a: b\r\n")
+			return err != nil
+		})
+		return len(conns) == 0 || !*full
+	})
 }
 
 // Many wait for one name.
@@ -94,25 +120,37 @@ func crowd(t testing.TB, c *cluster, to *node, size int) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+	c.queue(t, to, size, func(ctx context.Context, owner string) { _, _ = cl.AcquireWait(ctx, "held/0", owner, time.Minute) })
+}
+
+// The same without a link, as clients in other languages wait.
+func crowdOverHTTP(t testing.TB, c *cluster, to *node, size int) {
+	clients := rpc.NewClients(transport.TCP().Dial)
+	defer clients.Close()
+	leases := clients.Lease(to.addr)
+	c.queue(t, to, size, func(ctx context.Context, owner string) {
+		_, _ = leases.Acquire(ctx, &pb.AcquireRequest{Name: "held/0", Owner: owner, Ttl: durationpb.New(time.Minute), Wait: true})
+	})
+}
+
+// queue lets size owners wait, and then leave all at once.
+func (c *cluster) queue(t testing.TB, to *node, size int, wait func(ctx context.Context, owner string)) {
 	ctx, leave := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for i := range size {
-		wg.Go(func() { _, _ = cl.AcquireWait(ctx, "held/0", fmt.Sprint("waiter ", i), time.Minute) })
+		wg.Go(func() { wait(ctx, fmt.Sprint("waiter ", i)) })
 	}
 	waiting := 0
 	c.eventually("they wait", func() bool {
 		leader, _, _ := c.roles()
-		for _, l := range c.status(leader).Limits {
-			if l.Of == "waiting acquires" {
-				waiting = l.Used
-			}
-		}
+		waiting = c.used(leader, "waiting acquires")
 		return waiting >= min(size, 3500)
 	})
-	c.renew(t)
+	c.outlast(t)
 	t.Logf("memory with %d waiters at %s: %v", waiting, to.id, c.memory())
 	leave()
 	wg.Wait()
+	c.eventually("they have left", func() bool { return c.used(to, "other calls") == 0 })
 }
 
 // Names with as much data as they may have, which is taken away in the end.

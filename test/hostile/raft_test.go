@@ -8,7 +8,6 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
@@ -28,24 +27,25 @@ const (
 // told by Status.
 func (c *cluster) member(t testing.TB, first byte, from string, to *node) net.Conn {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", to.addr, patience)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := dial(t, to)
 	t.Cleanup(func() { conn.Close() })
-	hello := []byte{first, 1}
-	for _, s := range []string{c.id, from, to.disk} {
-		hello = append(append(hello, byte(len(s))), s...)
-	}
 	var reply [3]byte
-	_ = conn.SetDeadline(time.Now().Add(patience))
-	if _, err := conn.Write(hello); err != nil {
+	if _, err := conn.Write(c.hello(first, from, to)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadFull(conn, reply[:]); err != nil || reply[1] != 0 {
 		t.Fatalf("handshake: %v, %v", reply, err)
 	}
 	return conn
+}
+
+// hello is what such a connection begins with.
+func (c *cluster) hello(first byte, from string, to *node) []byte {
+	hello := []byte{first, 1}
+	for _, s := range []string{c.id, from, to.disk} {
+		hello = append(append(hello, byte(len(s))), s...)
+	}
+	return hello
 }
 
 func encode(t testing.TB, kind byte, message any) []byte {

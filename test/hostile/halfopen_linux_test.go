@@ -1,0 +1,39 @@
+package hostile
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func init() { attacks = append(attacks, attack{"half-open connections", halfOpen, 20, 2000}) }
+
+// Callers wait for a lease, and their hosts vanish without a word. With full force the test stays
+// until the member has noticed.
+func halfOpen(t testing.TB, c *cluster, to *node, size int) {
+	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	var conns []*net.TCPConn
+	for i := range size {
+		conn := dial(t, to).(*net.TCPConn)
+		t.Cleanup(func() { conn.Close() })
+		must(t, conn.SetKeepAlive(false))
+		must(t, conn.SetLinger(0))
+		_, _ = io.WriteString(conn, call("LeaseService/Acquire", fmt.Sprintf(`{"name":"held/0","owner":"%s %d","ttl":"60s","wait":true}`, to.id, i)))
+		conns = append(conns, conn)
+	}
+	c.eventually("they wait", func() bool { return c.used(to, "other calls") >= size })
+	for _, conn := range conns {
+		raw, err := conn.SyscallConn()
+		must(t, err)
+		must(t, raw.Control(func(fd uintptr) {
+			must(t, unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll))
+		}))
+	}
+	c.outlast(t)
+	if *full {
+		t.Cleanup(func() { c.eventually("their calls end", func() bool { return c.used(to, "other calls") == 0 }) })
+	}
+}
