@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-func init() { attacks = append(attacks, attack{"half-open connections", halfOpen, 20, 2000}) }
+func init() { attacks = slices.Insert(attacks, 0, attack{"half-open connections", halfOpen, 20, 2000}) }
 
 // Callers wait for a lease, and their hosts vanish without a word. With full force the test stays
 // until the member has noticed.

@@ -100,8 +100,17 @@ func besiege(t *testing.T, k keys, attacks []attack) {
 	}
 	before := c.memory()
 	for _, a := range attacks {
+		if a.name == "data" { // its puts stay in the recent history, so it has the 50 MiB to itself
+			before = c.recovers(before)
+		}
 		t.Run(a.name, func(t *testing.T) { c.in(t).withstands(a, target.in(t), quiet) })
 	}
+	c.recovers(before)
+}
+
+// recovers waits until no member has 50 MiB more than before, and returns what they have then.
+func (c *cluster) recovers(before map[string]int) map[string]int {
+	defer func() { c.t.Logf("memory was %v, and is %v MiB", before, c.memory()) }()
 	c.eventually(fmt.Sprintf("memory of %v MiB comes back from %v", before, c.memory()), func() bool {
 		for id, n := range c.nodes {
 			if n.memory() > before[id]+50 {
@@ -110,7 +119,7 @@ func besiege(t *testing.T, k keys, attacks []attack) {
 		}
 		return true
 	})
-	t.Logf("memory was %v, and is %v MiB", before, c.memory())
+	return c.memory()
 }
 
 // in returns c for use in a subtest.
