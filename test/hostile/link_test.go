@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -16,9 +17,10 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Links of clients, on each of which size renewals are sent as fast as can be, and no answer is read.
+// Links of clients, on each of which size renewals are sent as fast as can be. On every other one the
+// answers are read, so that it is not cut off.
 func links(t testing.TB, c *cluster, to *node, size int) {
-	const requestFrame, renew = 1, 2
+	const requestFrame, renew, shortestAnswer = 1, 2, 14
 	request, err := proto.MarshalOptions{}.MarshalAppend([]byte{renew, 0}, &pb.RenewRequest{Name: "held/0", Owner: "zz", Token: 1, Ttl: durationpb.New(time.Minute)})
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +32,7 @@ func links(t testing.TB, c *cluster, to *node, size int) {
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for range 16 {
+	for i := range 16 {
 		conn, err := net.DialTimeout("tcp", to.addr, patience)
 		if err != nil {
 			t.Fatal(err)
@@ -42,6 +44,9 @@ func links(t testing.TB, c *cluster, to *node, size int) {
 			t.Fatalf("no link: %v, %v", res, err)
 		}
 		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
+		if i%2 == 0 {
+			wg.Go(func() { _, _ = io.CopyN(io.Discard, conn, int64(size)*shortestAnswer) })
+		}
 	}
 	wg.Wait()
 }

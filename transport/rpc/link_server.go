@@ -33,10 +33,11 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	cluster := r.Header.Get(clusterHeader)
+	cluster, pace := r.Header.Get(clusterHeader), &linkPacing{conn: pacedOf(r.Context())}
 	c := link.Serving(r.Context(), conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout},
 		func(t *async.Task, request []byte, answer func([]byte)) {
-			if cluster != s.cfg.ClusterID() || !s.startOnLink(t, request, answer) {
+			if !s.startOnLink(t, cluster, pace, request, answer) {
+				pace.answered(nil, errDeclined)
 				answer(encodeAnswer(nil, errDeclined)) // over HTTP the caller is told what is wrong
 			}
 		})
@@ -45,7 +46,8 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 }
 
 // startOnLink starts a call, or reports that the link does not carry it.
-func (s *Server) startOnLink(t *async.Task, b []byte, answer func([]byte)) (started bool) {
+func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b []byte, answer func([]byte)) (started bool) {
+	flood := pace.admit()
 	request, timeout := decodeRequest(b)
 	k := urgent
 	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
@@ -53,13 +55,14 @@ func (s *Server) startOnLink(t *async.Task, b []byte, answer func([]byte)) (star
 	} else if is {
 		k = others
 	}
-	if request == nil || !s.beginOnLink(k) {
+	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k, flood) {
 		return false
 	}
 	var answered atomic.Bool
 	done := func(response proto.Message, err error) {
 		if !answered.Swap(true) {
 			s.end(k)
+			pace.answered(response, err)
 			answer(encodeAnswer(response, err))
 		}
 	}
@@ -74,12 +77,15 @@ func (s *Server) startOnLink(t *async.Task, b []byte, answer func([]byte)) (star
 }
 
 // beginOnLink is begin for a call on a link. These cost their sender next to nothing, so they get
-// only a part of the places: after a flood of them there is still room over HTTP.
-func (s *Server) beginOnLink(k kind) bool {
+// only a part of the places: a flood leaves room for the links of holders, and all links leave room over HTTP.
+func (s *Server) beginOnLink(k kind, flood bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k == waiters {
+	switch {
+	case k == waiters:
 		return s.take(k, s.most[k])
+	case flood:
+		return s.take(k, s.most[k]/16)
 	}
 	return s.take(k, s.most[k]/8)
 }

@@ -2,11 +2,12 @@ package rpc
 
 import (
 	"context"
-	"net"
-	"net/http"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
@@ -14,7 +15,6 @@ import (
 type paced interface {
 	Wait()
 	Prefer()
-	Exempt()
 }
 
 // pacedOf returns the connection of the call that ctx belongs to, nil if it is not paced.
@@ -23,14 +23,6 @@ func pacedOf(ctx context.Context) (p paced) {
 		p, _ = c.conn.(paced)
 	}
 	return p
-}
-
-// exemptLinks is an http.Server.ConnState. Links carry the renewals of busy holders, and have bounds
-// of their own.
-func exemptLinks(conn net.Conn, state http.ConnState) {
-	if p, ok := conn.(paced); ok && state == http.StateHijacked {
-		p.Exempt()
-	}
 }
 
 // pacing is the interceptor by which holders come first.
@@ -85,4 +77,35 @@ type pacedStream struct {
 func (s pacedStream) Send(m any) error {
 	s.conn.Wait()
 	return s.StreamingHandlerConn.Send(m)
+}
+
+// mostInVain is how many calls in a row may end without a grant or a renewal before their link is taken
+// for a flood.
+const mostInVain = 64
+
+// linkPacing is pacing for a link. One read brings hundreds of calls there, so the calls wait too.
+type linkPacing struct {
+	conn   paced        // may be nil
+	inVain atomic.Int64 // calls that have ended since the last grant or renewal
+}
+
+// admit returns when the next call may start, and reports whether it is part of a flood.
+func (p *linkPacing) admit() (flood bool) {
+	flood = p.inVain.Load() > mostInVain
+	if flood && p.conn != nil {
+		p.conn.Wait()
+	}
+	return flood
+}
+
+// answered notes the end of a call.
+func (p *linkPacing) answered(response proto.Message, err error) {
+	if _, released := response.(*pb.ReleaseResponse); err != nil || released {
+		p.inVain.Add(1)
+		return
+	}
+	p.inVain.Store(0)
+	if p.conn != nil {
+		p.conn.Prefer()
+	}
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"testing"
 
 	"connectrpc.com/connect"
 
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
@@ -20,7 +20,6 @@ type noting struct {
 
 func (c *noting) Wait()   { c.told += "wait" }
 func (c *noting) Prefer() { c.told += "prefer" }
-func (c *noting) Exempt() { c.told += "exempt" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -41,10 +40,29 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		{raftleasev1connect.ClusterServiceStatusProcedure, nil, ""},
 	} {
 		conn := &noting{}
-		exemptLinks(conn, http.StateActive)
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
 		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
 			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
 		}
 	}
+}
+
+func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
+	conn := &noting{}
+	p := &linkPacing{conn: conn}
+	for range mostInVain {
+		p.answered(&pb.RenewResponse{}, errors.New("lost"))
+	}
+	admits := func(flood bool, told string) {
+		t.Helper()
+		if got := p.admit(); got != flood || conn.told != told {
+			t.Errorf("got %v, %q, want %v, %q", got, conn.told, flood, told)
+		}
+		conn.told = ""
+	}
+	admits(false, "")
+	p.answered(&pb.ReleaseResponse{}, nil)
+	admits(true, "wait")
+	p.answered(&pb.RenewResponse{}, nil)
+	admits(false, "prefer")
 }

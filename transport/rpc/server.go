@@ -138,7 +138,6 @@ func NewServer(cfg ServerConfig) *Server {
 		},
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       withCaller,
-		ConnState:         exemptLinks,
 		ReadHeaderTimeout: pingAfter,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    16 << 10,
