@@ -20,6 +20,9 @@ const (
 	// each time, up to mostExtra: a line has to move in a process that is always busy.
 	overdue   = 8 * time.Millisecond
 	mostExtra = 16
+	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
+	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
+	rest = time.Millisecond
 	// preferred is how many reads Prefer saves from waiting. A call over HTTP/2 takes four.
 	preferred = 64
 )
@@ -30,7 +33,7 @@ const (
 // 10 ms, and queues what it finds behind all other goroutines. So a flood delays every hop of a
 // renewal by all the work that has piled up. The first in a Line writes to a pipe, and sleeps
 // until the poller finds that: then a processor is free, and what came earlier was found as well.
-// Work does not pile up, there is no rate to choose, and no processor idles while somebody waits.
+// Work does not pile up, and there is no rate to choose.
 //
 // In a nil Line nobody waits. Safe for concurrent use.
 type Line struct {
@@ -39,6 +42,7 @@ type Line struct {
 
 	first  chan struct{} // a lock that keeps the order of arrival
 	passes int           // how many may go before the next poll
+	rested time.Time     // when it was last empty, or ended a rest
 	extra  int           // see overdue
 }
 
@@ -61,8 +65,17 @@ func (l *Line) Wait() {
 	if l == nil {
 		return
 	}
-	l.first <- struct{}{}
+	select {
+	case l.first <- struct{}{}:
+		l.rested = time.Now()
+	default:
+		l.first <- struct{}{}
+	}
 	if l.passes == 0 {
+		if time.Since(l.rested) > rest {
+			time.Sleep(rest)
+			l.rested = time.Now()
+		}
 		began := time.Now()
 		l.poll()
 		if l.extra = min(l.extra+1, mostExtra); time.Since(began) < overdue {
