@@ -21,8 +21,9 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
 	<-t.started
 	if heartbeat {
-		if t.untilQuiet(string(id)); !t.r.leadsIn(req.Term) {
-			return raft.ErrLeadershipLost // it would put the next election off
+		t.untilQuiet(string(id))
+		if !t.r.leadsIn(req.Term) {
+			return raft.ErrLeadershipLost // a heartbeat of a former leader would put the next election off
 		}
 		return t.send(id, at, req, res)
 	}
@@ -60,6 +61,10 @@ func (t *raftTransport) send(id raft.ServerID, at raft.ServerAddress, req *raft.
 // quiet returns raft's longest pause between two heartbeats.
 func (t *raftTransport) quiet() time.Duration { return t.r.cfg.Timeouts.Heartbeat / 5 }
 
+// longestHold is the time after which a heartbeat is sent in any case. Beside an append it takes a second
+// connection, and so keeps that open: when the follower's disk stalls, there may be no time for a dial.
+const longestHold = 2 * time.Second
+
 // untilQuiet holds a heartbeat back for as long as the server accepts appends, which tell both
 // sides all that a heartbeat does. An idle leader sends as many empty appends as heartbeats.
 func (t *raftTransport) untilQuiet(id string) {
@@ -73,6 +78,7 @@ func (t *raftTransport) untilQuiet(id string) {
 	defer t.held.CompareAndDelete(id, held)
 	select {
 	case <-held.C:
+	case <-time.After(longestHold):
 	case <-t.r.ctx.Done():
 	}
 }

@@ -139,12 +139,14 @@ func TestReplica_HeartbeatsWaitWhileAppendsAreAccepted(t *testing.T) {
 	const pause = 90 * time.Millisecond
 	for name, c := range map[string]struct {
 		accepts bool
+		appends int
 		want    time.Duration
 		err     error
 	}{
-		"accepted":            {true, 10*pause + 100*time.Millisecond, nil},
-		"refused":             {false, 0, nil},
-		"leadership has gone": {true, 10*pause + 100*time.Millisecond, raft.ErrLeadershipLost},
+		"accepted":            {true, 10, 10*pause + 100*time.Millisecond, nil},
+		"refused":             {false, 10, 0, nil},
+		"accepted for long":   {true, 100, 2 * time.Second, nil},
+		"leadership has gone": {true, 10, 10*pause + 100*time.Millisecond, raft.ErrLeadershipLost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -161,7 +163,7 @@ func TestReplica_HeartbeatsWaitWhileAppendsAreAccepted(t *testing.T) {
 						t.Errorf("heartbeat: got %v after %v, want %v after %v", err, time.Since(began), c.err, c.want)
 					}
 				}()
-				for range 10 {
+				for range c.appends {
 					time.Sleep(pause)
 					err = errors.Join(err, send(1))
 				}
