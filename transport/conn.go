@@ -34,6 +34,7 @@ func (c *peeked) Read(b []byte) (int, error) {
 // fail because the other side gave up a silent connection: one that was not used
 // for a while is replaced before the next request.
 type outbound struct {
+	to    string // the id of the member
 	dial  func() (net.Conn, error)
 	idle  time.Duration // shorter than that of the other side
 	ended func()
@@ -46,6 +47,7 @@ type outbound struct {
 	closed   bool
 }
 
+// rested reports whether c has been at rest for longer than d.
 func (c *outbound) rested(d time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

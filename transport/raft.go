@@ -94,7 +94,7 @@ func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 		MsgpackUseNewTimeFormat: true,
 	})}
 	v := &service{cfg.Cluster, cfg.ID, r.accept, r.Close}
-	s.flush = r.CloseStreams
+	s.emptyPool = r.CloseStreams
 	s.left = func() { m.leave(raftMagic, v) }
 	if !m.serve(raftMagic, v) {
 		r.Close()

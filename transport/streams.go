@@ -17,13 +17,13 @@ import (
 // both into one: "id@host:port".
 type streams struct {
 	*queue
-	network Network
-	cfg     RaftConfig
-	left    func() // tells the Mux that there is nobody to accept connections
-	flush   func() // closes the connections in raft's pool
-	ctx     context.Context
-	cancel  context.CancelFunc
-	inbound sync.WaitGroup // their handlers
+	network   Network
+	cfg       RaftConfig
+	left      func() // tells the Mux that there is nobody to accept connections
+	emptyPool func() // closes the connections in raft's pool
+	ctx       context.Context
+	cancel    context.CancelFunc
+	inbound   sync.WaitGroup // their handlers
 
 	mu     sync.Mutex
 	closed bool
@@ -68,12 +68,19 @@ func (s *streams) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 // former members for ever, each with a descriptor and a buffer of 256 KiB.
 const maxUnused = 16
 
-// unused returns how many outbound connections have been at rest for longer than a message may take.
+// unused returns how many connections lead to servers that have been sent nothing for longer than a
+// message may take. The spare connections to a present member do not count.
 func (s *streams) unused() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	present := map[string]bool{}
 	for conn := range s.open {
-		if c, ok := conn.(*outbound); ok && c.rested(s.cfg.Timeout) {
+		if c, ok := conn.(*outbound); ok && !c.rested(s.cfg.Timeout) {
+			present[c.to] = true
+		}
+	}
+	for conn := range s.open {
+		if c, ok := conn.(*outbound); ok && !present[c.to] {
 			n++
 		}
 	}
@@ -93,9 +100,9 @@ func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Co
 		return nil, err
 	}
 	if s.unused() >= maxUnused {
-		s.flush()
+		s.emptyPool()
 	}
-	out := &outbound{dial: dial, idle: s.cfg.IdleTimeout / 2, conn: conn, used: time.Now(), atRest: true}
+	out := &outbound{to: id, dial: dial, idle: s.cfg.IdleTimeout / 2, conn: conn, used: time.Now(), atRest: true}
 	out.ended = func() { s.forget(out) }
 	s.mu.Lock()
 	closed := s.closed

@@ -29,3 +29,22 @@ func TestRaft_ForgetsFormerMembers(t *testing.T) {
 		t.Errorf("%d connections are open, want at most %d", got, maxUnused)
 	}
 }
+
+// The second connection to a member mostly rests. However many members there are, they keep theirs.
+func TestRaft_KeepsSpareConnectionsToMembers(t *testing.T) {
+	m := listen(t, Config{})
+	s := join(t, listen(t, Config{}), "a", nil).streams
+	s.emptyPool = func() { t.Fatal("the connections to all members were closed") }
+	for i := range maxUnused + 1 {
+		id := fmt.Sprint("member ", i)
+		member := join(t, m, id, nil)
+		for _, used := range []time.Duration{time.Hour, -time.Hour} { // in use, and spare
+			c, err := s.Dial(raft.ServerAddress(id+"@"+m.Addr().String()), limit)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.(*outbound).used = time.Now().Add(used)
+		}
+		member.Close()
+	}
+}
