@@ -82,10 +82,16 @@ func (g *Granter) begin(c *call) {
 // reply answers c, unless it has an answer. Granter.mu is held, and has to be released by Granter.unlock.
 func (c *call) reply(a Answer, err error) {
 	if !c.answered {
-		c.answered, c.answer, c.err = true, a, err
-		c.g.calls.Remove(c.entry)
+		c.settle()
+		c.answer, c.err = a, err
 		c.g.answered = append(c.g.answered, c)
 	}
+}
+
+// settle keeps everybody else from answering or cancelling c. Granter.mu is held.
+func (c *call) settle() {
+	c.answered = true
+	c.g.calls.Remove(c.entry)
 }
 
 func (c *call) fail(err error) { c.reply(Answer{}, err) }

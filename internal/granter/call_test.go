@@ -53,3 +53,42 @@ func TestGranter_ForgetsCancelledCalls(t *testing.T) {
 		})
 	}
 }
+
+// G8: a read keeps its place at the member while its page is made. Else a caller who cancels could have
+// any number of pages made at a time.
+func TestGranter_ACancelledReadCountsUntilItEnds(t *testing.T) {
+	bubble(t, func(w *world) {
+		g, answer := w.leader(), make(chan reply, 2)
+		c := &call{g: g, done: func(a Answer, err error) { answer <- reply{a, err} }}
+		g.mu.Lock()
+		c.entry = g.calls.PushBack(c)
+		g.read(c, func(Request) (Answer, error) {
+			time.Sleep(time.Second)
+			return Answer{}, nil
+		})
+		g.mu.Unlock()
+		time.Sleep(2 * trip)
+		c.Cancel(context.Canceled)
+		w.pending(answer)
+		w.done(<-answer)
+		w.pending(answer)
+	})
+}
+
+// Close waits for the answers that follow from an applied entry, which have a goroutine of their own.
+func TestGranter_CloseWaitsForAnswers(t *testing.T) {
+	bubble(t, func(w *world) {
+		token := w.got(w.do(acquireOf("a", "x", ttl)))
+		w.pending(w.async(waitFor("a", "y", ttl)))
+		delivered := make(chan time.Time, 1)
+		w.leader().Start(async.New(w.Context()), Request{Verb: Handover, Name: "a", Owner: "y"}, func(Answer, error) {
+			time.Sleep(time.Second) // stands for thousands of other answers
+			delivered <- time.Now()
+		})
+		w.done(w.do(releaseOf("a", "x", token)))
+		w.leader().Close()
+		if closed := time.Now(); closed.Before(<-delivered) {
+			w.Error("Close returned before the answer was delivered")
+		}
+	})
+}

@@ -143,9 +143,11 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 			g.freed(l)
 		}
 	}
-	if len(g.answered) > 0 {
-		go g.deliver(g.answered) // the state machine's lock is held here; the callers wait for this
+	if answered := g.answered; len(answered) > 0 {
 		g.answered = nil
+		// Not on this goroutine, which holds the state machine's lock. Close has not returned:
+		// cancelAtEnd runs for as long as a call has no answer.
+		g.wg.Go(func() { g.deliver(answered) })
 	}
 }
 

@@ -23,12 +23,8 @@ const (
 // so for itself.
 func (g *Granter) read(c *call, look func(Request) (Answer, error)) {
 	g.confirm(c, func() {
-		g.wg.Go(func() {
-			a, err := look(c.Request)
-			g.mu.Lock()
-			defer g.unlock()
-			c.reply(a, err)
-		})
+		c.settle() // no limit would count the work for a call that was cancelled (G8)
+		g.wg.Go(func() { c.done(look(c.Request)) })
 	})
 }
 
