@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -122,4 +126,25 @@ func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {
 	if n.Err() != nil {
 		t.Errorf("stopped by itself: %v", n.Err())
 	}
+}
+
+// Close returns after the goroutine that ends the calls under way, however many there are.
+func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
+	inMemory(t, []string{"a"}, func(t *testing.T, c *testCluster) {
+		n := c.start("a")
+		acquire(t, n, "job", "holder")
+		task, ended := async.New(t.Context()), make(chan time.Time, 1)
+		wait := granter.Request{Verb: granter.Acquire, Name: "job", Owner: "next", TTL: ttl, Wait: true}
+		n.replica.Start(task, wait, replica.Local, func(replica.Result, error) {
+			time.Sleep(2 * time.Second) // stands for thousands of other calls
+			ended <- time.Now()
+		})
+		synctest.Wait()
+		n.cancel(lease.ErrClosed) // before the end of the term can answer the call
+		synctest.Wait()
+		err := n.Close()
+		if closed := time.Now(); err != nil || closed.Before(<-ended) {
+			t.Errorf("Close returned %v before the call had ended", err)
+		}
+	})
 }

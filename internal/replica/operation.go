@@ -168,8 +168,9 @@ func (r *Replica) cancelAndUnlock(cause error, pick func(*operation) *async.Task
 	}
 }
 
-// endOperations cancels all operations, after Config.Operating has ended.
+// endOperations cancels all operations when Config.Operating ends.
 func (r *Replica) endOperations() {
+	<-r.cfg.Operating.Done()
 	r.mu.Lock()
 	r.cancelAndUnlock(context.Cause(r.cfg.Operating), func(o *operation) *async.Task { return o.task })
 }

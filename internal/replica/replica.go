@@ -154,7 +154,7 @@ func Open(cfg Config, founders []string) (*Replica, error) {
 	r.wg.Go(r.followLeader)
 	r.wg.Go(r.serveTerms)
 	r.wg.Go(r.admit)
-	context.AfterFunc(cfg.Operating, r.endOperations)
+	r.wg.Go(r.endOperations)
 	return r, nil
 }
 
