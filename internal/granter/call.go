@@ -43,9 +43,10 @@ func (g *Granter) Start(t *async.Task, r Request, done func(Answer, error)) {
 	g.begin(&call{Request: r, g: g, task: t, done: done, arrived: now, offered: now})
 }
 
+// begin passes c to the method for its verb.
 func (g *Granter) begin(c *call) {
 	g.mu.Lock()
-	defer g.unlock()
+	defer g.unlockAndDeliver()
 	c.entry = g.calls.PushBack(c)
 	if g.Over() || !g.serving.Load() || c.task.Enter(c) != nil {
 		c.fail(ErrNotLeader)
@@ -79,12 +80,12 @@ func (g *Granter) begin(c *call) {
 	}
 }
 
-// reply answers c, unless it has an answer. Granter.mu is held, and has to be released by Granter.unlock.
+// reply answers c, unless it has an answer. Granter.mu is held, and has to be released by unlockAndDeliver.
 func (c *call) reply(a Answer, err error) {
 	if !c.answered {
 		c.settle()
 		c.answer, c.err = a, err
-		c.g.answered = append(c.g.answered, c)
+		c.g.undelivered = append(c.g.undelivered, c)
 	}
 }
 
@@ -96,14 +97,15 @@ func (c *call) settle() {
 
 func (c *call) fail(err error) { c.reply(Answer{}, err) }
 
-// unlock releases g.mu, and then delivers the answers that were given under it.
-func (g *Granter) unlock() {
-	answered := g.answered
-	g.answered = nil
+// unlockAndDeliver releases g.mu, and then delivers the answers that were given under it.
+func (g *Granter) unlockAndDeliver() {
+	answered := g.undelivered
+	g.undelivered = nil
 	g.mu.Unlock()
 	g.deliver(answered)
 }
 
+// deliver gives the callers their answers, and begins those calls again whose lease has changed. g.mu is not held.
 func (g *Granter) deliver(answered []*call) {
 	for _, c := range answered {
 		if errors.Is(c.err, errChanged) {
@@ -127,10 +129,10 @@ func (c *call) Cancel(error) {
 		g.proposer.withdraw(q) // which answers c, unless it is too late
 	}
 	g.mu.Lock()
-	defer g.unlock()
+	defer g.unlockAndDeliver()
 	switch s := g.slots[c.Name]; {
 	case c.answered:
-	case q != nil, c.place != nil && s.next == c:
+	case q != nil, c.place != nil && s.next == c: // its command may be in the log
 		c.fail(lease.ErrUnknownOutcome)
 	case c.Verb == Handover: // the holder may have heard of it, and its release may be in the log
 		s.handovers = slices.DeleteFunc(s.handovers, func(other *call) bool { return other == c })

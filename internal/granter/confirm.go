@@ -40,7 +40,7 @@ func (g *Granter) confirmRounds() {
 				c.confirmed()
 			}
 		}
-		g.unlock()
+		g.unlockAndDeliver()
 		clear(calls)
 	}
 }

@@ -56,7 +56,7 @@ type Granter struct {
 
 	calls       list.List // of *call: those without an answer
 	unconfirmed []*call   // wait for the next confirm round
-	answered    []*call   // see unlock
+	undelivered []*call   // answered under mu, see unlockAndDeliver
 
 	inherited *state.Snapshot // the state at the take-over; nil when all its grants have had a slot
 	passed    string          // up to this name they have
@@ -143,8 +143,8 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 			g.freed(l)
 		}
 	}
-	if answered := g.answered; len(answered) > 0 {
-		g.answered = nil
+	if answered := g.undelivered; len(answered) > 0 {
+		g.undelivered = nil
 		// Not on this goroutine, which holds the state machine's lock. Close has not returned:
 		// cancelAtEnd runs for as long as a call has no answer.
 		g.wg.Go(func() { g.deliver(answered) })
@@ -234,7 +234,7 @@ func (g *Granter) proposal(cmds []state.Command, next []*call, done func([]state
 	}
 	return &proposal{cmds: cmds, done: func(rs []state.Result, err error) {
 		g.mu.Lock()
-		defer g.unlock()
+		defer g.unlockAndDeliver()
 		n := min(own, len(rs)) // an error comes without results
 		done(rs[:n], err)
 		g.offered(next, rs[n:], err)
