@@ -31,8 +31,8 @@ func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done fu
 	}
 }
 
-// prepareAndSend is send after all that req needs was recorded: its ttl where this server grants it, and
-// that all members can read it and its log entry.
+// prepareAndSend is send after two steps that may block: the leader records a ttl that is longer than any
+// before, and for AcquireAll all members must be able to read the request and its log entry.
 func (r *Replica) prepareAndSend(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
 	t.Go(func(ctx context.Context) {
 		var err error

@@ -20,7 +20,7 @@ type leader struct {
 	ctx  context.Context // ends when that changes
 	end  context.CancelFunc
 
-	outOfTouch bool        // nobody has led for so long
+	outOfTouch bool        // no leader has been known for the time outOfTouch
 	late       *time.Timer // calls loseTouch
 }
 
@@ -67,7 +67,7 @@ func (r *Replica) followLeader() {
 	}
 }
 
-// setLeader reports whether that is news.
+// setLeader notes who leads and reports whether that is news. If so, it cancels the attempts under way.
 func (r *Replica) setLeader(id string) bool {
 	r.mu.Lock()
 	if id == r.leader.id {

@@ -39,16 +39,16 @@ type operation struct {
 	caller Caller
 	done   func(Result, error)
 
-	sent    lease.Anchor
-	change  <-chan struct{} // Replica.changed when the attempt began
-	pause   time.Duration
-	failed  time.Time   // when the last attempt did
-	unknown bool        // an attempt may have been carried out
-	late    *time.Timer // of one that began out of touch
+	sent     lease.Anchor
+	change   <-chan struct{} // Replica.changed when the attempt began
+	pause    time.Duration   // before the next attempt
+	failedAt time.Time       // when an attempt last failed; zero if none has
+	unknown  bool            // an attempt may have been carried out
+	late     *time.Timer     // cancels a Remote operation that began after leader.outOfTouch was set
 
 	// Guarded by Replica.mu.
 	entry   *list.Element // in Replica.operations
-	place   *list.Element // in Replica.waiters; nil while it is not
+	place   *list.Element // in Replica.waiters; nil while it is not queued
 	attempt *async.Task   // the latest, which is cancelled when another server leads
 }
 
@@ -66,7 +66,7 @@ func (r *Replica) Start(t *async.Task, req granter.Request, caller Caller, done 
 		t.Cancel(context.Cause(r.cfg.Operating))
 	}
 	if req.Wait {
-		o.queue(false)
+		o.queue()
 		return
 	}
 	o.try()
@@ -108,18 +108,18 @@ func (o *operation) tried(a granter.Answer, err error) {
 // repeat makes another attempt, in a while. An acquire that waits needs a pause of its own, and a
 // goroutine for that, only when it keeps failing although admit finds that a leader serves.
 func (o *operation) repeat() {
-	again := time.Since(o.failed) < 4*lastPause
-	o.failed = time.Now()
+	keepsFailing := time.Since(o.failedAt) < 4*lastPause
+	o.failedAt = time.Now()
 	switch {
 	case o.task.Err() != nil:
 		o.giveUp()
-	case o.req.Wait && !again:
-		o.queue(true)
+	case o.req.Wait && !keepsFailing:
+		o.queue()
 	default:
 		o.task.Go(func(ctx context.Context) {
 			o.pause = pause(ctx, o.change, o.pause)
 			if o.req.Wait {
-				o.queue(true)
+				o.queue()
 			} else {
 				o.try()
 			}

@@ -119,16 +119,16 @@ type Replica struct {
 
 	transport *raftTransport
 
-	mu         sync.Mutex
-	leader     leader
-	operations list.List     // of *operation: all that are under way
-	waiters    list.List     // of *operation: the acquires that wait for admit
-	queued     chan struct{} // capacity 1: there is another one
-	doubted    bool          // the attempt of one has failed
-	led        time.Time     // since when this server serves as leader; zero when it does not
-	committed  Members
-	yielded    time.Time     // when leadership was last given up for a slow disk
-	changed    chan struct{} // closed when leader, granter or members have changed
+	mu           sync.Mutex
+	leader       leader
+	operations   list.List     // of *operation: all that are under way
+	waiters      list.List     // of *operation: the acquires that wait for admit
+	queued       chan struct{} // capacity 1: waiters has grown
+	waiterFailed bool          // an attempt of a waiter has failed, so admit has to look for a leader
+	led          time.Time     // since when this server serves as leader; zero when it does not
+	committed    Members
+	yielded      time.Time     // when leadership was last given up for a slow disk
+	changed      chan struct{} // closed when leader, granter or members have changed
 }
 
 // Open runs raft on the store. founders are the first voters of a cluster that is

@@ -8,11 +8,11 @@ import (
 	"github.com/raftlease/raftlease/internal/granter"
 )
 
-// admitted is how many acquires that wait are sent to the leader at a time.
-const admitted = 64
+// admitBatch is how many acquires that wait are sent to the leader at a time.
+const admitBatch = 64
 
-// queue has the next attempt of an acquire that waits begun by admit.
-func (o *operation) queue(failed bool) {
+// queue puts an acquire that waits in line for admit, which makes its next attempt.
+func (o *operation) queue() {
 	r := o.r
 	r.mu.Lock()
 	if o.task.Enter(async.CancelFunc(o.unqueue)) != nil {
@@ -21,7 +21,7 @@ func (o *operation) queue(failed bool) {
 		return
 	}
 	o.place = r.waiters.PushBack(o)
-	r.doubted = r.doubted || failed
+	r.waiterFailed = r.waiterFailed || !o.failedAt.IsZero()
 	r.mu.Unlock()
 	select {
 	case r.queued <- struct{}{}:
@@ -43,16 +43,15 @@ func (o *operation) unqueue(error) {
 	}
 }
 
-// admit sends the acquires that wait to the leader, in order and a few at a time, the next ones when this
-// process has come to run again: so renewals, confirm rounds and raft have to wait for a few only, however
-// many there are and however busy the host is.
+// admit sends the acquires that wait to the leader, in order, and sleeps after each batch. So renewals,
+// confirm rounds and raft wait behind one batch at most, however many acquires wait and however busy the host is.
 //
 // After a failure it finds out when a leader serves, once for all. Thousands that asked for themselves
 // after a change of leader would keep it, and its voters, from anything else, up to the next election.
 func (r *Replica) admit() {
 	for sent := 0; r.ctx.Err() == nil; {
-		switch o, doubted := r.nextWaiter(); {
-		case doubted:
+		switch o, failed := r.nextWaiter(); {
+		case failed:
 			r.awaitLeader()
 		case o == nil:
 			select {
@@ -61,7 +60,7 @@ func (r *Replica) admit() {
 			}
 		default:
 			o.try()
-			if sent++; sent%admitted == 0 {
+			if sent++; sent%admitBatch == 0 {
 				time.Sleep(time.Millisecond)
 			}
 		}
@@ -69,15 +68,15 @@ func (r *Replica) admit() {
 }
 
 // nextWaiter takes the first acquire out of the queue, unless an attempt has failed since the last call.
-func (r *Replica) nextWaiter() (o *operation, doubted bool) {
+func (r *Replica) nextWaiter() (o *operation, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	doubted, r.doubted = r.doubted, false
-	if r.waiters.Len() > 0 && !doubted {
+	failed, r.waiterFailed = r.waiterFailed, false
+	if r.waiters.Len() > 0 && !failed {
 		o = r.waiters.Remove(r.waiters.Front()).(*operation)
 		o.place = nil
 	}
-	return o, doubted
+	return o, failed
 }
 
 // awaitLeader waits until a leader serves, or r closes.
@@ -92,5 +91,5 @@ func (r *Replica) awaitLeader() {
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.doubted = false
+	r.waiterFailed = false
 }
