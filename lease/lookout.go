@@ -13,8 +13,8 @@ import (
 type lookouts struct {
 	clock clock.Holder
 
-	mu    sync.Mutex // guards each lookout, too
-	every map[time.Duration]*lookout
+	mu         sync.Mutex // guards each lookout, too
+	byInterval map[time.Duration]*lookout
 }
 
 // lookout looks at the clock at one interval, for as long as it has sleepers.
@@ -31,7 +31,7 @@ type sleeper interface{ wake() }
 var systemLookouts = newLookouts(clock.System())
 
 func newLookouts(c clock.Holder) *lookouts {
-	return &lookouts{clock: c, every: map[time.Duration]*lookout{}}
+	return &lookouts{clock: c, byInterval: map[time.Duration]*lookout{}}
 }
 
 // lookoutsOn returns lookouts for c. All jobs on the machine's clock share theirs, except in
@@ -43,15 +43,16 @@ func lookoutsOn(c clock.Holder) *lookouts {
 	return newLookouts(c)
 }
 
-// add has s woken within interval after each jump of the clock, until remove is called, once.
+// add makes a lookout wake s within interval after each jump of the clock. remove ends that, and must
+// be called exactly once.
 func (ls *lookouts) add(s sleeper, interval time.Duration) (remove func()) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	l := ls.every[interval]
+	l := ls.byInterval[interval]
 	if l == nil {
 		l = &lookout{sleepers: map[sleeper]bool{}, before: time.Now(), seen: ls.clock.Now()}
 		l.timer = time.AfterFunc(interval, func() { ls.look(l, interval) })
-		ls.every[interval] = l
+		ls.byInterval[interval] = l
 	}
 	l.sleepers[s] = true
 	return func() {
@@ -59,11 +60,13 @@ func (ls *lookouts) add(s sleeper, interval time.Duration) (remove func()) {
 		defer ls.mu.Unlock()
 		if delete(l.sleepers, s); len(l.sleepers) == 0 {
 			l.timer.Stop()
-			delete(ls.every, interval)
+			delete(ls.byInterval, interval)
 		}
 	}
 }
 
+// look wakes the sleepers of l if more time has passed on the holder's clock than for timers. The time for
+// timers is read before the last reading and after this one, so a delay in between is not taken for a jump.
 func (ls *lookouts) look(l *lookout, interval time.Duration) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

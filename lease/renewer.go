@@ -16,7 +16,7 @@ type renewer struct {
 	job    Job
 	tenure *tenure
 	events *eventQueue
-	work   sync.WaitGroup // stop, and the renewal that is under way
+	work   sync.WaitGroup // counts one until stop has run, and one for a renewal under way
 
 	mu       sync.Mutex // keeps the events in order, too
 	timer    *time.Timer
@@ -31,7 +31,7 @@ func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQ
 	remove := lookoutsOn(t.latest().clock()).add(r, r.lookEvery())
 	r.work.Add(1)
 	t.ended = func() {
-		go func() {
+		go func() { // t.mu is held here, and stop takes it
 			defer r.work.Done()
 			remove()
 			r.stop()
@@ -41,7 +41,7 @@ func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQ
 	defer r.mu.Unlock()
 	left := t.remaining()
 	r.renewAt = r.nextRenewal(left)
-	r.timer = time.AfterFunc(left-r.renewAt, r.look)
+	r.timer = time.AfterFunc(left-r.renewAt, r.renewIfDue)
 	return r
 }
 
@@ -70,14 +70,15 @@ func (r *renewer) wake() {
 	}
 }
 
-// plan sets the timer to the moment at which renewAt remains of left. r.mu is held.
+// plan sets the timer to the moment at which the time left has fallen to renewAt; with 0 that is the
+// deadline. r.mu is held.
 func (r *renewer) plan(left, renewAt time.Duration) {
 	r.renewAt = max(renewAt, 0)
 	r.timer.Reset(left - r.renewAt)
 }
 
-// look is what the timer calls.
-func (r *renewer) look() {
+// renewIfDue is what the timer calls.
+func (r *renewer) renewIfDue() {
 	growStack(-1)
 	if ctx, due := r.begin(); due {
 		defer r.work.Done()
