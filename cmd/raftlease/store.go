@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -142,7 +143,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 		return sqlstore.SQLite, "sqlite", "file:" + (&url.URL{Path: rest}).EscapedPath() + "?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)", nil
 	}
 	u, err := url.Parse(text)
-	if err != nil || splitsPassword(text) {
+	if err != nil || strayPassword.MatchString(text) {
 		return d, "", "", errors.New("not a URL such as postgres://user:password@host:5432/database: " +
 			"in a password write / as %2F, ? as %3F, # as %23, @ as %40, % as %25 and a space as %20")
 	}
@@ -158,18 +159,11 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	return d, "", "", fmt.Errorf("%q is no kind of database: want %s", scheme, storeForms)
 }
 
-// splitsPassword reports whether the URL text has an @ behind its host: then a / or the like
-// in the password has ended the host, and the rest of the password would be shown as
-// the name of a database.
-func splitsPassword(text string) bool {
-	_, text, _ = strings.Cut(text, "://")
-	end := strings.IndexAny(text, "/?#")
-	if end < 0 {
-		return false
-	}
-	behind, _, _ := strings.Cut(text[end:], "=") // values of parameters may have one
-	return strings.Contains(behind, "@")
-}
+// strayPassword matches a URL with a password where a driver would take it for the name of a host,
+// a database or a parameter, and show it in errors.
+var strayPassword = regexp.MustCompile(`(?i)` +
+	`^[^/]*//[^/?#]*(/[^?]*|[/?#][^=]*)@` + // a / or the like in it has ended the host; values of parameters may have an @
+	`|(^[^?]*|[; ])(password|pwd)=`) // a parameter that follows neither ? nor &
 
 // mysqlDSN returns the data source name for u, which is
 // mysql://user:password@host:port/database?parameters. The parameter socket names a
