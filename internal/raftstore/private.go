@@ -1,3 +1,5 @@
+//go:build unix
+
 package raftstore
 
 import (
@@ -5,25 +7,38 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
+	"syscall"
 )
 
 // keepPrivate takes the rights of other users away from what is the node's own in dir: who
-// reads it sees all leases, and who writes it could forge a vote. Nothing else is touched, nor
-// is dir: it may be the root of a volume, whose lost+found nobody may read, or a mistake.
+// reads it sees all leases, and who writes it could forge a vote. That includes dir, unless it has
+// other content or another owner: then it may be the root of a volume, or a mistake.
 func keepPrivate(dir string) error {
-	if runtime.GOOS == "windows" { // which knows no such rights
-		return nil
-	}
-	for _, own := range []string{dbFile, journalFile, snapshotDir} {
-		path := filepath.Join(dir, own)
-		s, err := os.Stat(path)
-		if err == nil && s.Mode().Perm()&0o077 != 0 {
-			err = os.Chmod(path, s.Mode().Perm()&0o700)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	own := map[string]fs.FileMode{dbFile: 0o600, journalFile: 0o600, snapshotDir: 0o700}
+	for name, mode := range own {
+		if err := restrict(filepath.Join(dir, name), mode); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
+	entries, err := os.ReadDir(dir)
+	foreign := func(e fs.DirEntry) bool { return own[e.Name()] == 0 }
+	if err == nil && !slices.ContainsFunc(entries, foreign) && sameOwner(dir, filepath.Join(dir, snapshotDir)) {
+		_ = restrict(dir, 0o700) // some mount points refuse it, and the content is private anyway
+	}
 	return nil
+}
+
+// restrict leaves path at most the rights of mode, if other users have any.
+func restrict(path string, mode fs.FileMode) error {
+	s, err := os.Stat(path)
+	if err != nil || s.Mode().Perm()&0o077 == 0 {
+		return err
+	}
+	return os.Chmod(path, s.Mode()&mode)
+}
+
+func sameOwner(a, b string) bool {
+	var x, y syscall.Stat_t
+	return syscall.Stat(a, &x) == nil && syscall.Stat(b, &y) == nil && x.Uid == y.Uid
 }

@@ -22,11 +22,15 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
 	expect("new", map[string]fs.FileMode{"": 0o700, dbFile: 0o600, snapshotDir: 0o700})
 
+	must(t, os.Chmod(dir, 0o777))
+	mustClose(t, mustOpen(t, Directory(dir), Options{}))
+	expect("open to all", map[string]fs.FileMode{"": 0o700})
+
 	// Whoever names a directory that has something else in it finds that as it was.
 	must(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o600))
 	for _, name := range []string{"", dbFile, snapshotDir, "other"} {
 		must(t, os.Chmod(filepath.Join(dir, name), 0o755))
 	}
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
-	expect("opened again", map[string]fs.FileMode{"": 0o755, dbFile: 0o700, snapshotDir: 0o700, "other": 0o755})
+	expect("opened again", map[string]fs.FileMode{"": 0o755, dbFile: 0o600, snapshotDir: 0o700, "other": 0o755})
 }

@@ -1,0 +1,6 @@
+//go:build !unix
+
+package raftstore
+
+// keepPrivate does nothing on a system without Unix file modes.
+func keepPrivate(string) error { return nil }
