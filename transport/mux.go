@@ -245,10 +245,15 @@ func (m *Mux) greet(conn newcomer, first byte) {
 		conn.Close()
 		return
 	}
-	_, err = conn.Write(appendReply(nil, why, reason))
 	if why != accepted {
-		m.cfg.Logger.Debug("refused a member's connection", "node", h.from, "addr", conn.RemoteAddr(), "err", reason)
+		log := m.cfg.Logger.Debug
+		// Members call a node that is still starting, and the former server at the address of a new one.
+		if why != RefusedNotFormed && why != RefusedNode && m.refusals.News(conn.RemoteAddr()) {
+			log = m.cfg.Logger.Warn
+		}
+		log("refused a member's connection", "server", h.from, "addr", conn.RemoteAddr(), "err", reason)
 	}
+	_, err = conn.Write(appendReply(nil, why, reason))
 	if err != nil || why != accepted {
 		conn.Close()
 		return
