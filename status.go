@@ -63,8 +63,11 @@ func (n *Node) describe(s *Status) {
 
 // limits returns what this node bounds, and how much of it there is.
 func (n *Node) limits() []cluster.Limit {
-	clients, mostClients := n.mux.Clients()
-	all := []cluster.Limit{{Of: "connections", Used: clients, Most: mostClients}}
+	clients, ofOneHost, mostClients := n.mux.Clients()
+	all := []cluster.Limit{
+		{Of: "connections", Used: clients, Most: mostClients},
+		{Of: "connections from one address", Used: ofOneHost, Most: mostClients}, // until another address needs the room
+	}
 	for _, u := range n.server.Use() {
 		all = append(all, cluster.Limit(u))
 	}
@@ -77,6 +80,7 @@ func (n *Node) limits() []cluster.Limit {
 	all = append(all, cluster.Limit{Of: "names", Used: names, Most: n.cfg.Quota.Names}, cluster.Limit{Of: "bytes of data", Used: data, Most: n.cfg.Quota.Data})
 	if use, leads := n.replica.Use(); leads {
 		all = append(all, cluster.Limit{Of: "waiting acquires", Used: use.Waiters, Most: granter.Limits.Waiters},
+			cluster.Limit{Of: "waiting acquires for one name", Used: use.Queue, Most: granter.Limits.Queue},
 			cluster.Limit{Of: "bytes for the log", Used: use.Backlog, Most: granter.Limits.Backlog})
 	}
 	return all

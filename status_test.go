@@ -47,3 +47,20 @@ func TestStatus_SaysWhoIsMissing(t *testing.T) {
 		all("who is missing", "c")
 	})
 }
+
+func TestStatus_ShowsTheLimits(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		most := map[string]int{}
+		for _, l := range c.leader().Status().Limits {
+			most[l.Of] = l.Most
+		}
+		for _, of := range []string{
+			"connections", "connections from one address", "urgent calls", "other calls", "watches", "waiting acquires",
+			"waiting acquires for one name", "bytes of a Put", "bytes of any other request", "names", "bytes of data", "bytes for the log",
+		} {
+			if most[of] == 0 {
+				t.Errorf("no limit of %s in %v", of, most)
+			}
+		}
+	})
+}

@@ -23,6 +23,7 @@ type Mux struct {
 	clients  *intake.Conns // that speak HTTP
 	members  *intake.Conns
 	refusals intake.Refusals
+	crowded  intake.Refusals // of hosts that connect while clients is full
 
 	// Where new connections and requests over HTTP give way to holders and members. There are two
 	// lines, so that a member that connects does not wait behind thousands of callers.
@@ -78,8 +79,10 @@ func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 // it refuses them and leaves the members alone.
 func (m *Mux) HTTP() net.Listener { return m.http }
 
-// Clients returns how many connections speak HTTP, and how many may.
-func (m *Mux) Clients() (open, most int) { return m.clients.Len(), m.clients.Max() }
+// Clients returns how many connections speak HTTP, in all and from the host that has most, and how many may.
+func (m *Mux) Clients() (open, ofOneHost, most int) {
+	return m.clients.Len(), m.clients.Largest(), m.clients.Max()
+}
 
 // Close gives the port back, closes the Raft, the Link and the connections that
 // have not said what they are, and waits for its goroutines. HTTP connections that were
@@ -216,6 +219,9 @@ func (m *Mux) sort(raw net.Conn) {
 		if !m.known(raw) {
 			n.Close() // raw is closed already; what lies over it has to hear of that
 			return
+		}
+		if most := m.clients.Max(); m.clients.Len() >= most && m.crowded.News(raw.RemoteAddr()) {
+			m.cfg.Logger.Warn("too many connections: each new one closes the quietest of the host that has most", "addr", raw.RemoteAddr(), "most", most)
 		}
 		m.http.put(&peeked{Paced: m.requests.Pace(m.clients.Add(n.Conn, hostOf(raw))), first: first[:], peer: n.peer})
 	}

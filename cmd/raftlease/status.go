@@ -180,11 +180,15 @@ func (s survey) members(best client.Status) []seen {
 
 // limits are in words how much there is of what a member bounds.
 func limits(all []cluster.Limit) string {
-	var parts []string
+	var used, unused []string
 	for _, l := range all {
-		parts = append(parts, fmt.Sprintf("%d of %d %s", l.Used, l.Most, line(l.Of)))
+		if l.Used > 0 {
+			used = append(used, fmt.Sprintf("%d of %d %s", l.Used, l.Most, line(l.Of)))
+		} else {
+			unused = append(unused, fmt.Sprintf("%d %s", l.Most, line(l.Of)))
+		}
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(used, ", ") + "\nits other limits: " + strings.Join(unused, ", ")
 }
 
 // shortError is the end of a chain of causes.

@@ -52,7 +52,8 @@ type Granter struct {
 	closed  bool
 	slots   map[string]*slot // see find
 	agenda  agenda
-	waiters int // in all queues
+	waiters int   // in all queues
+	longer  []int // at i, how many queues have more than i waiters; never 0
 
 	calls       list.List // of *call: those without an answer
 	unconfirmed []*call   // wait for the next confirm round

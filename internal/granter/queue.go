@@ -57,6 +57,11 @@ func (q *queue) first(owner string) *call {
 
 // enter puts w at the end of the queue. g.mu is held.
 func (g *Granter) enter(s *slot, w *call) {
+	n := s.queue.all.Len()
+	if n == len(g.longer) {
+		g.longer = append(g.longer, 0)
+	}
+	g.longer[n]++
 	s.queue.push(w)
 	g.waiters++
 	s.notes.add(s.name)
@@ -67,6 +72,10 @@ func (g *Granter) enter(s *slot, w *call) {
 func (g *Granter) leave(s *slot, w *call) {
 	s.queue.remove(w)
 	g.waiters--
+	n := s.queue.all.Len()
+	if g.longer[n]--; g.longer[n] == 0 {
+		g.longer = g.longer[:n]
+	}
 	s.notes.add(s.name)
 	if s.queue.first(w.Owner) == nil {
 		s.endHandovers(w.Owner, 0)

@@ -25,17 +25,17 @@ const (
 	maxBacklog = 8 << 20
 )
 
-// Use is how much there is of what a granter bounds.
-type Use struct{ Waiters, Backlog int }
+// Use is how much there is of what a granter bounds. Queue is the length of the longest one.
+type Use struct{ Waiters, Queue, Backlog int }
 
 // Limits are the bounds of Use.
-var Limits = Use{Waiters: maxWaiters, Backlog: maxBacklog}
+var Limits = Use{Waiters: maxWaiters, Queue: maxQueue, Backlog: maxBacklog}
 
 // Use returns how much there is at the moment.
 func (g *Granter) Use() Use {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Use{Waiters: g.waiters, Backlog: g.proposer.backlog()}
+	return Use{Waiters: g.waiters, Queue: len(g.longer), Backlog: g.proposer.backlog()}
 }
 
 // room returns a *lease.FullError if r would make the cluster keep more than it may.

@@ -1,6 +1,7 @@
 package granter
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -66,5 +67,31 @@ func TestGranter_Backlog(t *testing.T) {
 		released := w.async(releaseOf("a", "x", token))
 		close(gate)
 		w.done(<-released)
+	})
+}
+
+func TestGranter_KnowsItsLongestQueue(t *testing.T) {
+	bubble(t, func(w *world) {
+		queue := func(name string, n int) context.CancelFunc {
+			w.got(w.do(acquireOf(name, "x", ttl)))
+			ctx, leave := context.WithCancel(w.Context())
+			for range n {
+				w.asyncCtx(ctx, waitFor(name, "y", ttl))
+			}
+			return leave
+		}
+		expect := func(want int) {
+			t.Helper()
+			synctest.Wait()
+			if got := w.leader().Use().Queue; got != want {
+				t.Errorf("the longest queue has %d waiters, want %d", got, want)
+			}
+		}
+		leaveA, leaveB := queue("a", 3), queue("b", 2)
+		expect(3)
+		leaveA()
+		expect(2)
+		leaveB()
+		expect(0)
 	})
 }

@@ -91,6 +91,16 @@ func (s *Conns) Len() int {
 	return s.open
 }
 
+// Largest returns how many there are from where most come.
+func (s *Conns) Largest() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, conns := range s.from {
+		n = max(n, len(conns))
+	}
+	return n
+}
+
 // Max returns how many there may be.
 func (s *Conns) Max() int { return s.max }
 
