@@ -20,8 +20,8 @@ import (
 // Config says how to open a Node. It may be the same in every replica of a service.
 // Dir, Listen and Cluster are required, everything else has a useful zero value.
 type Config struct {
-	// ID names the node for people. Defaults to the host name. 1 to 64 bytes of
-	// letters, digits, dot, underscore and hyphen.
+	// ID names the node for people, and in its certificate. Defaults to the host name.
+	// 1 to 64 bytes of letters, digits, dot, underscore and hyphen.
 	ID string
 
 	// Dir is the node's data directory, made when it is missing. One process

@@ -135,6 +135,11 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
+	if id := secure.NodeOf(n.proof); id != "" && id != n.cfg.ID {
+		var f lease.Faults
+		f.Add("ID", n.cfg.ID, fmt.Sprintf("%q, which its certificate names; or a certificate with the URI raftlease://NAME/node/%s", id, n.cfg.ID))
+		return f.Err()
+	}
 	if n.cfg.Rules != "" {
 		if n.rules.file, err = access.Open(n.cfg.Rules); err != nil {
 			return fmt.Errorf("access rules: %w", err)
@@ -152,7 +157,7 @@ func (n *Node) start() error {
 	n.peers = service.NewPeers(n.clients)
 	n.members = membership.New(membership.Config{
 		Store: n.store, Listen: n.addr, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters, Calls: n.peers, Logger: n.log,
-		Reads: raftstore.NewestLevel - n.host.Behind,
+		Reads: raftstore.NewestLevel - n.host.Behind, Certified: func() bool { return secure.NodeOf(n.proof) != "" },
 	})
 	serve := service.Config(served{n}, n.members)
 	serve.Logger = n.log
@@ -219,9 +224,9 @@ func (n *Node) enter() (entered bool, err error) {
 	id := n.members.Identity()
 	n.stream = transport.NewRaft(n.mux, transport.RaftConfig{
 		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
-		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm,
+		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm, Nodes: n.members.Node,
 	})
-	n.peers.Open(n.mux, transport.LinkConfig{Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: n.log.Named("link")})
+	n.peers.Open(n.mux, transport.LinkConfig{Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Nodes: n.members.Node, Logger: n.log.Named("link")})
 	n.machine = newFSM(id.Cluster, n.observer.log, n.members.Use, n.fail)
 	r, err := replica.Open(replica.Config{
 		Self: id.Disk, Store: n.store, Transport: n.stream, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),

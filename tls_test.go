@@ -8,8 +8,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"maps"
 	"math/big"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // issued returns a certificate for this DNS name, or of an authority for "".
@@ -26,7 +29,7 @@ func issued(t testing.TB, by *tls.Certificate, name string) *tls.Certificate {
 	return issuedUntil(t, by, name, time.Now().Add(time.Hour))
 }
 
-func issuedUntil(t testing.TB, by *tls.Certificate, name string, end time.Time) *tls.Certificate {
+func issuedUntil(t testing.TB, by *tls.Certificate, name string, end time.Time, uris ...*url.URL) *tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -34,7 +37,7 @@ func issuedUntil(t testing.TB, by *tls.Certificate, name string, end time.Time) 
 	}
 	c := &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
-		DNSNames: []string{name}, BasicConstraintsValid: true,
+		DNSNames: []string{name}, URIs: uris, BasicConstraintsValid: true,
 	}
 	parent, signer := c, key
 	if by != nil {
@@ -159,6 +162,83 @@ func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
 		stop()
 		if err := <-ended; err != nil {
 			t.Errorf("the schedule ended: %v", err)
+		}
+	})
+}
+
+// A certificate that names a node is good for no other member, whoever dials.
+func TestTLS_NodeCannotPlayAnother(t *testing.T) {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		const service = "leases.example"
+		authority, roots := issued(t, nil, ""), x509.NewCertPool()
+		roots.AddCert(authority.Leaf)
+		of := func(id string) func() (*tls.Config, error) {
+			own := issuedUntil(t, authority, service, time.Now().Add(time.Hour), &url.URL{Scheme: "raftlease", Host: service, Path: "/node/" + id})
+			return func() (*tls.Config, error) {
+				return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*own}}, nil
+			}
+		}
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, id := range abc {
+			c.tls = of(id)
+			c.start(id)
+		}
+		c.ready()
+		a, diskOfB := c.nodes["a"], c.nodes["b"].members.Self()
+		c.eventually("all know b", func() bool { return a.members.Node(diskOfB) == "b" && c.nodes["c"].members.Node(diskOfB) == "b" })
+		expect := func(id, server string, want bool) {
+			t.Helper()
+			proof, err := secure.NewCertificates(of(id), nil)
+			check(err)
+			for _, protocol := range []byte{0x1d, 0x1e} { // raft and the link
+				raw, err := c.network.Host("c").Dial(t.Context(), a.Addr())
+				check(err)
+				conn, err := proof.Connect(t.Context(), raw)
+				check(err)
+				defer conn.Close()
+				hello := []byte{protocol, 1}
+				for _, field := range []string{a.members.Cluster(), server, a.members.Self()} {
+					hello = append(append(hello, byte(len(field))), field...)
+				}
+				_, err = conn.Write(hello)
+				check(err)
+				var reply [2]byte
+				_, err = io.ReadFull(conn, reply[:])
+				check(err)
+				if got := reply[1] == 0; got != want {
+					t.Errorf("protocol %x, node %q as server %s: accepted is %v, want %v", protocol, id, server, got, want)
+				}
+			}
+		}
+		expect("b", diskOfB, true)
+		expect("c", diskOfB, false)
+		expect("", diskOfB, false) // a URI with a mistake
+		expect("d", "joining", true)
+
+		c.close(c.nodes["b"])
+		thief := c.config("b")
+		thief.TLS = of("c")
+		if _, err := c.openAs(thief); !errors.Is(err, lease.ErrInvalid) {
+			t.Fatalf("node b with the certificate of c: got %v, want ErrInvalid", err)
+		}
+		// With the directory and the address of b, it tells everybody that this server is node c now.
+		thief.ID = "c"
+		n, err := c.openAs(thief)
+		check(err)
+		defer n.Close()
+		c.eventually("a hears of it", func() bool { return a.members.Server(diskOfB).Incarnation == n.members.Identity().Incarnation })
+		time.Sleep(10 * time.Second)
+		expect("c", diskOfB, false)
+		if _, err := a.peers.Confirm(testContext(t), diskOfB); err == nil || !strings.Contains(err.Error(), `certificate is that of node "c"`) {
+			t.Errorf("a call to b got %v, want that the certificate is another node's", err)
+		}
+		if leader := n.Status().Leader; leader != "" {
+			t.Errorf("it follows %q, want that no leader talks to it", leader)
 		}
 	})
 }

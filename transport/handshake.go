@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"strings"
+
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // First bytes of the connections among members, which say what follows the
@@ -37,7 +39,7 @@ const (
 	RefusedVersion    Refusal = 5 // it speaks another version of the handshake
 	RefusedHello      Refusal = 6 // it could not make sense of the greeting
 	RefusedNotSpoken  Refusal = 7 // what answers there is no raftlease node; never sent
-	RefusedStranger   Refusal = 8 // the dialler has not proved to be a member
+	RefusedStranger   Refusal = 8 // the dialler has not proved to be a member, or the one that it names
 	firstUnusedNumber Refusal = 9
 )
 
@@ -110,15 +112,35 @@ func readField(r io.Reader) (string, error) {
 	return string(b), err
 }
 
+// Nodes returns the id of the node that a server belongs to, "" when that is not known.
+// Handshakes name servers, which are data directories; certificates name nodes.
+type Nodes func(server string) (node string)
+
+// check returns an error if p has proved to be another node than that of server. A server that is
+// not known passes: it may be joining, or lead a configuration that this node still lacks.
+func (n Nodes) check(p secure.Peer, server string) error {
+	if n == nil || p.Node == "" {
+		return nil
+	}
+	if node := n(server); node != "" && node != p.Node {
+		return fmt.Errorf("server %q belongs to node %q, but the certificate is that of node %q", server, node, p.Node)
+	}
+	return nil
+}
+
 // dialMember connects to the node h.to at addr and shakes hands. first is the
 // connection's first byte. It gives up when ctx ends.
-func dialMember(ctx context.Context, network Network, first byte, h hello, addr string) (net.Conn, error) {
+func dialMember(ctx context.Context, network Network, nodes Nodes, first byte, h hello, addr string) (net.Conn, error) {
 	if err := h.check(); err != nil {
 		return nil, err
 	}
 	conn, err := network.Dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial node %q at %q: %w", h.to, addr, err)
+	}
+	if err := nodes.check(secure.PeerOf(conn), h.to); err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("dial %q: %w", addr, err)
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	var why Refusal

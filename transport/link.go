@@ -20,6 +20,8 @@ type LinkConfig struct {
 	// Address returns where a member is to be dialled, by its id; false when
 	// that is not known yet.
 	Address func(id string) (addr string, ok bool)
+	// Nodes is what certificates are compared with. Nil to compare nothing.
+	Nodes Nodes
 	// Handle starts a call of the member from, see link.Handler.
 	Handle func(t *async.Task, from string, request []byte, answer func([]byte))
 	// AtOnce is that of link.Config.
@@ -77,7 +79,7 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 	l := &Link{mux: m, cfg: cfg, peers: map[linkPeer]*linkDial{}, conns: map[*link.Conn]string{}}
 	l.bounds = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest, AtOnce: cfg.AtOnce}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.service = &service{cfg.Cluster, cfg.ID, l.accept, l.Close}
+	l.service = &service{cfg.Cluster, cfg.ID, cfg.Nodes, l.accept, l.Close}
 	if !m.serve(linkMagic, l.service) {
 		l.Close()
 	}
@@ -145,7 +147,7 @@ func (l *Link) connect(to string) (*linkDial, error) {
 func (l *Link) dial(p linkPeer, d *linkDial) {
 	ctx, cancel := context.WithTimeout(l.ctx, linkDialTimeout)
 	h := hello{cluster: l.cfg.Cluster, from: l.cfg.ID, to: p.id}
-	conn, err := dialMember(ctx, l.mux.cfg.Network, linkMagic, h, p.addr)
+	conn, err := dialMember(ctx, l.mux.cfg.Network, l.cfg.Nodes, linkMagic, h, p.addr)
 	cancel()
 	forget := func() {
 		l.mu.Lock()

@@ -45,6 +45,7 @@ const (
 // service takes the members' connections of one protocol.
 type service struct {
 	cluster, id string // of this node
+	nodes       Nodes
 	accept      func(conn net.Conn, from string)
 	close       func() error
 }
@@ -244,6 +245,9 @@ func (m *Mux) greet(conn newcomer, first byte) {
 		why, reason = RefusedHello, err.Error()
 	case s != nil:
 		why, reason = answer(h, s.cluster, s.id)
+		if err := s.nodes.check(conn.peer, h.from); why == accepted && err != nil {
+			why, reason = RefusedStranger, err.Error()
+		}
 	}
 	// Off the list before the answer: whoever was accepted must not be closed as
 	// one that keeps silent.

@@ -19,6 +19,8 @@ type RaftConfig struct {
 	// Address returns where a member is to be dialled, by its id; false when
 	// that is not known yet.
 	Address func(id string) (addr string, ok bool)
+	// Nodes is what certificates are compared with. Nil to compare nothing.
+	Nodes Nodes
 
 	// Promised returns the highest term that this server knows of, and Confirm that of
 	// another one, which it asks. Nil to believe every term.
@@ -93,7 +95,7 @@ func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 		Timeout:                 cfg.Timeout,
 		MsgpackUseNewTimeFormat: true,
 	})}
-	v := &service{cfg.Cluster, cfg.ID, r.accept, r.Close}
+	v := &service{cfg.Cluster, cfg.ID, cfg.Nodes, r.accept, r.Close}
 	s.emptyPool = r.CloseStreams
 	s.left = func() { m.leave(raftMagic, v) }
 	if !m.serve(raftMagic, v) {

@@ -51,7 +51,7 @@ func TestMux_TakesMembersOnly(t *testing.T) {
 	for _, first := range []byte{raftMagic, linkMagic} {
 		greet := func(r secure.Role, h hello) error {
 			network := encrypted{TCP(), secretOf(t, r, member)}
-			conn, err := dialMember(ctx, network, first, h, m.Addr().String())
+			conn, err := dialMember(ctx, network, nil, first, h, m.Addr().String())
 			if err == nil {
 				conn.Close()
 			}

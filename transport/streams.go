@@ -121,7 +121,7 @@ func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Co
 func (s *streams) dial(id, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	return dialMember(ctx, s.network, raftMagic, hello{cluster: s.cfg.Cluster, from: s.cfg.ID, to: id}, addr)
+	return dialMember(ctx, s.network, s.cfg.Nodes, raftMagic, hello{cluster: s.cfg.Cluster, from: s.cfg.ID, to: id}, addr)
 }
 
 // Close implements raft.StreamLayer.

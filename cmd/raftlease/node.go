@@ -49,7 +49,8 @@ loopback, with 0.0.0.0:7480 everybody in the network sees it.
 
 An address that is not loopback needs a secret, the same on all nodes, in the variable
 RAFTLEASE_SECRET or in --secret-file: see "raftlease secret --help". Or certificates
-(--tls-…). Or --insecure, which says that every host in the network is trusted.
+(--tls-…). Or --insecure, which says that every host in the network is trusted. A
+certificate with the URI raftlease://TLS-NAME/node/ID is good for the node with that --id alone.
 
 --rules names a file that says which clients may do what with which leases, the same on all
 nodes: see "raftlease auth check --help". It is read again when it has changed; with a mistake
@@ -87,7 +88,7 @@ page is then shown to this host only.`,
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&cfg.ID, "id", "", "name of the node, for people (default: the host name)")
+	flags.StringVar(&cfg.ID, "id", "", "name of the node, for people and in its certificate (default: the host name)")
 	flags.StringVar(&cfg.Dir, "dir", "", "data directory of this node alone")
 	flags.StringVar(&cfg.Listen, "listen", "127.0.0.1:7400", "host:port of the one port for everything")
 	flags.StringVar(&where, "cluster", "", "the cluster it belongs to, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`")

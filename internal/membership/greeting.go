@@ -174,6 +174,11 @@ func (m *Membership) learn(servers ...Server) {
 			return !slices.ContainsFunc(members, func(m Member) bool { return m.Disk == s.Disk })
 		})
 	}
+	for i, s := range servers {
+		if known := m.Node(s.Disk); known != "" && known != s.Node && m.cfg.Certified != nil && m.cfg.Certified() {
+			servers[i].Node = known
+		}
+	}
 	m.mu.Lock()
 	for _, s := range servers {
 		m.committed[s.Disk] = max(m.committed[s.Disk], s.Committed)

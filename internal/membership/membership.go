@@ -28,6 +28,9 @@ type Config struct {
 	Reads   Level // the newest of this build
 	Calls   Calls
 	Logger  hclog.Logger
+	// Certified reports whether certificates name the nodes. Then a server keeps the node id under
+	// which it is known: else a member could first rename another one, and then play it. Nil for never.
+	Certified func() bool
 }
 
 // Member is a server of the latest configuration.
@@ -153,6 +156,9 @@ func (m *Membership) Server(disk string) Server {
 	s.Committed = m.committed[disk]
 	return s
 }
+
+// Node returns the id of the node that has this disk, "" when that is not known.
+func (m *Membership) Node(disk string) string { return m.book.identity().Servers[disk].Node }
 
 // Address returns where the server with this disk is reached.
 func (m *Membership) Address(disk string) (string, bool) {

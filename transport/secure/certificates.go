@@ -18,6 +18,9 @@ import (
 // the configuration, such as leases.example: N is that of a node, operator.N and
 // client.N those of the others. That of a client with a name has NAME.client.N; of several the
 // first counts. A wildcard gives no role. It has to be valid at the time of day.
+//
+// A node's certificate with the URI raftlease://N/node/ID is good for the node with that id
+// alone; one without such a URI for any node.
 type Certificates struct {
 	config func() (*tls.Config, error)
 	warn   func(error)
@@ -104,7 +107,7 @@ func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error
 		conn.Close()
 		return nil, &DeniedError{"its certificate has the name " + cfg.ServerName + " by a wildcard only"}
 	}
-	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member}}, nil
+	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member, Node: nodeIn(shown(t.ConnectionState()), cfg.ServerName)}}, nil
 }
 
 // Accept implements Credentials.
@@ -143,6 +146,39 @@ func named(c *x509.Certificate, name string) bool {
 	return full.VerifyHostname(name) == nil
 }
 
+// nodeIn returns the id of the node that c names, "" for none. A URI with a mistake is returned whole,
+// which is no node's id: it must not make a certificate good for all of them.
+func nodeIn(c *x509.Certificate, serverName string) string {
+	for _, u := range c.URIs {
+		if u.Scheme != "raftlease" {
+			continue
+		}
+		if id, ok := strings.CutPrefix(u.Path, "/node/"); ok && id != "" && strings.EqualFold(u.Host, serverName) {
+			return id
+		}
+		return u.String()
+	}
+	return ""
+}
+
+// NodeOf returns the id of the node that the own certificate of c names at the moment. It is ""
+// for none, for a secret, and for a certificate that only a callback of tls.Config knows.
+func NodeOf(c Credentials) string {
+	certificates, ok := c.(*Certificates)
+	if !ok {
+		return ""
+	}
+	cfg, err := certificates.current()
+	if err != nil || len(cfg.Certificates) == 0 || len(cfg.Certificates[0].Certificate) == 0 {
+		return ""
+	}
+	own, err := x509.ParseCertificate(cfg.Certificates[0].Certificate[0])
+	if err != nil {
+		return ""
+	}
+	return nodeIn(own, cfg.ServerName)
+}
+
 // peer returns who has shown these certificates, its own first.
 func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) Peer {
 	if len(chain) == 0 {
@@ -159,13 +195,11 @@ func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) P
 	if _, err := own.Verify(o); err != nil {
 		return Peer{Doubt: reason(err)}
 	}
-	for _, is := range []struct {
-		prefix string
-		role   Role
-	}{{"", Member}, {"operator.", Operator}} {
-		if named(own, is.prefix+cfg.ServerName) {
-			return Peer{Role: is.role}
-		}
+	if named(own, cfg.ServerName) {
+		return Peer{Role: Member, Node: nodeIn(own, cfg.ServerName)}
+	}
+	if named(own, "operator."+cfg.ServerName) {
+		return Peer{Role: Operator}
 	}
 	for _, dns := range own.DNSNames {
 		name, of := strings.CutSuffix(strings.ToLower(dns), strings.ToLower(".client."+cfg.ServerName))

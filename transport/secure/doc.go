@@ -23,9 +23,9 @@
 // key, and stays a Stranger.
 //
 // A connection proves a role, and of a client the name for which its secret was made or
-// its certificate issued; not which member or operator it is. Who has the nodes' own secret
-// is the cluster, until it is replaced. A secret has to be random: whoever records a
-// connection can try guesses.
+// its certificate issued; not which operator it is, nor which member unless its certificate
+// names one. Who has the nodes' own secret is the cluster, until it is replaced. A secret has
+// to be random: whoever records a connection can try guesses.
 package secure
 
 import (
@@ -75,6 +75,7 @@ func Loopback(addr string) bool {
 type Peer struct {
 	Role  Role
 	Name  string // of a Client: the one that it has proved, "" for none
+	Node  string // of a Member: the id in its certificate, "" if it may be any node
 	Doubt string // why it is a Stranger, for people
 }
 
