@@ -137,6 +137,9 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 		if c.store != "" {
 			return "Nothing was done. " + tableAdvice
 		}
+		if _, full := errors.AsType[*lease.FullError](err); full {
+			return "Nothing was done. See the limits and their use: raftlease cluster status" + where
+		}
 		if errors.Is(err, errNotYet) {
 			return "It begins by itself."
 		}

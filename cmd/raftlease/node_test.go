@@ -36,6 +36,19 @@ func TestNode_Refuses(t *testing.T) {
 	}
 }
 
+func TestNode_TellsThatItsQuotaIsFull(t *testing.T) {
+	t.Parallel()
+	addr := loopback.Addr(t)
+	node := start(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone", "--max-names", "1")
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = node.Process.Kill(), node.Wait() }()
+	env := map[string]string{"RAFTLEASE_ADDR": addr, "RAFTLEASE_TIMEOUT": "30s"}
+	command(t, env, "acquire", "a", "--owner", "x", "--ttl", "1h").want(t, exitDone)
+	command(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "See the limits")
+}
+
 // While nobody takes its log, a node serves, and closes when it is told to.
 func TestNode_LogIsAPipeThatIsFull(t *testing.T) {
 	read, write, err := os.Pipe()

@@ -95,3 +95,16 @@ func TestGranter_KnowsItsLongestQueue(t *testing.T) {
 		expect(0)
 	})
 }
+
+func TestGranter_BoundsItsWaiters(t *testing.T) {
+	bubble(t, func(w *world) {
+		g, long := &Granter{}, &slot{}
+		for range maxQueue {
+			long.queue.all.PushBack(nil)
+		}
+		w.full(reply{err: g.line(long)}, "acquires that wait for this name")
+		w.done(reply{err: g.line(nil)})
+		g.waiters = maxWaiters
+		w.full(reply{err: g.line(nil)}, "acquires that wait")
+	})
+}

@@ -1,6 +1,7 @@
 package secure
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -46,7 +47,7 @@ func NewCertificates(config func() (*tls.Config, error), warn func(error)) (*Cer
 func (c *Certificates) current() (*tls.Config, error) {
 	given, err := c.config()
 	if given == nil {
-		return nil, errors.Join(err, errors.New("there is no TLS configuration"))
+		return nil, cmp.Or(err, errors.New("there is no TLS configuration"))
 	}
 	c.report(err)
 	cfg := given.Clone()
