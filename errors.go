@@ -22,7 +22,7 @@ var (
 	ErrDisk = raftstore.ErrDisk
 
 	// ErrDirectory: the data directory is in use by another process, is a copy or an older
-	// copy, or belongs to another cluster.
+	// copy, or belongs to another cluster, or to another node than the certificate names.
 	ErrDirectory = raftstore.ErrDirectory
 
 	// ErrFounders: the nodes were given different lists of founders.

@@ -166,18 +166,27 @@ func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
 	})
 }
 
+// nodeCertificates returns an authority, which issues a node's certificate with a URI for each id.
+func nodeCertificates(t *testing.T) func(ids ...string) func() (*tls.Config, error) {
+	const service = "leases.example"
+	authority, roots := issued(t, nil, ""), x509.NewCertPool()
+	roots.AddCert(authority.Leaf)
+	return func(ids ...string) func() (*tls.Config, error) {
+		var uris []*url.URL
+		for _, id := range ids {
+			uris = append(uris, &url.URL{Scheme: "raftlease", Host: service, Path: "/node/" + id})
+		}
+		own := issuedUntil(t, authority, service, time.Now().Add(time.Hour), uris...)
+		return func() (*tls.Config, error) {
+			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*own}}, nil
+		}
+	}
+}
+
 // A certificate that names a node is good for no other member, whoever dials.
 func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		const service = "leases.example"
-		authority, roots := issued(t, nil, ""), x509.NewCertPool()
-		roots.AddCert(authority.Leaf)
-		of := func(id string) func() (*tls.Config, error) {
-			own := issuedUntil(t, authority, service, time.Now().Add(time.Hour), &url.URL{Scheme: "raftlease", Host: service, Path: "/node/" + id})
-			return func() (*tls.Config, error) {
-				return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*own}}, nil
-			}
-		}
+		of := nodeCertificates(t)
 		check := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -227,7 +236,14 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 			t.Fatalf("node b with the certificate of c: got %v, want ErrInvalid", err)
 		}
 		// With the directory and the address of b, it tells everybody that this server is node c now.
-		thief.ID = "c"
+		// Callbacks hide the certificate from its own checks.
+		hidden, err := thief.TLS()
+		check(err)
+		own := &hidden.Certificates[0]
+		hidden.Certificates = nil
+		hidden.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }
+		hidden.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
+		thief.ID, thief.TLS = "c", func() (*tls.Config, error) { return hidden, nil }
 		n, err := c.openAs(thief)
 		check(err)
 		defer n.Close()
@@ -240,5 +256,31 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 		if leader := n.Status().Leader; leader != "" {
 			t.Errorf("it follows %q, want that no leader talks to it", leader)
 		}
+	})
+}
+
+// Members would refuse a known server with the certificate of another node. So that node does not start,
+// and a rollout that renames nodes or mixes their volumes up stops at the first one.
+func TestTLS_DirectoryOfAnotherNode(t *testing.T) {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		of := nodeCertificates(t)
+		c.tls = of()
+		for _, id := range abc {
+			c.start(id)
+		}
+		c.ready()
+		c.close(c.nodes["a"])
+		renamed := c.config("a")
+		renamed.ID, renamed.TLS = "x", of("x")
+		n, err := c.openAs(renamed)
+		if err == nil {
+			n.Close()
+		}
+		if !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), `node "a"`) {
+			t.Fatalf("got %v, want ErrDirectory and whose directory it is", err)
+		}
+		c.tls = of("a")
+		c.start("a")
+		c.ready()
 	})
 }

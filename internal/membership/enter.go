@@ -96,6 +96,7 @@ func (m *Membership) checkAlone(answers map[string]Greeting) error {
 // as far as others can tell. It may have forgotten votes and entries that it had
 // acknowledged: with it two servers could lead, or a grant could be lost. Nor may two
 // processes begin as one server, with copies of a directory that was in no cluster yet.
+// It also refuses the directory of another node than the certificate names: members would not talk to it.
 func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting) error {
 	id := m.book.identity()
 	_, last := m.cfg.Store.Last()
@@ -113,6 +114,10 @@ func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting)
 			}
 			if g, runs := m.greet(ctx, []string{s.Address})[s.Address]; runs && g.From.Disk == id.Disk {
 				return runsTwice(s.Address)
+			}
+			if known := s.Node != s.Disk; known && s.Node != id.Node && m.certified() {
+				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is that of node %q, by what node %q knows, "+
+					"and the certificate is that of node %q: start this node with its own directory, or with an empty one", s.Node, g.From.Node, id.Node))
 			}
 		}
 	}

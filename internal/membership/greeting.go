@@ -175,7 +175,7 @@ func (m *Membership) learn(servers ...Server) {
 		})
 	}
 	for i, s := range servers {
-		if known := m.Node(s.Disk); known != "" && known != s.Node && m.cfg.Certified != nil && m.cfg.Certified() {
+		if known := m.Node(s.Disk); known != "" && known != s.Node && m.certified() {
 			servers[i].Node = known
 		}
 	}

@@ -160,6 +160,8 @@ func (m *Membership) Server(disk string) Server {
 // Node returns the id of the node that has this disk, "" when that is not known.
 func (m *Membership) Node(disk string) string { return m.book.identity().Servers[disk].Node }
 
+func (m *Membership) certified() bool { return m.cfg.Certified != nil && m.cfg.Certified() }
+
 // Address returns where the server with this disk is reached.
 func (m *Membership) Address(disk string) (string, bool) {
 	s := m.Server(disk)
