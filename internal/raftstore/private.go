@@ -13,7 +13,7 @@ import (
 
 // keepPrivate takes the rights of other users away from what is the node's own in dir: who
 // reads it sees all leases, and who writes it could forge a vote. That includes dir, unless it has
-// other content or another owner: then it may be the root of a volume, or a mistake.
+// other content, another owner or the sticky bit: then it may be the root of a volume, or a mistake.
 func keepPrivate(dir string) error {
 	own := map[string]fs.FileMode{dbFile: 0o600, journalFile: 0o600, snapshotDir: 0o700}
 	for name, mode := range own {
@@ -23,7 +23,7 @@ func keepPrivate(dir string) error {
 	}
 	entries, err := os.ReadDir(dir)
 	foreign := func(e fs.DirEntry) bool { return own[e.Name()] == 0 }
-	if err == nil && !slices.ContainsFunc(entries, foreign) && sameOwner(dir, filepath.Join(dir, snapshotDir)) {
+	if err == nil && !slices.ContainsFunc(entries, foreign) && unshared(dir) {
 		_ = restrict(dir, 0o700) // some mount points refuse it, and the content is private anyway
 	}
 	return nil
@@ -38,7 +38,9 @@ func restrict(path string, mode fs.FileMode) error {
 	return os.Chmod(path, s.Mode()&mode)
 }
 
-func sameOwner(a, b string) bool {
+// unshared reports whether dir has the owner of its content, and is not meant for all users as /tmp is.
+func unshared(dir string) bool {
 	var x, y syscall.Stat_t
-	return syscall.Stat(a, &x) == nil && syscall.Stat(b, &y) == nil && x.Uid == y.Uid
+	return syscall.Stat(dir, &x) == nil && syscall.Stat(filepath.Join(dir, snapshotDir), &y) == nil &&
+		x.Uid == y.Uid && x.Mode&syscall.S_ISVTX == 0
 }

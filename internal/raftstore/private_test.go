@@ -26,6 +26,10 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
 	expect("open to all", map[string]fs.FileMode{"": 0o700})
 
+	must(t, os.Chmod(dir, 0o777|fs.ModeSticky))
+	mustClose(t, mustOpen(t, Directory(dir), Options{}))
+	expect("shared on purpose", map[string]fs.FileMode{"": 0o777})
+
 	// Whoever names a directory that has something else in it finds that as it was.
 	must(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o600))
 	for _, name := range []string{"", dbFile, snapshotDir, "other"} {
