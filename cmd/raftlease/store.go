@@ -145,7 +145,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	u, err := url.Parse(text)
 	if err != nil || strayPassword.MatchString(text) {
 		return d, "", "", errors.New("not a URL such as postgres://user:password@host:5432/database: " +
-			"in a password write / as %2F, ? as %3F, # as %23, @ as %40, % as %25 and a space as %20")
+			"in a password write / as %2F, ? as %3F, # as %23, @ as %40, = as %3D, % as %25 and a space as %20")
 	}
 	switch scheme {
 	case "postgres", "postgresql":
@@ -163,7 +163,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 // a database or a parameter, and show it in errors.
 var strayPassword = regexp.MustCompile(`(?i)` +
 	`^[^/]*//[^/?#]*(/[^?]*|[/?#][^=]*)@` + // a / or the like in it has ended the host; values of parameters may have an @
-	`|(^[^?]*|[; ])(password|pwd)=`) // a parameter that follows neither ? nor &
+	`|(^[^?]*|[; ]|\?.*=[^&]*)(password|pwd)=`) // a parameter that follows neither the first ? nor &
 
 // mysqlDSN returns the data source name for u, which is
 // mysql://user:password@host:port/database?parameters. The parameter socket names a

@@ -71,7 +71,7 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 		"postgres://app:x@y/" + password + "@" + nobody + "/app", "mysql://app:12?" + password + "@" + nobody + "/app",
 		"sqlserver://sa@" + nobody + "?Password=" + password, "sqlserver://" + nobody + "?user id=sa&PWD=" + password,
 		"postgres://localhost:1/" + password + "=@" + nobody + "/app", "postgres://app@" + nobody + "/app&password=" + password,
-		"sqlserver://localhost;Password=" + password,
+		"sqlserver://localhost;Password=" + password, "postgres://app@" + nobody + "/app?sslmode=disable?password=" + password,
 	} {
 		for _, r := range []result{
 			command(t, map[string]string{"RAFTLEASE_STORE": where}, "get", "x", "--timeout", "100ms"),
