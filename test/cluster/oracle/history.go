@@ -56,11 +56,17 @@ type Operation struct {
 	HolderToken uint64
 }
 
-// String implements fmt.Stringer.
+// String implements fmt.Stringer. It has all that History looks at, so a trace can be judged again.
 func (o Operation) String() string {
 	s := fmt.Sprintf("%v-%v %s %s %q token %d: %s", o.Call, o.Return, o.Owner, o.Kind, o.Name, o.Token, o.Answer)
 	if o.HolderOwner != "" {
 		s += fmt.Sprintf(", held by %s with token %d", o.HolderOwner, o.HolderToken)
+	}
+	if o.Lasts != 0 {
+		s += fmt.Sprintf(", lasts %v", o.Lasts)
+	}
+	if o.Data != "" {
+		s += fmt.Sprintf(", data %q", o.Data)
 	}
 	return s
 }
@@ -167,10 +173,7 @@ func (l lease) acquire(o Operation) []lease {
 		held, ok := l.is(o.HolderOwner, o.HolderToken)
 		return only(held, ok && o.HolderOwner != o.Owner)
 	}
-	granted.token, granted.exact = l.token, false
-	if o.Kind == Wait {
-		granted.until = o.Call // it is given back by itself
-	}
+	granted.token, granted.exact, granted.until = l.token, false, o.unheardUntil()
 	switch {
 	case !l.live:
 		return []lease{l, granted}
@@ -178,6 +181,14 @@ func (l lease) acquire(o Operation) []lease {
 		return []lease{l, l.extended(o)}
 	}
 	return []lease{l}
+}
+
+// unheardUntil is the earliest end of a grant that an acquire of unknown outcome has begun.
+func (o Operation) unheardUntil() time.Duration {
+	if o.Kind == Wait {
+		return o.Call // it is given back by itself
+	}
+	return o.Call + o.Lasts
 }
 
 func (l lease) renew(o Operation) []lease {
@@ -286,10 +297,52 @@ func telling(ops []Operation) []Operation {
 	})
 }
 
+// withoutSpares returns ops without the acquires of unknown outcome that no order needs. An owner who
+// asks again and again during an outage leaves dozens, and the search tries each subset of them.
+//
+// No more histories are accepted for it: an acquire that is left out had no effect, which its answer allows.
+// And no fewer: such an acquire is needed only to begin a grant whose token some operation names, so an owner
+// with n tokens needs n at most. If n others can stand in for one that is needed, one of them is free to.
+func withoutSpares(ops []Operation) []Operation {
+	tokens := map[string][]uint64{} // by owner
+	named := func(owner string, token uint64) {
+		if token != 0 && !slices.Contains(tokens[owner], token) {
+			tokens[owner] = append(tokens[owner], token)
+		}
+	}
+	var rest, unknown, kept []Operation
+	for _, o := range ops {
+		if o.Answer == Unknown && (o.Kind == Acquire || o.Kind == Wait) {
+			unknown = append(unknown, o)
+			continue
+		}
+		rest = append(rest, o)
+		named(o.Owner, o.Token)
+		named(o.HolderOwner, o.HolderToken)
+	}
+	slices.SortStableFunc(unknown, func(a, b Operation) int { return cmp.Compare(a.Call, b.Call) })
+	for _, o := range unknown {
+		standIns := 0
+		for _, earlier := range kept {
+			if earlier.Owner == o.Owner && earlier.Return >= o.Return && earlier.unheardUntil() <= o.unheardUntil() {
+				standIns++
+			}
+		}
+		if standIns < len(tokens[o.Owner]) {
+			kept = append(kept, o)
+		}
+	}
+	return append(rest, kept...)
+}
+
 // check searches until end. The search looks at the clock itself: porcupine's limit is a timer, and
 // where nothing is preempted, as in tools/replay, no timer fires during a search.
 func check(ops []Operation, end time.Time) porcupine.CheckResult {
-	ops = telling(ops)
+	return search(withoutSpares(telling(ops)), end)
+}
+
+// search is check with all of ops.
+func search(ops []Operation, end time.Time) porcupine.CheckResult {
 	history := make([]porcupine.Operation, 0, len(ops))
 	for _, o := range ops {
 		history = append(history, porcupine.Operation{
@@ -352,8 +405,8 @@ func History(ops []Operation, limit time.Duration) error {
 	for name, ops := range byName {
 		end := time.Now().Add(limit)
 		result := check(ops, end)
-		if result == porcupine.Illegal && check(waitsTwice(ops), end) == porcupine.Ok { // only now: it is a longer search
-			continue
+		if result == porcupine.Illegal { // only now: it is a longer search
+			result = check(waitsTwice(ops), end)
 		}
 		switch result {
 		case porcupine.Unknown:
