@@ -194,16 +194,7 @@ func (w *world) untilVoter(m *machine) {
 		w.mu.Lock()
 		if lead := w.leader(); lead != nil && m.process != nil {
 			own := m.process.node().Status()
-			members, voters := 0, 0
-			for _, s := range own.Members {
-				if slices.Contains(w.ids, s.ID) {
-					members++
-				}
-				if s.Voter {
-					voters++
-				}
-			}
-			if members == len(w.ids) && voters >= w.o.Nodes && own.AppliedIndex >= lead.process.node().Status().CommitIndex {
+			if w.whole(own) && own.AppliedIndex >= lead.process.node().Status().CommitIndex {
 				w.wiped = nil
 				w.tell("%s has its vote back, and all have one", m.id)
 			}
@@ -211,4 +202,27 @@ func (w *world) untilVoter(m *machine) {
 		done = w.wiped != m || w.over
 		w.mu.Unlock()
 	}
+}
+
+// whole reports whether, by what a node knows, all machines are members and enough of them vote. w.mu is held.
+func (w *world) whole(own raftlease.Status) bool {
+	members, voters := 0, 0
+	for _, s := range own.Members {
+		if !slices.Contains(w.ids, s.ID) {
+			continue
+		}
+		if s.ID == own.ID && !onDisk(own.Owner, s.Server) {
+			return false // its former disk
+		}
+		members++
+		if s.Voter {
+			voters++
+		}
+	}
+	return members == len(w.ids) && voters >= w.o.Nodes
+}
+
+// onDisk reports whether the node with this owner name is that server.
+func onDisk(owner, server string) bool {
+	return strings.HasPrefix(server, owner[strings.LastIndex(owner, "-")+1:])
 }

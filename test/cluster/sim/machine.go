@@ -24,6 +24,7 @@ type machine struct {
 	clock   *machineClock
 	disk    *disk
 	process *process           // nil while there is none
+	last    *process           // the latest there was
 	opening bool               // one is being started
 	run     int                // how many there were
 	addr    string             // at which it is reached
@@ -79,7 +80,7 @@ func (w *world) open(m *machine, p *process) (*raftlease.Node, error) {
 
 // people makes p the process of m, with holders. w.mu is held.
 func (w *world) people(m *machine, p *process) {
-	m.process = p
+	m.process, m.last = p, p
 	w.tell("node %s starts", p.name)
 	for i := range w.o.Workers {
 		name := fmt.Sprintf("%s.%d", p.name, i)

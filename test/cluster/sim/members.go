@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -152,6 +153,7 @@ func remove(w *world, _ *machine) func() {
 			time.Sleep(100 * time.Millisecond)
 		}
 		for i := 0; !w.evict(m, founders[i%len(founders)]); i++ {
+			w.recall(m)
 			time.Sleep(100 * time.Millisecond)
 		}
 	})
@@ -175,6 +177,42 @@ func (w *world) retire(m *machine) bool {
 	}
 	w.stop(m, w.toss())
 	return true
+}
+
+// recall starts the retired m once more if the others have no majority without it, and closes it in good
+// order, so that it passes its vote on. No cluster can remove its only voter, or one of two, that is down.
+func (w *world) recall(m *machine) {
+	w.mu.Lock()
+	if m.opening || !w.needs(m) {
+		w.mu.Unlock()
+		return
+	}
+	m.opening = true
+	p := w.process(m, m.id+".recalled")
+	w.mu.Unlock()
+	defer p.end()
+	if node, err := w.open(m, p); err == nil { // else the last process is still closing
+		w.tell("node %s starts, to pass its vote on", p.name)
+		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
+		defer cancel()
+		_ = node.Ready(ctx)
+		w.tell("node %s has stopped: %v", p.name, w.close(p, node))
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m.disk.leave(p)
+	m.opening = false
+}
+
+// needs reports whether m is, by the record, the only voter or one of two. w.mu is held.
+func (w *world) needs(m *machine) bool {
+	if w.memory == nil || m.last == nil {
+		return false
+	}
+	its := func(v cluster.Voter) bool { return onDisk(m.last.node().Owner(), v.Server) }
+	return slices.ContainsFunc(w.memory.Record().Voters, func(voters []cluster.Voter) bool {
+		return len(voters) <= 2 && slices.ContainsFunc(voters, its)
+	})
 }
 
 // evict asks one node to remove m, and reports whether m is gone.
