@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -101,27 +102,45 @@ func (t tester) try(ctx context.Context, m mutant) (string, error) {
 		}
 		return "", unnoticed(out, err)
 	}
-	out, err := simulate(ctx, m, binary, "1", *runs)
-	found := verdict.FindStringSubmatch(out)
-	if err != nil || found == nil {
-		return "", unnoticed(out, err)
+	seed, objection, err := firstObjection(*runs, func(from, runs int) (string, error) { return simulate(ctx, m, binary, from, runs) })
+	if err != nil {
+		return "", err
 	}
 	intact, err := t.intact()
 	if err != nil {
 		return "", err
 	}
-	seed := found[1]
-	if out, err = simulate(ctx, m, intact, seed, 1); err != nil {
+	out, err := simulate(ctx, m, intact, seed, 1)
+	if err != nil {
 		return "", unnoticed(out, err)
 	}
-	if verdict.MatchString(out) {
-		return "", fmt.Errorf("seed %s fails with the rule, too, so mend that first:\n%s", seed, out)
+	if failure.MatchString(out) {
+		return "", fmt.Errorf("seed %d fails with the rule, too, so mend that first:\n%s", seed, out)
 	}
-	return "seed " + seed + ": " + found[2], nil
+	return fmt.Sprintf("seed %d: %s", seed, objection), nil
 }
 
-// verdict is that of an oracle of the simulation.
-var verdict = regexp.MustCompile(`seed (\d+): .* operations: (.*)`)
+// firstObjection returns the first seed up to last at which an oracle objects. A history that is
+// undecided ends the simulation too, but shows nothing: it goes on with the next seed.
+func firstObjection(last int, simulate func(from, runs int) (string, error)) (seed int, objection string, err error) {
+	var out string
+	for seed < last {
+		out, err = simulate(seed+1, last-seed)
+		failures := failure.FindAllStringSubmatch(out, -1)
+		if err != nil || failures == nil {
+			break
+		}
+		for _, f := range failures {
+			if seed, err = strconv.Atoi(f[1]); err != nil || !strings.Contains(f[2], ": undecided after ") {
+				return seed, f[2], err
+			}
+		}
+	}
+	return 0, "", unnoticed(out, err)
+}
+
+// failure is what an oracle of the simulation says of a run that fails.
+var failure = regexp.MustCompile(`seed (\d+): .* operations: (.*)`)
 
 func unnoticed(out string, err error) error {
 	if err != nil {
@@ -143,8 +162,8 @@ func build(ctx context.Context, dir string, m mutant) (string, error) {
 	return overlay.BuildTests(ctx, dir, m.where(), root, m.patches)
 }
 
-func simulate(ctx context.Context, m mutant, binary, seed string, runs int) (string, error) {
-	return test(ctx, m, binary, "-test.run=^TestSimulation$", "-sim.seed="+seed, fmt.Sprint("-sim.runs=", runs), "-sim.faults="+m.faults)
+func simulate(ctx context.Context, m mutant, binary string, seed, runs int) (string, error) {
+	return test(ctx, m, binary, "-test.run=^TestSimulation$", fmt.Sprint("-sim.seed=", seed), fmt.Sprint("-sim.runs=", runs), "-sim.faults="+m.faults)
 }
 
 // test returns what the tests print. That they fail is no error.
