@@ -56,8 +56,8 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 			m = c.members.first()
 		}
 		effect, err := c.try(ctx, v, m, send)
-		if v.waits && errors.Is(err, lease.ErrHeld) { // said when the time of the member was up
-			effect = notDone
+		if v.waits && errors.Is(err, lease.ErrHeld) {
+			effect = perhaps // the member's time was up; a grant may have been on its way into the log (G6)
 		}
 		switch effect {
 		case answered:

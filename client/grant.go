@@ -17,7 +17,8 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 }
 
 // AcquireWait implements lease.Waiter. A caller who leaves while the grant is on its
-// way here leaves it behind for its ttl.
+// way here leaves it behind for its ttl. So the error of a wait that ends in line
+// is lease.ErrUnknownOutcome, unless it is certain that nothing was granted.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return c.acquire(ctx, call{acquires: true, waits: true}, name, owner, ttl)
 }

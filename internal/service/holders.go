@@ -72,7 +72,7 @@ func (s leases) within(t *async.Task, timeout time.Duration, r granter.Request, 
 const lastLook = 500 * time.Millisecond
 
 // wait waits in line for as long as timeout allows, 0 for ever. When that was not long enough it says who
-// has the lease.
+// has the lease. That does not say that the wait had no effect: its grant may be on its way into the log.
 func (s leases) wait(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
 	if timeout == 0 {
 		s.n.Start(t, r, done)

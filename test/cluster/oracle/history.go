@@ -370,7 +370,7 @@ func search(ops []Operation, end time.Time) porcupine.CheckResult {
 // believed in.
 func (o Operation) unheard() (_ Operation, may bool) {
 	switch {
-	case o.Kind == Wait && (o.Answer == NotDone || o.Answer == Refused):
+	case o.Kind == Wait && o.Answer == Refused:
 		// It was granted when its caller had given up, and is given back.
 		o.Return = Never
 	case (o.Kind == Acquire || o.Kind == Wait) && (o.Answer == Done || o.Answer == Refused && o.Return-o.Call >= time.Second):

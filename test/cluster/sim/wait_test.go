@@ -1,0 +1,39 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// G6: the time of a wait is up while its grant is being written, behind the expiry of the
+// holder's. The member still sees the holder, and the waiter is granted the name afterwards.
+func TestWait_EndsWhileItIsGranted(t *testing.T) {
+	scripted(t, 1, func(t *testing.T, w *world) {
+		a := w.machines["a"]
+		node := a.process.node()
+		c, err := client.Open(client.Config{Addrs: []string{a.addr}, Dial: a.process.net.Dial, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := node.Acquire(t.Context(), "x", "holder", time.Second); err != nil {
+			t.Fatal(err)
+		}
+		a.disk.set(func(write) (time.Duration, error) { return 2 * time.Second, nil })
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, err := c.AcquireWait(ctx, "x", "waiter", time.Second); !errors.Is(err, lease.ErrUnknownOutcome) {
+			t.Errorf("%v, want an unknown outcome", err)
+		}
+		time.Sleep(2 * time.Second)
+		if r, err := node.Get(t.Context(), "x"); err != nil || r.Owner != "waiter" {
+			t.Errorf("afterwards %+v, %v, want the grant of the waiter", r, err)
+		}
+	})
+}
