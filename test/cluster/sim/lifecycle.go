@@ -173,9 +173,9 @@ func stranger(w *world, m *machine) func() {
 }
 
 // wipe loses the disk of a node, which then is another server with the same id. One
-// at a time: two would be a majority.
+// at a time: two would be a majority. Nor is it one of the two voters that a removal leaves for some seconds.
 func wipe(w *world, m *machine) func() {
-	if g := w.guest(); w.wiped != nil || w.o.Nodes < 3 || m.leaving || m.opening || w.behind() != nil || g != nil && (g.leaving || g.process == nil) {
+	if g := w.guest(); w.wiped != nil || w.o.Nodes < 3 || w.needs(m) || m.leaving || m.opening || w.behind() != nil || g != nil && (g.leaving || g.process == nil) {
 		return nothing
 	}
 	w.stop(m, true)

@@ -73,3 +73,19 @@ func TestWhole_CountsNoLostDisk(t *testing.T) {
 		}
 	}
 }
+
+// The voters are fewer than the machines for a while after one of them has left.
+func TestWipe_SparesAVoterThatIsNeeded(t *testing.T) {
+	scripted(t, 3, func(t *testing.T, w *world) {
+		c := w.machines["c"]
+		w.step(nothing)
+		c.place.SetLeaving(true)
+		w.step(func() { w.stop(c, false) })
+		c.place.SetLeaving(false)
+		w.step(func() {
+			if wipe(w, w.leader()); w.wiped != nil {
+				t.Errorf("the disk of %s is lost, with the voters %v", w.wiped.id, w.memory.Record().Voters)
+			}
+		})
+	})
+}
