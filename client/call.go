@@ -61,7 +61,7 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 		}
 		switch effect {
 		case answered:
-			if unknown && err != nil && v.leaves {
+			if unknown && err != nil && (v.leaves || errors.Is(err, lease.ErrUnavailable)) {
 				return v.ended(ctx, true, fmt.Errorf("an earlier attempt may have been carried out, the last was refused: %v", err))
 			}
 			return refusal(v, err)

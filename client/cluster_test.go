@@ -140,6 +140,17 @@ func TestClient_HandoverRefusedAfterAnUnknownOutcome(t *testing.T) {
 	}
 }
 
+// G6: these refusals say that nothing was done, which holds for the last attempt only.
+func TestClient_NotDoneAfterAnUnknownOutcome(t *testing.T) {
+	fault := lease.Fault{Field: "f", Value: "v", Allowed: "a"}
+	for _, last := range []error{&lease.FullError{Fault: fault}, &lease.DeniedError{Fault: fault}} {
+		c, _ := operate(t, unknown, sent(last))
+		if err := c.RemoveMember(within(t), "b"); !errors.Is(err, lease.ErrUnknownOutcome) || errors.Is(err, lease.ErrUnavailable) {
+			t.Errorf("got %v, want ErrUnknownOutcome alone", err)
+		}
+	}
+}
+
 func TestClient_BreakOfAFreeName(t *testing.T) {
 	c, _ := operate(t, sent(lease.ErrNotFound))
 	if was, err := c.Break(within(t), "x"); !errors.Is(err, lease.ErrNotFound) || was.Held() || was.Token != 0 {

@@ -97,8 +97,8 @@ func (o *operation) tried(a granter.Answer, err error) {
 	case errors.Is(err, lease.ErrUnknownOutcome) && verb != granter.Break: // a new holder is not to be broken too
 		o.unknown = true
 		o.repeat()
-	case err != nil && o.unknown && (verb == granter.Put || verb == granter.Handover):
-		// An earlier attempt may have written, or handed over what was released since (G6).
+	case err != nil && o.unknown && (verb == granter.Put || verb == granter.Handover || !verb.Reads() && errors.Is(err, lease.ErrUnavailable)):
+		// An earlier attempt may have written, handed over what was released since, or found room (G6).
 		o.finish(Result{}, fmt.Errorf("%w: an earlier attempt may have been carried out, the last was refused: %v", lease.ErrUnknownOutcome, err))
 	default:
 		o.finish(Result{a, o.sent}, err)

@@ -67,6 +67,7 @@ func TestReplica_Do(t *testing.T) {
 		{"a handover refused at once", granter.Handover, []error{nobody}, lease.ErrInvalid, 1},
 		{"a handover refused after an unknown outcome", granter.Handover, []error{perhaps, nobody}, lease.ErrUnknownOutcome, 2},
 		{"a break after not done", granter.Break, []error{no}, nil, 2},
+		{"no room after an unknown outcome", granter.Acquire, []error{perhaps, &lease.FullError{}}, lease.ErrUnknownOutcome, 2},
 		{"a break of unknown outcome", granter.Break, []error{perhaps}, lease.ErrUnknownOutcome, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
