@@ -3,6 +3,7 @@ package raftlease
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -360,5 +361,29 @@ func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 		if g := acquire(t, s.leader(), "job", "owner"); g.Token > first<<40 {
 			t.Errorf("token %d, and the next generation begins with %d", g.Token, first<<40+1)
 		}
+	})
+}
+
+// Two voters survive no loss, so a stand-by does not wait for the next round of greetings.
+func TestRecord_StandbyTakesTheVoteOfARemovedMember(t *testing.T) {
+	inReplicas(t, func(t *testing.T, s *replicas) {
+		for _, id := range []string{"a", "b", "c", "d"} {
+			s.begin(id)
+		}
+		s.ready()
+		s.votes(3)
+		time.Sleep(11 * time.Second)
+		lead := s.leader()
+		all := lead.Status().Members
+		out := s.nodes[all[slices.IndexFunc(all, func(m Member) bool { return m.Voter && !m.Leader })].ID]
+		delete(s.nodes, out.ID())
+		if err := lead.RemoveMember(testContext(t), out.ID()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if all := lead.Status().Members; slices.ContainsFunc(all, func(m Member) bool { return !m.Voter }) {
+			t.Errorf("the members are %+v, want only voters", all)
+		}
+		stopped(t, out, ErrRemoved)
 	})
 }

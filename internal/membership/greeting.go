@@ -78,7 +78,7 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 	g.Callers = recent(m.callers)
 	note(m.callers, from.Address)
 	i := slices.IndexFunc(g.Members, func(s Member) bool { return s.Disk == from.Disk })
-	m.visited = m.visited || from.Leaving || i < 0 || !g.Members[i].Voter && !m.complete
+	m.changeDue = m.changeDue || from.Leaving || i < 0 || !g.Members[i].Voter && !m.complete
 	return g
 }
 

@@ -56,14 +56,14 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 }
 
 // busy reports whether this server has to come into touch with a leader, or leads and
-// somebody came who has no vote.
+// may have to change who votes.
 func (m *Membership) busy(r *replica.Replica) bool {
 	m.mu.Lock()
-	visited := m.visited || m.leaving
-	m.visited = false
+	due := m.changeDue || m.leaving
+	m.changeDue = false
 	m.mu.Unlock()
 	member, _ := r.Members().Has(m.Self())
-	return !member || r.Leader() == "" || !m.book.identity().Member || visited && r.Serves()
+	return !member || r.Leader() == "" || !m.book.identity().Member || due && r.Serves()
 }
 
 // step greets the others and does the next thing there is to do. more says that there

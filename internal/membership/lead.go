@@ -245,6 +245,9 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 		if err != nil {
 			return err
 		}
+		m.mu.Lock()
+		m.changeDue = true // a stand-by may take its vote
+		m.mu.Unlock()
 		return lease.ErrUnknownOutcome // this one is out: look again
 	}
 	return nil

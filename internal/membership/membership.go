@@ -68,7 +68,7 @@ type Membership struct {
 	asked          time.Time            // when the last round of greetings began
 	replica        *replica.Replica     // nil until this node is in a cluster
 	waiting        string               // what keeps the node out of a cluster
-	visited        bool                 // by a server without a vote, since the last round of greetings
+	changeDue      bool                 // since the last round of greetings, a server without a vote came or a member was removed
 	led            time.Time            // when somebody led the cluster last, or this process began
 	unkept         trouble              // while this server leads and cannot write the record
 	unequal        trouble              // while another member has other founders
