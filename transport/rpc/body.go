@@ -29,6 +29,9 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 	}
 	message := arriving.Begin(func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) }) // it fails only when the connection is over
 	defer message.Done()
+	if kindOf(r.URL.Path) == urgent { // those that stall get half of the places at most
+		message.Add(maxArriving / (mostCalls[urgent] / 2))
+	}
 	body, err := io.ReadAll(io.LimitReader(counted{r.Body, message}, int64(most)+1))
 	switch {
 	case err != nil:

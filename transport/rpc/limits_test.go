@@ -42,17 +42,7 @@ func TestServer_CallersWhoDoNotRead(t *testing.T) {
 			if _, err := conn.Write(lists(c.calls)); err != nil {
 				t.Fatal(err)
 			}
-			for head, ends := make([]byte, 9), 0; ends < c.ends; { // each by a RST_STREAM
-				if _, err := io.ReadFull(conn, head); err != nil {
-					t.Fatalf("after the end of %d calls: %v", ends, err)
-				}
-				if _, err := io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint32(head)>>8)); err != nil {
-					t.Fatal(err)
-				}
-				if head[3] == 3 {
-					ends++
-				}
-			}
+			awaitFrames(t, conn, 3, c.ends) // RST_STREAM
 			for began := time.Now(); s.Use()[3].Used > c.stays; <-time.After(time.Millisecond) {
 				if time.Since(began) > limit {
 					t.Fatalf("%d calls go on", s.Use()[3].Used)
@@ -64,17 +54,61 @@ func TestServer_CallersWhoDoNotRead(t *testing.T) {
 
 // lists are calls of List by HTTP/2 whose answers may have no byte.
 func lists(calls int) []byte {
+	return deafCalls(raftleasev1connect.LeaseServiceListProcedure, calls, true)
+}
+
+// deafCalls is lists for any path. Unless they are complete, their bodies never end.
+func deafCalls(path string, calls int, complete bool) []byte {
 	frame := func(kind, flags byte, stream int, payload string) []byte {
 		b := binary.BigEndian.AppendUint32([]byte{0, 0, byte(len(payload)), kind, flags}, uint32(stream))
 		return append(b, payload...)
 	}
-	path := raftleasev1connect.LeaseServiceListProcedure
 	headers := "\x83\x86\x04" + string(rune(len(path))) + path + "\x01\x01x" + "\x0f\x10\x11application/proto" // POST, http, :path, :authority, content-type
 	say := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(4, 0, 0, "\x00\x04\x00\x00\x00\x00")...)   // SETTINGS: a window of 0
 	for i := range calls {
-		say = append(append(say, frame(1, 4, 2*i+1, headers)...), frame(0, 1, 2*i+1, "")...)
+		if say = append(say, frame(1, 4, 2*i+1, headers)...); complete {
+			say = append(say, frame(0, 1, 2*i+1, "")...)
+		}
 	}
 	return say
+}
+
+// sendTo starts a server and sends it b. It returns the connection.
+func sendTo(t *testing.T, requestTimeout time.Duration, b []byte) net.Conn {
+	t.Helper()
+	n := &node{}
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: requestTimeout})
+	t.Cleanup(func() { _ = s.Close(within(t)) })
+	conn, err := net.Dial("tcp", s.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(limit))
+	go func() { _, _ = conn.Write(b) }() // it may be cut off
+	return conn
+}
+
+// awaitFrames reads until so many HTTP/2 frames of this kind have come.
+func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
+	t.Helper()
+	for head, got := make([]byte, 9), 0; got < want; {
+		if _, err := io.ReadFull(conn, head); err != nil {
+			t.Fatalf("after %d frames of kind %d: %v", got, kind, err)
+		}
+		if _, err := io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint32(head)>>8)); err != nil {
+			t.Fatal(err)
+		}
+		if head[3] == kind {
+			got++
+		}
+	}
+}
+
+// G8: renewals whose bodies never come are given up before they have all the places of holders.
+func TestServer_StalledRenewalsLeaveRoom(t *testing.T) {
+	conn := sendTo(t, 2*limit, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostCalls[urgent]/2+1, false))
+	awaitFrames(t, conn, 1, 1) // HEADERS
 }
 
 // A connection outlives the time that there was for reading its first answer.
