@@ -16,10 +16,11 @@ const (
 	// but may start a handler.
 	turn  = 500 * time.Microsecond
 	steps = 32
-	// A poll that takes overdue was not made by a free processor. While that goes on, one more passes
-	// each time, up to mostExtra: a line has to move in a process that is always busy.
-	overdue   = 8 * time.Millisecond
-	mostExtra = 16
+	// A free processor polls within prompt. When polls have fallen mostBehind that pace, the process is
+	// busy with work that is not in line, and would starve the line. Then nobody waits for openTime.
+	prompt     = 2 * time.Millisecond
+	mostBehind = 200 * time.Millisecond
+	openTime   = 2 * time.Second
 	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
 	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
 	rest = time.Millisecond
@@ -43,7 +44,9 @@ type Line struct {
 	first  chan struct{} // a lock that keeps the order of arrival
 	passes int           // how many may go before the next poll
 	rested time.Time     // when it was last empty, or ended a rest
-	extra  int           // see overdue
+	behind time.Duration // see mostBehind
+
+	opened atomic.Pointer[time.Time] // when the last openTime began
 }
 
 // OpenLine returns a line, or nil if there is no pipe that Go polls, as on Windows.
@@ -62,7 +65,7 @@ func OpenLine() *Line {
 
 // Wait returns when it is the caller's turn.
 func (l *Line) Wait() {
-	if l == nil {
+	if l == nil || l.open() {
 		return
 	}
 	select {
@@ -71,20 +74,33 @@ func (l *Line) Wait() {
 	default:
 		l.first <- struct{}{}
 	}
-	if l.passes == 0 {
-		if time.Since(l.rested) > rest {
-			time.Sleep(rest)
-			l.rested = time.Now()
-		}
-		began := time.Now()
-		l.poll()
-		if l.extra = min(l.extra+1, mostExtra); time.Since(began) < overdue {
-			l.extra = 0
-		}
-		l.passes = (runtime.GOMAXPROCS(0)+1)/2 + l.extra
+	if l.passes == 0 && !l.open() {
+		l.awaitProcessor()
+		l.passes = (runtime.GOMAXPROCS(0) + 1) / 2
 	}
-	l.passes--
+	l.passes = max(l.passes-1, 0)
 	<-l.first
+}
+
+// open reports whether everybody may pass.
+func (l *Line) open() bool {
+	at := l.opened.Load()
+	return at != nil && time.Since(*at) < openTime
+}
+
+// awaitProcessor sleeps until a processor is free, and opens l if that keeps taking long. l.first is held.
+func (l *Line) awaitProcessor() {
+	began := time.Now()
+	if began.Sub(l.rested) > rest {
+		time.Sleep(rest)
+		l.rested = time.Now()
+	}
+	l.poll()
+	late := min(time.Since(began)-prompt, mostBehind/2) // one pause of the process proves nothing
+	if l.behind = max(l.behind+late, 0); l.behind >= mostBehind {
+		l.behind = 0
+		l.opened.Store(new(time.Now()))
+	}
 }
 
 // poll sleeps until Go has polled the network. Errors mean that l is closed.

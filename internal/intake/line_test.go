@@ -81,3 +81,27 @@ func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
 		})
 	}
 }
+
+// A process that its own work keeps busy never has a free processor. The measure is how often that
+// work had the processor, so the speed of the machine does not matter.
+func TestLine_OpensInABusyProcess(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	l := OpenLine()
+	defer l.Close()
+	var passed atomic.Int32
+	go func() {
+		for range 5000 {
+			l.Wait()
+			passed.Add(1)
+		}
+	}()
+	for slices := 0; passed.Load() < 5000; slices++ {
+		if slices == 200 {
+			t.Fatalf("only %d have passed", passed.Load())
+		}
+		for began := time.Now(); time.Since(began) < 10*time.Millisecond; {
+			continue
+		}
+		runtime.Gosched()
+	}
+}
