@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -22,7 +23,7 @@ const (
 	maxArriving = 32 << 20
 	// maxUnread is what there may be of answers that their callers have not read, and mostUnread how
 	// many: fewer than calls of any kind that matters, so that they leave room for others. Smaller ones than
-	// leastUnread need no caller who reads: net/http keeps them, and the call is over.
+	// leastUnread need no caller who reads: net/http keeps them, and the call is over; see withAnswersRead.
 	maxUnread   = 32 << 20
 	mostUnread  = 1024
 	leastUnread = 4 << 10
@@ -137,4 +138,45 @@ func (w prompt) Write(b []byte) (int, error) {
 func (w prompt) Flush() {
 	_ = w.conn.Flush() // an error shows at the next Write
 	_ = w.conn.SetWriteDeadline(time.Time{})
+}
+
+// mostSmall is about how many answers over HTTP/2 may be unread after their calls are over.
+var mostSmall = maxStreams
+
+// sampled is for how many of those one is counted.
+const sampled = 64
+
+// withAnswersRead bounds what net/http keeps after next has returned: over HTTP/2 that is a goroutine for
+// each answer, until the caller reads it. Only a flush shows when that is, and costs a write. So a random
+// sample is flushed, and when too many of these wait, the connection of the oldest is closed.
+func withAnswersRead(next http.Handler) http.Handler {
+	unread := intake.NewBytes(mostSmall)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c, known := r.Context().Value(callerKey{}).(*caller)
+		if !known || r.ProtoMajor != 2 {
+			next.ServeHTTP(w, r)
+			return
+		}
+		w.Header()["Content-Length"] = nil
+		if next.ServeHTTP(withoutLength{w}, r); rand.N(sampled) != 0 {
+			return
+		}
+		answer := unread.Begin(func() { c.conn.Close() })
+		defer answer.Done()
+		answer.Add(sampled)
+		_ = http.NewResponseController(w).Flush() // an error means that the caller is gone
+	})
+}
+
+// withoutLength keeps net/http from adding a Content-Length. A flushed answer has none, so a caller could
+// tell the sample, and read only that.
+type withoutLength struct{ http.ResponseWriter }
+
+// Unwrap is for http.ResponseController.
+func (w withoutLength) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// WriteHeader implements http.ResponseWriter.
+func (w withoutLength) WriteHeader(status int) {
+	w.Header()["Content-Length"] = nil // errors delete the key
+	w.ResponseWriter.WriteHeader(status)
 }

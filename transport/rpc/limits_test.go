@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -74,10 +75,10 @@ func deafCalls(path string, calls int, complete bool) []byte {
 }
 
 // sendTo starts a server and sends it b. It returns the connection.
-func sendTo(t *testing.T, requestTimeout time.Duration, b []byte) net.Conn {
+func sendTo(t *testing.T, b []byte) net.Conn {
 	t.Helper()
 	n := &node{}
-	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: requestTimeout})
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 2 * limit})
 	t.Cleanup(func() { _ = s.Close(within(t)) })
 	conn, err := net.Dial("tcp", s.addr)
 	if err != nil {
@@ -107,7 +108,7 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 
 // G8: renewals whose bodies never come are given up before they have all the places of holders.
 func TestServer_StalledRenewalsLeaveRoom(t *testing.T) {
-	conn := sendTo(t, 2*limit, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostCalls[urgent]/2+1, false))
+	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostCalls[urgent]/2+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
 }
 
@@ -139,5 +140,14 @@ func TestServer_AnswersOnOneConnection(t *testing.T) {
 	}
 	if n := s.conns.Load(); n != 1 {
 		t.Errorf("%d connections, want one", n)
+	}
+}
+
+// G8: small answers that are not read cannot pile up.
+func TestServer_SmallAnswersThatAreNotRead(t *testing.T) {
+	defer func(was int) { mostSmall = was }(mostSmall)
+	mostSmall = sampled
+	if _, err := io.Copy(io.Discard, sendTo(t, deafCalls("/none", 30*sampled, true))); os.IsTimeout(err) {
+		t.Error("the connection stays open")
 	}
 }
