@@ -25,9 +25,9 @@ type Mux struct {
 	refusals intake.Refusals
 	crowded  intake.Refusals // of hosts that connect while clients is full
 
-	// Where new connections and requests over HTTP give way to holders and members. There are two
-	// lines, so that a member that connects does not wait behind thousands of callers.
-	arrivals, requests *intake.Line
+	// Where new connections and requests over HTTP give way to holders and members. There are three
+	// lines, so that neither a member that connects nor a busy holder waits behind thousands of callers.
+	arrivals, requests, holders *intake.Line
 
 	mu       sync.Mutex
 	closed   bool
@@ -67,7 +67,7 @@ func Listen(cfg Config) (*Mux, error) {
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
 		clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		m.arrivals, m.requests = intake.OpenLine(), intake.OpenLine()
+		m.arrivals, m.requests, m.holders = intake.OpenLine(), intake.OpenLine(), intake.OpenLine()
 	}
 	m.wg.Go(m.accept)
 	return m, nil
@@ -101,6 +101,7 @@ func (m *Mux) Close() error {
 	m.http.Close()
 	m.arrivals.Close()
 	m.requests.Close()
+	m.holders.Close()
 	for _, c := range unknown {
 		c.Close()
 	}
@@ -195,9 +196,9 @@ func (m *Mux) sort(raw net.Conn) {
 	// Without credentials everybody is trusted who reaches the port.
 	n := newcomer{Conn: raw, raw: raw, peer: secure.Peer{Role: secure.Member}}
 	if m.cfg.Credentials != nil {
-		paced := m.arrivals.Pace(raw)
+		paced := m.arrivals.Pace(raw, nil)
 		c, err := m.cfg.Credentials.Accept(paced)
-		paced.Exempt()
+		paced.Prefer() // from now on it is in no line
 		if err != nil {
 			m.turnAway(raw, err)
 			return
@@ -224,7 +225,7 @@ func (m *Mux) sort(raw net.Conn) {
 		if most := m.clients.Max(); m.clients.Len() >= most && m.crowded.News(raw.RemoteAddr()) {
 			m.cfg.Logger.Warn("too many connections: each new one closes the quietest of the host that has most", "addr", raw.RemoteAddr(), "most", most)
 		}
-		m.http.put(&peeked{Paced: m.requests.Pace(m.clients.Add(n.Conn, hostOf(raw))), first: first[:], peer: n.peer})
+		m.http.put(&peeked{Paced: m.requests.Pace(m.clients.Add(n.Conn, hostOf(raw)), m.holders), first: first[:], peer: n.peer})
 	}
 }
 

@@ -31,7 +31,7 @@ func TestConns_SpareHolders(t *testing.T) {
 		for _, name := range []string{"H1", "a", "b", "c", "H2", "H3", "d"} {
 			time.Sleep(time.Second)
 			if c := s.Add(ends{name: name, closed: &closed}, "x"); name[0] == 'H' {
-				(*Line)(nil).Pace(c).Prefer()
+				(*Line)(nil).Pace(c, nil).Prefer()
 			}
 		}
 		if want := []string{"a", "b", "H1"}; !slices.Equal(closed, want) {

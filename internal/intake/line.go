@@ -130,22 +130,26 @@ func (l *Line) Close() {
 // read, so a flood backs up to its sender.
 type Paced struct {
 	net.Conn
-	line   *Line
-	exempt atomic.Bool
-	free   atomic.Int64 // reads that need not wait
+	line    atomic.Pointer[Line]
+	holders *Line
+	free    atomic.Int64 // reads that need not wait
 
 	mu    sync.Mutex // held while it waits: a connection has one place in line
 	began time.Time  // its latest turn
 	steps int        // in that
 }
 
-// Pace returns conn as one that waits in l.
-func (l *Line) Pace(conn net.Conn) *Paced { return &Paced{Conn: conn, line: l} }
+// Pace returns conn as one that waits in l, and in holders once it was preferred.
+func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
+	c := &Paced{Conn: conn, holders: holders}
+	c.line.Store(l)
+	return c
+}
 
 // Read implements net.Conn. The end of the connection waits too, since it makes work.
 func (c *Paced) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if !c.exempt.Load() && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-1) < 0 {
+	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-1) < 0 {
 		c.Wait()
 	}
 	return n, err
@@ -156,21 +160,17 @@ func (c *Paced) Wait() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.steps++; c.steps == steps || time.Since(c.began) > turn {
-		c.line.Wait()
+		c.line.Load().Wait()
 		c.began, c.steps = time.Now(), 0
 	}
 }
 
-// Prefer takes c for a holder's: its next few calls are read at once, and its Conns spare it.
+// Prefer takes c for a holder's: its next few calls are read at once, later ones wait only behind
+// other holders, and its Conns spare it.
 func (c *Paced) Prefer() {
 	c.free.Store(preferred)
+	c.line.Store(c.holders)
 	if counted, ok := c.Conn.(*Conn); ok {
 		counted.holds.Store(true)
 	}
-}
-
-// Exempt is Prefer for all that is ever read.
-func (c *Paced) Exempt() {
-	c.exempt.Store(true)
-	c.Prefer()
 }

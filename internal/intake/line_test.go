@@ -61,11 +61,11 @@ func TestLine_Moves(t *testing.T) {
 }
 
 func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
-	for want, mark := range map[int32]func(*Paced){0: func(*Paced) {}, preferred: (*Paced).Prefer, 500: (*Paced).Exempt} {
+	for want, mark := range map[int32]func(*Paced){0: func(*Paced) {}, preferred: (*Paced).Prefer} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &Line{first: make(chan struct{}, 1), passes: 500}
 			l.first <- struct{}{}
-			c := l.Pace(ends{})
+			c := l.Pace(ends{}, l)
 			mark(c)
 			var reads atomic.Int32
 			go func() {
@@ -104,4 +104,19 @@ func TestLine_OpensInABusyProcess(t *testing.T) {
 		}
 		runtime.Gosched()
 	}
+}
+
+// Any number of other calls may come before a holder's next renewal. They do not wait behind strangers.
+func TestPaced_HoldersHaveTheirOwnLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stands, holders := &Line{first: make(chan struct{})}, &Line{first: make(chan struct{}, 1), passes: 500}
+		c := stands.Pace(ends{}, holders)
+		c.Prefer()
+		for range 500 {
+			_, _ = c.Read(make([]byte, 1))
+		}
+		if holders.passes == 500 {
+			t.Error("it has not waited in the line of holders")
+		}
+	})
 }
