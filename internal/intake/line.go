@@ -24,8 +24,11 @@ const (
 	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
 	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
 	rest = time.Millisecond
-	// preferred is how many reads Prefer saves from waiting. A call over HTTP/2 takes four.
-	preferred = 64
+	// Prefer saves credit bytes from waiting, which is about one call; they add up to mostCredit. So
+	// a renewal now and then does not pay for a flood. A read costs leastRead at least.
+	credit     = 1 << 10
+	mostCredit = 16 << 10
+	leastRead  = 32
 )
 
 // Line gives work a lower priority than whatever else comes from the network.
@@ -132,7 +135,7 @@ type Paced struct {
 	net.Conn
 	line    atomic.Pointer[Line]
 	holders *Line
-	free    atomic.Int64 // reads that need not wait
+	free    atomic.Int64 // bytes that need not wait
 
 	mu    sync.Mutex // held while it waits: a connection has one place in line
 	began time.Time  // its latest turn
@@ -149,7 +152,8 @@ func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
 // Read implements net.Conn. The end of the connection waits too, since it makes work.
 func (c *Paced) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-1) < 0 {
+	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
+		c.free.Store(0)
 		c.Wait()
 	}
 	return n, err
@@ -165,10 +169,12 @@ func (c *Paced) Wait() {
 	}
 }
 
-// Prefer takes c for a holder's: its next few calls are read at once, later ones wait only behind
+// Prefer takes c for a holder's: its next call is read at once, further ones wait only behind
 // other holders, and its Conns spare it.
 func (c *Paced) Prefer() {
-	c.free.Store(preferred)
+	if c.free.Load() < mostCredit {
+		c.free.Add(credit)
+	}
 	c.line.Store(c.holders)
 	if counted, ok := c.Conn.(*Conn); ok {
 		counted.holds.Store(true)

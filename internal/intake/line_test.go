@@ -61,21 +61,25 @@ func TestLine_Moves(t *testing.T) {
 }
 
 func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
-	for want, mark := range map[int32]func(*Paced){0: func(*Paced) {}, preferred: (*Paced).Prefer} {
+	for _, v := range []struct{ renewals, size, want int32 }{
+		{0, 1, 0}, {1, 1, credit / leastRead}, {1, 2 * credit, 0}, {3, credit, 3}, {1000, credit, mostCredit / credit},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &Line{first: make(chan struct{}, 1), passes: 500}
 			l.first <- struct{}{}
 			c := l.Pace(ends{}, l)
-			mark(c)
+			for range v.renewals {
+				c.Prefer()
+			}
 			var reads atomic.Int32
 			go func() {
 				for range 500 {
-					_, _ = c.Read(make([]byte, 1))
+					_, _ = c.Read(make([]byte, v.size))
 					reads.Add(1)
 				}
 			}()
-			if synctest.Wait(); reads.Load() != want {
-				t.Errorf("got %d reads, want %d", reads.Load(), want)
+			if synctest.Wait(); reads.Load() != v.want {
+				t.Errorf("%+v: got %d reads", v, reads.Load())
 			}
 			<-l.first
 		})

@@ -63,6 +63,7 @@ var attacks = []attack{
 	{"TLS at a plain port", hellos, 5, 1000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
 	{"links that are flooded", links, 1000, 100000},
+	{"links that hold and flood", holdingLinks, 4, 500},
 	{"watchers that never read", watchers, 50, 2000},
 	{"members that are none", strangers, 50, 1000},
 	{"members that come and go", churn, 2, 500},

@@ -2,6 +2,8 @@ package hostile
 
 import (
 	"bufio"
+	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -14,25 +16,57 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Links of clients, on each of which size renewals are sent as fast as can be. On every other one the
-// answers are read, so that it is not cut off.
+const requestFrame, pingFrame = 1, 5
+
+// Links of clients, on each of which size renewals of a foreign lease are sent.
 func links(t testing.TB, c *cluster, to *node, size int) {
-	const requestFrame, renew, shortestAnswer = 1, 2, 14
-	request, err := proto.MarshalOptions{}.MarshalAppend([]byte{renew, 0}, &pb.RenewRequest{Name: "held/0", Owner: "zz", Token: 1, Ttl: durationpb.New(time.Minute)})
+	request := linkRenewal(t, lease.Grant{Name: "held/0", Owner: "zz", Token: 1})
+	var flood []byte
+	for id := range size {
+		flood = appendFrame(flood, requestFrame, id, request)
+	}
+	floodLinks(t, c, to, 16, flood)
+}
+
+// So many links, each with a valid renewal now and then among its pings: they pass for holders.
+func holdingLinks(t testing.TB, c *cluster, to *node, size int) {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	g, err := c.cl.Acquire(ctx, "of the attacker", "zz", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var flood []byte
-	for id := range uint64(size) {
-		flood = append(binary.BigEndian.AppendUint32(flood, uint32(len(request))), requestFrame)
-		flood = append(binary.BigEndian.AppendUint64(flood, id), request...)
+	for id := range 20 {
+		flood = appendFrame(flood, requestFrame, id, linkRenewal(t, g))
+		flood = append(flood, bytes.Repeat(appendFrame(nil, pingFrame, 0, nil), 2500)...)
 	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for i := range 16 {
+	floodLinks(t, c, to, size, flood)
+}
+
+func linkRenewal(t testing.TB, g lease.Grant) []byte {
+	const renew = 2
+	request, err := proto.MarshalOptions{}.MarshalAppend([]byte{renew, 0}, &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return request
+}
+
+func appendFrame(b []byte, kind byte, id int, payload []byte) []byte {
+	b = append(binary.BigEndian.AppendUint32(b, uint32(len(payload))), kind)
+	return append(binary.BigEndian.AppendUint64(b, uint64(id)), payload...)
+}
+
+// floodLinks sends flood on n links at once, as fast as can be. On every other one it reads the answers,
+// until the node has read all.
+func floodLinks(t testing.TB, c *cluster, to *node, n int, flood []byte) {
+	conns := make([]net.Conn, n)
+	for i := range conns {
 		conn, err := net.DialTimeout("tcp", to.addr, patience)
 		if err != nil {
 			t.Fatal(err)
@@ -43,9 +77,16 @@ func links(t testing.TB, c *cluster, to *node, size int) {
 		if res, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || res.StatusCode != http.StatusSwitchingProtocols {
 			t.Fatalf("no link: %v, %v", res, err)
 		}
-		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
+		conns[i] = conn
+	}
+	var wg sync.WaitGroup
+	for i, conn := range conns {
+		wg.Go(func() { // it may be cut off
+			_, _ = conn.Write(flood)
+			_ = conn.(*net.TCPConn).CloseWrite()
+		})
 		if i%2 == 0 {
-			wg.Go(func() { _, _ = io.CopyN(io.Discard, conn, int64(size)*shortestAnswer) })
+			wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 		}
 	}
 	wg.Wait()
