@@ -16,7 +16,7 @@ const (
 	// but may start a handler.
 	turn  = 500 * time.Microsecond
 	steps = 32
-	// A free processor polls within prompt. When polls have fallen mostBehind that pace, the process is
+	// A free processor polls within prompt. When all polls have been late for mostBehind, the process is
 	// busy with work that is not in line, and would starve the line. Then nobody waits for openTime.
 	prompt     = 2 * time.Millisecond
 	mostBehind = 200 * time.Millisecond
@@ -47,7 +47,6 @@ type Line struct {
 	first  chan struct{} // a lock that keeps the order of arrival
 	passes int           // how many may go before the next poll
 	rested time.Time     // when it was last empty, or ended a rest
-	behind time.Duration // see mostBehind
 
 	opened atomic.Pointer[time.Time] // when the last openTime began
 }
@@ -91,19 +90,23 @@ func (l *Line) open() bool {
 	return at != nil && time.Since(*at) < openTime
 }
 
-// awaitProcessor sleeps until a processor is free, and opens l if that keeps taking long. l.first is held.
+// awaitProcessor sleeps until a processor is free, and opens l if none becomes free. Nobody passes
+// after a late poll: else a flood of costly calls would keep polls late, and so open l. l.first is held.
 func (l *Line) awaitProcessor() {
-	began := time.Now()
-	if began.Sub(l.rested) > rest {
+	if time.Since(l.rested) > rest {
 		time.Sleep(rest)
 		l.rested = time.Now()
 	}
-	l.poll()
-	late := min(time.Since(began)-prompt, mostBehind/2) // one pause of the process proves nothing
-	if l.behind = max(l.behind+late, 0); l.behind >= mostBehind {
-		l.behind = 0
-		l.opened.Store(new(time.Now()))
+	for behind := time.Duration(0); behind < mostBehind; {
+		began := time.Now()
+		l.poll()
+		took := time.Since(began)
+		if took <= prompt {
+			return
+		}
+		behind += min(took, mostBehind/2) // one pause of the process proves nothing
 	}
+	l.opened.Store(new(time.Now()))
 }
 
 // poll sleeps until Go has polled the network. Errors mean that l is closed.

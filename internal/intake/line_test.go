@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,6 +122,34 @@ func TestPaced_HoldersHaveTheirOwnLine(t *testing.T) {
 		}
 		if holders.passes == 500 {
 			t.Error("it has not waited in the line of holders")
+		}
+	})
+}
+
+// working is a poller that is late as long as there is work.
+type working struct {
+	syscall.RawConn
+	left time.Duration
+}
+
+func (w *working) Read(func(uintptr) bool) error {
+	slice := min(w.left, 10*time.Millisecond)
+	w.left -= slice
+	time.Sleep(slice)
+	return nil
+}
+
+// Work that has passed the line is not taken for that of a busy process.
+func TestLine_FloodDoesNotOpenIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		work := &working{}
+		l := &Line{first: make(chan struct{}, 1), poller: work}
+		for i := range 100 {
+			work.left += 30 * time.Millisecond
+			l.passes = 0
+			if l.Wait(); l.open() {
+				t.Fatalf("open after %d calls", i)
+			}
 		}
 	})
 }
