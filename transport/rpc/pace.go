@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"connectrpc.com/connect"
@@ -37,19 +38,24 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		case p == nil:
 		case ctx.Err() != nil: // thousands of waiters end with one connection
 			p.Wait()
-		case err == nil && prefers[r.Spec().Procedure]:
+		case err == nil && prefers(r.Spec().Procedure, res):
 			p.Prefer()
 		}
 		return res, err
 	}
 }
 
-var prefers = map[string]bool{
-	raftleasev1connect.LeaseServiceAcquireProcedure:    true,
-	raftleasev1connect.LeaseServiceAcquireAllProcedure: true,
-	raftleasev1connect.LeaseServiceRenewProcedure:      true,
-	raftleasev1connect.LeaseServiceRenewManyProcedure:  true,
-	raftleasev1connect.PeerServiceHelloProcedure:       true,
+// prefers reports whether res, the answer to a call of procedure, is one for a holder or a member.
+func prefers(procedure string, res connect.AnyResponse) bool {
+	switch procedure {
+	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure,
+		raftleasev1connect.LeaseServiceRenewProcedure, raftleasev1connect.PeerServiceHelloProcedure:
+		return true
+	case raftleasev1connect.LeaseServiceRenewManyProcedure:
+		many, _ := res.Any().(*pb.RenewManyResponse)
+		return slices.ContainsFunc(many.GetResults(), func(r *pb.RenewResult) bool { return r.GetError() == nil })
+	}
+	return false
 }
 
 // WrapStreamingClient implements connect.Interceptor.

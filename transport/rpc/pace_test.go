@@ -47,6 +47,24 @@ func TestPacing_PrefersHolders(t *testing.T) {
 	}
 }
 
+// RenewMany succeeds even if it renews nothing, and anybody can send that.
+func TestPacing_RenewManyHasToRenew(t *testing.T) {
+	refused, renewed := &pb.RenewResult{Error: closed}, &pb.RenewResult{Renewed: &pb.RenewResponse{}}
+	for _, c := range []struct {
+		results []*pb.RenewResult
+		want    string
+	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "prefer"}} {
+		conn := &noting{}
+		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+			return connect.NewResponse(&pb.RenewManyResponse{Results: c.results}), nil
+		})
+		_, err := call(withCaller(t.Context(), conn), requestFor{procedure: raftleasev1connect.LeaseServiceRenewManyProcedure})
+		if err != nil || conn.told != c.want {
+			t.Errorf("%v: got %q, %v, want %q", c.results, conn.told, err, c.want)
+		}
+	}
+}
+
 func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	conn := &noting{}
 	p := &linkPacing{conn: conn}
