@@ -27,6 +27,10 @@ const (
 	maxUnread   = 32 << 20
 	mostUnread  = 1024
 	leastUnread = 4 << 10
+	// An HTTP/2 stream ends only when its reset is written, so not on a connection that takes no byte.
+	// When unread answers grow to maxStuck or mostStuck for that reason, the connection of the oldest is closed.
+	maxStuck  = 2 * maxUnread
+	mostStuck = mostUnread * 3 / 2
 )
 
 // largest returns how many bytes a request to this path may have.
@@ -115,29 +119,54 @@ func tooLarge(path string) (*pb.ErrorDetail, string) {
 // ever. When there is too much that is not read, what began first goes before its time.
 type prompt struct {
 	http.ResponseWriter
-	conn   *http.ResponseController
-	within time.Duration
-	unread *intake.Bytes
+	request       *http.Request
+	conn          *http.ResponseController
+	within        time.Duration
+	unread, stuck *intake.Bytes
+	buffered      int // bytes since the last flush
+}
+
+// withPrompt gives next a prompt, also for refusals: they repeat parts of the request, so they may be long.
+func withPrompt(within time.Duration, unread *intake.Bytes, next http.Handler) http.Handler {
+	stuck := intake.NewBytes(maxStuck)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn := http.NewResponseController(w)
+		if r.ProtoMajor == 1 {
+			_ = conn.SetWriteDeadline(time.Time{}) // that of the answer before
+		}
+		next.ServeHTTP(&prompt{ResponseWriter: w, request: r, conn: conn, within: within, unread: unread, stuck: stuck}, r)
+	})
 }
 
 // Unwrap is for http.ResponseController.
-func (w prompt) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *prompt) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements http.ResponseWriter.
-func (w prompt) Write(b []byte) (int, error) {
+func (w *prompt) Write(b []byte) (int, error) {
 	_ = w.conn.SetWriteDeadline(time.Now().Add(w.within)) // where there is none, nobody stalls
-	if len(b) >= leastUnread {
-		answer := w.unread.Begin(func() { _ = w.conn.SetWriteDeadline(time.Unix(1, 0)) })
-		defer answer.Done()
-		answer.Add(max(len(b), maxUnread/mostUnread))
+	if w.buffered += len(b); w.buffered < leastUnread {
+		return w.ResponseWriter.Write(b)
+	}
+	answer := w.unread.Begin(func() { _ = w.conn.SetWriteDeadline(time.Unix(1, 0)) })
+	defer answer.Done()
+	answer.Add(max(len(b), maxUnread/mostUnread))
+	if c, known := w.request.Context().Value(callerKey{}).(*caller); known {
+		kept := w.stuck.Begin(func() { c.conn.Close() })
+		defer kept.Done()
+		kept.Add(max(len(b), maxStuck/mostStuck))
 	}
 	return w.ResponseWriter.Write(b)
 }
 
-// Flush implements http.Flusher. It is for watches, which may be silent for long.
-func (w prompt) Flush() {
+// Flush implements http.Flusher. It is for watches, which may be silent for long. gRPC flushes a single
+// answer too, and would keep its place until that is read; only HTTP/1.1 needs that, for the trailers.
+func (w *prompt) Flush() {
+	if w.request.ProtoMajor == 2 && kindOf(w.request.URL.Path) != watchers {
+		return
+	}
 	_ = w.conn.Flush() // an error shows at the next Write
 	_ = w.conn.SetWriteDeadline(time.Time{})
+	w.buffered = 0
 }
 
 // mostSmall is about how many answers over HTTP/2 may be unread after their calls are over.

@@ -94,7 +94,7 @@ func NewServer(cfg ServerConfig) *Server {
 	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.late, s.cut = context.WithCancel(context.Background())
 	s.http = http.Server{
-		Handler: withAnswersRead(withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
+		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
 			defer begun(r)()
 			if err := mayCall(r); err != nil { // before it counts, and before anything of the body is read
 				if Caller(r.Context()).Role == secure.Stranger {
@@ -124,13 +124,9 @@ func NewServer(cfg ServerConfig) *Server {
 			case kind == links:
 				s.serveLink(w, r, unread)
 			default:
-				conn := http.NewResponseController(w)
-				if r.ProtoMajor == 1 {
-					_ = conn.SetWriteDeadline(time.Time{}) // that of the answer before
-				}
-				mux.ServeHTTP(prompt{w, conn, cfg.RequestTimeout, unread}, r)
+				mux.ServeHTTP(w, r)
 			}
-		})),
+		}))),
 		Protocols: &protocols,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: readTimeout,

@@ -1,0 +1,85 @@
+package rpc
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// clogged is an HTTP/2 connection that takes no byte, not even the reset of a stream.
+type clogged struct {
+	net.Conn
+	once   sync.Once
+	closed chan struct{}
+}
+
+func (c *clogged) Close() error {
+	c.once.Do(func() { close(c.closed) })
+	return nil
+}
+
+// cloggedStream blocks when net/http would: at a flush, and when its buffer is full.
+type cloggedStream struct {
+	*httptest.ResponseRecorder
+	conn    *clogged
+	written int
+}
+
+func (w *cloggedStream) SetWriteDeadline(time.Time) error { return nil }
+func (w *cloggedStream) Flush()                           { <-w.conn.closed }
+
+func (w *cloggedStream) Write(b []byte) (int, error) {
+	if w.written += len(b); w.written > leastUnread {
+		w.Flush()
+	}
+	return len(b), nil
+}
+
+// G8: no form of answer lets a caller who reads nothing keep places or handlers without a bound.
+func TestServer_CloggedConnection(t *testing.T) {
+	const calls, list, empty = 1600, raftleasev1connect.LeaseServiceListProcedure, "\x00\x00\x00\x00\x00"
+	for _, c := range []struct {
+		name, path, contentType, body string
+		data                          int
+	}{
+		{"gRPC flushes", list, "application/grpc", empty, 1},
+		{"small writes add up", list, "application/grpc", empty, leastUnread - 8},
+		{"a large answer", list, "application/proto", "", leastUnread},
+		{"a long refusal", "/" + strings.Repeat("x", leastUnread/2), "application/proto", "", 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				page := &pb.ListResponse{Leases: []*pb.Lease{{Data: make([]byte, c.data)}}}
+				n := &node{list: func() *pb.ListResponse { return page }}
+				s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
+				conn := &clogged{closed: make(chan struct{})}
+				defer conn.Close()
+				ctx := withCaller(t.Context(), from{conn, secure.Peer{Role: secure.Client}})
+				var ended atomic.Int32
+				for range calls {
+					r := httptest.NewRequestWithContext(ctx, http.MethodPost, c.path, strings.NewReader(c.body))
+					r.ProtoMajor = 2
+					r.Header.Set("Content-Type", c.contentType)
+					go func() {
+						s.http.Handler.ServeHTTP(&cloggedStream{ResponseRecorder: httptest.NewRecorder(), conn: conn}, r)
+						ended.Add(1)
+					}()
+				}
+				synctest.Wait()
+				if left := calls - ended.Load(); left > mostUnread {
+					t.Errorf("%d handlers are blocked, want at most %d", left, mostUnread)
+				}
+			})
+		})
+	}
+}
