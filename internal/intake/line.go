@@ -25,10 +25,11 @@ const (
 	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
 	rest = time.Millisecond
 	// Prefer saves credit bytes from waiting, which is about one call; they add up to mostCredit. So
-	// a renewal now and then does not pay for a flood. A read costs leastRead at least.
+	// a renewal now and then does not pay for a flood. A read costs leastRead at least: a call
+	// over HTTP/2 may have few bytes, but takes four reads.
 	credit     = 1 << 10
 	mostCredit = 16 << 10
-	leastRead  = 32
+	leastRead  = 128
 )
 
 // Line gives work a lower priority than whatever else comes from the network.

@@ -18,8 +18,9 @@ const (
 
 // caller is the other side of a connection.
 type caller struct {
-	conn net.Conn
-	rash atomic.Int32 // requests that were given up at once, less those that were not
+	conn   net.Conn
+	rash   atomic.Int32 // requests that were given up at once, less those that were not
+	urgent atomic.Int32 // calls of that kind that are under way
 }
 
 type callerKey struct{}

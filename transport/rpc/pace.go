@@ -31,14 +31,20 @@ type pacing struct{}
 
 // WrapUnary implements connect.Interceptor. What comes on a connection is not known before it is
 // read, so the connection is preferred on which a lease was just granted or renewed, or a member greeted.
+// Of renewals that overlap only the first counts: else a flood of them would pay for an ever larger one.
 func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		alone := true
+		if c, known := ctx.Value(callerKey{}).(*caller); known && kindOf(r.Spec().Procedure) == urgent {
+			alone = c.urgent.Add(1) == 1
+			defer c.urgent.Add(-1)
+		}
 		res, err := next(ctx, r)
 		switch p := pacedOf(ctx); {
 		case p == nil:
 		case ctx.Err() != nil: // thousands of waiters end with one connection
 			p.Wait()
-		case err == nil && prefers(r.Spec().Procedure, res):
+		case err == nil && alone && prefers(r.Spec().Procedure, res):
 			p.Prefer()
 		}
 		return res, err

@@ -84,3 +84,20 @@ func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	p.answered(&pb.RenewResponse{}, nil)
 	admits(false, "prefer")
 }
+
+func TestPacing_RenewalsThatOverlapCountOnce(t *testing.T) {
+	conn, more := &noting{}, 3
+	var call connect.UnaryFunc
+	call = pacing{}.WrapUnary(func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		if more--; more < 0 {
+			return nil, nil
+		}
+		return call(ctx, r)
+	})
+	ctx := withCaller(t.Context(), conn)
+	for _, want := range []string{"prefer", "preferprefer"} {
+		if _, err := call(ctx, requestFor{procedure: raftleasev1connect.LeaseServiceRenewProcedure}); err != nil || conn.told != want {
+			t.Errorf("got %q, %v, want %q", conn.told, err, want)
+		}
+	}
+}
