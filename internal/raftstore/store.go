@@ -319,3 +319,13 @@ func randomID() string {
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
 	return hex.EncodeToString(b[:])
 }
+
+// Failed reports whether the disk has failed, hung or disappeared, or s is closed. It never blocks.
+func (s *Store) Failed() bool {
+	select {
+	case <-s.guard.dead:
+		return true
+	default:
+		return false
+	}
+}

@@ -271,8 +271,14 @@ var stateNames = map[raft.RaftState]string{
 }
 
 // Promised returns the highest term that this server ever took part in, which is
-// its answer in a confirm round.
-func (r *Replica) Promised() uint64 { return r.cfg.Store.Stable.Promised() }
+// its answer in a confirm round. After its disk has failed that is 0, which confirms no term:
+// the disk may have moved to another process, and have voted there (G3).
+func (r *Replica) Promised() uint64 {
+	if r.cfg.Store.Failed() {
+		return 0
+	}
+	return r.cfg.Store.Stable.Promised()
+}
 
 // Change returns a channel that is closed at the next change of leader, granter or
 // members.
