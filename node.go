@@ -121,7 +121,7 @@ func open(cfg Config, on host.Host) (*Node, error) {
 func (n *Node) start() error {
 	var err error
 	n.store, err = raftstore.Open(n.host.Disk, raftstore.Options{
-		Node: n.cfg.ID, WriteLimit: n.cfg.DiskTimeout, Failed: n.fail, Logger: n.log,
+		Node: n.cfg.ID, WriteLimit: n.cfg.DiskTimeout, Clock: n.host.Holder, Failed: n.fail, Logger: n.log,
 		Slow:     func() { n.onceFormed((*replica.Replica).DiskIsSlow) },
 		Snapshot: func(trailing uint64) { n.onceFormed(func(r *replica.Replica) { r.Snapshot(trailing) }) },
 		Readable: n.readable,

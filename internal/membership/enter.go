@@ -37,6 +37,10 @@ func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 	if err = cmp.Or(err, m.checkLevel(id)); err != nil || !found {
 		return false, err
 	}
+	if why := m.cfg.Store.Claimable(); why != nil {
+		m.waitFor(why.Error())
+		return false, nil
+	}
 	m.waitFor("")
 	id.Place = m.me().Place
 	return true, m.book.enter(id)

@@ -55,7 +55,7 @@ func (d Directory) Open(fresh Records) (Volume, Records, error) {
 	if t.journal, err = openJournal(filepath.Join(dir, journalFile), records); err != nil {
 		return nil, nil, errors.Join(advise(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
 	}
-	return &volume{table: t, snapshots: filepath.Join(dir, snapshotDir)}, records, nil
+	return &volume{table: t, snapshots: filepath.Join(dir, snapshotDir), lock: lockOf(t.file)}, records, nil
 }
 
 // makeDir makes a directory and its parents, so that they are there after a crash.

@@ -33,6 +33,10 @@ type Volume interface {
 	// its place.
 	Check() error
 
+	// Lock names the lock that Open took. Of two processes that get the same name, the first
+	// had ended or closed the disk. Never empty.
+	Lock() string
+
 	// Close gives the disk back. It waits for a write that hangs, so that this one has
 	// no effect on whoever has the disk next.
 	Close() error

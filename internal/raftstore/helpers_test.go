@@ -24,6 +24,7 @@ type memory struct {
 	files   map[string][]byte
 	wrote   []string // keys, and "n bytes" of a file
 
+	lock   string
 	before func(what string) error // called before something is written
 }
 
@@ -93,6 +94,7 @@ func (m *memory) Remove(file string) error {
 	return nil
 }
 
+func (m *memory) Lock() string { return m.lock }
 func (m *memory) Check() error { return nil }
 func (m *memory) Close() error { return nil }
 

@@ -40,7 +40,7 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 		for key, value := range entries {
 			changes[key] = value
 		}
-		changes[raftKey] = vote
+		changes[raftKey], changes[claimKey] = vote, nil
 		return s.snaps.keep([]snapshot{k.snapshot}, changes)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/metric"
 )
 
@@ -37,6 +38,7 @@ type Options struct {
 	Node       string        // the node's id, for people; it may change. "" for the last one
 	WriteLimit time.Duration // longest time one write may take. Defaults to 4 s
 	Logger     hclog.Logger  // Defaults to none
+	Clock      clock.Holder  // times the claim on the disk. Defaults to the system's
 
 	// Failed is called once, when the disk has failed, hung or disappeared. The node
 	// has to stop.
@@ -66,6 +68,7 @@ type Store struct {
 	disk  Disk
 	vol   Volume
 	guard *guard
+	claim claim
 	log   *log
 	snaps *snapshots
 
@@ -89,7 +92,10 @@ func Open(disk Disk, o Options) (*Store, error) {
 	if o.WriteLimit == 0 {
 		o.WriteLimit = writeLimit
 	}
-	s := &Store{disk: disk, guard: newGuard(o.WriteLimit), closed: make(chan struct{})}
+	if o.Clock == nil {
+		o.Clock = clock.System()
+	}
+	s := &Store{disk: disk, claim: claim{clock: o.Clock}, guard: newGuard(o.WriteLimit), closed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- s.open(o) }()
 	limit := openLimit * o.WriteLimit
@@ -122,11 +128,14 @@ func (s *Store) open(o Options) error {
 	if err != nil {
 		return err
 	}
-	s.vol = vol
+	s.vol = claimedVolume{vol, &s.claim}
 	if id, err := identityIn(records); err == nil && id.GivenUp {
 		if records, err = empty(vol, records, fresh); err != nil {
 			return errors.Join(err, vol.Close())
 		}
+	}
+	if lock := records[claimKey]; lock != nil && string(lock) != vol.Lock() {
+		s.claim.from = time.Now().Add(claimWait)
 	}
 	if err := s.load(records, o); err != nil {
 		return errors.Join(err, vol.Close())
@@ -175,7 +184,7 @@ func (s *Store) start(o Options) {
 		}
 	})
 	s.repeat(nil, func() {
-		if err := s.guard.try("look for the disk", s.vol.Check); err != nil {
+		if err := s.guard.try("look for the disk", s.look); err != nil {
 			_ = s.guard.fail(err)
 		}
 		s.snaps.look()
@@ -306,6 +315,7 @@ func (s *Store) Close() error {
 	done := make(chan error, 1)
 	go func() {
 		s.background.Wait()
+		s.release()
 		done <- s.guard.last(s.vol.Close)
 	}()
 	if err := await(done, s.guard.limit); err != errLate {
@@ -318,14 +328,4 @@ func randomID() string {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
 	return hex.EncodeToString(b[:])
-}
-
-// Failed reports whether the disk has failed, hung or disappeared, or s is closed. It never blocks.
-func (s *Store) Failed() bool {
-	select {
-	case <-s.guard.dead:
-		return true
-	default:
-		return false
-	}
 }

@@ -12,7 +12,11 @@ import (
 type volume struct {
 	*table
 	snapshots string
+	lock      string
 }
+
+// Lock implements Volume.
+func (v *volume) Lock() string { return v.lock }
 
 // Files implements Volume.
 func (v *volume) Files() ([]string, error) {

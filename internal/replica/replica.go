@@ -136,6 +136,9 @@ type Replica struct {
 // back.
 func Open(cfg Config, founders []string) (*Replica, error) {
 	r := &Replica{cfg: cfg, log: cfg.Logger, began: cfg.Granter(), metrics: granter.NewMetrics(), changed: make(chan struct{}), queued: make(chan struct{}, 1)}
+	if err := cfg.Store.Claim(); err != nil {
+		return nil, err
+	}
 	conf := r.raftConfig()
 	if err := bootstrap(conf, cfg.Store, cfg.Transport, founders); err != nil {
 		return nil, fmt.Errorf("form cluster: %w", err)
@@ -271,10 +274,10 @@ var stateNames = map[raft.RaftState]string{
 }
 
 // Promised returns the highest term that this server ever took part in, which is
-// its answer in a confirm round. After its disk has failed that is 0, which confirms no term:
+// its answer in a confirm round. Without a claim on its disk that is 0, which confirms no term:
 // the disk may have moved to another process, and have voted there (G3).
 func (r *Replica) Promised() uint64 {
-	if r.cfg.Store.Failed() {
+	if !r.cfg.Store.Claimed() {
 		return 0
 	}
 	return r.cfg.Store.Stable.Promised()

@@ -111,7 +111,7 @@ var Rooms = []Room{
 
 	{Path: "internal/granter", Never: light, May: []string{"internal/async", "internal/state", "internal/clock", "internal/metric", "lease", hclog}},
 	{Path: "internal/host", Never: heavy, May: []string{"internal/clock", "internal/raftstore", "transport"}},
-	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/metric", raft, bbolt, hclog, unix}},
+	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/clock", "internal/metric", raft, bbolt, hclog, unix}},
 	{Path: "internal/intake"},
 	{Path: "internal/async"},
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},

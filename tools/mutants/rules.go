@@ -96,4 +96,7 @@ var mutants = []mutant{
 	{rule: 18, test: "TestRun_AfterAnUnansweredGiveBack", room: "lease", patches: []overlay.Patch{
 		patch("lease/job.go", "return name + \"/\" + rand.Text()[:8]", "return name + rand.Text()[:0]"),
 	}},
+	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", room: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/raftstore/claim.go", "if time.Now().Before(s.claim.from) {", "if false {"),
+	}},
 }

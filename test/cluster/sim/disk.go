@@ -40,7 +40,7 @@ func kindOf(r raftstore.Records) write {
 		switch {
 		case key == "raft":
 			return writeVote
-		case key == "identity":
+		case key == "identity", key == "lock":
 			return writeIdentity
 		case strings.HasPrefix(key, "entry "):
 			return writeLog
@@ -87,8 +87,17 @@ func (d *disk) leave(p *process) {
 	}
 }
 
-// move takes the disk from p as leave does, and p notices when it looks or writes.
-func (d *disk) move(p *process) {
+// symptom is how a disk that has moved appears to the process that had it.
+type symptom int
+
+const (
+	vanishes symptom = iota + 1 // its files are gone
+	refuses                     // the cache of the file system still shows them, and writes fail
+	hangs                       // the same, but only after a long time
+)
+
+// move takes the disk from p as leave does, and p can write no more.
+func (d *disk) move(p *process, how symptom) {
 	d.mu.Lock()
 	old := d.image
 	d.mu.Unlock()
@@ -96,7 +105,7 @@ func (d *disk) move(p *process) {
 	if old != nil {
 		old.mu.Lock()
 		defer old.mu.Unlock()
-		old.gone = true
+		old.lost = how
 	}
 }
 
@@ -120,10 +129,19 @@ func (d ownDisk) Open(fresh raftstore.Records) (raftstore.Volume, raftstore.Reco
 	if d.image == nil {
 		d.image = &image{disk: d.disk, records: maps.Clone(fresh), files: map[string][]byte{}}
 	}
-	return d.image, maps.Clone(d.image.records), nil
+	return volume{d.image, d.process.host}, maps.Clone(d.image.records), nil
 }
 
-// image is what one process sees of a disk. It implements raftstore.Volume.
+// volume is an image on a host. It implements raftstore.Volume.
+type volume struct {
+	*image
+	host string
+}
+
+// Lock implements raftstore.Volume.
+func (v volume) Lock() string { return v.host }
+
+// image is what one process sees of a disk.
 type image struct {
 	disk *disk
 
@@ -132,7 +150,7 @@ type image struct {
 	files   map[string][]byte
 	pending change // under way; nil for none
 	closed  bool
-	gone    bool // the disk is another process's, and this one still runs
+	lost    symptom // not 0 when the disk is another process's, and this one still runs
 }
 
 // change writes to an image as much as keep says.
@@ -153,7 +171,11 @@ func (i *image) copy(keep func() bool) *image {
 func (i *image) write(of write, c change) error {
 	i.mu.Lock()
 	i.pending = c
+	lost := i.lost
 	i.mu.Unlock()
+	if lost == hangs {
+		time.Sleep(6 * time.Second)
+	}
 	err := i.wait(of)
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -161,7 +183,7 @@ func (i *image) write(of write, c change) error {
 	if i.closed {
 		return errClosed
 	}
-	if i.gone {
+	if i.lost != 0 {
 		return errIO
 	}
 	if err == nil {
@@ -241,7 +263,7 @@ func (i *image) Remove(file string) error {
 func (i *image) Check() error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.gone {
+	if i.lost == vanishes {
 		return errIO
 	}
 	return nil

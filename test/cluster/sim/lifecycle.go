@@ -63,6 +63,10 @@ func (h *holder) hurry(name string) {
 // successor starts a node on another host, with its disk and its address, while the
 // last process still runs and believes to have them: its host was given up for lost.
 func successor(w *world, m *machine) func() {
+	return w.succeed(m, vanishes+symptom(w.float()*float64(hangs)))
+}
+
+func (w *world) succeed(m *machine, how symptom) func() {
 	p := m.process
 	if p == nil || m.opening {
 		return nothing
@@ -70,7 +74,7 @@ func successor(w *world, m *machine) func() {
 	w.guests++
 	m.process, m.host = nil, fmt.Sprintf("%s-%d", m.id, w.guests)
 	w.connect(m)
-	m.disk.move(p)
+	m.disk.move(p, how)
 	w.tell("the disk of %s moves to %s", p.name, m.host)
 	w.goOn(m)
 	return func() {

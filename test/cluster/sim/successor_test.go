@@ -2,48 +2,88 @@ package sim
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// G3: the leader's disk has moved to another process, which may vote with it. Once the leader knows that
-// its disk is gone, it and one follower are no majority, also while it still tries to hand over.
-func TestSuccessor_TheOldProcessConfirmsNothing(t *testing.T) {
+// G3: a disk moves to another host while its process runs, and the network is split. The old process
+// and one voter must have stopped renewing before the new process and the third voter serve.
+func TestSuccessor_BeginsWhenTheOldProcessHasEnded(t *testing.T) {
+	for name, c := range map[string]struct {
+		follower bool
+		symptom  symptom
+	}{
+		"the leader's disk vanishes": {false, vanishes},
+		"the leader's writes fail":   {false, refuses},
+		"the leader's writes hang":   {false, hangs},
+		"a follower's writes hang":   {true, hangs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scripted(t, 3, func(t *testing.T, w *world) {
+				w.step(nothing)
+				w.mu.Lock()
+				moved := w.leader()
+				near := w.other(moved)
+				if c.follower {
+					moved, near = near, moved
+				}
+				holder := near.process.node()
+				w.mu.Unlock()
+				g, err := holder.Acquire(t.Context(), "x", "holder", time.Minute)
+				if err != nil {
+					t.Fatal(err)
+				}
+				w.mu.Lock()
+				var far *machine
+				for _, id := range w.ids {
+					if id != moved.id && id != near.id {
+						far = w.machines[id]
+					}
+				}
+				cut := func(a, b *machine) {
+					w.link(a.id, b.id, memnet.Link{Cut: true})
+					w.link(b.id, a.id, memnet.Link{Cut: true})
+				}
+				cut(moved, far)
+				cut(near, far)
+				mend := w.succeed(moved, c.symptom)
+				cut(moved, near)
+				rival := far.process.node()
+				w.mu.Unlock()
+				defer w.step(mend)
+
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
+				for term := rival.Status().Term; rival.Status().Term == term && ctx.Err() == nil; {
+					time.Sleep(10 * time.Millisecond)
+				}
+				if err := rival.Ready(ctx); err != nil {
+					t.Fatal(err)
+				}
+				if _, err := holder.Renew(ctx, g, time.Minute); err == nil {
+					t.Error("the old leader has renewed a lease beside the new one")
+				}
+			})
+		})
+	}
+}
+
+func TestSuccessor_SaysWhyItWaits(t *testing.T) {
 	scripted(t, 3, func(t *testing.T, w *world) {
 		w.step(nothing)
 		w.mu.Lock()
-		lead := w.leader()
-		old, near := lead.process.node(), w.other(lead)
-		holder := near.process.node()
-		w.mu.Unlock()
-		g, err := holder.Acquire(t.Context(), "x", "holder", time.Minute)
-		if err != nil {
-			t.Fatal(err)
-		}
-		w.mu.Lock()
-		for _, id := range w.ids {
-			if id != lead.id && id != near.id {
-				w.link(lead.id, id, memnet.Link{Cut: true})
-			}
-		}
-		mend := successor(w, lead)
-		for _, id := range w.ids {
-			if id != near.id {
-				w.link(near.id, id, memnet.Link{Cut: true})
-				w.link(id, near.id, memnet.Link{Cut: true})
-			}
-		}
+		m := w.leader()
+		mend := successor(w, m)
 		w.mu.Unlock()
 		defer w.step(mend)
-		for old.Err() == nil {
-			time.Sleep(time.Millisecond)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if _, err := holder.Renew(ctx, g, time.Minute); err == nil {
-			t.Error("the old process has renewed the lease")
+		time.Sleep(5 * time.Second)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if got := m.process.node().Status().Waiting; !strings.Contains(got, "another host") {
+			t.Errorf("waits for %q", got)
 		}
 	})
 }

@@ -1,0 +1,100 @@
+package raftstore
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// movedTo returns the disk as a process finds it that holds this lock.
+func (m *memory) movedTo(lock string) *memory {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &memory{records: maps.Clone(m.records), lock: lock}
+}
+
+// G3: two processes never have a claim at once, however late the first one learns of the move.
+func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &memory{lock: "a"}
+		old := mustOpen(t, disk, Options{WriteLimit: time.Hour})
+		if old.Claimed() {
+			t.Error("claimed before Claim")
+		}
+		must(t, old.Claim())
+		for range 60 {
+			if time.Sleep(time.Second); !old.Claimed() {
+				t.Fatal("an idle process has lost its claim")
+			}
+		}
+		// A write is done before the move and answered long after it. The next one hangs.
+		answer := make(chan struct{})
+		defer close(answer)
+		synctest.Wait()
+		must(t, old.guard.try("", func() error { disk.before = func(string) error { <-answer; return nil }; return nil }))
+		go old.SetIdentity(old.Identity())
+		next := mustOpen(t, disk.movedTo("b"), Options{})
+		time.Sleep(5 * time.Second)
+		answer <- struct{}{}
+		for next.Claim() != nil {
+			time.Sleep(time.Millisecond)
+		}
+		if old.Claimed() || !next.Claimed() {
+			t.Errorf("claimed by the old process: %v, by the next: %v", old.Claimed(), next.Claimed())
+		}
+	})
+}
+
+func TestClaim_WhoWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		check := func(when string, disk *memory, waits bool) {
+			s := mustOpen(t, disk, Options{})
+			if err := s.Claim(); (err != nil) != waits {
+				t.Errorf("%s: got %v, want a wait: %v", when, err, waits)
+			}
+			mustClose(t, s)
+		}
+		disk := &memory{lock: "a"}
+		s := mustOpen(t, disk, Options{})
+		must(t, s.Claim())
+		check("on the same host after a crash", disk.movedTo("a"), false)
+		moved := disk.movedTo("b")
+		check("on another host", moved, true)
+		check("there once more", moved, true)
+		mustClose(t, s)
+		check("on another host after Close", disk.movedTo("b"), false)
+	})
+}
+
+func TestClaim_AnIdleProcessNoticesThatItCannotWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		disk := &memory{lock: "a", before: func(string) error {
+			if time.Since(began) > 0 {
+				return os.ErrPermission
+			}
+			return nil
+		}}
+		failed := make(chan error, 1)
+		s := mustOpen(t, disk, Options{Failed: func(err error) { failed <- err }})
+		must(t, s.Claim())
+		if err := <-failed; !errors.Is(err, ErrDisk) || s.Claimed() || time.Since(began) > claimIdle+lookEvery {
+			t.Errorf("got %v after %v, claimed: %v", err, time.Since(began), s.Claimed())
+		}
+	})
+}
+
+func TestDirectory_Lock(t *testing.T) {
+	lock := func(dir string) string {
+		s := mustOpen(t, Directory(dir), Options{})
+		defer mustClose(t, s)
+		return s.vol.Lock()
+	}
+	dir := t.TempDir()
+	if first, again, other := lock(dir), lock(dir), lock(t.TempDir()); first != again || first == other {
+		t.Errorf("got %q, then %q, and %q for another directory", first, again, other)
+	}
+}
