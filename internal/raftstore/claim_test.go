@@ -2,18 +2,21 @@ package raftstore
 
 import (
 	"errors"
+	"io"
 	"maps"
 	"os"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // movedTo returns the disk as a process finds it that holds this lock.
 func (m *memory) movedTo(lock string) *memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &memory{records: maps.Clone(m.records), lock: lock}
+	return &memory{records: maps.Clone(m.records), files: maps.Clone(m.files), lock: lock}
 }
 
 // G3: two processes never have a claim at once, however late the first one learns of the move.
@@ -64,6 +67,9 @@ func TestClaim_WhoWaits(t *testing.T) {
 		moved := disk.movedTo("b")
 		check("on another host", moved, true)
 		check("there once more", moved, true)
+		recovered := mustOpen(t, moved, Options{})
+		must(t, recovered.Reset(NewIdentity("n1"), raft.Configuration{}, 1, func(io.Writer) error { return nil }), recovered.Close())
+		check("there after Reset", moved, true)
 		mustClose(t, s)
 		check("on another host after Close", disk.movedTo("b"), false)
 	})

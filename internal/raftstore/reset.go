@@ -9,7 +9,8 @@ import (
 )
 
 // Reset makes this disk that of another server, id, with a state as if raft had taken a
-// snapshot of it at index, in term 1. All else that was on the disk is gone. That is one
+// snapshot of it at index, in term 1. All else that was on the disk is gone, except the claim
+// of a process that may still renew leases on another host. That is one
 // write: an error or a crash before it leaves the disk as it was. raft must not run, and
 // nothing but Close may follow.
 func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, state func(io.Writer) error) error {
@@ -40,7 +41,7 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 		for key, value := range entries {
 			changes[key] = value
 		}
-		changes[raftKey], changes[claimKey] = vote, nil
+		changes[raftKey] = vote
 		return s.snaps.keep([]snapshot{k.snapshot}, changes)
 	})
 }
