@@ -104,3 +104,19 @@ func TestDirectory_Lock(t *testing.T) {
 		t.Errorf("got %q, then %q, and %q for another directory", first, again, other)
 	}
 }
+
+// slowClaim returns a claimed store whose writes take almost as long as they may.
+func slowClaim(t *testing.T) *Store {
+	s := mustOpen(t, &memory{lock: "a", before: func(string) error { time.Sleep(writeLimit - 90*time.Millisecond); return nil }}, Options{})
+	must(t, s.Claim())
+	return s
+}
+
+// Close waits for the write under way and for its own. Neither hangs.
+func TestClaim_CloseOnASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := slowClaim(t)
+		time.Sleep(claimIdle + lookEvery)
+		mustClose(t, s)
+	})
+}

@@ -312,13 +312,18 @@ func (s *Store) Close() error {
 		return nil
 	}
 	close(s.closed)
-	done := make(chan error, 1)
+	quiet, done := make(chan error), make(chan error, 1)
 	go func() {
 		s.background.Wait()
+		close(quiet)
 		s.release()
 		done <- s.guard.last(s.vol.Close)
 	}()
-	if err := await(done, s.guard.limit); err != errLate {
+	err := await(quiet, s.guard.limit)
+	if err == nil { // the release is a write with a limit of its own
+		err = await(done, s.guard.limit)
+	}
+	if err != errLate {
 		return err
 	}
 	return fmt.Errorf("close %s: %w: no answer within %v", s.disk, ErrDisk, s.guard.limit)
