@@ -48,11 +48,13 @@ func (c *claim) extend(write func() error) error {
 	return nil
 }
 
-// idle reports whether the claim needs a write.
+// idle reports whether the claim needs a write. The pause is shorter after a write that took long, because
+// the disk is slow or the process was stopped: little of the claim is left then.
 func (c *claim) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.made && c.clock.Now().Since(c.ended) >= claimIdle
+	now := c.clock.Now()
+	return c.made && (now.Since(c.ended) >= claimIdle || now.Since(c.began) >= 2*claimIdle)
 }
 
 func (c *claim) lasts() bool {

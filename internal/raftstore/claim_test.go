@@ -120,3 +120,14 @@ func TestClaim_CloseOnASlowDisk(t *testing.T) {
 		mustClose(t, s)
 	})
 }
+
+func TestClaim_LastsOnASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := slowClaim(t)
+		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(50 * time.Millisecond) {
+			if !s.Claimed() {
+				t.Fatalf("no claim after %v", time.Since(began))
+			}
+		}
+	})
+}
