@@ -179,7 +179,9 @@ func (m *Membership) changed(s Server, now votes.Role, err error) {
 func (m *Membership) majority(voters []Member, answers map[string]Greeting) error {
 	there := map[string]bool{m.Self(): true}
 	for _, g := range answers {
-		there[g.From.Disk] = true
+		if g.From.Incarnation > 0 { // else its raft has not started
+			there[g.From.Disk] = true
+		}
 	}
 	missing := slices.DeleteFunc(slices.Clone(voters), func(s Member) bool { return there[s.Disk] })
 	if len(voters)-len(missing) > len(voters)/2 {

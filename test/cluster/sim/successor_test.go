@@ -2,10 +2,12 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -84,6 +86,33 @@ func TestSuccessor_SaysWhyItWaits(t *testing.T) {
 		defer w.mu.Unlock()
 		if got := m.process.node().Status().Waiting; !strings.Contains(got, "another host") {
 			t.Errorf("waits for %q", got)
+		}
+	})
+}
+
+// A node that waits answers greetings, but stores no entry: the voters must not come to depend on it.
+func TestSuccessor_CountsForNoMajorityWhileItWaits(t *testing.T) {
+	scripted(t, 3, func(t *testing.T, w *world) {
+		w.step(nothing)
+		w.mu.Lock()
+		leader := w.leader()
+		n, moved := leader.process.node(), w.other(leader)
+		mend := w.succeed(moved, vanishes)
+		w.mu.Unlock()
+		defer w.step(mend)
+		time.Sleep(5 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		for _, id := range w.ids {
+			if id == leader.id || id == moved.id {
+				continue
+			}
+			if err := n.RemoveMember(ctx, id); !errors.Is(err, lease.ErrInvalid) {
+				t.Errorf("remove the only follower that takes part: got %v, want a refusal", err)
+			}
+		}
+		if _, err := n.Acquire(ctx, "x", "holder", time.Second); err != nil {
+			t.Error(err)
 		}
 	})
 }
