@@ -15,6 +15,7 @@ const (
 	claimLasts = 9 * time.Second  // from the beginning of a write that succeeded
 	claimWait  = 10 * time.Second // claimLasts, and more than clocks drift
 	claimIdle  = 2 * time.Second  // without a write, after which one is made for the claim's sake
+	claimLimit = 15               // write limits for that one
 )
 
 // claim is a process's lease on its disk (G3, rule 19).
@@ -110,15 +111,19 @@ func (s *Store) Claimed() bool { return s.guard.broken() == nil && s.claim.lasts
 
 func (s *Store) writeClaim() error { return s.vol.Write(Records{claimKey: []byte(s.vol.Lock())}) }
 
-// look returns an error when the disk is gone, and keeps the claim while nothing else is written.
-func (s *Store) look() error {
-	if err := s.vol.Check(); err != nil || !s.claim.idle() {
-		return err
+// keepClaim extends the claim while nothing else is written. Nobody waits for this write, so it may take
+// longer than others: a short stall of storage that all nodes share is not to stop them.
+func (s *Store) keepClaim() {
+	const what = "keep the claim on the disk"
+	if !s.claim.idle() {
+		return
 	}
-	if err := s.writeClaim(); err != nil {
-		return s.guard.fail(fmt.Errorf("keep the claim on the disk: %w", err)) // before the next write has its turn
-	}
-	return nil
+	_ = s.guard.tryFor(claimLimit, what, func() error {
+		if err := s.writeClaim(); err != nil {
+			return s.guard.fail(fmt.Errorf("%s: %w", what, err)) // before the next write has its turn
+		}
+		return nil
+	})
 }
 
 // release ends the claim. If that cannot be written, the next process may have to wait.

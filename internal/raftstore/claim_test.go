@@ -131,3 +131,32 @@ func TestClaim_LastsOnASlowDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestClaim_AStallEndsTheDiskOnlyIfAWriteWaits(t *testing.T) {
+	for _, c := range []struct {
+		stall         time.Duration
+		writes, fails bool
+	}{{30 * time.Second, false, false}, {30 * time.Second, true, true}, {2 * time.Minute, false, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			s := mustOpen(t, &memory{lock: "a", before: func(string) error {
+				if time.Since(began) > 0 {
+					time.Sleep(c.stall - time.Since(began))
+				}
+				return nil
+			}}, Options{})
+			must(t, s.Claim())
+			if time.Sleep(claimLasts); s.Claimed() {
+				t.Errorf("%+v: claimed during the stall", c)
+			}
+			if c.writes {
+				if err := s.SetIdentity(s.Identity()); !errors.Is(err, ErrDisk) || time.Since(began) > claimLasts+writeLimit {
+					t.Errorf("%+v: got %v after %v", c, err, time.Since(began))
+				}
+			}
+			if time.Sleep(c.stall + time.Second - time.Since(began)); s.Claimed() == c.fails {
+				t.Errorf("%+v: claimed after the stall: %v", c, s.Claimed())
+			}
+		})
+	}
+}

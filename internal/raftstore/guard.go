@@ -24,6 +24,7 @@ const (
 type guard struct {
 	limit time.Duration
 	turn  chan struct{}     // held by the write under way
+	calls atomic.Int32      // that write and those that wait for their turn
 	done  chan error        // the outcome of that write
 	tick  *time.Ticker      // runs during that write
 	dead  chan struct{}     // closed when err is set
@@ -64,7 +65,12 @@ func (g *guard) write(what string, f func() error) error {
 //
 // f has its own goroutine, because a hung system call cannot be interrupted: the
 // goroutine then stays, with the turn, until the disk answers or the process ends.
-func (g *guard) try(what string, f func() error) error {
+func (g *guard) try(what string, f func() error) error { return g.tryFor(1, what, f) }
+
+// tryFor is try with so many times the limit, as long as no other write waits.
+func (g *guard) tryFor(limits int, what string, f func() error) error {
+	g.calls.Add(1)
+	defer g.calls.Add(-1)
 	select {
 	case g.turn <- struct{}{}:
 	case <-g.dead:
@@ -77,6 +83,9 @@ func (g *guard) try(what string, f func() error) error {
 	g.tick.Reset(g.limit / ticks)
 	go func() { g.done <- f() }()
 	err := count(g.done, g.tick.C)
+	for ; err == errLate && limits > 1 && g.calls.Load() == 1; limits-- {
+		err = count(g.done, g.tick.C)
+	}
 	g.tick.Stop()
 	if err != errLate {
 		<-g.turn

@@ -184,9 +184,10 @@ func (s *Store) start(o Options) {
 		}
 	})
 	s.repeat(nil, func() {
-		if err := s.guard.try("look for the disk", s.look); err != nil {
+		if err := s.guard.try("look for the disk", s.vol.Check); err != nil {
 			_ = s.guard.fail(err)
 		}
+		s.keepClaim()
 		s.snaps.look()
 	})
 	if o.Slow != nil {

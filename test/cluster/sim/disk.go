@@ -174,7 +174,7 @@ func (i *image) write(of write, c change) error {
 	lost := i.lost
 	i.mu.Unlock()
 	if lost == hangs {
-		time.Sleep(6 * time.Second)
+		time.Sleep(hang)
 	}
 	err := i.wait(of)
 	i.mu.Lock()
