@@ -87,3 +87,60 @@ func TestClient_ACrowdWaitsOnALink(t *testing.T) {
 		}
 	})
 }
+
+// G8: a member reads a connection in order, and slowly during a flood. So renewals do not share one with
+// many other calls.
+func TestClient_RenewalsAvoidOtherCalls(t *testing.T) {
+	refused := func(c *client.Client) { _, _ = c.Acquire(bg, "x", "rival", time.Hour) }
+	granted := func(c *client.Client) { _, _ = c.Acquire(bg, "y", "holder", time.Hour) }
+	read := func(c *client.Client) { _, _ = c.Get(bg, "x") }
+	for name, test := range map[string]struct {
+		calls         []func(*client.Client)
+		before, after int // links, before and after a renewal
+	}{
+		"refused acquires leave HTTP to them": {[]func(*client.Client){refused}, 1, 1},
+		"grants on a link open theirs":        {[]func(*client.Client){granted}, 2, 2},
+		"they leave HTTP to reads":            {[]func(*client.Client){read}, 0, 1},
+		"they share no link with acquires":    {[]func(*client.Client){refused, read}, 1, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inTown(t, func(t *town) {
+				m, c := t.cluster("ours", "a").members[at("a")], t.client("client", at("a"))
+				g, err := c.Acquire(within(t), "x", "holder", time.Hour)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for range 50 {
+					time.Sleep(50 * time.Millisecond)
+					for _, call := range test.calls {
+						call(c)
+					}
+				}
+				before := m.uses("links of clients")
+				_, err = c.Renew(within(t), g, time.Hour)
+				if after := m.uses("links of clients"); err != nil || before != test.before || after != test.after {
+					t.Errorf("%d links and then %d, %v, want %d and %d", before, after, err, test.before, test.after)
+				}
+			})
+		})
+	}
+}
+
+// The renewals of many jobs fall on one tick: all are sent before the first is answered.
+func TestClient_ABurstOpensALink(t *testing.T) {
+	inTown(t, func(t *town) {
+		m, c := t.cluster("ours", "a").members[at("a")], t.client("client", at("a"))
+		g, err := c.Acquire(within(t), "x", "holder", time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.network.SetLink("client", "a", memnet.Link{Delay: func() time.Duration { return time.Millisecond }})
+		for range 20 {
+			go c.Renew(bg, g, time.Hour)
+		}
+		time.Sleep(time.Second)
+		if n := m.uses("links of clients"); n != 1 {
+			t.Errorf("%d links, want 1", n)
+		}
+	})
+}

@@ -66,7 +66,11 @@ var clientOptions = []connect.ClientOption{
 
 // Lease returns the lease service of the node at addr.
 func (c *Clients) Lease(addr string) raftleasev1connect.LeaseServiceClient {
-	return raftleasev1connect.NewLeaseServiceClient(c.http, "http://"+addr, clientOptions...)
+	return c.lease(addr)
+}
+
+func (c *Clients) lease(addr string, more ...connect.Interceptor) raftleasev1connect.LeaseServiceClient {
+	return raftleasev1connect.NewLeaseServiceClient(c.http, "http://"+addr, connect.WithInterceptors(more...), connect.WithClientOptions(clientOptions...))
 }
 
 // Cluster returns the operators' service of the node at addr.

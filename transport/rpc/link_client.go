@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlease/raftlease/transport/link"
@@ -21,8 +22,8 @@ import (
 )
 
 const (
-	// A link is opened after busyCalls answers within busyTime, or when so many acquires wait. A client with
-	// a few leases gains nothing from a second connection.
+	// A call opens its link if HTTP has just brought busyCalls answers within busyTime, or when so many
+	// acquires wait. A client with a few leases gains nothing from a second connection.
 	busyCalls = 8
 	busyTime  = time.Second
 
@@ -31,25 +32,36 @@ const (
 )
 
 // Lease returns the lease service of the member at addr. Keep it: when it is used much, the calls of
-// holders go over a link.
+// holders go over links.
 func (o *Cluster) Lease(addr string) raftleasev1connect.LeaseServiceClient {
-	return &linked{LeaseServiceClient: o.clients.Lease(addr), cluster: o, addr: addr}
+	l := &linked{cluster: o, addr: addr}
+	l.LeaseServiceClient = o.clients.lease(addr, connect.UnaryInterceptorFunc(l.counting))
+	return l
 }
 
-// linked is a lease service that has a link beside HTTP. Only acquires that wait anyway wait for one to be
+// linked is a lease service that has links beside HTTP. Only acquires that wait anyway wait for one to be
 // opened.
 type linked struct {
 	raftleasev1connect.LeaseServiceClient // over HTTP
 	cluster                               *Cluster
 	addr                                  string
-	link                                  atomic.Pointer[link.Conn] // nil while there is none
 	waiters                               atomic.Int64
 
+	// Renewals share their link with nothing: other calls would use up the priority that renewals earn
+	// (see pacing). Acquires and releases stay together, and so in order.
+	renewals, changes lane
+
 	mu      sync.Mutex
-	answers int           // over HTTP
-	since   time.Time     // when they were 0
-	next    time.Time     // before that no link is opened
-	opened  chan struct{} // closed when the last try has worked or failed
+	answers int       // over HTTP
+	since   time.Time // when they were 0
+	busyAt  time.Time // when they were last busyCalls or more
+}
+
+// lane is the place of one link. linked.mu guards next and opened.
+type lane struct {
+	link   atomic.Pointer[link.Conn] // nil while there is none
+	next   time.Time                 // before that no link is opened
+	opened chan struct{}             // closed when the last try has worked or failed
 }
 
 // Acquire implements raftleasev1connect.LeaseServiceClient. On a link a waiter costs the member a
@@ -59,7 +71,7 @@ func (l *linked) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.Acquire
 		defer l.waiters.Add(-1)
 		if l.waiters.Add(1) > busyCalls {
 			select {
-			case <-l.open():
+			case <-l.open(&l.changes):
 			case <-ctx.Done():
 			}
 		}
@@ -88,20 +100,32 @@ type message[T any] interface {
 func send[T any, Response message[T], Request proto.Message](
 	ctx context.Context, l *linked, procedure byte, r Request, overHTTP func(context.Context, Request) (Response, error),
 ) (Response, error) {
-	if c := l.link.Load(); c != nil {
+	way := &l.changes
+	if procedure == linkRenew {
+		way = &l.renewals
+	}
+	if c := way.link.Load(); c != nil {
 		res := Response(new(T))
 		switch err := overLink(ctx, c, procedure, r, res); {
 		case err == nil:
+			if procedure == linkAcquire { // this grant has earned its renewal no priority over HTTP
+				l.open(&l.renewals)
+			}
 			return res, nil
 		case !errors.Is(err, errDeclined):
 			return nil, err
 		case ctx.Err() != nil:
 			return nil, notSentError{context.Cause(ctx)}
 		}
+	} else if l.busy() { // the link is there for the next attempt, if this one gets stuck behind other calls
+		l.open(way)
 	}
 	res, err := overHTTP(ctx, r)
-	if err == nil && l.busy() {
-		l.open()
+	if ordinary(err) && l.busy() {
+		l.open(way)
+		if err == nil && procedure == linkAcquire {
+			l.open(&l.renewals)
+		}
 	}
 	return res, err
 }
@@ -122,39 +146,64 @@ func overLink(ctx context.Context, c *link.Conn, procedure byte, r, res proto.Me
 	return err
 }
 
-// busy counts an answer over HTTP, and reports whether a link would pay.
+// ordinary reports whether err is a usual end of a call, at a member that would take a link.
+func ordinary(err error) bool {
+	if err == nil {
+		return true
+	}
+	code := Detail(err).GetCode()
+	return code == pb.ErrorCode_ERROR_CODE_HELD || code == pb.ErrorCode_ERROR_CODE_NOT_FOUND
+}
+
+// counting counts the answers over HTTP.
+func (l *linked) counting(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		res, err := next(ctx, r)
+		if !ordinary(err) {
+			return res, err
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		now := time.Now()
+		if now.Sub(l.since) > busyTime {
+			l.since, l.answers = now, 0
+		}
+		if l.answers++; l.answers >= busyCalls {
+			l.busyAt = now
+		}
+		return res, err
+	}
+}
+
+// busy reports whether a link would pay.
 func (l *linked) busy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now := time.Now(); now.Sub(l.since) > busyTime {
-		l.since, l.answers = now, 0
-	}
-	l.answers++
-	return l.answers == busyCalls
+	return time.Since(l.busyAt) < busyTime
 }
 
 // open opens a link, unless there is one or that was tried lately. The channel is closed when it has
 // worked or failed. Why it has failed matters to nobody: calls go over HTTP, and tell what is wrong with
 // the member.
-func (l *linked) open() <-chan struct{} {
+func (l *linked) open(way *lane) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.opened != nil && (l.link.Load() != nil || time.Now().Before(l.next)) {
-		return l.opened
+	if way.opened != nil && (way.link.Load() != nil || time.Now().Before(way.next)) {
+		return way.opened
 	}
 	opened := make(chan struct{})
-	l.next, l.opened = time.Now().Add(linkPause), opened
+	way.next, way.opened = time.Now().Add(linkPause), opened
 	go func() { // it ends with its connection at Clients.Close, as those of net/http do
 		c, err := l.connect()
-		l.link.Store(c)
+		way.link.Store(c)
 		if !errors.Is(err, errNoUpgrade) { // a member that is away, or goes, may be back in a moment
 			l.mu.Lock()
-			l.next = time.Time{}
+			way.next = time.Time{}
 			l.mu.Unlock()
 		}
 		close(opened)
 		if c != nil {
-			_ = c.Run(func() { l.link.CompareAndSwap(c, nil) })
+			_ = c.Run(func() { way.link.CompareAndSwap(c, nil) })
 		}
 	}()
 	return opened

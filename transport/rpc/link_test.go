@@ -102,7 +102,7 @@ func TestLink_Outcomes(t *testing.T) {
 		case "panics":
 			panic("on purpose")
 		}
-		p.Load().link.Load().Abort(errors.New("cut"))
+		p.Load().changes.link.Load().Abort(errors.New("cut"))
 		<-ctx.Done()
 		return nil
 	}))
@@ -176,7 +176,7 @@ func TestLink_IsNotForStrangers(t *testing.T) {
 func TestLink_DeclinesWhatItCannotRead(t *testing.T) {
 	p := newLinkedPair(t, nil)
 	for _, request := range []string{"", "\x01", "\x63\x00", "\x01\x00\xff", "\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
-		answer, err := p.link.Load().Call(within(t), []byte(request))
+		answer, err := p.changes.link.Load().Call(within(t), []byte(request))
 		if err != nil || !errors.Is(decodeAnswer(answer, nil), errDeclined) {
 			t.Errorf("%q: got %q, %v", request, answer, err)
 		}
