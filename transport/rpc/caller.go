@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -21,6 +22,9 @@ type caller struct {
 	conn   net.Conn
 	rash   atomic.Int32 // requests that were given up at once, less those that were not
 	urgent atomic.Int32 // calls of that kind that are under way
+
+	mu    sync.Mutex
+	spent time.Time // up to when grants have used their allowance; see mayEarn
 }
 
 type callerKey struct{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -35,7 +36,8 @@ type pacing struct{}
 func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		alone := true
-		if c, known := ctx.Value(callerKey{}).(*caller); known && kindOf(r.Spec().Procedure) == urgent {
+		c, known := ctx.Value(callerKey{}).(*caller)
+		if known && kindOf(r.Spec().Procedure) == urgent {
 			alone = c.urgent.Add(1) == 1
 			defer c.urgent.Add(-1)
 		}
@@ -44,18 +46,38 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		case p == nil:
 		case ctx.Err() != nil: // thousands of waiters end with one connection
 			p.Wait()
-		case err == nil && alone && prefers(r.Spec().Procedure, res):
+		case err == nil && alone && c.prefers(r.Spec().Procedure, res):
 			p.Prefer()
 		}
 		return res, err
 	}
 }
 
-// prefers reports whether res, the answer to a call of procedure, is one for a holder or a member.
-func prefers(procedure string, res connect.AnyResponse) bool {
+// On one connection grantBurst grants earn the priority at once, and then one in each grantPause.
+const (
+	grantBurst = 16
+	grantPause = time.Second / busyCalls
+)
+
+// mayEarn counts a grant, and reports whether it earns the priority. A holder can acquire its own lease as
+// often as it likes. Overlap does not show that: jobs that begin together need the priority for one renewal each.
+func (c *caller) mayEarn() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	left := min(now.Sub(c.spent), grantBurst*grantPause) - grantPause
+	if left >= 0 {
+		c.spent = now.Add(-left)
+	}
+	return left >= 0
+}
+
+// prefers reports whether res, the answer to a call of procedure, earns c the priority of holders and members.
+func (c *caller) prefers(procedure string, res connect.AnyResponse) bool {
 	switch procedure {
-	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure,
-		raftleasev1connect.LeaseServiceRenewProcedure, raftleasev1connect.PeerServiceHelloProcedure:
+	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure:
+		return c.mayEarn()
+	case raftleasev1connect.LeaseServiceRenewProcedure, raftleasev1connect.PeerServiceHelloProcedure:
 		return true
 	case raftleasev1connect.LeaseServiceRenewManyProcedure:
 		many, _ := res.Any().(*pb.RenewManyResponse)

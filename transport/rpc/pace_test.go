@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -100,4 +103,31 @@ func TestPacing_RenewalsThatOverlapCountOnce(t *testing.T) {
 			t.Errorf("got %q, %v, want %q", conn.told, err, want)
 		}
 	}
+}
+
+func TestPacing_GrantsEarnAtALimitedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := &noting{}
+		ctx := withCaller(t.Context(), conn)
+		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
+		for _, c := range []struct {
+			after     time.Duration
+			procedure string
+			want      int
+		}{
+			{0, raftleasev1connect.LeaseServiceAcquireProcedure, grantBurst},
+			{0, raftleasev1connect.LeaseServiceRenewProcedure, 100},
+			{grantPause, raftleasev1connect.LeaseServiceAcquireAllProcedure, 1},
+			{time.Hour, raftleasev1connect.LeaseServiceAcquireProcedure, grantBurst},
+		} {
+			time.Sleep(c.after)
+			conn.told = ""
+			for range 100 {
+				_, _ = call(ctx, requestFor{procedure: c.procedure})
+			}
+			if got := strings.Count(conn.told, "prefer"); got != c.want {
+				t.Errorf("%s after %v: %d of 100 earned the priority, want %d", c.procedure, c.after, got, c.want)
+			}
+		}
+	})
 }
