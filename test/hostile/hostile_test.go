@@ -64,6 +64,8 @@ var attacks = []attack{
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
 	{"links that are flooded", links, 1000, 100000},
 	{"links that hold and flood", holdingLinks, 4, 500},
+	{"valid renewals over HTTP", ownRenewals, 2, 200},
+	{"acquires of a lease by its holder", ownAcquires, 2, 200},
 	{"watchers that never read", watchers, 50, 2000},
 	{"members that are none", strangers, 50, 1000},
 	{"members that come and go", churn, 2, 500},

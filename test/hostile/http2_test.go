@@ -7,13 +7,20 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // Kinds and flags of HTTP/2 frames.
 const (
+	h2Data         = 0
 	h2Headers      = 1
 	h2Reset        = 3
 	h2Settings     = 4
+	h2Window       = 8
 	h2Continuation = 9
 
 	h2EndStream  = 1
@@ -26,9 +33,9 @@ func frame(kind, flags byte, stream uint32, payload []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(b, stream), payload...)
 }
 
-// request is the headers of a call of Status.
-func request() []byte {
-	path := "/raftlease.v1.ClusterService/Status"
+// request is the headers of a call.
+func request(procedure string) []byte {
+	path := "/raftlease.v1." + procedure
 	b := append([]byte{0x83, 0x86, 0x04, byte(len(path))}, path...) // POST, http, :path
 	return append(b, 0x01, 1, 'x')                                  // :authority
 }
@@ -55,16 +62,53 @@ func frames(t testing.TB, _ *cluster, to *node, size int) {
 	for range 4 {
 		send(func(i int) []byte {
 			stream := uint32(2*i + 1)
-			return append(frame(h2Headers, h2EndHeaders|h2EndStream, stream, request()), frame(h2Reset, 0, stream, []byte{0, 0, 0, 8})...)
+			return append(frame(h2Headers, h2EndHeaders|h2EndStream, stream, request("ClusterService/Status")), frame(h2Reset, 0, stream, []byte{0, 0, 0, 8})...)
 		})
 		send(func(i int) []byte {
 			if i == 0 {
-				return frame(h2Headers, h2EndStream, 1, request())
+				return frame(h2Headers, h2EndStream, 1, request("ClusterService/Status"))
 			}
 			return frame(h2Continuation, 0, 1, append([]byte{0x00, 1, 'a', 100}, make([]byte, 100)...))
 		})
 	}
 	wg.Wait()
+}
+
+// A holder renews its lease on size connections, without waiting for answers.
+func ownRenewals(t testing.TB, c *cluster, to *node, size int) {
+	g := c.attackersLease(t)
+	floodHTTP(t, c, to, size, "LeaseService/Renew", &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)})
+}
+
+// The same with acquires, which succeed too.
+func ownAcquires(t testing.TB, c *cluster, to *node, size int) {
+	g := c.attackersLease(t)
+	floodHTTP(t, c, to, size, "LeaseService/Acquire", &pb.AcquireRequest{Name: g.Name, Owner: g.Owner, Ttl: durationpb.New(time.Minute)})
+}
+
+// floodHTTP sends a call many times on each of n connections. With full force that is more than the node
+// reads before they are closed.
+func floodHTTP(t testing.TB, c *cluster, to *node, n int, procedure string, m proto.Message) {
+	body, err := proto.Marshal(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	headers := append(request(procedure), "\x0f\x10\x11application/proto"...) // content-type
+	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...)
+	flood = append(flood, frame(h2Window, 0, 0, []byte{0x70, 0, 0, 0})...)
+	for i := range uint32(100 + 10*n) {
+		flood = append(flood, frame(h2Headers, h2EndHeaders, 2*i+1, headers)...)
+		flood = append(flood, frame(h2Data, h2EndStream, 2*i+1, body)...)
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for range n {
+		conn := dial(t, to)
+		defer conn.Close()
+		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
+		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
+	}
+	c.outlast(t)
 }
 
 // Many want to hear of everything, and read nothing.

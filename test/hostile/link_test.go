@@ -34,18 +34,23 @@ func links(t testing.TB, c *cluster, to *node, size int) {
 
 // So many links, each with a valid renewal now and then among its pings: they pass for holders.
 func holdingLinks(t testing.TB, c *cluster, to *node, size int) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	g, err := c.cl.Acquire(ctx, "of the attacker", "zz", time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	g := c.attackersLease(t)
 	var flood []byte
 	for id := range 20 {
 		flood = appendFrame(flood, requestFrame, id, linkRenewal(t, g))
 		flood = append(flood, bytes.Repeat(appendFrame(nil, pingFrame, 0, nil), 2500)...)
 	}
 	floodLinks(t, c, to, size, flood)
+}
+
+func (c *cluster) attackersLease(t testing.TB) lease.Grant {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	g, err := c.cl.Acquire(ctx, "of the attacker", "zz", time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return g
 }
 
 func linkRenewal(t testing.TB, g lease.Grant) []byte {
