@@ -23,7 +23,7 @@ type Mux struct {
 	clients  *intake.Conns // that speak HTTP
 	members  *intake.Conns
 	refusals intake.Refusals
-	crowded  intake.Refusals // of hosts that connect while clients is full
+	crowded  intake.Refusals // of hosts whose connections a limit has closed
 
 	// Where new connections and requests over HTTP give way to holders and members. There are three
 	// lines, so that neither a member that connects nor a busy holder waits behind thousands of callers.
@@ -35,8 +35,8 @@ type Mux struct {
 	unknown  []net.Conn        // have not said what they are, the oldest first
 }
 
-// How many connections may be open at a time. A client has one for all its calls, which
-// takes some 20 kB, and a member less than ten.
+// How many connections may be open at a time. Each takes some 20 kB. A client has one, a busy
+// one up to three, and a member less than ten.
 const (
 	maxClients = 4096
 	maxMembers = 512
@@ -161,6 +161,7 @@ func (m *Mux) enter(conn net.Conn) bool {
 	}
 	if oldest != nil {
 		oldest.Close()
+		m.displaced(oldest, "connections in their handshake", m.cfg.MaxUnknown)
 	}
 	return !closed
 }
@@ -222,10 +223,8 @@ func (m *Mux) sort(raw net.Conn) {
 			n.Close() // raw is closed already; what lies over it has to hear of that
 			return
 		}
-		if most := m.clients.Max(); m.clients.Len() >= most && m.crowded.News(raw.RemoteAddr()) {
-			m.cfg.Logger.Warn("too many connections: each new one closes the quietest of the host that has most", "addr", raw.RemoteAddr(), "most", most)
-		}
-		m.http.put(&peeked{Paced: m.requests.Pace(m.clients.Add(n.Conn, hostOf(raw)), m.holders), first: first[:], peer: n.peer})
+		counted := m.count(m.clients, "connections of clients", n.Conn, hostOf(raw))
+		m.http.put(&peeked{Paced: m.requests.Pace(counted, m.holders), first: first[:], peer: n.peer})
 	}
 }
 
@@ -270,7 +269,24 @@ func (m *Mux) greet(conn newcomer, first byte) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	s.accept(m.members.Add(conn.Conn, ""), h.from) // from where says nothing: anybody could name anyone
+	s.accept(m.count(m.members, "connections of members", conn.Conn, ""), h.from) // from where says nothing: anybody could name anyone
+}
+
+// count adds conn to all, whose limit has this name.
+func (m *Mux) count(all *intake.Conns, limit string, conn net.Conn, from string) *intake.Conn {
+	c, closed := all.Add(conn, from)
+	if closed != nil {
+		m.displaced(closed, limit, all.Max())
+	}
+	return c
+}
+
+// displaced logs that a limit has closed conn. Its peer is not told: the protocol above may be in the
+// middle of a frame, and the peer may not read.
+func (m *Mux) displaced(conn net.Conn, limit string, most int) {
+	if m.crowded.News(conn.RemoteAddr()) {
+		m.cfg.Logger.Warn("too many connections: closed one to make room", "addr", conn.RemoteAddr(), "limit", limit, "most", most)
+	}
 }
 
 // hostOf returns where a connection comes from, without its port.

@@ -33,22 +33,22 @@ type Conn struct {
 	holds atomic.Bool  // see Paced.Prefer
 }
 
-// Add takes a connection in, which comes from there. Use what it returns instead.
-func (s *Conns) Add(conn net.Conn, from string) *Conn {
-	c := &Conn{Conn: conn, all: s, from: from}
+// Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
+// for it, or nil.
+func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
+	c = &Conn{Conn: conn, all: s, from: from}
 	c.heard.Store(time.Now().UnixNano())
 	s.mu.Lock()
-	var last *Conn
 	if s.open >= s.max {
-		last = s.quietest()
+		closed = s.quietest()
 	}
 	s.open++
 	s.from[from] = append(s.from[from], c)
 	s.mu.Unlock()
-	if last != nil {
-		last.Close()
+	if closed != nil {
+		closed.Close()
 	}
-	return c
+	return c, closed
 }
 
 // quietest returns the connection that has to go. s.mu is held.

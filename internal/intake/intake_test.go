@@ -30,7 +30,7 @@ func TestConns_SpareHolders(t *testing.T) {
 		s := NewConns(4)
 		for _, name := range []string{"H1", "a", "b", "c", "H2", "H3", "d"} {
 			time.Sleep(time.Second)
-			if c := s.Add(ends{name: name, closed: &closed}, "x"); name[0] == 'H' {
+			if c, _ := s.Add(ends{name: name, closed: &closed}, "x"); name[0] == 'H' {
 				(*Line)(nil).Pace(c, nil).Prefer()
 			}
 		}
@@ -47,7 +47,8 @@ func TestConns(t *testing.T) {
 		s := NewConns(4)
 		add := func(name, from string) *Conn {
 			time.Sleep(time.Second)
-			return s.Add(ends{name: name, closed: &closed}, from)
+			c, _ := s.Add(ends{name: name, closed: &closed}, from)
+			return c
 		}
 		add("honest", "x")
 		busy := add("first", "y")

@@ -1,0 +1,57 @@
+package transport
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/internal/intake"
+)
+
+// connFrom is a connection from an address that says one thing.
+type connFrom struct {
+	net.Conn
+	addr net.TCPAddr
+	says *strings.Reader
+}
+
+func (c *connFrom) RemoteAddr() net.Addr        { return &c.addr }
+func (c *connFrom) Read(b []byte) (int, error)  { return c.says.Read(b) }
+func (c *connFrom) Write(b []byte) (int, error) { return len(b), nil }
+func (c *connFrom) SetDeadline(time.Time) error { return nil }
+func (c *connFrom) Close() error                { return nil }
+
+// The peer sees only that its connection ends. The log names it and the limit, once for each host.
+func TestMux_LogsWhomALimitCloses(t *testing.T) {
+	for name, says := range map[string]string{
+		"connections of clients":         "GET",
+		"connections of members":         string(appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})),
+		"connections in their handshake": "",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			m := &Mux{
+				cfg:  Config{MaxUnknown: 2, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})},
+				http: newQueue(nil), clients: intake.NewConns(2), members: intake.NewConns(2),
+				services: map[byte]*service{raftMagic: {cluster: "c1", id: "b", accept: func(net.Conn, string) {}}},
+			}
+			defer m.http.Close()
+			for port, host := range []byte{1, 1, 2, 3} {
+				c := &connFrom{addr: net.TCPAddr{IP: net.IPv4(192, 0, 2, host), Port: port}, says: strings.NewReader(says)}
+				if m.enter(c); says != "" {
+					go m.sort(c)
+				}
+				synctest.Wait()
+				time.Sleep(time.Millisecond)
+			}
+			want := `addr=192.0.2.1:0 limit="` + name + `" most=2`
+			if got := log.String(); !strings.Contains(got, want) || strings.Count(got, "too many connections") != 1 {
+				t.Errorf("got %q, want one line with %s", got, want)
+			}
+		})
+	}
+}
