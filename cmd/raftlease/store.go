@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	_ "github.com/jackc/pgx/v5/stdlib"  // driver "pgx"
 	_ "github.com/microsoft/go-mssqldb" // driver "sqlserver"
 	_ "modernc.org/sqlite"              // driver "sqlite"
@@ -149,7 +150,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	}
 	switch scheme {
 	case "postgres", "postgresql":
-		return sqlstore.Postgres, "pgx", text, nil
+		return sqlstore.Postgres, "pgx", text, checkPostgres(text)
 	case "sqlserver":
 		return sqlstore.SQLServer, "sqlserver", text, nil
 	case "mysql", "mariadb":
@@ -158,6 +159,19 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	}
 	return d, "", "", fmt.Errorf("%q is no kind of database: want %s", scheme, storeForms)
 }
+
+// checkPostgres returns what the driver finds wrong with the URL text, without the URL or the parts that
+// it quotes: the driver hides only passwords whose parameter is spelled right.
+func checkPostgres(text string) error {
+	_, err := pgx.ParseConfig(text)
+	if e, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		e.ConnString = "postgres://…"
+		return errors.New(quotedParts.ReplaceAllString(e.Error(), `"…"`))
+	}
+	return err
+}
+
+var quotedParts = regexp.MustCompile(`(?s)".*"`)
 
 // strayPassword matches a URL with a password where a driver would take it for the name of a host,
 // a database or a parameter, and show it in errors.
@@ -178,6 +192,9 @@ func mysqlDSN(u *url.URL) (string, error) {
 	}
 	c.Net, c.Addr, c.Params = "tcp", u.Host, map[string]string{}
 	for name, values := range u.Query() {
+		if strings.EqualFold(name, "password") || strings.EqualFold(name, "pwd") { // it would be sent as SQL, which errors quote
+			return "", errors.New("want the password before the host, as in mysql://user:password@host/database")
+		}
 		if name == "socket" {
 			c.Net, c.Addr = "unix", values[0]
 		} else {

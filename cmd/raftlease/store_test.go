@@ -72,6 +72,11 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 		"sqlserver://sa@" + nobody + "?Password=" + password, "sqlserver://" + nobody + "?user id=sa&PWD=" + password,
 		"postgres://localhost:1/" + password + "=@" + nobody + "/app", "postgres://app@" + nobody + "/app&password=" + password,
 		"sqlserver://localhost;Password=" + password, "postgres://app@" + nobody + "/app?sslmode=disable?password=" + password,
+		"postgres://app@" + nobody + "/app?sslmode=nonsense&pwd=" + password, "postgres://app@" + nobody + "/app?connect_timeout=x&Password=" + password,
+		"postgres:app@" + nobody + "/app?pass=" + password + " x", "postgres://app@" + nobody + "/app?pwd=" + password + "%zz",
+		"postgres://app@" + nobody + "/app?pwd=" + password + "=x", "postgres://app@" + nobody + "/app?pwd:" + password,
+		"sqlserver://" + nobody + "?encrypt=nonsense&pass=" + password, "sqlserver://" + nobody + "?pwd=" + password + "&pwd=x",
+		"mysql://app@" + nobody + "/app?parseTime=nonsense&pwd=" + password,
 	} {
 		for _, r := range []result{
 			command(t, map[string]string{"RAFTLEASE_STORE": where}, "get", "x", "--timeout", "100ms"),
@@ -85,6 +90,8 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 			}
 		}
 	}
+	command(t, map[string]string{"RAFTLEASE_STORE": "postgres://" + nobody + "/app?sslmode=nonsense"}, "get", "x").want(t, exitUsage, "sslmode")
+	command(t, map[string]string{"RAFTLEASE_STORE": "mysql://" + nobody + "/app?Password=x"}, "get", "x").want(t, exitUsage, "before the host")
 	with := "postgres://app:" + password + "@" + nobody + "/app"
 	command(t, nil, "get", "x", "--store", with).want(t, exitUsage, "RAFTLEASE_STORE")
 	for _, name := range []string{"password", "Password", "PWD", "sslpassword"} {
