@@ -103,7 +103,7 @@ func (m *Membership) standings(ctx context.Context, r *replica.Replica, answers 
 		}
 		for addr, g := range answers {
 			if g.From.Disk == s.Disk {
-				one.Here, one.Leaving = g.From.Committed+caughtUp >= me.Committed, g.From.Leaving
+				one.Here, one.Leaving = g.From.Incarnation > 0 && g.From.Committed+caughtUp >= me.Committed, g.From.Leaving
 				one.Late = !one.Here
 				one.Seat = cmp.Or(seat(addr), one.Seat)
 			}

@@ -12,7 +12,7 @@ type Member struct {
 	Disk    string
 	Voter   bool
 	Here    bool   // it answers, and has the log
-	Late    bool   // it answers, and lacks much of the log
+	Late    bool   // it answers, and lacks much of the log or has not started raft
 	Silent  bool   // nothing was heard of it for long
 	Leaving bool   // it is about to stop for good
 	Lost    bool   // no process will ever have this disk again
