@@ -17,6 +17,16 @@ const returnTime = 5 * time.Second
 //
 // It takes nothing from the holder. Only this leader knows of it, so it is repeated at the next one.
 func (g *Granter) handover(c *call) {
+	if s := g.find(c.Name); s != nil && !s.is(c.Owner, s.token) && s.queue.first(c.Owner) != nil {
+		s.handovers = append(s.handovers, c)
+		s.notes.add(s.name)
+		return
+	}
+	g.confirm(c, func() { g.noHandover(c) })
+}
+
+// noHandover answers why there is nothing to hand over, once that is confirmed.
+func (g *Granter) noHandover(c *call) {
 	switch s, to := g.find(c.Name), c.Owner; {
 	case (s == nil || s.queue.first(to) == nil && !s.is(to, s.token)) && g.cfg.Clock() < g.began+returnTime:
 		c.fail(ErrNotLeader) // its waiter may be on the way here
@@ -27,8 +37,7 @@ func (g *Granter) handover(c *call) {
 	case s.queue.first(to) == nil:
 		c.fail(notWaiting(to))
 	default:
-		s.handovers = append(s.handovers, c)
-		s.notes.add(s.name)
+		g.handover(c) // the waiter has come during the round
 	}
 }
 

@@ -156,3 +156,15 @@ func TestGranter_HandoverTakesNothing(t *testing.T) {
 		w.pending(waiting["y"])
 	})
 }
+
+// G6: a leader that was replaced does not know who has the lease, or waits for it.
+func TestGranter_HandoverIsNotAnsweredByAFormerLeader(t *testing.T) {
+	bubble(t, func(w *world) {
+		time.Sleep(returnTime)
+		w.got(w.do(acquireOf("a", "x", ttl)))
+		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
+		for _, r := range []Request{handoverTo("a", "x"), handoverTo("a", "y"), handoverTo("b", "x")} {
+			w.fails(w.do(r), ErrNotLeader)
+		}
+	})
+}
