@@ -36,18 +36,24 @@ func (g *Granter) expire() {
 }
 
 // proposeDue looks at the slots that are due, at most maxEnds of them, and returns
-// how long until the next one is.
+// how long until the next one is. Renewed slots are put off before they are due: else each would
+// wake the process.
 func (g *Granter) proposeDue() (wait time.Duration, some bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.cfg.Clock()
 	var due []*slot
-	for n := 0; len(g.agenda) > 0 && g.agenda[0].due <= now && n < maxEnds; n++ {
-		switch s := g.agenda[0]; {
+	for n := 0; len(g.agenda) > 0 && n < maxEnds; n++ {
+		s := g.agenda[0]
+		renewed := s.live && !s.ending && s.deadline > max(s.due, now) // since it was put here
+		if s.due > now && !renewed {
+			break
+		}
+		switch {
 		case !s.live:
 			g.agenda.drop(s)
 			g.offer(s)
-		case s.deadline > now && !s.ending: // renewed since it was put here
+		case renewed:
 			g.agenda.schedule(s, s.deadline)
 		default:
 			g.agenda.drop(s)

@@ -202,3 +202,15 @@ func TestGranter_RenewalGivesUpWaitingForAnExpiry(t *testing.T) {
 		w.fails(w.doCtx(ctx, renewOf("a", "x", token, ttl)), ErrNotLeader)
 	})
 }
+
+// Else thousands of healthy leases would wake the leader every millisecond.
+func TestGranter_SleepsThroughDeadlinesThatHaveMoved(t *testing.T) {
+	bubble(t, func(w *world) {
+		token := w.got(w.do(acquireOf("a", "x", ttl)))
+		time.Sleep(ttl / 2)
+		w.done(w.do(renewOf("a", "x", token, ttl)))
+		if got, _ := w.g.proposeDue(); got != lease.Longer(ttl)-trip {
+			t.Errorf("next look: got %v, want %v", got, lease.Longer(ttl)-trip)
+		}
+	})
+}
