@@ -15,6 +15,7 @@ import (
 // stream, which also tells whether it has left.
 type call struct {
 	conn *Conn
+	task *async.Task
 	id   uint64
 	size int // of its frame
 	done func([]byte, error)
@@ -64,7 +65,8 @@ var errFull = errors.New("the queue is full")
 func (c *Conn) send(t *async.Task, request []byte, done func([]byte, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	k := &call{conn: c, id: c.offset + uint64(len(c.queue)), size: frameHead + len(request), done: done}
+	k := c.newCall(t)
+	k.id, k.size, k.done = c.offset+uint64(len(c.queue)), frameHead+len(request), done
 	switch cancelled := t.Enter(k); {
 	case len(request) > c.cfg.MaxRequest:
 		return fmt.Errorf("request of %d bytes, want at most %d", len(request), c.cfg.MaxRequest)
@@ -84,6 +86,16 @@ func (c *Conn) send(t *async.Task, request []byte, done func([]byte, error)) err
 		c.put(frameRequest, k.id, request)
 	}
 	return nil
+}
+
+// newCall returns a call for t. A task that asks again and again gets its last one back. No other task may
+// have that: t can still cancel it. c.mu is held.
+func (c *Conn) newCall(t *async.Task) *call {
+	if k := c.last; k != nil && k.task == t {
+		c.last = nil
+		return k
+	}
+	return &call{conn: c, task: t}
 }
 
 // Cancel implements async.Canceller.
@@ -118,9 +130,11 @@ func (c *Conn) answered(id uint64, answer []byte, err error) {
 	k := c.calls[id]
 	delete(c.calls, id)
 	if k != nil {
+		done := k.done
+		c.last, k.done = k, nil
 		c.mu.Unlock()
 		defer c.mu.Lock()
-		k.done(answer, err)
+		done(answer, err)
 	}
 }
 

@@ -86,6 +86,7 @@ type Conn struct {
 	silent int             // ticks without a byte
 
 	calls   map[uint64]*call       // unanswered; nil for one that was given up
+	last    *call                  // the latest that was answered, or nil; see newCall
 	bye     bool                   // the other side handles no more
 	running map[uint64]*async.Task // handlers, by call
 	peak    int                    // the most that running has held

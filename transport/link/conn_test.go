@@ -99,3 +99,26 @@ func TestConn_ShrinksBesideItsReader(t *testing.T) {
 		}
 	})
 }
+
+// A task remembers its last call, and may be cancelled long after the answer.
+func TestConn_ALateCancellationEndsNoOtherCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, member := net.Pipe()
+		defer caller.Close()
+		cfg, answers, outcomes := Config{MaxCalls: 10}, make(chan func([]byte), 1), make(chan error, 1)
+		go Serving(t.Context(), member, cfg, func(_ *async.Task, _ []byte, answer func([]byte)) { answers <- answer }).Run(func() {})
+		c := Calling(caller, cfg)
+		go c.Run(func() {})
+		first, second := async.New(t.Context()), async.New(t.Context())
+		for i, task := range []*async.Task{first, first, second} {
+			c.Start(task, nil, func(_ []byte, err error) { outcomes <- err })
+			if task == second {
+				first.Cancel(context.Canceled)
+			}
+			(<-answers)(nil)
+			if err := <-outcomes; err != nil {
+				t.Errorf("call %d: %v", i, err)
+			}
+		}
+	})
+}
