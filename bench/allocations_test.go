@@ -9,7 +9,7 @@ import (
 // adds to them, so the least of several counts is the call's.
 func TestAllocations(t *testing.T) {
 	c := open(t)
-	for path, most := range map[string]struct{ renewal, grant float64 }{"leader": {30, 620}, "follower": {50, 650}, "client": {75, 750}} {
+	for path, most := range map[string]struct{ renewal, grant float64 }{"leader": {20, 620}, "follower": {42, 650}, "client": {67, 750}} {
 		within := func(what string, most float64, counted func() float64) {
 			least := math.Inf(1)
 			for try := 0; try < 20 && least > most; try++ {

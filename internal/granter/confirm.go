@@ -17,7 +17,7 @@ func (g *Granter) confirm(c *call, then func()) {
 
 // confirmRounds runs one round after the other, each for all calls that came before it began.
 func (g *Granter) confirmRounds() {
-	var calls []*call
+	var calls, answered []*call
 	for {
 		select {
 		case <-g.roundDue:
@@ -33,6 +33,7 @@ func (g *Granter) confirmRounds() {
 			g.cfg.Metrics.Confirmation.Since(began)
 		}
 		g.mu.Lock()
+		g.undelivered = append(answered[:0], g.undelivered...) // in the memory of the last round
 		for _, c := range calls {
 			if err != nil {
 				c.fail(ErrNotLeader)
@@ -40,7 +41,9 @@ func (g *Granter) confirmRounds() {
 				c.confirmed()
 			}
 		}
+		answered = g.undelivered
 		g.unlockAndDeliver()
+		clear(answered)
 		clear(calls)
 	}
 }

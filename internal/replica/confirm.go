@@ -28,24 +28,26 @@ var errNoMajority = errors.New("no majority of the voters confirmed the term")
 // round asks voters whether a term is still the highest one that they promised
 // (docs/DESIGN.md, the confirm round). One call at a time.
 type round struct {
-	self     string                                         // this server's id
-	servers  func() []raft.Server                           // the latest configuration
-	promised func() uint64                                  // this server's own promise
-	ask      func(*async.Task, string, func(uint64, error)) // another's
-	start    func(func())                                   // runs a function on a goroutine that somebody waits for
+	self     string                                              // this server's id
+	servers  func() []raft.Server                                // the latest configuration
+	promised func() uint64                                       // this server's own promise
+	asker    func(func(uint64, error)) func(*async.Task, string) // of another's, see Peers.Confirmer
+	start    func(func())                                        // runs a function on a goroutine that somebody waits for
 
 	quickest string      // the voter that was the first to confirm when all were asked
 	until    time.Time   // it is asked alone before that
 	patience *time.Timer // with that voter
 	promises chan uint64 // capacity 1: its answer, 0 for none
+
+	task     *async.Task               // of the questions to that voter, until one is cancelled
+	askAlone func(*async.Task, string) // its answer goes to promises
 }
 
 // confirmer returns what confirms that no later term than term has begun.
 func (r *Replica) confirmer(term uint64) func(context.Context) error {
 	q := &round{
-		self: r.cfg.Self, promised: r.Promised, ask: r.cfg.Peers.StartConfirm, start: r.wg.Go,
+		self: r.cfg.Self, promised: r.Promised, servers: r.latestIn(term), asker: r.cfg.Peers.Confirmer, start: r.wg.Go,
 		patience: time.NewTimer(aloneLimit), promises: make(chan uint64, 1),
-		servers: func() []raft.Server { return r.Members().servers },
 	}
 	return func(ctx context.Context) error { return q.confirm(ctx, term) }
 }
@@ -73,24 +75,27 @@ func (q *round) confirm(ctx context.Context, term uint64) error {
 }
 
 // askQuickest reports whether the quickest voter confirms. Of three voters one other is enough, which
-// takes half of the messages and no goroutine. Which majority confirms does not matter.
+// takes half of the messages, no goroutine and no allocation. Which majority confirms does not matter.
 func (q *round) askQuickest(ctx context.Context, term uint64) bool {
 	if !time.Now().Before(q.until) {
 		return false
 	}
-	t := async.New(ctx)
+	if q.task == nil || q.task.Err() != nil || q.task.Context() != ctx {
+		q.task = async.New(ctx)
+		q.askAlone = q.asker(func(promised uint64, err error) {
+			if err != nil {
+				promised = 0
+			}
+			q.promises <- promised
+		})
+	}
 	q.patience.Reset(aloneLimit)
-	q.ask(t, q.quickest, func(promised uint64, err error) {
-		if err != nil {
-			promised = 0
-		}
-		q.promises <- promised
-	})
+	q.askAlone(q.task, q.quickest)
 	select {
 	case promised := <-q.promises:
 		return promised == term
 	case <-q.patience.C:
-		t.Cancel(context.DeadlineExceeded)
+		q.task.Cancel(context.DeadlineExceeded)
 		return <-q.promises == term // no later round may find this answer
 	}
 }
@@ -129,7 +134,7 @@ func (q *round) askAll(ctx context.Context, term uint64, voters []string, missin
 // question asks one voter until it answers or ctx ends.
 func (q *round) question(ctx context.Context, id string, term uint64) error {
 	for {
-		promised, err := async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { q.ask(t, id, done) })
+		promised, err := async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { q.asker(done)(t, id) })
 		switch {
 		case err == nil && promised == term:
 			return nil

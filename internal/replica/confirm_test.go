@@ -35,8 +35,10 @@ func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
 		promised: func() uint64 { return e.promised[self] },
 		start:    wg.Go,
 		patience: time.NewTimer(0), promises: make(chan uint64, 1),
-		ask: func(t *async.Task, id string, done func(uint64, error)) {
-			t.Go(func(ctx context.Context) { done(e.answer(ctx, id)) })
+		asker: func(done func(uint64, error)) func(*async.Task, string) {
+			return func(t *async.Task, id string) {
+				t.Go(func(ctx context.Context) { done(e.answer(ctx, id)) })
+			}
 		},
 	}
 	return e.last.confirm(context.Background(), term)
@@ -187,4 +189,33 @@ func TestRound_AsksTheQuickestFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRound_AllocatesNothingAlsoAfterACancelledQuestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, silent := leads(t), true
+		defer func() { _ = r.raft.Shutdown().Error() }()
+		q := round{until: time.Now().Add(time.Hour), patience: time.NewTimer(0), promises: make(chan uint64, 1)}
+		q.asker = func(done func(uint64, error)) func(*async.Task, string) {
+			return func(t *async.Task, _ string) {
+				if silent {
+					_ = t.Enter(async.CancelFunc(func(cause error) { done(0, cause) }))
+					return
+				}
+				done(1, t.Err())
+			}
+		}
+		if q.askQuickest(t.Context(), 1) {
+			t.Error("a silent voter has confirmed")
+		}
+		silent = false
+		latest := r.latestIn(r.raft.CurrentTerm())
+		if got := testing.AllocsPerRun(1000, func() {
+			if latest(); !q.askQuickest(t.Context(), 1) {
+				t.Fatal("not confirmed")
+			}
+		}); got > 0 {
+			t.Errorf("allocations: got %v, want none", got)
+		}
+	})
 }

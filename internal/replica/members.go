@@ -91,6 +91,23 @@ func (r *Replica) Members() Members {
 	return Members{servers: f.Configuration().Servers}
 }
 
+// latestIn returns a function that gives the servers of Members to the leader of term, one call at a time.
+// It asks raft, which allocates, only if they may have changed (rule 14).
+//
+// While a server leads, only Replica.change alters its configuration, and raft does so before it reports
+// the outcome, or else after it has stepped down. A server that still leads in term has led all the time.
+// So the copy is the latest if no change was under way before it was read, and none has begun since.
+func (r *Replica) latestIn(term uint64) func() []raft.Server {
+	var servers []raft.Server
+	var seen uint64
+	return func() []raft.Server {
+		if n := r.changes.Load(); servers == nil || n != seen || n%2 == 1 || !r.leadsIn(term) {
+			servers, seen = r.Members().servers, n
+		}
+		return servers
+	}
+}
+
 // Committed returns the last configuration that is known to be committed.
 func (r *Replica) Committed() (Members, error) {
 	r.mu.Lock()
@@ -111,7 +128,7 @@ func (r *Replica) Committed() (Members, error) {
 // that is about to be different.
 func (r *Replica) Settled() (Members, bool) {
 	committed, err := r.Committed()
-	return committed, err == nil && !r.changing.Load() && slices.Equal(committed.servers, r.Members().servers)
+	return committed, err == nil && r.changes.Load()%2 == 0 && slices.Equal(committed.servers, r.Members().servers)
 }
 
 // observed is the machine under raft. raft tells only its state machine which
@@ -161,18 +178,18 @@ func (r *Replica) Remove(ctx context.Context, id string, basis Members) error {
 	})
 }
 
-// change waits for a change until ctx ends.
+// change waits for a change until ctx ends. Every change has to pass here, see latestIn.
 func (r *Replica) change(ctx context.Context, propose func() raft.IndexFuture) error {
 	if !r.Serves() {
 		return granter.ErrNotLeader
 	}
-	if !r.changing.CompareAndSwap(false, true) {
+	if n := r.changes.Load(); n%2 == 1 || !r.changes.CompareAndSwap(n, n+1) {
 		return granter.ErrNotLeader
 	}
 	done := make(chan error, 1)
 	r.wg.Go(func() {
 		err := propose().Error() // comes also when this server leads no more
-		r.changing.Store(false)
+		r.changes.Add(1)
 		done <- err
 	})
 	select {

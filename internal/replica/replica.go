@@ -45,8 +45,9 @@ type Peers interface {
 	// Confirm returns the highest term that server ever promised. Only the process
 	// that has the server's disk may answer.
 	Confirm(ctx context.Context, server string) (promised uint64, err error)
-	// StartConfirm is Confirm by the rules of package async.
-	StartConfirm(t *async.Task, server string, done func(promised uint64, err error))
+	// Confirmer returns a function that starts Confirm, by the rules of package async. It can be called
+	// any number of times, and each outcome goes to done.
+	Confirmer(done func(promised uint64, err error)) func(t *async.Task, server string)
 	// Start carries out r on server, if that leads, by the same rules.
 	Start(t *async.Task, server string, r granter.Request, done func(granter.Answer, error))
 	// Picture asks server, if that leads, for a Granter.Picture.
@@ -106,7 +107,7 @@ type Replica struct {
 	metrics  *granter.Metrics                // of all its terms
 	yielding atomic.Bool                     // leadership is being handed over
 	covered  atomic.Int64                    // the longest ttl that was granted and may still be used
-	changing atomic.Bool                     // a change of the members is under way
+	changes  atomic.Uint64                   // counts the start and the end of each change of the members: odd during one
 	probing  atomic.Bool                     // it is being looked whether raft refuses everything
 	contacts sync.Map                        // by id, the time at which a member last answered this leader
 	appends  sync.Map                        // by id, how long a member last took to store entries

@@ -122,12 +122,12 @@ func fromServer(s *pb.Server) membership.Server {
 // Confirm implements replica.Peers. The link's handshake made sure that server
 // answers, and nobody else at its address.
 func (p *Peers) Confirm(ctx context.Context, server string) (promised uint64, err error) {
-	return async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { p.StartConfirm(t, server, done) })
+	return async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { p.Confirmer(done)(t, server) })
 }
 
-// StartConfirm implements replica.Peers.
-func (p *Peers) StartConfirm(t *async.Task, server string, done func(promised uint64, err error)) {
-	p.send(t, server, confirmCall, func(response []byte, err error) {
+// Confirmer implements replica.Peers.
+func (p *Peers) Confirmer(done func(promised uint64, err error)) func(*async.Task, string) {
+	answered := func(response []byte, err error) {
 		if last := p.promise.Load(); err == nil && last != nil && bytes.Equal(response, last.answer) {
 			done(last.term, nil)
 			return
@@ -137,7 +137,8 @@ func (p *Peers) StartConfirm(t *async.Task, server string, done func(promised ui
 			p.promised(a.Promised)
 		}
 		done(a.GetPromised(), err)
-	})
+	}
+	return func(t *async.Task, server string) { p.send(t, server, confirmCall, answered) }
 }
 
 // promised returns the answer that promises term.
