@@ -113,10 +113,10 @@ type Quota struct {
 type Timing int
 
 const (
-	// TimingDefault elects a new leader about 1.1 s after the old one died, and
+	// TimingDefault elects a new leader about 0.7 s after the old one died, and
 	// keeps a leader on a busy host.
 	TimingDefault Timing = iota
-	// TimingFast elects one after about 0.4 s. For hosts that are never
+	// TimingFast elects one after about 0.3 s. For hosts that are never
 	// starved of CPU.
 	TimingFast
 )

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -55,6 +56,7 @@ const mostWaiting = 64
 // receive passes messages on to raft, one after the other.
 func (t *raftTransport) receive() {
 	var waiting []raft.RPC
+	heard := time.Now() // from a leader. raft's own time of that stands still while it writes
 	for {
 		var next raft.RPC
 		var pass chan raft.RPC // nil while nothing waits
@@ -63,7 +65,12 @@ func (t *raftTransport) receive() {
 		}
 		select {
 		case rpc := <-t.Transport.Consumer():
-			rpc.Command = t.r.ballot(rpc.Command)
+			switch rpc.Command.(type) {
+			case *raft.AppendEntriesRequest, *raft.InstallSnapshotRequest:
+				heard = time.Now()
+			default:
+				rpc.Command = t.r.ballot(rpc.Command, time.Since(heard))
+			}
 			next, answered := t.r.heartbeat(rpc)
 			if !answered || len(waiting) < mostWaiting {
 				waiting = append(waiting, next)
@@ -103,16 +110,27 @@ func (r *Replica) heartbeat(rpc raft.RPC) (_ raft.RPC, answered bool) {
 // removed disturbs nobody, because who hears a leader refuses it (4.2.3). So a request for
 // a vote does not say who asks, which raft lets pass, and one for a pre-vote names a
 // server that has a vote here. raft remembers by address for whom it voted.
-func (r *Replica) ballot(command any) any {
+//
+// raft also refuses every candidate until its own random timer has found the leader silent, so
+// an election would wait for the slowest timer of a majority. Raft asks only for the shortest
+// timeout (4.2.3). After so much silence a request is marked as one that the leader agrees to.
+// No promise rests on the refusal: a confirm round learns of every vote.
+func (r *Replica) ballot(command any, silence time.Duration) any {
+	leader, _ := r.raft.LeaderWithID()
+	gone := leader != "" && r.raft.State() == raft.Follower && silence >= r.cfg.Timeouts.Heartbeat
 	switch q := command.(type) {
 	case *raft.RequestVoteRequest:
 		vote := *q
 		vote.ID = nil
+		vote.LeadershipTransfer = vote.LeadershipTransfer || gone
 		return &vote
 	case *raft.RequestPreVoteRequest:
 		vote := *q
 		if voters := r.Members().VoterIDs(); len(voters) > 0 {
 			vote.ID = []byte(voters[0])
+		}
+		if gone {
+			vote.Addr = []byte(leader)
 		}
 		return &vote
 	}
