@@ -76,7 +76,7 @@ func NewServer(cfg ServerConfig) *Server {
 		// A small request could unpack to any size, and an answer is there sooner without.
 		connect.WithCompression("gzip", nil, nil),
 		connect.WithSendMaxBytes(maxMessage),
-		connect.WithInterceptors(pacing{}),
+		connect.WithInterceptors(pacing{}, connect.UnaryInterceptorFunc(newBulk().limit)),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
 			return cfg.panicked(spec.Procedure, v)
 		}),

@@ -1,0 +1,103 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+const (
+	// mostPages is how many answers of one procedure are made at a time, if each may have thousands of
+	// records. mostGets is the same for single records, which may have 64 KiB.
+	mostPages = 4
+	mostGets  = 128
+	// mostBatched bounds the renewals of all RenewMany that are under way. A batch may take one
+	// batchShare of what is free, so large ones leave room for small ones.
+	mostBatched = 1 << 12
+	batchShare  = 4
+)
+
+// bulk bounds the calls that may cost a thousand times as much as a renewal. Pacing does not: their
+// work comes after a confirm round, for all of them at once, and perhaps at the leader (G8).
+type bulk struct {
+	// An element for each call that is under way. Those that work without a leader must not wait
+	// behind those that need one.
+	lists, staleLists, histories, waiters, gets chan struct{}
+
+	batched atomic.Int64
+}
+
+func newBulk() *bulk {
+	pages := func() chan struct{} { return make(chan struct{}, mostPages) }
+	return &bulk{lists: pages(), staleLists: pages(), histories: pages(), waiters: pages(), gets: make(chan struct{}, mostGets)}
+}
+
+// turns returns the places for which request has to wait; nil for none.
+func (b *bulk) turns(request any) chan struct{} {
+	switch r := request.(type) {
+	case *pb.ListRequest:
+		if r.Stale {
+			return b.staleLists
+		}
+		return b.lists
+	case *pb.HistoryRequest:
+		return b.histories
+	case *pb.WaitersRequest:
+		return b.waiters
+	case *pb.GetRequest:
+		if !r.Stale {
+			return b.gets
+		}
+	}
+	return nil
+}
+
+// limit is a connect.UnaryInterceptorFunc. Reads wait. Batches are refused: they would wait in the
+// places of urgent calls.
+func (b *bulk) limit(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		if batch, is := r.Any().(*pb.RenewManyRequest); is {
+			n := int64(min(len(batch.Renewals), mostBatched/batchShare)) // the handler refuses a longer one as invalid
+			defer b.batched.Add(-n)
+			if used := b.batched.Add(n) - n; used+n*batchShare > mostBatched {
+				return nil, unavailable(fmt.Sprintf("this member carries out %d renewals of batches already: send fewer at once, or use Renew", used))
+			}
+		}
+		if turns := b.turns(r.Any()); turns != nil {
+			if !takeTurn(ctx, turns) {
+				return nil, unavailable(fmt.Sprintf("the call waited behind others: this member carries out %d such reads at a time", cap(turns)))
+			}
+			defer func() { <-turns }()
+		}
+		return next(ctx, r)
+	}
+}
+
+// takeTurn takes one of turns, unless that takes too long. A call that had to wait is paced again: else the
+// queue would keep all processors busy.
+func takeTurn(ctx context.Context, turns chan<- struct{}) bool {
+	select {
+	case turns <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case turns <- struct{}{}:
+		if p := pacedOf(ctx); p != nil {
+			p.Wait()
+		}
+		return true
+	case <-ctx.Done():
+	case <-time.After(requestTimeout): // ctx may have no deadline
+	}
+	return false
+}
+
+func unavailable(why string) error {
+	return Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, why)
+}

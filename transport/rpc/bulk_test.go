@@ -1,0 +1,108 @@
+package rpc
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/transport/memnet"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+)
+
+// slowNode takes a second for each call, and counts those that have begun.
+type slowNode struct {
+	node
+	begun atomic.Int32
+}
+
+func slowly[T any](n *slowNode) (*T, error) {
+	n.begun.Add(1)
+	<-time.After(time.Second)
+	return new(T), nil
+}
+
+func (n *slowNode) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) {
+	return slowly[pb.ListResponse](n)
+}
+
+func (n *slowNode) Get(context.Context, *pb.GetRequest) (*pb.GetResponse, error) {
+	return slowly[pb.GetResponse](n)
+}
+
+func (n *slowNode) History(context.Context, *pb.HistoryRequest) (*pb.HistoryResponse, error) {
+	return slowly[pb.HistoryResponse](n)
+}
+
+func (n *slowNode) Waiters(context.Context, *pb.WaitersRequest) (*pb.WaitersResponse, error) {
+	return slowly[pb.WaitersResponse](n)
+}
+
+func (n *slowNode) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
+	return slowly[pb.RenewManyResponse](n)
+}
+
+func serveSlowly(t *testing.T) (*slowNode, raftleasev1connect.LeaseServiceClient) {
+	n, network := &slowNode{}, memnet.New()
+	ln, err := network.Host("a").Listen("a:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
+	go func() { _ = s.Serve(ofMembers(ln)) }()
+	t.Cleanup(func() { _ = s.Close(context.Background()) })
+	return n, clients(t, network.Host("b").Dial).Lease("a:1")
+}
+
+// begins sends request so many times at once, and checks how many of these calls n begins.
+func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (A, error), request Q, sent, want int, errs chan<- error) {
+	t.Helper()
+	n.begun.Store(0)
+	for range sent {
+		go func() {
+			_, err := call(t.Context(), request)
+			errs <- err
+		}()
+		synctest.Wait()
+	}
+	if got := int(n.begun.Load()); got != want {
+		t.Errorf("%d of %d %T have begun, want %d", got, sent, request, want)
+	}
+}
+
+// Few large reads of a kind are carried out at a time. The rest wait, and hold up no other kind (G8).
+func TestServer_LargeReadsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := serveSlowly(t)
+		errs := make(chan error, 4*10+mostGets+1)
+		begins(t, n, c.List, &pb.ListRequest{}, 10, mostPages, errs)
+		begins(t, n, c.List, &pb.ListRequest{Stale: true}, 10, mostPages, errs)
+		begins(t, n, c.History, &pb.HistoryRequest{}, 10, mostPages, errs)
+		begins(t, n, c.Waiters, &pb.WaitersRequest{}, 10, mostPages, errs)
+		begins(t, n, c.Get, &pb.GetRequest{}, mostGets+1, mostGets, errs)
+		for range cap(errs) {
+			if err := <-errs; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+// A batch counts with all its renewals, and large ones leave room for a smaller one (G8).
+func TestServer_BatchesCountTheirRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := serveSlowly(t)
+		for range 2 { // the room comes back
+			errs := make(chan error, 11)
+			begins(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 512)}, 10, 5, errs)
+			begins(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 100)}, 1, 1, errs)
+			for range cap(errs) {
+				if err := <-errs; err != nil && Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_UNAVAILABLE {
+					t.Errorf("got %v, want that nothing was done", err)
+				}
+			}
+		}
+	})
+}
