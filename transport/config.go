@@ -31,7 +31,7 @@ type Config struct {
 	// first byte, and on a member's connection the whole handshake. Defaults to 5 s.
 	HelloTimeout time.Duration
 	// MaxUnknown limits the connections that have not said what they are. One
-	// more closes the oldest of them. Defaults to 256.
+	// more closes the oldest of the host that has most. Defaults to 256.
 	MaxUnknown int
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ type Mux struct {
 	http *queue
 	wg   sync.WaitGroup
 
+	lobby    *intake.Lobby
 	clients  *intake.Conns // that speak HTTP
 	members  *intake.Conns
 	refusals intake.Refusals
@@ -32,7 +34,13 @@ type Mux struct {
 	mu       sync.Mutex
 	closed   bool
 	services map[byte]*service // by first byte; none while the node is in no cluster
-	unknown  []net.Conn        // have not said what they are, the oldest first
+	unknown  []arrival         // have not said what they are, the oldest first
+}
+
+// arrival is a connection with its host.
+type arrival struct {
+	net.Conn
+	host string
 }
 
 // How many connections may be open at a time. Each takes some 20 kB. A client has one, a busy
@@ -40,6 +48,7 @@ type Mux struct {
 const (
 	maxClients = 4096
 	maxMembers = 512
+	maxWaiting = 4096 // in the lobby, where each takes little more than a file descriptor
 )
 
 // service takes the members' connections of one protocol.
@@ -65,11 +74,12 @@ func Listen(cfg Config) (*Mux, error) {
 		return nil, err
 	}
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
-		clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
+		lobby: intake.NewLobby(maxWaiting), clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
 	if _, polled := ln.(*net.TCPListener); polled {
 		m.arrivals, m.requests, m.holders = intake.OpenLine(), intake.OpenLine(), intake.OpenLine()
 	}
 	m.wg.Go(m.accept)
+	m.wg.Go(m.admit)
 	return m, nil
 }
 
@@ -98,6 +108,7 @@ func (m *Mux) Close() error {
 	if errors.Is(err, net.ErrClosed) {
 		err = nil
 	}
+	m.lobby.Close()
 	m.http.Close()
 	m.arrivals.Close()
 	m.requests.Close()
@@ -118,14 +129,23 @@ func (m *Mux) Close() error {
 // accepted, for want of file descriptors for example.
 const acceptPause = 50 * time.Millisecond
 
+// After waiting in line, one connection is accepted for each acceptEvery that this took, at most acceptBatch.
+// So the backlog moves however slow handshakes are, and the lobby stays empty while they are fast.
+const (
+	acceptEvery = 200 * time.Microsecond
+	acceptBatch = 32
+)
+
+// accept empties the system's backlog into the lobby.
 func (m *Mux) accept() {
-	for {
+	for due := 0; ; due-- {
 		conn, err := m.ln.Accept()
 		if err == nil {
-			if m.enter(conn) {
-				m.wg.Go(func() { m.sort(conn) })
+			if m.lobby.Add(conn, hostOf(conn)); due <= 0 {
+				began := time.Now()
+				m.arrivals.Wait()
+				due = int(min(time.Since(began)/acceptEvery, acceptBatch))
 			}
-			m.arrivals.Wait()
 			continue
 		}
 		m.mu.Lock()
@@ -142,17 +162,33 @@ func (m *Mux) accept() {
 	}
 }
 
+// admit takes connections from the lobby as fast as there is time for them.
+func (m *Mux) admit() {
+	for conn := m.lobby.Next(); conn != nil; conn = m.lobby.Next() {
+		if m.enter(conn) {
+			begun := make(chan struct{})
+			m.wg.Go(func() {
+				close(begun)
+				m.sort(conn)
+			})
+			<-begun // else, while nobody waits in line, a burst would displace itself unread
+		}
+		m.arrivals.Wait()
+	}
+}
+
 // enter notes a new connection. One too many closes the oldest of those that
-// keep silent: it had its time.
+// keep silent, of the host that has most.
 func (m *Mux) enter(conn net.Conn) bool {
 	m.mu.Lock()
 	closed := m.closed
 	var oldest net.Conn
 	if !closed {
-		m.unknown = append(m.unknown, conn)
+		m.unknown = append(m.unknown, arrival{conn, hostOf(conn)})
 		if len(m.unknown) > m.cfg.MaxUnknown {
-			oldest = m.unknown[0]
-			m.unknown = m.unknown[1:]
+			i := firstOfLargest(m.unknown)
+			oldest = m.unknown[i].Conn
+			m.unknown = slices.Delete(m.unknown, i, i+1)
 		}
 	}
 	m.mu.Unlock()
@@ -166,12 +202,22 @@ func (m *Mux) enter(conn net.Conn) bool {
 	return !closed
 }
 
+// firstOfLargest returns the index of the first arrival from a host that has most.
+func firstOfLargest(all []arrival) int {
+	from, most := map[string]int{}, 0
+	for _, a := range all {
+		from[a.host]++
+		most = max(most, from[a.host])
+	}
+	return slices.IndexFunc(all, func(a arrival) bool { return from[a.host] == most })
+}
+
 // known takes conn off the list; false when it was closed meanwhile.
 func (m *Mux) known(conn net.Conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i, c := range m.unknown {
-		if c == conn {
+		if c.Conn == conn {
 			m.unknown = append(m.unknown[:i], m.unknown[i+1:]...)
 			return !m.closed
 		}

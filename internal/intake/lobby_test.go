@@ -1,0 +1,41 @@
+package intake
+
+import (
+	"net"
+	"testing"
+)
+
+// guest is a connection that adds its name to closed.
+type guest struct {
+	net.Conn
+	name   string
+	closed *string
+}
+
+func (g guest) Close() error {
+	*g.closed += g.name
+	return nil
+}
+
+// A flood from one host neither delays nor displaces the connections of another.
+func TestLobby_HostsTakeTurns(t *testing.T) {
+	l := NewLobby(5)
+	var served, closed string
+	add := func(names ...string) {
+		for _, name := range names {
+			l.Add(guest{name: name, closed: &closed}, name[:1])
+		}
+	}
+	add("a1", "z1", "z2", "z3", "z4", "z5", "a2")
+	for range 4 {
+		served += l.Next().(guest).name
+	}
+	if served != "a1z3a2z4" || closed != "z1z2" {
+		t.Errorf("served %s and closed %s, want a1z3a2z4 and z1z2", served, closed)
+	}
+	l.Close()
+	add("a3")
+	if next := l.Next(); next != nil || closed != "z1z2z5a3" {
+		t.Errorf("after Close: got %v and closed %s, want none and z1z2z5a3", next, closed)
+	}
+}
