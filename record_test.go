@@ -339,6 +339,7 @@ func TestRecord_LostWithAllDisks(t *testing.T) {
 		last := acquire(t, s.leader(), "job", "owner")
 		s.lose("a")
 		s.memory.SetRecord(cluster.Record{})
+		time.Sleep(time.Millisecond) // all of the above takes no virtual time
 		s.begin("b")
 		s.ready()
 		if next := acquire(t, s.leader(), "job", "another"); next.Token <= last.Token {

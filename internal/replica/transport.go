@@ -55,7 +55,7 @@ const mostWaiting = 64
 
 // receive passes messages on to raft, one after the other.
 func (t *raftTransport) receive() {
-	var waiting []raft.RPC
+	waiting := t.r.standAlone()
 	heard := time.Now() // from a leader. raft's own time of that stands still while it writes
 	for {
 		var next raft.RPC
@@ -81,6 +81,17 @@ func (t *raftTransport) receive() {
 			return
 		}
 	}
+}
+
+// standAlone returns the message that makes raft begin an election now, if this server is the only member:
+// it need not wait to hear of a leader.
+func (r *Replica) standAlone() []raft.RPC {
+	m := r.Members()
+	if _, voter := m.Has(r.cfg.Self); !voter || len(m.servers) > 1 {
+		return nil
+	}
+	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	return []raft.RPC{{Command: now, RespChan: make(chan raft.RPCResponse, 1)}}
 }
 
 // heartbeat answers a heartbeat of the leader that raft follows, and returns the message

@@ -58,3 +58,19 @@ func TestElection_NotWhileAMajorityHearsTheLeader(t *testing.T) {
 		})
 	})
 }
+
+func TestElection_TheOnlyMemberWaitsForNoTimeout(t *testing.T) {
+	scripted(t, 1, func(t *testing.T, w *world) {
+		a := w.machines["a"]
+		w.step(func() { w.stop(a, false) })
+		w.mu.Lock()
+		w.goOn(a)
+		w.mu.Unlock()
+		time.Sleep(100 * time.Millisecond)
+		w.step(func() {
+			if w.leader() != a {
+				t.Error("it does not lead 0.1 s after its start")
+			}
+		})
+	})
+}
