@@ -39,9 +39,11 @@ func (n *Node) history(ctx context.Context, name string, within time.Duration, m
 	if err != nil {
 		return nil, fmt.Errorf("history of leases: %w", err)
 	}
-	soon, cancel := context.WithTimeout(ctx, historyCatchUp)
-	defer cancel()
-	_ = n.catchUp(soon) // without a leader there is nothing newer
+	if !n.replica.OutOfTouch() { // clients take turns, so their waits would add up
+		soon, cancel := context.WithTimeout(ctx, historyCatchUp)
+		defer cancel()
+		_ = n.catchUp(soon) // without a leader there is nothing newer
+	}
 	f.mu.RLock()
 	view, past := f.state.Snapshot(), f.past.Holdings(name)
 	f.mu.RUnlock()

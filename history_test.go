@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -109,6 +111,32 @@ func TestNode_HistoryWithoutALeader(t *testing.T) {
 		}
 		if got := told(t, n); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+// Clients take turns at histories. In an outage each turn must not wait for a leader again.
+func TestNode_ManyHistoriesWithoutALeader(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *testCluster) {
+		last := c.follower()
+		cl := c.client(client.Config{Addrs: []string{c.addr(last.ID())}})
+		for _, n := range c.nodes {
+			if n != last {
+				c.close(n)
+			}
+		}
+		began := time.Now()
+		var readers sync.WaitGroup
+		for range 60 {
+			readers.Go(func() {
+				if _, err := cl.History(testContext(t), "job", 0); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		readers.Wait()
+		if took := time.Since(began); took > 8*time.Second {
+			t.Errorf("the last answer came after %v", took)
 		}
 	})
 }

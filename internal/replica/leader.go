@@ -31,6 +31,13 @@ func (l leader) lately() string { return cmp.Or(l.id, l.last) }
 // outOfTouch is more than an election takes.
 const outOfTouch = 3 * time.Second
 
+// OutOfTouch reports whether this server has known no leader for longer than an election takes.
+func (r *Replica) OutOfTouch() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.leader.outOfTouch
+}
+
 // loseTouch ends the operations of those who can ask another server.
 func (r *Replica) loseTouch() {
 	r.mu.Lock()
