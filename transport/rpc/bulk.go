@@ -63,18 +63,28 @@ func (b *bulk) limit(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		if batch, is := r.Any().(*pb.RenewManyRequest); is {
 			n := int64(min(len(batch.Renewals), mostBatched/batchShare)) // the handler refuses a longer one as invalid
-			defer b.batched.Add(-n)
-			if used := b.batched.Add(n) - n; used+n*batchShare > mostBatched {
+			if used, ok := b.reserve(n); !ok {
 				return nil, unavailable(fmt.Sprintf("this member carries out %d renewals of batches already: send fewer at once, or use Renew", used))
 			}
+			defer b.batched.Add(-n)
 		}
 		if turns := b.turns(r.Any()); turns != nil {
 			if !takeTurn(ctx, turns) {
-				return nil, unavailable(fmt.Sprintf("the call waited behind others: this member carries out %d such reads at a time", cap(turns)))
+				return nil, unavailable(fmt.Sprintf("the call waited behind others: this member carries out %d such reads at a time, and they may be waiting for a leader", cap(turns)))
 			}
 			defer func() { <-turns }()
 		}
 		return next(ctx, r)
+	}
+}
+
+// reserve counts a batch of n renewals if it fits, and returns how many were counted before.
+func (b *bulk) reserve(n int64) (used int64, ok bool) {
+	for {
+		used = b.batched.Load()
+		if ok = used+n*batchShare <= mostBatched; !ok || b.batched.CompareAndSwap(used, used+n) {
+			return used, ok
+		}
 	}
 }
 

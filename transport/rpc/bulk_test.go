@@ -2,10 +2,14 @@ package rpc
 
 import (
 	"context"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/raftlease/raftlease/transport/memnet"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -105,4 +109,25 @@ func TestServer_BatchesCountTheirRenewals(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A flood of batches that are refused must not keep out one that fits.
+func TestBulk_RefusedBatchesTakeNoRoom(t *testing.T) {
+	b := newBulk()
+	b.batched.Store(5 * 512)
+	call := b.limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
+	var callers sync.WaitGroup
+	for _, n := range []int{512, 512, 300} {
+		callers.Go(func() {
+			r := connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, n)})
+			for range 5000 {
+				if _, err := call(t.Context(), r); (err == nil) != (n < 512) {
+					t.Errorf("a batch of %d: %v", n, err)
+					return
+				}
+				runtime.Gosched()
+			}
+		})
+	}
+	callers.Wait()
 }
