@@ -19,6 +19,10 @@ type Lobby struct {
 	hosts   []string              // the keys of from, the next first
 }
 
+// longQueue is the most connections of a host that are served in order. Beyond it the newest comes first:
+// in order, each would wait behind a whole flood, and an election needs several, one after the other.
+const longQueue = 64
+
 // NewLobby returns room for max connections.
 func NewLobby(max int) *Lobby {
 	l := &Lobby{max: max, from: map[string][]net.Conn{}}
@@ -44,12 +48,12 @@ func (l *Lobby) Add(conn net.Conn, host string) {
 				largest, most = i, n
 			}
 		}
-		l.take(largest).Close()
+		l.take(largest, false).Close()
 	}
 	l.changed.Signal()
 }
 
-// Next waits for a connection, and returns the oldest of the host whose turn it is; nil after Close.
+// Next waits for a connection, and returns one of the host whose turn it is; nil after Close.
 func (l *Lobby) Next() net.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,21 +63,25 @@ func (l *Lobby) Next() net.Conn {
 		}
 		l.changed.Wait()
 	}
-	return l.take(0)
+	return l.take(0, len(l.from[l.hosts[0]]) > longQueue)
 }
 
-// take removes the oldest connection of l.hosts[i], and moves that host to the end. l.mu is held.
-func (l *Lobby) take(i int) net.Conn {
+// take removes the oldest or newest connection of l.hosts[i], and moves that host to the end. l.mu is held.
+func (l *Lobby) take(i int, newest bool) net.Conn {
 	host := l.hosts[i]
 	conns := l.from[host]
+	conn, rest := conns[0], conns[1:]
+	if last := len(conns) - 1; newest {
+		conn, rest = conns[last], conns[:last]
+	}
 	l.waiting--
 	l.hosts = slices.Delete(l.hosts, i, i+1)
-	if len(conns) == 1 {
+	if len(rest) == 0 {
 		delete(l.from, host)
 	} else {
-		l.from[host], l.hosts = conns[1:], append(l.hosts, host)
+		l.from[host], l.hosts = rest, append(l.hosts, host)
 	}
-	return conns[0]
+	return conn
 }
 
 // Close closes the connections that wait, and all that are added later. Idempotent.
@@ -82,7 +90,7 @@ func (l *Lobby) Close() {
 	defer l.mu.Unlock()
 	l.closed = true
 	for l.waiting > 0 {
-		l.take(0).Close()
+		l.take(0, false).Close()
 	}
 	l.changed.Broadcast()
 }

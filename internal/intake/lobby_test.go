@@ -2,6 +2,7 @@ package intake
 
 import (
 	"net"
+	"strconv"
 	"testing"
 )
 
@@ -37,5 +38,19 @@ func TestLobby_HostsTakeTurns(t *testing.T) {
 	add("a3")
 	if next := l.Next(); next != nil || closed != "z1z2z5a3" {
 		t.Errorf("after Close: got %v and closed %s, want none and z1z2z5a3", next, closed)
+	}
+}
+
+// A member at the address of a flood does not wait behind all of it.
+func TestLobby_ALongQueueServesTheNewest(t *testing.T) {
+	l := NewLobby(2 * longQueue)
+	for i := range longQueue + 2 {
+		l.Add(guest{name: strconv.Itoa(i)}, "z")
+	}
+	l.Add(guest{name: "-1"}, "a")
+	for _, want := range []int{longQueue + 1, -1, longQueue, 0, 1} {
+		if got := l.Next().(guest).name; got != strconv.Itoa(want) {
+			t.Errorf("served %s, want %d", got, want)
+		}
 	}
 }

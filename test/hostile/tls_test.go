@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -158,6 +159,47 @@ func handshakes(t testing.TB, c *cluster, to *node, size int) {
 	}
 	if !c.keys.client.ask(t, dial(t, to), call("ClusterService/Status", "{}"), done) {
 		t.Error("a client that comes after them is not served")
+	}
+}
+
+// A change of leader needs new connections, here from the address of a flood of handshakes.
+func TestAttacks_HellosWhileTheLeaderDies(t *testing.T) {
+	if !*full {
+		t.Skip("needs -hostile.full: a small flood delays nobody")
+	}
+	k := secrets(t)
+	c := start(t, k.node)
+	c.keys = k
+	c.hold(crew{N: 100, TTL: 5 * time.Second, Proof: k.client})
+	leader, _, _ := c.roles()
+	hello := c.record(t, leader)[0]
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	var flood sync.WaitGroup
+	for _, n := range c.nodes {
+		for i := 0; i < 3000 && n != leader; i++ {
+			flood.Go(func() { repeat(ctx, n, hello) })
+		}
+	}
+	<-time.After(3 * time.Second)
+	leader.kill()
+	flood.Wait()
+	if _, _, _, lost := c.holders.look(); len(lost) > 0 {
+		t.Errorf("%d holders lost their leases, the first: %v", len(lost), lost[0])
+	}
+}
+
+// repeat sends hello on a new connection whenever the member has closed the last one.
+func repeat(ctx context.Context, to *node, hello []byte) {
+	end, _ := ctx.Deadline()
+	for ctx.Err() == nil {
+		if conn, err := new(net.Dialer).DialContext(ctx, "tcp", to.addr); err == nil {
+			_ = conn.(*net.TCPConn).SetLinger(0) // else the ports run out
+			_ = conn.SetDeadline(end)
+			_, _ = conn.Write(hello)
+			_, _ = io.Copy(io.Discard, conn)
+			conn.Close()
+		}
 	}
 }
 
