@@ -134,7 +134,7 @@ func (c *call) Cancel(error) {
 	case c.answered:
 	case q != nil, c.place != nil && s.next == c: // its command may be in the log
 		c.fail(lease.ErrUnknownOutcome)
-	case c.Verb == Handover: // the holder may have heard of it, and its release may be in the log
+	case c.Verb == Handover && s != nil: // the holder may have heard of it, and its release may be in the log
 		s.handovers = slices.DeleteFunc(s.handovers, func(other *call) bool { return other == c })
 		s.notes.add(s.name)
 		c.fail(lease.ErrUnknownOutcome)

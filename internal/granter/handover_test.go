@@ -168,3 +168,13 @@ func TestGranter_HandoverIsNotAnsweredByAFormerLeader(t *testing.T) {
 		}
 	})
 }
+
+// A free name has no slot, and nobody has heard of its handover.
+func TestGranter_HandoverOfAFreeNameIsCancelled(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.quorum.set(func(q *fakeQuorum) { q.trip = time.Second })
+		ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)
+		defer cancel()
+		w.fails(w.doCtx(ctx, handoverTo("a", "x")), ErrNotLeader)
+	})
+}
