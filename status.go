@@ -64,9 +64,11 @@ func (n *Node) describe(s *Status) {
 // limits returns what this node bounds, and how much of it there is.
 func (n *Node) limits() []cluster.Limit {
 	clients, ofOneHost, mostClients := n.mux.Clients()
+	waiting, mostWaiting := n.mux.Waiting()
 	all := []cluster.Limit{
 		{Of: "connections", Used: clients, Most: mostClients},
 		{Of: "connections from one address", Used: ofOneHost, Most: mostClients}, // until another address needs the room
+		{Of: "connections before their handshake", Used: waiting, Most: mostWaiting},
 	}
 	for _, u := range n.server.Use() {
 		all = append(all, cluster.Limit(u))

@@ -95,6 +95,9 @@ func (m *Mux) Clients() (open, ofOneHost, most int) {
 	return m.clients.Len(), m.clients.Largest(), m.clients.Max()
 }
 
+// Waiting returns how many new connections wait for their handshake, and how many may.
+func (m *Mux) Waiting() (waiting, most int) { return m.lobby.Use() }
+
 // Close gives the port back, closes the Raft, the Link and the connections that
 // have not said what they are, and waits for its goroutines. HTTP connections that were
 // accepted stay with whoever accepted them. Idempotent.

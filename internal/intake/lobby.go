@@ -66,6 +66,13 @@ func (l *Lobby) Next() net.Conn {
 	return l.take(0, len(l.from[l.hosts[0]]) > longQueue)
 }
 
+// Use returns how many connections wait, and how many may.
+func (l *Lobby) Use() (waiting, most int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.waiting, l.max
+}
+
 // take removes the oldest or newest connection of l.hosts[i], and moves that host to the end. l.mu is held.
 func (l *Lobby) take(i int, newest bool) net.Conn {
 	host := l.hosts[i]

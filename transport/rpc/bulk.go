@@ -37,6 +37,15 @@ func newBulk() *bulk {
 	return &bulk{lists: pages(), staleLists: pages(), histories: pages(), waiters: pages(), gets: make(chan struct{}, mostGets)}
 }
 
+func (b *bulk) use() []Use {
+	of := func(name string, turns chan struct{}) Use { return Use{name, len(turns), cap(turns)} }
+	return []Use{
+		of("calls of List", b.lists), of("calls of stale List", b.staleLists), of("calls of History", b.histories),
+		of("calls of Waiters", b.waiters), of("calls of Get", b.gets),
+		{"renewals in batches", min(int(b.batched.Load()), mostBatched), mostBatched}, // a refused batch counts for a moment
+	}
+}
+
 // turns returns the places for which request has to wait; nil for none.
 func (b *bulk) turns(request any) chan struct{} {
 	switch r := request.(type) {

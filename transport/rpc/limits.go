@@ -86,17 +86,17 @@ type Use struct {
 	Used, Most int
 }
 
-// Use returns that for every kind, and the bounds of requests, which nothing uses up.
+// Use returns that for every kind and for large calls, and the bounds of requests, which nothing uses up.
 func (s *Server) Use() []Use {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return []Use{
+	return append([]Use{
 		{"urgent calls", s.open[urgent], s.most[urgent]}, {"watches", s.open[watchers], s.most[watchers]},
 		{"clients that follow the members", s.open[followers], s.most[followers]}, {"other calls", s.open[others], s.most[others]},
 		{"links of clients", s.open[links], s.most[links]}, {"waiters on links", s.open[waiters], s.most[waiters]},
 		{"bytes of a Put", 0, maxPut}, {"bytes of an AcquireAll", 0, maxNames}, {"bytes of a RenewMany", 0, maxRenewal},
 		{"bytes of any other request", 0, maxSmall},
-	}
+	}, s.bulk.use()...)
 }
 
 // busy refuses a call because there are too many of its kind. Whoever has a lease goes on at

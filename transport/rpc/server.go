@@ -50,6 +50,7 @@ type Server struct {
 	cut     context.CancelFunc   // of late
 	stopped *connect.ErrorWriter // for calls that are not carried out
 	most    [kinds]int           // calls at a time, by kind
+	bulk    *bulk
 
 	mu       sync.Mutex
 	closed   bool
@@ -70,13 +71,14 @@ func NewServer(cfg ServerConfig) *Server {
 	if cfg.RequestTimeout == 0 {
 		cfg.RequestTimeout = requestTimeout
 	}
+	bulk := newBulk()
 	opts := connect.WithHandlerOptions(
 		connect.WithCodec(jsonCodec{"json"}),
 		connect.WithCodec(jsonCodec{"json; charset=utf-8"}),
 		// A small request could unpack to any size, and an answer is there sooner without.
 		connect.WithCompression("gzip", nil, nil),
 		connect.WithSendMaxBytes(maxMessage),
-		connect.WithInterceptors(pacing{}, connect.UnaryInterceptorFunc(newBulk().limit)),
+		connect.WithInterceptors(pacing{}, connect.UnaryInterceptorFunc(bulk.limit)),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
 			return cfg.panicked(spec.Procedure, v)
 		}),
@@ -91,7 +93,7 @@ func NewServer(cfg ServerConfig) *Server {
 	protocols.SetUnencryptedHTTP2(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	arriving, unread := intake.NewBytes(maxArriving), intake.NewBytes(maxUnread)
-	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
+	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, bulk: bulk, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.late, s.cut = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
