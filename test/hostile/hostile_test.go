@@ -66,6 +66,8 @@ var attacks = []attack{
 	{"links that hold and flood", holdingLinks, 4, 500},
 	{"valid renewals over HTTP", ownRenewals, 2, 200},
 	{"acquires of a lease by its holder", ownAcquires, 2, 200},
+	{"full batches of renewals", batches, 8, 1000},
+	{"long lists", lists, 8, 1000},
 	{"watchers that never read", watchers, 50, 2000},
 	{"members that are none", strangers, 50, 1000},
 	{"members that come and go", churn, 2, 500},

@@ -1,0 +1,80 @@
+package hostile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/raftlease/raftlease/transport"
+	"github.com/raftlease/raftlease/transport/rpc"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+)
+
+// So many callers send batches that are as long as they may be.
+func batches(t testing.TB, c *cluster, to *node, size int) {
+	g := c.attackersLease(t)
+	batch := slices.Repeat([]*pb.RenewRequest{{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)}}, 512)
+	c.repeatCall(t, to, size, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
+		_, err := s.RenewMany(ctx, &pb.RenewManyRequest{Renewals: batch})
+		return err
+	})
+}
+
+// So many callers ask for a list of up to 1 MiB.
+func lists(t testing.TB, c *cluster, to *node, size int) {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for i := range min(size/4, 16) {
+		g, err := c.cl.Acquire(ctx, fmt.Sprint("long/", i), "zz", time.Minute)
+		must(t, err)
+		must(t, c.cl.Put(ctx, g, make([]byte, 64<<10)))
+	}
+	c.repeatCall(t, to, size, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
+		_, err := s.List(ctx, &pb.ListRequest{Prefix: "long/"})
+		return err
+	})
+}
+
+// repeatCall is repeat for n callers on eight connections of HTTP/2.
+func (c *cluster) repeatCall(t testing.TB, to *node, n int, call func(context.Context, raftleasev1connect.LeaseServiceClient) error) {
+	var services [8]raftleasev1connect.LeaseServiceClient
+	for i := range services {
+		clients := rpc.NewClients(transport.TCP().Dial)
+		defer clients.Close()
+		services[i] = clients.Lease(to.addr)
+	}
+	c.repeat(t, n, func(ctx context.Context, i int) func() error {
+		return func() error { return call(ctx, services[i%len(services)]) }
+	})
+}
+
+// repeat makes n callers, which call without a pause until some calls have succeeded; with full force
+// for longer than the ttl of the holders.
+func (c *cluster) repeat(t testing.TB, n int, caller func(ctx context.Context, i int) func() error) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var succeeded atomic.Int64
+	for i := range n {
+		call := caller(ctx, i)
+		wg.Go(func() {
+			for ctx.Err() == nil {
+				if call() == nil {
+					succeeded.Add(1)
+				}
+			}
+		})
+	}
+	if *full {
+		<-time.After(6 * time.Second)
+	}
+	c.eventually("calls of the flood succeed", func() bool { return succeeded.Load() >= 16 })
+}
