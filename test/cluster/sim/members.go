@@ -111,7 +111,11 @@ func (w *world) enter(lead *machine) bool {
 		w.guests++
 		w.lastGuest = fmt.Sprintf("guest%d", w.guests)
 	}
+	before := w.machines[w.lastGuest]
 	m := w.machine(w.lastGuest)
+	if before != nil {
+		m.host = before.host // not the host that it has moved from, which is yet to crash; see successor
+	}
 	if slices.ContainsFunc(w.ids, func(id string) bool { return w.machines[id].addr == m.addr }) {
 		w.rename(m) // another one was given its address
 	}

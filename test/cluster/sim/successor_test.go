@@ -116,3 +116,22 @@ func TestSuccessor_CountsForNoMajorityWhileItWaits(t *testing.T) {
 		}
 	})
 }
+
+// The host that a guest has moved from crashes later. That must not hit the next guest of its name.
+func TestSuccessor_OfAGuestThatComesAgain(t *testing.T) {
+	scripted(t, 3, func(t *testing.T, w *world) {
+		w.enter(w.machines["a"])
+		w.step(nothing)
+		var mend func()
+		w.step(func() { mend = successor(w, w.guest()) })
+		w.step(func() { remove(w, nil) })
+		w.mu.Lock()
+		w.guests = 0 // a new name is the old one, too
+		w.mu.Unlock()
+		if !w.enter(w.machines["a"]) {
+			t.Fatal("the first guest is still there")
+		}
+		time.Sleep(300 * time.Millisecond)
+		w.step(mend)
+	})
+}
