@@ -8,20 +8,24 @@ import (
 	"time"
 )
 
+// mostSeats is how many connections from one origin may have the priority of holders; see Paced.Seat.
+const mostSeats = 64
+
 // Conns are the open connections of one kind. One more than there may be closes another:
 // of those from where most come, the one that has said nothing for longest. Those of holders,
 // who are silent between renewals, go last while they are at most half. Safe for concurrent use.
 type Conns struct {
 	max int
 
-	mu   sync.Mutex
-	open int
-	from map[string][]*Conn
+	mu    sync.Mutex
+	open  int
+	from  map[string][]*Conn
+	seats map[string]int // how many of these are seated
 }
 
 // NewConns returns the place for up to max connections.
 func NewConns(max int) *Conns {
-	return &Conns{max: max, from: map[string][]*Conn{}}
+	return &Conns{max: max, from: map[string][]*Conn{}, seats: map[string]int{}}
 }
 
 // Conn is a connection that leaves its Conns when it is closed.
@@ -31,6 +35,8 @@ type Conn struct {
 	from  string
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
 	holds atomic.Bool  // see Paced.Prefer
+
+	seated, gone bool // guarded by all.mu
 }
 
 // Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
@@ -104,6 +110,18 @@ func (s *Conns) Largest() (n int) {
 // Max returns how many there may be.
 func (s *Conns) Max() int { return s.max }
 
+// seat gives c a seat if one is free, and reports whether c has one.
+func (c *Conn) seat() bool {
+	c.holds.Store(true)
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	if !c.seated && !c.gone && c.all.seats[c.from] < mostSeats {
+		c.seated = true
+		c.all.seats[c.from]++
+	}
+	return c.seated
+}
+
 // Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
@@ -119,8 +137,12 @@ func (c *Conn) Close() error {
 	conns := c.all.from[c.from]
 	if i := slices.Index(conns, c); i >= 0 {
 		c.all.open--
+		if c.gone = true; c.seated {
+			c.all.seats[c.from]--
+		}
 		if c.all.from[c.from] = slices.Delete(conns, i, i+1); len(conns) == 1 {
 			delete(c.all.from, c.from)
+			delete(c.all.seats, c.from)
 		}
 	}
 	c.all.mu.Unlock()

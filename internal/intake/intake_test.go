@@ -121,3 +121,31 @@ func TestRefusals(t *testing.T) {
 		}
 	})
 }
+
+// G8: thousands of connections from one origin do not all pass the line, and take no seat of another origin.
+func TestPaced_Seat(t *testing.T) {
+	all := NewConns(1000)
+	add := func(from string) *Paced {
+		conn, _ := net.Pipe()
+		c, _ := all.Add(conn, from)
+		return (*Line)(nil).Pace(c, nil)
+	}
+	first, closed := add("a"), add("a")
+	closed.Close()
+	closed.Seat() // its last call ends
+	first.Seat()
+	for i := 1; i < mostSeats; i++ {
+		if !add("a").Seat() || !first.Seat() {
+			t.Fatalf("no seat beside %d others", i)
+		}
+	}
+	late := add("a")
+	if late.Seat() || !add("b").Seat() {
+		t.Error("want no further seat for a, and one for b")
+	}
+	first.Close()
+	first.Close()
+	if !late.Seat() || add("a").Seat() {
+		t.Error("want one free seat after one has left")
+	}
+}

@@ -16,6 +16,7 @@ import (
 // paced is a connection that gives way to holders and members; see intake.Paced.
 type paced interface {
 	Wait()
+	Seat() bool
 	Prefer()
 }
 
@@ -46,7 +47,8 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		case p == nil:
 		case ctx.Err() != nil: // thousands of waiters end with one connection
 			p.Wait()
-		case err == nil && alone && c.prefers(r.Spec().Procedure, res):
+		case err != nil || !alone:
+		case r.Spec().Procedure == raftleasev1connect.PeerServiceHelloProcedure, c.prefers(r.Spec().Procedure, res) && p.Seat():
 			p.Prefer()
 		}
 		return res, err
@@ -72,12 +74,12 @@ func (c *caller) mayEarn() bool {
 	return left >= 0
 }
 
-// prefers reports whether res, the answer to a call of procedure, earns c the priority of holders and members.
+// prefers reports whether res, the answer to a call of procedure, earns c the priority of holders.
 func (c *caller) prefers(procedure string, res connect.AnyResponse) bool {
 	switch procedure {
 	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure:
 		return c.mayEarn()
-	case raftleasev1connect.LeaseServiceRenewProcedure, raftleasev1connect.PeerServiceHelloProcedure:
+	case raftleasev1connect.LeaseServiceRenewProcedure:
 		return true
 	case raftleasev1connect.LeaseServiceRenewManyProcedure:
 		many, _ := res.Any().(*pb.RenewManyResponse)

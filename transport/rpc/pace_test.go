@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/raftlease/raftlease/internal/intake"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
@@ -18,11 +19,13 @@ import (
 // noting is a paced connection that notes what it was told.
 type noting struct {
 	net.Conn
-	told string
+	told   string
+	noSeat bool
 }
 
-func (c *noting) Wait()   { c.told += "wait" }
-func (c *noting) Prefer() { c.told += "prefer" }
+func (c *noting) Wait()      { c.told += "wait" }
+func (c *noting) Seat() bool { return !c.noSeat }
+func (c *noting) Prefer()    { c.told += "prefer" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -46,6 +49,17 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
 		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
 			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
+		}
+	}
+}
+
+func TestPacing_OnlyMembersNeedNoSeat(t *testing.T) {
+	var _ paced = (*intake.Paced)(nil)
+	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "prefer"} {
+		conn := &noting{noSeat: true}
+		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
+		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: procedure}); err != nil || conn.told != want {
+			t.Errorf("%s: got %q, %v, want %q", procedure, conn.told, err, want)
 		}
 	}
 }

@@ -1,9 +1,15 @@
 package hostile
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +22,41 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
+
+// A holder renews its lease on size connections of HTTP/1.1, a hundred times in each write.
+func pipelines(t testing.TB, c *cluster, to *node, size int) { c.renewOn(t, to, size, 100) }
+
+// The same with one renewal after each answer, so that none overlap.
+func loops(t testing.TB, c *cluster, to *node, size int) { c.renewOn(t, to, size, 1) }
+
+// renewOn sends depth renewals on each of n connections, and again when they are answered.
+func (c *cluster) renewOn(t testing.TB, to *node, n, depth int) {
+	g := c.attackersLease(t)
+	renewals := strings.Repeat(call("LeaseService/Renew", fmt.Sprintf(`{"name":%q,"owner":%q,"token":%d,"ttl":"60s"}`, g.Name, g.Owner, g.Token)), depth)
+	c.repeat(t, n, func(ctx context.Context, _ int) func() error {
+		conn := dial(t, to)
+		_ = conn.(*net.TCPConn).SetLinger(0) // else thousands of ports stay taken
+		context.AfterFunc(ctx, func() { conn.Close() })
+		answers := bufio.NewReader(conn)
+		_, _ = io.WriteString(conn, renewals) // an error shows in the answers
+		read := 0
+		return func() error {
+			res, err := http.ReadResponse(answers, nil)
+			if err != nil {
+				<-ctx.Done()
+				return err
+			}
+			res.Body.Close()
+			if read++; read%depth == 0 {
+				_, err = io.WriteString(conn, renewals)
+			}
+			if res.StatusCode != http.StatusOK {
+				return errors.New(res.Status)
+			}
+			return err
+		}
+	})
+}
 
 // So many callers send batches that are as long as they may be.
 func batches(t testing.TB, c *cluster, to *node, size int) {
