@@ -28,6 +28,7 @@ type cluster struct {
 	nodes                  map[string]*exec.Cmd
 	client                 *client.Client
 	owners                 map[string]context.CancelFunc // they crash
+	renewed                sync.Map                      // the names of leases that have been renewed
 	working                sync.WaitGroup
 }
 
@@ -145,6 +146,7 @@ func (c *cluster) holds(name, owner string) {
 				var next lease.Grant
 				if next, err = c.client.Renew(ctx, g, ttl); err == nil {
 					g = next
+					c.renewed.Store(name, true)
 				} else if !errors.Is(err, lease.ErrLost) {
 					err = nil // asked again
 				}
@@ -180,6 +182,22 @@ func (c *cluster) granted(name string) {
 		case <-time.After(5 * time.Millisecond):
 		case <-late:
 			c.Fatalf("nobody has %s after %v: %v", name, patience, err)
+		}
+	}
+}
+
+// awaitRenewal waits until a holder has renewed the lease.
+func (c *cluster) awaitRenewal(name string) {
+	c.Helper()
+	late := time.After(patience)
+	for {
+		if _, ok := c.renewed.Load(name); ok {
+			return
+		}
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case <-late:
+			c.Fatalf("nobody has renewed %s after %v", name, patience)
 		}
 	}
 }

@@ -49,6 +49,7 @@ func TestPage_TellsAFailover(t *testing.T) {
 	b.keys("+++") // shows the last 37 s
 
 	// A holder dies: it is silent first, and then somebody else has the lease.
+	c.awaitRenewal("mail/digest") // a holder that never renewed is not called silent
 	c.crash("mailer-7qceh")
 	b.until("h1", "The holder of mail/digest is silent")
 	b.until("#why", "If it stays so, mailer-4no4t takes over in")
