@@ -88,8 +88,8 @@ func (n *Node) Get(ctx context.Context, name string) (lease.Record, error) {
 }
 
 // List implements lease.Inspector. It is linearizable like Get as long as the
-// records fit into one page of about 1 MiB; more are read page by page, and each
-// record is as it was at some moment during the call.
+// records fit into one page, of 1,024 records and 128 KiB at most; more are read page by page,
+// and each record is as it was at some moment during the call.
 func (n *Node) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	var all []lease.Record
 	for r := (granter.Request{Verb: granter.List, Name: prefix}); ; r.After = all[len(all)-1].Name {

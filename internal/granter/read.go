@@ -8,11 +8,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Bounds of one page of List. A record counts with its name, owner and data.
+// Bounds of one page of List, behind which renewals may wait (G8). A record counts with its name, owner
+// and data, and the largest has to fit.
 const (
-	maxPageRecords = 4096
-	maxPageBytes   = 1 << 20
+	maxPageRecords = 1024
+	maxPageBytes   = 128 << 10
 )
+
+// maxWaitersTold bounds the answer to Waiters.
+const maxWaitersTold = 4096
 
 // read answers c by look, on a goroutine of its own: a page takes long, and renewals wait for the next round.
 //
@@ -81,7 +85,7 @@ func (g *Granter) waiting(r Request) (Answer, error) {
 		return Answer{}, nil
 	}
 	var a Answer
-	for _, w := range s.inLine(maxPageRecords) {
+	for _, w := range s.inLine(maxWaitersTold) {
 		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.Owner, Waited: g.cfg.Clock() - w.arrived})
 	}
 	return a, nil

@@ -70,7 +70,7 @@ func TestPage_Names(t *testing.T) {
 // However much there is, it can be listed page by page.
 func TestGranter_ListComesInPages(t *testing.T) {
 	for _, c := range []struct{ names, data, pages int }{
-		{1300, 60_000, 77}, {2*maxPageRecords + 1, 0, 3}, {maxPageRecords, 0, 1}, {0, 0, 1},
+		{130, 60_000, 65}, {3, 64 << 10, 3}, {2*maxPageRecords + 1, 0, 3}, {maxPageRecords, 0, 1}, {0, 0, 1},
 	} {
 		t.Run(fmt.Sprintf("%d names with %d bytes", c.names, c.data), func(t *testing.T) {
 			bubble(t, func(w *world) {
