@@ -71,6 +71,7 @@ func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (
 		}()
 		synctest.Wait()
 	}
+	time.Sleep(100 * time.Millisecond) // batches keep their distance
 	if got := int(n.begun.Load()); got != want {
 		t.Errorf("%d of %d %T have begun, want %d", got, sent, request, want)
 	}
@@ -114,7 +115,7 @@ func TestServer_BatchesCountTheirRenewals(t *testing.T) {
 // A flood of batches that are refused must not keep out one that fits.
 func TestBulk_RefusedBatchesTakeNoRoom(t *testing.T) {
 	b := newBulk()
-	b.batched.Store(5 * 512)
+	b.batched = 5 * 512
 	call := b.limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 	var callers sync.WaitGroup
 	for _, n := range []int{512, 512, 300} {
@@ -130,4 +131,54 @@ func TestBulk_RefusedBatchesTakeNoRoom(t *testing.T) {
 		})
 	}
 	callers.Wait()
+}
+
+// G8: batches begin one after the other, so that a renewal of another holder waits behind one at most.
+func TestBulk_BatchesKeepTheirDistance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, at := time.Now(), make(chan time.Duration)
+		call := newBulk().limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+			at <- time.Since(began)
+			return nil, nil
+		})
+		for range 3 {
+			go func() {
+				_, _ = call(t.Context(), connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 500)}))
+			}()
+		}
+		for i := range time.Duration(3) {
+			if got, want := <-at, i*500*batchPause; got != want {
+				t.Errorf("batch %d began after %v, want %v", i, got, want)
+			}
+		}
+	})
+}
+
+// G8: large answers that are asked for by the hundred come at a bounded rate, and one at a time without a pause.
+func TestBulk_QueuedReadsHaveARate(t *testing.T) {
+	const size, reads = 100 << 10, 400
+	page := connect.NewResponse(&pb.ListResponse{Leases: []*pb.Lease{{Data: make([]byte, size)}}})
+	atRate := time.Duration(reads*size) * time.Second / queuedRate
+	for callers, want := range map[int]time.Duration{1: 0, reads: atRate} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			call := newBulk().limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+				time.Sleep(time.Microsecond)
+				return page, nil
+			})
+			var all sync.WaitGroup
+			for range callers {
+				all.Go(func() {
+					for range reads / callers {
+						if _, err := call(t.Context(), connect.NewRequest(&pb.ListRequest{})); err != nil {
+							t.Error(err)
+						}
+					}
+				})
+			}
+			if all.Wait(); (time.Since(began) - want).Abs() > atRate/20 {
+				t.Errorf("%d callers took %v, want about %v", callers, time.Since(began), want)
+			}
+		})
+	}
 }
