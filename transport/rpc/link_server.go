@@ -61,7 +61,7 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	var answered atomic.Bool
 	done := func(response proto.Message, err error) {
 		if !answered.Swap(true) {
-			s.end(k)
+			s.endOnLink(k)
 			pace.answered(response, err)
 			answer(encodeAnswer(response, err))
 		}
@@ -78,14 +78,28 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 
 // beginOnLink is begin for a call on a link. These cost their sender next to nothing, so they get
 // only a part of the places: a flood leaves room for the links of holders, and all links leave room over HTTP.
+// Calls over HTTP do not count for that part: those of a flood wait in line with their places.
 func (s *Server) beginOnLink(k kind, flood bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	part := s.most[k] / 8
 	switch {
 	case k == waiters:
-		return s.take(k, s.most[k])
+		part = s.most[k]
 	case flood:
-		return s.take(k, s.most[k]/16)
+		part /= 2
 	}
-	return s.take(k, s.most[k]/8)
+	if s.linked[k] >= part || !s.take(k) {
+		return false
+	}
+	s.linked[k]++
+	return true
+}
+
+// endOnLink undoes beginOnLink.
+func (s *Server) endOnLink(k kind) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.linked[k]--
+	s.leave(k)
 }

@@ -149,6 +149,26 @@ func TestLink_LeavesRoom(t *testing.T) {
 	all.Wait()
 }
 
+// G8: calls over HTTP that wait in line with their places do not drive holders off their links.
+func TestLink_HasPlacesBesideAFloodOverHTTP(t *testing.T) {
+	s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
+	for range mostCalls[urgent] / 2 {
+		s.begin(urgent)
+	}
+	for range 2 { // the places come back
+		n := 0
+		for s.beginOnLink(urgent, false) {
+			n++
+		}
+		if want := mostCalls[urgent] / 8; n != want {
+			t.Errorf("links have %d places, want %d", n, want)
+		}
+		for range n {
+			s.endOnLink(urgent)
+		}
+	}
+}
+
 // G1: nothing is carried out for a client of another cluster.
 func TestLink_StaysWithItsCluster(t *testing.T) {
 	p := newLinkedPair(t, nil)
