@@ -8,8 +8,15 @@ import (
 	"time"
 )
 
-// mostSeats is how many connections from one origin may have the priority of holders; see Paced.Seat.
-const mostSeats = 64
+const (
+	// mostSeats is how many connections from one origin may have the priority of holders; see Paced.Seat.
+	mostSeats = 64
+	// A connection earns the priority once in earnPause, and less often when all seats together would exceed
+	// earnRate a second. It can save up for earnSaved. See Paced.Earn.
+	earnPause = time.Second / 8
+	earnRate  = 1000
+	earnSaved = 2 * time.Second
+)
 
 // Conns are the open connections of one kind. One more than there may be closes another:
 // of those from where most come, the one that has said nothing for longest. Those of holders,
@@ -17,10 +24,11 @@ const mostSeats = 64
 type Conns struct {
 	max int
 
-	mu    sync.Mutex
-	open  int
-	from  map[string][]*Conn
-	seats map[string]int // how many of these are seated
+	mu     sync.Mutex
+	open   int
+	from   map[string][]*Conn
+	seats  map[string]int // how many of these are seated
+	seated int            // the sum of seats
 }
 
 // NewConns returns the place for up to max connections.
@@ -36,7 +44,9 @@ type Conn struct {
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
 	holds atomic.Bool  // see Paced.Prefer
 
-	seated, gone bool // guarded by all.mu
+	// Guarded by all.mu.
+	seated, gone bool
+	earned       time.Time // up to when its allowance is used
 }
 
 // Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
@@ -118,8 +128,21 @@ func (c *Conn) seat() bool {
 	if !c.seated && !c.gone && c.all.seats[c.from] < mostSeats {
 		c.seated = true
 		c.all.seats[c.from]++
+		c.all.seated++
 	}
 	return c.seated
+}
+
+// earn takes one from the allowance of c, and reports whether there was one.
+func (c *Conn) earn() bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	now, pause := time.Now(), max(earnPause, time.Duration(c.all.seated)*time.Second/earnRate)
+	left := min(now.Sub(c.earned), max(earnSaved, pause)) - pause
+	if left >= 0 {
+		c.earned = now.Add(-left)
+	}
+	return left >= 0
 }
 
 // Read implements net.Conn.
@@ -139,6 +162,7 @@ func (c *Conn) Close() error {
 		c.all.open--
 		if c.gone = true; c.seated {
 			c.all.seats[c.from]--
+			c.all.seated--
 		}
 		if c.all.from[c.from] = slices.Delete(conns, i, i+1); len(conns) == 1 {
 			delete(c.all.from, c.from)

@@ -149,3 +149,53 @@ func TestPaced_Seat(t *testing.T) {
 		t.Error("want one free seat after one has left")
 	}
 }
+
+// G8: valid calls without a pause do not pay for themselves, on one connection or from any number of origins.
+// A holder that renews now and then keeps its priority beside them.
+func TestPaced_Earn(t *testing.T) {
+	for _, c := range []struct{ conns, most int }{{1, 8}, {100, 800}, {4000, earnRate}} {
+		synctest.Test(t, func(t *testing.T) {
+			all := NewConns(5000)
+			add := func(from int) *Paced {
+				conn, _ := net.Pipe()
+				counted, _ := all.Add(conn, fmt.Sprint(from))
+				p := (*Line)(nil).Pace(counted, nil)
+				p.Seat()
+				return p
+			}
+			earns := func(p *Paced) int {
+				p.Earn()
+				return int(p.free.Swap(0) / credit)
+			}
+			var flood []*Paced
+			for i := range c.conns {
+				flood = append(flood, add(i))
+			}
+			const seconds = 20
+			holder, earned := add(-1), 0
+			for step := range seconds * 20 {
+				for _, p := range flood {
+					earned += earns(p)
+				}
+				if step%100 == 0 && earns(holder) == 0 {
+					t.Errorf("%+v: a renewal after 5 s has earned nothing", c)
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+			if earned < seconds*c.most*9/10 || earned > (seconds+4)*c.most {
+				t.Errorf("%+v: earned %d times in %d s", c, earned, seconds)
+			}
+			for _, p := range flood {
+				p.Close()
+			}
+			time.Sleep(earnSaved)
+			earned = 0
+			for range 100 {
+				earned += earns(holder)
+			}
+			if want := int(earnSaved / earnPause); earned != want {
+				t.Errorf("%+v: earned %d times at once after the flood, want %d", c, earned, want)
+			}
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,12 +16,16 @@ const (
 	// A connection waits in line again after turn, or after so many steps: a read takes no time,
 	// but may start a handler.
 	turn  = 500 * time.Microsecond
-	steps = 32
+	steps = 8
 	// A free processor polls within prompt. When all polls have been late for mostBehind, the process is
 	// busy with work that is not in line, and would starve the line. Then nobody waits for openTime.
 	prompt     = 2 * time.Millisecond
 	mostBehind = 200 * time.Millisecond
 	openTime   = 2 * time.Second
+	// One processor may poll while another has a backlog. The line waits for that too, and looks again after
+	// each backlogPause. It goes on after mostBacklog: the work may not be its own.
+	backlogPause = 100 * time.Microsecond
+	mostBacklog  = 10 * time.Millisecond
 	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
 	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
 	rest = time.Millisecond
@@ -30,6 +35,8 @@ const (
 	credit     = 1 << 10
 	mostCredit = 16 << 10
 	leastRead  = 128
+	// Without credit a read brings mostRead bytes, so that a turn cannot bring hundreds of calls.
+	mostRead = 512
 )
 
 // Line gives work a lower priority than whatever else comes from the network.
@@ -42,8 +49,9 @@ const (
 //
 // In a nil Line nobody waits. Safe for concurrent use.
 type Line struct {
-	r, w   *os.File
-	poller syscall.RawConn // of r
+	r, w    *os.File
+	poller  syscall.RawConn // of r
+	backlog func() bool     // may be nil
 
 	first  chan struct{} // a lock that keeps the order of arrival
 	passes int           // how many may go before the next poll
@@ -58,7 +66,7 @@ func OpenLine() *Line {
 	if err != nil {
 		return nil
 	}
-	l := &Line{r: r, w: w, first: make(chan struct{}, 1)}
+	l := &Line{r: r, w: w, backlog: backlog, first: make(chan struct{}, 1)}
 	if l.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
 		l.Close()
 		return nil
@@ -103,11 +111,21 @@ func (l *Line) awaitProcessor() {
 		l.poll()
 		took := time.Since(began)
 		if took <= prompt {
+			for time.Since(began) < mostBacklog && l.backlog != nil && l.backlog() {
+				time.Sleep(backlogPause)
+			}
 			return
 		}
 		behind += min(took, mostBehind/2) // one pause of the process proves nothing
 	}
 	l.opened.Store(new(time.Now()))
+}
+
+// backlog reports whether more goroutines wait for a processor than there are processors.
+func backlog() bool {
+	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(runnable)
+	return runnable[0].Value.Uint64() > uint64(runtime.GOMAXPROCS(0))
 }
 
 // poll sleeps until Go has polled the network. Errors mean that l is closed.
@@ -155,6 +173,9 @@ func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
 
 // Read implements net.Conn. The end of the connection waits too, since it makes work.
 func (c *Paced) Read(b []byte) (int, error) {
+	if c.line.Load() != nil {
+		b = b[:min(len(b), max(int(c.free.Load()), mostRead))]
+	}
 	n, err := c.Conn.Read(b)
 	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
 		c.free.Store(0)
@@ -178,6 +199,14 @@ func (c *Paced) Wait() {
 func (c *Paced) Seat() bool {
 	counted, ok := c.Conn.(*Conn)
 	return !ok || counted.seat()
+}
+
+// Earn is Prefer at a limited rate, for calls that cost the node much and their sender nothing. A holder can
+// renew or acquire its own lease as often as it likes, and each of these calls would pay for the next (G8).
+func (c *Paced) Earn() {
+	if counted, ok := c.Conn.(*Conn); !ok || counted.earn() {
+		c.Prefer()
+	}
 }
 
 // Prefer takes c for a holder's: its next call is read at once, further ones wait only behind

@@ -63,7 +63,7 @@ func TestLine_Moves(t *testing.T) {
 
 func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
 	for _, v := range []struct{ renewals, size, want int32 }{
-		{0, 1, 0}, {1, 1, credit / leastRead}, {1, 2 * credit, 0}, {3, credit, 3}, {1000, credit, mostCredit / credit},
+		{0, 1, 0}, {1, 1, credit / leastRead}, {1, 2 * credit, 1}, {3, credit, 3}, {1000, credit, mostCredit / credit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &Line{first: make(chan struct{}, 1), passes: 500}
@@ -152,4 +152,54 @@ func TestLine_FloodDoesNotOpenIt(t *testing.T) {
 			}
 		}
 	})
+}
+
+// G8: however large the buffer, a connection without credit brings little in a turn.
+func TestPaced_ReadsLittleWithoutCredit(t *testing.T) {
+	l := &Line{first: make(chan struct{}, 1), passes: 500}
+	c := l.Pace(ends{}, l)
+	for _, want := range []int{mostRead, 3 * credit} {
+		if n, _ := c.Read(make([]byte, 64<<10)); n != want {
+			t.Errorf("read %d bytes, want %d", n, want)
+		}
+		for range 3 {
+			c.Prefer()
+		}
+	}
+}
+
+// G8: a prompt poll is not enough while goroutines wait for another processor, but those cannot stop the line.
+func TestLine_WaitsForABacklog(t *testing.T) {
+	for lasts, want := range map[time.Duration]time.Duration{0: 0, 3 * time.Millisecond: 3 * time.Millisecond, time.Hour: mostBacklog} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			l := &Line{first: make(chan struct{}, 1), poller: &working{}, backlog: func() bool { return time.Since(began) < lasts }}
+			if l.Wait(); time.Since(began) != want || l.open() {
+				t.Errorf("backlog for %v: passed after %v, want %v; open: %v", lasts, time.Since(began), want, l.open())
+			}
+		})
+	}
+}
+
+func TestBacklog(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	var stop atomic.Bool
+	var busy sync.WaitGroup
+	for range 8 {
+		busy.Go(func() {
+			for !stop.Load() {
+				runtime.Gosched()
+			}
+		})
+	}
+	if !backlog() {
+		t.Error("no backlog while eight goroutines wait for one processor")
+	}
+	stop.Store(true)
+	busy.Wait()
+	for tries := 0; backlog(); tries++ { // the collector may be at work
+		if runtime.Gosched(); tries == 100_000 {
+			t.Fatal("a backlog while nothing runs")
+		}
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -19,12 +18,8 @@ const (
 
 // caller is the other side of a connection.
 type caller struct {
-	conn   net.Conn
-	rash   atomic.Int32 // requests that were given up at once, less those that were not
-	urgent atomic.Int32 // calls of that kind that are under way
-
-	mu    sync.Mutex
-	spent time.Time // up to when grants have used their allowance; see mayEarn
+	conn net.Conn
+	rash atomic.Int32 // requests that were given up at once, less those that were not
 }
 
 type callerKey struct{}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +16,7 @@ import (
 type paced interface {
 	Wait()
 	Seat() bool
+	Earn()
 	Prefer()
 }
 
@@ -33,53 +33,26 @@ type pacing struct{}
 
 // WrapUnary implements connect.Interceptor. What comes on a connection is not known before it is
 // read, so the connection is preferred on which a lease was just granted or renewed, or a member greeted.
-// Of renewals that overlap only the first counts: else a flood of them would pay for an ever larger one.
 func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
-		alone := true
-		c, known := ctx.Value(callerKey{}).(*caller)
-		if known && kindOf(r.Spec().Procedure) == urgent {
-			alone = c.urgent.Add(1) == 1
-			defer c.urgent.Add(-1)
-		}
 		res, err := next(ctx, r)
 		switch p := pacedOf(ctx); {
 		case p == nil:
 		case ctx.Err() != nil: // thousands of waiters end with one connection
 			p.Wait()
-		case err != nil || !alone:
-		case r.Spec().Procedure == raftleasev1connect.PeerServiceHelloProcedure, c.prefers(r.Spec().Procedure, res) && p.Seat():
-			p.Prefer()
+		case err != nil:
+		case r.Spec().Procedure == raftleasev1connect.PeerServiceHelloProcedure, holds(r.Spec().Procedure, res) && p.Seat():
+			p.Earn()
 		}
 		return res, err
 	}
 }
 
-// On one connection grantBurst grants earn the priority at once, and then one in each grantPause.
-const (
-	grantBurst = 16
-	grantPause = time.Second / busyCalls
-)
-
-// mayEarn counts a grant, and reports whether it earns the priority. A holder can acquire its own lease as
-// often as it likes. Overlap does not show that: jobs that begin together need the priority for one renewal each.
-func (c *caller) mayEarn() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	left := min(now.Sub(c.spent), grantBurst*grantPause) - grantPause
-	if left >= 0 {
-		c.spent = now.Add(-left)
-	}
-	return left >= 0
-}
-
-// prefers reports whether res, the answer to a call of procedure, earns c the priority of holders.
-func (c *caller) prefers(procedure string, res connect.AnyResponse) bool {
+// holds reports whether res, the answer to a call of procedure, has granted or renewed a lease.
+func holds(procedure string, res connect.AnyResponse) bool {
 	switch procedure {
-	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure:
-		return c.mayEarn()
-	case raftleasev1connect.LeaseServiceRenewProcedure:
+	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure,
+		raftleasev1connect.LeaseServiceRenewProcedure:
 		return true
 	case raftleasev1connect.LeaseServiceRenewManyProcedure:
 		many, _ := res.Any().(*pb.RenewManyResponse)

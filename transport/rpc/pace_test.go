@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
-	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -25,6 +22,7 @@ type noting struct {
 
 func (c *noting) Wait()      { c.told += "wait" }
 func (c *noting) Seat() bool { return !c.noSeat }
+func (c *noting) Earn()      { c.told += "earn" }
 func (c *noting) Prefer()    { c.told += "prefer" }
 
 type requestFor struct {
@@ -41,7 +39,8 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		err       error
 		want      string
 	}{
-		{raftleasev1connect.LeaseServiceRenewProcedure, nil, "prefer"},
+		{raftleasev1connect.LeaseServiceRenewProcedure, nil, "earn"},
+		{raftleasev1connect.LeaseServiceAcquireProcedure, nil, "earn"},
 		{raftleasev1connect.LeaseServiceRenewProcedure, errors.New("lost"), ""},
 		{raftleasev1connect.ClusterServiceStatusProcedure, nil, ""},
 	} {
@@ -55,7 +54,7 @@ func TestPacing_PrefersHolders(t *testing.T) {
 
 func TestPacing_OnlyMembersNeedNoSeat(t *testing.T) {
 	var _ paced = (*intake.Paced)(nil)
-	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "prefer"} {
+	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "earn"} {
 		conn := &noting{noSeat: true}
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: procedure}); err != nil || conn.told != want {
@@ -70,7 +69,7 @@ func TestPacing_RenewManyHasToRenew(t *testing.T) {
 	for _, c := range []struct {
 		results []*pb.RenewResult
 		want    string
-	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "prefer"}} {
+	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "earn"}} {
 		conn := &noting{}
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
 			return connect.NewResponse(&pb.RenewManyResponse{Results: c.results}), nil
@@ -100,48 +99,4 @@ func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	admits(true, "wait")
 	p.answered(&pb.RenewResponse{}, nil)
 	admits(false, "prefer")
-}
-
-func TestPacing_RenewalsThatOverlapCountOnce(t *testing.T) {
-	conn, more := &noting{}, 3
-	var call connect.UnaryFunc
-	call = pacing{}.WrapUnary(func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
-		if more--; more < 0 {
-			return nil, nil
-		}
-		return call(ctx, r)
-	})
-	ctx := withCaller(t.Context(), conn)
-	for _, want := range []string{"prefer", "preferprefer"} {
-		if _, err := call(ctx, requestFor{procedure: raftleasev1connect.LeaseServiceRenewProcedure}); err != nil || conn.told != want {
-			t.Errorf("got %q, %v, want %q", conn.told, err, want)
-		}
-	}
-}
-
-func TestPacing_GrantsEarnAtALimitedRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		conn := &noting{}
-		ctx := withCaller(t.Context(), conn)
-		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
-		for _, c := range []struct {
-			after     time.Duration
-			procedure string
-			want      int
-		}{
-			{0, raftleasev1connect.LeaseServiceAcquireProcedure, grantBurst},
-			{0, raftleasev1connect.LeaseServiceRenewProcedure, 100},
-			{grantPause, raftleasev1connect.LeaseServiceAcquireAllProcedure, 1},
-			{time.Hour, raftleasev1connect.LeaseServiceAcquireProcedure, grantBurst},
-		} {
-			time.Sleep(c.after)
-			conn.told = ""
-			for range 100 {
-				_, _ = call(ctx, requestFor{procedure: c.procedure})
-			}
-			if got := strings.Count(conn.told, "prefer"); got != c.want {
-				t.Errorf("%s after %v: %d of 100 earned the priority, want %d", c.procedure, c.after, got, c.want)
-			}
-		}
-	})
 }
