@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -69,14 +70,20 @@ var attacks = []attack{
 	{"renewals in pipelines", pipelines, 4, 1000},
 	{"renewals on thousands of connections", loops, 8, 3500},
 	{"full batches of renewals", batches, 8, 1000},
-	{"long lists", lists, 8, 1000},
-	{"watchers that never read", watchers, 50, 2000},
+	{"short batches of renewals", shortBatches, 8, 1000},
 	{"members that are none", strangers, 50, 1000},
 	{"members that come and go", churn, 2, 500},
 	{"waiters", crowd, 300, 20000},
 	{"waiters over HTTP", crowdOverHTTP, 100, 20000},
+	{"lists of many names", listsOfNames, 8, 1000},
+	{"long lists", lists, 8, 1000},
+	{"watchers that never read", watchers, 50, 2000},
 	{"data", hoard, 40, 2000},
 }
+
+// storing are the attacks from which on memory is counted anew. They put data, which a node rightly keeps:
+// in the leases, in the log and for watchers.
+var storing = map[string]bool{"long lists": true, "data": true}
 
 // Nobody who may only connect can take a lease from its holder, stop a node or change the
 // leader, or fill its memory (G8).
@@ -100,19 +107,29 @@ func besiege(t *testing.T, k keys, attacks []attack) {
 	target.keys = k
 	var quiet time.Duration
 	if *full {
-		c.renew(t)
-		c.holders.look()
-		c.eventually("there are renewals to compare with", func() bool { return c.holders.seen() >= samples })
-		quiet, _, _, _ = c.holders.look()
+		quiet = c.quiet()
 	}
 	before := c.memory()
 	for _, a := range attacks {
-		if a.name == "data" { // its puts stay in the recent history, so it has the 50 MiB to itself
+		if storing[a.name] {
 			before = c.recovers(before)
 		}
 		t.Run(a.name, func(t *testing.T) { c.in(t).withstands(a, target.in(t), quiet) })
 	}
 	c.recovers(before)
+}
+
+// quiet returns the 99th percentile of renewals while nobody attacks: the median of three, because the
+// first one includes the opening of connections, and an outlier would let every attack pass.
+func (c *cluster) quiet() time.Duration {
+	p99 := make([]time.Duration, 3)
+	c.holders.look()
+	for i := range p99 {
+		c.eventually("there are renewals to compare with", func() bool { return c.holders.seen() >= samples })
+		p99[i], _, _, _ = c.holders.look()
+	}
+	slices.Sort(p99)
+	return p99[1]
 }
 
 // recovers waits until no member has 50 MiB more than before, and returns what they have then.

@@ -59,26 +59,42 @@ func (c *cluster) renewOn(t testing.TB, to *node, n, depth int) {
 }
 
 // So many callers send batches that are as long as they may be.
-func batches(t testing.TB, c *cluster, to *node, size int) {
+func batches(t testing.TB, c *cluster, to *node, size int) { c.renewInBatches(t, to, size, 512) }
+
+// The same with short batches, of which many are admitted at a time.
+func shortBatches(t testing.TB, c *cluster, to *node, size int) { c.renewInBatches(t, to, size, 32) }
+
+func (c *cluster) renewInBatches(t testing.TB, to *node, callers, length int) {
 	g := c.attackersLease(t)
-	batch := slices.Repeat([]*pb.RenewRequest{{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)}}, 512)
-	c.repeatCall(t, to, size, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
+	batch := slices.Repeat([]*pb.RenewRequest{{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)}}, length)
+	c.repeatCall(t, to, callers, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
 		_, err := s.RenewMany(ctx, &pb.RenewManyRequest{Renewals: batch})
 		return err
 	})
 }
 
-// So many callers ask for a list of up to 1 MiB.
+// So many callers ask for a page that is full of data.
 func lists(t testing.TB, c *cluster, to *node, size int) {
+	c.list(t, to, size, min(size/4, 16), 60<<10)
+}
+
+// The same with a page that is full of names.
+func listsOfNames(t testing.TB, c *cluster, to *node, size int) { c.list(t, to, size, size+size/10, 0) }
+
+// list makes so many names with so many bytes of data, and has callers list them.
+func (c *cluster) list(t testing.TB, to *node, callers, names, data int) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	for i := range min(size/4, 16) {
-		g, err := c.cl.Acquire(ctx, fmt.Sprint("long/", i), "zz", time.Minute)
+	prefix := fmt.Sprintf("long/%d/", data)
+	for i := range names {
+		g, err := c.cl.Acquire(ctx, fmt.Sprint(prefix, i), "zz", time.Minute)
 		must(t, err)
-		must(t, c.cl.Put(ctx, g, make([]byte, 64<<10)))
+		if data > 0 {
+			must(t, c.cl.Put(ctx, g, make([]byte, data)))
+		}
 	}
-	c.repeatCall(t, to, size, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
-		_, err := s.List(ctx, &pb.ListRequest{Prefix: "long/"})
+	c.repeatCall(t, to, callers, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
+		_, err := s.List(ctx, &pb.ListRequest{Prefix: prefix})
 		return err
 	})
 }
@@ -118,4 +134,5 @@ func (c *cluster) repeat(t testing.TB, n int, caller func(ctx context.Context, i
 		<-time.After(6 * time.Second)
 	}
 	c.eventually("calls of the flood succeed", func() bool { return succeeded.Load() >= 16 })
+	t.Logf("%d calls of the flood succeeded", succeeded.Load())
 }
