@@ -217,20 +217,7 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 	for _, what := range []string{"hangs", "fails"} {
 		t.Run("that "+what, func(t *testing.T) {
 			inMemory(t, abc, func(t *testing.T, c *testCluster) {
-				disks := map[*Node]*faultyDisk{}
-				for id := range c.peers {
-					cfg := c.config(id)
-					cfg.DiskTimeout = 2 * time.Second
-					d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, id))}
-					on := c.host(cfg)
-					on.Disk = d
-					n, err := OpenOn(cfg, on)
-					if err != nil {
-						t.Fatal(err)
-					}
-					c.nodes[id], disks[n] = n, d
-				}
-				c.ready()
+				disks := c.onFaultyDisks(t, 0)
 				ctx := testContext(t)
 				n := c.leader()
 				held := acquire(t, n, "held", "somebody")

@@ -27,21 +27,20 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 		}
 		return t.send(id, at, req, res)
 	}
+	send := t.send
 	if len(req.Entries) > 0 {
 		if err := t.r.untilDue(string(id), req); err != nil {
 			return err
 		}
+		send = t.sendOnce
 	}
-	began := time.Now()
-	err := t.send(id, at, req, res)
-	if len(req.Entries) > 0 {
-		t.r.appends.Store(string(id), time.Since(began))
-	}
+	err := send(id, at, req, res)
 	last := req.PrevLogEntry + uint64(len(req.Entries))
 	switch {
 	case err != nil:
 		t.r.untilAnswers(string(id))
 	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
+		t.accepted(id, req)
 		t.r.follows.Store(string(id), time.Now())
 		if held, ok := t.held.Load(string(id)); ok {
 			held.(*time.Timer).Reset(t.quiet())

@@ -149,7 +149,7 @@ func Open(cfg Config, founders []string) (*Replica, error) {
 	r.leader.late = time.AfterFunc(outOfTouch, r.loseTouch)
 	var err error
 	r.transport = newRaftTransport(r)
-	r.raft, err = raft.NewRaft(conf, observed{cfg.Machine, r}, cfg.Store.Logs, cfg.Store.Stable, cfg.Store.Snapshots, r.transport)
+	r.raft, err = raft.NewRaft(conf, observed{cfg.Machine, r}, sendingLog{cfg.Store.Logs, r.transport}, cfg.Store.Stable, cfg.Store.Snapshots, r.transport)
 	if err != nil {
 		r.cancel()
 		return nil, fmt.Errorf("start raft: %w", err)

@@ -24,12 +24,17 @@ type raftTransport struct {
 	started  chan struct{}   // closed when r.raft is set
 	ctx      context.Context // ends when raft has stopped
 	stop     context.CancelFunc
-	receiver sync.WaitGroup
+	work     sync.WaitGroup
 	held     sync.Map // by id, the timer of a heartbeat that waits; see untilQuiet
+
+	mu    sync.Mutex
+	next  map[raft.ServerID]raft.AppendEntriesRequest // without entries: what follows the last one that was accepted
+	early map[raft.ServerID]*earlyAppend              // that raft has not sent yet
 }
 
 func newRaftTransport(r *Replica) *raftTransport {
 	t := &raftTransport{Transport: r.cfg.Transport, r: r, received: make(chan raft.RPC), started: make(chan struct{})}
+	t.next, t.early = map[raft.ServerID]raft.AppendEntriesRequest{}, map[raft.ServerID]*earlyAppend{}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t
 }
@@ -37,13 +42,13 @@ func newRaftTransport(r *Replica) *raftTransport {
 // start lets messages through, once r.raft is set.
 func (t *raftTransport) start() {
 	close(t.started)
-	t.receiver.Go(t.receive)
+	t.work.Go(t.receive)
 }
 
 // end ends what start has started, once raft has stopped. Idempotent.
 func (t *raftTransport) end() {
 	t.stop()
-	t.receiver.Wait()
+	t.work.Wait()
 }
 
 // Consumer implements raft.Transport.

@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
+)
+
+// notingPeer notes the indexes in each append, and answers the first with err.
+type notingPeer struct {
+	Transport
+	err error
+
+	mu   sync.Mutex
+	sent []string
+}
+
+func (p *notingPeer) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sent = append(p.sent, fmt.Sprint(req.PrevLogEntry, "+", len(req.Entries)))
+	err := p.err
+	res.Success, p.err = err == nil, nil
+	return err
+}
+
+// G5: raft gets the answer to an early append only for just that append. What untilDue holds back does not go early.
+func TestTransport_SendsEarly(t *testing.T) {
+	broken := errors.New("connection broke")
+	for name, c := range map[string]struct {
+		to      raft.ServerID
+		has     uint64 // the index that it has accepted last
+		earlier uint64 // by so many terms
+		kind    raft.LogType
+		then    int // entries that raft sends, behind 10
+		err     error
+		early   bool
+		want    []string
+	}{
+		"once":                           {to: "a", has: 10, then: 1, early: true, want: []string{"10+1"}},
+		"with its failure":               {to: "a", has: 10, then: 1, err: broken, early: true, want: []string{"10+1"}},
+		"again within a longer append":   {to: "a", has: 10, then: 2, early: true, want: []string{"10+1", "10+2"}},
+		"not to one that is behind":      {to: "a", has: 9, then: 1, want: []string{"10+1"}},
+		"not after an earlier term":      {to: "a", has: 10, earlier: 1, then: 1, want: []string{"10+1"}},
+		"not to a server without a vote": {to: "n1", has: 10, then: 1, want: []string{"10+1"}},
+		"not a change of the members":    {to: "a", has: 10, kind: raft.LogConfiguration, then: 1, want: []string{"10+1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, peer := leads(t), &notingPeer{err: c.err}
+				defer func() { _ = r.raft.Shutdown().Error() }()
+				r.cfg.Transport = peer
+				trans, term := newRaftTransport(r), r.raft.CurrentTerm()
+				entries := []*raft.Log{{Index: 11, Term: term, Type: c.kind}, {Index: 12, Term: term}}
+				trans.accepted(c.to, &raft.AppendEntriesRequest{Term: term - c.earlier, PrevLogEntry: c.has})
+				trans.sendEarly(entries[:1])
+				if synctest.Wait(); (len(peer.sent) > 0) != c.early {
+					t.Errorf("sent %v before raft did", peer.sent)
+				}
+				var res raft.AppendEntriesResponse
+				err := trans.sendOnce(c.to, "", &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10, Entries: entries[:c.then]}, &res)
+				if !errors.Is(err, c.err) || res.Success != (c.err == nil) || !slices.Equal(peer.sent, c.want) {
+					t.Errorf("got %v, %v after %v, want %v after %v", res.Success, err, peer.sent, c.err, c.want)
+				}
+			})
+		})
+	}
+}
