@@ -35,6 +35,7 @@ type fsm struct {
 	err     error
 	granter *granter.Granter // follows every entry; nil until the node first leads
 	risen   chan struct{}    // closed when the index has risen; nil while nobody waits
+	latest  []history.Event  // of the last entry; reused
 }
 
 func newFSM(cluster string, past *history.Log, use func(context.Context, raftstore.Level) error, broken func(error)) *fsm {
@@ -107,7 +108,8 @@ func (f *fsm) Apply(log *raft.Log) any {
 	results := f.state.ApplyEntry(log.Index, log.Term, e)
 	// Before the granter answers anybody: its answers say why a grant ended.
 	f.events.record(log.Index, e.Commands, results)
-	f.past.Add(past(log.Index, log.AppendedAt, e.Commands, results)...)
+	f.latest = appendPast(f.latest[:0], log.Index, log.AppendedAt, e.Commands, results)
+	f.past.Add(f.latest...)
 	if f.granter != nil {
 		f.granter.Applied(log.Term, e, results)
 	}

@@ -140,9 +140,10 @@ func (n *Node) operate(t *async.Task, r granter.Request, caller replica.Caller, 
 	if r.Verb == granter.Put && r.Order == (granter.Order{}) {
 		r.Order = granter.Order{Writer: n.writer, Number: n.puts.Add(1)}
 	}
+	verb, name, names := r.Verb, r.Name, r.Names // all of r would move to the heap
 	named := func(res replica.Result, err error) {
 		if err != nil {
-			res, err = replica.Result{}, n.failed(r, err)
+			res, err = replica.Result{}, n.failed(verb, name, names, err)
 		}
 		done(res, err)
 	}
@@ -150,27 +151,32 @@ func (n *Node) operate(t *async.Task, r granter.Request, caller replica.Caller, 
 	case <-n.formed:
 		n.replica.Start(t, r, caller, named)
 	default:
-		t.Go(func(ctx context.Context) {
-			ctx, cancel := n.while(ctx)
-			defer cancel()
-			if _, err := n.part(ctx); err != nil {
-				named(replica.Result{}, err)
-				return
-			}
-			n.replica.Start(t, r, caller, named)
-		})
+		n.startWhenFormed(t, r, caller, named)
 	}
 }
 
-// failed is the error of r for its caller.
-func (n *Node) failed(r granter.Request, err error) error {
+// startWhenFormed is replica.Start for a node that is in no cluster yet.
+func (n *Node) startWhenFormed(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
+	t.Go(func(ctx context.Context) {
+		ctx, cancel := n.while(ctx)
+		defer cancel()
+		if _, err := n.part(ctx); err != nil {
+			done(replica.Result{}, err)
+			return
+		}
+		n.replica.Start(t, r, caller, done)
+	})
+}
+
+// failed is the error of a request for its caller.
+func (n *Node) failed(verb granter.Verb, name string, names []string, err error) error {
 	if closed := context.Cause(n.ctx); errors.Is(err, lease.ErrUnavailable) && errors.Is(err, closed) {
 		err = closed
 	}
-	if r.Verb == granter.AcquireAll {
-		return fmt.Errorf("%s %q: %w", attempts[r.Verb], r.Names, err)
+	if verb == granter.AcquireAll {
+		return fmt.Errorf("%s %q: %w", attempts[verb], names, err)
 	}
-	return fmt.Errorf("%s %q: %w", attempts[r.Verb], r.Name, err)
+	return fmt.Errorf("%s %q: %w", attempts[verb], name, err)
 }
 
 // check refuses what can never succeed.

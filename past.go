@@ -7,9 +7,8 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// past tells what one log entry did to the grants, for people. at is when the leader wrote it.
-func past(index uint64, at time.Time, cmds []state.Command, results []state.Result) []history.Event {
-	events := make([]history.Event, 0, len(cmds))
+// appendPast appends what one log entry did to the grants, for people. at is when the leader wrote it.
+func appendPast(events []history.Event, index uint64, at time.Time, cmds []state.Command, results []state.Result) []history.Event {
 	add := func(kind history.Kind, l state.Lease) {
 		events = append(events, history.Event{At: at, Kind: kind, Index: index, Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL})
 	}
