@@ -30,9 +30,8 @@ var (
 	ErrTermOver = errors.New("this node no longer leads in this term")
 )
 
-// Bounds of one log entry and of the entries under way. One commit costs two
-// rounds of disk writes however many commands it carries, so packing them is
-// the throughput.
+// Bounds of one log entry and of the entries under way. One commit costs a
+// flush however many commands it carries, so packing them is the throughput.
 const (
 	maxEntryCommands = 512
 	maxEntryBytes    = 64 << 10

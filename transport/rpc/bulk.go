@@ -25,8 +25,8 @@ const (
 	mostBatched = 1 << 12
 	batchShare  = 4
 	// batchPause is the time from one batch to the next, for each renewal of the first: other holders
-	// wait behind one batch and not behind all. So a batch waits 82 ms at most.
-	batchPause = 20 * time.Microsecond
+	// wait behind one batch and not behind all. So a batch waits 0.2 s at most.
+	batchPause = 50 * time.Microsecond
 )
 
 // bulk bounds the calls that may cost a thousand times as much as a renewal. Pacing does not: their

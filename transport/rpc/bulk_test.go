@@ -71,7 +71,9 @@ func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (
 		}()
 		synctest.Wait()
 	}
-	time.Sleep(100 * time.Millisecond) // batches keep their distance
+	if _, batch := any(request).(*pb.RenewManyRequest); batch { // they keep their distance
+		time.Sleep(mostBatched * batchPause)
+	}
 	if got := int(n.begun.Load()); got != want {
 		t.Errorf("%d of %d %T have begun, want %d", got, sent, request, want)
 	}
@@ -114,6 +116,10 @@ func TestServer_BatchesCountTheirRenewals(t *testing.T) {
 
 // A flood of batches that are refused must not keep out one that fits.
 func TestBulk_RefusedBatchesTakeNoRoom(t *testing.T) {
+	synctest.Test(t, refusedBatchesTakeNoRoom)
+}
+
+func refusedBatchesTakeNoRoom(t *testing.T) {
 	b := newBulk()
 	b.batched = 5 * 512
 	call := b.limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
