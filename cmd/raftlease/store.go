@@ -177,6 +177,7 @@ var quotedParts = regexp.MustCompile(`(?s)".*"`)
 // a database or a parameter, and show it in errors.
 var strayPassword = regexp.MustCompile(`(?i)` +
 	`^[^/]*//[^/?#]*(/[^?]*|[/?#][^=]*)@` + // a / or the like in it has ended the host; values of parameters may have an @
+	`|^postgres(ql)?://[^/]*[@?#][^/]*@` + // pgx ends the password at the first @ before any /
 	`|(^[^?]*|[; ]|\?.*=[^&]*)(password|pwd)=`) // a parameter that follows neither the first ? nor &
 
 // mysqlDSN returns the data source name for u, which is

@@ -77,6 +77,8 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 		"postgres://app@" + nobody + "/app?pwd=" + password + "=x", "postgres://app@" + nobody + "/app?pwd:" + password,
 		"sqlserver://" + nobody + "?encrypt=nonsense&pass=" + password, "sqlserver://" + nobody + "?pwd=" + password + "&pwd=x",
 		"mysql://app@" + nobody + "/app?parseTime=nonsense&pwd=" + password,
+		"postgres://app:P@" + password + "@" + nobody + "/app", "postgresql://" + nobody + "?user=app&password=a@" + password,
+		"mysql://app:P@" + password + "@" + nobody + "/app", "sqlserver://app:P@" + password + "@" + nobody,
 	} {
 		for _, r := range []result{
 			command(t, map[string]string{"RAFTLEASE_STORE": where}, "get", "x", "--timeout", "100ms"),
