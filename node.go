@@ -129,16 +129,20 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
-	n.jobs.owner = n.cfg.ID + "/" + n.store.Identity().Session()
-	n.proof, err = secure.Choose(true, n.cfg.Secret, n.cfg.TLS, func(err error) { n.log.Warn("certificates stay as they were", "err", err) })
-	n.cfg.Secret = "" // fmt would show it: it calls no method of a field that is not exported
-	if err != nil {
-		return err
+	if raftstore.OpenToAll(n.cfg.Dir) {
+		n.log.Warn("every user of this machine can replace the files of the node: make the data directory chmod 700, or name one within it", "dir", n.cfg.Dir)
 	}
-	if id := secure.NodeOf(n.proof); id != "" && id != n.cfg.ID {
+	n.jobs.owner = n.cfg.ID + "/" + n.store.Identity().Session()
+	n.proof, err = secure.Choose(true, n.cfg.Secret, secure.OfNode(n.cfg.ID, n.cfg.TLS), func(err error) {
+		n.log.Warn("certificates stay as they were", "err", err)
+	})
+	n.cfg.Secret = "" // fmt would show it: it calls no method of a field that is not exported
+	if bad, is := errors.AsType[*secure.ConfigError](err); is {
 		var f lease.Faults
-		f.Add("ID", n.cfg.ID, fmt.Sprintf("%q, which its certificate names; or a certificate with the URI raftlease://NAME/node/%s", id, n.cfg.ID))
+		f.Add(bad.Field, bad.Is, bad.Want)
 		return f.Err()
+	} else if err != nil {
+		return err
 	}
 	if n.cfg.Rules != "" {
 		if n.rules.file, err = access.Open(n.cfg.Rules); err != nil {

@@ -259,6 +259,39 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 	})
 }
 
+// A node neither starts with a certificate that members would refuse, nor changes to one: it would go on over
+// its open connections, and be missing after the next restart of the others.
+func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
+	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+		of := nodeCertificates(t)
+		ofClient := func() (*tls.Config, error) {
+			cfg, err := of()()
+			cfg.Certificates = []tls.Certificate{*issued(t, nil, "client.leases.example")}
+			return cfg, err
+		}
+		c.tls = ofClient
+		if _, err := c.open("a"); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), `needs "leases.example"`) {
+			t.Fatalf("with the certificate of a client: got %v, want ErrInvalid and the name that it lacks", err)
+		}
+		var now atomic.Value
+		now.Store(of("a"))
+		c.tls = func() (*tls.Config, error) { return now.Load().(func() (*tls.Config, error))() }
+		c.start("a")
+		for _, wrong := range []func() (*tls.Config, error){of("b"), ofClient} {
+			now.Store(wrong)
+			for _, id := range []string{"b", "c"} {
+				if n := c.nodes[id]; n != nil {
+					c.close(n)
+				}
+				c.tls = of(id)
+				c.start(id)
+			}
+			c.ready()
+			acquire(t, c.nodes["a"], "job", "owner")
+		}
+	})
+}
+
 // Members would refuse a known server with the certificate of another node. So that node does not start,
 // and a rollout that renames nodes or mixes their volumes up stops at the first one.
 func TestTLS_DirectoryOfAnotherNode(t *testing.T) {

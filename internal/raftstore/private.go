@@ -44,3 +44,10 @@ func unshared(dir string) bool {
 	return syscall.Stat(dir, &x) == nil && syscall.Stat(filepath.Join(dir, snapshotDir), &y) == nil &&
 		x.Uid == y.Uid && x.Mode&syscall.S_ISVTX == 0
 }
+
+// OpenToAll reports whether every user may remove or replace the files in dir. Open leaves that so where
+// dir is not the node's alone.
+func OpenToAll(dir string) bool {
+	s, err := os.Stat(dir)
+	return err == nil && s.Mode().Perm()&0o002 != 0 && s.Mode()&fs.ModeSticky == 0
+}

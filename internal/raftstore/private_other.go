@@ -4,3 +4,6 @@ package raftstore
 
 // keepPrivate does nothing on a system without Unix file modes.
 func keepPrivate(string) error { return nil }
+
+// OpenToAll is false there.
+func OpenToAll(string) bool { return false }

@@ -37,4 +37,11 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	}
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
 	expect("opened again", map[string]fs.FileMode{"": 0o755, dbFile: 0o600, snapshotDir: 0o700, "other": 0o755})
+
+	for mode, want := range map[fs.FileMode]bool{0o755: false, 0o777: true, 0o777 | fs.ModeSticky: false} {
+		must(t, os.Chmod(dir, mode))
+		if got := OpenToAll(dir); got != want {
+			t.Errorf("mode %v: open to all is %v, want %v", mode, got, want)
+		}
+	}
 }

@@ -162,24 +162,6 @@ func nodeIn(c *x509.Certificate, serverName string) string {
 	return ""
 }
 
-// NodeOf returns the id of the node that the own certificate of c names at the moment. It is ""
-// for none, for a secret, and for a certificate that only a callback of tls.Config knows.
-func NodeOf(c Credentials) string {
-	certificates, ok := c.(*Certificates)
-	if !ok {
-		return ""
-	}
-	cfg, err := certificates.current()
-	if err != nil || len(cfg.Certificates) == 0 || len(cfg.Certificates[0].Certificate) == 0 {
-		return ""
-	}
-	own, err := x509.ParseCertificate(cfg.Certificates[0].Certificate[0])
-	if err != nil {
-		return ""
-	}
-	return nodeIn(own, cfg.ServerName)
-}
-
 // peer returns who has shown these certificates, its own first.
 func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) Peer {
 	if len(chain) == 0 {

@@ -215,6 +215,15 @@ func TestFiles_AreReadAgain(t *testing.T) {
 			t.Errorf("after chmod 600: %v", err)
 		}
 	})
+	t.Run("not with authorities that everybody can change", func(t *testing.T) {
+		if err := os.Chmod(ca, 0o666); err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = os.Chmod(ca, 0o644) }()
+		if cfg, err := Files(service, cert, key, ca)(); cfg != nil || !strings.Contains(fmt.Sprint(err), "chmod 644") {
+			t.Errorf("got %v, want a refusal with what to do", err)
+		}
+	})
 	t.Run("when they are others", func(t *testing.T) {
 		second.write(dir, second.config(service))
 		meet(t, with(t, second.config(service)), node).talks(t, Member)

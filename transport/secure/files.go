@@ -8,6 +8,8 @@ import (
 	"os"
 	"regexp"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -58,6 +60,9 @@ func (f *files) config() (*tls.Config, error) {
 }
 
 func (f *files) read() (*tls.Config, error) {
+	if i := slices.Index(f.paths[:], ""); i >= 0 {
+		return nil, fmt.Errorf("no file is named for the %s: it takes a certificate, its key and the authorities", []string{"certificate", "key", "authorities"}[i])
+	}
 	cert, err := os.ReadFile(f.paths[0])
 	if err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
@@ -70,6 +75,9 @@ func (f *files) read() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", f.paths[0], f.paths[1], err)
 	}
+	if s, err := os.Stat(f.paths[2]); err == nil && s.Mode().Perm()&0o002 != 0 && runtime.GOOS != "windows" {
+		return nil, fmt.Errorf("authorities: every user of this machine can change %s (mode %04o): make it chmod 644", f.paths[2], s.Mode().Perm())
+	}
 	ca, err := os.ReadFile(f.paths[2])
 	if err != nil {
 		return nil, fmt.Errorf("authorities: %w", err)
@@ -81,15 +89,18 @@ func (f *files) read() (*tls.Config, error) {
 	return &tls.Config{ServerName: f.name, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
 }
 
-// private is how a secret or a key begins.
-var private = regexp.MustCompile(prefix + `(` + memberKind + `|operator|client)-[\w.-]{20}|-----BEGIN`)
+// secrets matches one, also when its end is cut off.
+var secrets = regexp.MustCompile(`(` + prefix + `(` + memberKind + `|operator|client)-)[\w.-]{20,}`)
+
+// Hide returns text without the secrets in it. An error that quotes a wrong argument may have one.
+func Hide(text string) string { return secrets.ReplaceAllString(text, "${1}…") }
 
 // ReadPrivate reads a file with a secret or a key. It refuses one that every user of
 // the machine can read or change. A group may: that is how Kubernetes gives a file to
 // a process that is not root.
 func ReadPrivate(path string) ([]byte, error) {
 	s, err := os.Stat(path)
-	if err != nil && private.MatchString(path) { // and err would show it
+	if err != nil && (secrets.MatchString(path) || strings.Contains(path, "-----BEGIN")) { // and err would show it
 		return nil, errors.New("got what belongs into a file, want the path of that file")
 	}
 	if err != nil {
