@@ -11,6 +11,7 @@ import (
 	"github.com/raftlease/raftlease/internal/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Exit codes. Those from 64 to 78 are of sysexits.h, where their meaning comes close;
@@ -82,11 +83,14 @@ func (c *cli) complain(cmd *cobra.Command, err error) {
 	if c.output == "json" && !c.shown && cmd.Name() != "run" {
 		_ = c.show(map[string]any{"error": errorJSON(err)}, nil) // stderr has it, too
 	}
-	fmt.Fprintf(c.err, "raftlease: %s\n", sayOnce(err.Error()))
+	fmt.Fprintf(c.err, "raftlease: %s\n", say(err))
 	if advice := c.advice(cmd, err); advice != "" {
-		fmt.Fprintln(c.err, advice)
+		fmt.Fprintln(c.err, secure.Hide(advice))
 	}
 }
+
+// say returns the text of err. It may quote an argument that was a secret by mistake.
+func say(err error) string { return secure.Hide(sayOnce(err.Error())) }
 
 // sayOnce leaves out the parts of a chain of errors that it has said before: a store
 // and the code above it both name the lease.
@@ -102,7 +106,11 @@ func sayOnce(text string) string {
 
 // errorJSON is err as a node answers it over HTTP.
 func errorJSON(err error) map[string]any {
-	v := rpc.ErrorJSON(wire.Detail(err), sayOnce(err.Error()))
+	detail := wire.Detail(err)
+	for _, f := range detail.GetFaults() {
+		f.Value = secure.Hide(f.Value)
+	}
+	v := rpc.ErrorJSON(detail, say(err))
 	switch code := exitCode(err); {
 	case code == exitUsage:
 		v["code"] = "invalid"
@@ -123,6 +131,9 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 	case exitUsage:
 		return fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")
 	case exitDenied:
+		if !strings.Contains(err.Error(), "access rule") {
+			return "Nothing was done. Take another secret or certificate."
+		}
 		return "Nothing was done. Take another secret or certificate, or let the rules allow it: raftlease auth check --help"
 	case exitHeld:
 		return "Wait for it with --wait 1m, or try again later."

@@ -20,12 +20,14 @@ func (c *cli) secretCommand() *cobra.Command {
 		Short: "Make the secret that encrypts a cluster and proves who belongs to it",
 		Long: `Prints a new secret for the nodes of a cluster, the same for all. Everything among them
 and their clients is encrypted then. Give it to them in the variable RAFTLEASE_SECRET
-or a file that nobody else can read (--secret-file), and keep it: who has it is a node.
+or a file that only its owner and its group can read (--secret-file), and keep it:
+who has it is a node.
 
 Those who are no nodes get a secret that was made from it and proves less. --client is
 for leases: it can acquire them, list them, and release those of others. --operator
 can change the cluster and break leases, too. --curl prints a file for other programs,
-with certificates and a key, for the same as --client or with --operator.
+with certificates and a key, for the same as --client or with --operator. All of
+them are made from the secret of the nodes.
 
 With CLIENT, a name, the secret is that of one client, who proves this name and can take no other.
 What a client may do is said for its name: see "raftlease auth check --help".

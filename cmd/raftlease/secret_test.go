@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // nodeWith opens a cluster of one and returns its address.
@@ -112,5 +113,19 @@ func TestCommand_FollowsTheSecretFile(t *testing.T) {
 	}
 	if s := <-got; s != "new old" {
 		t.Errorf("got %q", s)
+	}
+}
+
+// A secret that is given in the place of something else is not repeated in the error.
+func TestCommand_HidesAMisplacedSecret(t *testing.T) {
+	secret := secure.New()
+	for _, args := range [][]string{
+		{"ls", "--addr", secret}, {"ls", "--addr", secret, "-o", "json"}, {"secret", "--client", secret}, {"secret", secret},
+		{"ls", "--secret-file", secret}, {"ls", "--timeout", secret}, {"ls", "--tls-name", "x", "--tls-cert", secret, "--tls-key", "k", "--tls-ca", "c"},
+		{secret},
+	} {
+		if r := command(t, nil, args...); r.code == exitDone || strings.Contains(r.out+r.err, secret[20:40]) {
+			t.Errorf("%v: exit code %d, stdout %s, stderr %s", args, r.code, r.out, r.err)
+		}
 	}
 }
