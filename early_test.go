@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/raftstore"
@@ -55,7 +54,7 @@ func TestNode_EntryThatOnlyFollowersHave(t *testing.T) {
 		disks := c.onFaultyDisks(t, 0)
 		n, other := c.leader(), c.follower()
 		acquire(t, n, "first", "owner")
-		synctest.Wait()
+		time.Sleep(time.Second) // both followers have it
 		last, hang := n.Status().LastIndex, make(chan struct{})
 		t.Cleanup(func() { close(hang) })
 		disks[n].hang.Store(&hang)

@@ -27,20 +27,19 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 		}
 		return t.send(id, at, req, res)
 	}
-	send := t.send
 	if len(req.Entries) > 0 {
 		if err := t.r.untilDue(string(id), req); err != nil {
 			return err
 		}
-		send = t.sendOnce
 	}
-	err := send(id, at, req, res)
+	f := t.peer(id, req.Term)
+	err := t.sendOnce(f, req, res)
 	last := req.PrevLogEntry + uint64(len(req.Entries))
 	switch {
 	case err != nil:
 		t.r.untilAnswers(string(id))
 	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
-		t.accepted(id, req)
+		t.accepted(f, req)
 		t.r.follows.Store(string(id), time.Now())
 		if held, ok := t.held.Load(string(id)); ok {
 			held.(*time.Timer).Reset(t.quiet())

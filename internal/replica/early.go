@@ -29,23 +29,46 @@ func (l sendingLog) StoreLogs(entries []*raft.Log) error {
 	return l.LogStore.StoreLogs(entries)
 }
 
+// peer is what the leader of one term has sent to a server. raftTransport.mu guards next and early.
+type peer struct {
+	id   raft.ServerID
+	term uint64
+	// turn is held by the append under way. A second one would take the connection that is kept open for
+	// heartbeats, see longestHold.
+	turn  chan struct{}
+	next  *raft.AppendEntriesRequest // without entries, to follow all that it has accepted; nil when more is under way
+	early *earlyAppend               // that raft has not sent yet, or nil
+}
+
 // earlyAppend is one that was sent before raft did.
 type earlyAppend struct {
-	req  raft.AppendEntriesRequest
+	req  *raft.AppendEntriesRequest
 	over chan struct{} // closed when res and err are set
 	res  raft.AppendEntriesResponse
 	err  error
 }
 
-// accepted notes that the log of a server ends with req, so that the next entry can follow early.
-func (t *raftTransport) accepted(id raft.ServerID, req *raft.AppendEntriesRequest) {
+// peer returns what was sent to the server id in term. What is under way in an earlier term holds up nothing.
+func (t *raftTransport) peer(id raft.ServerID, term uint64) *peer {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.peers[id]
+	if f == nil || f.term != term {
+		f = &peer{id: id, term: term, turn: make(chan struct{}, 1)}
+		t.peers[id] = f
+	}
+	return f
+}
+
+// accepted notes that the log of f ends with req, so that the next entry can follow early.
+func (t *raftTransport) accepted(f *peer, req *raft.AppendEntriesRequest) {
 	next := *req
 	if n := len(req.Entries); n > 0 {
 		next.PrevLogEntry, next.PrevLogTerm, next.Entries = req.Entries[n-1].Index, req.Entries[n-1].Term, nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.next[id] = next
+	f.next = &next
 }
 
 // sendEarly sends a leader's new entries to the voters that have accepted all earlier ones in its term.
@@ -57,47 +80,49 @@ func (t *raftTransport) sendEarly(entries []*raft.Log) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.next) == 0 || !t.r.leadsIn(entries[0].Term) { // the first holds while raft starts
+	if len(t.peers) == 0 || !t.r.leadsIn(entries[0].Term) { // the first holds while raft starts
 		return
 	}
-	members := t.r.Members()
-	for id, req := range t.next {
-		delete(t.next, id)
-		if _, voter := members.Has(string(id)); !voter || req.Term != entries[0].Term || req.PrevLogEntry+1 != entries[0].Index {
+	for _, s := range t.r.Members().servers {
+		f := t.peers[s.ID]
+		if f == nil || f.next == nil || s.Suffrage != raft.Voter || f.term != entries[0].Term || f.next.PrevLogEntry+1 != entries[0].Index {
 			continue
 		}
-		req.Entries, req.LeaderCommitIndex = entries, t.r.raft.CommitIndex()
-		e := &earlyAppend{req: req, over: make(chan struct{})}
-		t.early[id] = e
+		e := &earlyAppend{req: f.next, over: make(chan struct{})}
+		e.req.Entries, e.req.LeaderCommitIndex = entries, t.r.raft.CommitIndex()
+		f.next, f.early = nil, e
 		t.work.Go(func() {
 			defer close(e.over)
-			e.err = t.sendEntries(id, raft.ServerAddress(id), &e.req, &e.res)
+			e.err = t.sendInTurn(f, e.req, &e.res)
 		})
 	}
 }
 
-// sendOnce sends entries, unless just these have gone early. Others wait for those: one append is under
-// way for each follower.
-func (t *raftTransport) sendOnce(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	t.mu.Lock()
-	e := t.early[id]
-	delete(t.early, id)
-	t.mu.Unlock()
-	if e != nil {
-		<-e.over
-		// A term and an index stand for one entry and all before it.
-		if e.req.Term == req.Term && e.req.PrevLogEntry == req.PrevLogEntry && len(e.req.Entries) == len(req.Entries) {
-			*res = e.res
-			return e.err
-		}
+// sendOnce sends an append of raft's, unless just that one has gone early.
+func (t *raftTransport) sendOnce(f *peer, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+	var e *earlyAppend
+	if len(req.Entries) > 0 {
+		t.mu.Lock()
+		e, f.early = f.early, nil
+		t.mu.Unlock()
 	}
-	return t.sendEntries(id, at, req, res)
+	// Within a term an index stands for one entry and all before it.
+	if e != nil && e.req.PrevLogEntry == req.PrevLogEntry && len(e.req.Entries) == len(req.Entries) {
+		<-e.over
+		*res = e.res
+		return e.err
+	}
+	return t.sendInTurn(f, req, res)
 }
 
-// sendEntries is send that notes how long the server takes to store them.
-func (t *raftTransport) sendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+// sendInTurn sends req when no other append is under way to f, and notes how long entries take there.
+func (t *raftTransport) sendInTurn(f *peer, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+	f.turn <- struct{}{}
+	defer func() { <-f.turn }()
 	began := time.Now()
-	err := t.send(id, at, req, res)
-	t.r.appends.Store(string(id), time.Since(began))
+	err := t.send(f.id, raft.ServerAddress(f.id), req, res)
+	if len(req.Entries) > 0 {
+		t.r.appends.Store(string(f.id), time.Since(began))
+	}
 	return err
 }

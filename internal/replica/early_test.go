@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -52,22 +53,56 @@ func TestTransport_SendsEarly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, peer := leads(t), &notingPeer{err: c.err}
+				r, far := leads(t), &notingPeer{err: c.err}
 				defer func() { _ = r.raft.Shutdown().Error() }()
-				r.cfg.Transport = peer
+				r.cfg.Transport = far
 				trans, term := newRaftTransport(r), r.raft.CurrentTerm()
 				entries := []*raft.Log{{Index: 11, Term: term, Type: c.kind}, {Index: 12, Term: term}}
-				trans.accepted(c.to, &raft.AppendEntriesRequest{Term: term - c.earlier, PrevLogEntry: c.has})
+				trans.accepted(trans.peer(c.to, term-c.earlier), &raft.AppendEntriesRequest{Term: term - c.earlier, PrevLogEntry: c.has})
 				trans.sendEarly(entries[:1])
-				if synctest.Wait(); (len(peer.sent) > 0) != c.early {
-					t.Errorf("sent %v before raft did", peer.sent)
+				if synctest.Wait(); (len(far.sent) > 0) != c.early {
+					t.Errorf("sent %v before raft did", far.sent)
 				}
 				var res raft.AppendEntriesResponse
-				err := trans.sendOnce(c.to, "", &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10, Entries: entries[:c.then]}, &res)
-				if !errors.Is(err, c.err) || res.Success != (c.err == nil) || !slices.Equal(peer.sent, c.want) {
-					t.Errorf("got %v, %v after %v, want %v after %v", res.Success, err, peer.sent, c.err, c.want)
+				err := trans.sendOnce(trans.peer(c.to, term), &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10, Entries: entries[:c.then]}, &res)
+				if !errors.Is(err, c.err) || res.Success != (c.err == nil) || !slices.Equal(far.sent, c.want) {
+					t.Errorf("got %v, %v after %v, want %v after %v", res.Success, err, far.sent, c.err, c.want)
 				}
 			})
+		})
+	}
+}
+
+// slowPeer takes a second for each append.
+type slowPeer struct{ Transport }
+
+func (slowPeer) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+	time.Sleep(time.Second)
+	return nil
+}
+
+// An early append and an empty one do not run side by side, whichever comes first: with a stalled disk there,
+// the heartbeat would have to dial, and a distant leader would step down meanwhile.
+func TestTransport_OneAppendAtATime(t *testing.T) {
+	for _, order := range [][]int{{0, 1}, {1, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := leads(t)
+			defer func() { _ = r.raft.Shutdown().Error() }()
+			r.cfg.Transport = slowPeer{}
+			trans, term, began := newRaftTransport(r), r.raft.CurrentTerm(), time.Now()
+			f, empty := trans.peer("a", term), &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10}
+			trans.accepted(f, empty)
+			sends := []func(){
+				func() { trans.sendEarly([]*raft.Log{{Index: 11, Term: term}}) },
+				func() { _ = trans.sendOnce(f, empty, &raft.AppendEntriesResponse{}) },
+			}
+			for _, i := range order {
+				trans.work.Go(sends[i])
+				synctest.Wait()
+			}
+			if trans.work.Wait(); time.Since(began) != 2*time.Second {
+				t.Errorf("order %v: both took %v, want one after the other", order, time.Since(began))
+			}
 		})
 	}
 }

@@ -28,13 +28,12 @@ type raftTransport struct {
 	held     sync.Map // by id, the timer of a heartbeat that waits; see untilQuiet
 
 	mu    sync.Mutex
-	next  map[raft.ServerID]raft.AppendEntriesRequest // without entries: what follows the last one that was accepted
-	early map[raft.ServerID]*earlyAppend              // that raft has not sent yet
+	peers map[raft.ServerID]*peer
 }
 
 func newRaftTransport(r *Replica) *raftTransport {
 	t := &raftTransport{Transport: r.cfg.Transport, r: r, received: make(chan raft.RPC), started: make(chan struct{})}
-	t.next, t.early = map[raft.ServerID]raft.AppendEntriesRequest{}, map[raft.ServerID]*earlyAppend{}
+	t.peers = map[raft.ServerID]*peer{}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t
 }

@@ -56,7 +56,6 @@ type Server struct {
 	closed   bool
 	calls    int           // under way
 	open     [kinds]int    // the same by kind
-	linked   [kinds]int    // those of them that came on links
 	answered time.Time     // when the latest ended
 	ended    chan struct{} // closed when Close has begun and no call is under way
 }
@@ -167,15 +166,15 @@ func (s *Server) begin(k kind) (refusal *pb.ErrorDetail, why string) {
 	switch {
 	case s.closed:
 		return closed, "this member is stopping"
-	case !s.take(k):
+	case !s.take(k, s.most[k]):
 		return s.busy(k)
 	}
 	return nil, ""
 }
 
-// take notes a call, unless the most of its kind are under way or s is closed. s.mu is held.
-func (s *Server) take(k kind) bool {
-	if s.closed || s.open[k] >= s.most[k] {
+// take notes a call, unless so many of its kind are under way or s is closed. s.mu is held.
+func (s *Server) take(k kind, most int) bool {
+	if s.closed || s.open[k] >= most {
 		return false
 	}
 	s.calls++
@@ -186,11 +185,6 @@ func (s *Server) take(k kind) bool {
 func (s *Server) end(k kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leave(k)
-}
-
-// leave undoes take. s.mu is held.
-func (s *Server) leave(k kind) {
 	s.calls--
 	s.open[k]--
 	s.answered = time.Now()
