@@ -74,6 +74,32 @@ func badDisk(_ *world, m *machine) func() {
 	return m.mendDisk
 }
 
+// crashInWrite crashes a node in the middle of its next write to the log, which is slow. The followers
+// of a leader have the entry by then, and its own disk may lose it.
+func crashInWrite(w *world, m *machine) func() {
+	const takes = 400 * time.Millisecond
+	var begun atomic.Bool
+	mended := false
+	m.disk.set(logOnly(func() (time.Duration, error) {
+		if !begun.CompareAndSwap(false, true) {
+			return 0, nil
+		}
+		time.AfterFunc(takes/2, func() {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if !mended {
+				w.stop(m, true)
+			}
+		})
+		return takes, nil
+	}))
+	return func() {
+		mended = true
+		m.mendDisk()
+		w.goOn(m)
+	}
+}
+
 // hungWrite and badWrite are for the next write of one kind, whichever that is.
 func hungWrite(w *world, m *machine) func() {
 	err := error(nil)

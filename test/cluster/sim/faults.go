@@ -14,6 +14,7 @@ import (
 var kinds = map[string]func(w *world, victim *machine) (mend func()){
 	"crash":      func(w *world, m *machine) func() { w.stop(m, true); return func() { w.goOn(m) } },
 	"crash all":  crashAll,
+	"torn write": crashInWrite,
 	"close":      func(w *world, m *machine) func() { w.stop(m, false); return func() { w.goOn(m) } },
 	"successor":  successor,
 	"reopen":     func(w *world, m *machine) func() { w.reopen(m); return nothing },
