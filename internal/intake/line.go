@@ -14,9 +14,10 @@ import (
 
 const (
 	// A connection waits in line again after turn, or after so many steps: a read takes no time,
-	// but may start a handler.
-	turn  = 500 * time.Microsecond
-	steps = 8
+	// but may start a handler. A long read is a further step for each stepBytes, which have to be decoded.
+	turn      = 500 * time.Microsecond
+	steps     = 16
+	stepBytes = 4 << 10
 	// A free processor polls within prompt. When all polls have been late for mostBehind, the process is
 	// busy with work that is not in line, and would starve the line. Then nobody waits for openTime.
 	prompt     = 2 * time.Millisecond
@@ -35,8 +36,6 @@ const (
 	credit     = 1 << 10
 	mostCredit = 16 << 10
 	leastRead  = 128
-	// Without credit a read brings mostRead bytes, so that a turn cannot bring hundreds of calls.
-	mostRead = 512
 )
 
 // Line gives work a lower priority than whatever else comes from the network.
@@ -173,22 +172,22 @@ func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
 
 // Read implements net.Conn. The end of the connection waits too, since it makes work.
 func (c *Paced) Read(b []byte) (int, error) {
-	if c.line.Load() != nil {
-		b = b[:min(len(b), max(int(c.free.Load()), mostRead))]
-	}
 	n, err := c.Conn.Read(b)
 	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
 		c.free.Store(0)
-		c.Wait()
+		c.wait(1 + n/stepBytes)
 	}
 	return n, err
 }
 
 // Wait returns when it is the turn of c.
-func (c *Paced) Wait() {
+func (c *Paced) Wait() { c.wait(1) }
+
+// wait is Wait for so many steps.
+func (c *Paced) wait(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.steps++; c.steps == steps || time.Since(c.began) > turn {
+	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
 		c.line.Load().Wait()
 		c.began, c.steps = time.Now(), 0
 	}

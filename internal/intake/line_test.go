@@ -63,7 +63,7 @@ func TestLine_Moves(t *testing.T) {
 
 func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
 	for _, v := range []struct{ renewals, size, want int32 }{
-		{0, 1, 0}, {1, 1, credit / leastRead}, {1, 2 * credit, 1}, {3, credit, 3}, {1000, credit, mostCredit / credit},
+		{0, 1, 0}, {1, 1, credit / leastRead}, {1, 2 * credit, 0}, {3, credit, 3}, {1000, credit, mostCredit / credit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &Line{first: make(chan struct{}, 1), passes: 500}
@@ -154,17 +154,19 @@ func TestLine_FloodDoesNotOpenIt(t *testing.T) {
 	})
 }
 
-// G8: however large the buffer, a connection without credit brings little in a turn.
-func TestPaced_ReadsLittleWithoutCredit(t *testing.T) {
-	l := &Line{first: make(chan struct{}, 1), passes: 500}
-	c := l.Pace(ends{}, l)
-	for _, want := range []int{mostRead, 3 * credit} {
-		if n, _ := c.Read(make([]byte, 64<<10)); n != want {
-			t.Errorf("read %d bytes, want %d", n, want)
-		}
-		for range 3 {
-			c.Prefer()
-		}
+// A turn is a few small calls, or 64 KiB: neither a flood of calls nor one of batches, and no crawl for a large Put.
+func TestPaced_Turns(t *testing.T) {
+	for size, want := range map[int]int{9: 10, 16 << 10: 40} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &Line{first: make(chan struct{}, 1), passes: 500}
+			c := l.Pace(ends{}, l)
+			for range 160 {
+				_, _ = c.Read(make([]byte, size))
+			}
+			if got := 500 - l.passes; got != want {
+				t.Errorf("160 reads of %d bytes took %d turns, want %d", size, got, want)
+			}
+		})
 	}
 }
 
