@@ -67,6 +67,7 @@ var attacks = []attack{
 	{"links that hold and flood", holdingLinks, 4, 500},
 	{"valid renewals over HTTP", ownRenewals, 2, 200},
 	{"acquires of a lease by its holder", ownAcquires, 2, 200},
+	{"renewals that have expired", expired, 2, 2000},
 	{"renewals in pipelines", pipelines, 4, 1000},
 	{"renewals on thousands of connections", loops, 8, 3500},
 	{"full batches of renewals", batches, 8, 1000},

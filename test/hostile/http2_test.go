@@ -111,6 +111,37 @@ func floodHTTP(t testing.TB, c *cluster, to *node, n int, procedure string, m pr
 	c.outlast(t)
 }
 
+// Renewals that have no time at all, a thousand on each of size connections, which are admitted first. They
+// need no lease, and take 15 bytes each.
+func expired(t testing.TB, c *cluster, to *node, size int) {
+	const path = "/raftlease.v1.LeaseService/Renew"
+	first := append([]byte{0x83, 0x86, 0x44, byte(len(path))}, path+"\x41\x01x\x5f\x11application/proto\x40\x12connect-timeout-ms\x010"...)
+	again := []byte{0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe} // the same headers, from the table of HPACK
+	flood := append(frame(h2Settings, 1, 0, nil), frame(h2Window, 0, 0, []byte{0x70, 0, 0, 0})...)
+	flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 1, first)...)
+	for i := range uint32(1000) {
+		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+3, again)...)
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	conns := make([]net.Conn, size)
+	for i := range conns {
+		conns[i] = dial(t, to)
+		defer conns[i].Close()
+		_ = conns[i].(*net.TCPConn).SetLinger(0) // else the node reads on when they are closed
+		_, _ = conns[i].Write(append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...))
+		_, _ = conns[i].Read(make([]byte, 1))
+	}
+	for _, conn := range conns {
+		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
+		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
+	}
+	if *full {
+		<-time.After(6 * time.Second) // longer than the ttl of the holders
+	}
+	c.renew(t)
+}
+
 // Many want to hear of everything, and read nothing.
 func watchers(t testing.TB, c *cluster, to *node, size int) {
 	for range size {

@@ -18,8 +18,10 @@ const (
 
 // caller is the other side of a connection.
 type caller struct {
-	conn net.Conn
-	rash atomic.Int32 // requests that were given up at once, less those that were not
+	conn      net.Conn
+	rash      atomic.Int32 // requests that were given up at once, less those that were not
+	urgent    atomic.Int32 // calls of that kind that are under way
+	preferred atomic.Bool  // it has had the priority of holders
 }
 
 type callerKey struct{}

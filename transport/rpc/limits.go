@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -56,13 +57,35 @@ const (
 	watchers
 	followers // one call for each client that is open; who is refused asks now and then
 	links     // one for each busy client; who is refused stays with HTTP
-	waiters   // acquires that wait, on links
-	kinds     // how many there are
+	// Calls on links have places of their own, which no flood over HTTP can take.
+	urgentOnLinks
+	acquiresOnLinks
+	waiters // acquires that wait, on links
+	kinds   // how many there are
 )
 
 // mostCalls is how many calls of a kind are carried out at a time. One that waits takes some 20 kB
 // while it comes over HTTP, and 2 kB on a link.
-var mostCalls = [kinds]int{others: 4096, urgent: 4096, watchers: 512, followers: 1024, links: 512, waiters: 1 << 15}
+var mostCalls = [kinds]int{
+	others: 4096, urgent: 4096, watchers: 512, followers: 1024, links: 512, urgentOnLinks: 512, acquiresOnLinks: 512, waiters: 1 << 15,
+}
+
+// One spareShare of the urgent places is spare: only a connection that has the priority of holders gets one,
+// while it has at most mostSpare urgent calls. So all seats of one address cannot take them all, in
+// whatever way a flood manages to keep its places (G8).
+const (
+	spareShare = 4
+	mostSpare  = 12
+)
+
+// mayTakeSpare counts a call of kind k until over is called, and reports whether it may have a spare place.
+func mayTakeSpare(ctx context.Context, k kind) (may bool, over func()) {
+	c, known := ctx.Value(callerKey{}).(*caller)
+	if !known || k != urgent {
+		return false, func() {}
+	}
+	return c.urgent.Add(1) <= mostSpare && c.preferred.Load(), func() { c.urgent.Add(-1) }
+}
 
 func kindOf(path string) kind {
 	switch path {
@@ -94,6 +117,7 @@ func (s *Server) Use() []Use {
 		{"urgent calls", s.open[urgent], s.most[urgent]}, {"watches", s.open[watchers], s.most[watchers]},
 		{"clients that follow the members", s.open[followers], s.most[followers]}, {"other calls", s.open[others], s.most[others]},
 		{"links of clients", s.open[links], s.most[links]}, {"waiters on links", s.open[waiters], s.most[waiters]},
+		{"urgent calls on links", s.open[urgentOnLinks], s.most[urgentOnLinks]}, {"acquires on links", s.open[acquiresOnLinks], s.most[acquiresOnLinks]},
 		{"bytes of a Put", 0, maxPut}, {"bytes of an AcquireAll", 0, maxNames}, {"bytes of a RenewMany", 0, maxRenewal},
 		{"bytes of any other request", 0, maxSmall},
 	}, s.bulk.use()...)
@@ -101,12 +125,12 @@ func (s *Server) Use() []Use {
 
 // busy refuses a call because there are too many of its kind. Whoever has a lease goes on at
 // once, at another member; the others are told what is full, and would only add to it.
-func (s *Server) busy(k kind) (*pb.ErrorDetail, string) {
+func (s *Server) busy(k kind, most int) (*pb.ErrorDetail, string) {
 	d := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}
-	if allowed := fmt.Sprintf("at most %d at a time", s.most[k]); k != urgent {
+	if allowed := fmt.Sprintf("at most %d at a time", most); k != urgent {
 		d.Faults = []*pb.Fault{{Field: "calls to this member", Value: fmt.Sprint(s.open[k]), Allowed: allowed}}
 	}
-	return d, fmt.Sprintf("this member carries out %d such calls already, which is the most", s.most[k])
+	return d, fmt.Sprintf("this member carries out %d such calls already, which is the most", most)
 }
 
 func tooLarge(path string) (*pb.ErrorDetail, string) {

@@ -1,14 +1,17 @@
 package rpc
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
@@ -110,6 +113,53 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 func TestServer_StalledRenewalsLeaveRoom(t *testing.T) {
 	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostCalls[urgent]/2+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
+}
+
+// G8: however a flood keeps its urgent places, holders have some, and no few of them can take all of those.
+func TestServer_HoldersHaveSparePlaces(t *testing.T) {
+	s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
+	takes := func(preferred bool) (n int) {
+		ctx := withCaller(t.Context(), nil)
+		ctx.Value(callerKey{}).(*caller).preferred.Store(preferred)
+		for ; ; n++ {
+			spare, _ := mayTakeSpare(ctx, urgent)
+			if refusal, _ := s.begin(urgent, spare); refusal != nil {
+				return n
+			}
+		}
+	}
+	if got, want := takes(false), mostCalls[urgent]*3/4; got != want || takes(false) != 0 {
+		t.Errorf("a flood has %d places, want %d and none for the next", got, want)
+	}
+	for i := range 64 + 1 { // the seats of one address, and a holder
+		if got := takes(true); got != mostSpare {
+			t.Fatalf("holder %d has %d places, want %d", i, got, mostSpare)
+		}
+	}
+}
+
+// G8: a connection that ends in the middle of a call leaves nothing behind. Else memory would grow with
+// the rate of connections, which no limit bounds.
+func TestServer_ForgetsAConnectionThatHasEnded(t *testing.T) {
+	arrived := make(chan weak.Pointer[caller], 1)
+	n := &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		arrived <- weak.Make(ctx.Value(callerKey{}).(*caller))
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}}
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
+	defer s.Close(within(t))
+	c := NewClients(dialTCP)
+	go func() { _, _ = c.Lease(s.addr).Acquire(context.Background(), &pb.AcquireRequest{}) }()
+	connection := <-arrived
+	c.Close()
+	for ctx := within(t); connection.Value() != nil; runtime.GC() {
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			t.Fatal("the server still has the connection in memory")
+		}
+	}
 }
 
 // A connection outlives the time that there was for reading its first answer.

@@ -49,11 +49,11 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b []byte, answer func([]byte)) (started bool) {
 	flood := pace.admit()
 	request, timeout := decodeRequest(b)
-	k := urgent
+	k := urgentOnLinks
 	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
 		k = waiters
 	} else if is {
-		k = others
+		k = acquiresOnLinks
 	}
 	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k, flood) {
 		return false
@@ -61,7 +61,7 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	var answered atomic.Bool
 	done := func(response proto.Message, err error) {
 		if !answered.Swap(true) {
-			s.endOnLink(k)
+			s.end(k)
 			pace.answered(response, err)
 			answer(encodeAnswer(response, err))
 		}
@@ -76,30 +76,13 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	return true
 }
 
-// beginOnLink is begin for a call on a link. These cost their sender next to nothing, so they get
-// only a part of the places: a flood leaves room for the links of holders, and all links leave room over HTTP.
-// Calls over HTTP do not count for that part: those of a flood wait in line with their places.
+// beginOnLink is begin for a call on a link. These cost their sender next to nothing, so a flood gets only half
+// of the places, and leaves room for the links of holders.
 func (s *Server) beginOnLink(k kind, flood bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	part := s.most[k] / 8
-	switch {
-	case k == waiters:
-		part = s.most[k]
-	case flood:
-		part /= 2
+	if flood && k != waiters {
+		return s.take(k, s.most[k]/2)
 	}
-	if s.linked[k] >= part || !s.take(k) {
-		return false
-	}
-	s.linked[k]++
-	return true
-}
-
-// endOnLink undoes beginOnLink.
-func (s *Server) endOnLink(k kind) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.linked[k]--
-	s.leave(k)
+	return s.take(k, s.most[k])
 }

@@ -140,7 +140,7 @@ func TestLink_LeavesRoom(t *testing.T) {
 	p.goes(t, &pb.AcquireRequest{Wait: true}, cameOverHTTP)
 	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
 	p.server.mu.Lock()
-	p.server.most[others] = 1
+	p.server.most[acquiresOnLinks] = 0
 	p.server.mu.Unlock()
 	p.goes(t, &pb.AcquireRequest{}, cameOverHTTP)
 	if err := p.server.Close(within(t)); err != nil {
@@ -149,23 +149,17 @@ func TestLink_LeavesRoom(t *testing.T) {
 	all.Wait()
 }
 
-// G8: calls over HTTP that wait in line with their places do not drive holders off their links.
+// G8: calls over HTTP that keep their places do not drive holders off their links.
 func TestLink_HasPlacesBesideAFloodOverHTTP(t *testing.T) {
-	s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
-	for range mostCalls[urgent] / 2 {
-		s.begin(urgent)
-	}
-	for range 2 { // the places come back
-		n := 0
-		for s.beginOnLink(urgent, false) {
-			n++
-		}
-		if want := mostCalls[urgent] / 8; n != want {
-			t.Errorf("links have %d places, want %d", n, want)
-		}
-		for range n {
-			s.endOnLink(urgent)
-		}
+	p := newLinkedPair(t, nil)
+	p.server.mu.Lock()
+	p.server.most[others], p.server.most[urgent] = 0, 0
+	p.server.mu.Unlock()
+	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
+	answered := make(chan []byte, 1)
+	renewal, _ := encodeRequest(linkRenew, 0, &pb.RenewRequest{})
+	if !p.server.startOnLink(async.New(t.Context()), "ours", &linkPacing{}, renewal, func(b []byte) { answered <- b }) {
+		t.Error("a renewal is declined")
 	}
 }
 

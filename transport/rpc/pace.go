@@ -38,10 +38,11 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		res, err := next(ctx, r)
 		switch p := pacedOf(ctx); {
 		case p == nil:
-		case ctx.Err() != nil: // thousands of waiters end with one connection
-			p.Wait()
+		case ctx.Err() != nil && kindOf(r.Spec().Procedure) != urgent:
+			p.Wait() // thousands of waiters end with one connection; an urgent call would wait with its place
 		case err != nil:
 		case r.Spec().Procedure == raftleasev1connect.PeerServiceHelloProcedure, holds(r.Spec().Procedure, res) && p.Seat():
+			ctx.Value(callerKey{}).(*caller).preferred.Store(true)
 			p.Earn()
 		}
 		return res, err

@@ -45,9 +45,26 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		{raftleasev1connect.ClusterServiceStatusProcedure, nil, ""},
 	} {
 		conn := &noting{}
+		ctx := withCaller(t.Context(), conn)
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
-		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
+		if _, err := call(ctx, requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
 			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
+		}
+		if spare, _ := mayTakeSpare(ctx, urgent); spare != (c.want != "") {
+			t.Errorf("%s, %v: may have a spare place: %v", c.procedure, c.err, spare)
+		}
+	}
+}
+
+// G8: a call that has ended waits in line, but not with an urgent place: its caller can have it end at once.
+func TestPacing_CallsThatHaveEnded(t *testing.T) {
+	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.LeaseServiceAcquireProcedure: "wait"} {
+		conn := &noting{}
+		ctx, cancel := context.WithCancel(withCaller(t.Context(), conn))
+		cancel()
+		call := pacing{}.WrapUnary(func(ctx context.Context, _ connect.AnyRequest) (connect.AnyResponse, error) { return nil, ctx.Err() })
+		if _, _ = call(ctx, requestFor{procedure: procedure}); conn.told != want {
+			t.Errorf("%s: got %q, want %q", procedure, conn.told, want)
 		}
 	}
 }

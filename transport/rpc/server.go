@@ -95,6 +95,8 @@ func NewServer(cfg ServerConfig) *Server {
 	arriving, unread := intake.NewBytes(maxArriving), intake.NewBytes(maxUnread)
 	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, bulk: bulk, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.late, s.cut = context.WithCancel(context.Background())
+	// There is no IdleTimeout: net/http starts that timer anew when an HTTP/2 connection ends with an open stream,
+	// and so keeps the connection in memory. Idle connections are the first to make room for others anyway.
 	s.http = http.Server{
 		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
 			defer begun(r)()
@@ -106,7 +108,9 @@ func NewServer(cfg ServerConfig) *Server {
 				return
 			}
 			kind := kindOf(r.URL.Path)
-			if detail, why := s.begin(kind); detail != nil {
+			spare, over := mayTakeSpare(r.Context(), kind)
+			defer over()
+			if detail, why := s.begin(kind, spare); detail != nil {
 				s.refuse(w, r, detail, why)
 				return
 			}
@@ -137,7 +141,6 @@ func NewServer(cfg ServerConfig) *Server {
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       withCaller,
 		ReadHeaderTimeout: pingAfter,
-		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
@@ -159,15 +162,19 @@ func (s *Server) Serve(ln net.Listener) error {
 	return nil
 }
 
-// begin notes a call, or says why it is not to be carried out.
-func (s *Server) begin(k kind) (refusal *pb.ErrorDetail, why string) {
+// begin notes a call, or says why it is not to be carried out. An urgent one may have one of the spare places.
+func (s *Server) begin(k kind, spare bool) (refusal *pb.ErrorDetail, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	most := s.most[k]
+	if k == urgent && !spare {
+		most -= most / spareShare
+	}
 	switch {
 	case s.closed:
 		return closed, "this member is stopping"
-	case !s.take(k, s.most[k]):
-		return s.busy(k)
+	case !s.take(k, most):
+		return s.busy(k, most)
 	}
 	return nil, ""
 }
