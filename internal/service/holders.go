@@ -99,7 +99,11 @@ func renewal(req *pb.RenewRequest) granter.Request {
 	return granter.Request{Verb: granter.Renew, Name: req.GetName(), Owner: req.GetOwner(), Token: req.GetToken(), TTL: req.GetTtl().AsDuration()}
 }
 
-// RenewMany starts all renewals at once, so that they share a confirm round. It is for clients without a link.
+// batchStep is how many renewals of a batch begin at a time. Those of other holders come in between (G8).
+const batchStep = 64
+
+// RenewMany starts renewals without waiting for earlier ones, so that they share confirm rounds. It is for
+// clients without a link.
 func (s leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
 	if n := len(req.Renewals); n > wire.MaxRenewals {
 		var f lease.Faults
@@ -113,6 +117,9 @@ func (s leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.Re
 	var open sync.WaitGroup
 	open.Add(len(tasks))
 	for i, r := range req.Renewals {
+		if i > 0 && i%batchStep == 0 {
+			time.Sleep(time.Millisecond)
+		}
 		tasks[i] = async.New(ctx)
 		s.n.Start(tasks[i], renewal(r), func(a granter.Answer, err error) {
 			defer open.Done()
