@@ -121,6 +121,11 @@ func (t *raftTransport) sendInTurn(f *peer, req *raft.AppendEntriesRequest, res 
 	defer func() { <-f.turn }()
 	began := time.Now()
 	err := t.send(f.id, raft.ServerAddress(f.id), req, res)
+	if err != nil { // an early append would hang in a dial, and raft behind it when the server is back
+		t.mu.Lock()
+		f.next = nil
+		t.mu.Unlock()
+	}
 	if len(req.Entries) > 0 {
 		t.r.appends.Store(string(f.id), time.Since(began))
 	}

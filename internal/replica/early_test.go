@@ -73,6 +73,22 @@ func TestTransport_SendsEarly(t *testing.T) {
 	}
 }
 
+func TestTransport_SendsNothingEarlyAfterAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, far := leads(t), &notingPeer{err: errors.New("it is down")}
+		defer func() { _ = r.raft.Shutdown().Error() }()
+		r.cfg.Transport = far
+		trans, term := newRaftTransport(r), r.raft.CurrentTerm()
+		f, empty := trans.peer("a", term), &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10}
+		trans.accepted(f, empty)
+		_ = trans.sendOnce(f, empty, &raft.AppendEntriesResponse{})
+		trans.sendEarly([]*raft.Log{{Index: 11, Term: term}})
+		if synctest.Wait(); len(far.sent) != 1 {
+			t.Errorf("sent %v, want only the append that failed", far.sent)
+		}
+	})
+}
+
 // slowPeer takes a second for each append.
 type slowPeer struct{ Transport }
 
