@@ -269,6 +269,11 @@ func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 			cfg.Certificates = []tls.Certificate{*issued(t, nil, "client.leases.example")}
 			return cfg, err
 		}
+		foreign := func() (*tls.Config, error) {
+			cfg, err := of()()
+			cfg.Certificates = []tls.Certificate{*issued(t, issued(t, nil, ""), "leases.example")}
+			return cfg, err
+		}
 		c.tls = ofClient
 		if _, err := c.open("a"); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), `needs "leases.example"`) {
 			t.Fatalf("with the certificate of a client: got %v, want ErrInvalid and the name that it lacks", err)
@@ -277,7 +282,7 @@ func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 		now.Store(of("a"))
 		c.tls = func() (*tls.Config, error) { return now.Load().(func() (*tls.Config, error))() }
 		c.start("a")
-		for _, wrong := range []func() (*tls.Config, error){of("b"), ofClient} {
+		for _, wrong := range []func() (*tls.Config, error){of("b"), ofClient, foreign} {
 			now.Store(wrong)
 			for _, id := range []string{"b", "c"} {
 				if n := c.nodes[id]; n != nil {

@@ -1,6 +1,7 @@
 package secure
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -10,8 +11,8 @@ import (
 
 // OfNode returns config for the node with this id. A certificate that others would not take for that
 // node's is an error, beside the last configuration that had a good one: the node would go on over
-// its open connections, and drop out days later. A certificate from a callback of tls.Config is not
-// looked at. Nil for nil.
+// its open connections, and drop out days later. Only the first of tls.Config.Certificates is
+// looked at, with which a node dials; none from a callback. Nil for nil.
 func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, error) {
 	if config == nil {
 		return nil
@@ -19,8 +20,8 @@ func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, 
 	var good atomic.Pointer[tls.Config]
 	return func() (*tls.Config, error) {
 		cfg, err := config()
-		if cfg == nil {
-			return nil, err
+		if cfg == nil || cfg == good.Load() {
+			return cfg, err
 		}
 		if unfit := fitsNode(cfg, id); unfit != nil {
 			return good.Load(), unfit
@@ -30,19 +31,21 @@ func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, 
 	}
 }
 
-// fitsNode returns why the certificates of cfg are not those of the node with this id.
+// fitsNode returns why a member with the configuration cfg would not take its certificate for that of node id.
 func fitsNode(cfg *tls.Config, id string) error {
-	own := leaves(cfg)
-	if len(own) == 0 || cfg.GetCertificate != nil {
+	chain, believed := ownChain(cfg), cmp.Or(cfg.ClientCAs, cfg.RootCAs)
+	if len(chain) == 0 || believed == nil || cfg.ServerName == "" { // Certificates.current tells
 		return nil
 	}
-	i := slices.IndexFunc(own, func(c *x509.Certificate) bool { return named(c, cfg.ServerName) })
-	if i < 0 {
-		return fmt.Errorf("the certificate has the DNS names %q, and that of a node needs %q", own[0].DNSNames, cfg.ServerName)
+	if !named(chain[0], cfg.ServerName) {
+		return fmt.Errorf("the certificate has the DNS names %q, and that of a node needs %q", chain[0].DNSNames, cfg.ServerName)
 	}
-	if other := nodeIn(own[i], cfg.ServerName); other != "" && other != id {
+	switch p := peer(cfg, believed, chain); {
+	case p.Role != Member:
+		return fmt.Errorf("the certificate proves nothing to who believes the authorities of this node: %s", p.Doubt)
+	case p.Node != "" && p.Node != id:
 		return fmt.Errorf("the certificate is that of node %q, and this is %q: take that id, or a certificate with the URI raftlease://%s/node/%s",
-			other, id, cfg.ServerName, id)
+			p.Node, id, cfg.ServerName, id)
 	}
 	return nil
 }
@@ -58,23 +61,17 @@ func NodeOf(c Credentials) string {
 	if err != nil {
 		return ""
 	}
-	for _, own := range leaves(cfg) {
-		if named(own, cfg.ServerName) {
-			return nodeIn(own, cfg.ServerName)
-		}
+	if chain := ownChain(cfg); len(chain) > 0 {
+		return nodeIn(chain[0], cfg.ServerName)
 	}
 	return ""
 }
 
-// leaves returns the own certificates of cfg that can be read.
-func leaves(cfg *tls.Config) (all []*x509.Certificate) {
-	for _, c := range cfg.Certificates {
-		if c.Leaf == nil && len(c.Certificate) > 0 {
-			c.Leaf, _ = x509.ParseCertificate(c.Certificate[0]) // nil then, and the handshake says why
-		}
-		if c.Leaf != nil {
-			all = append(all, c.Leaf)
-		}
+// ownChain returns the first certificate of cfg and those behind it; nil for none, or if they cannot be read.
+func ownChain(cfg *tls.Config) []*x509.Certificate {
+	if len(cfg.Certificates) == 0 {
+		return nil
 	}
-	return all
+	chain, _ := x509.ParseCertificates(slices.Concat(cfg.Certificates[0].Certificate...)) // a handshake says why
+	return chain
 }
