@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -85,12 +86,17 @@ func (c *cli) complain(cmd *cobra.Command, err error) {
 	}
 	fmt.Fprintf(c.err, "raftlease: %s\n", say(err))
 	if advice := c.advice(cmd, err); advice != "" {
-		fmt.Fprintln(c.err, secure.Hide(advice))
+		fmt.Fprintln(c.err, hide(advice))
 	}
 }
 
-// say returns the text of err. It may quote an argument that was a secret by mistake.
-func say(err error) string { return secure.Hide(sayOnce(err.Error())) }
+// say returns the text of err.
+func say(err error) string { return hide(sayOnce(err.Error())) }
+
+// hide takes secrets and passwords out of a text that may quote an argument in the wrong place.
+func hide(text string) string { return urlPassword.ReplaceAllString(secure.Hide(text), "${1}…@") }
+
+var urlPassword = regexp.MustCompile(`(://[^:/@\s]*:)\S*@`)
 
 // sayOnce leaves out the parts of a chain of errors that it has said before: a store
 // and the code above it both name the lease.
@@ -108,7 +114,7 @@ func sayOnce(text string) string {
 func errorJSON(err error) map[string]any {
 	detail := wire.Detail(err)
 	for _, f := range detail.GetFaults() {
-		f.Value = secure.Hide(f.Value)
+		f.Value = hide(f.Value)
 	}
 	v := rpc.ErrorJSON(detail, say(err))
 	switch code := exitCode(err); {

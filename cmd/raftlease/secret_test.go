@@ -128,4 +128,10 @@ func TestCommand_HidesAMisplacedSecret(t *testing.T) {
 			t.Errorf("%v: exit code %d, stdout %s, stderr %s", args, r.code, r.out, r.err)
 		}
 	}
+	key := "-----BEGIN PRIVATE KEY-----\nMIGHAgEAMBMG\n-----END PRIVATE KEY-----"
+	if r := command(t, map[string]string{"RAFTLEASE_TLS_CERT": key}, "ls", "--tls-name", "x", "--tls-key", "k", "--tls-ca", "c"); strings.Contains(r.err, "MIGH") {
+		t.Errorf("a key is shown: %s", r.err)
+	}
+	const file = "raftlease-client-certificates-of-production"
+	command(t, nil, "ls", "--secret-file", file).want(t, exitUsage, file)
 }

@@ -178,6 +178,7 @@ var quotedParts = regexp.MustCompile(`(?s)".*"`)
 var strayPassword = regexp.MustCompile(`(?i)` +
 	`^[^/]*//[^/?#]*(/[^?]*|[/?#][^=]*)@` + // a / or the like in it has ended the host; values of parameters may have an @
 	`|^postgres(ql)?://[^/]*[@?#][^/]*@` + // pgx ends the password at the first @ before any /
+	`|\?.*@[^&]*[:/]` + // a ? and a = in it have begun the parameters, and a port or a path follows
 	`|(^[^?]*|[; ]|\?.*=[^&]*)(password|pwd)=`) // a parameter that follows neither the first ? nor &
 
 // mysqlDSN returns the data source name for u, which is

@@ -78,6 +78,7 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 		"sqlserver://" + nobody + "?encrypt=nonsense&pass=" + password, "sqlserver://" + nobody + "?pwd=" + password + "&pwd=x",
 		"mysql://app@" + nobody + "/app?parseTime=nonsense&pwd=" + password,
 		"postgres://app:P@" + password + "@" + nobody + "/app", "postgresql://" + nobody + "?user=app&password=a@" + password,
+		"postgres://app:1/" + password + "?a=b@" + nobody + "/app", "sqlserver://app:1/" + password + "?a=b@" + nobody,
 		"mysql://app:P@" + password + "@" + nobody + "/app", "sqlserver://app:P@" + password + "@" + nobody,
 	} {
 		for _, r := range []result{
@@ -95,6 +96,11 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 	command(t, map[string]string{"RAFTLEASE_STORE": "postgres://" + nobody + "/app?sslmode=nonsense"}, "get", "x").want(t, exitUsage, "sslmode")
 	command(t, map[string]string{"RAFTLEASE_STORE": "mysql://" + nobody + "/app?Password=x"}, "get", "x").want(t, exitUsage, "before the host")
 	with := "postgres://app:" + password + "@" + nobody + "/app"
+	for _, args := range [][]string{{"sql", "create", with}, {"ls", "--addr", with, "-o", "json"}, {"ls", "--secret-file", with}} {
+		if r := command(t, nil, args...); strings.Contains(r.out+r.err, password) {
+			t.Errorf("in the wrong place: stdout %s, stderr %s", r.out, r.err)
+		}
+	}
 	command(t, nil, "get", "x", "--store", with).want(t, exitUsage, "RAFTLEASE_STORE")
 	for _, name := range []string{"password", "Password", "PWD", "sslpassword"} {
 		command(t, nil, "get", "x", "--store", "sqlserver://"+nobody+"?"+name+"="+password).want(t, exitUsage, "RAFTLEASE_STORE")

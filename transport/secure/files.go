@@ -89,18 +89,29 @@ func (f *files) read() (*tls.Config, error) {
 	return &tls.Config{ServerName: f.name, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
 }
 
-// secrets matches one, also when its end is cut off.
-var secrets = regexp.MustCompile(`(` + prefix + `(` + memberKind + `|operator|client)-)[\w.-]{20,}`)
+var (
+	// secrets matches one, also when its end is cut off, and some ordinary names.
+	secrets = regexp.MustCompile(`(` + prefix + `(?:` + memberKind + `|operator|client)-)[\w.-]{20,}`)
+	// pemBlock matches a block of PEM, up to its end if it has one.
+	pemBlock = regexp.MustCompile(`(?s)-----BEGIN(.*-----END[A-Z ]*-----|.*)`)
+)
 
-// Hide returns text without the secrets in it. An error that quotes a wrong argument may have one.
-func Hide(text string) string { return secrets.ReplaceAllString(text, "${1}…") }
+// Hide returns text without the secrets and keys in it. An error that quotes a wrong argument may have one.
+func Hide(text string) string {
+	return secrets.ReplaceAllStringFunc(pemBlock.ReplaceAllString(text, "-----BEGIN…"), func(s string) string {
+		if s == strings.ToLower(s) { // random bytes in base64 never are
+			return s
+		}
+		return secrets.ReplaceAllString(s, "${1}…")
+	})
+}
 
 // ReadPrivate reads a file with a secret or a key. It refuses one that every user of
 // the machine can read or change. A group may: that is how Kubernetes gives a file to
 // a process that is not root.
 func ReadPrivate(path string) ([]byte, error) {
 	s, err := os.Stat(path)
-	if err != nil && (secrets.MatchString(path) || strings.Contains(path, "-----BEGIN")) { // and err would show it
+	if err != nil && Hide(path) != path { // and err would show it
 		return nil, errors.New("got what belongs into a file, want the path of that file")
 	}
 	if err != nil {
