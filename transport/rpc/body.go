@@ -29,8 +29,8 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 	}
 	message := arriving.Begin(func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) }) // it fails only when the connection is over
 	defer message.Done()
-	if kindOf(r.URL.Path) == urgent { // those that stall get half of the places at most
-		message.Add(maxArriving / (mostCalls[urgent] / 2))
+	if kindOf(r.URL.Path) == urgent {
+		message.Add(maxArriving / mostStalled)
 	}
 	body, err := io.ReadAll(io.LimitReader(counted{r.Body, message}, int64(most)+1))
 	switch {
@@ -40,7 +40,7 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 		return errTooLarge
 	}
 	// net/http goes on reading, and would take the deadline for the end of the caller.
-	_ = conn.SetReadDeadline(time.Time{}) // an error means that the connection is over
+	_ = conn.SetReadDeadline(time.Now().Add(never)) // an error means that the connection is over
 	r.Body = struct {
 		io.Reader
 		io.Closer

@@ -22,6 +22,8 @@ const (
 
 	// maxArriving is what may have come of requests that have not begun to be carried out.
 	maxArriving = 32 << 20
+	// mostStalled is how many of them may be urgent calls. With mostStuck they leave places that are not spare.
+	mostStalled = 1024
 	// maxUnread is what there may be of answers that their callers have not read, and mostUnread how
 	// many: fewer than calls of any kind that matters, so that they leave room for others. Smaller ones than
 	// leastUnread need no caller who reads: net/http keeps them, and the call is over; see withAnswersRead.
@@ -155,9 +157,6 @@ func withPrompt(within time.Duration, unread *intake.Bytes, next http.Handler) h
 	stuck := intake.NewBytes(maxStuck)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := http.NewResponseController(w)
-		if r.ProtoMajor == 1 {
-			_ = conn.SetWriteDeadline(time.Time{}) // that of the answer before
-		}
 		next.ServeHTTP(&prompt{ResponseWriter: w, request: r, conn: conn, within: within, unread: unread, stuck: stuck}, r)
 	})
 }
@@ -189,7 +188,7 @@ func (w *prompt) Flush() {
 		return
 	}
 	_ = w.conn.Flush() // an error shows at the next Write
-	_ = w.conn.SetWriteDeadline(time.Time{})
+	_ = w.conn.SetWriteDeadline(time.Now().Add(never))
 	w.buffered = 0
 }
 

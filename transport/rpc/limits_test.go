@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -111,8 +112,11 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 
 // G8: renewals whose bodies never come are given up before they have all the places of holders.
 func TestServer_StalledRenewalsLeaveRoom(t *testing.T) {
-	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostCalls[urgent]/2+1, false))
+	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostStalled+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
+	if left := mostCalls[urgent] - mostCalls[urgent]/spareShare - mostStalled - mostStuck; left < 512 {
+		t.Errorf("with unread answers they leave %d places to a holder's new connection, want 512", left)
+	}
 }
 
 // G8: however a flood keeps its urgent places, holders have some, and no few of them can take all of those.
@@ -141,24 +145,39 @@ func TestServer_HoldersHaveSparePlaces(t *testing.T) {
 // G8: a connection that ends in the middle of a call leaves nothing behind. Else memory would grow with
 // the rate of connections, which no limit bounds.
 func TestServer_ForgetsAConnectionThatHasEnded(t *testing.T) {
-	arrived := make(chan weak.Pointer[caller], 1)
-	n := &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-		arrived <- weak.Make(ctx.Value(callerKey{}).(*caller))
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}}
-	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
-	defer s.Close(within(t))
-	c := NewClients(dialTCP)
-	go func() { _, _ = c.Lease(s.addr).Acquire(context.Background(), &pb.AcquireRequest{}) }()
-	connection := <-arrived
-	c.Close()
-	for ctx := within(t); connection.Value() != nil; runtime.GC() {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatal("the server still has the connection in memory")
+	for _, reset := range []bool{false, true} {
+		arrived := make(chan weak.Pointer[caller], 1)
+		n := &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+			arrived <- weak.Make(ctx.Value(callerKey{}).(*caller))
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: time.Hour})
+		defer s.Close(within(t))
+		c, ctx := NewClients(dialTCP), within(t)
+		call, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _, _ = c.Lease(s.addr).Acquire(call, &pb.AcquireRequest{}) }()
+		connection := <-arrived
+		until := func(what string, ok func() bool) {
+			for !ok() {
+				select {
+				case <-time.After(10 * time.Millisecond):
+				case <-ctx.Done():
+					t.Fatalf("reset %v: %s", reset, what)
+				}
+			}
 		}
+		if reset {
+			cancel()
+			until("the call goes on", func() bool { return !slices.ContainsFunc(s.Use(), func(u Use) bool { return u.Used > 0 }) })
+			_, _ = c.Cluster(s.addr).Status(ctx, &pb.StatusRequest{}) // behind its answer
+		}
+		c.Close()
+		until("the server still has the connection in memory", func() bool {
+			runtime.GC()
+			return connection.Value() == nil
+		})
 	}
 }
 

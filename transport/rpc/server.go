@@ -40,6 +40,11 @@ type ServerConfig struct {
 	RequestTimeout time.Duration
 }
 
+// never stands in for no deadline. A timer that net/http starts for an HTTP/2 stream or connection after its end
+// keeps the whole connection in memory until it fires, outside of all limits (G8). It does so with the idle
+// timer, and with a deadline of a stream that has none; one that exists from the beginning stays stopped.
+const never = 100 * 365 * 24 * time.Hour
+
 // Server serves the services on one listener. Its connections have to say who calls
 // (secure.PeerOf).
 type Server struct {
@@ -95,8 +100,6 @@ func NewServer(cfg ServerConfig) *Server {
 	arriving, unread := intake.NewBytes(maxArriving), intake.NewBytes(maxUnread)
 	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, bulk: bulk, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.late, s.cut = context.WithCancel(context.Background())
-	// There is no IdleTimeout: net/http starts that timer anew when an HTTP/2 connection ends with an open stream,
-	// and so keeps the connection in memory. Idle connections are the first to make room for others anyway.
 	s.http = http.Server{
 		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
 			defer begun(r)()
@@ -141,6 +144,9 @@ func NewServer(cfg ServerConfig) *Server {
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       withCaller,
 		ReadHeaderTimeout: pingAfter,
+		ReadTimeout:       never,
+		WriteTimeout:      never,
+		IdleTimeout:       -1, // none, see never; idle connections are the first to make room for others
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
