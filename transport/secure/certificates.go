@@ -50,6 +50,11 @@ func (c *Certificates) current() (*tls.Config, error) {
 		return nil, cmp.Or(err, errors.New("there is no TLS configuration"))
 	}
 	c.report(err)
+	return complete(given)
+}
+
+// complete returns a copy of given as it is used, or what it lacks.
+func complete(given *tls.Config) (*tls.Config, error) {
 	cfg := given.Clone()
 	if cfg.RootCAs == nil {
 		cfg.RootCAs = cfg.ClientCAs
@@ -162,20 +167,26 @@ func nodeIn(c *x509.Certificate, serverName string) string {
 	return ""
 }
 
+// verify returns why the first certificate of chain is not one for this use by an authority that is believed.
+func verify(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate, use x509.ExtKeyUsage) error {
+	o := x509.VerifyOptions{Roots: believed, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{use}}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	if cfg.Time != nil {
+		o.CurrentTime = cfg.Time()
+	}
+	_, err := chain[0].Verify(o)
+	return err
+}
+
 // peer returns who has shown these certificates, its own first.
 func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) Peer {
 	if len(chain) == 0 {
 		return Peer{Doubt: "it has shown no certificate"}
 	}
-	own, between := chain[0], x509.NewCertPool()
-	for _, c := range chain[1:] {
-		between.AddCert(c)
-	}
-	o := x509.VerifyOptions{Roots: believed, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
-	if cfg.Time != nil {
-		o.CurrentTime = cfg.Time()
-	}
-	if _, err := own.Verify(o); err != nil {
+	own := chain[0]
+	if err := verify(cfg, believed, chain, x509.ExtKeyUsageAny); err != nil {
 		return Peer{Doubt: reason(err)}
 	}
 	if named(own, cfg.ServerName) {

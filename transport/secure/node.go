@@ -1,9 +1,9 @@
 package secure
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -11,8 +11,8 @@ import (
 
 // OfNode returns config for the node with this id. A certificate that others would not take for that
 // node's is an error, beside the last configuration that had a good one: the node would go on over
-// its open connections, and drop out days later. Only the first of tls.Config.Certificates is
-// looked at, with which a node dials; none from a callback. Nil for nil.
+// its open connections, and drop out days later. Certificates from a callback are not looked at.
+// Nil for nil.
 func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, error) {
 	if config == nil {
 		return nil
@@ -31,21 +31,46 @@ func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, 
 	}
 }
 
-// fitsNode returns why a member with the configuration cfg would not take its certificate for that of node id.
-func fitsNode(cfg *tls.Config, id string) error {
-	chain, believed := ownChain(cfg), cmp.Or(cfg.ClientCAs, cfg.RootCAs)
-	if len(chain) == 0 || believed == nil || cfg.ServerName == "" { // Certificates.current tells
+// fitsNode returns why a member with the configuration given would not take its owner for node id, when it
+// is dialled or when it dials.
+func fitsNode(given *tls.Config, id string) error {
+	cfg, err := complete(given)
+	if err != nil || len(cfg.Certificates) == 0 {
+		return err
+	}
+	if cfg.GetClientCertificate == nil {
+		if err := provesNode(cfg, cfg.Certificates[0], cfg.ClientCAs, x509.ExtKeyUsageAny, id); err != nil {
+			return err
+		}
+	}
+	if cfg.GetCertificate != nil {
 		return nil
+	}
+	answers := slices.IndexFunc(cfg.Certificates, func(c tls.Certificate) bool { // as crypto/tls chooses
+		chain, _ := chainOf(c)
+		return len(chain) > 0 && chain[0].VerifyHostname(cfg.ServerName) == nil
+	})
+	return provesNode(cfg, cfg.Certificates[max(answers, 0)], cfg.RootCAs, x509.ExtKeyUsageServerAuth, id)
+}
+
+// provesNode returns why c is not a certificate of node id for this use.
+func provesNode(cfg *tls.Config, c tls.Certificate, believed *x509.CertPool, use x509.ExtKeyUsage, id string) error {
+	chain, err := chainOf(c)
+	if err != nil {
+		return fmt.Errorf("the certificate or one behind it cannot be read: %w", err)
 	}
 	if !named(chain[0], cfg.ServerName) {
 		return fmt.Errorf("the certificate has the DNS names %q, and that of a node needs %q", chain[0].DNSNames, cfg.ServerName)
 	}
-	switch p := peer(cfg, believed, chain); {
-	case p.Role != Member:
-		return fmt.Errorf("the certificate proves nothing to who believes the authorities of this node: %s", p.Doubt)
-	case p.Node != "" && p.Node != id:
+	err = verify(cfg, believed, chain, use)
+	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.IncompatibleUsage {
+		return errors.New("the certificate lacks the extended key usage serverAuth, which that of a node needs")
+	} else if err != nil {
+		return fmt.Errorf("the certificate proves nothing to who believes the authorities of this node: %s", reason(err))
+	}
+	if node := nodeIn(chain[0], cfg.ServerName); node != "" && node != id {
 		return fmt.Errorf("the certificate is that of node %q, and this is %q: take that id, or a certificate with the URI raftlease://%s/node/%s",
-			p.Node, id, cfg.ServerName, id)
+			node, id, cfg.ServerName, id)
 	}
 	return nil
 }
@@ -58,20 +83,21 @@ func NodeOf(c Credentials) string {
 		return ""
 	}
 	cfg, err := certificates.current()
+	if err != nil || len(cfg.Certificates) == 0 {
+		return ""
+	}
+	chain, err := chainOf(cfg.Certificates[0])
 	if err != nil {
 		return ""
 	}
-	if chain := ownChain(cfg); len(chain) > 0 {
-		return nodeIn(chain[0], cfg.ServerName)
-	}
-	return ""
+	return nodeIn(chain[0], cfg.ServerName)
 }
 
-// ownChain returns the first certificate of cfg and those behind it; nil for none, or if they cannot be read.
-func ownChain(cfg *tls.Config) []*x509.Certificate {
-	if len(cfg.Certificates) == 0 {
-		return nil
+// chainOf returns c and the certificates behind it: at least one, or an error.
+func chainOf(c tls.Certificate) ([]*x509.Certificate, error) {
+	chain, err := x509.ParseCertificates(slices.Concat(c.Certificate...))
+	if err == nil && len(chain) == 0 {
+		err = errors.New("it is empty")
 	}
-	chain, _ := x509.ParseCertificates(slices.Concat(cfg.Certificates[0].Certificate...)) // a handshake says why
-	return chain
+	return chain, err
 }
