@@ -94,9 +94,24 @@ func (c *cli) complain(cmd *cobra.Command, err error) {
 func say(err error) string { return hide(sayOnce(err.Error())) }
 
 // hide takes secrets and passwords out of a text that may quote an argument in the wrong place.
-func hide(text string) string { return urlPassword.ReplaceAllString(secure.Hide(text), "${1}…@") }
+func hide(text string) string {
+	text = quotedDatabase.ReplaceAllString(secure.Hide(text), `"${1}…"`)
+	return urlPassword.ReplaceAllStringFunc(text, func(s string) string {
+		if s == "://user:password@" { // an example
+			return s
+		}
+		return urlPassword.ReplaceAllString(s, "${1}${2}…${3}")
+	})
+}
 
-var urlPassword = regexp.MustCompile(`(://[^:/@\s]*:)\S*@`)
+const databaseScheme = `(?i:postgres|postgresql|mysql|mariadb|sqlserver)://`
+
+var (
+	// All of it goes: it may be cut short, and then nothing shows where its password is.
+	quotedDatabase = regexp.MustCompile(`"(` + databaseScheme + `)(?:[^"\\]|\\.)*"`)
+	urlPassword    = regexp.MustCompile(`((?i:password|pwd)=)\S+|(://[^:/\s]*:)\S*(@)`)
+	databaseURL    = regexp.MustCompile(`^\s*` + databaseScheme)
+)
 
 // sayOnce leaves out the parts of a chain of errors that it has said before: a store
 // and the code above it both name the lease.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,6 +52,9 @@ func asks[S io.Closer](c *cli, open func() (S, error), limit *time.Duration,
 func (c *cli) connect() (*client.Client, error) {
 	if c.store != "" {
 		return nil, usageError{errors.New("this is for a cluster, at --addr: a table at --store has no such thing")}
+	}
+	if slices.ContainsFunc(c.addrs, databaseURL.MatchString) { // commas may have cut its password into addresses
+		return nil, usageError{errors.New("--addr or RAFTLEASE_ADDR has the URL of a database, want host:port,…: set RAFTLEASE_STORE instead")}
 	}
 	if err := c.checkTimeout(); err != nil {
 		return nil, err

@@ -146,7 +146,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	u, err := url.Parse(text)
 	if err != nil || strayPassword.MatchString(text) {
 		return d, "", "", errors.New("not a URL such as postgres://user:password@host:5432/database: " +
-			"in a password write / as %2F, ? as %3F, # as %23, @ as %40, = as %3D, % as %25 and a space as %20")
+			"in a password or a parameter write / as %2F, ? as %3F, # as %23, @ as %40, = as %3D, % as %25 and a space as %20")
 	}
 	switch scheme {
 	case "postgres", "postgresql":

@@ -96,16 +96,23 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 	command(t, map[string]string{"RAFTLEASE_STORE": "postgres://" + nobody + "/app?sslmode=nonsense"}, "get", "x").want(t, exitUsage, "sslmode")
 	command(t, map[string]string{"RAFTLEASE_STORE": "mysql://" + nobody + "/app?Password=x"}, "get", "x").want(t, exitUsage, "before the host")
 	with := "postgres://app:" + password + "@" + nobody + "/app"
-	for _, args := range [][]string{{"sql", "create", with}, {"ls", "--addr", with, "-o", "json"}, {"ls", "--secret-file", with}} {
-		if r := command(t, nil, args...); strings.Contains(r.out+r.err, password) {
-			t.Errorf("in the wrong place: stdout %s, stderr %s", r.out, r.err)
+	for _, url := range []string{
+		with, "postgres://db/app?user=app&password=" + password, "sqlserver://db?PWD=" + password, "postgres://app@srv:" + password + "@db/app",
+		"postgres://app:" + password + "," + password + "@db/app", "postgres://app:" + password + strings.Repeat("x", 99) + "@db/app",
+	} {
+		for _, args := range [][]string{
+			{"sql", "create", url}, {"ls", "--addr", url, "-o", "json"}, {"ls", "--secret-file", url}, {"ls", "--timeout", url}, {"ls", "--table", url, "--store", "sqlite:" + t.TempDir() + "/db"},
+		} {
+			if r := command(t, nil, args...); strings.Contains(r.out+r.err, password) {
+				t.Errorf("%q: stdout %s, stderr %s", args, r.out, r.err)
+			}
 		}
 	}
 	command(t, nil, "get", "x", "--store", with).want(t, exitUsage, "RAFTLEASE_STORE")
 	for _, name := range []string{"password", "Password", "PWD", "sslpassword"} {
 		command(t, nil, "get", "x", "--store", "sqlserver://"+nobody+"?"+name+"="+password).want(t, exitUsage, "RAFTLEASE_STORE")
 	}
-	command(t, map[string]string{"RAFTLEASE_STORE": "postgres://app:12/" + password + "@" + nobody + "/app"}, "get", "x").want(t, exitUsage, "%2F")
+	command(t, map[string]string{"RAFTLEASE_STORE": "postgres://app:12/" + password + "@" + nobody + "/app"}, "get", "x").want(t, exitUsage, "user:password@host", "%2F")
 	command(t, nil, "node", "--dir", t.TempDir(), "--cluster", with+"#orders").want(t, exitUsage, "RAFTLEASE_CLUSTER")
 }
 
