@@ -16,6 +16,10 @@ const (
 	greetTimeout = time.Second      // of a round of greetings
 	callerTime   = 10 * time.Second // for which an address is greeted in turn
 	maxCallers   = 64               // addresses that are: anybody can name some
+	// A round greets so many addresses at once, and then one in each greetGap: a hundred connections
+	// at once would hold up renewals (G8).
+	greetAtOnce = 16
+	greetGap    = time.Millisecond
 )
 
 // Calls are what a node asks others about membership.
@@ -187,7 +191,7 @@ func (m *Membership) learn(servers ...Server) {
 	m.try("learn addresses", m.book.learn(servers...))
 }
 
-// greet says hello at all these addresses at once, and returns the answers by
+// greet says hello at all these addresses, and returns the answers by
 // address. From members of the same cluster it learns where the others are, and from
 // its own answer and from everybody's where it is itself.
 func (m *Membership) greet(ctx context.Context, addresses []string) map[string]Greeting {
@@ -197,8 +201,9 @@ func (m *Membership) greet(ctx context.Context, addresses []string) map[string]G
 	var wg sync.WaitGroup
 	answers := map[string]Greeting{}
 	cluster, me := m.Cluster(), m.me()
-	for _, addr := range addresses {
+	for i, addr := range addresses {
 		wg.Go(func() {
+			time.Sleep(time.Duration(i+1-greetAtOnce) * greetGap)
 			g, err := m.cfg.Calls.Hello(ctx, addr, me, cluster)
 			m.isDenied(addr, err)
 			if err != nil {

@@ -69,6 +69,7 @@ func (m *Membership) busy(r *replica.Replica) bool {
 // step greets the others and does the next thing there is to do. more says that there
 // may be something else.
 func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, err error) {
+	asked, _ := r.Settled()
 	answers := m.round(ctx)
 	m.try("note the format level", m.raise(m.usedBy(m.Cluster())))
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -87,7 +88,7 @@ func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, e
 	}
 	m.mu.Unlock()
 	if leads {
-		more, err = m.lead(ctx, r, answers)
+		more, err = m.lead(ctx, r, asked, answers)
 	} else if err = m.checkMember(answers); err == nil && r.Leader() == "" {
 		err = m.checkOver(ctx, answers)
 	}

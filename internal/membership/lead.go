@@ -33,8 +33,8 @@ const absence = time.Hour
 
 // lead takes in servers that have come to join, and brings the voters one step nearer to
 // what they should be. more says that there may soon be something else to do; an error
-// means that this server must not go on.
-func (m *Membership) lead(ctx context.Context, r *replica.Replica, answers map[string]Greeting) (more bool, err error) {
+// means that this server must not go on. asked were the members when the answers were asked for.
+func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica.Members, answers map[string]Greeting) (more bool, err error) {
 	select {
 	case m.deciding <- struct{}{}:
 		defer func() { <-m.deciding }()
@@ -42,7 +42,7 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, answers map[s
 		return true, nil
 	}
 	basis, settled := r.Settled()
-	if !settled {
+	if !settled || basis.Index != asked.Index { // else an answer from before a removal would undo it
 		return true, nil
 	}
 	// Without the record nothing changes, and all leases go on.
@@ -226,11 +226,11 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 	if !settled {
 		return granter.ErrNotLeader
 	}
-	answers := m.greet(ctx, m.addresses())
 	for _, s := range m.Members() {
 		if s.Node != node && s.Disk != node {
 			continue
 		}
+		answers := m.greet(ctx, m.addresses())
 		if s.Voter && len(m.voters()) == 1 {
 			return invalid("id", node, "not the last voter: close the node instead")
 		}
