@@ -165,10 +165,28 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if s.use(context.Background(), raftstore.LevelNotes) == nil { // also on a follower, which may lead and send it later
 		s.Notes = s.past.Notes()
 	}
-	if err := s.Write(sink); err != nil {
+	if err := s.Write(&resting{Writer: sink, since: time.Now()}); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
+}
+
+// resting is a writer that pauses after each restEvery for twice as long. Renewals would wait behind a
+// snapshot that keeps a processor, and all members take theirs at about the same time (G8).
+type resting struct {
+	io.Writer
+	since time.Time // the last pause
+}
+
+const restEvery = time.Millisecond
+
+// Write implements io.Writer.
+func (w *resting) Write(b []byte) (int, error) {
+	if time.Since(w.since) > restEvery {
+		time.Sleep(2 * restEvery)
+		w.since = time.Now()
+	}
+	return w.Writer.Write(b)
 }
 
 // Release implements raft.FSMSnapshot.

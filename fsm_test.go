@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -193,4 +194,20 @@ func TestFSM_EventsTellWhatWasApplied(t *testing.T) {
 			t.Errorf("token %d ended as %q, want %q", token, got, reason)
 		}
 	}
+}
+
+// G8: a snapshot leaves its processor to others for most of the time.
+func TestResting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writes, work = 100, restEvery * 6 / 10
+		began := time.Now()
+		w := &resting{Writer: io.Discard, since: began}
+		for range writes {
+			time.Sleep(work)
+			_, _ = w.Write(nil)
+		}
+		if rested := time.Since(began) - writes*work; rested != writes*restEvery {
+			t.Errorf("rested for %v beside %v of work", rested, writes*work)
+		}
+	})
 }
