@@ -76,7 +76,8 @@ func Listen(cfg Config) (*Mux, error) {
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
 		lobby: intake.NewLobby(maxWaiting), clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		m.arrivals, m.requests, m.holders = intake.OpenLine(), intake.OpenLine(), intake.OpenLine()
+		t := new(intake.Throttle) // not for arrivals: members are among them
+		m.arrivals, m.requests, m.holders = intake.OpenLine(nil), intake.OpenLine(t), intake.OpenLine(t)
 	}
 	m.wg.Go(m.accept)
 	m.wg.Go(m.admit)

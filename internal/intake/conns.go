@@ -12,10 +12,12 @@ const (
 	// mostSeats is how many connections from one origin may have the priority of holders; see Paced.Seat.
 	mostSeats = 64
 	// A connection earns the priority once in earnPause, and less often when all seats together would exceed
-	// earnRate a second. It can save up for earnSaved. See Paced.Earn.
+	// earnRate a second. It can save up earnSaved times, and fewer when all together would exceed allSaved.
+	// See Paced.Earn.
 	earnPause = time.Second / 8
 	earnRate  = 1000
-	earnSaved = 2 * time.Second
+	earnSaved = 16
+	allSaved  = 128
 )
 
 // Conns are the open connections of one kind. One more than there may be closes another:
@@ -44,6 +46,8 @@ type Conn struct {
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
 	holds atomic.Bool  // see Paced.Prefer
 
+	excused chan struct{} // capacity 1; see excuse
+
 	// Guarded by all.mu.
 	seated, gone bool
 	earned       time.Time // up to when its allowance is used
@@ -52,7 +56,7 @@ type Conn struct {
 // Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
 // for it, or nil.
 func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
-	c = &Conn{Conn: conn, all: s, from: from}
+	c = &Conn{Conn: conn, all: s, from: from, excused: make(chan struct{}, 1)}
 	c.heard.Store(time.Now().UnixNano())
 	s.mu.Lock()
 	if s.open >= s.max {
@@ -138,11 +142,20 @@ func (c *Conn) earn() bool {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
 	now, pause := time.Now(), max(earnPause, time.Duration(c.all.seated)*time.Second/earnRate)
-	left := min(now.Sub(c.earned), max(earnSaved, pause)) - pause
+	saved := min(max(allSaved/max(c.all.seated, 1), 2), earnSaved)
+	left := min(now.Sub(c.earned), time.Duration(saved)*pause) - pause
 	if left >= 0 {
 		c.earned = now.Add(-left)
 	}
 	return left >= 0
+}
+
+// excuse ends a wait of c for the rate of a line, or else the next one.
+func (c *Conn) excuse() {
+	select {
+	case c.excused <- struct{}{}:
+	default:
+	}
 }
 
 // Read implements net.Conn.
@@ -170,5 +183,6 @@ func (c *Conn) Close() error {
 		}
 	}
 	c.all.mu.Unlock()
+	c.excuse() // it counts no more, so it must not stay in memory
 	return c.Conn.Close()
 }

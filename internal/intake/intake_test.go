@@ -177,6 +177,11 @@ func TestPaced_Earn(t *testing.T) {
 				for _, p := range flood {
 					earned += earns(p)
 				}
+				for step == 0 && earns(flood[0]) > 0 {
+					if earned++; earned > c.conns+max(allSaved/c.conns, 2) {
+						t.Fatalf("%+v: has saved up more than its share", c)
+					}
+				}
 				if step%100 == 0 && earns(holder) == 0 {
 					t.Errorf("%+v: a renewal after 5 s has earned nothing", c)
 				}
@@ -188,13 +193,13 @@ func TestPaced_Earn(t *testing.T) {
 			for _, p := range flood {
 				p.Close()
 			}
-			time.Sleep(earnSaved)
+			time.Sleep(earnSaved * earnPause)
 			earned = 0
 			for range 100 {
 				earned += earns(holder)
 			}
-			if want := int(earnSaved / earnPause); earned != want {
-				t.Errorf("%+v: earned %d times at once after the flood, want %d", c, earned, want)
+			if earned != earnSaved {
+				t.Errorf("%+v: earned %d times at once after the flood, want %d", c, earned, earnSaved)
 			}
 		})
 	}

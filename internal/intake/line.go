@@ -1,23 +1,15 @@
 package intake
 
 import (
-	"errors"
-	"net"
 	"os"
 	"runtime"
 	"runtime/metrics"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 )
 
 const (
-	// A connection waits in line again after turn, or after so many steps: a read takes no time,
-	// but may start a handler. A long read is a further step for each stepBytes, which have to be decoded.
-	turn      = 500 * time.Microsecond
-	steps     = 16
-	stepBytes = 4 << 10
 	// A free processor polls within prompt. When all polls have been late for mostBehind, the process is
 	// busy with work that is not in line, and would starve the line. Then nobody waits for openTime.
 	prompt     = 2 * time.Millisecond
@@ -29,13 +21,9 @@ const (
 	mostBacklog  = 10 * time.Millisecond
 	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
 	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
-	rest = time.Millisecond
-	// Prefer saves credit bytes from waiting, which is about one call; they add up to mostCredit. So
-	// a renewal now and then does not pay for a flood. A read costs leastRead at least: a call
-	// over HTTP/2 may have few bytes, but takes four reads.
-	credit     = 1 << 10
-	mostCredit = 16 << 10
-	leastRead  = 128
+	// While its throttle is engaged it stands for longRest: the first calls of many connections owe nothing yet.
+	rest     = time.Millisecond
+	longRest = 4 * rest
 )
 
 // Line gives work a lower priority than whatever else comes from the network.
@@ -44,7 +32,10 @@ const (
 // 10 ms, and queues what it finds behind all other goroutines. So a flood delays every hop of a
 // renewal by all the work that has piled up. The first in a Line writes to a pipe, and sleeps
 // until the poller finds that: then a processor is free, and what came earlier was found as well.
-// Work does not pile up, and there is no rate to choose.
+// So work does not pile up.
+//
+// It still fills every gap, and keeps the collector and the system's scheduler busy. A late poll shows
+// that this delays others, and engages a Throttle.
 //
 // In a nil Line nobody waits. Safe for concurrent use.
 type Line struct {
@@ -56,16 +47,19 @@ type Line struct {
 	passes int           // how many may go before the next poll
 	rested time.Time     // when it was last empty, or ended a rest
 
+	throttle *Throttle
+	paying   chan struct{} // a lock like first
+
 	opened atomic.Pointer[time.Time] // when the last openTime began
 }
 
-// OpenLine returns a line, or nil if there is no pipe that Go polls, as on Windows.
-func OpenLine() *Line {
+// OpenLine returns a line that engages t, or nil if there is no pipe that Go polls, as on Windows.
+func OpenLine(t *Throttle) *Line {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil
 	}
-	l := &Line{r: r, w: w, backlog: backlog, first: make(chan struct{}, 1)}
+	l := &Line{r: r, w: w, backlog: backlog, throttle: t, first: make(chan struct{}, 1), paying: make(chan struct{}, 1)}
 	if l.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
 		l.Close()
 		return nil
@@ -93,16 +87,36 @@ func (l *Line) Wait() {
 }
 
 // open reports whether everybody may pass.
-func (l *Line) open() bool {
-	at := l.opened.Load()
-	return at != nil && time.Since(*at) < openTime
+func (l *Line) open() bool { return within(l.opened.Load(), openTime) }
+
+func within(since *time.Time, d time.Duration) bool { return since != nil && time.Since(*since) < d }
+
+// pay returns when the throttle allows for so many bytes, or when excused has an element. One connection
+// of l pays at a time, so lines that share a throttle take turns; and in parts, so a small debt is soon paid
+// beside large ones. Nobody is in line meanwhile: that stays short for those who owe nothing.
+func (l *Line) pay(bytes int64, excused <-chan struct{}) {
+	for l != nil && bytes > 0 && l.throttle.engaged() && !l.open() {
+		part := min(bytes, leastOwed+bytes%leastOwed)
+		select {
+		case l.paying <- struct{}{}:
+			time.Sleep(l.throttle.reserve(part))
+			<-l.paying
+		case <-excused:
+			return
+		}
+		bytes -= part
+	}
 }
 
 // awaitProcessor sleeps until a processor is free, and opens l if none becomes free. Nobody passes
 // after a late poll: else a flood of costly calls would keep polls late, and so open l. l.first is held.
 func (l *Line) awaitProcessor() {
 	if time.Since(l.rested) > rest {
-		time.Sleep(rest)
+		if l.throttle.engaged() {
+			time.Sleep(longRest)
+		} else {
+			time.Sleep(rest)
+		}
 		l.rested = time.Now()
 	}
 	for behind := time.Duration(0); behind < mostBehind; {
@@ -115,6 +129,7 @@ func (l *Line) awaitProcessor() {
 			}
 			return
 		}
+		l.throttle.engage()
 		behind += min(took, mostBehind/2) // one pause of the process proves nothing
 	}
 	l.opened.Store(new(time.Now()))
@@ -147,75 +162,5 @@ func (l *Line) Close() {
 	if l != nil {
 		l.w.Close()
 		l.r.Close()
-	}
-}
-
-// Paced is a connection that waits in a Line with what it has read. Meanwhile nothing more is
-// read, so a flood backs up to its sender.
-type Paced struct {
-	net.Conn
-	line    atomic.Pointer[Line]
-	holders *Line
-	free    atomic.Int64 // bytes that need not wait
-
-	mu    sync.Mutex // held while it waits: a connection has one place in line
-	began time.Time  // its latest turn
-	steps int        // in that
-}
-
-// Pace returns conn as one that waits in l, and in holders once it was preferred.
-func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
-	c := &Paced{Conn: conn, holders: holders}
-	c.line.Store(l)
-	return c
-}
-
-// Read implements net.Conn. The end of the connection waits too, since it makes work.
-func (c *Paced) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
-		c.free.Store(0)
-		c.wait(1 + n/stepBytes)
-	}
-	return n, err
-}
-
-// Wait returns when it is the turn of c.
-func (c *Paced) Wait() { c.wait(1) }
-
-// wait is Wait for so many steps.
-func (c *Paced) wait(n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
-		c.line.Load().Wait()
-		c.began, c.steps = time.Now(), 0
-	}
-}
-
-// Seat reports whether c, a holder's connection, is among the first mostSeats of its origin that asked and
-// are still open. Only those are to be preferred: one call on each of thousands would be a flood too (G8).
-func (c *Paced) Seat() bool {
-	counted, ok := c.Conn.(*Conn)
-	return !ok || counted.seat()
-}
-
-// Earn is Prefer at a limited rate, for calls that cost the node much and their sender nothing. A holder can
-// renew or acquire its own lease as often as it likes, and each of these calls would pay for the next (G8).
-func (c *Paced) Earn() {
-	if counted, ok := c.Conn.(*Conn); !ok || counted.earn() {
-		c.Prefer()
-	}
-}
-
-// Prefer takes c for a holder's: its next call is read at once, further ones wait only behind
-// other holders, and its Conns spare it.
-func (c *Paced) Prefer() {
-	if c.free.Load() < mostCredit {
-		c.free.Add(credit)
-	}
-	c.line.Store(c.holders)
-	if counted, ok := c.Conn.(*Conn); ok {
-		counted.holds.Store(true)
 	}
 }

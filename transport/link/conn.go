@@ -55,6 +55,9 @@ type Config struct {
 	// AtOnce may answer a request that comes alone, as the handler would, and else returns nil. It
 	// takes no lock. May be nil.
 	AtOnce func(request []byte) (answer []byte)
+	// Pace is called by the reader before each request and cancellation, and may hold it up: one read
+	// brings hundreds of them. May be nil.
+	Pace func()
 }
 
 // Conn is one side of a link: it calls, or it serves. Safe for concurrent use.
@@ -180,6 +183,9 @@ func (c *Conn) read() error {
 		payload := slices.Grow(buffer, int(size))[:size]
 		if _, err := io.ReadFull(r, payload); err != nil {
 			return err
+		}
+		if c.cfg.Pace != nil && (kind == frameRequest || kind == frameCancel) {
+			c.cfg.Pace()
 		}
 		if err := c.take(kind, id, payload); err != nil {
 			return err

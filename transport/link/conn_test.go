@@ -122,3 +122,26 @@ func TestConn_ALateCancellationEndsNoOtherCall(t *testing.T) {
 		}
 	})
 }
+
+// G8: cancellations are paced like requests. Thousands of them fit into one read.
+func TestConn_PacesRequestsAndCancellations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, member := net.Pipe()
+		defer caller.Close()
+		var handled []time.Duration
+		began := time.Now()
+		cfg := Config{MaxCalls: 1, Pace: func() { time.Sleep(time.Millisecond) }}
+		go Serving(t.Context(), member, cfg, func(_ *async.Task, _ []byte, answer func([]byte)) {
+			handled = append(handled, time.Since(began))
+			answer(nil)
+		}).Run(func() {})
+		var frames []byte
+		for _, kind := range []byte{frameCancel, framePong, frameCancel, frameRequest} {
+			frames = binary.BigEndian.AppendUint64(append(frames, 0, 0, 0, 0, kind), 1)
+		}
+		_, _ = caller.Write(frames)
+		if _, err := caller.Read(make([]byte, frameHead)); err != nil || handled[0] != 3*time.Millisecond {
+			t.Errorf("handled after %v, %v, want 3ms", handled, err)
+		}
+	})
+}

@@ -27,7 +27,16 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 	if r.ContentLength > int64(most) {
 		return errTooLarge
 	}
-	message := arriving.Begin(func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) }) // it fails only when the connection is over
+	expects := r.Header.Get("Expect") != "" // the first read writes "100 Continue", which the caller may not read
+	if expects {
+		_ = conn.SetWriteDeadline(time.Now().Add(within)) // deadlines fail only when the connection is over
+		defer func() { _ = conn.SetWriteDeadline(time.Now().Add(never)) }()
+	}
+	message := arriving.Begin(func() {
+		if _ = conn.SetReadDeadline(time.Unix(1, 0)); expects {
+			_ = conn.SetWriteDeadline(time.Unix(1, 0))
+		}
+	})
 	defer message.Done()
 	if kindOf(r.URL.Path) == urgent {
 		message.Add(maxArriving / mostStalled)
@@ -40,7 +49,7 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 		return errTooLarge
 	}
 	// net/http goes on reading, and would take the deadline for the end of the caller.
-	_ = conn.SetReadDeadline(time.Now().Add(never)) // an error means that the connection is over
+	_ = conn.SetReadDeadline(time.Now().Add(never))
 	r.Body = struct {
 		io.Reader
 		io.Closer

@@ -20,6 +20,8 @@ const (
 	// While such calls queue, the answers of one procedure have queuedRate bytes a second at most: else
 	// the queue would keep all processors busy.
 	queuedRate = 20 << 20
+	// An element of a list counts as so many bytes more: it is allocated and encoded by itself.
+	elementBytes = 256
 	// mostBatched bounds the renewals of all RenewMany that are under way. A batch may take one
 	// batchShare of what is free, so large ones leave room for small ones.
 	mostBatched = 1 << 12
@@ -136,7 +138,7 @@ func inTurn(ctx context.Context, turns chan struct{}, r connect.AnyRequest, next
 		}
 		size := 0
 		if res, err = next(ctx, r); err == nil { // a panic of next comes as an error
-			size = proto.Size(res.Any().(proto.Message))
+			size = weight(res.Any().(proto.Message))
 		}
 		if rest := time.Duration(size*cap(turns)) * time.Second / queuedRate; rest >= time.Millisecond {
 			time.AfterFunc(rest, free)
@@ -148,6 +150,17 @@ func inTurn(ctx context.Context, turns chan struct{}, r connect.AnyRequest, next
 	case <-time.After(requestTimeout): // ctx may have no deadline
 	}
 	return nil, unavailable(fmt.Sprintf("the call waited behind others: this member carries out %d such reads at a time, and they may be waiting for a leader", cap(turns)))
+}
+
+// weight returns as how many bytes an answer counts.
+func weight(answer proto.Message) int {
+	n := proto.Size(answer)
+	for field, v := range answer.ProtoReflect().Range {
+		if field.IsList() {
+			n += v.List().Len() * elementBytes
+		}
+	}
+	return n
 }
 
 func unavailable(why string) error {

@@ -162,8 +162,9 @@ func TestBulk_BatchesKeepTheirDistance(t *testing.T) {
 
 // G8: large answers that are asked for by the hundred come at a bounded rate, and one at a time without a pause.
 func TestBulk_QueuedReadsHaveARate(t *testing.T) {
-	const size, reads = 100 << 10, 400
-	page := connect.NewResponse(&pb.ListResponse{Leases: []*pb.Lease{{Data: make([]byte, size)}}})
+	const names, reads = 200, 400
+	const size = 50<<10 + names*elementBytes
+	page := connect.NewResponse(&pb.ListResponse{Leases: append(make([]*pb.Lease, names-1), &pb.Lease{Data: make([]byte, 50<<10)})})
 	atRate := time.Duration(reads*size) * time.Second / queuedRate
 	for callers, want := range map[int]time.Duration{1: 0, reads: atRate} {
 		synctest.Test(t, func(t *testing.T) {

@@ -19,6 +19,7 @@ const (
 // caller is the other side of a connection.
 type caller struct {
 	conn      net.Conn
+	unhandled *unhandled   // around conn; may be nil
 	rash      atomic.Int32 // requests that were given up at once, less those that were not
 	urgent    atomic.Int32 // calls of that kind that are under way
 	preferred atomic.Bool  // it has had the priority of holders
@@ -27,7 +28,11 @@ type caller struct {
 type callerKey struct{}
 
 func withCaller(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, callerKey{}, &caller{conn: conn})
+	c := &caller{conn: conn}
+	if counts, is := conn.(*unhandled); is {
+		c.conn, c.unhandled = counts.Conn, counts
+	}
+	return context.WithValue(ctx, callerKey{}, c)
 }
 
 // begun notes that a request begins. Call what it returns when it is over: who gives up one
@@ -36,6 +41,10 @@ func begun(r *http.Request) (over func()) {
 	c, _ := r.Context().Value(callerKey{}).(*caller)
 	if c == nil {
 		return func() {}
+	}
+	c.unhandled.handled()
+	if p, is := c.conn.(paced); is {
+		p.Call(r.ProtoMajor == 1)
 	}
 	began := time.Now()
 	return func() {

@@ -34,7 +34,7 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 	}
 	conn.SetDeadline(time.Time{})
 	cluster, pace := r.Header.Get(clusterHeader), &linkPacing{conn: pacedOf(r.Context())}
-	c := link.Serving(r.Context(), conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout},
+	c := link.Serving(r.Context(), conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout, Pace: pace.wait},
 		func(t *async.Task, request []byte, answer func([]byte)) {
 			if !s.startOnLink(t, cluster, pace, request, answer) {
 				pace.answered(nil, errDeclined)
@@ -47,15 +47,15 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 
 // startOnLink starts a call, or reports that the link does not carry it.
 func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b []byte, answer func([]byte)) (started bool) {
-	flood := pace.admit()
 	request, timeout := decodeRequest(b)
 	k := urgentOnLinks
 	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
 		k = waiters
+		pace.waits()
 	} else if is {
 		k = acquiresOnLinks
 	}
-	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k, flood) {
+	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k, pace.floods()) {
 		return false
 	}
 	var answered atomic.Bool

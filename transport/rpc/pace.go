@@ -15,6 +15,8 @@ import (
 // paced is a connection that gives way to holders and members; see intake.Paced.
 type paced interface {
 	Wait()
+	Call(pipelined bool)
+	Spend(bytes int)
 	Seat() bool
 	Earn()
 	Prefer()
@@ -35,9 +37,13 @@ type pacing struct{}
 // read, so the connection is preferred on which a lease was just granted or renewed, or a member greeted.
 func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		p := pacedOf(ctx)
+		if p == nil {
+			return next(ctx, r)
+		}
+		p.Spend(surcharge(r.Any()))
 		res, err := next(ctx, r)
-		switch p := pacedOf(ctx); {
-		case p == nil:
+		switch {
 		case ctx.Err() != nil && kindOf(r.Spec().Procedure) != urgent:
 			p.Wait() // thousands of waiters end with one connection; an urgent call would wait with its place
 		case err != nil:
@@ -47,6 +53,23 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		return res, err
 	}
+}
+
+// The surcharges of a renewal in a batch, and of an acquire that waits on a link.
+const (
+	renewalBytes = 1 << 10
+	waiterBytes  = 2 << 10
+)
+
+// surcharge returns as how many more bytes a request counts than it has.
+func surcharge(request any) int {
+	switch r := request.(type) {
+	case *pb.RenewManyRequest:
+		return len(r.Renewals) * renewalBytes
+	case *pb.PutRequest:
+		return len(r.Data) * 3 // every member writes it to its log, its table and its snapshots
+	}
+	return 0
 }
 
 // holds reports whether res, the answer to a call of procedure, has granted or renewed a lease.
@@ -85,6 +108,7 @@ type pacedStream struct {
 
 // Send implements connect.StreamingHandlerConn.
 func (s pacedStream) Send(m any) error {
+	s.conn.Spend(proto.Size(m.(proto.Message)))
 	s.conn.Wait()
 	return s.StreamingHandlerConn.Send(m)
 }
@@ -93,19 +117,28 @@ func (s pacedStream) Send(m any) error {
 // for a flood.
 const mostInVain = 64
 
+
 // linkPacing is pacing for a link. One read brings hundreds of calls there, so the calls wait too.
 type linkPacing struct {
 	conn   paced        // may be nil
 	inVain atomic.Int64 // calls that have ended since the last grant or renewal
 }
 
-// admit returns when the next call may start, and reports whether it is part of a flood.
-func (p *linkPacing) admit() (flood bool) {
-	flood = p.inVain.Load() > mostInVain
-	if flood && p.conn != nil {
+// floods reports whether the calls of the link are a flood.
+func (p *linkPacing) floods() bool { return p.inVain.Load() > mostInVain }
+
+// wait returns when the next call may start, or be cancelled.
+func (p *linkPacing) wait() {
+	if p.conn != nil && p.floods() {
 		p.conn.Wait()
 	}
-	return flood
+}
+
+// waits counts an acquire that waits: it keeps memory, and is not yet known to be in vain.
+func (p *linkPacing) waits() {
+	if p.conn != nil {
+		p.conn.Spend(waiterBytes)
+	}
 }
 
 // answered notes the end of a call.

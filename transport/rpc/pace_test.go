@@ -3,7 +3,9 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"net/http"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -18,12 +20,15 @@ type noting struct {
 	net.Conn
 	told   string
 	noSeat bool
+	spent  int
 }
 
-func (c *noting) Wait()      { c.told += "wait" }
-func (c *noting) Seat() bool { return !c.noSeat }
-func (c *noting) Earn()      { c.told += "earn" }
-func (c *noting) Prefer()    { c.told += "prefer" }
+func (c *noting) Wait()               { c.told += "wait" }
+func (c *noting) Call(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
+func (c *noting) Spend(n int)         { c.spent += n }
+func (c *noting) Seat() bool          { return !c.noSeat }
+func (c *noting) Earn()               { c.told += "earn" }
+func (c *noting) Prefer()             { c.told += "prefer" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -31,6 +36,7 @@ type requestFor struct {
 }
 
 func (r requestFor) Spec() connect.Spec { return connect.Spec{Procedure: r.procedure} }
+func (r requestFor) Any() any           { return nil }
 
 // Neither a refused renewal nor another call brings a connection forward.
 func TestPacing_PrefersHolders(t *testing.T) {
@@ -106,7 +112,8 @@ func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	}
 	admits := func(flood bool, told string) {
 		t.Helper()
-		if got := p.admit(); got != flood || conn.told != told {
+		p.wait()
+		if got := p.floods(); got != flood || conn.told != told {
 			t.Errorf("got %v, %q, want %v, %q", got, conn.told, flood, told)
 		}
 		conn.told = ""
@@ -116,4 +123,27 @@ func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	admits(true, "wait")
 	p.answered(&pb.RenewResponse{}, nil)
 	admits(false, "prefer")
+}
+
+// G8: what costs a node more than its bytes counts for more. Only a call of HTTP/1.1 waits itself.
+func TestPacing_Surcharges(t *testing.T) {
+	call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+		return nil, errors.New("refused")
+	})
+	for r, want := range map[connect.AnyRequest]int{
+		connect.NewRequest(&pb.GetRequest{}):                                             0,
+		connect.NewRequest(&pb.PutRequest{Data: make([]byte, 100)}):                      300,
+		connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 10)}): 10 * renewalBytes,
+	} {
+		conn := &noting{}
+		if _, _ = call(withCaller(t.Context(), conn), r); conn.spent != want {
+			t.Errorf("%T: spent %d, want %d", r.Any(), conn.spent, want)
+		}
+	}
+	for version, want := range map[int]string{1: "call true", 2: "call false"} {
+		conn := &noting{}
+		if begun((&http.Request{ProtoMajor: version}).WithContext(withCaller(t.Context(), conn)))(); conn.told != want {
+			t.Errorf("HTTP/%d: got %q, want %q", version, conn.told, want)
+		}
+	}
 }

@@ -141,14 +141,15 @@ func NewServer(cfg ServerConfig) *Server {
 			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: readTimeout,
 			MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: maxRenewal, // a connection keeps as much
 		},
-		BaseContext:       func(net.Listener) context.Context { return ctx },
-		ConnContext:       withCaller,
-		ReadHeaderTimeout: pingAfter,
-		ReadTimeout:       never,
-		WriteTimeout:      never,
-		IdleTimeout:       -1, // none, see never; idle connections are the first to make room for others
-		MaxHeaderBytes:    16 << 10,
-		ErrorLog:          cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		BaseContext:                  func(net.Listener) context.Context { return ctx },
+		ConnContext:                  withCaller,
+		ReadHeaderTimeout:            pingAfter,
+		ReadTimeout:                  cfg.RequestTimeout, // for a body that is refused; see readBody
+		WriteTimeout:                 never,
+		IdleTimeout:                  -1,   // none, see never; idle connections are the first to make room for others
+		DisableGeneralOptionsHandler: true, // it would answer strangers, and keep their connections
+		MaxHeaderBytes:               16 << 10,
+		ErrorLog:                     cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return s
 }
@@ -162,7 +163,7 @@ func (cfg *ServerConfig) panicked(procedure string, v any) error {
 // Serve accepts connections from ln until Close. It returns nil after Close, else
 // why it stopped.
 func (s *Server) Serve(ln net.Listener) error {
-	if err := s.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.http.Serve(unhandledListener{ln, intake.NewBytes(mostUnhandled)}); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve on %s: %w", ln.Addr(), err)
 	}
 	return nil

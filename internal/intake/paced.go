@@ -1,0 +1,133 @@
+package intake
+
+import (
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A connection waits in line again after turn, or after so many steps: a read takes no time,
+	// but may start a handler. A long read is a further step for each stepBytes, which have to be decoded.
+	turn      = 500 * time.Microsecond
+	steps     = 16
+	stepBytes = 4 << 10
+	// Prefer saves credit bytes from waiting, which is about one call; they add up to mostCredit. So
+	// a renewal now and then does not pay for a flood. A read costs leastRead at least: a call
+	// over HTTP/2 may have few bytes, but takes four reads.
+	credit     = 1 << 10
+	mostCredit = 16 << 10
+	leastRead  = 128
+	// A call over HTTP counts as callBytes. A connection waits for the rate of its line once it owes
+	// leastOwed, so its first call never does. More than mostOwed is forgotten: it may have added up
+	// for days, on a connection that never had to wait.
+	callBytes = 8 << 10
+	leastOwed = 2 * callBytes
+	mostOwed  = 256 << 10
+)
+
+// Paced is a connection that waits in a Line with what it has read. Meanwhile nothing more is
+// read, so a flood backs up to its sender.
+type Paced struct {
+	net.Conn
+	line    atomic.Pointer[Line]
+	holders *Line
+	counted *Conn        // Conn, if it is one
+	free    atomic.Int64 // bytes that need not wait
+	calls   atomic.Int32 // the same in calls over HTTP
+	owed    atomic.Int64 // bytes that have not been counted against the rate of the line
+
+	mu    sync.Mutex // held while it waits: a connection has one place in line
+	began time.Time  // its latest turn
+	steps int        // in that
+}
+
+// Pace returns conn as one that waits in l, and in holders once it was preferred.
+func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
+	c := &Paced{Conn: conn, holders: holders}
+	c.counted, _ = conn.(*Conn)
+	c.line.Store(l)
+	return c
+}
+
+// Read implements net.Conn. The end of the connection waits too, since it makes work.
+func (c *Paced) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
+		c.free.Store(0)
+		if c.Spend(n); err != nil {
+			c.owed.Store(0)
+		}
+		c.wait(1 + n/stepBytes)
+	}
+	return n, err
+}
+
+// Call counts a call over HTTP, which costs far more than its bytes, unless c has earned it. The next read
+// waits for that. With pipelined the call itself does: one read may have brought dozens.
+func (c *Paced) Call(pipelined bool) {
+	if c.calls.Add(-1) >= 0 {
+		return
+	}
+	c.calls.Add(1)
+	c.free.Store(0)
+	if c.Spend(callBytes); pipelined {
+		c.Wait()
+	}
+}
+
+// Spend counts so many bytes as if they had been read.
+func (c *Paced) Spend(bytes int) {
+	if c.owed.Load() < mostOwed {
+		c.owed.Add(int64(bytes))
+	}
+}
+
+// Wait returns when it is the turn of c.
+func (c *Paced) Wait() { c.wait(1) }
+
+// wait is Wait for so many steps.
+func (c *Paced) wait(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
+		if c.counted != nil && c.owed.Load() >= leastOwed {
+			c.line.Load().pay(c.owed.Swap(0), c.counted.excused)
+		}
+		c.line.Load().Wait()
+		c.began, c.steps = time.Now(), 0
+	}
+}
+
+// Seat reports whether c, a holder's connection, is among the first mostSeats of its origin that asked and
+// are still open. Only those are to be preferred: one call on each of thousands would be a flood too (G8).
+func (c *Paced) Seat() bool { return c.counted == nil || c.counted.seat() }
+
+// Earn is Prefer at a limited rate, for calls that cost the node much and their sender nothing. A holder can
+// renew or acquire its own lease as often as it likes, and each of these calls would pay for the next (G8).
+func (c *Paced) Earn() {
+	if c.counted == nil || c.counted.earn() {
+		if c.calls.Load() < earnSaved {
+			c.calls.Add(1)
+		}
+		c.Prefer()
+	}
+}
+
+// Prefer takes c for a holder's: its next call is read at once, further ones wait only behind
+// other holders, and its Conns spare it.
+func (c *Paced) Prefer() {
+	if c.free.Load() < mostCredit {
+		c.free.Add(credit)
+	}
+	was := c.line.Swap(c.holders)
+	if c.counted == nil {
+		return
+	}
+	if c.counted.holds.Store(true); was != c.holders {
+		c.counted.excuse()
+	}
+}

@@ -1,0 +1,153 @@
+//go:build unix
+
+package intake
+
+import (
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// throttled returns a line that holds up nobody but by t.
+func throttled(t *Throttle) *Line {
+	return &Line{first: make(chan struct{}, 1), paying: make(chan struct{}, 1), passes: 1 << 30, throttle: t}
+}
+
+// endless is a connection with a byte for every read.
+type endless struct{ net.Conn }
+
+func (endless) Read([]byte) (int, error) { return 1, nil }
+func (endless) Close() error             { return nil }
+
+// flood makes calls on n connections of l, each of which takes a turn, until the test ends.
+func flood(t *testing.T, l *Line, n int) (calls *atomic.Int64) {
+	calls = new(atomic.Int64)
+	var all sync.WaitGroup
+	t.Cleanup(all.Wait)
+	for range n {
+		c := client(l, nil)
+		t.Cleanup(func() { c.Close() })
+		all.Go(func() {
+			for t.Context().Err() == nil {
+				time.Sleep(2 * turn)
+				c.Call(true)
+				calls.Add(1)
+			}
+		})
+	}
+	return calls
+}
+
+func client(l, holders *Line) *Paced {
+	counted, _ := NewConns(1).Add(endless{}, "")
+	return l.Pace(counted, holders)
+}
+
+// G8: only a late poll brings the rate, which lines then share evenly, and only for a time.
+func TestThrottle_AfterALatePoll(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		const second, free = rate / callBytes, int64(time.Second / (2 * turn))
+		throttle := new(Throttle)
+		many, few := flood(t, throttled(throttle), 40), flood(t, throttled(throttle), 5)
+		next := func(late time.Duration, ofMany, ofFew int64) {
+			t.Helper()
+			(&Line{first: make(chan struct{}, 1), poller: &working{left: late}, throttle: throttle}).Wait()
+			many.Store(0)
+			few.Store(0)
+			time.Sleep(engagedTime)
+			if m, f := many.Load(), few.Load(); m < ofMany*8/10 || m > ofMany*12/10 || f < ofFew*8/10 || f > ofFew*12/10 {
+				t.Errorf("after a poll of %v: %d and %d calls, want about %d and %d", late, m, f, ofMany, ofFew)
+			}
+		}
+		next(prompt, 40*free, 5*free)
+		next(2*prompt, second/2, second/2)
+		next(0, 40*free, 5*free)
+	})
+}
+
+// G8: a flood that waits for the rate holds up neither a first call nor one that was earned. A connection
+// waits no longer once it turns out to be a holder's, or is closed.
+func TestThrottle_WhoDoesNotWait(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for name, v := range map[string]struct {
+		earned, calls int
+		then          func(*Paced)
+		waits         bool
+	}{
+		"first call":      {calls: 1},
+		"third call":      {calls: 3, waits: true},
+		"earned calls":    {earned: 5, calls: 6},
+		"more than these": {earned: 5, calls: 7, waits: true},
+		"holder":          {calls: 2, then: (*Paced).Prefer},
+		"closed":          {calls: 2, then: func(c *Paced) { c.counted.Close() }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			throttle := new(Throttle)
+			throttle.engage()
+			l := throttled(throttle)
+			flood(t, l, 400)
+			c := client(l, throttled(throttle))
+			flood(t, c.holders, 400)
+			time.Sleep(10 * time.Millisecond)
+			for range v.earned {
+				c.Earn()
+			}
+			if v.earned > 0 {
+				<-c.counted.excused // when it became a holder's
+			}
+			if v.then != nil {
+				time.AfterFunc(5*time.Millisecond, func() { v.then(c) })
+			}
+			began := time.Now()
+			for range v.calls {
+				c.Call(false)
+			}
+			time.Sleep(2 * turn)
+			_, _ = c.Read(make([]byte, 1))
+			if took := time.Since(began); took > 100*time.Millisecond != v.waits {
+				t.Errorf("%s: the next read took %v", name, took)
+			}
+		})
+	}
+}
+
+// G8: a small debt does not wait until large ones are paid.
+func TestThrottle_DebtsArePaidInParts(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		l := throttled(new(Throttle))
+		l.throttle.engage()
+		var large sync.WaitGroup
+		for range 16 {
+			large.Go(func() { l.pay(rate/32, nil) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		l.pay(leastOwed, nil)
+		small := time.Since(began)
+		if large.Wait(); small > 40*time.Millisecond || time.Since(began) < time.Second/2-rateSaved {
+			t.Errorf("the small one took %v, and all %v", small, time.Since(began))
+		}
+	})
+}
+
+// G8: first calls pass the throttle, so a full line rests for longer.
+func TestThrottle_LineRests(t *testing.T) {
+	for engaged, want := range map[bool]time.Duration{false: rest, true: longRest} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &Line{poller: &working{}, throttle: new(Throttle)}
+			if engaged {
+				l.throttle.engage()
+			}
+			began := time.Now()
+			if l.awaitProcessor(); time.Since(began) != want {
+				t.Errorf("engaged %v: rested for %v, want %v", engaged, time.Since(began), want)
+			}
+		})
+	}
+}

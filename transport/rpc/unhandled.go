@@ -1,0 +1,122 @@
+package rpc
+
+import (
+	"net"
+	"sync"
+
+	"github.com/raftlease/raftlease/internal/intake"
+)
+
+const (
+	h2Preface   = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	h2FrameHead = 9 // length of the payload (3 bytes), type (1), flags (1), stream (4); RFC 9113, section 4.1
+	h2Headers   = 1
+)
+
+// mostUnhandled is how many HTTP/2 requests of all connections may not have reached the handler.
+var mostUnhandled = maxStreams
+
+// unhandled is a connection that counts the HTTP/2 requests which have not reached the handler. net/http
+// answers some by itself, such as one with a forbidden header, and keeps a goroutine for each until that
+// is read. No limit of the handler sees those, and a stranger can send them (G8). Other requests are counted
+// for an instant. When there are too many, the connection of the oldest is closed.
+type unhandled struct {
+	net.Conn
+	all *intake.Bytes
+
+	// Only Read uses these.
+	preface int // bytes of it that have come; -1 if this is no HTTP/2
+	head    [h2FrameHead]byte
+	filled  int // bytes of head
+	payload int // bytes up to the next head
+
+	mu       sync.Mutex
+	requests []*intake.Message // the oldest first
+	closed   bool
+}
+
+// unhandledListener returns each connection as an unhandled.
+type unhandledListener struct {
+	net.Listener
+	all *intake.Bytes
+}
+
+// Accept implements net.Listener.
+func (l unhandledListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &unhandled{Conn: conn, all: l.all}, nil
+}
+
+// Read implements net.Conn.
+func (c *unhandled) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	for b = b[:n]; len(b) > 0 && c.preface >= 0; {
+		b = b[c.scan(b):]
+	}
+	return n, err
+}
+
+// scan follows the frames through the beginning of b, and returns how many bytes that were.
+func (c *unhandled) scan(b []byte) (n int) {
+	switch {
+	case c.preface < len(h2Preface):
+		if c.preface++; b[0] != h2Preface[c.preface-1] {
+			c.preface = -1
+		}
+		return 1
+	case c.payload > 0:
+		n = min(c.payload, len(b))
+		c.payload -= n
+		return n
+	}
+	n = copy(c.head[c.filled:], b)
+	if c.filled += n; c.filled == h2FrameHead {
+		c.filled, c.payload = 0, int(c.head[0])<<16|int(c.head[1])<<8|int(c.head[2])
+		if c.head[3] == h2Headers {
+			c.arrived()
+		}
+	}
+	return n
+}
+
+// arrived counts a request.
+func (c *unhandled) arrived() {
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		return
+	}
+	request := c.all.Begin(func() { c.Conn.Close() }) // net/http then closes c
+	c.requests = append(c.requests, request)
+	c.mu.Unlock()
+	request.Add(1)
+}
+
+// handled takes a request off the count: the oldest, so that a busy connection has only young ones. Nothing
+// happens for nil.
+func (c *unhandled) handled() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.requests) > 0 {
+		c.requests[0].Done()
+		c.requests = c.requests[1:]
+	}
+}
+
+// Close implements net.Conn.
+func (c *unhandled) Close() error {
+	err := c.Conn.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, request := range c.requests {
+		request.Done()
+	}
+	c.requests, c.closed = nil, true
+	return err
+}

@@ -1,0 +1,123 @@
+package rpc
+
+import (
+	"encoding/binary"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/intake"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// forbidden are n requests of HTTP/2 that net/http refuses by itself, and whose answers may have no byte.
+func forbidden(n int) []byte {
+	const headers = "\x83\x86\x84\x01\x01x\x00\x02te\x01x"
+	say := []byte(h2Preface + "\x00\x00\x06\x04\x00\x00\x00\x00\x00" + "\x00\x04\x00\x00\x00\x00")
+	for i := range uint32(n) {
+		say = append(binary.BigEndian.AppendUint32(append(say, 0, 0, byte(len(headers)), h2Headers, 5), 2*i+1), headers...)
+	}
+	return say
+}
+
+// G8: requests that never reach the handler are bounded over all connections, and others do not count.
+func TestServer_RequestsThatNetHTTPAnswers(t *testing.T) {
+	defer func(most int) { mostUnhandled = most }(mostUnhandled)
+	mostUnhandled = 100
+	n := &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
+	defer s.Close(within(t))
+	attack := func() net.Conn {
+		conn, err := net.Dial("tcp", s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		_ = conn.SetDeadline(time.Now().Add(pingAfter)) // then it would end anyway
+		_, _ = conn.Write(forbidden(60))
+		awaitFrames(t, conn, h2Headers, 60)
+		return conn
+	}
+	honest := clients(t, dialTCP).Lease(s.addr)
+	calls := func() {
+		for range 2 * mostUnhandled {
+			if _, err := honest.List(within(t), &pb.ListRequest{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	calls()
+	first := attack()
+	attack()
+	if _, err := io.Copy(io.Discard, first); os.IsTimeout(err) {
+		t.Error("the connection of the oldest is still open")
+	}
+	calls()
+}
+
+type reading struct {
+	net.Conn
+	r io.Reader
+}
+
+func (c reading) Read(b []byte) (int, error) { return c.r.Read(b) }
+
+func TestUnhandled_CountsRequests(t *testing.T) {
+	for stream, want := range map[string]int{string(forbidden(7)): 7, "POST / HTTP/1.1\r\n\r\n" + string(forbidden(7)): 0} {
+		for _, r := range []io.Reader{strings.NewReader(stream), iotest.OneByteReader(strings.NewReader(stream))} {
+			c := &unhandled{Conn: reading{r: r}, all: intake.NewBytes(100)}
+			if _, err := io.Copy(io.Discard, c); err != nil || len(c.requests) != want {
+				t.Errorf("got %d, %v, want %d", len(c.requests), err, want)
+			}
+		}
+	}
+}
+
+// G8: a refusal ends a stranger's connection, whatever was asked.
+func TestServer_StrangersKeepNoConnection(t *testing.T) {
+	n := &node{}
+	s := serveTo(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 100 * time.Millisecond})
+	defer s.Close(within(t))
+	for _, say := range []string{"POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"} {
+		conn, err := net.Dial("tcp", s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(limit))
+		_, _ = io.WriteString(conn, say)
+		if _, err := io.Copy(io.Discard, conn); os.IsTimeout(err) {
+			t.Errorf("%q: still open", say)
+		}
+	}
+}
+
+// continuing is a request whose first read writes "100 Continue" to a caller who does not read.
+type continuing struct {
+	*httptest.ResponseRecorder
+	net.Conn
+}
+
+func (c continuing) Write(b []byte) (int, error) { return c.Conn.Write(b) }
+func (c continuing) Read(b []byte) (int, error)  { return c.Conn.Write(b) }
+
+// G8: nor does that keep its place for longer than a body may take.
+func TestReadBody_ContinueThatIsNotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn, _ := net.Pipe()
+		c := continuing{httptest.NewRecorder(), conn}
+		r := httptest.NewRequest(http.MethodPost, acquirePath, c)
+		r.Header.Set("Expect", "100-continue")
+		if err := readBody(c, r, time.Second, intake.NewBytes(maxArriving)); !os.IsTimeout(err) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+	})
+}
