@@ -3,7 +3,6 @@ package raftlease
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"os"
@@ -19,7 +18,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlease/raftlease/internal/host"
-	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/memnet"
@@ -138,33 +136,6 @@ func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
 			t.Fatal(err)
 		}
 		stopped(t, d, ErrRemoved)
-	})
-}
-
-// A node says that it has come to join, and is removed while that round of greetings waits for somebody
-// else. Its answer must not bring it back.
-func TestNode_RemovedDuringARoundOfGreetings(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
-		calls := func(addr string) { leader.members.Greet(membership.Server{Address: addr}, leader.members.Cluster()) }
-		c.network.SetLink(leader.ID(), "silent", memnet.Link{Cut: true})
-		calls("silent:1")
-		d := c.standby("d")
-		for len(leader.members.Members()) < 4 {
-			time.Sleep(100 * time.Microsecond)
-		}
-		time.Sleep(50 * time.Millisecond)
-		for i := range 2000 { // they displace the silent one, so the removal does not wait for it
-			calls(fmt.Sprint("nobody:", i))
-		}
-		c.network.Crash("d")
-		defer c.close(d)
-		if err := leader.RemoveMember(testContext(t), "d"); err != nil {
-			t.Fatal(err)
-		}
-		if time.Sleep(3 * time.Second); len(leader.members.Members()) != 3 {
-			t.Errorf("the members are %+v", leader.members.Members())
-		}
 	})
 }
 

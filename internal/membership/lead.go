@@ -226,11 +226,15 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 	if !settled {
 		return granter.ErrNotLeader
 	}
+	// A member is called by its disk until a greeting has told its id.
+	if !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Node == node || s.Disk == node || s.Node == s.Disk }) {
+		return nil
+	}
+	answers := m.greet(ctx, m.addresses())
 	for _, s := range m.Members() {
 		if s.Node != node && s.Disk != node {
 			continue
 		}
-		answers := m.greet(ctx, m.addresses())
 		if s.Voter && len(m.voters()) == 1 {
 			return invalid("id", node, "not the last voter: close the node instead")
 		}
