@@ -1,6 +1,7 @@
 package secure
 
 import (
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -8,6 +9,9 @@ import (
 	"slices"
 	"sync/atomic"
 )
+
+// maxChain leaves room for the rest of a handshake.
+const maxChain = maxHandshake - 3<<10
 
 // OfNode returns config for the node with this id. A certificate that others would not take for that
 // node's is an error, beside the last configuration that had a good one: the node would go on over
@@ -35,8 +39,13 @@ func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, 
 // is dialled or when it dials.
 func fitsNode(given *tls.Config, id string) error {
 	cfg, err := complete(given)
-	if err != nil || len(cfg.Certificates) == 0 {
+	switch {
+	case err != nil:
 		return err
+	case len(cfg.Certificates) == 0 && (cfg.GetCertificate == nil || cfg.GetClientCertificate == nil):
+		return errors.New("a node dials and is dialled: set Certificates, or both GetCertificate and GetClientCertificate")
+	case len(cfg.Certificates) == 0:
+		return nil
 	}
 	if cfg.GetClientCertificate == nil {
 		if err := provesNode(cfg, cfg.Certificates[0], cfg.ClientCAs, x509.ExtKeyUsageAny, id); err != nil {
@@ -58,6 +67,13 @@ func provesNode(cfg *tls.Config, c tls.Certificate, believed *x509.CertPool, use
 	chain, err := chainOf(c)
 	if err != nil {
 		return fmt.Errorf("the certificate or one behind it cannot be read: %w", err)
+	}
+	if n := len(slices.Concat(c.Certificate...)); n > maxChain {
+		return fmt.Errorf("the certificate and those behind it have %d bytes, want at most %d", n, maxChain)
+	}
+	key, signs := c.PrivateKey.(crypto.Signer)
+	if own, is := chain[0].PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !signs || is && !own.Equal(key.Public()) {
+		return errors.New("the private key is not that of the certificate")
 	}
 	if !named(chain[0], cfg.ServerName) {
 		return fmt.Errorf("the certificate has the DNS names %q, and that of a node needs %q", chain[0].DNSNames, cfg.ServerName)

@@ -31,6 +31,11 @@ func TestOfNode(t *testing.T) {
 		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = other.config().RootCAs, good.RootCAs }, "proves nothing"},
 		{func(cfg *tls.Config) { cfg.ClientCAs = other.config().RootCAs }, "proves nothing"},
 		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = nil, nil }, "RootCAs is empty"},
+		{func(cfg *tls.Config) { cfg.Certificates[0].PrivateKey = good.Certificates[0].PrivateKey }, "private key"},
+		{shows(&x509.Certificate{EmailAddresses: []string{strings.Repeat("x", maxChain) + "@example"}}), "bytes"},
+		{func(cfg *tls.Config) {
+			cfg.Certificates, cfg.GetCertificate = nil, func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &good.Certificates[0], nil }
+		}, "both"},
 		{func(cfg *tls.Config) { cfg.Certificates = nil }, "no certificate"},
 		{func(cfg *tls.Config) {
 			cfg.Certificates = append(other.config("web.example").Certificates, cfg.Certificates...)
