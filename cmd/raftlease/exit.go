@@ -95,23 +95,28 @@ func say(err error) string { return hide(sayOnce(err.Error())) }
 
 // hide takes secrets and passwords out of a text that may quote an argument in the wrong place.
 func hide(text string) string {
-	text = quotedDatabase.ReplaceAllString(secure.Hide(text), `"${1}…"`)
-	return urlPassword.ReplaceAllStringFunc(text, func(s string) string {
-		if s == "://user:password@" { // an example
-			return s
+	const example = "://user:password@"
+	parts := strings.Split(secure.Hide(text), example)
+	for i := range parts {
+		for _, password := range passwords {
+			parts[i] = password.ReplaceAllString(parts[i], "${1}…${2}")
 		}
-		return urlPassword.ReplaceAllString(s, "${1}${2}…${3}")
-	})
+	}
+	return strings.Join(parts, example)
 }
 
 const databaseScheme = `(?i:postgres|postgresql|mysql|mariadb|sqlserver)://`
 
-var (
-	// All of it goes: it may be cut short, and then nothing shows where its password is.
-	quotedDatabase = regexp.MustCompile(`"(` + databaseScheme + `)(?:[^"\\]|\\.)*"`)
-	urlPassword    = regexp.MustCompile(`((?i:password|pwd)=)\S+|(://[^:/\s]*:)\S*(@)`)
-	databaseURL    = regexp.MustCompile(`^\s*` + databaseScheme)
-)
+// passwords match one, with what comes before and after it as groups.
+var passwords = []*regexp.Regexp{
+	regexp.MustCompile(`("[^"\s]*` + databaseScheme + `)(?:[^"\\]|\\.)*(")`), // all of it: it may be cut short before its @
+	regexp.MustCompile(`(` + databaseScheme + `[^:/\s…]*:)[^@\n]*(@)`),       // with spaces
+	regexp.MustCompile(`(://[^:/\s…]*:)\S*(@)`),
+	regexp.MustCompile(`(\w:)[^\s"]+(@(?:tcp|unix)\()`), // as MySQL's driver writes it
+	regexp.MustCompile(`((?i:password|pwd)=)(?:[^\s"\\]|\\.)+()`),
+}
+
+var databaseURL = regexp.MustCompile(databaseScheme)
 
 // sayOnce leaves out the parts of a chain of errors that it has said before: a store
 // and the code above it both name the lease.

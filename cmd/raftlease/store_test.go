@@ -97,6 +97,7 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 	command(t, map[string]string{"RAFTLEASE_STORE": "mysql://" + nobody + "/app?Password=x"}, "get", "x").want(t, exitUsage, "before the host")
 	with := "postgres://app:" + password + "@" + nobody + "/app"
 	for _, url := range []string{
+		"postgres://app:x " + password + "@db/app", "jdbc:postgresql://app:" + password + strings.Repeat("x", 99) + "@db/app", "app:" + password + "@tcp(db)/app",
 		with, "postgres://db/app?user=app&password=" + password, "sqlserver://db?PWD=" + password, "postgres://app@srv:" + password + "@db/app",
 		"postgres://app:" + password + "," + password + "@db/app", "postgres://app:" + password + strings.Repeat("x", 99) + "@db/app",
 	} {
