@@ -142,16 +142,16 @@ func expired(t testing.TB, c *cluster, to *node, size int) {
 	c.renew(t)
 }
 
-// Requests with a forbidden header, size on each of four connections. net/http answers them by itself, and may
+// Requests with a forbidden header, twenty on each of size connections. net/http answers them by itself, and may
 // send no byte of that.
 func forbidden(t testing.TB, c *cluster, to *node, size int) {
 	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
-	for i := range uint32(size) {
+	for i := range uint32(20) {
 		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, append(request("x"), "\x00\x02te\x01x"...))...)
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for range 4 {
+	for range size {
 		conn := dial(t, to)
 		defer conn.Close()
 		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off

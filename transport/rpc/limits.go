@@ -20,6 +20,10 @@ const (
 	maxRenewal = 512 << 10 // 512 renewals
 	maxNames   = 128 << 10 // 64 names
 
+	// A header has at most maxHeader bytes, and mostFields fields with the trailers that it announces.
+	maxHeader  = 8 << 10
+	mostFields = 128
+
 	// maxArriving is what may have come of requests that have not begun to be carried out.
 	maxArriving = 32 << 20
 	// mostStalled is how many of them may be urgent calls. With mostStuck they leave places that are not spare.
@@ -139,6 +143,12 @@ func tooLarge(path string) (*pb.ErrorDetail, string) {
 	allowed := fmt.Sprintf("at most %d bytes", largest(path))
 	return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: []*pb.Fault{{Field: "request", Value: "longer", Allowed: allowed}}},
 		"invalid argument: request is longer, want " + allowed
+}
+
+func tooManyFields(n int) error {
+	allowed := fmt.Sprintf("at most %d", mostFields)
+	return Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: []*pb.Fault{{Field: "header fields", Value: fmt.Sprint(n), Allowed: allowed}}},
+		fmt.Sprintf("invalid argument: the request has %d header fields, want %s", n, allowed))
 }
 
 // prompt ends a call whose caller does not read: it would keep its place, and what it is sent, for

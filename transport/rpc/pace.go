@@ -117,7 +117,6 @@ func (s pacedStream) Send(m any) error {
 // for a flood.
 const mostInVain = 64
 
-
 // linkPacing is pacing for a link. One read brings hundreds of calls there, so the calls wait too.
 type linkPacing struct {
 	conn   paced        // may be nil

@@ -103,6 +103,11 @@ func NewServer(cfg ServerConfig) *Server {
 	s.http = http.Server{
 		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
 			defer begun(r)()
+			if n := len(r.Header) + len(r.Trailer); n > mostFields {
+				w.Header().Set("Connection", "close") // then HTTP/2 takes no further ones
+				_ = s.stopped.Write(w, r, tooManyFields(n))
+				return
+			}
 			if err := mayCall(r); err != nil { // before it counts, and before anything of the body is read
 				if Caller(r.Context()).Role == secure.Stranger {
 					w.Header().Set("Connection", "close") // its next one may prove more: an expired certificate was replaced
@@ -148,7 +153,7 @@ func NewServer(cfg ServerConfig) *Server {
 		WriteTimeout:                 never,
 		IdleTimeout:                  -1,   // none, see never; idle connections are the first to make room for others
 		DisableGeneralOptionsHandler: true, // it would answer strangers, and keep their connections
-		MaxHeaderBytes:               16 << 10,
+		MaxHeaderBytes:               maxHeader,
 		ErrorLog:                     cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return s
