@@ -91,20 +91,21 @@ func (l *Line) open() bool { return within(l.opened.Load(), openTime) }
 
 func within(since *time.Time, d time.Duration) bool { return since != nil && time.Since(*since) < d }
 
-// pay returns when the throttle allows for so many bytes, or when excused has an element. One connection
+// pay returns when the throttle allows for cost, after most, or when excused has an element. One connection
 // of l pays at a time, so lines that share a throttle take turns; and in parts, so a small debt is soon paid
 // beside large ones. Nobody is in line meanwhile: that stays short for those who owe nothing.
-func (l *Line) pay(bytes int64, excused <-chan struct{}) {
-	for l != nil && bytes > 0 && l.throttle.engaged() && !l.open() {
-		part := min(bytes, leastOwed+bytes%leastOwed)
+func (l *Line) pay(cost, most time.Duration, excused <-chan struct{}) {
+	late := time.After(most)
+	for ; l != nil && cost > 0 && l.throttle.engaged() && !l.open(); cost -= leastOwed {
 		select {
 		case l.paying <- struct{}{}:
-			time.Sleep(l.throttle.reserve(part))
+			time.Sleep(l.throttle.reserve(min(cost, leastOwed)))
 			<-l.paying
+		case <-late:
+			return
 		case <-excused:
 			return
 		}
-		bytes -= part
 	}
 }
 

@@ -21,12 +21,15 @@ const (
 	credit     = 1 << 10
 	mostCredit = 16 << 10
 	leastRead  = 128
-	// A call over HTTP counts as callBytes. A connection waits for the rate of its line once it owes
-	// leastOwed, so its first call never does. More than mostOwed is forgotten: it may have added up
-	// for days, on a connection that never had to wait.
-	callBytes = 8 << 10
-	leastOwed = 2 * callBytes
-	mostOwed  = 256 << 10
+	// A connection waits for the throttle once it owes leastOwed, so its first call over HTTP never does. More
+	// than mostOwed is forgotten: it may have added up for days, on a connection that never had to wait.
+	callCost  = 250 * time.Microsecond
+	leastOwed = 2 * callCost
+	mostOwed  = 8 * time.Millisecond
+	// So is what it has not paid after mostPause: its share beside thousands is next to nothing, and the
+	// line bounds those. The next call of a holder may be a renewal.
+	mostPause      = 2 * time.Second
+	mostHoldsPause = 200 * time.Millisecond
 )
 
 // Paced is a connection that waits in a Line with what it has read. Meanwhile nothing more is
@@ -38,7 +41,7 @@ type Paced struct {
 	counted *Conn        // Conn, if it is one
 	free    atomic.Int64 // bytes that need not wait
 	calls   atomic.Int32 // the same in calls over HTTP
-	owed    atomic.Int64 // bytes that have not been counted against the rate of the line
+	owed    atomic.Int64 // the cost of work that the throttle has not counted, in nanoseconds
 
 	mu    sync.Mutex // held while it waits: a connection has one place in line
 	began time.Time  // its latest turn
@@ -58,7 +61,7 @@ func (c *Paced) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
 		c.free.Store(0)
-		if c.Spend(n); err != nil {
+		if err != nil {
 			c.owed.Store(0)
 		}
 		c.wait(1 + n/stepBytes)
@@ -66,7 +69,7 @@ func (c *Paced) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Call counts a call over HTTP, which costs far more than its bytes, unless c has earned it. The next read
+// Call counts a call over HTTP, unless c has earned it. The next read
 // waits for that. With pipelined the call itself does: one read may have brought dozens.
 func (c *Paced) Call(pipelined bool) {
 	if c.calls.Add(-1) >= 0 {
@@ -74,15 +77,15 @@ func (c *Paced) Call(pipelined bool) {
 	}
 	c.calls.Add(1)
 	c.free.Store(0)
-	if c.Spend(callBytes); pipelined {
+	if c.Spend(callCost); pipelined {
 		c.Wait()
 	}
 }
 
-// Spend counts so many bytes as if they had been read.
-func (c *Paced) Spend(bytes int) {
-	if c.owed.Load() < mostOwed {
-		c.owed.Add(int64(bytes))
+// Spend counts work for c, of a cost as for a Throttle. The next read or Wait waits for that.
+func (c *Paced) Spend(cost time.Duration) {
+	if c.owed.Load() < int64(mostOwed) {
+		c.owed.Add(int64(cost))
 	}
 }
 
@@ -94,8 +97,12 @@ func (c *Paced) wait(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
-		if c.counted != nil && c.owed.Load() >= leastOwed {
-			c.line.Load().pay(c.owed.Swap(0), c.counted.excused)
+		if c.counted != nil && c.owed.Load() >= int64(leastOwed) {
+			most := mostPause
+			if c.line.Load() == c.holders {
+				most = mostHoldsPause
+			}
+			c.line.Load().pay(time.Duration(c.owed.Swap(0)), most, c.counted.excused)
 		}
 		c.line.Load().Wait()
 		c.began, c.steps = time.Now(), 0

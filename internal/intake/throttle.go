@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// For engagedTime a Throttle allows rate bytes a second for each processor, of which rateSaved can be saved up.
+// For engagedTime a Throttle allows work for one throttleShare of the processors. It saves up for throttleSaved.
 const (
-	engagedTime = time.Second
-	rate        = 8 << 20
-	rateSaved   = 20 * time.Millisecond
+	engagedTime   = time.Second
+	throttleShare = 4
+	throttleSaved = 20 * time.Millisecond
 )
 
-// Throttle holds connections to a rate while the process is short of processors, so that a flood leaves
-// some idle (G8). At other times honest load meets no rate. Work that is not reading counts in bytes too;
-// see Paced.Spend.
+// Throttle holds work to a rate while the process is short of processors, so that a flood leaves some
+// idle (G8). At other times honest load meets no rate. The cost of work is an estimate of its processor
+// time on a slow machine, not a measurement: the program around a node has work of its own.
 //
 // The zero value is ready, and a nil Throttle never engages. Safe for concurrent use.
 type Throttle struct {
@@ -34,14 +34,11 @@ func (t *Throttle) engage() {
 
 func (t *Throttle) engaged() bool { return t != nil && within(t.since.Load(), engagedTime) }
 
-// reserve counts so many bytes, and returns how long to wait for them.
-func (t *Throttle) reserve(bytes int64) time.Duration {
-	if !t.engaged() {
-		return 0
-	}
+// reserve counts work of this cost, and returns how long to wait for it.
+func (t *Throttle) reserve(cost time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	wait := max(time.Until(t.paid), -rateSaved) + time.Duration(bytes)*time.Second/time.Duration(rate*runtime.GOMAXPROCS(0))
+	wait := max(time.Until(t.paid), -throttleSaved) + cost*throttleShare/time.Duration(runtime.GOMAXPROCS(0))
 	t.paid = time.Now().Add(wait)
 	return wait
 }

@@ -51,7 +51,7 @@ func client(l, holders *Line) *Paced {
 func TestThrottle_AfterALatePoll(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
-		const second, free = rate / callBytes, int64(time.Second / (2 * turn))
+		const second, free = int64(time.Second / throttleShare / callCost), int64(time.Second / (2 * turn))
 		throttle := new(Throttle)
 		many, few := flood(t, throttled(throttle), 40), flood(t, throttled(throttle), 5)
 		next := func(late time.Duration, ofMany, ofFew int64) {
@@ -124,16 +124,38 @@ func TestThrottle_DebtsArePaidInParts(t *testing.T) {
 		l.throttle.engage()
 		var large sync.WaitGroup
 		for range 16 {
-			large.Go(func() { l.pay(rate/32, nil) })
+			large.Go(func() { l.pay(time.Second/32/throttleShare, time.Hour, nil) })
 		}
 		synctest.Wait()
 		began := time.Now()
-		l.pay(leastOwed, nil)
+		l.pay(leastOwed, time.Hour, nil)
 		small := time.Since(began)
-		if large.Wait(); small > 40*time.Millisecond || time.Since(began) < time.Second/2-rateSaved {
+		if large.Wait(); small > 40*time.Millisecond || time.Since(began) < time.Second/2-throttleSaved {
 			t.Errorf("the small one took %v, and all %v", small, time.Since(began))
 		}
 	})
+}
+
+// G8: one costly call beside a flood does not hold up a holder's next renewal for longer than a lease lasts.
+func TestThrottle_PausesEnd(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for holds, want := range map[bool]time.Duration{true: mostHoldsPause, false: mostPause} {
+		synctest.Test(t, func(t *testing.T) {
+			l := throttled(new(Throttle))
+			l.throttle.since.Store(new(time.Now().Add(3 * time.Second)))
+			flood(t, l, 500)
+			time.Sleep(10 * time.Millisecond)
+			c := client(l, nil)
+			if holds {
+				c.holders = l
+			}
+			c.Spend(mostOwed)
+			began := time.Now()
+			if c.Wait(); (time.Since(began) - want).Abs() > 5*time.Millisecond {
+				t.Errorf("holds %v: waited for %v, want %v", holds, time.Since(began), want)
+			}
+		})
+	}
 }
 
 // G8: first calls pass the throttle, so a full line rests for longer.

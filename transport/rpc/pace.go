@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -16,7 +17,7 @@ import (
 type paced interface {
 	Wait()
 	Call(pipelined bool)
-	Spend(bytes int)
+	Spend(cost time.Duration)
 	Seat() bool
 	Earn()
 	Prefer()
@@ -55,19 +56,21 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	}
 }
 
-// The surcharges of a renewal in a batch, and of an acquire that waits on a link.
+// What work costs beyond a call over HTTP; see intake.Throttle.
 const (
-	renewalBytes = 1 << 10
-	waiterBytes  = 2 << 10
+	renewalCost   = 30 * time.Microsecond // in a batch
+	waiterCost    = 60 * time.Microsecond // on a link
+	putByteCost   = 120 * time.Nanosecond // every member writes it to its log, its table and its snapshots
+	eventByteCost = 30 * time.Nanosecond
 )
 
-// surcharge returns as how many more bytes a request counts than it has.
-func surcharge(request any) int {
+// surcharge returns that for a request, whether it is carried out or refused.
+func surcharge(request any) time.Duration {
 	switch r := request.(type) {
 	case *pb.RenewManyRequest:
-		return len(r.Renewals) * renewalBytes
+		return time.Duration(len(r.Renewals)) * renewalCost
 	case *pb.PutRequest:
-		return len(r.Data) * 3 // every member writes it to its log, its table and its snapshots
+		return time.Duration(len(r.Data)) * putByteCost
 	}
 	return 0
 }
@@ -108,7 +111,7 @@ type pacedStream struct {
 
 // Send implements connect.StreamingHandlerConn.
 func (s pacedStream) Send(m any) error {
-	s.conn.Spend(proto.Size(m.(proto.Message)))
+	s.conn.Spend(time.Duration(proto.Size(m.(proto.Message))) * eventByteCost)
 	s.conn.Wait()
 	return s.StreamingHandlerConn.Send(m)
 }
@@ -136,7 +139,7 @@ func (p *linkPacing) wait() {
 // waits counts an acquire that waits: it keeps memory, and is not yet known to be in vain.
 func (p *linkPacing) waits() {
 	if p.conn != nil {
-		p.conn.Spend(waiterBytes)
+		p.conn.Spend(waiterCost)
 	}
 }
 

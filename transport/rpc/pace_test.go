@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -20,15 +21,15 @@ type noting struct {
 	net.Conn
 	told   string
 	noSeat bool
-	spent  int
+	spent  time.Duration
 }
 
-func (c *noting) Wait()               { c.told += "wait" }
-func (c *noting) Call(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
-func (c *noting) Spend(n int)         { c.spent += n }
-func (c *noting) Seat() bool          { return !c.noSeat }
-func (c *noting) Earn()               { c.told += "earn" }
-func (c *noting) Prefer()             { c.told += "prefer" }
+func (c *noting) Wait()                 { c.told += "wait" }
+func (c *noting) Call(pipelined bool)   { c.told += fmt.Sprint("call ", pipelined) }
+func (c *noting) Spend(n time.Duration) { c.spent += n }
+func (c *noting) Seat() bool            { return !c.noSeat }
+func (c *noting) Earn()                 { c.told += "earn" }
+func (c *noting) Prefer()               { c.told += "prefer" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -125,19 +126,19 @@ func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	admits(false, "prefer")
 }
 
-// G8: what costs a node more than its bytes counts for more. Only a call of HTTP/1.1 waits itself.
+// G8: what costs a node more than a call counts for more. Only a call of HTTP/1.1 waits itself.
 func TestPacing_Surcharges(t *testing.T) {
 	call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
 		return nil, errors.New("refused")
 	})
-	for r, want := range map[connect.AnyRequest]int{
+	for r, want := range map[connect.AnyRequest]time.Duration{
 		connect.NewRequest(&pb.GetRequest{}):                                             0,
-		connect.NewRequest(&pb.PutRequest{Data: make([]byte, 100)}):                      300,
-		connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 10)}): 10 * renewalBytes,
+		connect.NewRequest(&pb.PutRequest{Data: make([]byte, 100)}):                      100 * putByteCost,
+		connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 10)}): 10 * renewalCost,
 	} {
 		conn := &noting{}
 		if _, _ = call(withCaller(t.Context(), conn), r); conn.spent != want {
-			t.Errorf("%T: spent %d, want %d", r.Any(), conn.spent, want)
+			t.Errorf("%T: spent %v, want %v", r.Any(), conn.spent, want)
 		}
 	}
 	for version, want := range map[int]string{1: "call true", 2: "call false"} {
