@@ -21,9 +21,11 @@ const (
 	mostBacklog  = 10 * time.Millisecond
 	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
 	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
-	// While its throttle is engaged it stands for longRest: the first calls of many connections owe nothing yet.
+	// While its throttle is engaged and a crowd waits, it stands for longRest: first calls owe nothing,
+	// and the pauses of many connections run out.
 	rest     = time.Millisecond
 	longRest = 4 * rest
+	crowd    = 16
 )
 
 // Line gives work a lower priority than whatever else comes from the network.
@@ -43,9 +45,10 @@ type Line struct {
 	poller  syscall.RawConn // of r
 	backlog func() bool     // may be nil
 
-	first  chan struct{} // a lock that keeps the order of arrival
-	passes int           // how many may go before the next poll
-	rested time.Time     // when it was last empty, or ended a rest
+	first   chan struct{} // a lock that keeps the order of arrival
+	waiting atomic.Int32  // for first
+	passes  int           // how many may go before the next poll
+	rested  time.Time     // when it was last empty, or ended a rest
 
 	throttle *Throttle
 	paying   chan struct{} // a lock like first
@@ -76,7 +79,9 @@ func (l *Line) Wait() {
 	case l.first <- struct{}{}:
 		l.rested = time.Now()
 	default:
+		l.waiting.Add(1)
 		l.first <- struct{}{}
+		l.waiting.Add(-1)
 	}
 	if l.passes == 0 && !l.open() {
 		l.awaitProcessor()
@@ -113,7 +118,7 @@ func (l *Line) pay(cost, most time.Duration, excused <-chan struct{}) {
 // after a late poll: else a flood of costly calls would keep polls late, and so open l. l.first is held.
 func (l *Line) awaitProcessor() {
 	if time.Since(l.rested) > rest {
-		if l.throttle.engaged() {
+		if l.throttle.engaged() && l.waiting.Load() >= crowd {
 			time.Sleep(longRest)
 		} else {
 			time.Sleep(rest)

@@ -158,17 +158,29 @@ func TestThrottle_PausesEnd(t *testing.T) {
 	}
 }
 
-// G8: first calls pass the throttle, so a full line rests for longer.
+// G8: first calls pass the throttle, so a line with a crowd rests for longer.
 func TestThrottle_LineRests(t *testing.T) {
-	for engaged, want := range map[bool]time.Duration{false: rest, true: longRest} {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for _, c := range []struct {
+		engaged bool
+		others  int
+		want    time.Duration
+	}{{false, crowd, rest}, {true, crowd - 1, rest}, {true, crowd, longRest}} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &Line{poller: &working{}, throttle: new(Throttle)}
-			if engaged {
+			l := &Line{first: make(chan struct{}, 1), poller: &working{}, throttle: new(Throttle)}
+			if c.engaged {
 				l.throttle.engage()
 			}
+			l.first <- struct{}{}
+			var all sync.WaitGroup
+			for range 1 + c.others {
+				all.Go(l.Wait)
+			}
+			synctest.Wait()
 			began := time.Now()
-			if l.awaitProcessor(); time.Since(began) != want {
-				t.Errorf("engaged %v: rested for %v, want %v", engaged, time.Since(began), want)
+			<-l.first
+			if all.Wait(); time.Since(began) != c.want {
+				t.Errorf("%+v: rested for %v", c, time.Since(began))
 			}
 		})
 	}
