@@ -47,11 +47,15 @@ type Conn struct {
 	holds atomic.Bool  // see Paced.Prefer
 
 	excused chan struct{} // capacity 1; see excuse
+	origin  *origin
 
 	// Guarded by all.mu.
 	seated, gone bool
 	earned       time.Time // up to when its allowance is used
 }
+
+// origin has the locks by which the connections from one place pay one at a time; see Line.pay.
+type origin struct{ holders, others chan struct{} }
 
 // Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
 // for it, or nil.
@@ -61,6 +65,11 @@ func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
 	s.mu.Lock()
 	if s.open >= s.max {
 		closed = s.quietest()
+	}
+	if others := s.from[from]; len(others) > 0 {
+		c.origin = others[0].origin
+	} else {
+		c.origin = &origin{make(chan struct{}, 1), make(chan struct{}, 1)}
 	}
 	s.open++
 	s.from[from] = append(s.from[from], c)

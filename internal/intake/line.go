@@ -97,20 +97,29 @@ func (l *Line) open() bool { return within(l.opened.Load(), openTime) }
 func within(since *time.Time, d time.Duration) bool { return since != nil && time.Since(*since) < d }
 
 // pay returns when the throttle allows for cost, after most, or when excused has an element. One connection
-// of l pays at a time, so lines that share a throttle take turns; and in parts, so a small debt is soon paid
-// beside large ones. Nobody is in line meanwhile: that stays short for those who owe nothing.
-func (l *Line) pay(cost, most time.Duration, excused <-chan struct{}) {
+// of an origin pays at a time, and one of l: so origins take turns, and so do lines that share a throttle. It pays
+// in parts, so a small debt is soon paid beside large ones. Nobody is in line meanwhile: that stays short for
+// those who owe nothing.
+func (l *Line) pay(cost, most time.Duration, origin, excused chan struct{}) {
 	late := time.After(most)
 	for ; l != nil && cost > 0 && l.throttle.engaged() && !l.open(); cost -= leastOwed {
 		select {
-		case l.paying <- struct{}{}:
-			time.Sleep(l.throttle.reserve(min(cost, leastOwed)))
-			<-l.paying
+		case origin <- struct{}{}:
 		case <-late:
 			return
 		case <-excused:
 			return
 		}
+		select {
+		case l.paying <- struct{}{}:
+			time.Sleep(l.throttle.reserve(min(cost, leastOwed)))
+			<-l.paying
+		case <-late:
+			cost = 0
+		case <-excused:
+			cost = 0
+		}
+		<-origin
 	}
 }
 

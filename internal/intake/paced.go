@@ -98,11 +98,11 @@ func (c *Paced) wait(n int) {
 	defer c.mu.Unlock()
 	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
 		if c.counted != nil && c.owed.Load() >= int64(leastOwed) {
-			most := mostPause
+			most, origin := mostPause, c.counted.origin.others
 			if c.line.Load() == c.holders {
-				most = mostHoldsPause
+				most, origin = mostHoldsPause, c.counted.origin.holders
 			}
-			c.line.Load().pay(time.Duration(c.owed.Swap(0)), most, c.counted.excused)
+			c.line.Load().pay(time.Duration(c.owed.Swap(0)), most, origin, c.counted.excused)
 		}
 		c.line.Load().Wait()
 		c.began, c.steps = time.Now(), 0

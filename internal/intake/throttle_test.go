@@ -23,13 +23,17 @@ type endless struct{ net.Conn }
 func (endless) Read([]byte) (int, error) { return 1, nil }
 func (endless) Close() error             { return nil }
 
-// flood makes calls on n connections of l, each of which takes a turn, until the test ends.
+// flood makes calls on n connections of l from different origins, each of which takes a turn, until the test ends.
 func flood(t *testing.T, l *Line, n int) (calls *atomic.Int64) {
+	return floodOf(t, n, func() *Paced { return client(l, nil) })
+}
+
+func floodOf(t *testing.T, n int, connect func() *Paced) (calls *atomic.Int64) {
 	calls = new(atomic.Int64)
 	var all sync.WaitGroup
 	t.Cleanup(all.Wait)
 	for range n {
-		c := client(l, nil)
+		c := connect()
 		t.Cleanup(func() { c.Close() })
 		all.Go(func() {
 			for t.Context().Err() == nil {
@@ -116,6 +120,25 @@ func TestThrottle_WhoDoesNotWait(t *testing.T) {
 	}
 }
 
+// G8: one origin gets no more of the rate by opening more connections.
+func TestThrottle_OriginsTakeTurns(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		l, all := throttled(new(Throttle)), NewConns(100)
+		l.throttle.engage()
+		from := func(origin string) func() *Paced {
+			return func() *Paced {
+				counted, _ := all.Add(endless{}, origin)
+				return l.Pace(counted, nil)
+			}
+		}
+		many, few := floodOf(t, 64, from("a")), floodOf(t, 2, from("b"))
+		if time.Sleep(engagedTime * 9 / 10); few.Load() < many.Load()/2 {
+			t.Errorf("%d calls on 64 connections, and %d on 2 from elsewhere", many.Load(), few.Load())
+		}
+	})
+}
+
 // G8: a small debt does not wait until large ones are paid.
 func TestThrottle_DebtsArePaidInParts(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -124,11 +147,11 @@ func TestThrottle_DebtsArePaidInParts(t *testing.T) {
 		l.throttle.engage()
 		var large sync.WaitGroup
 		for range 16 {
-			large.Go(func() { l.pay(time.Second/32/throttleShare, time.Hour, nil) })
+			large.Go(func() { l.pay(time.Second/32/throttleShare, time.Hour, make(chan struct{}, 1), nil) })
 		}
 		synctest.Wait()
 		began := time.Now()
-		l.pay(leastOwed, time.Hour, nil)
+		l.pay(leastOwed, time.Hour, make(chan struct{}, 1), nil)
 		small := time.Since(began)
 		if large.Wait(); small > 40*time.Millisecond || time.Since(began) < time.Second/2-throttleSaved {
 			t.Errorf("the small one took %v, and all %v", small, time.Since(began))

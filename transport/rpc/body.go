@@ -50,6 +50,7 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 	}
 	// net/http goes on reading, and would take the deadline for the end of the caller.
 	_ = conn.SetReadDeadline(time.Now().Add(never))
+	r.Trailer = nil // nobody reads them, and they may be many
 	r.Body = struct {
 		io.Reader
 		io.Closer

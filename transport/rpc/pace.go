@@ -58,10 +58,9 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 
 // What work costs beyond a call over HTTP; see intake.Throttle.
 const (
-	renewalCost   = 30 * time.Microsecond // in a batch
-	waiterCost    = 60 * time.Microsecond // on a link
-	putByteCost   = 120 * time.Nanosecond // every member writes it to its log, its table and its snapshots
-	eventByteCost = 30 * time.Nanosecond
+	renewalCost = 30 * time.Microsecond // in a batch
+	waiterCost  = 60 * time.Microsecond // on a link
+	putByteCost = 120 * time.Nanosecond // every member writes it to its log, its table and its snapshots
 )
 
 // surcharge returns that for a request, whether it is carried out or refused.
@@ -103,7 +102,8 @@ func (pacing) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.St
 	}
 }
 
-// pacedStream waits before it encodes a message: one event wakes all watchers.
+// pacedStream waits before it encodes a message: one event wakes all watchers. It spends nothing: what others
+// write would hold up the renewals on this connection.
 type pacedStream struct {
 	connect.StreamingHandlerConn
 	conn paced
@@ -111,7 +111,6 @@ type pacedStream struct {
 
 // Send implements connect.StreamingHandlerConn.
 func (s pacedStream) Send(m any) error {
-	s.conn.Spend(time.Duration(proto.Size(m.(proto.Message))) * eventByteCost)
 	s.conn.Wait()
 	return s.StreamingHandlerConn.Send(m)
 }

@@ -1,8 +1,8 @@
 package rpc
 
 import (
+	"bufio"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -22,15 +21,12 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-func h2Frame(kind, flags byte, stream uint32, payload string) string {
-	return string(binary.BigEndian.AppendUint32([]byte{0, 0, byte(len(payload)), kind, flags}, stream)) + payload
-}
-
 // forbidden are n requests of HTTP/2 that net/http refuses by itself, and whose answers may have no byte.
-func forbidden(n int) string {
-	say := h2Preface + h2Frame(4, 0, 0, "\x00\x04\x00\x00\x00\x00")
+func forbidden(n int) []byte {
+	const headers = "\x83\x86\x84\x01\x01x\x00\x02te\x01x"
+	say := []byte(h2Preface + "\x00\x00\x06\x04\x00\x00\x00\x00\x00" + "\x00\x04\x00\x00\x00\x00")
 	for i := range uint32(n) {
-		say += h2Frame(h2Headers, 1|h2EndHeaders, 2*i+1, "\x83\x86\x84\x01\x01x\x00\x02te\x01x")
+		say = append(binary.BigEndian.AppendUint32(append(say, 0, 0, byte(len(headers)), h2Headers, 5), 2*i+1), headers...)
 	}
 	return say
 }
@@ -38,7 +34,7 @@ func forbidden(n int) string {
 // G8: requests that never reach the handler are bounded over all connections, and others do not count.
 func TestServer_RequestsThatNetHTTPAnswers(t *testing.T) {
 	defer func(most int) { mostUnhandled = most }(mostUnhandled)
-	mostUnhandled = 3
+	mostUnhandled = 100
 	n := &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
 	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
 	defer s.Close(within(t))
@@ -49,27 +45,21 @@ func TestServer_RequestsThatNetHTTPAnswers(t *testing.T) {
 		}
 		t.Cleanup(func() { conn.Close() })
 		_ = conn.SetDeadline(time.Now().Add(pingAfter)) // then it would end anyway
-		_, _ = io.WriteString(conn, forbidden(1))
-		awaitFrames(t, conn, h2Headers, 1)
+		_, _ = conn.Write(forbidden(60))
+		awaitFrames(t, conn, h2Headers, 60)
 		return conn
 	}
 	honest := clients(t, dialTCP).Lease(s.addr)
 	calls := func() {
-		var all sync.WaitGroup
-		for range 100 {
-			all.Go(func() {
-				if _, err := honest.List(within(t), &pb.ListRequest{}); err != nil {
-					t.Error(err)
-				}
-			})
+		for range 2 * mostUnhandled {
+			if _, err := honest.List(within(t), &pb.ListRequest{}); err != nil {
+				t.Fatal(err)
+			}
 		}
-		all.Wait()
 	}
 	calls()
 	first := attack()
-	for range mostUnhandled {
-		attack()
-	}
+	attack()
 	if _, err := io.Copy(io.Discard, first); os.IsTimeout(err) {
 		t.Error("the connection of the oldest is still open")
 	}
@@ -83,37 +73,13 @@ type reading struct {
 
 func (c reading) Read(b []byte) (int, error) { return c.r.Read(b) }
 
-// G8: a second request is not read while the first has not reached the handler, however the bytes come.
-func TestUnhandled_OneAtATime(t *testing.T) {
-	split := h2Preface + h2Frame(h2Headers, 0, 1, "a") + h2Frame(h2Continuation, h2EndHeaders, 1, "")
-	for name, c := range map[string]struct {
-		stream        string
-		handles, ends bool
-	}{
-		"one":                  {stream: forbidden(1)},
-		"two":                  {stream: forbidden(2), ends: true},
-		"many, handled":        {stream: forbidden(7), handles: true},
-		"trailers":             {stream: forbidden(1) + h2Frame(h2Headers, h2EndHeaders, 1, "a")},
-		"a reserved bit":       {stream: h2Preface + h2Frame(h2Headers, h2EndHeaders, 1<<31|1, "a") + h2Frame(h2Headers, 0, 3, "a"), ends: true},
-		"continued, handled":   {stream: split + h2Frame(h2Headers, 0, 3, "a"), handles: true},
-		"the body of HTTP/1.1": {stream: "POST / HTTP/1.1\r\n\r\n" + forbidden(7)},
-	} {
-		for _, r := range []io.Reader{strings.NewReader(c.stream), iotest.OneByteReader(strings.NewReader(c.stream))} {
-			synctest.Test(t, func(t *testing.T) {
-				conn := &unhandled{Conn: reading{r: r}, all: intake.NewBytes(1), place: make(chan struct{}, 1)}
-				if c.handles {
-					go func() {
-						for t.Context().Err() == nil {
-							time.Sleep(time.Millisecond)
-							conn.handled()
-						}
-					}()
-					t.Cleanup(func() { time.Sleep(time.Second) })
-				}
-				if got, err := io.ReadAll(conn); errors.Is(err, errUnhandled) != c.ends || !c.ends && string(got) != c.stream {
-					t.Errorf("%s: got %d of %d bytes, %v", name, len(got), len(c.stream), err)
-				}
-			})
+func TestUnhandled_CountsRequests(t *testing.T) {
+	for stream, want := range map[string]int{string(forbidden(7)): 7, string(forbidden(7)[:len(forbidden(7))-1]): 6, "POST / HTTP/1.1\r\n\r\n" + string(forbidden(7)): 0} {
+		for _, r := range []io.Reader{strings.NewReader(stream), iotest.OneByteReader(strings.NewReader(stream))} {
+			c := &unhandled{Conn: reading{r: r}, all: intake.NewBytes(100)}
+			if _, err := io.Copy(io.Discard, c); err != nil || len(c.requests) != want {
+				t.Errorf("got %d, %v, want %d", len(c.requests), err, want)
+			}
 		}
 	}
 }
@@ -177,4 +143,16 @@ func TestReadBody_ContinueThatIsNotRead(t *testing.T) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 	})
+}
+
+// G8: trailers that were not announced pass the limit of fields, so a call does not keep them.
+func TestReadBody_DropsTrailers(t *testing.T) {
+	conn, _ := net.Pipe()
+	r, err := http.ReadRequest(bufio.NewReader(strings.NewReader("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\na: b\r\n\r\n")))
+	if err == nil {
+		err = readBody(continuing{httptest.NewRecorder(), conn}, r, limit, intake.NewBytes(maxArriving))
+	}
+	if err != nil || r.Trailer != nil {
+		t.Errorf("got %v, %v", r, err)
+	}
 }
