@@ -96,13 +96,19 @@ func (l *Line) open() bool { return within(l.opened.Load(), openTime) }
 
 func within(since *time.Time, d time.Duration) bool { return since != nil && time.Since(*since) < d }
 
+// throttles reports whether those who owe have to pay.
+func (l *Line) throttles() bool { return l != nil && l.throttle.engaged() && !l.open() }
+
 // pay returns when the throttle allows for cost, after most, or when excused has an element. One connection
 // of an origin pays at a time, and one of l: so origins take turns, and so do lines that share a throttle. It pays
 // in parts, so a small debt is soon paid beside large ones. Nobody is in line meanwhile: that stays short for
 // those who owe nothing.
 func (l *Line) pay(cost, most time.Duration, origin, excused chan struct{}) {
+	if !l.throttles() { // which is the rule, and needs no timer
+		return
+	}
 	late := time.After(most)
-	for ; l != nil && cost > 0 && l.throttle.engaged() && !l.open(); cost -= leastOwed {
+	for ; cost > 0 && l.throttles(); cost -= leastOwed {
 		select {
 		case origin <- struct{}{}:
 		case <-late:
