@@ -1,6 +1,7 @@
 package hostile
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"net"
@@ -100,15 +101,24 @@ func floodHTTP(t testing.TB, c *cluster, to *node, n int, procedure string, m pr
 		flood = append(flood, frame(h2Headers, h2EndHeaders, 2*i+1, headers)...)
 		flood = append(flood, frame(h2Data, h2EndStream, 2*i+1, body)...)
 	}
+	defer pour(t, to, n, flood)()
+	c.outlast(t)
+}
+
+// pour sends flood on each of n connections and reads what comes, until stop is called.
+func pour(t testing.TB, to *node, n int, flood []byte) (stop func()) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
 	for range n {
 		conn := dial(t, to)
-		defer conn.Close()
+		context.AfterFunc(ctx, func() { conn.Close() })
 		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 	}
-	c.outlast(t)
+	return func() {
+		cancel()
+		wg.Wait()
+	}
 }
 
 // Renewals that have no time at all, a thousand on each of size connections, which are admitted first. They
@@ -149,14 +159,7 @@ func forbidden(t testing.TB, c *cluster, to *node, size int) {
 	for i := range uint32(20) {
 		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, append(request("x"), "\x00\x02te\x01x"...))...)
 	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for range size {
-		conn := dial(t, to)
-		defer conn.Close()
-		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
-		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
-	}
+	defer pour(t, to, size, flood)()
 	if *full {
 		<-time.After(6 * time.Second)
 	}
