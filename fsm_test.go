@@ -209,5 +209,25 @@ func TestResting(t *testing.T) {
 		if rested := time.Since(began) - writes*work; rested != writes*restEvery {
 			t.Errorf("rested for %v beside %v of work", rested, writes*work)
 		}
+
+		snap, err := newTestFSM(t, nil).Snapshot()
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, began := &slowSink{}, time.Now()
+		if err := snap.Persist(s); err != nil || time.Since(began) <= s.worked {
+			t.Errorf("got %v after %v, of which %v were work", err, time.Since(began), s.worked)
+		}
 	})
+}
+
+type slowSink struct {
+	sink
+	worked time.Duration
+}
+
+func (s *slowSink) Write(b []byte) (int, error) {
+	time.Sleep(2 * restEvery)
+	s.worked += 2 * restEvery
+	return len(b), nil
 }

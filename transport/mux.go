@@ -76,8 +76,7 @@ func Listen(cfg Config) (*Mux, error) {
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
 		lobby: intake.NewLobby(maxWaiting), clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		t := new(intake.Throttle) // not for arrivals: members are among them
-		m.arrivals, m.requests, m.holders = intake.OpenLine(nil), intake.OpenLine(t), intake.OpenLine(t)
+		m.arrivals, m.requests, m.holders = intake.OpenLines()
 	}
 	m.wg.Go(m.accept)
 	m.wg.Go(m.admit)

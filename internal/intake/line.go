@@ -56,8 +56,15 @@ type Line struct {
 	opened atomic.Pointer[time.Time] // when the last openTime began
 }
 
-// OpenLine returns a line that engages t, or nil if there is no pipe that Go polls, as on Windows.
-func OpenLine(t *Throttle) *Line {
+// OpenLines returns the lines of a port. Those for requests and for holders share a Throttle. That for
+// arrivals has none: members are among them.
+func OpenLines() (arrivals, requests, holders *Line) {
+	t := new(Throttle)
+	return openLine(nil), openLine(t), openLine(t)
+}
+
+// openLine returns a line that engages t, or nil if there is no pipe that Go polls, as on Windows.
+func openLine(t *Throttle) *Line {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil

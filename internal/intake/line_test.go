@@ -16,7 +16,7 @@ import (
 // What comes from outside overtakes those who wait in line, however many they are.
 func TestLine_IsOvertaken(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := OpenLine(nil)
+	l := openLine(nil)
 	defer l.Close()
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -42,7 +42,7 @@ func TestLine_IsOvertaken(t *testing.T) {
 // A line moves in a process that is never idle, and when it is closed.
 func TestLine_Moves(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := OpenLine(nil)
+	l := openLine(nil)
 	var passed atomic.Int32
 	for range 100 {
 		go func() {
@@ -91,7 +91,7 @@ func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
 // work had the processor, so the speed of the machine does not matter.
 func TestLine_OpensInABusyProcess(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := OpenLine(nil)
+	l := openLine(nil)
 	defer l.Close()
 	var passed atomic.Int32
 	go func() {

@@ -208,3 +208,38 @@ func TestThrottle_LineRests(t *testing.T) {
 		})
 	}
 }
+
+// G8: a flood gets one rate, whether it passes for holders or not, and new members meet none.
+func TestThrottle_OfAPort(t *testing.T) {
+	arrivals, requests, holders := OpenLines()
+	defer arrivals.Close()
+	defer requests.Close()
+	defer holders.Close()
+	if arrivals.throttle != nil || requests.throttle == nil || requests.throttle != holders.throttle {
+		t.Errorf("the throttles are %p, %p and %p", arrivals.throttle, requests.throttle, holders.throttle)
+	}
+}
+
+// G8: a holder does not pay behind the strangers from its own address.
+func TestThrottle_HolderBesideAFlood(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		throttle, all := new(Throttle), NewConns(500)
+		throttle.engage()
+		requests, holders := throttled(throttle), throttled(throttle)
+		connect := func() *Paced {
+			counted, _ := all.Add(endless{}, "a")
+			return requests.Pace(counted, holders)
+		}
+		floodOf(t, 400, connect)
+		time.Sleep(10 * time.Millisecond)
+		c := connect()
+		c.Prefer()
+		<-c.counted.excused
+		c.Spend(leastOwed)
+		began := time.Now()
+		if c.Wait(); time.Since(began) > mostHoldsPause/10 {
+			t.Errorf("it waited for %v", time.Since(began))
+		}
+	})
+}

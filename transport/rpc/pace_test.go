@@ -1,16 +1,24 @@
 package rpc
 
 import (
+	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/intake"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
@@ -147,4 +155,53 @@ func TestPacing_Surcharges(t *testing.T) {
 			t.Errorf("HTTP/%d: got %q, want %q", version, conn.told, want)
 		}
 	}
+}
+
+type discarding struct{ connect.StreamingHandlerConn }
+
+func (discarding) Send(any) error { return nil }
+
+// G8: an event waits in line, but costs its connection nothing: others could hold up its renewals by writing.
+func TestPacing_EventsCostNothing(t *testing.T) {
+	conn := &noting{}
+	if err := (pacedStream{discarding{}, conn}).Send(&pb.Lease{Data: make([]byte, 64<<10)}); err != nil || conn.told != "wait" || conn.spent != 0 {
+		t.Errorf("got %v, %q, and spent %v", err, conn.told, conn.spent)
+	}
+}
+
+type hijackable struct {
+	http.ResponseWriter
+	conn net.Conn
+}
+
+func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), nil), nil
+}
+
+// G8: a link that is served counts its waiters, and waits in line once it is a flood.
+func TestPacing_OfALinkThatIsServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const calls = mostInVain + 4
+		caller, member := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, caller) }()
+		go func() {
+			defer caller.Close()
+			request, _ := encodeRequest(linkAcquire, 0, &pb.AcquireRequest{Wait: true})
+			for id := range uint64(calls) {
+				head := append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), 1)
+				_, _ = caller.Write(append(binary.BigEndian.AppendUint64(head, id), request...))
+			}
+			synctest.Wait()
+		}()
+		n, conn := &node{}, &noting{}
+		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n, Start: func(_ *async.Task, _ time.Duration, _ proto.Message, done func(proto.Message, error)) {
+			done(nil, unavailable("refused"))
+		}})
+		r := httptest.NewRequestWithContext(withCaller(t.Context(), conn), http.MethodGet, linkPath, nil)
+		r.Header.Set("Upgrade", linkProtocol)
+		s.serveLink(hijackable{conn: member}, r, intake.NewBytes(maxUnread))
+		if want := strings.Repeat("wait", calls-mostInVain-1); conn.told != want || conn.spent != calls*waiterCost {
+			t.Errorf("got %q and spent %v, want %q and %v", conn.told, conn.spent, want, calls*waiterCost)
+		}
+	})
 }

@@ -156,3 +156,21 @@ func TestReadBody_DropsTrailers(t *testing.T) {
 		t.Errorf("got %v, %v", r, err)
 	}
 }
+
+// G8: the size of a header bounds what one of those requests takes.
+func TestServer_HeaderTooLong(t *testing.T) {
+	s := serve(t, &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }})
+	for size, want := range map[int]string{7 << 10: "200", 13 << 10: "431"} {
+		conn, err := net.Dial("tcp", s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(limit))
+		fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/proto\r\nA: %s\r\n\r\n",
+			raftleasev1connect.LeaseServiceListProcedure, strings.Repeat("x", size))
+		if got, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(got, want) {
+			t.Errorf("%d bytes: got %q, %v, want %s", size, got, err, want)
+		}
+	}
+}
