@@ -105,6 +105,8 @@ func injected(t *testing.T, p *process, fault string) (undo func(), err error) {
 	}
 	return func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
+		// strace may wait for ever for a process that ends just then. The kernel lets go of it, too.
+		defer time.AfterFunc(2*time.Second, func() { _ = cmd.Process.Kill() }).Stop()
 		<-done
 	}, nil
 }
