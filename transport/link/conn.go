@@ -263,6 +263,9 @@ func (c *Conn) tick() {
 		return
 	case c.heard.Swap(false):
 		c.silent = 0
+		if c.serves && len(c.queue) == 0 { // the caller's ping may wait behind requests that take longer than it would
+			c.put(framePong, 0, nil)
+		}
 	default:
 		c.silent++
 	}

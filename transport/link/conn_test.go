@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -143,5 +144,35 @@ func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 		if _, err := caller.Read(make([]byte, frameHead)); err != nil || handled[0] != 3*time.Millisecond {
 			t.Errorf("handled after %v, %v, want 3ms", handled, err)
 		}
+	})
+}
+
+// G8: a caller's ping waits behind its own requests. It must not give up a member that is still reading those,
+// and has no answer yet.
+func TestConn_OutlastsItsBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const calls, pace = 1000, 10 * time.Millisecond
+		caller, member := net.Pipe()
+		var begun atomic.Int32
+		cfg := Config{MaxCalls: calls, MaxRequest: small, Pace: func() { time.Sleep(pace) }}
+		go Serving(t.Context(), member, cfg, func(t *async.Task, _ []byte, answer func([]byte)) {
+			begun.Add(1)
+			t.Go(func(ctx context.Context) { <-ctx.Done(); answer(nil) })
+		}).Run(func() {})
+		c, ended := Calling(caller, cfg), make(chan error, 1)
+		go func() { ended <- c.Run(func() {}) }()
+		for range calls {
+			c.Start(async.New(context.Background()), make([]byte, 200), func([]byte, error) {})
+		}
+		select {
+		case err := <-ended:
+			t.Errorf("ended after %d calls had begun: %v", begun.Load(), err)
+		case <-time.After(2 * calls * pace):
+			if begun.Load() != calls {
+				t.Errorf("%d calls have begun, want %d", begun.Load(), calls)
+			}
+		}
+		c.Close()
+		time.Sleep(time.Minute) // for the member to read the rest
 	})
 }
