@@ -16,7 +16,7 @@ type Transport interface {
 }
 
 // raftTransport is the transport under raft. It sends appends when they are due, see
-// AppendEntries, and changes some requests on their way in, see ballot and passSnapshot.
+// AppendEntries, and changes some requests on their way in, see ballot, passSnapshot and skipSnapshot.
 type raftTransport struct {
 	Transport
 	r        *Replica
@@ -75,6 +75,9 @@ func (t *raftTransport) receive() {
 			default:
 				rpc.Command = t.r.ballot(rpc.Command, time.Since(heard))
 			}
+			if t.skipSnapshot(rpc) {
+				continue
+			}
 			next, answered := t.r.heartbeat(rpc)
 			next.Command = t.r.passSnapshot(next.Command)
 			if !answered || len(waiting) < mostWaiting {
@@ -116,27 +119,6 @@ func (r *Replica) heartbeat(rpc raft.RPC) (_ raft.RPC, answered bool) {
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: q.Term, Success: true}, nil)
 	return raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}, true
-}
-
-// passSnapshot returns an append that follows the newest snapshot as one whose previous entry raft
-// does not check, and any other message as it is.
-//
-// raft looks for that entry in the log, or takes the term that it remembers of the log's end. After a snapshot
-// was installed over entries that were never committed, the one may be gone and the other is wrong. raft would
-// refuse the append and get the same snapshot again, without end (upstream issue 697). Comparing with the
-// snapshot's index and term is the check that Raft asks for (the paper, section 7), so the logs still match (G5).
-func (r *Replica) passSnapshot(command any) any {
-	q, ok := command.(*raft.AppendEntriesRequest)
-	if !ok {
-		return command
-	}
-	newest, _ := r.cfg.Store.Snapshots.List()
-	if len(newest) == 0 || newest[0].Index != q.PrevLogEntry || newest[0].Term != q.PrevLogTerm {
-		return command
-	}
-	checked := *q
-	checked.PrevLogEntry, checked.PrevLogTerm = 0, 0
-	return &checked
 }
 
 // ballot returns a request for a vote as raft has to see it, and any other as it is.
