@@ -330,8 +330,7 @@ func (m *Mux) count(all *intake.Conns, limit string, conn net.Conn, from string)
 	return c
 }
 
-// displaced logs that a limit has closed conn. Its peer is not told: the protocol above may be in the
-// middle of a frame, and the peer may not read.
+// displaced logs that a limit has closed conn. Only the protocol above can tell the peer; see intake.Paced.OnDisplace.
 func (m *Mux) displaced(conn net.Conn, limit string, most int) {
 	if m.crowded.News(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("too many connections: closed one to make room", "addr", conn.RemoteAddr(), "limit", limit, "most", most)

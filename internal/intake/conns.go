@@ -46,6 +46,8 @@ type Conn struct {
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
 	holds atomic.Bool  // see Paced.Prefer
 
+	displaced atomic.Pointer[func(most int)] // see Paced.OnDisplace
+
 	excused chan struct{} // capacity 1; see excuse
 	origin  *origin
 
@@ -65,6 +67,7 @@ func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
 	s.mu.Lock()
 	if s.open >= s.max {
 		closed = s.quietest()
+		s.remove(closed) // now, or the next newcomer would count on it too
 	}
 	if others := s.from[from]; len(others) > 0 {
 		c.origin = others[0].origin
@@ -75,9 +78,28 @@ func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
 	s.from[from] = append(s.from[from], c)
 	s.mu.Unlock()
 	if closed != nil {
+		if tell := closed.displaced.Load(); tell != nil {
+			(*tell)(s.max)
+		}
 		closed.Close()
 	}
 	return c, closed
+}
+
+// remove counts c no more. s.mu is held.
+func (s *Conns) remove(c *Conn) {
+	if c.gone {
+		return
+	}
+	s.open--
+	if c.gone = true; c.seated {
+		s.seats[c.from]--
+		s.seated--
+	}
+	if s.from[c.from] = slices.DeleteFunc(s.from[c.from], func(o *Conn) bool { return o == c }); len(s.from[c.from]) == 0 {
+		delete(s.from, c.from)
+		delete(s.seats, c.from)
+	}
 }
 
 // quietest returns the connection that has to go. s.mu is held.
@@ -179,18 +201,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Close implements net.Conn.
 func (c *Conn) Close() error {
 	c.all.mu.Lock()
-	conns := c.all.from[c.from]
-	if i := slices.Index(conns, c); i >= 0 {
-		c.all.open--
-		if c.gone = true; c.seated {
-			c.all.seats[c.from]--
-			c.all.seated--
-		}
-		if c.all.from[c.from] = slices.Delete(conns, i, i+1); len(conns) == 1 {
-			delete(c.all.from, c.from)
-			delete(c.all.seats, c.from)
-		}
-	}
+	c.all.remove(c)
 	c.all.mu.Unlock()
 	c.excuse() // it counts no more, so it must not stay in memory
 	return c.Conn.Close()

@@ -60,6 +60,7 @@ var attacks = []attack{
 	{"compressed bombs", bombs, 8, 512},
 	{"large and deep JSON", bodies, 4, 64},
 	{"connections that stall", stalls, 500, 5000},
+	{"more connections than a node takes", idlers, 100, 8000},
 	{"slowloris", slowloris, 50, 2000},
 	{"TLS at a plain port", hellos, 5, 1000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},

@@ -93,6 +93,28 @@ func stalls(t testing.TB, c *cluster, to *node, size int) {
 	c.outlast(t)
 }
 
+// Connections that ask once and stay. With full force a waiter from before them has to make room, and is told why.
+func idlers(t testing.TB, c *cluster, to *node, size int) {
+	const acquire = `{"name": "idlers/%s", "owner": %q, "ttl": "600s", "wait": true}`
+	post(to, "LeaseService/Acquire", nil, strings.NewReader(fmt.Sprintf(acquire, to.addr, "first")))
+	waiter, body := dial(t, to), fmt.Sprintf(acquire, to.addr, "second")
+	defer waiter.Close()
+	_, err := fmt.Fprintf(waiter, "POST /raftlease.v1.LeaseService/Acquire HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	must(t, err)
+	for range size {
+		conn := dial(t, to)
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
+	}
+	if *full {
+		_ = waiter.SetDeadline(time.Now().Add(patience))
+		if told, err := io.ReadAll(waiter); !bytes.Contains(told, []byte("too many connections")) {
+			t.Errorf("the waiter got %q, %v, want the limit", told, err)
+		}
+	}
+	c.outlast(t)
+}
+
 // Headers that come one by one and never end. With full force they go on until the member has closed
 // every connection.
 func slowloris(t testing.TB, c *cluster, to *node, size int) {

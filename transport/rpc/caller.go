@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/intake"
 )
 
 const (
@@ -18,11 +20,31 @@ const (
 
 // caller is the other side of a connection.
 type caller struct {
-	conn      net.Conn
-	unhandled *unhandled   // around conn; may be nil
-	rash      atomic.Int32 // requests that were given up at once, less those that were not
-	urgent    atomic.Int32 // calls of that kind that are under way
-	preferred atomic.Bool  // it has had the priority of holders
+	conn         net.Conn
+	displaceable *displaceable // around conn; may be nil
+	unhandled    *unhandled    // around that
+	rash         atomic.Int32  // requests that were given up at once, less those that were not
+	urgent       atomic.Int32  // calls of that kind that are under way
+	preferred    atomic.Bool   // it has had the priority of holders
+}
+
+// callers returns each connection as an unhandled around a displaceable.
+type callers struct {
+	net.Listener
+	unhandled *intake.Bytes
+}
+
+// Accept implements net.Listener.
+func (l callers) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	c := &displaceable{Conn: conn}
+	if counted, is := conn.(interface{ OnDisplace(func(most int)) }); is {
+		counted.OnDisplace(c.displace)
+	}
+	return &unhandled{Conn: c, all: l.unhandled}, nil
 }
 
 type callerKey struct{}
@@ -30,7 +52,8 @@ type callerKey struct{}
 func withCaller(ctx context.Context, conn net.Conn) context.Context {
 	c := &caller{conn: conn}
 	if counts, is := conn.(*unhandled); is {
-		c.conn, c.unhandled = counts.Conn, counts
+		c.unhandled, c.displaceable = counts, counts.Conn.(*displaceable)
+		c.conn = c.displaceable.Conn
 	}
 	return context.WithValue(ctx, callerKey{}, c)
 }
@@ -42,7 +65,9 @@ func begun(r *http.Request) (over func()) {
 	if c == nil {
 		return func() {}
 	}
-	c.unhandled.handled()
+	if c.unhandled.handled(); r.ProtoMajor == 1 {
+		c.displaceable.asked()
+	}
 	if p, is := c.conn.(paced); is {
 		p.Call(r.ProtoMajor == 1)
 	}

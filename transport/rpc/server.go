@@ -168,7 +168,7 @@ func (cfg *ServerConfig) panicked(procedure string, v any) error {
 // Serve accepts connections from ln until Close. It returns nil after Close, else
 // why it stopped.
 func (s *Server) Serve(ln net.Listener) error {
-	if err := s.http.Serve(unhandledListener{ln, intake.NewBytes(mostUnhandled)}); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.http.Serve(callers{ln, intake.NewBytes(mostUnhandled)}); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve on %s: %w", ln.Addr(), err)
 	}
 	return nil

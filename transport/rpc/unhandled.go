@@ -7,12 +7,6 @@ import (
 	"github.com/raftlease/raftlease/internal/intake"
 )
 
-const (
-	h2Preface   = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	h2FrameHead = 9 // length of the payload (3 bytes), type (1), flags (1), stream (4); RFC 9113, section 4.1
-	h2Headers   = 1
-)
-
 // mostUnhandled is how many HTTP/2 requests of all connections may not have reached the handler. One may take
 // 200 kB.
 var mostUnhandled = 2048
@@ -30,28 +24,11 @@ type unhandled struct {
 
 	// Only Read uses these.
 	preface int // bytes of it that have come; -1 if this is no HTTP/2
-	head    [h2FrameHead]byte
-	filled  int // bytes of head
-	payload int // bytes up to the next head
+	frames  frames
 
 	mu       sync.Mutex
 	requests []*intake.Message // the oldest first
 	closed   bool
-}
-
-// unhandledListener returns each connection as an unhandled.
-type unhandledListener struct {
-	net.Listener
-	all *intake.Bytes
-}
-
-// Accept implements net.Listener.
-func (l unhandledListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &unhandled{Conn: conn, all: l.all}, nil
 }
 
 // Read implements net.Conn.
@@ -65,23 +42,13 @@ func (c *unhandled) Read(b []byte) (int, error) {
 
 // scan follows the frames through the beginning of b, and returns how many bytes that were.
 func (c *unhandled) scan(b []byte) (n int) {
-	switch {
-	case c.preface < len(h2Preface):
+	if c.preface < len(h2Preface) {
 		if c.preface++; b[0] != h2Preface[c.preface-1] {
 			c.preface = -1
 		}
 		return 1
-	case c.payload > 0:
-		n = min(c.payload, len(b))
-		c.payload -= n
-	default:
-		n = copy(c.head[c.filled:], b)
-		if c.filled += n; c.filled < h2FrameHead {
-			return n
-		}
-		c.filled, c.payload = 0, int(c.head[0])<<16|int(c.head[1])<<8|int(c.head[2])
 	}
-	if c.payload == 0 && c.head[3] == h2Headers { // not sooner: the read of the payload may wait in line
+	if n = c.frames.scan(b); c.frames.between() && c.frames.kind() == h2Headers { // not sooner: the read of the payload may wait in line
 		c.arrived()
 	}
 	return n
