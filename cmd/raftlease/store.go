@@ -176,9 +176,8 @@ var quotedParts = regexp.MustCompile(`(?s)".*"`)
 // strayPassword matches a URL with a password where a driver would take it for the name of a host,
 // a database or a parameter, and show it in errors.
 var strayPassword = regexp.MustCompile(`(?i)` +
-	`^[^/]*//[^/?#]*(/[^?]*|[/?#][^=]*)@` + // a / or the like in it has ended the host; values of parameters may have an @
-	`|^postgres(ql)?://[^/]*[@?#][^/]*@` + // pgx ends the password at the first @ before any /
-	`|\?.*@[^&]*[:/]` + // a ? and a = in it have begun the parameters, and a port or a path follows
+	`^[^/]*//[^/?#]*[/?#].*@` + // a / or the like in it has ended the host; an @ in a parameter looks the same
+	`|^postgres(ql)?://[^/]*@[^/]*@` + // pgx ends the password at the first @
 	`|(^[^?]*|[; ]|\?.*=[^&]*)(password|pwd)=`) // a parameter that follows neither the first ? nor &
 
 // mysqlDSN returns the data source name for u, which is
