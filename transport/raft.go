@@ -66,8 +66,6 @@ func (c RaftConfig) withDefaults() RaftConfig {
 //   - A connection opens with a handshake over cluster and node ids.
 //   - What comes is read and checked here (inbound). hashicorp's takes messages of any
 //     length, and raft believes them.
-//
-// The embedded transport's other methods (pre-vote) are raft's own.
 type Raft struct {
 	*raft.NetworkTransport
 	mux      *Mux
@@ -126,6 +124,32 @@ func (r *Raft) Consumer() <-chan raft.RPC { return r.received }
 func (r *Raft) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	r.led.Store(q.Term)
 	return r.NetworkTransport.AppendEntries(id, at, q, a)
+}
+
+// RequestVote implements raft.Transport.
+func (r *Raft) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	return r.insist(func() error { return r.NetworkTransport.RequestVote(id, at, q, a) })
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (r *Raft) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+	return r.insist(func() error { return r.NetworkTransport.RequestPreVote(id, at, q, a) })
+}
+
+// TimeoutNow implements raft.Transport.
+func (r *Raft) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+	return r.insist(func() error { return r.NetworkTransport.TimeoutNow(id, at, q, a) })
+}
+
+// insist repeats a request about an election until it has had a new connection, or has taken the time of one message. Those
+// in the pool may have ended long ago, with a restart of the member. raft asks once, so each would cost an election.
+func (r *Raft) insist(request func() error) (err error) {
+	cfg := r.streams.cfg
+	for began, left := time.Now(), cfg.MaxPool; ; left-- {
+		if err = request(); err == nil || left == 0 || time.Since(began) >= cfg.Timeout {
+			return err
+		}
+	}
 }
 
 // Close ends all raft connections, also those on which an answer is still to

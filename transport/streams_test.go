@@ -48,3 +48,41 @@ func TestRaft_KeepsSpareConnectionsToMembers(t *testing.T) {
 		member.Close()
 	}
 }
+
+// A former leader has kept connections to a member that has restarted since. Its next election must not fail on them.
+func TestRaft_VotesReachAMemberThatHasRestarted(t *testing.T) {
+	m, from := listen(t, Config{}), raft.RPCHeader{ID: []byte("a")}
+	a := join(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true })
+	for name, ask := range map[string]func() error{
+		"vote": func() error {
+			return a.RequestVote("b", "", &raft.RequestVoteRequest{RPCHeader: from, Term: 1}, &raft.RequestVoteResponse{})
+		},
+		"pre-vote": func() error {
+			return a.RequestPreVote("b", "", &raft.RequestPreVoteRequest{RPCHeader: from, Term: 1}, &raft.RequestPreVoteResponse{})
+		},
+		"timeout": func() error {
+			return a.TimeoutNow("b", "", &raft.TimeoutNowRequest{RPCHeader: from}, &raft.TimeoutNowResponse{})
+		},
+	} {
+		for _, atOnce := range []int{a.streams.cfg.MaxPool, 1} { // fills the pool, and then finds it dead
+			b, errs := join(t, m, "b", nil), make(chan error, atOnce)
+			var asked []raft.RPC
+			for range atOnce {
+				go func() { errs <- ask() }()
+				select {
+				case rpc := <-b.Consumer():
+					asked = append(asked, rpc)
+				case err := <-errs:
+					t.Fatalf("%s: %v", name, err)
+				}
+			}
+			for _, rpc := range asked {
+				rpc.Respond(&raft.TimeoutNowResponse{}, nil)
+				if err := <-errs; err != nil {
+					t.Fatalf("%s: %v", name, err)
+				}
+			}
+			b.Close()
+		}
+	}
+}

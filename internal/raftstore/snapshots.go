@@ -229,18 +229,13 @@ func (c *checked) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Create implements raft.SnapshotStore. It refuses one from which the log does not lead to the newest. A leader's
-// may come so late; raft would go back to it, and panic over the entries in between.
+// Create implements raft.SnapshotStore.
 func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if err := s.guard.broken(); err != nil {
 		return nil, err
 	}
-	k := &sink{s: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
+	return &sink{s: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
 		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()),
 		Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
-	}}}
-	if newest := s.newest(); index < newest.Index && !s.entries.has(k.snapshot) {
-		return nil, fmt.Errorf("snapshot at index %d is older than the log, and there is one at %d", index, newest.Index)
-	}
-	return k, nil
+	}}}, nil
 }

@@ -55,7 +55,6 @@ func TestSnapshots_TheNewestIsReadBackAndTwoAreKept(t *testing.T) {
 	dir := Directory(t.TempDir())
 	s := mustOpen(t, dir, Options{})
 	large := strings.Repeat("0123456789", 300_000)
-	late := create(t, s, 2) // ends after the one at 3
 	for index, state := range []string{"", "one", "", large} {
 		if index > 0 {
 			takeSnapshot(t, s, uint64(index), state)
@@ -64,6 +63,7 @@ func TestSnapshots_TheNewestIsReadBackAndTwoAreKept(t *testing.T) {
 			}
 		}
 	}
+	late := create(t, s, 2) // begun before the one at 3
 	must(t, late.Close(), late.Close(), late.Cancel())
 	mustClose(t, s)
 	s = mustOpen(t, dir, Options{})
