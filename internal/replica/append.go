@@ -29,6 +29,7 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 	}
 	if len(req.Entries) > 0 {
 		if err := t.r.untilDue(string(id), req); err != nil {
+			time.Sleep(commitLook) // a raft that stops makes no pauses of its own, and a transfer repeats the append
 			return err
 		}
 	}
