@@ -80,7 +80,8 @@ func (k *sink) Cancel() error {
 	return k.end(nil)
 }
 
-// Close implements raft.SnapshotSink. From now on the snapshot is the newest.
+// Close implements raft.SnapshotSink. From now on the snapshot is the newest, or it is an error: while raft took its own, a
+// later one of the leader's may have come. raft would take the earlier one for where the log begins.
 func (k *sink) Close() error {
 	if k.over {
 		return k.err
@@ -95,7 +96,7 @@ func (k *sink) Close() error {
 	var old []snapshot
 	k.err = k.s.guard.write("list snapshot", func() error {
 		old = k.s.list()
-		kept := slices.DeleteFunc(slices.Clone(old), func(o snapshot) bool { return o.damaged })
+		kept := slices.DeleteFunc(slices.Clone(old), func(o snapshot) bool { return o.damaged && o.Index <= k.Index })
 		kept = append([]snapshot{k.snapshot}, kept...)
 		slices.SortStableFunc(kept, func(a, b snapshot) int { // one that was begun earlier may be complete later
 			return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
@@ -116,7 +117,10 @@ func (k *sink) Close() error {
 			k.s.remove(o.ID)
 		}
 	}
-	return nil
+	if newest := k.s.newest(); newest.Index > k.Index {
+		k.err = fmt.Errorf("snapshot %s: the one at index %d has overtaken it", k.ID(), newest.Index)
+	}
+	return k.err
 }
 
 // understood returns an error for a state that this build cannot read, because a

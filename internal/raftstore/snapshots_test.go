@@ -64,7 +64,10 @@ func TestSnapshots_TheNewestIsReadBackAndTwoAreKept(t *testing.T) {
 		}
 	}
 	late := create(t, s, 2) // begun before the one at 3
-	must(t, late.Close(), late.Close(), late.Cancel())
+	if late.Close() == nil || late.Close() == nil {
+		t.Error("a snapshot that was overtaken was closed as the newest")
+	}
+	must(t, late.Cancel())
 	mustClose(t, s)
 	s = mustOpen(t, dir, Options{})
 	if got, read := newestSnapshot(t, s); got != 3 || read != large {

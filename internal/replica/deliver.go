@@ -1,53 +1,90 @@
 package replica
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/hashicorp/raft"
 )
 
-// passSnapshot returns an append that follows the newest snapshot as one whose previous entry raft
-// does not check, and any other message as it is.
-//
-// raft looks for that entry in the log, or takes the term that it remembers of the log's end. After a snapshot
-// was installed over entries that were never committed, the one may be gone and the other is wrong. raft would
-// refuse the append and get the same snapshot again, without end (upstream issue 697). Comparing with the
-// snapshot's index and term is the check that Raft asks for (the paper, section 7), so the logs still match (G5).
-func (r *Replica) passSnapshot(command any) any {
-	q, ok := command.(*raft.AppendEntriesRequest)
-	if !ok {
-		return command
+// raft compares what a leader sends with the log alone. Beside a snapshot that is not enough: the log may be
+// shorter, or have entries behind it that were never committed. The rules here are those of the paper (figures 2
+// and 13). They rest on this: all up to a snapshot is committed, so every leader that raft follows has the same.
+
+// deliver gives raft one message at a time, so that the log is as it was looked at.
+func (t *raftTransport) deliver() {
+	answer := make(chan raft.RPCResponse, 1)
+	for {
+		var rpc raft.RPC
+		select {
+		case rpc = <-t.next:
+		case <-t.ctx.Done():
+			return
+		}
+		asker := rpc.RespChan
+		switch q := rpc.Command.(type) {
+		case *raft.AppendEntriesRequest:
+			rpc.Command = behind(t.r.snapshotIndex(), *q)
+		case *raft.InstallSnapshotRequest:
+			if t.r.has(q.LastLogIndex, q.LastLogTerm) {
+				t.r.skip(rpc)
+				continue
+			}
+		}
+		rpc.RespChan = answer
+		select {
+		case t.received <- rpc:
+		case <-t.ctx.Done():
+			return
+		}
+		select {
+		case a := <-answer:
+			asker <- a
+			// The log stands on that snapshot, and the machine does not. A start restores it.
+			if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() && t.r.ctx.Err() == nil {
+				t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored and not restored: %w: start this node again", a.Error))
+				return
+			}
+		case <-t.ctx.Done():
+			return
+		}
 	}
-	newest, _ := r.cfg.Store.Snapshots.List()
-	if len(newest) == 0 || newest[0].Index != q.PrevLogEntry || newest[0].Term != q.PrevLogTerm {
-		return command
-	}
-	checked := *q
-	checked.PrevLogEntry, checked.PrevLogTerm = 0, 0
-	return &checked
 }
 
-// skipSnapshot answers a snapshot whose last entry the log has, and reports whether rpc was one.
+// snapshotIndex returns that of the newest snapshot, 0 for none.
+func (r *Replica) snapshotIndex() uint64 {
+	if newest, _ := r.cfg.Store.Snapshots.List(); len(newest) > 0 {
+		return newest[0].Index
+	}
+	return 0
+}
+
+// behind returns an append as raft has to see it beside a snapshot at index.
 //
-// Its sender has missed an answer, or has given up on it long ago. raft would install it and go back to its
-// members, although the log may have later ones: it would count the wrong majority (G1). In Raft
-// nothing is installed then (the paper, figure 13). The answer is true in any term: that entry is committed, and here.
-func (t *raftTransport) skipSnapshot(rpc raft.RPC) bool {
-	q, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok {
-		return false
+// It commits nothing beyond its own entries: raft would commit up to the end of the log, which may be
+// another leader's (G1). And it has neither entries nor a previous one up to index: raft would refuse those, and
+// get the same snapshot again without end (upstream issue 697).
+func behind(index uint64, q raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	count := uint64(len(q.Entries))
+	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+count)
+	if q.PrevLogEntry <= index {
+		q.Entries = q.Entries[min(index-q.PrevLogEntry, count):]
+		q.PrevLogEntry, q.PrevLogTerm = 0, 0
 	}
-	var last raft.Log
-	if t.r.cfg.Store.Logs.GetLog(q.LastLogIndex, &last) != nil || last.Term != q.LastLogTerm {
-		return false
-	}
-	if newest, _ := t.r.cfg.Store.Snapshots.List(); len(newest) > 0 && newest[0].Index > t.r.raft.AppliedIndex() {
-		return false // the log stands on one that was stored and not restored
-	}
-	t.work.Go(func() {
-		_, err := io.Copy(io.Discard, rpc.Reader)
-		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
-		rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: header, Term: t.r.raft.CurrentTerm(), Success: err == nil}, err)
-	})
-	return true
+	return &q
+}
+
+// has reports whether this server has the committed entry at index, which is of term, and all before it.
+func (r *Replica) has(index, term uint64) bool {
+	var e raft.Log
+	return r.cfg.Store.Logs.GetLog(index, &e) == nil && e.Term == term || index <= r.snapshotIndex()
+}
+
+// skip answers a snapshot that this server has, which is true in any term. Its sender has missed an answer, or has
+// given up on it long ago. raft would go back to it: to its members, although the log may have later ones (G1), and
+// to its index, and panic over entries that the log has no more.
+func (r *Replica) skip(snapshot raft.RPC) {
+	_, err := io.Copy(io.Discard, snapshot.Reader)
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
+	snapshot.Respond(&raft.InstallSnapshotResponse{RPCHeader: header, Term: r.raft.CurrentTerm(), Success: err == nil}, err)
 }

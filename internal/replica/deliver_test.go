@@ -13,39 +13,71 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// scripted is the leader "b" of "a".
+// trailing is how many entries the follower keeps at a snapshot.
+const trailing = 16
+
+// scripted is the transport of the follower "a", on which a test plays the leader "b".
 type scripted struct {
-	t      *testing.T
-	trans  *raft.InmemTransport
+	*raft.InmemTransport
+	sent   chan raft.RPC
 	commit uint64
+	disk   chan struct{} // has an element while the follower must not write
+	failed chan error
 }
+
+func (l *scripted) Consumer() <-chan raft.RPC { return l.sent }
 
 var fromB = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b"), Addr: []byte("b")}
 
-// appends sends the entries of term behind prev, up to last, and reports whether they were taken.
-func (l *scripted) appends(term, prev, prevTerm, last uint64) bool {
-	l.t.Helper()
-	req := &raft.AppendEntriesRequest{RPCHeader: fromB, Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: l.commit}
-	for i := prev + 1; i <= last; i++ {
-		req.Entries = append(req.Entries, &raft.Log{Index: i, Term: term})
+// send returns when the follower has rpc in line. What it returns waits for the answer, and reports whether that is yes.
+func (l *scripted) send(rpc raft.RPC) (taken func() bool) {
+	answer := make(chan raft.RPCResponse, 1)
+	rpc.RespChan = answer
+	l.sent <- rpc
+	return func() bool {
+		a := <-answer
+		if res, is := a.Response.(*raft.AppendEntriesResponse); is {
+			return res.Success
+		}
+		return a.Response.(*raft.InstallSnapshotResponse).Success
 	}
-	var res raft.AppendEntriesResponse
-	if err := l.trans.AppendEntries("a", "a", req, &res); err != nil {
-		l.t.Fatal(err)
-	}
-	return res.Success
 }
 
-// installs sends a snapshot that ends with an entry of term, and reports whether it was taken.
-func (l *scripted) installs(term, index uint64) bool {
-	var res raft.InstallSnapshotResponse
-	return l.trans.InstallSnapshot("a", "a", &raft.InstallSnapshotRequest{
+// joins is the index of the entry that makes four voters of three.
+const joins = 121
+
+// appends sends the entries of term behind prev, up to last.
+func (l *scripted) appends(term, prev, prevTerm, last uint64) (taken func() bool) {
+	q := &raft.AppendEntriesRequest{RPCHeader: fromB, Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: l.commit}
+	for i := prev + 1; i <= last; i++ {
+		e := &raft.Log{Index: i, Term: term}
+		if i == joins {
+			e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(Voters("a", "b", "c", "d"))
+		}
+		q.Entries = append(q.Entries, e)
+	}
+	return l.send(raft.RPC{Command: q})
+}
+
+// installs sends a snapshot with three voters that ends with an entry of term.
+func (l *scripted) installs(term, index uint64) (taken func() bool) {
+	return l.send(raft.RPC{Reader: strings.NewReader("state"), Command: &raft.InstallSnapshotRequest{
 		RPCHeader: fromB, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term,
 		Configuration: raft.EncodeConfiguration(Voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
-	}, &res, strings.NewReader("state")) == nil && res.Success
+	}})
 }
 
-const trailing = 16
+// heldLog writes only while disk is empty.
+type heldLog struct {
+	raft.LogStore
+	disk chan struct{}
+}
+
+func (l heldLog) StoreLogs(entries []*raft.Log) error {
+	l.disk <- struct{}{}
+	<-l.disk
+	return l.LogStore.StoreLogs(entries)
+}
 
 // follows runs "a" on a real store, as a follower that never stands.
 func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
@@ -54,17 +86,18 @@ func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, own := raft.NewInmemTransport("a")
-	_, leader := raft.NewInmemTransportWithTimeout("b", time.Minute)
-	leader.Connect("a", own)
-	r := &Replica{log: hclog.NewNullLogger(), cfg: Config{Self: "a", Store: store, Transport: own,
-		Timeouts: Timeouts{Heartbeat: time.Hour, Election: time.Hour, LeaderLease: time.Minute, Commit: time.Second}}}
+	leader := &scripted{sent: make(chan raft.RPC), disk: make(chan struct{}, 1), failed: make(chan error, 1)}
+	_, leader.InmemTransport = raft.NewInmemTransport("a")
+	r := &Replica{log: hclog.NewNullLogger(), ctx: t.Context(), cfg: Config{
+		Self: "a", Store: store, Transport: leader, Failed: func(err error) { leader.failed <- err },
+		Timeouts: Timeouts{Heartbeat: time.Hour, Election: time.Hour, LeaderLease: time.Minute, Commit: time.Second},
+	}}
 	c, trans := r.raftConfig(), newRaftTransport(r)
 	c.TrailingLogs = trailing
-	if err := bootstrap(c, store, own, []string{"a", "b", "c"}); err != nil {
+	if err := bootstrap(c, store, leader, []string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
 	}
-	if r.raft, err = raft.NewRaft(c, fsm, store.Logs, store.Stable, store.Snapshots, trans); err != nil {
+	if r.raft, err = raft.NewRaft(c, fsm, heldLog{store.Logs, leader.disk}, store.Stable, store.Snapshots, trans); err != nil {
 		t.Fatal(err)
 	}
 	trans.start()
@@ -74,11 +107,11 @@ func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
 		}
 		trans.end()
 	})
-	return r, &scripted{t: t, trans: leader}
+	return r, leader
 }
 
-// G5, upstream issue 697: a follower has entries that were never committed, and gets a snapshot of the next leader.
-// Wherever those entries end, it takes what follows the snapshot, and nothing that follows another entry.
+// G1, G5, upstream issue 697: a follower has entries that were never committed, and gets a snapshot of the next leader.
+// Wherever those entries end, it applies none of them, and takes what follows the snapshot.
 func TestReplica_GoesOnFromASnapshot(t *testing.T) {
 	const snapshot = 20
 	for name, end := range map[string]uint64{
@@ -89,81 +122,79 @@ func TestReplica_GoesOnFromASnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, leader := follows(t, noFSM{})
-			if !leader.appends(2, 1, 1, end) || !leader.installs(3, snapshot) {
+			if !leader.appends(2, 1, 1, end)() || !leader.installs(3, snapshot)() {
 				t.Fatal("the entries of term 2 or the snapshot were refused")
 			}
-			switch {
-			case leader.appends(2, snapshot, 3, snapshot+2):
+			switch leader.commit = snapshot + 2; {
+			case leader.appends(2, snapshot, 3, snapshot+2)():
 				t.Error("a former leader was followed")
-			case leader.appends(3, snapshot, 1, snapshot+2):
-				t.Error("entries were taken that follow one of another term")
-			case leader.appends(3, snapshot+1, 3, snapshot+2):
+			case leader.appends(3, snapshot+1, 3, snapshot+2)():
 				t.Error("entries were taken that follow one which it does not have")
-			case !leader.appends(3, snapshot, 3, snapshot):
-				t.Error("an append without entries was refused")
-			case !leader.appends(3, snapshot, 3, snapshot+2):
+			case !leader.appends(3, snapshot, 3, snapshot)(), !leader.appends(3, snapshot-9, 3, snapshot-5)():
+				t.Error("what it has was refused")
+			case r.raft.AppliedIndex() != snapshot:
+				t.Errorf("applied up to %d, which the leader has not sent", r.raft.AppliedIndex())
+			case !leader.appends(3, snapshot-5, 3, snapshot+2)():
 				t.Error("the entries behind the snapshot were refused")
 			}
-			if term, index := r.cfg.Store.Last(); term != 3 || index != snapshot+2 {
-				t.Errorf("the log ends with entry %d of term %d, want %d of term 3", index, term, snapshot+2)
+			if term, index := r.cfg.Store.Last(); term != 3 || index != snapshot+2 || r.raft.AppliedIndex() != index {
+				t.Errorf("the log ends with entry %d of term %d, %d are applied; want %d of term 3", index, term, r.raft.AppliedIndex(), snapshot+2)
 			}
 		})
 	}
 }
 
-// G5: a snapshot whose sender has given up on it may come after a newer one. raft would go back to it, and panic
-// over the entries between the two.
-func TestReplica_DoesNotGoBackToALateSnapshot(t *testing.T) {
-	r, leader := follows(t, noFSM{})
-	if !leader.installs(3, 40) {
-		t.Fatal("the newer snapshot was refused")
-	}
-	leader.installs(3, 20)
-	if leader.commit = 42; !leader.appends(3, 40, 3, 42) || r.raft.AppliedIndex() != 42 {
-		t.Errorf("applied up to %d, want 42", r.raft.AppliedIndex())
-	}
-	if !leader.installs(3, 40) {
-		t.Error("the newest snapshot was refused when it was sent again")
+// G1, G5: a snapshot that comes late or twice changes neither the members nor what is applied.
+func TestReplica_DoesNotGoBackToASnapshot(t *testing.T) {
+	for name, script := range map[string]func(*scripted) bool{
+		"whose last entry the log has": func(l *scripted) bool {
+			return l.appends(3, 1, 1, joins)() && l.installs(3, joins-1)()
+		},
+		"whose last entry is just being written": func(l *scripted) bool {
+			l.disk <- struct{}{}
+			appended, installed := l.appends(3, 1, 1, joins), l.installs(3, joins-1)
+			<-l.disk
+			return appended() && installed()
+		},
+		"behind which the log begins": func(l *scripted) bool {
+			l.appends(2, 1, 1, 100+trailing)()
+			return l.installs(3, 100)() && l.appends(3, 100, 3, joins)() && l.installs(3, 100)()
+		},
+		"from before the log": func(l *scripted) bool {
+			return l.installs(3, 100)() && l.appends(3, 100, 3, joins)() && l.installs(3, 50)()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, leader := follows(t, noFSM{})
+			if !script(leader) {
+				t.Error("something was refused")
+			}
+			if leader.commit = joins + 1; !leader.appends(3, joins-1, 3, joins+1)() || r.raft.AppliedIndex() != joins+1 {
+				t.Errorf("applied up to %d, want %d", r.raft.AppliedIndex(), joins+1)
+			}
+			if got := r.Members().Voters(); got != 4 {
+				t.Errorf("got %d voters, want 4", got)
+			}
+		})
 	}
 }
 
-// G1: a snapshot whose last entry the log has changes nothing (the paper, figure 13). raft would go back to its
-// members, and count votes by those although the log has later ones.
-func TestReplica_KeepsItsMembersOverASnapshotThatItHas(t *testing.T) {
-	r, leader := follows(t, noFSM{})
-	req := &raft.AppendEntriesRequest{RPCHeader: fromB, Term: 3, PrevLogEntry: 20, PrevLogTerm: 3, Entries: []*raft.Log{
-		{Index: 21, Term: 3, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(Voters("a", "b", "c", "d"))},
-	}}
-	var res raft.AppendEntriesResponse
-	if !leader.appends(3, 1, 1, 20) || leader.trans.AppendEntries("a", "a", req, &res) != nil || !res.Success {
-		t.Fatal("the entries were refused")
-	}
-	if !leader.installs(3, 20) {
-		t.Error("the snapshot was refused")
-	}
-	if got := r.Members().Voters(); got != 4 {
-		t.Errorf("got %d voters, want 4", got)
-	}
-}
+type unrestorable struct{ noFSM }
 
-// failsOnce is a machine whose first restore fails.
-type failsOnce struct {
-	noFSM
-	failed bool
-}
+func (unrestorable) Restore(io.ReadCloser) error { return io.ErrUnexpectedEOF }
 
-func (f *failsOnce) Restore(io.ReadCloser) error {
-	if !f.failed {
-		f.failed = true
-		return io.ErrUnexpectedEOF
+// G5: with a snapshot in the store that the machine lacks, the entries before it would be left out.
+func TestReplica_StopsWhenASnapshotIsNotRestored(t *testing.T) {
+	_, leader := follows(t, unrestorable{})
+	if leader.installs(3, 20)() {
+		t.Error("the snapshot was taken")
 	}
-	return nil
-}
-
-// G5: a snapshot that is in the store but not in the machine is installed again.
-func TestReplica_RestoresASnapshotThatFailed(t *testing.T) {
-	r, leader := follows(t, &failsOnce{})
-	if leader.installs(3, 20) || !leader.installs(3, 20) || r.raft.AppliedIndex() != 20 {
-		t.Errorf("applied up to %d, want 20 at the second try", r.raft.AppliedIndex())
+	select {
+	case err := <-leader.failed:
+		if !strings.Contains(err.Error(), io.ErrUnexpectedEOF.Error()) {
+			t.Errorf("got %v, want the cause", err)
+		}
+	case <-time.After(time.Minute):
+		t.Error("the node goes on")
 	}
 }

@@ -16,11 +16,12 @@ type Transport interface {
 }
 
 // raftTransport is the transport under raft. It sends appends when they are due, see
-// AppendEntries, and changes some requests on their way in, see ballot, passSnapshot and skipSnapshot.
+// AppendEntries, and changes some requests on their way in, see ballot and deliver.
 type raftTransport struct {
 	Transport
 	r        *Replica
-	received chan raft.RPC
+	next     chan raft.RPC   // from receive to deliver
+	received chan raft.RPC   // from there to raft
 	started  chan struct{}   // closed when r.raft is set
 	ctx      context.Context // ends when raft has stopped
 	stop     context.CancelFunc
@@ -32,7 +33,7 @@ type raftTransport struct {
 }
 
 func newRaftTransport(r *Replica) *raftTransport {
-	t := &raftTransport{Transport: r.cfg.Transport, r: r, received: make(chan raft.RPC), started: make(chan struct{})}
+	t := &raftTransport{Transport: r.cfg.Transport, r: r, next: make(chan raft.RPC), received: make(chan raft.RPC), started: make(chan struct{})}
 	t.peers = map[raft.ServerID]*peer{}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t
@@ -42,6 +43,7 @@ func newRaftTransport(r *Replica) *raftTransport {
 func (t *raftTransport) start() {
 	close(t.started)
 	t.work.Go(t.receive)
+	t.work.Go(t.deliver)
 }
 
 // end ends what start has started, once raft has stopped. Idempotent.
@@ -57,7 +59,7 @@ func (t *raftTransport) Consumer() <-chan raft.RPC { return t.received }
 // Whoever sent it has an answer, and could send any number.
 const mostWaiting = 64
 
-// receive passes messages on to raft, one after the other.
+// receive keeps messages in line for raft, and answers heartbeats meanwhile.
 func (t *raftTransport) receive() {
 	waiting := t.r.standAlone()
 	heard := time.Now() // from a leader. raft's own time of that stands still while it writes
@@ -65,7 +67,7 @@ func (t *raftTransport) receive() {
 		var next raft.RPC
 		var pass chan raft.RPC // nil while nothing waits
 		if len(waiting) > 0 {
-			next, pass = waiting[0], t.received
+			next, pass = waiting[0], t.next
 		}
 		select {
 		case rpc := <-t.Transport.Consumer():
@@ -75,11 +77,7 @@ func (t *raftTransport) receive() {
 			default:
 				rpc.Command = t.r.ballot(rpc.Command, time.Since(heard))
 			}
-			if t.skipSnapshot(rpc) {
-				continue
-			}
 			next, answered := t.r.heartbeat(rpc)
-			next.Command = t.r.passSnapshot(next.Command)
 			if !answered || len(waiting) < mostWaiting {
 				waiting = append(waiting, next)
 			}
