@@ -42,6 +42,7 @@ type Paced struct {
 	free    atomic.Int64 // bytes that need not wait
 	calls   atomic.Int32 // the same in calls over HTTP
 	owed    atomic.Int64 // the cost of work that the throttle has not counted, in nanoseconds
+	waits   atomic.Bool
 
 	mu    sync.Mutex // held while it waits: a connection has one place in line
 	began time.Time  // its latest turn
@@ -92,11 +93,16 @@ func (c *Paced) Spend(cost time.Duration) {
 // Wait returns when it is the turn of c.
 func (c *Paced) Wait() { c.wait(1) }
 
+// Waits reports whether c is held up: its peer may have said something that is not read yet.
+func (c *Paced) Waits() bool { return c.waits.Load() }
+
 // wait is Wait for so many steps.
 func (c *Paced) wait(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
+		c.waits.Store(true)
+		defer c.waits.Store(false)
 		if c.counted != nil && c.owed.Load() >= int64(leastOwed) {
 			most, origin := mostPause, c.counted.origin.others
 			if c.line.Load() == c.holders {

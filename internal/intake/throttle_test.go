@@ -243,3 +243,19 @@ func TestThrottle_HolderBesideAFlood(t *testing.T) {
 		}
 	})
 }
+
+func TestPaced_SaysWhileItWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		throttle := new(Throttle)
+		throttle.engage()
+		throttle.paid = time.Now()
+		c := client(throttled(throttle), nil)
+		c.Spend(mostOwed)
+		go c.Wait()
+		synctest.Wait()
+		during := c.Waits()
+		if time.Sleep(mostPause); !during || c.Waits() {
+			t.Errorf("got %t during its pause and %t after", during, c.Waits())
+		}
+	})
+}

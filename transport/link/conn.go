@@ -58,6 +58,8 @@ type Config struct {
 	// Pace is called by the reader before each request and cancellation, and may hold it up: one read
 	// brings hundreds of them. May be nil.
 	Pace func()
+	// HeldUp reports whether Pace or the connection holds the reader up, which is no silence of the other side. May be nil.
+	HeldUp func() bool
 }
 
 // Conn is one side of a link: it calls, or it serves. Safe for concurrent use.
@@ -261,7 +263,7 @@ func (c *Conn) tick() {
 			c.expiry.Reset(c.cfg.Idle)
 		}
 		return
-	case c.heard.Swap(false):
+	case c.heard.Swap(false), c.cfg.HeldUp != nil && c.cfg.HeldUp():
 		c.silent = 0
 		if c.serves && len(c.queue) == 0 { // the caller's ping may wait behind requests that take longer than it would
 			c.put(framePong, 0, nil)

@@ -27,7 +27,7 @@ type displaceable struct {
 
 	mu       sync.Mutex // held during a write
 	protocol int        // 1 or 2 from the first write on
-	answered bool       // HTTP/1.1: something was written since the latest request
+	answered bool       // HTTP/1.1: an answer to the latest request has begun; HTTP/2: a GOAWAY was written
 	frames   frames     // HTTP/2
 }
 
@@ -41,9 +41,12 @@ func (c *displaceable) Write(b []byte) (int, error) {
 			c.protocol = 1
 		}
 	}
-	c.answered = true
+	if c.protocol == 1 {
+		c.answered = c.answered || string(b) != "HTTP/1.1 100 Continue\r\n\r\n"
+	}
 	for b = b[:n]; c.protocol == 2 && len(b) > 0; {
 		b = b[c.frames.scan(b):]
+		c.answered = c.answered || c.frames.kind() == h2GoAway
 	}
 	return n, err
 }
@@ -68,10 +71,11 @@ func (c *displaceable) displace(most int) {
 	why := fmt.Sprintf("too many connections: this member has %d of clients, which is the most, and closed this one as the quietest "+
 		"of the address that has most; repeat the call, and keep fewer connections open", most)
 	switch { // an error of writing means that the caller is gone
-	case c.protocol == 2 && c.frames.between():
-		_, _ = c.Conn.Write(goAway(why))
-	case c.protocol != 2 && !c.answered:
+	case c.answered:
+	case c.protocol != 2:
 		_, _ = c.Conn.Write(unknownOutcome(why))
+	case c.frames.between():
+		_, _ = c.Conn.Write(goAway(why))
 	}
 }
 

@@ -96,7 +96,9 @@ func TestDisplaceable_SpeaksOnlyBetweenAnswers(t *testing.T) {
 		want    string // the beginning of what follows
 	}{
 		{nil, "HTTP/1.1 500"},
+		{[]string{"HTTP/1.1 100 Continue\r\n\r\n"}, "HTTP/1.1 500"},
 		{[]string{"HTTP/1.1 200 OK\r\n"}, ""},
+		{[]string{settings, string(goAway("")), data}, ""},
 		{[]string{"HTTP/1.1 101 Switching Protocols\r\n\r\n", settings}, ""},
 		{[]string{settings + data[:4]}, ""},
 		{[]string{settings, data[:h2FrameHead]}, ""},

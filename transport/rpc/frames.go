@@ -32,5 +32,5 @@ func (f *frames) scan(b []byte) (n int) {
 // between reports whether no frame has begun that has not ended.
 func (f *frames) between() bool { return f.filled == 0 && f.payload == 0 }
 
-// kind returns the type of the frame that has just ended.
+// kind returns the type of the latest frame whose head has come that far.
 func (f *frames) kind() byte { return f.head[3] }

@@ -34,7 +34,8 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intak
 	}
 	conn.SetDeadline(time.Time{})
 	cluster, pace := r.Header.Get(clusterHeader), &linkPacing{conn: pacedOf(r.Context())}
-	c := link.Serving(r.Context(), conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout, Pace: pace.wait},
+	cfg := link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout, Pace: pace.wait, HeldUp: pace.heldUp}
+	c := link.Serving(r.Context(), conn, cfg,
 		func(t *async.Task, request []byte, answer func([]byte)) {
 			if !s.startOnLink(t, cluster, pace, request, answer) {
 				pace.answered(nil, errDeclined)

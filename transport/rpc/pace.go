@@ -16,6 +16,7 @@ import (
 // paced is a connection that gives way to holders and members; see intake.Paced.
 type paced interface {
 	Wait()
+	Waits() bool
 	Call(pipelined bool)
 	Spend(cost time.Duration)
 	Seat() bool
@@ -134,6 +135,9 @@ func (p *linkPacing) wait() {
 		p.conn.Wait()
 	}
 }
+
+// heldUp reports whether the reader of the link waits.
+func (p *linkPacing) heldUp() bool { return p.conn != nil && p.conn.Waits() }
 
 // waits counts an acquire that waits: it keeps memory, and is not yet known to be in vain.
 func (p *linkPacing) waits() {

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,10 +30,12 @@ type noting struct {
 	net.Conn
 	told   string
 	noSeat bool
+	waits  atomic.Bool
 	spent  time.Duration
 }
 
 func (c *noting) Wait()                 { c.told += "wait" }
+func (c *noting) Waits() bool           { return c.waits.Load() }
 func (c *noting) Call(pipelined bool)   { c.told += fmt.Sprint("call ", pipelined) }
 func (c *noting) Spend(n time.Duration) { c.spent += n }
 func (c *noting) Seat() bool            { return !c.noSeat }
@@ -202,6 +205,30 @@ func TestPacing_OfALinkThatIsServed(t *testing.T) {
 		s.serveLink(hijackable{conn: member}, r, intake.NewBytes(maxUnread))
 		if want := strings.Repeat("wait", calls-mostInVain-1); conn.told != want || conn.spent != calls*waiterCost {
 			t.Errorf("got %q and spent %v, want %q and %v", conn.told, conn.spent, want, calls*waiterCost)
+		}
+	})
+}
+
+// G8: a member that holds up its own reader does not take that for the silence of the caller, whose waiters would
+// lose their places.
+func TestPacing_IsNoSilenceOfALink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, member := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, caller) }()
+		request, _ := encodeRequest(linkAcquire, 0, &pb.AcquireRequest{Wait: true})
+		head := append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), 1)
+		go caller.Write(append(binary.BigEndian.AppendUint64(head, 1), request...))
+		n, conn := &node{}, &noting{}
+		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n, Start: func(t *async.Task, _ time.Duration, _ proto.Message, done func(proto.Message, error)) {
+			t.Go(func(ctx context.Context) { <-ctx.Done(); done(nil, ctx.Err()) })
+		}})
+		r := httptest.NewRequestWithContext(withCaller(t.Context(), conn), http.MethodGet, linkPath, nil)
+		r.Header.Set("Upgrade", linkProtocol)
+		conn.waits.Store(true)
+		began := time.Now()
+		time.AfterFunc(time.Minute, func() { conn.waits.Store(false) })
+		if s.serveLink(hijackable{conn: member}, r, intake.NewBytes(maxUnread)); time.Since(began) < time.Minute {
+			t.Errorf("the link ended after %v, while it was not read", time.Since(began))
 		}
 	})
 }
