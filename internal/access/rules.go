@@ -120,7 +120,7 @@ func parse(n int, line string) ([]rule, error) {
 	return rules, nil
 }
 
-// split returns the words of a line. One that has a space or begins with # is in quotes, as in Go.
+// split returns the words of a line. One that has a space or a comma or begins with # is in quotes, as in Go.
 func split(line string) (words []string, err error) {
 	for line != "" && line[0] != '#' {
 		end := strings.IndexAny(line+" ", " \t")
@@ -135,6 +135,8 @@ func split(line string) (words []string, err error) {
 			if rest := line[end:]; rest != "" && rest[0] != ' ' && rest[0] != '\t' { // as in "billing/eu"*
 				return nil, fmt.Errorf("a quote ends within a word, at %.80q: quote all of it", rest)
 			}
+		} else if strings.Contains(word, ",") { // it would silently be another name
+			return nil, fmt.Errorf("%.80q has a comma: want spaces between names, and quotes around one with a comma", word)
 		}
 		words, line = append(words, word), strings.TrimLeft(line[end:], " \t")
 	}

@@ -110,6 +110,7 @@ func TestParse_Refuses(t *testing.T) {
 		"Billing hold x":                     `line 1: client is "Billing", want 1 to 40 lower-case`,
 		"billing hold billing/*":             `name is "billing/*", want "billing", which covers all below it`,
 		"billing hold billing/":              `want "billing"`,
+		`billing hold billing, invoices`:     `"billing," has a comma`,
 		`billing hold "x`:                    "a quote does not end",
 		`billing hold ""`:                    "1 to 255 bytes",
 		`billing hold "billing/eu"*`:         "line 1: a quote ends within a word", // and not all leases
