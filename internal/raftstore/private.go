@@ -21,6 +21,12 @@ func keepPrivate(dir string) error {
 			return err
 		}
 	}
+	states, _ := os.ReadDir(filepath.Join(dir, snapshotDir)) // the store tells an error when it reads them
+	for _, e := range states {
+		if e.Type().IsRegular() {
+			_ = restrict(filepath.Join(dir, snapshotDir, e.Name()), 0o600) // their directory is private anyway
+		}
+	}
 	entries, err := os.ReadDir(dir)
 	foreign := func(e fs.DirEntry) bool { return own[e.Name()] == 0 }
 	if err == nil && !slices.ContainsFunc(entries, foreign) && unshared(dir) {

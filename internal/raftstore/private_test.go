@@ -22,9 +22,12 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
 	expect("new", map[string]fs.FileMode{"": 0o700, dbFile: 0o600, snapshotDir: 0o700})
 
-	must(t, os.Chmod(dir, 0o777))
+	s := mustOpen(t, Directory(dir), Options{})
+	takeSnapshot(t, s, 1, "state")
+	state := filepath.Join(snapshotDir, s.snaps.newest().ID)
+	must(t, s.Close(), os.Chmod(dir, 0o777), os.Chmod(filepath.Join(dir, state), 0o666))
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
-	expect("open to all", map[string]fs.FileMode{"": 0o700})
+	expect("open to all", map[string]fs.FileMode{"": 0o700, state: 0o600})
 
 	must(t, os.Chmod(dir, 0o777|fs.ModeSticky))
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
