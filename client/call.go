@@ -155,8 +155,11 @@ func (c *Client) strange(v call, m *member, why *secure.DeniedError) error {
 		field, want = "TLS", "a certificate that its nodes believe, and the authority that has issued theirs"
 	}
 	is := "not that of the cluster"
-	if why.Reason == secure.NotEncrypted {
+	switch {
+	case why.Reason == secure.NotEncrypted:
 		is, want = "set here", "the same on the nodes, or none here"
+	case c.proof == nil:
+		is, want = "not set", want+"; or a certificate, if they have those"
 	}
 	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", is, m.addr, why.Reason)), want)
 	return fmt.Errorf("%s: %w", v, f.Err())

@@ -58,11 +58,13 @@ func (c *cli) inWordsOfFlags(cmd *cobra.Command, err error) error {
 	}
 	told := &lease.InvalidError{}
 	for _, f := range invalid.Faults {
-		f.Field = c.inWords(cmd, f.Field)
+		f.Field, f.Allowed = c.inWords(cmd, f.Field), fieldsAsFlags.Replace(f.Allowed)
 		told.Faults = append(told.Faults, f)
 	}
 	return told
 }
+
+var fieldsAsFlags = strings.NewReplacer("set Secret ", "give --secret-file a secret ", "or Insecure ", "or --insecure ")
 
 func (c *cli) inWords(cmd *cobra.Command, field string) string {
 	name, part, _ := strings.Cut(field, "[")
@@ -70,6 +72,8 @@ func (c *cli) inWords(cmd *cobra.Command, field string) string {
 	switch {
 	case name == "addrs":
 		name, part = "addr", ""
+	case strings.HasPrefix(name, "quota."):
+		name = "max-" + strings.TrimPrefix(name, "quota.")
 	case name == "secret" && c.secretFile != "":
 		name = "secret-file"
 	case name == "secret":

@@ -109,5 +109,5 @@ func TestNode_WhereItsPageIs(t *testing.T) {
 		}
 	}
 	command(t, nil, "node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "0.0.0.0:0", "--http", "0.0.0.0:0").
-		want(t, exitUsage, "--listen is", "Insecure")
+		want(t, exitUsage, "--listen is", "--insecure")
 }

@@ -41,6 +41,11 @@ func (p *proof) tls() func() (*tls.Config, error) {
 	if p.name+p.cert+p.key+p.ca == "" {
 		return nil
 	}
+	if p.name == "" {
+		return func() (*tls.Config, error) {
+			return nil, errors.New("--tls-name is missing: want the DNS name in the certificates of all nodes, such as leases.example")
+		}
+	}
 	return secure.Files(p.name, p.cert, p.key, p.ca)
 }
 

@@ -102,7 +102,7 @@ unavailable and nothing was done, 70 the outcome is unknown, 77 you may not do t
 		c.runCommand(), c.clusterCommand(), c.snapshotCommand(), c.demoCommand(), c.demoNodeCommand(), c.sqlCommand(), c.versionCommand(), c.statusCommand(), c.secretCommand(),
 		c.authCommand(), c.benchCommand(),
 	)
-	root.SetFlagErrorFunc(unknownFlag)
+	root.SetFlagErrorFunc(wrongFlag)
 	c.complete(root)
 	c.refuseTypos(root)
 	return root

@@ -56,7 +56,14 @@ func TestCommand_Secret(t *testing.T) {
 	command(t, env(""), "cluster", "status", "--secret-file", file).want(t, exitDone)
 
 	t.Run("wrong ones are told at once", func(t *testing.T) {
-		command(t, env(""), "ls").want(t, exitUsage, "RAFTLEASE_SECRET is not that of the cluster", "this client has none")
+		command(t, env(""), "ls").want(t, exitUsage, "RAFTLEASE_SECRET is not set", "this client has none")
+		command(t, nil, "ls", "--secret-file", t.TempDir()).want(t, exitUsage, "is a directory")
+		command(t, env(command(t, env(nodes), "secret", "--curl").out), "ls").want(t, exitUsage, "in PEM")
+		command(t, nil, "ls", "--tls-ca", "ca.pem").want(t, exitUsage, "--tls-name is missing")
+		command(t, nil, "secret", "--client=billing").want(t, exitUsage, `--client is "billing", want no value`)
+		command(t, nil, "node", "--max-data", "16MiB").want(t, exitUsage, "without a unit")
+		command(t, nil, "node", "--dir", t.TempDir(), "--listen", "0.0.0.0:0", "--cluster", "alone", "--max-names", "-1").
+			want(t, exitUsage, "--max-names is -1", "--secret-file", "or --insecure")
 		command(t, env(command(t, nil, "secret").out), "ls").want(t, exitUsage, "another secret")
 		command(t, env("hunter2"), "ls").want(t, exitUsage, `want one as "raftlease secret" prints it`)
 		command(t, env(client), "secret", "--client").want(t, exitUsage, "is that of a client")

@@ -178,6 +178,7 @@ var quotedParts = regexp.MustCompile(`(?s)".*"`)
 var strayPassword = regexp.MustCompile(`(?i)` +
 	`^[^/]*//[^/?#]*[/?#].*@` + // a / or the like in it has ended the host; an @ in a parameter looks the same
 	`|^postgres(ql)?://[^/]*@[^/]*@` + // pgx ends the password at the first @
+	`|^[^/]*//[^/:]*;[^/]*@` + // a ; in place of the : before it
 	`|(^[^?]*|[; ]|\?.*=[^&]*)(password|pwd)=`) // a parameter that follows neither the first ? nor &
 
 // mysqlDSN returns the data source name for u, which is

@@ -80,6 +80,7 @@ func TestCommand_StoreKeepsPasswords(t *testing.T) {
 		"postgres://app:P@" + password + "@" + nobody + "/app", "postgresql://" + nobody + "?user=app&password=a@" + password,
 		"postgres://app:1/" + password + "?a=b@" + nobody + "/app", "sqlserver://app:1/" + password + "?a=b@" + nobody,
 		"postgres://localhost:1/" + password + "?a=b@localhost", "postgres://app:x@" + nobody + "/" + password + "?a=b@localhost",
+		"postgres://app;" + password + "@" + nobody + "/app",
 		"mysql://app:P@" + password + "@" + nobody + "/app", "sqlserver://app:P@" + password + "@" + nobody,
 	} {
 		for _, r := range []result{

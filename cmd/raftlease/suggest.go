@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,8 +27,15 @@ func didYouMean(name string, among *cobra.Command) string {
 	return ""
 }
 
-// unknownFlag adds to an error of the flags of cmd what may have been meant.
-func unknownFlag(cmd *cobra.Command, err error) error {
+// wrongFlag adds to an error of the flags of cmd what is wanted, or what may have been meant.
+func wrongFlag(cmd *cobra.Command, err error) error {
+	if invalid, is := errors.AsType[*pflag.InvalidValueError](err); is && errors.Is(err, strconv.ErrSyntax) {
+		want := "a number, without a unit"
+		if invalid.GetFlag().Value.Type() == "bool" {
+			want = "no value, or true or false"
+		}
+		return fmt.Errorf("--%s is %q, want %s", invalid.GetFlag().Name, invalid.GetValue(), want)
+	}
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
 		return err

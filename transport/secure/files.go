@@ -117,6 +117,9 @@ func ReadPrivate(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.IsDir() {
+		return nil, errors.New(path + " is a directory, want a file")
+	}
 	if mode := s.Mode().Perm(); mode&0o007 != 0 && runtime.GOOS != "windows" {
 		return nil, fmt.Errorf("every user of this machine can get at %s (mode %04o): make it chmod 600", path, mode)
 	}

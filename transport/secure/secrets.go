@@ -45,6 +45,9 @@ func (s *Secrets) Set(text string) error {
 	if len(fields) == 0 {
 		return &ConfigError{"Secret", "empty", wantSecret}
 	}
+	if strings.Contains(text, "-----BEGIN ") {
+		return &ConfigError{"Secret", "in PEM, which is for curl and other programs", wantSecret}
+	}
 	if len(fields) > maxInChange {
 		return &ConfigError{"Secret", Description(fmt.Sprintf("%d secrets", len(fields))), "one, or two while one replaces the other"}
 	}
