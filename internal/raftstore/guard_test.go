@@ -146,8 +146,8 @@ func TestStore_WaitingForOtherWritesIsNoHang(t *testing.T) {
 		s := mustOpen(t, disk, Options{Failed: func(err error) { told <- err }})
 		disk.before = func(string) error { time.Sleep(1300 * time.Millisecond); return nil }
 		var wg sync.WaitGroup
-		for i := range 5 {
-			wg.Go(func() { takeSnapshot(t, s, uint64(i+1), "state") })
+		for range 5 {
+			wg.Go(func() { takeSnapshot(t, s, 1, "state") })
 		}
 		synctest.Wait()
 		must(t, s.Logs.StoreLog(entry(1)))

@@ -218,7 +218,8 @@ func (l *log) has(s snapshot) bool {
 // that does the same in memory. Nothing, if the log leads to it. A log that does not
 // may have entries that the cluster never committed. raft leaves them in place, and
 // from then on refuses all that follows the snapshot (upstream issue 697). So they
-// give way to one entry that stands for the last in the snapshot.
+// give way to one entry that stands for the last in the snapshot. Those behind it stay in
+// memory alone, where raft looks for them until the leader's replace them.
 func (l *log) follow(s snapshot) (Records, func()) {
 	has := l.has(s)
 	l.mu.RLock()
@@ -228,9 +229,8 @@ func (l *log) follow(s snapshot) (Records, func()) {
 	}
 	changes, entries := Records{}, []raft.Log{{Index: s.Index, Term: s.Term, Type: raft.LogNoop}}
 	for i := range l.entries {
-		if e := l.entries[i]; e.Index <= s.Index {
-			changes[keyOf(e.Index)] = nil
-		} else {
+		e := l.entries[i]
+		if changes[keyOf(e.Index)] = nil; e.Index > s.Index {
 			entries = append(entries, e)
 		}
 	}

@@ -99,7 +99,7 @@ func (k *sink) Close() error {
 		kept := slices.DeleteFunc(slices.Clone(old), func(o snapshot) bool { return o.damaged && o.Index <= k.Index })
 		kept = append([]snapshot{k.snapshot}, kept...)
 		slices.SortStableFunc(kept, func(a, b snapshot) int { // one that was begun earlier may be complete later
-			return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
+			return cmp.Compare(b.Index, a.Index)
 		})
 		changes, apply := k.s.entries.follow(k.snapshot)
 		if err := k.s.keep(kept[:min(len(kept), snapshotsKept)], changes); err != nil {

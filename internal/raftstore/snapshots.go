@@ -46,7 +46,8 @@ type snapshots struct {
 	entries  *log
 	readable func(io.Reader) error
 	log      hclog.Logger
-	ended    atomic.Bool // none is written or read any more
+	begun    atomic.Int64 // keeps the ids of one millisecond apart
+	ended    atomic.Bool  // none is written or read any more
 
 	mu   sync.Mutex
 	kept []snapshot // newest first
@@ -235,7 +236,7 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 		return nil, err
 	}
 	return &sink{s: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
-		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()),
+		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()+s.begun.Add(1)),
 		Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
 	}}}, nil
 }

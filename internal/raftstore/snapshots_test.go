@@ -64,8 +64,10 @@ func TestSnapshots_TheNewestIsReadBackAndTwoAreKept(t *testing.T) {
 		}
 	}
 	late := create(t, s, 2) // begun before the one at 3
-	if late.Close() == nil || late.Close() == nil {
-		t.Error("a snapshot that was overtaken was closed as the newest")
+	for range 2 {
+		if late.Close() == nil {
+			t.Error("a snapshot that was overtaken was closed as the newest")
+		}
 	}
 	must(t, late.Cancel())
 	mustClose(t, s)
@@ -339,5 +341,31 @@ func TestSnapshots_ReadSlowlyAtOpen(t *testing.T) {
 		mustClose(t, s)
 		disk.read = func(r io.Reader) (io.Reader, error) { return trickle{r}, nil }
 		mustClose(t, mustOpen(t, disk, Options{}))
+	})
+}
+
+// G5: entries behind a snapshot that the log does not lead to were never committed. Neither a start nor a recovery finds them.
+func TestSnapshots_LeaveNoFormerLeadersEntriesOnDisk(t *testing.T) {
+	disk := &memory{}
+	s := mustOpen(t, disk, Options{})
+	must(t, s.Logs.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 2}, {Index: 3, Term: 2}}))
+	takeSnapshot(t, s, 2, "of term 1")
+	mustClose(t, s)
+	if term, index := mustOpen(t, disk, Options{}).Last(); term != 1 || index != 2 {
+		t.Errorf("the disk ends with entry %d of term %d, want the snapshot's", index, term)
+	}
+}
+
+// G8: whatever their terms and times, the newest snapshot is that of the highest index, and each has a file of its own.
+func TestSnapshots_OfOddTermsAndTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := mustOpen(t, &memory{}, Options{})
+		high, err := s.Snapshots.Create(1, 1, 7, raft.Configuration{}, 1, nil)
+		must(t, err, high.Close())
+		takeSnapshot(t, s, 2, "one")
+		takeSnapshot(t, s, 2, "two")
+		if index, state := newestSnapshot(t, s); index != 2 || state != "two" {
+			t.Errorf("got %q at %d, want the last", state, index)
+		}
 	})
 }

@@ -27,7 +27,7 @@ func (t *raftTransport) deliver() {
 			rpc.Command = behind(t.r.snapshotIndex(), *q)
 		case *raft.InstallSnapshotRequest:
 			if t.r.has(q.LastLogIndex, q.LastLogTerm) {
-				t.r.skip(rpc)
+				t.work.Go(func() { t.r.skip(rpc) })
 				continue
 			}
 		}
@@ -41,8 +41,10 @@ func (t *raftTransport) deliver() {
 		case a := <-answer:
 			asker <- a
 			// The log stands on that snapshot, and the machine does not. A start restores it.
-			if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() && t.r.ctx.Err() == nil {
-				t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored and not restored: %w: start this node again", a.Error))
+			if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() {
+				if t.r.ctx.Err() == nil { // else Close has ended the restore
+					t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored and not restored: %w: start this node again", a.Error))
+				}
 				return
 			}
 		case <-t.ctx.Done():

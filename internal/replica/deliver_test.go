@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -88,10 +90,11 @@ func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
 	}
 	leader := &scripted{sent: make(chan raft.RPC), disk: make(chan struct{}, 1), failed: make(chan error, 1)}
 	_, leader.InmemTransport = raft.NewInmemTransport("a")
-	r := &Replica{log: hclog.NewNullLogger(), ctx: t.Context(), cfg: Config{
+	r := &Replica{log: hclog.NewNullLogger(), cfg: Config{
 		Self: "a", Store: store, Transport: leader, Failed: func(err error) { leader.failed <- err },
 		Timeouts: Timeouts{Heartbeat: time.Hour, Election: time.Hour, LeaderLease: time.Minute, Commit: time.Second},
 	}}
+	r.ctx, r.cancel = context.WithCancel(t.Context())
 	c, trans := r.raftConfig(), newRaftTransport(r)
 	c.TrailingLogs = trailing
 	if err := bootstrap(c, store, leader, []string{"a", "b", "c"}); err != nil {
@@ -185,16 +188,39 @@ func (unrestorable) Restore(io.ReadCloser) error { return io.ErrUnexpectedEOF }
 
 // G5: with a snapshot in the store that the machine lacks, the entries before it would be left out.
 func TestReplica_StopsWhenASnapshotIsNotRestored(t *testing.T) {
-	_, leader := follows(t, unrestorable{})
-	if leader.installs(3, 20)() {
-		t.Error("the snapshot was taken")
+	for _, closes := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r, leader := follows(t, unrestorable{})
+			if closes {
+				r.cancel()
+			}
+			if leader.installs(3, 20)() {
+				t.Error("the snapshot was taken")
+			}
+			leader.commit = 21
+			leader.appends(3, 20, 3, 21) // raft would panic
+			if synctest.Wait(); (len(leader.failed) == 0) != closes {
+				t.Fatalf("while it closes: %t; got %d failures", closes, len(leader.failed))
+			}
+			if !closes && !strings.Contains((<-leader.failed).Error(), io.ErrUnexpectedEOF.Error()) {
+				t.Error("the failure does not name its cause")
+			}
+		})
 	}
-	select {
-	case err := <-leader.failed:
-		if !strings.Contains(err.Error(), io.ErrUnexpectedEOF.Error()) {
-			t.Errorf("got %v, want the cause", err)
+}
+
+// A snapshot that is not needed may take long to come. raft hears its leader meanwhile.
+func TestReplica_GoesOnBesideASnapshotThatItHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, leader := follows(t, noFSM{})
+		leader.appends(3, 1, 1, 20)()
+		state, slow := io.Pipe()
+		defer slow.Close()
+		leader.send(raft.RPC{Reader: state, Command: &raft.InstallSnapshotRequest{RPCHeader: fromB, Term: 3, LastLogIndex: 20, LastLogTerm: 3}})
+		taken := false
+		go func() { taken = leader.appends(3, 20, 3, 21)() }()
+		if synctest.Wait(); !taken {
+			t.Error("an append waits for the snapshot")
 		}
-	case <-time.After(time.Minute):
-		t.Error("the node goes on")
-	}
+	})
 }
