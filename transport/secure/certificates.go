@@ -53,6 +53,15 @@ func (c *Certificates) current() (*tls.Config, error) {
 	return complete(given)
 }
 
+// mayDial returns an error if c has a certificate only for those who dial it.
+func (c *Certificates) mayDial() error {
+	cfg, err := c.current()
+	if err == nil && len(cfg.Certificates) == 0 && cfg.GetClientCertificate == nil {
+		return errors.New("GetCertificate is for servers: set Certificates or GetClientCertificate")
+	}
+	return err
+}
+
 // complete returns a copy of given as it is used, or what it lacks.
 func complete(given *tls.Config) (*tls.Config, error) {
 	cfg := given.Clone()

@@ -34,6 +34,9 @@ func Choose(node bool, secret string, config func() (*tls.Config, error), warn f
 		return s, nil
 	case config != nil:
 		c, err := NewCertificates(config, warn)
+		if err == nil && !node {
+			err = c.mayDial()
+		}
 		if err != nil {
 			return nil, &ConfigError{"TLS", "not usable", "certificates of this cluster: " + err.Error()}
 		}

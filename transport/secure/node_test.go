@@ -60,3 +60,10 @@ func TestOfNode(t *testing.T) {
 		}
 	}
 }
+
+func TestChoose_AClientNeedsACertificateToDial(t *testing.T) {
+	cfg := &tls.Config{ServerName: "leases.example", RootCAs: x509.NewCertPool(), GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, nil }}
+	if _, err := Choose(false, "", func() (*tls.Config, error) { return cfg, nil }, nil); err == nil || !strings.Contains(err.Error(), "GetClientCertificate") {
+		t.Errorf("got %v, want what to set", err)
+	}
+}
