@@ -391,13 +391,13 @@ func (n *Node) shutdown(cause error) error {
 	if n.stream != nil {
 		errs = append(errs, n.stream.Close())
 	}
+	if n.mux != nil { // before the server's last second, in which each client would shake hands in vain, again and again
+		errs = append(errs, n.mux.Close())
+	}
 	if n.server != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), serverWait)
 		errs = append(errs, n.server.Close(ctx))
 		cancel()
-	}
-	if n.mux != nil {
-		errs = append(errs, n.mux.Close())
 	}
 	n.serving.Wait()
 	if n.clients != nil {

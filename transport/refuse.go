@@ -45,7 +45,8 @@ func (m *Mux) turnAway(conn net.Conn, err error) {
 		}
 		err = errors.New("it does not encrypt")
 	}
-	if !errors.Is(err, io.EOF) && m.refusals.News(conn.RemoteAddr()) { // else it was a look whether the port is open
+	// Else it was a look whether the port is open, or this side has closed it.
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusals.News(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("turned a connection away", "addr", conn.RemoteAddr(), "err", err)
 	}
 	m.part(conn, last)
