@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func inLine(t testing.TB, env map[string]string, name, owner string) {
 		_, _ = c.AcquireWait(ctx, name, owner, time.Minute)
 	}()
 	t.Cleanup(func() { cancel(); <-left; c.Close() })
-	for !strings.Contains(command(t, env, "waiters", name).want(t, exitDone).out, owner) {
+	for !slices.Contains(strings.Fields(command(t, env, "waiters", name).want(t, exitDone).out), owner) {
 		if ctx.Err() != nil {
 			t.Fatalf("%s does not wait for %s", owner, name)
 		}
