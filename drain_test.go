@@ -148,3 +148,31 @@ func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
 		}
 	})
 }
+
+// While the last answers are read, a client that comes is refused at once, and shakes no hands in vain.
+func TestNode_ClosesItsPortFirst(t *testing.T) {
+	inMemory(t, []string{"a"}, func(t *testing.T, c *testCluster) {
+		n, host := c.start("a"), c.network.Host("client")
+		lingers, err := host.Dial(t.Context(), n.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lingers.Close()
+		// HTTP/2: the preface, SETTINGS, and a request whose answer is never read.
+		_, _ = lingers.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" + "\x00\x00\x06\x01\x05\x00\x00\x00\x01\x82\x86\x84\x01\x01x"))
+		time.Sleep(10 * time.Millisecond)
+		closed := make(chan error, 1)
+		go func() { closed <- n.Close() }()
+		time.Sleep(100 * time.Millisecond)
+		if conn, err := host.Dial(t.Context(), n.addr); err == nil {
+			conn.Close()
+			t.Error("the port is still open")
+		}
+		if len(closed) > 0 {
+			t.Error("Close has not waited for the connection")
+		}
+		if err := <-closed; err != nil {
+			t.Error(err)
+		}
+	})
+}
