@@ -369,3 +369,14 @@ func TestSnapshots_OfOddTermsAndTimes(t *testing.T) {
 		}
 	})
 }
+
+// G5: a snapshot that was overtaken does not stand in for a damaged later one: the log does not lead on from it.
+func TestSnapshots_AnEarlierOneReplacesNoDamagedOne(t *testing.T) {
+	s := mustOpen(t, &memory{}, Options{})
+	late := create(t, s, 2)
+	takeSnapshot(t, s, 9, "state")
+	_ = s.snaps.damage(s.snaps.newest(), errGone)
+	if err := late.Close(); err == nil || s.snaps.newest().Index != 9 {
+		t.Errorf("got %v, and the newest is at %d; want an error, and 9", err, s.snaps.newest().Index)
+	}
+}

@@ -224,3 +224,16 @@ func TestReplica_GoesOnBesideASnapshotThatItHas(t *testing.T) {
 		}
 	})
 }
+
+// A former leader learns of the later term, also from a snapshot that raft does not see.
+func TestReplica_TellsItsTermForASnapshotThatItHas(t *testing.T) {
+	_, leader := follows(t, noFSM{})
+	leader.appends(3, 1, 1, 20)()
+	leader.appends(4, 20, 3, 21)()
+	answer := make(chan raft.RPCResponse, 1)
+	leader.sent <- raft.RPC{Reader: strings.NewReader(""), RespChan: answer,
+		Command: &raft.InstallSnapshotRequest{RPCHeader: fromB, Term: 3, LastLogIndex: 20, LastLogTerm: 3}}
+	if got := (<-answer).Response.(*raft.InstallSnapshotResponse).Term; got != 4 {
+		t.Errorf("got term %d, want 4", got)
+	}
+}
