@@ -5,13 +5,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // peeked is a connection whose first byte was read already.
 type peeked struct {
-	*intake.Paced
+	*admission.Paced
 	first []byte
 	peer  secure.Peer
 }

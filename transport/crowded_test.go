@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 )
 
 // connFrom is a connection from an address that says one thing.
@@ -36,7 +36,7 @@ func TestMux_LogsWhomALimitCloses(t *testing.T) {
 			var log strings.Builder
 			m := &Mux{
 				cfg:  Config{MaxUnknown: 2, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})},
-				http: newQueue(nil), clients: intake.NewConns(2), members: intake.NewConns(2),
+				http: newQueue(nil), clients: admission.NewConns(2), members: admission.NewConns(2),
 				services: map[byte]*service{raftMagic: {cluster: "c1", id: "b", accept: func(net.Conn, string) {}}},
 			}
 			defer m.http.Close()
@@ -59,7 +59,7 @@ func TestMux_LogsWhomALimitCloses(t *testing.T) {
 // G8: whoever serves a client's connection can tell its peer of the limit, before that closes it.
 func TestMux_LetsItsServerTellOfTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &Mux{cfg: Config{MaxUnknown: 2, Logger: hclog.NewNullLogger()}, http: newQueue(nil), clients: intake.NewConns(1)}
+		m := &Mux{cfg: Config{MaxUnknown: 2, Logger: hclog.NewNullLogger()}, http: newQueue(nil), clients: admission.NewConns(1)}
 		defer m.http.Close()
 		var told []int
 		for range 2 {

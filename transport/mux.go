@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -21,15 +21,15 @@ type Mux struct {
 	http *queue
 	wg   sync.WaitGroup
 
-	lobby    *intake.Lobby
-	clients  *intake.Conns // that speak HTTP
-	members  *intake.Conns
-	refusals intake.Refusals
-	crowded  intake.Refusals // of hosts whose connections a limit has closed
+	lobby    *admission.Lobby
+	clients  *admission.Conns // that speak HTTP
+	members  *admission.Conns
+	refusals admission.Refusals
+	crowded  admission.Refusals // of hosts whose connections a limit has closed
 
 	// Where new connections and requests over HTTP give way to holders and members. There are three
 	// lines, so that neither a member that connects nor a busy holder waits behind thousands of callers.
-	arrivals, requests, holders *intake.Line
+	arrivals, requests, holders *admission.Line
 
 	mu       sync.Mutex
 	closed   bool
@@ -74,9 +74,9 @@ func Listen(cfg Config) (*Mux, error) {
 		return nil, err
 	}
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
-		lobby: intake.NewLobby(maxWaiting), clients: intake.NewConns(maxClients), members: intake.NewConns(maxMembers)}
+		lobby: admission.NewLobby(maxWaiting), clients: admission.NewConns(maxClients), members: admission.NewConns(maxMembers)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		m.arrivals, m.requests, m.holders = intake.OpenLines()
+		m.arrivals, m.requests, m.holders = admission.OpenLines()
 	}
 	m.wg.Go(m.accept)
 	m.wg.Go(m.admit)
@@ -322,7 +322,7 @@ func (m *Mux) greet(conn newcomer, first byte) {
 }
 
 // count adds conn to all, whose limit has this name.
-func (m *Mux) count(all *intake.Conns, limit string, conn net.Conn, from string) *intake.Conn {
+func (m *Mux) count(all *admission.Conns, limit string, conn net.Conn, from string) *admission.Conn {
 	c, closed := all.Add(conn, from)
 	if closed != nil {
 		m.displaced(closed, limit, all.Max())
@@ -330,7 +330,7 @@ func (m *Mux) count(all *intake.Conns, limit string, conn net.Conn, from string)
 	return c
 }
 
-// displaced logs that a limit has closed conn. Only the protocol above can tell the peer; see intake.Paced.OnDisplace.
+// displaced logs that a limit has closed conn. Only the protocol above can tell the peer; see admission.Paced.OnDisplace.
 func (m *Mux) displaced(conn net.Conn, limit string, most int) {
 	if m.crowded.News(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("too many connections: closed one to make room", "addr", conn.RemoteAddr(), "limit", limit, "most", most)

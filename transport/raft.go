@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 )
 
 // RaftConfig says who this node is to the others.
@@ -91,7 +91,7 @@ type Raft struct {
 	streams  *streams
 	received chan raft.RPC
 	ended    chan string
-	arriving *intake.Bytes
+	arriving *admission.Bytes
 	led      atomic.Uint64 // the last term in which this server led
 }
 
@@ -107,7 +107,7 @@ const maxEnded = 16
 func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 	cfg = cfg.withDefaults()
 	s := newStreams(m.cfg.Network, cfg)
-	r := &Raft{mux: m, streams: s, received: make(chan raft.RPC), ended: make(chan string, maxEnded), arriving: intake.NewBytes(maxArriving), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	r := &Raft{mux: m, streams: s, received: make(chan raft.RPC), ended: make(chan string, maxEnded), arriving: admission.NewBytes(maxArriving), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   s,
 		Logger:                  cfg.Logger,
 		Stream:                  s,

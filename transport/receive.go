@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 )
 
 const (
@@ -34,8 +34,8 @@ type inbound struct {
 	idle  time.Duration // longest silence between messages
 	stall time.Duration // see stallFactor
 
-	arriving *intake.Message // nil between messages, and in a snapshot
-	due      time.Time       // when the message must have arrived; zero between messages, and in a snapshot
+	arriving *admission.Message // nil between messages, and in a snapshot
+	due      time.Time          // when the message must have arrived; zero between messages, and in a snapshot
 }
 
 // Read implements io.Reader.

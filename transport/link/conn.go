@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/intake"
 )
 
 // A frame is: length of the payload (4 bytes), kind (1), id of the call (8),
@@ -49,7 +49,7 @@ type Config struct {
 	MaxRequest int // bytes
 	// Unread bounds the answers that the callers of many connections have not read, and closes the
 	// connection that is furthest behind. Without it answers wait while a mebibyte is queued.
-	Unread *intake.Bytes
+	Unread *admission.Bytes
 	// Idle is the time without a call after which this side closes the connection; 0 for never.
 	Idle time.Duration
 	// AtOnce may answer a request that comes alone, as the handler would, and else returns nil. It
@@ -79,18 +79,18 @@ type Conn struct {
 	handlers sync.WaitGroup // that have not answered
 
 	mu     sync.Mutex
-	wake   sync.Cond       // the writer: queue, busy or err changed
-	over   chan struct{}   // closed with err
-	err    error           // why the connection is over; nil before
-	queue  []byte          // frames to be written
-	spare  []byte          // the next queue
-	unread *intake.Message // counts queue in cfg.Unread; nil while that is small
-	offset uint64          // of queue in the stream: all before it has left
-	room   chan struct{}   // closed when queue was taken; nil while nobody waits for that
-	busy   bool            // somebody writes
-	ticks  *time.Timer     // nil while the connection is idle
-	expiry *time.Timer     // of cfg.Idle; nil without that
-	silent int             // ticks without a byte
+	wake   sync.Cond          // the writer: queue, busy or err changed
+	over   chan struct{}      // closed with err
+	err    error              // why the connection is over; nil before
+	queue  []byte             // frames to be written
+	spare  []byte             // the next queue
+	unread *admission.Message // counts queue in cfg.Unread; nil while that is small
+	offset uint64             // of queue in the stream: all before it has left
+	room   chan struct{}      // closed when queue was taken; nil while nobody waits for that
+	busy   bool               // somebody writes
+	ticks  *time.Timer        // nil while the connection is idle
+	expiry *time.Timer        // of cfg.Idle; nil without that
+	silent int                // ticks without a byte
 
 	calls   map[uint64]*call       // unanswered; nil for one that was given up
 	last    *call                  // the latest that was answered, or nil; see newCall

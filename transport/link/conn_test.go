@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/intake"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
@@ -34,7 +34,7 @@ func TestConn_EndsForCallersThat(t *testing.T) {
 				const most = 10
 				caller, member := net.Pipe()
 				defer caller.Close()
-				go Serving(t.Context(), member, Config{MaxCalls: most, Unread: intake.NewBytes(most * 2 * small)}, c.handle).Run(func() {})
+				go Serving(t.Context(), member, Config{MaxCalls: most, Unread: admission.NewBytes(most * 2 * small)}, c.handle).Run(func() {})
 				for i := range uint64(most + 2) {
 					if _, err := caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, i*c.step)); err != nil {
 						return
@@ -62,7 +62,7 @@ func TestConn_EndsWhenIdle(t *testing.T) {
 
 // G8: one goroutine has the answers for all holders, so a caller who does not read must not hold it up.
 func TestConn_AnAnswerNeverWaits(t *testing.T) {
-	for _, unread := range []*intake.Bytes{nil, intake.NewBytes(8 * maxQueued)} {
+	for _, unread := range []*admission.Bytes{nil, admission.NewBytes(8 * maxQueued)} {
 		synctest.Test(t, func(t *testing.T) {
 			caller, member := net.Pipe()
 			defer caller.Close()

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 )
 
 var errTooLarge = errors.New("request is too large")
@@ -15,7 +15,7 @@ var errTooLarge = errors.New("request is too large")
 // readBody reads the whole body of r before the call begins, within a time: a
 // caller that stalls would keep a connection, a handler and what it has sent for
 // ever. The call itself may take as long as it likes.
-func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arriving *intake.Bytes) error {
+func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arriving *admission.Bytes) error {
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil
 	}
@@ -61,7 +61,7 @@ func readBody(w http.ResponseWriter, r *http.Request, within time.Duration, arri
 // counted tells how much of a message has come.
 type counted struct {
 	r io.Reader
-	m *intake.Message
+	m *admission.Message
 }
 
 // Read implements io.Reader.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 )
 
 const (
@@ -31,7 +31,7 @@ type caller struct {
 // callers returns each connection as an unhandled around a displaceable.
 type callers struct {
 	net.Listener
-	unhandled *intake.Bytes
+	unhandled *admission.Bytes
 }
 
 // Accept implements net.Listener.

@@ -13,7 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -22,10 +22,10 @@ import (
 // limited is a listener whose connections are counted, as those of a port are.
 type limited struct {
 	net.Listener
-	all *intake.Conns
+	all *admission.Conns
 }
 
-type limitedConn struct{ *intake.Paced }
+type limitedConn struct{ *admission.Paced }
 
 func (limitedConn) Peer() secure.Peer { return secure.Peer{Role: secure.Client} }
 
@@ -35,7 +35,7 @@ func (l limited) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	counted, _ := l.all.Add(conn, "")
-	return limitedConn{(*intake.Line)(nil).Pace(counted, nil)}, nil
+	return limitedConn{(*admission.Line)(nil).Pace(counted, nil)}, nil
 }
 
 // serveOne serves one connection at a time. Acquires wait for ever, and displace opens another connection once one does.
@@ -52,7 +52,7 @@ func serveOne(t *testing.T) (addr string, displace func()) {
 		t.Fatal(err)
 	}
 	s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
-	go s.Serve(limited{ln, intake.NewConns(1)})
+	go s.Serve(limited{ln, admission.NewConns(1)})
 	t.Cleanup(func() { s.Close(context.Background()) })
 	return ln.Addr().String(), func() {
 		await(t, "the acquire", waits)

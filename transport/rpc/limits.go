@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
@@ -158,13 +158,13 @@ type prompt struct {
 	request       *http.Request
 	conn          *http.ResponseController
 	within        time.Duration
-	unread, stuck *intake.Bytes
+	unread, stuck *admission.Bytes
 	buffered      int // bytes since the last flush
 }
 
 // withPrompt gives next a prompt, also for refusals: they repeat parts of the request, so they may be long.
-func withPrompt(within time.Duration, unread *intake.Bytes, next http.Handler) http.Handler {
-	stuck := intake.NewBytes(maxStuck)
+func withPrompt(within time.Duration, unread *admission.Bytes, next http.Handler) http.Handler {
+	stuck := admission.NewBytes(maxStuck)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := http.NewResponseController(w)
 		next.ServeHTTP(&prompt{ResponseWriter: w, request: r, conn: conn, within: within, unread: unread, stuck: stuck}, r)
@@ -212,7 +212,7 @@ const sampled = 64
 // each answer, until the caller reads it. Only a flush shows when that is, and costs a write. So a random
 // sample is flushed, and when too many of these wait, the connection of the oldest is closed.
 func withAnswersRead(next http.Handler) http.Handler {
-	unread := intake.NewBytes(mostSmall)
+	unread := admission.NewBytes(mostSmall)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, known := r.Context().Value(callerKey{}).(*caller)
 		if !known || r.ProtoMajor != 2 {

@@ -9,14 +9,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/intake"
 	"github.com/raftlease/raftlease/transport/link"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // serveLink turns the connection of r into a link, and serves that until it ends.
-func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *intake.Bytes) {
+func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *admission.Bytes) {
 	if r.ProtoMajor != 1 || r.Header.Get("Upgrade") != linkProtocol || s.cfg.Start == nil {
 		http.Error(w, "want an upgrade of HTTP/1.1 to "+linkProtocol, http.StatusBadRequest)
 		return

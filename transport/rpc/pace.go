@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// paced is a connection that gives way to holders and members; see intake.Paced.
+// paced is a connection that gives way to holders and members; see admission.Paced.
 type paced interface {
 	Wait()
 	Waits() bool
@@ -57,7 +57,7 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	}
 }
 
-// What work costs beyond a call over HTTP; see intake.Throttle.
+// What work costs beyond a call over HTTP; see admission.Throttle.
 const (
 	renewalCost = 30 * time.Microsecond // in a batch
 	waiterCost  = 60 * time.Microsecond // on a link

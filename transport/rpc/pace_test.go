@@ -19,8 +19,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/intake"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
@@ -88,7 +88,7 @@ func TestPacing_CallsThatHaveEnded(t *testing.T) {
 }
 
 func TestPacing_OnlyMembersNeedNoSeat(t *testing.T) {
-	var _ paced = (*intake.Paced)(nil)
+	var _ paced = (*admission.Paced)(nil)
 	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "earn"} {
 		conn := &noting{noSeat: true}
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
@@ -202,7 +202,7 @@ func TestPacing_OfALinkThatIsServed(t *testing.T) {
 		}})
 		r := httptest.NewRequestWithContext(withCaller(t.Context(), conn), http.MethodGet, linkPath, nil)
 		r.Header.Set("Upgrade", linkProtocol)
-		s.serveLink(hijackable{conn: member}, r, intake.NewBytes(maxUnread))
+		s.serveLink(hijackable{conn: member}, r, admission.NewBytes(maxUnread))
 		if want := strings.Repeat("wait", calls-mostInVain-1); conn.told != want || conn.spent != calls*waiterCost {
 			t.Errorf("got %q and spent %v, want %q and %v", conn.told, conn.spent, want, calls*waiterCost)
 		}
@@ -227,7 +227,7 @@ func TestPacing_IsNoSilenceOfALink(t *testing.T) {
 		conn.waits.Store(true)
 		began := time.Now()
 		time.AfterFunc(time.Minute, func() { conn.waits.Store(false) })
-		if s.serveLink(hijackable{conn: member}, r, intake.NewBytes(maxUnread)); time.Since(began) < time.Minute {
+		if s.serveLink(hijackable{conn: member}, r, admission.NewBytes(maxUnread)); time.Since(began) < time.Minute {
 			t.Errorf("the link ended after %v, while it was not read", time.Since(began))
 		}
 	})

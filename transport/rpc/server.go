@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/admission"
 	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/intake"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -98,7 +98,7 @@ func NewServer(cfg ServerConfig) *Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	ctx, cancel := context.WithCancel(context.Background())
-	arriving, unread := intake.NewBytes(maxArriving), intake.NewBytes(maxUnread)
+	arriving, unread := admission.NewBytes(maxArriving), admission.NewBytes(maxUnread)
 	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, bulk: bulk, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.late, s.cut = context.WithCancel(context.Background())
 	s.http = http.Server{
@@ -175,7 +175,7 @@ func (cfg *ServerConfig) panicked(procedure string, v any) error {
 // Serve accepts connections from ln until Close. It returns nil after Close, else
 // why it stopped.
 func (s *Server) Serve(ln net.Listener) error {
-	if err := s.http.Serve(callers{ln, intake.NewBytes(mostUnhandled)}); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.http.Serve(callers{ln, admission.NewBytes(mostUnhandled)}); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve on %s: %w", ln.Addr(), err)
 	}
 	return nil

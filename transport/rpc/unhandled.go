@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 )
 
 // mostUnhandled is how many HTTP/2 requests of all connections may not have reached the handler. One may take
@@ -20,14 +20,14 @@ var mostUnhandled = 2048
 // a guess at what net/http has made of one could be led astray.
 type unhandled struct {
 	net.Conn
-	all *intake.Bytes
+	all *admission.Bytes
 
 	// Only Read uses these.
 	preface int // bytes of it that have come; -1 if this is no HTTP/2
 	frames  frames
 
 	mu       sync.Mutex
-	requests []*intake.Message // the oldest first
+	requests []*admission.Message // the oldest first
 	closed   bool
 }
 

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/intake"
+	"github.com/raftlease/raftlease/internal/admission"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -79,7 +79,7 @@ func (c reading) Read(b []byte) (int, error) { return c.r.Read(b) }
 func TestUnhandled_CountsRequests(t *testing.T) {
 	for stream, want := range map[string]int{string(forbidden(7)): 7, string(forbidden(7)[:len(forbidden(7))-1]): 6, "POST / HTTP/1.1\r\n\r\n" + string(forbidden(7)): 0} {
 		for _, r := range []io.Reader{strings.NewReader(stream), iotest.OneByteReader(strings.NewReader(stream))} {
-			c := &unhandled{Conn: reading{r: r}, all: intake.NewBytes(100)}
+			c := &unhandled{Conn: reading{r: r}, all: admission.NewBytes(100)}
 			if _, err := io.Copy(io.Discard, c); err != nil || len(c.requests) != want {
 				t.Errorf("got %d, %v, want %d", len(c.requests), err, want)
 			}
@@ -142,7 +142,7 @@ func TestReadBody_ContinueThatIsNotRead(t *testing.T) {
 		c := continuing{httptest.NewRecorder(), conn}
 		r := httptest.NewRequest(http.MethodPost, acquirePath, c)
 		r.Header.Set("Expect", "100-continue")
-		if err := readBody(c, r, time.Second, intake.NewBytes(maxArriving)); !os.IsTimeout(err) {
+		if err := readBody(c, r, time.Second, admission.NewBytes(maxArriving)); !os.IsTimeout(err) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 	})
@@ -153,7 +153,7 @@ func TestReadBody_DropsTrailers(t *testing.T) {
 	conn, _ := net.Pipe()
 	r, err := http.ReadRequest(bufio.NewReader(strings.NewReader("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\na: b\r\n\r\n")))
 	if err == nil {
-		err = readBody(continuing{httptest.NewRecorder(), conn}, r, limit, intake.NewBytes(maxArriving))
+		err = readBody(continuing{httptest.NewRecorder(), conn}, r, limit, admission.NewBytes(maxArriving))
 	}
 	if err != nil || r.Trailer != nil {
 		t.Errorf("got %v, %v", r, err)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package intake
+package admission
 
 import (
 	"net"
