@@ -13,7 +13,7 @@ check: ## formatting, vet, staticcheck, generated code, modules, wording
 	tools/check
 
 test: ## the quick tier, which needs only Go
-	go test -short -vet=off ./... ./sqlstore/sqltest/quick
+	go test -short -vet=off ./... ./test/external/sql/quick
 
 test-all: ## every test of every module, with the race detector
 	tools/test-all

@@ -19,7 +19,7 @@ var (
 	inline   = regexp.MustCompile("`raftlease ([a-z][^`]*)`")
 
 	// elsewhere are commands that a page has besides: the demo (TestCommand_Demo), one
-	// for a database (sqlstore/sqltest), and those of people who work on raftlease, which
+	// for a database (test/external/sql), and those of people who work on raftlease, which
 	// .ci/run has or which take hours.
 	elsewhere = regexp.MustCompile(`^(go run ./cmd/raftlease demo|\$ raftlease sql check|go test|go -C|make|cd) `)
 )

@@ -40,7 +40,7 @@ func startCluster(t testing.TB, ids ...string) *cluster {
 	}
 	c.command = filepath.Join(c.dir, "raftlease")
 	build := exec.Command("go", "build", "-o", c.command, ".")
-	build.Dir = "../../cmd/raftlease"
+	build.Dir = "../../../cmd/raftlease"
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the command: %v\n%s", err, out)
 	}

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	vectors    = "../../clients/vectors.json"
-	typescript = "../../clients/typescript"
+	vectors    = "../../../clients/vectors.json"
+	typescript = "../../../clients/typescript"
 )
 
 // cluster is three processes that can be killed and frozen.
@@ -232,7 +232,7 @@ func TestTypeScript(t *testing.T) {
 	dist := t.TempDir()
 	for _, args := range [][]string{
 		{"npm", "--prefix", typescript, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
-		{"node", typescript + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../..", "--module", "nodenext",
+		{"node", typescript + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../../..", "--module", "nodenext",
 			"--target", "es2022", "--strict", "--skipLibCheck",
 			"--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
 	} {
@@ -243,6 +243,6 @@ func TestTypeScript(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dist, "package.json"), []byte(`{"type": "module"}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	holds(t, "node", filepath.Join(dist, "test/clients/holder.mjs"))
-	asks(t, "node", filepath.Join(dist, "test/clients/vectors.mjs"))
+	holds(t, "node", filepath.Join(dist, "test/external/clients/holder.mjs"))
+	asks(t, "node", filepath.Join(dist, "test/external/clients/vectors.mjs"))
 }

@@ -1,4 +1,3 @@
-// Package clients asks three real nodes the vectors of clients/vectors.json with the clients in
-// other languages, while the leader is killed. It is a module of its own because it needs Node.js,
-// npm and Python, and has no code outside its test.
+// Package clients runs the Python and TypeScript clients against three real nodes, with the test
+// vectors of clients/vectors.json, while the leader is killed. It needs Python, Node.js and npm.
 package clients

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, PerhapsDoneError } from "../../clients/typescript/index.js";
+import { Client, PerhapsDoneError } from "../../../clients/typescript/index.js";
 
 const ttlMs = 3_600_000;
 const patience = { timeout: 30_000 };

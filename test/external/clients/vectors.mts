@@ -2,7 +2,7 @@
 // Usage: vectors.mjs VECTORS PEM NAME ADDRESS…; PEM and NAME are empty for a cluster without a secret.
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, RefusedError } from "../../clients/typescript/index.js";
+import { Client, RefusedError } from "../../../clients/typescript/index.js";
 
 interface LeaseProvider {
   acquire(key: string, owner: string, ttlMs: number): Promise<{ token: number } | null>;

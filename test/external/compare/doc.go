@@ -1,11 +1,8 @@
-// Package compare puts the SQL store and the Raft store through the same
-// situations and measures what happens to a job: whether two held it at once, for
-// how long, whether the token saved the resource, and for how long nobody could
-// hold it. docs/COMPARISON.md has the table and what follows from it.
+// Package compare injects the same faults into the SQL store and the Raft store and measures the
+// effect on a job: whether two workers held it at once and for how long, whether the fencing token
+// protected the resource, and how long the job had no holder. docs/COMPARISON.md has the results.
 //
-// In each situation two workers, which are processes, want one lease: a has it,
-// and b asks for it all the time. They are the same on both stores and hold it by
-// lease.Run. The stores are a PostgreSQL server of the test's own, and a cluster of
-// three nodes, each a process. It is a module of its own because of the driver, and
-// it has no code outside its tests.
+// In each scenario two worker processes compete for one lease with lease.Run: a holds it, and b
+// keeps trying to acquire it. The workers are identical on both stores. The stores are a private
+// PostgreSQL server and a cluster of three node processes.
 package compare

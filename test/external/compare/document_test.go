@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const documentPath = "../../docs/COMPARISON.md"
+const documentPath = "../../../docs/COMPARISON.md"
 
 func document(t testing.TB) string {
 	t.Helper()

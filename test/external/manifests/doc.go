@@ -1,5 +1,4 @@
-// Package manifests holds the files of deploy/kubernetes against the types that
-// Kubernetes publishes: a field that is unknown, misspelt or of another type is an
-// error, as with the API server. It is a module of its own because of these types, and
-// has no code outside its test. What the manifests mean is tested in package kube.
+// Package manifests validates the files in deploy. It decodes the Kubernetes manifests strictly
+// into the published API types, so an unknown field or a wrong type is an error, and it parses the
+// container, Compose and systemd files. Package kube tests what the manifests mean.
 package manifests

@@ -14,10 +14,10 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 )
 
-const containers = "../../deploy/container"
+const containers = "../../../deploy/container"
 
 func TestContainer_DockerfileIsOne(t *testing.T) {
-	for _, dir := range []string{containers, "../../examples/orders"} {
+	for _, dir := range []string{containers, "../../../examples/orders"} {
 		b, err := os.ReadFile(filepath.Join(dir, "Dockerfile"))
 		if err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func TestSystemd_Unit(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("no systemd-analyze here")
 	}
-	b, err := os.ReadFile("../../deploy/systemd/raftlease.service")
+	b, err := os.ReadFile("../../../deploy/systemd/raftlease.service")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func strict(document []byte) error {
 }
 
 func TestManifests_HaveOnlyFieldsOfKubernetes(t *testing.T) {
-	files, err := filepath.Glob("../../deploy/kubernetes/*/*.yaml")
+	files, err := filepath.Glob("../../../deploy/kubernetes/*/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d manifests, error %v", len(files), err)
 	}

@@ -1,4 +1,4 @@
-// Package opentelemetry is how docs/operations/monitoring.md hands the metrics of raftlease to OpenTelemetry.
+// Package opentelemetry tests the OpenTelemetry bridge that docs/operations/monitoring.md shows.
 package opentelemetry
 
 import (

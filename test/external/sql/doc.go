@@ -1,5 +1,4 @@
-// Package sqltest holds the tests of sqlstore that need a database. It is a separate module
-// because it uses more drivers than the command, one of them in C.
+// Package sqltest holds the tests of sqlstore that need a database.
 //
 // SQLite runs in the test process, with a Go driver and with a C driver. The tests start private
 // PostgreSQL, PgBouncer, MariaDB and MySQL servers in temporary directories from the installed

@@ -123,7 +123,7 @@ func shareTable(t *testing.T, d database, old replica) {
 // drivers and race setting, so that the build cache already has most packages.
 func buildReplica(t *testing.T, commit string) (program string) {
 	t.Helper()
-	archive, err := exec.Command("git", "-C", "../..", "archive", commit, "sqlstore", "lease", "internal", ":(glob)**/cluster/*.go").Output()
+	archive, err := exec.Command("git", "-C", "../../..", "archive", commit, "sqlstore", "lease", "internal", ":(glob)**/cluster/*.go").Output()
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skipf("needs a git checkout with commit %s: %v", commit, err)
 	}
@@ -139,7 +139,7 @@ func buildReplica(t *testing.T, commit string) (program string) {
 	run(archive, "tar", "-x")
 	must(t, os.CopyFS(filepath.Join(dir, "replica"), os.DirFS("testdata/replica")))
 	for _, name := range []string{"go.mod", "go.sum"} {
-		text, err := os.ReadFile(name)
+		text, err := os.ReadFile(filepath.Join("..", name))
 		must(t, err)
 		if text = ownModule.ReplaceAll(text, nil); name == "go.mod" {
 			text = append([]byte("module github.com/raftlease/raftlease\n"), text...)
