@@ -33,7 +33,7 @@ func (n *Node) Break(ctx context.Context, name string) (lease.Record, error) {
 // BreakGrant is Break for the grant with this token only: ErrLost when another one is
 // live by now. So the holder is hit that somebody has looked at, and no other.
 func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease.Record, error) {
-	a, _, err := n.do(ctx, granter.Request{Verb: granter.Break, Name: name, Token: token})
+	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Break, Name: name, Token: token})
 	if err != nil {
 		return lease.Record{}, err
 	}
@@ -47,7 +47,7 @@ func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease
 // not release. If the leader changes just when the holder releases, another waiter may
 // be served first.
 func (n *Node) Handover(ctx context.Context, name, to string) (token uint64, err error) {
-	a, _, err := n.do(ctx, granter.Request{Verb: granter.Handover, Name: name, Owner: to})
+	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Handover, Name: name, Owner: to})
 	return a.Token, err
 }
 
@@ -57,9 +57,9 @@ func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	if err := checkMember("id", id); err != nil {
 		return err
 	}
-	ctx, cancel := n.while(ctx)
+	ctx, cancel := n.calls.While(ctx)
 	defer cancel()
-	r, err := n.part(ctx)
+	r, err := n.calls.Replica(ctx)
 	if err == nil {
 		err = n.members.Remove(ctx, r, id)
 	}
@@ -77,9 +77,9 @@ func (n *Node) Transfer(ctx context.Context, to string) (leader string, err erro
 			return "", err
 		}
 	}
-	ctx, cancel := n.while(ctx)
+	ctx, cancel := n.calls.While(ctx)
 	defer cancel()
-	r, err := n.part(ctx)
+	r, err := n.calls.Replica(ctx)
 	if err != nil {
 		return "", fmt.Errorf("transfer leadership: %w", err)
 	}

@@ -3,19 +3,15 @@ package raftlease
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/access"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Config says how to open a Node. It may be the same in every replica of a service.
@@ -110,6 +106,15 @@ type Config struct {
 	Advertise string
 }
 
+// Logger takes the log of a node. A *slog.Logger is one, and so is an hclog.Logger. The
+// arguments are keys and values by turns. One that hangs holds up nobody.
+type Logger interface {
+	Debug(msg string, args ...any)
+	Info(msg string, args ...any)
+	Warn(msg string, args ...any)
+	Error(msg string, args ...any)
+}
+
 // LogStore is the type of Config.LogStore. Its String method returns "journal" or "boltdb".
 type LogStore = raftstore.LogStore
 
@@ -168,51 +173,6 @@ const (
 	defaultDrainTimeout = 10 * time.Second
 )
 
-// Validate reports everything that is wrong with c at once, as a
-// *lease.InvalidError with the names of the fields.
-func (c Config) Validate() error {
-	var f lease.Faults
-	if c.ID != "" {
-		checkID(&f, "ID", c.ID)
-	}
-	if c.Dir == "" {
-		f.Add("Dir", c.Dir, "the path of a directory of this node's own")
-	}
-	checkAddress(&f, "Listen", c.Listen, true)
-	open := c.Secret == "" && c.TLS == nil && !c.Insecure
-	if _, _, err := net.SplitHostPort(c.Listen); err == nil && open && !secure.Loopback(c.Listen) {
-		f.Add("Listen", c.Listen, `an address that only this machine can reach, such as 127.0.0.1:7400; or set Secret ("raftlease secret" `+
-			`prints one), or Insecure if everybody is trusted who reaches this one`)
-	}
-	c.checkDeprecated(&f)
-	c.checkCluster(&f)
-	if _, err := secure.Choose(true, c.Secret, c.TLS, nil); err != nil {
-		bad, _ := errors.AsType[*secure.ConfigError](err)
-		f.Add(bad.Field, bad.Is, bad.Want)
-	}
-	c.checkRules(&f)
-	f.Limits(c.Limits)
-	if c.FirstToken > maxFirstToken {
-		f.Add("FirstToken", c.FirstToken, fmt.Sprintf("at most %d, so that tokens stay below 2^53", uint64(maxFirstToken)))
-	}
-	for _, q := range []struct {
-		field string
-		value int
-	}{{"Quota.Names", c.Quota.Names}, {"Quota.Data", c.Quota.Data}} {
-		if q.value < 0 {
-			f.Add(q.field, q.value, "1 or more, or 0 for the default")
-		}
-	}
-	if c.Timing != TimingDefault && c.Timing != TimingFast {
-		f.Add("Timing", int(c.Timing), "TimingDefault or TimingFast")
-	}
-	if c.DiskTimeout != 0 && c.DiskTimeout < leastDiskTimeout {
-		f.Add("DiskTimeout", c.DiskTimeout, fmt.Sprintf("at least %v, or 0 for the default", leastDiskTimeout))
-	}
-	f.NotNegative("DrainTimeout", c.DrainTimeout)
-	return f.Err()
-}
-
 // Format implements fmt.Formatter, so that no log shows the Secret. Package fmt does not
 // call it for a Config in an unexported field of something else: keep no Config there.
 func (c Config) Format(f fmt.State, verb rune) {
@@ -221,43 +181,6 @@ func (c Config) Format(f fmt.State, verb rune) {
 		c.Secret = "…"
 	}
 	fmt.Fprintf(f, fmt.FormatString(f, verb), plain(c))
-}
-
-func (c Config) checkRules(f *lease.Faults) {
-	if c.Rules == "" {
-		return
-	}
-	if _, err := access.Open(c.Rules); err != nil {
-		f.Add("Rules", c.Rules, "access rules without a mistake: "+err.Error())
-	}
-	if c.Secret == "" && c.TLS == nil {
-		f.Add("Rules", c.Rules, "Secret or TLS beside it: without them nobody proves who calls")
-	}
-}
-
-func (c Config) checkCluster(f *lease.Faults) {
-	founders := c.Cluster.Founders()
-	if len(founders) == 0 && !c.Cluster.Alone() && c.Cluster.Registry() == nil && !c.hasDeprecatedCluster() {
-		f.Add("Cluster", "", "kube.Cluster in Kubernetes, Founders with the addresses of all nodes that form it, or Alone for a single process: "+
-			"a replica cannot know by itself whether its service has a cluster")
-	}
-	if v, ok := c.Cluster.Registry().(cluster.Validator); ok {
-		if err := v.Validate(); err != nil {
-			f.Add("Cluster", fmt.Sprint(v), err.Error())
-		}
-	}
-	if c.Voters < 0 || c.Voters > 0 && c.Voters%2 == 0 {
-		f.Add("Voters", c.Voters, "an odd number: one more survives no more failures")
-	}
-	for i, addr := range founders {
-		checkAddress(f, "Cluster", addr, false)
-		if i > 0 && addr == founders[i-1] {
-			f.Add("Cluster", addr, "each founder once")
-		}
-	}
-	if !c.Cluster.Alone() && portOf(c.Listen) == "0" {
-		f.Add("Listen", c.Listen, "a fixed port, at which the others find this node")
-	}
 }
 
 func (c Config) withDefaults() Config {
@@ -292,34 +215,4 @@ func hostName() string {
 		return "node"
 	}
 	return name[:min(len(name), maxIDLen)]
-}
-
-// inID reports whether an id may have r.
-func inID(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)
-}
-
-func checkID(f *lease.Faults, field, id string) {
-	ok := id != "" && len(id) <= maxIDLen && strings.IndexFunc(id, func(r rune) bool { return !inID(r) }) < 0
-	if !ok {
-		f.Add(field, id, fmt.Sprintf("1 to %d letters, digits, dots, underscores or hyphens", maxIDLen))
-	}
-}
-
-func checkAddress(f *lease.Faults, field, addr string, listen bool) {
-	host, port, err := net.SplitHostPort(addr)
-	switch {
-	case err != nil:
-		f.Add(field, addr, "host:port")
-	case listen:
-	case host == "" || net.ParseIP(host).IsUnspecified():
-		f.Add(field, addr, "a host that other nodes can dial, not a wildcard")
-	case port == "" || port == "0":
-		f.Add(field, addr, "a fixed port")
-	}
-}
-
-func portOf(addr string) string {
-	_, port, _ := net.SplitHostPort(addr)
-	return port
 }

@@ -33,7 +33,7 @@ func (n *Node) Promote(ctx context.Context, id string) error {
 
 func (n *Node) currentMembers(ctx context.Context) deprecated.Members {
 	return func() ([]Member, error) {
-		ctx, cancel := n.while(ctx)
+		ctx, cancel := n.calls.While(ctx)
 		defer cancel()
 		if err := n.catchUp(ctx); err != nil {
 			return nil, err

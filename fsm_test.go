@@ -17,7 +17,10 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
+
+const ttl = 10 * time.Second
 
 func entry(index, term uint64, cmds ...state.Command) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: state.EncodeEntry(state.Entry{Term: term, Commands: cmds})}
@@ -190,7 +193,7 @@ func TestFSM_EventsTellWhatWasApplied(t *testing.T) {
 		}
 	}
 	for token, reason := range map[uint64]lease.Reason{1: lease.ReasonReleased, 2: lease.ReasonBroken, 3: lease.ReasonExpired} {
-		if got, ok := f.events.ended(token); !ok || got != reason {
+		if got, ok := f.events.Ended(token); !ok || got != reason {
 			t.Errorf("token %d ended as %q, want %q", token, got, reason)
 		}
 	}

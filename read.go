@@ -2,14 +2,16 @@ package raftlease
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/raftlease/raftlease/internal/dispatch"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/internal/watch"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -38,11 +40,10 @@ func (n *Node) ListStale(ctx context.Context, prefix string) ([]lease.Record, ui
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, 0, err
 	}
-	f, err := n.local(ctx)
+	view, err := n.localState(ctx)
 	if err != nil {
 		return nil, 0, fmt.Errorf("list leases: %w", err)
 	}
-	view := f.state.Snapshot()
 	var rs []lease.Record
 	for l := range view.All(prefix) {
 		rs = append(rs, granter.Record(l))
@@ -52,35 +53,33 @@ func (n *Node) ListStale(ctx context.Context, prefix string) ([]lease.Record, ui
 
 // local returns the state of this node, for a read that asks nobody else.
 func (n *Node) local(ctx context.Context) (*fsm, error) {
-	ctx, cancel := n.while(ctx)
+	ctx, cancel := n.calls.While(ctx)
 	defer cancel()
-	if _, err := n.part(ctx); err != nil {
+	if _, err := n.calls.Replica(ctx); err != nil {
 		return nil, err
 	}
-	return n.machine, ended(ctx)
+	return n.machine, dispatch.Ended(ctx)
 }
 
-// ended says that a call which has done nothing ends with its context, which
-// while returned.
-func ended(ctx context.Context) error {
-	switch cause := context.Cause(ctx); {
-	case cause == nil || errors.Is(cause, lease.ErrClosed):
-		return cause
-	default:
-		return fmt.Errorf("%w: %w", lease.ErrUnavailable, cause)
+// localState returns a snapshot of this node's own state.
+func (n *Node) localState(ctx context.Context) (*state.Snapshot, error) {
+	f, err := n.local(ctx)
+	if err != nil {
+		return nil, err
 	}
+	return f.state.Snapshot(), nil
 }
 
 // catchUp waits until this node, which is in a cluster, has applied everything that was
 // acknowledged before the call.
 func (n *Node) catchUp(ctx context.Context) error {
 	// No name begins with NUL: only the index is wanted.
-	a, _, err := n.do(ctx, granter.Request{Verb: granter.List, Name: "\x00"})
+	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.List, Name: "\x00"})
 	if err != nil {
 		return err
 	}
 	n.machine.reach(ctx, a.Index)
-	return ended(ctx)
+	return dispatch.Ended(ctx)
 }
 
 // Watch implements lease.Watcher from the state of this node. What it reports
@@ -92,7 +91,7 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
 	}
-	ctx, cancel := n.while(ctx)
+	ctx, cancel := n.calls.While(ctx)
 	defer cancel()
 	f, err := n.local(ctx)
 	if err == nil && (after == 0 || after > f.state.Index()) {
@@ -118,7 +117,7 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 		case <-changed:
 		case <-ctx.Done():
 		}
-		err = ended(ctx)
+		err = dispatch.Ended(ctx)
 	}
 	return fmt.Errorf("watch leases: %w", err)
 }
@@ -130,22 +129,54 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 func (f *fsm) since(prefix string, after uint64, resume bool) (iter.Seq[lease.Event], uint64, <-chan struct{}) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	events, ok, changed := f.events.since(after)
+	events, ok, changed := f.events.Since(after)
 	if resume && ok {
 		return slices.Values(events), f.state.Index(), changed
 	}
 	view := f.state.Snapshot()
-	return present(view, prefix), view.Index(), changed
+	return watch.State(view, prefix), view.Index(), changed
 }
 
-// present tells a state as events.
-func present(view *state.Snapshot, prefix string) iter.Seq[lease.Event] {
-	return func(yield func(lease.Event) bool) {
-		for l := range view.All(prefix) {
-			if !yield(lease.Event{Index: view.Index(), Kind: lease.EventState, Record: granter.Record(l)}) {
-				return
-			}
+const (
+	maxHistory     = 4096        // grants in an answer, the latest
+	historyCatchUp = time.Second // for which a history waits for what was acknowledged before
+)
+
+// History returns who had the lease name, or with "" any lease, in the order in which they
+// got it. The live grants are among them. within leaves out those that ended longer ago, by
+// this node's clock; 0 leaves out none.
+//
+// Remembered are the latest 4096 grants that have ended, and at most 64 of one lease; an
+// answer has at most 4096. Members that start again or are new know them too. This node answers,
+// also without a majority; what was acknowledged before the call is in the answer if the leader can be asked.
+func (n *Node) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
+	return n.historyOf(ctx, name, within, func(string) bool { return true })
+}
+
+// historyOf is History of the leases that may be shown.
+func (n *Node) historyOf(ctx context.Context, name string, within time.Duration, may func(name string) bool) ([]lease.Holding, error) {
+	if name != "" {
+		if err := lease.CheckName(name); err != nil {
+			return nil, err
 		}
-		yield(lease.Event{Index: view.Index(), Kind: lease.EventSynced})
 	}
+	f, err := n.local(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("history of leases: %w", err)
+	}
+	if !n.replica.OutOfTouch() { // clients take turns, so their waits would add up
+		soon, cancel := context.WithTimeout(ctx, historyCatchUp)
+		defer cancel()
+		_ = n.catchUp(soon) // without a leader there is nothing newer
+	}
+	f.mu.RLock()
+	view, past := f.state.Snapshot(), f.past.Holdings(name)
+	f.mu.RUnlock()
+	var after time.Time
+	if within > 0 {
+		after = time.Now().Add(-within)
+	}
+	all := past.With(view, name, after)
+	all = slices.DeleteFunc(all, func(h lease.Holding) bool { return !may(h.Name) })
+	return all[max(len(all)-maxHistory, 0):], nil
 }

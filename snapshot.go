@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/backup"
+	"github.com/raftlease/raftlease/internal/dispatch"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
@@ -19,7 +20,7 @@ import (
 // node, before the call. The cluster goes on meanwhile. A backup is complete only if the
 // error is nil; what reads it refuses any other.
 func (n *Node) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	ctx, cancel := n.while(ctx)
+	ctx, cancel := n.calls.While(ctx)
 	defer cancel()
 	f, err := n.local(ctx)
 	if err == nil {
@@ -43,7 +44,7 @@ type writerUntil struct {
 
 // Write implements io.Writer.
 func (u writerUntil) Write(p []byte) (int, error) {
-	if err := ended(u.ctx); err != nil {
+	if err := dispatch.Ended(u.ctx); err != nil {
 		return 0, err
 	}
 	return u.w.Write(p)

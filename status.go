@@ -2,10 +2,13 @@ package raftlease
 
 import (
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/monitor"
+	"github.com/raftlease/raftlease/internal/web"
 )
 
 // Version is the version that a build reports when its build information has none. See BuildVersion.
@@ -17,29 +20,24 @@ type Status = cluster.Status
 // Member is a node of the cluster.
 type Member = cluster.Member
 
-// States of a node besides those of raft.
-const (
-	stateForming  = "forming" // there is no cluster yet, as far as it knows
-	stateWaiting  = "waiting" // for a majority of the cluster that it belongs to
-	stateStopping = "stopping"
-)
+// Metric is a number that a node keeps for monitoring.
+type Metric = cluster.Metric
 
 // Status returns what this node knows about itself and the cluster.
 func (n *Node) Status() Status {
-	s := Status{ID: n.cfg.ID, Address: n.Addr(), State: stateForming, Owner: n.Owner(), Version: BuildVersion()}
-	select {
-	case <-n.formed:
+	s := Status{ID: n.cfg.ID, Address: n.Addr(), State: monitor.StateForming, Owner: n.Owner(), Version: BuildVersion()}
+	if n.calls.Formed() != nil {
 		n.describe(&s)
-	default:
+	} else {
 		s.Waiting = n.members.Waiting()
 		if s.Cluster = n.members.Cluster(); s.Cluster != "" {
-			s.State, s.Members = stateWaiting, n.listed("")
+			s.State, s.Members = monitor.StateWaiting, n.listed("")
 		}
 	}
 	s.Limits = n.limits()
-	n.rules.tell(&s)
+	n.guard.Describe(&s)
 	if n.ctx.Err() != nil {
-		s.State = stateStopping
+		s.State = monitor.StateStopping
 	}
 	return s
 }
@@ -75,9 +73,7 @@ func (n *Node) limits() []cluster.Limit {
 	for _, u := range n.server.Use() {
 		all = append(all, cluster.Limit(u))
 	}
-	select {
-	case <-n.formed:
-	default:
+	if n.calls.Formed() == nil {
 		return all
 	}
 	names, data := n.machine.state.Size()
@@ -101,3 +97,47 @@ func (n *Node) listed(leader string) []Member {
 	}
 	return all
 }
+
+// Handler serves the status page at "/", with what it loads beside it, and for probes
+// "/started" (Started), "/readyz" (Health) and "/livez". It changes nothing, and asks nobody who may look: names of
+// all leases and owners are on it, whatever Config.Rules let clients see. To serve it elsewhere than at the root, use
+// http.StripPrefix with a path that ends before a slash. Open pages do not block http.Server.Shutdown.
+func (n *Node) Handler() http.Handler { return web.Handler(n.monitor) }
+
+// Health returns nil while this node can serve: it knows a leader, or is one, and is up to
+// date. Else it says why not. Kubernetes should restart or replace no replica for that
+// (see Started); it is for monitoring, and for load balancers of a service that needs
+// leases for every request.
+func (n *Node) Health() error {
+	s, problem := n.Status(), n.members.Problem(n.members.Self())
+	switch lag := s.CommitIndex - min(s.AppliedIndex, s.CommitIndex); {
+	case n.Err() != nil:
+		return fmt.Errorf("node %q has stopped: %w", s.ID, n.Err())
+	case n.jobs.drain.Err() != nil:
+		return fmt.Errorf("node %q is closing", s.ID)
+	case s.Waiting != "" && s.Cluster == "":
+		return fmt.Errorf("node %q is in no cluster yet: %s", s.ID, s.Waiting)
+	case s.Waiting != "" && s.Leader == "":
+		return fmt.Errorf("node %q knows no leader: %s", s.ID, s.Waiting)
+	case s.Waiting != "":
+		return fmt.Errorf("node %q leads and waits: %s", s.ID, s.Waiting)
+	case s.Leader == "":
+		return fmt.Errorf("node %q knows no leader", s.ID)
+	case s.Leader == s.ID && !n.replica.Serves():
+		return fmt.Errorf("node %q leads and does not serve yet", s.ID)
+	case problem != "":
+		return fmt.Errorf("node %q cannot serve its jobs: %s", s.ID, problem)
+	case lag > maxLag:
+		return fmt.Errorf("node %q is %d log entries behind", s.ID, lag)
+	}
+	return nil
+}
+
+// maxLag is how many committed log entries a healthy node may have still to apply. They
+// are applied in milliseconds.
+const maxLag = 1000
+
+// Metrics returns what this node has counted since it was opened, for any monitoring;
+// integration/prometheus hands it to Prometheus. What the leader decides is counted by who
+// leads then: add up the nodes.
+func (n *Node) Metrics() []Metric { return n.monitor.Metrics() }

@@ -1,4 +1,4 @@
-package raftlease
+package bench
 
 import (
 	"context"
@@ -7,26 +7,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // A lease goes to the first of 50 who wait for it, on all nodes, beside what the
 // same two calls cost when nobody waits. Commits counts log entries.
 func BenchmarkNode_HandOver(b *testing.B) {
-	c := openCluster(b, "a", "b", "c")
-	nodes := []*Node{c.nodes["a"], c.nodes["b"], c.nodes["c"]}
-	lead := c.leader()
+	c := nodetest.OpenCluster(b, "a", "b", "c")
+	nodes := []*raftlease.Node{c.Nodes["a"], c.Nodes["b"], c.Nodes["c"]}
+	lead := c.Leader()
 	b.Run("released and acquired by one", func(b *testing.B) {
 		commits := lead.Status().CommitIndex
 		for b.Loop() {
-			if err := lead.Release(testContext(b), acquire(b, lead, "job", "a")); err != nil {
+			if err := lead.Release(nodetest.Context(b), nodetest.Acquire(b, lead, "job", "a")); err != nil {
 				b.Fatal(err)
 			}
 		}
 		b.ReportMetric(float64(lead.Status().CommitIndex-commits)/float64(b.N), "commits/op")
 	})
 	b.Run("to the first of 50", func(b *testing.B) {
-		ctx, cancel := context.WithCancel(testContext(b))
+		ctx, cancel := context.WithCancel(nodetest.Context(b))
 		defer cancel()
 		granted := make(chan lease.Grant)
 		var waiters sync.WaitGroup
@@ -44,7 +46,7 @@ func BenchmarkNode_HandOver(b *testing.B) {
 		g := <-granted
 		commits := lead.Status().CommitIndex
 		for b.Loop() {
-			if err := lead.Release(testContext(b), g); err != nil {
+			if err := lead.Release(nodetest.Context(b), g); err != nil {
 				b.Fatal(err)
 			}
 			g = <-granted
@@ -54,7 +56,7 @@ func BenchmarkNode_HandOver(b *testing.B) {
 		cancel()
 		go func() { waiters.Wait(); close(granted) }()
 		for held := true; held; g, held = <-granted { // others may have won before they knew that it is over
-			if err := lead.Release(testContext(b), g); err != nil {
+			if err := lead.Release(nodetest.Context(b), g); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -1,4 +1,4 @@
-package raftlease
+package bench
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -27,10 +28,10 @@ func BenchmarkSecret_Costs(b *testing.B) {
 	sides := []*side{{name: "plain"}, {name: "secret"}}
 	for _, s := range sides {
 		secret := map[string]string{"secret": member}[s.name]
-		c := openWith(b, secret, "a", "b", "c")
-		s.client = c.clientWith(secret, c.peers["a"], c.peers["b"], c.peers["c"])
+		c := nodetest.OpenWith(b, secret, "a", "b", "c")
+		s.client = c.ClientWith(secret, c.Peers["a"], c.Peers["b"], c.Peers["c"])
 		for i := range together {
-			g, err := s.client.Acquire(testContext(b), fmt.Sprint("job ", i), "a", time.Hour)
+			g, err := s.client.Acquire(nodetest.Context(b), fmt.Sprint("job ", i), "a", time.Hour)
 			if err != nil {
 				b.Fatal(err)
 			}

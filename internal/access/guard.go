@@ -1,4 +1,4 @@
-package raftlease
+package access
 
 import (
 	"context"
@@ -7,8 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/access"
 	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
@@ -16,85 +17,110 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// rulesPause is the time between two looks at the file with rules.
-const rulesPause = time.Second
+// reloadInterval is how often a Guard reads its file.
+const reloadInterval = time.Second
 
-// rules are what clients may do. The node that they have proved their name to decides, before it
-// passes a call on: what members ask each other is nobody's but their own.
-type rules struct {
-	file    *access.File // nil: clients may use all leases
-	waiting sync.Map     // *async.Task to the name: the acquires of clients that wait
-	told    sync.Map     // names of clients, about whom the log has complained
+// Guard authorizes the requests of clients. The node that authenticated a client decides before it
+// forwards the request; requests between members are not checked again. It is safe for concurrent use.
+type Guard struct {
+	file    *File // nil if every client may use every lease
+	log     hclog.Logger
+	waiting sync.Map // the lease name of each waiting acquire, by *async.Task
+	logged  sync.Map // clients whose first denial has been logged
 }
 
-// allow reports whether the caller of ctx may do that.
-func (r *rules) allow(ctx context.Context, right access.Right, name string) bool {
-	if r.file == nil {
+// NewGuard returns a Guard for the rules in the file at path. With an empty path it allows everything.
+func NewGuard(path string, log hclog.Logger) (*Guard, error) {
+	if path == "" {
+		return &Guard{}, nil
+	}
+	file, err := Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("access rules: %w", err)
+	}
+	return &Guard{file: file, log: log}, nil
+}
+
+// Allows reports whether the caller of ctx has right to the lease name.
+func (g *Guard) Allows(ctx context.Context, right Right, name string) bool {
+	if g.file == nil {
 		return true
 	}
 	who := rpc.Caller(ctx)
-	return who.Operates() || who.Role == secure.Client && r.file.Rules().Allow(who.Name, right, name)
+	return who.Operates() || who.Role == secure.Client && g.file.Rules().Allow(who.Name, right, name)
 }
 
-// allowed returns why the caller of ctx may not do that: a *lease.DeniedError, unless no lease can
-// have this name. Nil if it may.
-func (s served) allowed(ctx context.Context, right access.Right, name string) error {
-	if s.rules.allow(ctx, right, name) {
+// Check is Allows with an error: a *lease.DeniedError, or lease.ErrInvalid for an invalid name.
+func (g *Guard) Check(ctx context.Context, right Right, name string) error {
+	if g.Allows(ctx, right, name) {
 		return nil
 	}
-	if err := lease.CheckName(name); err != nil { // which says more
+	if err := lease.CheckName(name); err != nil {
 		return err
 	}
 	who := rpc.Caller(ctx)
-	if _, told := s.rules.told.LoadOrStore(who.Name, true); !told {
-		s.log.Warn("a client asked for what no access rule allows", "client", who.Name, "right", right, "lease", name)
+	if _, logged := g.logged.LoadOrStore(who.Name, true); !logged {
+		g.log.Warn("a client asked for what no access rule allows", "client", who.Name, "right", right, "lease", name)
 	}
 	return &lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: who.Noun(), Allowed: fmt.Sprintf("one that an access rule lets %s %q", right, name)}}
 }
 
-// rightTo returns what a client needs for a verb. Those of operators are not open to it.
-func rightTo(v granter.Verb) access.Right {
-	if v.Reads() {
-		return access.Read
+// CheckRequest checks every lease that r names. Operations for operators never get here from a
+// client: package rpc checks the role that each procedure needs.
+func (g *Guard) CheckRequest(ctx context.Context, r granter.Request) error {
+	right := Hold
+	if r.Verb.Reads() {
+		right = Read
 	}
-	return access.Hold
+	if r.Verb != granter.AcquireAll {
+		return g.Check(ctx, right, r.Name)
+	}
+	for _, name := range r.Names {
+		if err := g.Check(ctx, right, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// whileAllowed has an acquire that waits cancelled when the rules change and no longer allow it: the client
-// asks again then, and is denied. The granter knows whether the lease was granted meanwhile, and ends that
-// grant if nobody can have heard of it. It returns what has to be called in the place of done.
-func (r *rules) whileAllowed(t *async.Task, name string, done func(granter.Answer, error)) func(granter.Answer, error) {
-	if r.file == nil {
+// WhileAllowed cancels the waiting acquire t when the rules change and no longer allow it. The
+// client then retries and is denied. The granter ends a grant that it made meanwhile, if the client
+// cannot have received it. Call the result in place of done.
+func (g *Guard) WhileAllowed(t *async.Task, name string, done func(granter.Answer, error)) func(granter.Answer, error) {
+	if g.file == nil {
 		return done
 	}
-	r.waiting.Store(t, name)
+	g.waiting.Store(t, name)
 	return func(a granter.Answer, err error) {
-		r.waiting.Delete(t)
+		g.waiting.Delete(t)
 		done(a, err)
 	}
 }
 
-// followRules looks at the file until the node closes.
-func (n *Node) followRules() {
-	tick := time.NewTicker(rulesPause)
+// Run reloads the rules until ctx ends. It returns at once if there is no file.
+func (g *Guard) Run(ctx context.Context) {
+	if g.file == nil {
+		return
+	}
+	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
-		if !n.rules.file.Look() {
+		if !g.file.Look() {
 			continue
 		}
-		if err := n.rules.file.Fault(); err != nil {
-			n.log.Warn("access rules stay as they were", "err", err)
+		if err := g.file.Fault(); err != nil {
+			g.log.Warn("access rules stay as they were", "err", err)
 			continue
 		}
-		n.log.Info("access rules are in force", "rules", n.rules.file.Rules())
-		n.rules.told.Clear()
-		n.rules.waiting.Range(func(task, name any) bool {
-			if t := task.(*async.Task); !n.rules.allow(t.Context(), access.Hold, name.(string)) {
+		g.log.Info("access rules are in force", "rules", g.file.Rules())
+		g.logged.Clear()
+		g.waiting.Range(func(task, name any) bool {
+			if t := task.(*async.Task); !g.Allows(t.Context(), Hold, name.(string)) {
 				t.Cancel(context.Canceled)
 			}
 			return true
@@ -102,17 +128,18 @@ func (n *Node) followRules() {
 	}
 }
 
-// mostPrefixes is how many a request for a list names. A client with more reads past what others have.
-const mostPrefixes = 256
+// maxPrefixes limits the prefixes in a list request. For a client with more, the node reads all
+// leases and filters them.
+const maxPrefixes = 256
 
-// shown returns a page of what the caller of ctx may read. One that has nothing for it is passed
-// over: a list goes on behind the last name of a page.
-func (r *rules) shown(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Answer, error)) (granter.Answer, error) {
-	if who := rpc.Caller(ctx); r.file != nil && who.Role <= secure.Client {
-		// Else many could make the node read all leases, to be shown none.
-		if list.Names = r.file.Rules().Readable(who.Name); len(list.Names) == 0 {
-			list.Names = []string{"\x00"} // with which no name begins
-		} else if len(list.Names) > mostPrefixes {
+// Page returns the next page of the leases that the caller of ctx may read. It skips pages without
+// any, because a client continues after the last name that it has received.
+func (g *Guard) Page(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Answer, error)) (granter.Answer, error) {
+	if who := rpc.Caller(ctx); g.file != nil && who.Role <= secure.Client {
+		// Otherwise clients could make the node read all leases and receive none.
+		if list.Names = g.file.Rules().Readable(who.Name); len(list.Names) == 0 {
+			list.Names = []string{"\x00"} // no name begins with it
+		} else if len(list.Names) > maxPrefixes {
 			list.Names = nil
 		}
 	}
@@ -122,20 +149,20 @@ func (r *rules) shown(ctx context.Context, list granter.Request, page func(grant
 			return a, err
 		}
 		list.After = a.Records[len(a.Records)-1].Name
-		a.Records = slices.DeleteFunc(a.Records, func(one lease.Record) bool { return !r.allow(ctx, access.Read, one.Name) })
+		a.Records = slices.DeleteFunc(a.Records, func(one lease.Record) bool { return !g.Allows(ctx, Read, one.Name) })
 		if len(a.Records) > 0 || !a.More {
 			return a, nil
 		}
 	}
 }
 
-// tell adds to s which rules are in force.
-func (r *rules) tell(s *cluster.Status) {
-	if r.file == nil {
+// Describe adds to s which rules are in force, and why the file was rejected if it was.
+func (g *Guard) Describe(s *cluster.Status) {
+	if g.file == nil {
 		return
 	}
-	s.Rules = r.file.Rules().String()
-	if err := r.file.Fault(); err != nil {
+	s.Rules = g.file.Rules().String()
+	if err := g.file.Fault(); err != nil {
 		s.RulesFault = err.Error()
 	}
 }

@@ -1,4 +1,5 @@
-package raftlease
+// Package logqueue passes a node's log lines to the service's logger without ever blocking the node.
+package logqueue
 
 import (
 	"fmt"
@@ -10,8 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger takes the log of a node. A *slog.Logger is one, and so is an hclog.Logger. The
-// arguments are keys and values by turns. One that hangs holds up nobody.
+// Logger is raftlease.Logger.
 type Logger interface {
 	Debug(msg string, args ...any)
 	Info(msg string, args ...any)
@@ -24,11 +24,10 @@ const (
 	linesWait = time.Second // that the last lines have when the node stops
 )
 
-// logQueue passes lines on to a logger, in order, on a goroutine that exists only while there
-// are some. A logger may hang: standard error does while nobody reads the pipe behind it, or
-// while a terminal is stopped. raft logs from its main loop, and a leader whose main loop
-// hangs goes on leading and commits nothing, for ever.
-type logQueue struct {
+// Queue passes lines to a logger in order, on a goroutine that runs only while lines are waiting.
+// A logger may block, as standard error does on a full pipe or a stopped terminal. raft logs from
+// its main loop, and a leader whose main loop blocks keeps leading but commits nothing.
+type Queue struct {
 	to Logger
 
 	mu    sync.Mutex
@@ -37,19 +36,19 @@ type logQueue struct {
 	done  chan struct{} // closed when all are passed on; nil while the goroutine does not exist
 }
 
-// loggerOf returns l, or slog's default, in the shape that raft wants, and the queue before it.
-func loggerOf(l Logger) (hclog.Logger, *logQueue) {
+// New returns a logger for raft that writes to l through a Queue. A nil l means slog.Default().
+func New(l Logger) (hclog.Logger, *Queue) {
 	if l == nil {
 		l = slog.Default()
 	}
-	q := &logQueue{to: l}
+	q := &Queue{to: l}
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off})
 	h.RegisterSink(q)
 	return h, q
 }
 
 // Accept implements hclog.SinkAdapter.
-func (q *logQueue) Accept(name string, level hclog.Level, msg string, args ...any) {
+func (q *Queue) Accept(name string, level hclog.Level, msg string, args ...any) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -66,7 +65,7 @@ func (q *logQueue) Accept(name string, level hclog.Level, msg string, args ...an
 	}
 }
 
-func (q *logQueue) pass() {
+func (q *Queue) pass() {
 	for {
 		q.mu.Lock()
 		if len(q.lines) == 0 {
@@ -83,7 +82,7 @@ func (q *logQueue) pass() {
 }
 
 // log passes on the lines without a level of their own too: the logger decides which ones it wants.
-func (q *logQueue) log(name string, level hclog.Level, msg string, args ...any) {
+func (q *Queue) log(name string, level hclog.Level, msg string, args ...any) {
 	if h, ok := q.to.(hclog.Logger); ok {
 		if name != "" {
 			h = h.Named(name)
@@ -109,8 +108,8 @@ func (q *logQueue) log(name string, level hclog.Level, msg string, args ...any) 
 	}
 }
 
-// flush waits until all lines are passed on, unless the logger hangs.
-func (q *logQueue) flush() {
+// Flush waits until the logger has taken all lines, for at most a second.
+func (q *Queue) Flush() {
 	q.mu.Lock()
 	done := q.done
 	q.mu.Unlock()

@@ -1,18 +1,13 @@
-package raftlease
+package monitor
 
 import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/metric"
 )
 
-// Metric is a number that a node keeps for monitoring.
-type Metric = cluster.Metric
-
-// Metrics returns what this node has counted since it was opened, for any monitoring;
-// integration/prometheus hands it to Prometheus. What the leader decides is counted by who
-// leads then: add up the nodes.
-func (n *Node) Metrics() []Metric {
-	s := observed{n}.Status()
+// Metrics implements raftlease.Node.Metrics.
+func (o *Monitor) Metrics() []cluster.Metric {
+	s := o.Status()
 	up, voters := 0, 0
 	for _, m := range s.Members {
 		if m.Voter {
@@ -23,21 +18,21 @@ func (n *Node) Metrics() []Metric {
 		}
 	}
 	healthy := 0.0
-	if n.Health() == nil {
+	if o.Health() == nil {
 		healthy = 1
 	}
 	critical := 0.0
 	if s.CriticalMachine() != "" {
 		critical = 1
 	}
-	writes, log, snapshot := n.store.Metrics()
-	all := []Metric{
+	writes, log, snapshot := o.cfg.Store.Metrics()
+	all := []cluster.Metric{
 		gauge("raftlease_healthy", "1 while this node knows a leader and is up to date.", healthy),
 		gauge("raftlease_voters", "Number of voters.", float64(voters)),
 		gauge("raftlease_voters_up", "Voters that respond and can serve their jobs, this node included.", float64(up)),
 		gauge("raftlease_voters_colocated", "1 while one machine holds a majority of the voters.", critical),
 		gauge("raftlease_term", "Current Raft term, which increases with every election.", float64(s.Term)),
-		gauge("raftlease_scheduling_delay_seconds", "How long goroutines wait for a processor: the highest lasting value of the past 30 s.", n.lag.Delay().Seconds()),
+		gauge("raftlease_scheduling_delay_seconds", "How long goroutines wait for a processor: the highest lasting value of the past 30 s.", o.cfg.Lag.Delay().Seconds()),
 		gauge("raftlease_leases", "Live leases.", float64(s.Leases)),
 		gauge("raftlease_applied_index", "Latest log entry that this node has applied.", float64(s.AppliedIndex)),
 		gauge("raftlease_log_bytes", "Size of the Raft log.", float64(log)),
@@ -50,13 +45,12 @@ func (n *Node) Metrics() []Metric {
 			labelled(gauge("raftlease_limit_most", "Maximum of a limited resource.", float64(l.Most)), "of", l.Of),
 		)
 	}
-	select {
-	case <-n.formed:
-	default:
+	r := o.cfg.Calls.Formed()
+	if r == nil {
 		return all
 	}
-	m := n.replica.Metrics()
-	use, serves := n.replica.Use()
+	m := r.Metrics()
+	use, serves := r.Use()
 	leads := 0.0
 	if serves {
 		leads = 1
@@ -78,18 +72,20 @@ func (n *Node) Metrics() []Metric {
 	)
 }
 
-func gauge(name, help string, v float64) Metric { return Metric{Name: name, Help: help, Value: v} }
-
-func counter(name, help string, v float64) Metric {
-	return Metric{Name: name, Help: help, Value: v, Counter: true}
+func gauge(name, help string, v float64) cluster.Metric {
+	return cluster.Metric{Name: name, Help: help, Value: v}
 }
 
-func labelled(m Metric, label, of string) Metric {
+func counter(name, help string, v float64) cluster.Metric {
+	return cluster.Metric{Name: name, Help: help, Value: v, Counter: true}
+}
+
+func labelled(m cluster.Metric, label, of string) cluster.Metric {
 	m.Label, m.Of = label, of
 	return m
 }
 
-func spread(name, help string, h *metric.Histogram) Metric {
+func spread(name, help string, h *metric.Histogram) cluster.Metric {
 	upTo, count, sum := h.Snapshot()
-	return Metric{Name: name, Help: help, Distribution: &cluster.Distribution{Count: count, Sum: sum, UpTo: upTo}}
+	return cluster.Metric{Name: name, Help: help, Distribution: &cluster.Distribution{Count: count, Sum: sum, UpTo: upTo}}
 }

@@ -16,4 +16,4 @@ func (s operators) Promote(_ context.Context, req *pb.PromoteRequest) (*pb.Promo
 	return &pb.PromoteResponse{}, failed(deprecated.Promote(req.Id, s.knownMembers))
 }
 
-func (s operators) knownMembers() ([]cluster.Member, error) { return s.n.Status().Members, nil }
+func (s operators) knownMembers() ([]cluster.Member, error) { return s.n.Node.Status().Members, nil }

@@ -1,3 +1,4 @@
-// Package service is where a node meets protobuf: the services that it serves, and
-// what members ask each other. It translates, and decides nothing.
+// Package service translates between protobuf and a node: the services that clients call, and the
+// calls between members. It has package access authorize each client request, and passes it to
+// package dispatch.
 package service

@@ -62,7 +62,7 @@ func (s leases) start(t *async.Task, timeout time.Duration, request proto.Messag
 // within starts r, and cancels t after timeout; 0 stands for callLimit.
 func (s leases) within(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
 	late := time.AfterFunc(cmp.Or(timeout, callLimit), func() { t.Cancel(context.DeadlineExceeded) })
-	s.n.Start(t, r, func(a granter.Answer, err error) {
+	s.n.start(t, r, func(a granter.Answer, err error) {
 		late.Stop()
 		done(a, err)
 	})
@@ -75,7 +75,7 @@ const lastLook = 500 * time.Millisecond
 // has the lease. That does not say that the wait had no effect: its grant may be on its way into the log.
 func (s leases) wait(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
 	if timeout == 0 {
-		s.n.Start(t, r, done)
+		s.n.start(t, r, done)
 		return
 	}
 	look := min(timeout/4+1, lastLook)
@@ -121,7 +121,7 @@ func (s leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.Re
 			time.Sleep(time.Millisecond)
 		}
 		tasks[i] = async.New(ctx)
-		s.n.Start(tasks[i], renewal(r), func(a granter.Answer, err error) {
+		s.n.start(tasks[i], renewal(r), func(a granter.Answer, err error) {
 			defer open.Done()
 			res.Results[i] = &pb.RenewResult{Renewed: &pb.RenewResponse{WantedBy: a.WantedBy}}
 			if err != nil {

@@ -9,37 +9,48 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/access"
 	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/dispatch"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/membership"
+	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/internal/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Node is what the services are about.
+// Node is the part of raftlease.Node that the services expose.
 type Node interface {
 	lease.Watcher
-	// Start carries out r at the leader, after it has checked the arguments, by the rules of package async.
-	Start(t *async.Task, r granter.Request, done func(granter.Answer, error))
 	GetStale(ctx context.Context, name string) (lease.Record, uint64, error)
-	// PageStale is a page of what the node itself knows.
-	PageStale(ctx context.Context, prefix, after string) (granter.Answer, error)
-	// History is what the node itself knows of the past.
-	History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error)
 	Status() cluster.Status
 	RemoveMember(ctx context.Context, id string) error
 	Transfer(ctx context.Context, to string) (leader string, err error)
-	// Closing is closed when the node begins to stop.
-	Closing() <-chan struct{}
 	SaveSnapshot(ctx context.Context, w io.Writer) error
 }
 
-// Config returns the services of n, whose place in its cluster m knows.
-func Config(n Node, m *membership.Membership) rpc.ServerConfig {
-	members := &digest{members: func() []cluster.Member { return n.Status().Members }, closing: n.Closing()}
-	return rpc.ServerConfig{Lease: leases{n}, Start: leases{n}.start, Cluster: operators{n, members}, Peer: greeter{m}, ClusterID: m.Origin}
+// Backend is what the services need from a node. Requests for the leader go straight to Calls; Node
+// serves only local reads and administration.
+type Backend struct {
+	Node    Node
+	Calls   *dispatch.Dispatcher
+	Guard   *access.Guard
+	Members *membership.Membership
+	Closing <-chan struct{} // closed when the node begins to stop
+
+	// State returns the node's own copy of the replicated state.
+	State func(context.Context) (*state.Snapshot, error)
+	// History is raftlease.Node.History for the leases that show accepts.
+	History func(ctx context.Context, name string, within time.Duration, show func(name string) bool) ([]lease.Holding, error)
+}
+
+// Config returns the services of a node.
+func Config(b Backend) rpc.ServerConfig {
+	n := &guarded{b}
+	members := &digest{members: func() []cluster.Member { return b.Node.Status().Members }, closing: b.Closing}
+	return rpc.ServerConfig{Lease: leases{n}, Start: leases{n}.start, Cluster: operators{n, members}, Peer: greeter{b.Members}, ClusterID: b.Members.Origin}
 }
 
 // callLimit bounds calls that came without a deadline, so that a client that
@@ -62,7 +73,7 @@ func failed(err error) error {
 }
 
 // leases lets clients use a node as a lease store.
-type leases struct{ n Node }
+type leases struct{ n *guarded }
 
 // do carries out r within callLimit.
 func (s leases) do(ctx context.Context, r granter.Request) (granter.Answer, error) {
@@ -73,8 +84,8 @@ func (s leases) do(ctx context.Context, r granter.Request) (granter.Answer, erro
 }
 
 // await carries out r at n, and waits for the answer or for ctx.
-func await(ctx context.Context, n Node, r granter.Request) (granter.Answer, error) {
-	return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { n.Start(t, r, done) })
+func await(ctx context.Context, n *guarded, r granter.Request) (granter.Answer, error) {
+	return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { n.start(t, r, done) })
 }
 
 func (s leases) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
@@ -92,7 +103,7 @@ func (s leases) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, e
 
 func (s leases) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, error) {
 	if req.Stale {
-		r, index, err := s.n.GetStale(ctx, req.Name)
+		r, index, err := s.n.getStale(ctx, req.Name)
 		return &pb.GetResponse{Lease: wire.Lease(r), AppliedIndex: index}, failed(err)
 	}
 	a, err := s.do(ctx, granter.Request{Verb: granter.Get, Name: req.Name})
@@ -106,7 +117,7 @@ func (s leases) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse
 	var a granter.Answer
 	var err error
 	if req.Stale {
-		a, err = s.n.PageStale(ctx, req.Prefix, req.After)
+		a, err = s.n.pageStale(ctx, req.Prefix, req.After)
 		err = failed(err)
 	} else {
 		a, err = s.do(ctx, granter.Request{Verb: granter.List, Name: req.Prefix, After: req.After})
@@ -122,18 +133,18 @@ func (s leases) Waiters(ctx context.Context, req *pb.WaitersRequest) (*pb.Waiter
 func (s leases) History(ctx context.Context, req *pb.HistoryRequest) (*pb.HistoryResponse, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
-	hs, err := s.n.History(ctx, req.Name, req.Within.AsDuration())
+	hs, err := s.n.history(ctx, req.Name, req.Within.AsDuration())
 	return &pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, failed(err)
 }
 
 func (s leases) Watch(ctx context.Context, req *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
-	after, id := req.After, s.n.Status().Cluster
+	after, id := req.After, s.n.Node.Status().Cluster
 	if req.ClusterId != "" && req.ClusterId != id {
 		after = 0
 	}
-	return failed(s.n.Watch(ctx, req.Prefix, after, func(e lease.Event) error {
+	return failed(s.n.watch(ctx, req.Prefix, after, func(e lease.Event) error {
 		if id == "" { // it has come into its cluster meanwhile
-			id = s.n.Status().Cluster
+			id = s.n.Node.Status().Cluster
 		}
 		m := wire.WatchResponse(e)
 		m.ClusterId = id
@@ -143,12 +154,12 @@ func (s leases) Watch(ctx context.Context, req *pb.WatchRequest, to *connect.Ser
 
 // operators lets people look at the cluster and change it.
 type operators struct {
-	n       Node
+	n       *guarded
 	members *digest
 }
 
 func (s operators) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
-	st := s.n.Status()
+	st := s.n.Node.Status()
 	if st.RulesFault != "" && !rpc.Caller(ctx).Operates() {
 		st.RulesFault = "the access rules have a mistake, which operators are told" // it names leases
 	}
@@ -187,13 +198,13 @@ func (s operators) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.Follo
 func (s operators) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
-	return &pb.RemoveMemberResponse{}, failed(s.n.RemoveMember(ctx, req.Id))
+	return &pb.RemoveMemberResponse{}, failed(s.n.Node.RemoveMember(ctx, req.Id))
 }
 
 func (s operators) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.TransferResponse, error) {
 	ctx, cancel := limited(ctx)
 	defer cancel()
-	leader, err := s.n.Transfer(ctx, req.To)
+	leader, err := s.n.Node.Transfer(ctx, req.To)
 	return &pb.TransferResponse{LeaderId: leader}, failed(err)
 }
 
@@ -216,7 +227,7 @@ func (s operators) Handover(ctx context.Context, req *pb.HandoverRequest) (*pb.H
 
 // Snapshot takes as long as the client takes to read.
 func (s operators) Snapshot(ctx context.Context, _ *pb.SnapshotRequest, to *connect.ServerStream[pb.SnapshotResponse]) error {
-	return failed(s.n.SaveSnapshot(ctx, parts{to}))
+	return failed(s.n.Node.SaveSnapshot(ctx, parts{to}))
 }
 
 // parts sends what is written to it.

@@ -1,6 +1,9 @@
-package raftlease
+// Package watch keeps the recent changes of the leases for watchers, and the reasons why recent
+// grants ended.
+package watch
 
 import (
+	"iter"
 	"sync"
 
 	"github.com/raftlease/raftlease/internal/granter"
@@ -16,10 +19,10 @@ const (
 	keepEnds   = 8192
 )
 
-// eventLog is the last changes of the state, as a node applied them, and why the
-// last grants ended. Both are for people and watchers: no decision rests on them,
-// and they are not replicated. Safe for concurrent use.
-type eventLog struct {
+// Log holds the latest changes of the state in the order in which this node applied them, and why
+// the latest grants ended. It is not replicated, and no decision rests on it. It is safe for
+// concurrent use.
+type Log struct {
 	mu      sync.Mutex
 	events  history.Window[lease.Event]
 	data    int    // bytes of data in events
@@ -30,12 +33,13 @@ type eventLog struct {
 	order []uint64                // tokens in ends, the oldest first
 }
 
-func newEventLog() *eventLog {
-	return &eventLog{changed: make(chan struct{}), ends: map[uint64]lease.Reason{}}
+// New returns an empty Log.
+func New() *Log {
+	return &Log{changed: make(chan struct{}), ends: map[uint64]lease.Reason{}}
 }
 
-// record adds what one entry did.
-func (l *eventLog) record(index uint64, cmds []state.Command, results []state.Result) {
+// Record adds the changes that one log entry made.
+func (l *Log) Record(index uint64, cmds []state.Command, results []state.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := len(l.events.All())
@@ -74,12 +78,12 @@ func ending(k state.Kind) (lease.EventKind, lease.Reason) {
 	return lease.EventReleased, lease.ReasonReleased
 }
 
-func (l *eventLog) add(index uint64, kind lease.EventKind, of state.Lease) {
+func (l *Log) add(index uint64, kind lease.EventKind, of state.Lease) {
 	l.events.Add(lease.Event{Index: index, Kind: kind, Record: granter.Record(of)})
 	l.data += len(of.Data)
 }
 
-func (l *eventLog) end(token uint64, why lease.Reason) {
+func (l *Log) end(token uint64, why lease.Reason) {
 	l.ends[token] = why
 	l.order = append(l.order, token)
 	if len(l.order) > keepEnds {
@@ -90,7 +94,7 @@ func (l *eventLog) end(token uint64, why lease.Reason) {
 
 // trim forgets the oldest events, whole entries at a time, so that floor is
 // true.
-func (l *eventLog) trim() {
+func (l *Log) trim() {
 	n, all := 0, l.events.All()
 	for n < len(all) && (len(all)-n > keepEvents || l.data > keepData) {
 		l.floor = all[n].Index
@@ -102,8 +106,8 @@ func (l *eventLog) trim() {
 	l.events.Drop(n)
 }
 
-// reset forgets everything: the state was replaced by a snapshot of that index.
-func (l *eventLog) reset(index uint64) {
+// Reset drops all events, because a snapshot at index has replaced the state.
+func (l *Log) Reset(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.events, l.data, l.floor = history.Window[lease.Event]{}, 0, index
@@ -111,9 +115,9 @@ func (l *eventLog) reset(index uint64) {
 	l.changed = make(chan struct{})
 }
 
-// since returns the events after an index; ok is false when some are gone.
+// Since returns the events after an index; ok is false when some are gone.
 // changed is closed at the next change.
-func (l *eventLog) since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
+func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if after < l.floor {
@@ -127,10 +131,22 @@ func (l *eventLog) since(after uint64) (events []lease.Event, ok bool, changed <
 	return append(events, all[i:]...), true, l.changed
 }
 
-// ended tells why the grant with this token ended, if it is still known.
-func (l *eventLog) ended(token uint64) (lease.Reason, bool) {
+// Ended returns why the grant with this token ended, if it is still known.
+func (l *Log) Ended(token uint64) (lease.Reason, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	why, ok := l.ends[token]
 	return why, ok
+}
+
+// State returns the leases under prefix as events, followed by lease.EventSynced.
+func State(view *state.Snapshot, prefix string) iter.Seq[lease.Event] {
+	return func(yield func(lease.Event) bool) {
+		for l := range view.All(prefix) {
+			if !yield(lease.Event{Index: view.Index(), Kind: lease.EventState, Record: granter.Record(l)}) {
+				return
+			}
+		}
+		yield(lease.Event{Index: view.Index(), Kind: lease.EventSynced})
+	}
 }

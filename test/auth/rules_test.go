@@ -1,4 +1,4 @@
-package raftlease
+package auth
 
 import (
 	"context"
@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/internal/access"
-	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -27,43 +27,43 @@ reports  read  billing/invoices
 
 // ruled is a cluster with access rules.
 type ruled struct {
-	*testCluster
+	*nodetest.Cluster
 	nodesSecret string
 }
 
 // inRuled calls f in virtual time, with nodes that are ready.
 func inRuled(t *testing.T, ids []string, f func(t *testing.T, c *ruled)) {
-	inMemory(t, ids, func(t *testing.T, in *testCluster) {
+	nodetest.InMemory(t, ids, func(t *testing.T, in *nodetest.Cluster) {
 		c := &ruled{in, secure.New()}
-		c.secret, c.rules = c.nodesSecret, filepath.Join(c.dir, "rules")
+		c.Secret, c.Rules = c.nodesSecret, filepath.Join(c.Dir, "rules")
 		c.write(testRules)
 		for _, id := range ids {
-			c.start(id)
+			c.Start(id)
 		}
-		c.ready()
+		c.Ready()
 		f(t, c)
 	})
 }
 
 func (c *ruled) write(rules string) {
-	c.t.Helper()
-	if err := os.WriteFile(c.rules, []byte(rules), 0o600); err != nil {
-		c.t.Fatal(err)
+	c.T.Helper()
+	if err := os.WriteFile(c.Rules, []byte(rules), 0o600); err != nil {
+		c.T.Fatal(err)
 	}
 }
 
 // as returns a client with that name, "" for none, that knows some nodes.
-func (c *ruled) as(name string, nodes ...*Node) *client.Client {
-	c.t.Helper()
+func (c *ruled) as(name string, nodes ...*raftlease.Node) *client.Client {
+	c.T.Helper()
 	text, err := secure.For(secure.Peer{Role: secure.Client, Name: name}, c.nodesSecret)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	var addrs []string
 	for _, n := range nodes {
 		addrs = append(addrs, n.Addr())
 	}
-	return c.clientWith(text, addrs...)
+	return c.ClientWith(text, addrs...)
 }
 
 func names(rs []lease.Record) (all []string) {
@@ -76,17 +76,17 @@ func names(rs []lease.Record) (all []string) {
 // What a client may do is decided by the name that it has proved, wherever it asks: a follower
 // does not lend it its own rights when it passes the call on to the leader.
 func TestRules_WhoMayDoWhat(t *testing.T) {
-	inRuled(t, abc, func(t *testing.T, c *ruled) {
-		ctx := testContext(t)
+	inRuled(t, nodetest.ABC, func(t *testing.T, c *ruled) {
+		ctx := nodetest.Context(t)
 		var held []lease.Grant
 		for _, name := range []string{"billing/invoices/1", "billing/rates", "billings", "public/news", "reports/daily"} {
-			g, err := c.leader().Acquire(ctx, name, "the nodes' own", time.Hour) // no rule binds a node
+			g, err := c.Leader().Acquire(ctx, name, "the nodes' own", time.Hour) // no rule binds a node
 			if err != nil {
 				t.Fatal(err)
 			}
 			held = append(held, g)
 		}
-		for at, node := range map[string]*Node{"leader": c.leader(), "follower": c.follower()} {
+		for at, node := range map[string]*raftlease.Node{"leader": c.Leader(), "follower": c.Follower()} {
 			for _, who := range []struct {
 				name       string
 				hold, read []string
@@ -135,13 +135,13 @@ func TestRules_WhoMayDoWhat(t *testing.T) {
 						"stale":   {reads, func() error { _, _, err := cl.GetStale(ctx, g.Name); return err }},
 						"waiters": {reads, func() error { _, err := cl.Waiters(ctx, g.Name); return err }},
 						"history": {reads, func() error { _, err := cl.History(ctx, g.Name, 0); return err }},
-						"acquire": {who.hold, func() error { _, err := cl.Acquire(ctx, g.Name, g.Owner, ttl); return err }},
-						"wait":    {who.hold, func() error { _, err := cl.AcquireWait(ctx, g.Name, g.Owner, ttl); return err }},
+						"acquire": {who.hold, func() error { _, err := cl.Acquire(ctx, g.Name, g.Owner, nodetest.TTL); return err }},
+						"wait":    {who.hold, func() error { _, err := cl.AcquireWait(ctx, g.Name, g.Owner, nodetest.TTL); return err }},
 						"together": {who.hold, func() error {
-							_, err := cl.AcquireAll(ctx, slices.Compact(append(slices.Clone(who.hold[:min(1, len(who.hold))]), g.Name)), g.Owner, ttl)
+							_, err := cl.AcquireAll(ctx, slices.Compact(append(slices.Clone(who.hold[:min(1, len(who.hold))]), g.Name)), g.Owner, nodetest.TTL)
 							return err
 						}},
-						"renew":   {who.hold, func() error { _, err := cl.Renew(ctx, g, ttl); return err }},
+						"renew":   {who.hold, func() error { _, err := cl.Renew(ctx, g, nodetest.TTL); return err }},
 						"put":     {who.hold, func() error { return cl.Put(ctx, g, nil) }},
 						"release": {who.hold, func() error { return cl.Release(ctx, lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token + 100}) }},
 						"break":   {nil, func() error { _, err := cl.Break(ctx, g.Name); return err }},
@@ -154,7 +154,7 @@ func TestRules_WhoMayDoWhat(t *testing.T) {
 				}
 			}
 		}
-		operator := c.clientWith(secretFor(t, secure.Operator, c.nodesSecret), c.follower().Addr())
+		operator := c.ClientWith(secretFor(t, secure.Operator, c.nodesSecret), c.Follower().Addr())
 		for _, g := range held {
 			if r, err := operator.Break(ctx, g.Name); err != nil || r.Token != g.Token { // a client's release did nothing
 				t.Errorf("an operator breaks %s: %v, %v", g.Name, r, err)
@@ -167,8 +167,8 @@ var errShown = errors.New("shown")
 
 // A list goes on behind pages on which there is nothing for its reader.
 func TestRules_ListOfManyNames(t *testing.T) {
-	inRuled(t, abc[:1], func(t *testing.T, c *ruled) {
-		n, ctx := c.nodes["a"], testContext(t)
+	inRuled(t, nodetest.ABC[:1], func(t *testing.T, c *ruled) {
+		n, ctx := c.Nodes["a"], nodetest.Context(t)
 		big := make([]byte, lease.MaxDataLen)
 		for i := range 40 { // more than two pages
 			name := fmt.Sprintf("billing/%02d", i)
@@ -193,34 +193,11 @@ func TestRules_ListOfManyNames(t *testing.T) {
 	})
 }
 
-// Who may read little makes no node read all leases for that.
-func TestRules_ListAsksForWhatMayBeRead(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "rules")
-	for text, want := range map[string][]string{testRules: {"public"}, "billing hold billing": {"\x00"}} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		file, err := access.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var asked []string
-		_, err = (&rules{file: file}).shown(t.Context(), granter.Request{Verb: granter.List}, func(r granter.Request) (granter.Answer, error) {
-			asked = r.Names
-			return granter.Answer{}, nil
-		})
-		if err != nil || !slices.Equal(asked, want) {
-			t.Errorf("asks for %q, %v, want %q", asked, err, want)
-		}
-	}
-}
-
 // Changed rules count without a restart, also for who is in line already. With a mistake in the file the
 // earlier ones stay, and the status says so.
 func TestRules_Change(t *testing.T) {
-	inRuled(t, abc[:1], func(t *testing.T, c *ruled) {
-		n, ctx := c.nodes["a"], testContext(t)
+	inRuled(t, nodetest.ABC[:1], func(t *testing.T, c *ruled) {
+		n, ctx := c.Nodes["a"], nodetest.Context(t)
 		g, err := n.Acquire(ctx, "billing", "x", time.Hour)
 		if err != nil {
 			t.Fatal(err)
@@ -228,17 +205,17 @@ func TestRules_Change(t *testing.T) {
 		cl, first := c.as("billing", n), n.Status().Rules
 		waits := make(chan error, 1)
 		go func() {
-			_, err := cl.AcquireWait(ctx, "billing", "y", ttl)
+			_, err := cl.AcquireWait(ctx, "billing", "y", nodetest.TTL)
 			waits <- err
 		}()
-		c.eventually("the client waits", func() bool { line, err := n.Waiters(ctx, "billing"); return err == nil && len(line) == 1 })
+		c.Eventually("the client waits", func() bool { line, err := n.Waiters(ctx, "billing"); return err == nil && len(line) == 1 })
 
 		c.write("billing holds other")
-		c.eventually("a mistake is told", func() bool { return strings.Contains(n.Status().RulesFault, "line 1") })
+		c.Eventually("a mistake is told", func() bool { return strings.Contains(n.Status().RulesFault, "line 1") })
 		if s, err := cl.Status(ctx, ""); err != nil || s.Rules != first || s.RulesFault == "" || strings.Contains(s.RulesFault, "holds") {
 			t.Errorf("got %q, fault %q, %v, want %q and a fault without what is in the file", s.Rules, s.RulesFault, err, first)
 		}
-		operator := c.clientWith(secretFor(t, secure.Operator, c.nodesSecret), n.Addr())
+		operator := c.ClientWith(secretFor(t, secure.Operator, c.nodesSecret), n.Addr())
 		if s, err := operator.Status(ctx, ""); err != nil || !strings.Contains(s.RulesFault, "holds") {
 			t.Errorf("an operator is told %q, %v", s.RulesFault, err)
 		}
@@ -264,9 +241,9 @@ func TestRules_Change(t *testing.T) {
 
 // A job goes on to try when a rule was taken away by mistake, tells why, and runs again with it.
 func TestRules_JobsOutliveAMistake(t *testing.T) {
-	inRuled(t, abc[:1], func(t *testing.T, c *ruled) {
-		n := c.nodes["a"]
-		ctx, stop := context.WithCancel(testContext(t))
+	inRuled(t, nodetest.ABC[:1], func(t *testing.T, c *ruled) {
+		n := c.Nodes["a"]
+		ctx, stop := context.WithCancel(nodetest.Context(t))
 		told, began, ended := make(chan error, 100), make(chan struct{}, 100), make(chan error, 1)
 		go func() {
 			job := lease.Job{Name: "reports", TTL: 2 * time.Second, Events: func(e lease.HoldEvent) {
@@ -287,7 +264,7 @@ func TestRules_JobsOutliveAMistake(t *testing.T) {
 				break
 			}
 		}
-		c.eventually("the lease ends", func() bool { _, err := n.Get(ctx, "reports"); return errors.Is(err, lease.ErrNotFound) })
+		c.Eventually("the lease ends", func() bool { _, err := n.Get(ctx, "reports"); return errors.Is(err, lease.ErrNotFound) })
 		c.write(testRules)
 		<-began
 		stop()
@@ -300,7 +277,7 @@ func TestRules_JobsOutliveAMistake(t *testing.T) {
 func TestConfig_Rules(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rules")
-	cfg := Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone(), Secret: secure.New(), Rules: path}
+	cfg := raftlease.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Secret: secure.New(), Rules: path}
 	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "Rules is ") || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("got %v", err)
 	}

@@ -1,4 +1,4 @@
-package raftlease
+package auth
 
 import (
 	"context"
@@ -12,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -27,28 +29,11 @@ func secretFor(t testing.TB, r secure.Role, member string) string {
 	return text
 }
 
-func (c *testCluster) clientWith(secret string, addrs ...string) *client.Client {
-	c.t.Helper()
-	return c.client(client.Config{Addrs: addrs, Secret: secret})
-}
-
-// openWith opens nodes that have a secret.
-func openWith(t testing.TB, secret string, ids ...string) *testCluster {
-	t.Helper()
-	c := prepare(t, ids...)
-	c.secret = secret
-	for _, id := range ids {
-		c.start(id)
-	}
-	c.ready()
-	return c
-}
-
 func TestSecret_WhoMayDoWhat(t *testing.T) {
 	t.Parallel()
 	member := secure.New()
-	c := openWith(t, member, "a")
-	addr, ctx := c.nodes["a"].Addr(), testContext(t)
+	c := nodetest.OpenWith(t, member, "a")
+	addr, ctx := c.Nodes["a"].Addr(), nodetest.Context(t)
 	for role, may := range map[secure.Role]struct{ leases, cluster bool }{
 		secure.Client: {leases: true}, secure.Operator: {true, true}, secure.Member: {true, true},
 	} {
@@ -56,9 +41,9 @@ func TestSecret_WhoMayDoWhat(t *testing.T) {
 		if role != secure.Member {
 			text = secretFor(t, role, member)
 		}
-		cl := c.clientWith(text, addr)
+		cl := c.ClientWith(text, addr)
 		name := role.String()
-		if _, err := cl.Acquire(ctx, name, "x", ttl); (err == nil) != may.leases {
+		if _, err := cl.Acquire(ctx, name, "x", nodetest.TTL); (err == nil) != may.leases {
 			t.Errorf("%v acquires: %v", role, err)
 		}
 		if _, err := cl.Status(ctx, ""); err != nil {
@@ -77,10 +62,10 @@ func TestSecret_WhoMayDoWhat(t *testing.T) {
 // Both sides say at once what is wrong with a secret. Nothing was done (G6).
 func TestSecret_WrongOrMissing(t *testing.T) {
 	t.Parallel()
-	locked, open := openWith(t, secure.New(), "a"), openWith(t, "", "a")
+	locked, open := nodetest.OpenWith(t, secure.New(), "a"), nodetest.OpenWith(t, "", "a")
 	for what, c := range map[string]struct {
 		secret string
-		to     *testCluster
+		to     *nodetest.Cluster
 		says   string
 	}{
 		"another secret":             {secretFor(t, secure.Client, secure.New()), locked, "another secret"},
@@ -88,12 +73,12 @@ func TestSecret_WrongOrMissing(t *testing.T) {
 		"one, and the node has none": {secure.New(), open, "Secret is set here (member"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			cl := c.to.clientWith(c.secret, c.to.nodes["a"].Addr())
-			_, err := cl.Acquire(testContext(t), "job", "x", ttl)
+			cl := c.to.ClientWith(c.secret, c.to.Nodes["a"].Addr())
+			_, err := cl.Acquire(nodetest.Context(t), "job", "x", nodetest.TTL)
 			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("got %v, want a word about %q", err, c.says)
 			}
-			err = c.to.clientWith(c.secret, c.to.nodes["a"].Addr()).Watch(testContext(t), "", 0, func(lease.Event) error { return nil })
+			err = c.to.ClientWith(c.secret, c.to.Nodes["a"].Addr()).Watch(nodetest.Context(t), "", 0, func(lease.Event) error { return nil })
 			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("a watch got %v, want a word about %q", err, c.says)
 			}
@@ -104,12 +89,12 @@ func TestSecret_WrongOrMissing(t *testing.T) {
 // A replica with another secret says why it does not come into the cluster.
 func TestSecret_NodeWithAnother(t *testing.T) {
 	t.Parallel()
-	c := prepare(t, "a", "b")
-	c.secret = secure.New()
-	c.start("a")
-	c.secret = secure.New()
-	n := c.start("b")
-	c.eventually("it tells why", func() bool {
+	c := nodetest.Prepare(t, "a", "b")
+	c.Secret = secure.New()
+	c.Start("a")
+	c.Secret = secure.New()
+	n := c.Start("b")
+	c.Eventually("it tells why", func() bool {
 		return strings.Contains(n.Status().Waiting, "another secret") && n.Started() != nil
 	})
 }
@@ -118,12 +103,12 @@ func TestSecret_NodeWithAnother(t *testing.T) {
 func TestConfig_ShowsNoSecret(t *testing.T) {
 	t.Parallel()
 	member := secure.New()
-	n, err := Open(Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone(), Secret: member, Logger: testLogger(t)})
+	n, err := raftlease.Open(raftlease.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Secret: member, Logger: nodetest.Logger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	if n.cfg.Secret != "" {
+	if nodetest.Config(n).Secret != "" {
 		t.Error("a node keeps its secret where fmt shows it")
 	}
 	proof, err := secure.ForNode(member)
@@ -131,7 +116,7 @@ func TestConfig_ShowsNoSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, v := range []any{
-		Config{Secret: member}, &Config{Secret: member}, client.Config{Secret: member}, struct{ C Config }{Config{Secret: member}},
+		raftlease.Config{Secret: member}, &raftlease.Config{Secret: member}, client.Config{Secret: member}, struct{ C raftlease.Config }{raftlease.Config{Secret: member}},
 		proof, struct{ p *secure.Secrets }{proof},
 	} {
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q"} {
@@ -140,8 +125,8 @@ func TestConfig_ShowsNoSecret(t *testing.T) {
 			}
 		}
 	}
-	cfg := Config{Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: Alone(), Secret: member[:40]}
-	if _, err := Open(cfg); err == nil || strings.Contains(err.Error(), member[:40]) || !strings.Contains(err.Error(), "Secret is damaged") {
+	cfg := raftlease.Config{Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone(), Secret: member[:40]}
+	if _, err := raftlease.Open(cfg); err == nil || strings.Contains(err.Error(), member[:40]) || !strings.Contains(err.Error(), "Secret is damaged") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -150,7 +135,7 @@ func TestConfig_ShowsNoSecret(t *testing.T) {
 // done to the cluster.
 type holders struct {
 	t        testing.TB
-	c        *testCluster
+	c        *nodetest.Cluster
 	renewals atomic.Int64
 }
 
@@ -158,7 +143,7 @@ const manyHolders = 100
 
 // hold begins them, and returns when all have their leases. At the end of the test none
 // may have lost it.
-func hold(t testing.TB, c *testCluster, clients ...*client.Client) *holders {
+func hold(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holders {
 	t.Helper()
 	h := &holders{t: t, c: c}
 	ctx, stop := context.WithCancel(context.Background())
@@ -195,17 +180,17 @@ func hold(t testing.TB, c *testCluster, clients ...*client.Client) *holders {
 func (h *holders) goOn(after string) {
 	h.t.Helper()
 	n := h.renewals.Load()
-	h.c.eventually("renewals after "+after, func() bool { return h.renewals.Load() > n+manyHolders })
+	h.c.Eventually("renewals after "+after, func() bool { return h.renewals.Load() > n+manyHolders })
 	time.Sleep(time.Minute) // who renews no more has lost its lease by then
 }
 
 // restart restarts one node after the other.
-func (c *testCluster) restart() {
-	c.t.Helper()
-	for _, id := range slices.Sorted(maps.Keys(c.peers)) {
-		c.close(c.nodes[id])
-		c.start(id)
-		c.ready()
+func restart(c *nodetest.Cluster) {
+	c.T.Helper()
+	for _, id := range slices.Sorted(maps.Keys(c.Peers)) {
+		c.Close(c.Nodes[id])
+		c.Start(id)
+		c.Ready()
 	}
 }
 
@@ -215,24 +200,24 @@ func TestSecret_RotatesUnderHolders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		before, after := secure.New(), secure.New()
-		c.secret = before
-		for id := range c.peers {
-			c.start(id)
+		c.Secret = before
+		for id := range c.Peers {
+			c.Start(id)
 		}
-		c.ready()
-		addrs := slices.Collect(maps.Values(c.peers))
-		one, other := c.clientWith(secretFor(t, secure.Client, before), addrs...), c.clientWith(before, addrs...)
+		c.Ready()
+		addrs := slices.Collect(maps.Values(c.Peers))
+		one, other := c.ClientWith(secretFor(t, secure.Client, before), addrs...), c.ClientWith(before, addrs...)
 		h := hold(t, c, one, other)
 		set := func(secret string) {
 			t.Helper()
-			c.secret = secret
-			for _, n := range c.nodes {
+			c.Secret = secret
+			for _, n := range c.Nodes {
 				if err := n.SetSecret(secret); err != nil {
 					t.Error(err)
 				}
-				c.ready()
+				c.Ready()
 			}
 		}
 		set(after + " " + before)
@@ -241,9 +226,9 @@ func TestSecret_RotatesUnderHolders(t *testing.T) {
 		}
 		set(after)
 		h.goOn("the old secret is gone")
-		c.restart()
+		restart(c)
 		h.goOn("a rolling restart")
-		if _, err := c.clientWith(before, addrs...).Acquire(testContext(t), "late", "x", ttl); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := c.ClientWith(before, addrs...).Acquire(nodetest.Context(t), "late", "x", nodetest.TTL); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("the old secret got %v", err)
 		}
 	})

@@ -1,4 +1,4 @@
-package raftlease
+package auth
 
 import (
 	"context"
@@ -18,8 +18,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -62,7 +64,7 @@ func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
 		before, after := issued(t, nil, ""), issued(t, nil, "")
 		// source returns the source of a process's certificates, and what replaces them.
@@ -80,29 +82,29 @@ func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
 		}
 		nodes, setNodes := source(service)
 		clients, setClients := source("client." + service)
-		c.tls = nodes
-		for id := range c.peers {
-			c.start(id)
+		c.TLS = nodes
+		for id := range c.Peers {
+			c.Start(id)
 		}
-		c.ready()
-		addrs := slices.Collect(maps.Values(c.peers))
+		c.Ready()
+		addrs := slices.Collect(maps.Values(c.Peers))
 		open := func(source func() (*tls.Config, error)) *client.Client {
-			return c.client(client.Config{Addrs: addrs, TLS: source})
+			return c.Client(client.Config{Addrs: addrs, TLS: source})
 		}
 		cl := open(clients)
 		h := hold(t, c, cl)
 		setNodes(before, before, after)
 		setClients(after, before, after)
 		setNodes(after, before, after)
-		c.restart()
+		restart(c)
 		setNodes(after, after)
-		c.restart()
+		restart(c)
 		h.goOn("the old authority is gone")
-		if _, err := cl.Break(testContext(t), "job 0"); !errors.Is(err, lease.ErrDenied) {
+		if _, err := cl.Break(nodetest.Context(t), "job 0"); !errors.Is(err, lease.ErrDenied) {
 			t.Errorf("a client breaks a lease: %v", err)
 		}
 		late, _ := source("client." + service)
-		if _, err := open(late).Acquire(testContext(t), "late", "x", ttl); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := open(late).Acquire(nodetest.Context(t), "late", "x", nodetest.TTL); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("the old authority got %v", err)
 		}
 	})
@@ -111,7 +113,7 @@ func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
 // The certificate of a client expires while its service runs. Its schedule goes on when there is a new one,
 // and tells meanwhile what is wrong.
 func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
-	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
 		authority := issued(t, nil, "")
 		roots := x509.NewCertPool()
@@ -120,13 +122,13 @@ func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*c}}
 		}
 		nodes := config(issued(t, authority, service))
-		c.tls = func() (*tls.Config, error) { return nodes, nil }
-		c.start("a")
-		c.ready()
+		c.TLS = func() (*tls.Config, error) { return nodes, nil }
+		c.Start("a")
+		c.Ready()
 		var now atomic.Pointer[tls.Config]
 		now.Store(config(issued(t, authority, "client."+service)))
-		cl := c.client(client.Config{Addrs: []string{c.peers["a"]}, TLS: func() (*tls.Config, error) { return now.Load(), nil }})
-		ctx, stop := context.WithCancel(testContext(t))
+		cl := c.Client(client.Config{Addrs: []string{c.Peers["a"]}, TLS: func() (*tls.Config, error) { return now.Load(), nil }})
+		ctx, stop := context.WithCancel(nodetest.Context(t))
 		defer stop()
 		runs, told, ended := make(chan struct{}, 1000), make(chan error, 1000), make(chan error, 1)
 		go func() {
@@ -142,9 +144,9 @@ func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
 		}()
 		<-runs
 		now.Store(config(issuedUntil(t, authority, "client."+service, time.Now().Add(-time.Minute))))
-		c.close(c.nodes["a"]) // connections that exist go on
-		c.start("a")
-		c.ready()
+		c.Close(c.Nodes["a"]) // connections that exist go on
+		c.Start("a")
+		c.Ready()
 		select {
 		case err := <-told:
 			if !strings.Contains(err.Error(), "not valid now") {
@@ -191,7 +193,7 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		of := nodeCertificates(t)
 		check := func(err error) {
 			t.Helper()
@@ -199,25 +201,27 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, id := range abc {
-			c.tls = of(id)
-			c.start(id)
+		for _, id := range nodetest.ABC {
+			c.TLS = of(id)
+			c.Start(id)
 		}
-		c.ready()
-		a, diskOfB := c.nodes["a"], c.nodes["b"].members.Self()
-		c.eventually("all know b", func() bool { return a.members.Node(diskOfB) == "b" && c.nodes["c"].members.Node(diskOfB) == "b" })
+		c.Ready()
+		a, diskOfB := c.Nodes["a"], nodetest.Parts(c.Nodes["b"]).Members.Self()
+		c.Eventually("all know b", func() bool {
+			return nodetest.Parts(a).Members.Node(diskOfB) == "b" && nodetest.Parts(c.Nodes["c"]).Members.Node(diskOfB) == "b"
+		})
 		expect := func(id, server string, want bool) {
 			t.Helper()
 			proof, err := secure.NewCertificates(of(id), nil)
 			check(err)
 			for _, protocol := range []byte{0x1d, 0x1e} { // raft and the link
-				raw, err := c.network.Host("c").Dial(t.Context(), a.Addr())
+				raw, err := c.Network.Host("c").Dial(t.Context(), a.Addr())
 				check(err)
 				conn, err := proof.Connect(t.Context(), raw)
 				check(err)
 				defer conn.Close()
 				hello := []byte{protocol, 1}
-				for _, field := range []string{a.members.Cluster(), server, a.members.Self()} {
+				for _, field := range []string{nodetest.Parts(a).Members.Cluster(), server, nodetest.Parts(a).Members.Self()} {
 					hello = append(append(hello, byte(len(field))), field...)
 				}
 				_, err = conn.Write(hello)
@@ -235,10 +239,10 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 		expect("", diskOfB, false) // a URI with a mistake
 		expect("d", "joining", true)
 
-		c.close(c.nodes["b"])
-		thief := c.config("b")
+		c.Close(c.Nodes["b"])
+		thief := c.Config("b")
 		thief.TLS = of("c")
-		if _, err := c.openAs(thief); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := c.OpenAs(thief); !errors.Is(err, lease.ErrInvalid) {
 			t.Fatalf("node b with the certificate of c: got %v, want ErrInvalid", err)
 		}
 		// With the directory and the address of b, it tells everybody that this server is node c now.
@@ -250,13 +254,15 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 		hidden.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }
 		hidden.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 		thief.ID, thief.TLS = "c", func() (*tls.Config, error) { return hidden, nil }
-		n, err := c.openAs(thief)
+		n, err := c.OpenAs(thief)
 		check(err)
 		defer n.Close()
-		c.eventually("a hears of it", func() bool { return a.members.Server(diskOfB).Incarnation == n.members.Identity().Incarnation })
+		c.Eventually("a hears of it", func() bool {
+			return nodetest.Parts(a).Members.Server(diskOfB).Incarnation == nodetest.Parts(n).Members.Identity().Incarnation
+		})
 		time.Sleep(10 * time.Second)
 		expect("c", diskOfB, false)
-		if _, err := a.peers.Confirm(testContext(t), diskOfB); err == nil || !strings.Contains(err.Error(), `certificate is that of node "c"`) {
+		if _, err := nodetest.Parts(a).Peers.Confirm(nodetest.Context(t), diskOfB); err == nil || !strings.Contains(err.Error(), `certificate is that of node "c"`) {
 			t.Errorf("a call to b got %v, want that the certificate is another node's", err)
 		}
 		if leader := n.Status().Leader; leader != "" {
@@ -268,7 +274,7 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 // A node neither starts with a certificate that members would refuse, nor changes to one: it would go on over
 // its open connections, and be missing after the next restart of the others.
 func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		of := nodeCertificates(t)
 		ofClient := func() (*tls.Config, error) {
 			cfg, err := of()()
@@ -280,25 +286,25 @@ func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 			cfg.Certificates = []tls.Certificate{*issued(t, issued(t, nil, ""), "leases.example")}
 			return cfg, err
 		}
-		c.tls = ofClient
-		if _, err := c.open("a"); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), `needs "leases.example"`) {
+		c.TLS = ofClient
+		if _, err := c.Open("a"); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), `needs "leases.example"`) {
 			t.Fatalf("with the certificate of a client: got %v, want ErrInvalid and the name that it lacks", err)
 		}
 		var now atomic.Value
 		now.Store(of("a"))
-		c.tls = func() (*tls.Config, error) { return now.Load().(func() (*tls.Config, error))() }
-		c.start("a")
+		c.TLS = func() (*tls.Config, error) { return now.Load().(func() (*tls.Config, error))() }
+		c.Start("a")
 		for _, wrong := range []func() (*tls.Config, error){of("b"), ofClient, foreign} {
 			now.Store(wrong)
 			for _, id := range []string{"b", "c"} {
-				if n := c.nodes[id]; n != nil {
-					c.close(n)
+				if n := c.Nodes[id]; n != nil {
+					c.Close(n)
 				}
-				c.tls = of(id)
-				c.start(id)
+				c.TLS = of(id)
+				c.Start(id)
 			}
-			c.ready()
-			acquire(t, c.nodes["a"], "job", "owner")
+			c.Ready()
+			nodetest.Acquire(t, c.Nodes["a"], "job", "owner")
 		}
 	})
 }
@@ -306,25 +312,25 @@ func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 // Members would refuse a known server with the certificate of another node. So that node does not start,
 // and a rollout that renames nodes or mixes their volumes up stops at the first one.
 func TestTLS_DirectoryOfAnotherNode(t *testing.T) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		of := nodeCertificates(t)
-		c.tls = of()
-		for _, id := range abc {
-			c.start(id)
+		c.TLS = of()
+		for _, id := range nodetest.ABC {
+			c.Start(id)
 		}
-		c.ready()
-		c.close(c.nodes["a"])
-		renamed := c.config("a")
+		c.Ready()
+		c.Close(c.Nodes["a"])
+		renamed := c.Config("a")
 		renamed.ID, renamed.TLS = "x", of("x")
-		n, err := c.openAs(renamed)
+		n, err := c.OpenAs(renamed)
 		if err == nil {
 			n.Close()
 		}
-		if !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), `node "a"`) {
+		if !errors.Is(err, raftlease.ErrDirectory) || !strings.Contains(err.Error(), `node "a"`) {
 			t.Fatalf("got %v, want ErrDirectory and whose directory it is", err)
 		}
-		c.tls = of("a")
-		c.start("a")
-		c.ready()
+		c.TLS = of("a")
+		c.Start("a")
+		c.Ready()
 	})
 }

@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // A client was given the address of one member. All members are replaced, that one
@@ -18,13 +19,13 @@ func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inReplicas(t, func(t *testing.T, s *replicas) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.begin(id)
+			s.Begin(id)
 		}
-		s.ready()
-		s.votes(3)
-		cl, err := client.Open(client.Config{Addrs: []string{"a:7400"}, Dial: s.network.Host("client").Dial})
+		s.Ready()
+		s.Votes(3)
+		cl, err := client.Open(client.Config{Addrs: []string{"a:7400"}, Dial: s.Network.Host("client").Dial})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,12 +45,12 @@ func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 		}
 		for _, replace := range []struct{ old, young string }{{"b", "d"}, {"c", "e"}, {"a", "f"}} {
 			time.Sleep(10 * time.Second)
-			if err := s.begin(replace.young).Ready(testContext(t)); err != nil {
+			if err := s.Begin(replace.young).Ready(nodetest.Context(t)); err != nil {
 				t.Fatal(err)
 			}
-			s.retire(replace.old)
+			s.Retire(replace.old)
 		}
-		s.votes(3)
+		s.Votes(3)
 		time.Sleep(20 * time.Second) // longer than a ttl
 		cancel()
 		jobs.Wait()

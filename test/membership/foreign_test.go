@@ -1,30 +1,32 @@
-package raftlease
+package membership
 
 import (
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // another starts the cluster of another service, which has been lost and followed before: it is of
 // the second generation.
-func (s *replicas) another(in *clustertest.Memory) (id string) {
+func another(s *nodetest.Replicas, in *clustertest.Memory) (id string) {
 	for _, id = range []string{"s1", "s2"} {
-		s.places[id] = in.Start(id)
-		n, err := s.openAt(id, id, cluster.Recorded(s.places[id]))
+		s.Places[id] = in.Start(id)
+		n, err := s.OpenAt(id, id, cluster.Recorded(s.Places[id]))
 		if err != nil {
-			s.t.Fatal(err)
+			s.T.Fatal(err)
 		}
-		s.nodes[id] = n
-		if err := n.Ready(testContext(s.t)); err != nil {
-			s.t.Fatal(err)
+		s.Nodes[id] = n
+		if err := n.Ready(nodetest.Context(s.T)); err != nil {
+			s.T.Fatal(err)
 		}
 		if id == "s1" {
-			s.lose(id)
+			s.Lose(id)
 		}
 	}
 	return id
@@ -33,30 +35,30 @@ func (s *replicas) another(in *clustertest.Memory) (id string) {
 // G5: staging is given production's record by mistake, and has had more clusters. It does not put
 // its own in the place of production's, whose nodes would give up their disks.
 func TestRecord_OfAnotherService(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		staging := s.another(clustertest.NewMemory(2))
-		s.close(s.nodes[staging])
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		staging := another(s, clustertest.NewMemory(2))
+		s.Close(s.Nodes[staging])
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
-			s.begin(id)
-			s.network.SetLink(id, staging, memnet.Link{Cut: true})
-			s.network.SetLink(staging, id, memnet.Link{Cut: true})
+			s.Begin(id)
+			s.Network.SetLink(id, staging, memnet.Link{Cut: true})
+			s.Network.SetLink(staging, id, memnet.Link{Cut: true})
 		}
-		s.ready()
-		s.votes(3)
-		was := s.memory.Record().Cluster
-		delete(s.places, staging)
-		own := s.begin(staging).Status().Cluster
+		s.Ready()
+		s.Votes(3)
+		was := s.Memory.Record().Cluster
+		delete(s.Places, staging)
+		own := s.Begin(staging).Status().Cluster
 		time.Sleep(time.Minute)
-		if got := s.memory.Record().Cluster; got != was {
+		if got := s.Memory.Record().Cluster; got != was {
 			t.Errorf("the record names cluster %s, want %s", got, was)
 		}
-		for id, n := range s.nodes {
+		for id, n := range s.Nodes {
 			if err := n.Err(); err != nil {
 				t.Errorf("node %s has stopped: %v", id, err)
 			}
 		}
-		if got := s.nodes[staging].Status().Cluster; got != own {
+		if got := s.Nodes[staging].Status().Cluster; got != own {
 			t.Errorf("staging is in cluster %s, and was in %s", got, own)
 		}
 	})
@@ -65,27 +67,27 @@ func TestRecord_OfAnotherService(t *testing.T) {
 // G1, G5: a rolling update gives production the record of staging, which is there. It stops at the first
 // node, whose disk stays what it is.
 func TestRecord_RollingUpdateWithTheWrongOne(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		other := clustertest.NewMemory(2)
-		staging := s.another(other)
+		staging := another(s, other)
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
-			s.begin(id)
+			s.Begin(id)
 		}
-		ctx := testContext(t)
+		ctx := nodetest.Context(t)
 		for _, id := range ids {
-			if err := s.nodes[id].Ready(ctx); err != nil {
+			if err := s.Nodes[id].Ready(ctx); err != nil {
 				t.Fatal(err)
 			}
 		}
-		disk := s.nodes["a"].members.Self()
-		s.close(s.nodes["a"])
-		wrong, err := s.openAt("a", "a", cluster.Recorded(other.Start("a")))
+		disk := nodetest.Parts(s.Nodes["a"]).Members.Self()
+		s.Close(s.Nodes["a"])
+		wrong, err := s.OpenAt("a", "a", cluster.Recorded(other.Start("a")))
 		if err == nil {
 			wrong.Close()
 		}
-		says(t, err, ErrDirectory, s.nodes["b"].Status().Cluster, s.nodes[staging].Status().Cluster, "correct the setting")
-		if got := s.begin("a").members.Self(); got != disk {
+		nodetest.Says(t, err, raftlease.ErrDirectory, s.Nodes["b"].Status().Cluster, s.Nodes[staging].Status().Cluster, "correct the setting")
+		if got := nodetest.Parts(s.Begin("a")).Members.Self(); got != disk {
 			t.Errorf("with the right record it is server %s, and was %s", got, disk)
 		}
 	})
@@ -96,32 +98,32 @@ func TestRecord_RollingUpdateWithTheWrongOne(t *testing.T) {
 func TestRecord_SetBackWhileAllAreDown(t *testing.T) {
 	for _, deleted := range []bool{true, false} {
 		t.Run(fmt.Sprint("deleted ", deleted), func(t *testing.T) {
-			inReplicas(t, func(t *testing.T, s *replicas) {
-				s.begin("old")
-				s.ready()
-				record := s.memory.Record()
+			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+				s.Begin("old")
+				s.Ready()
+				record := s.Memory.Record()
 				ids := []string{"a", "b", "c"}
 				for _, id := range ids {
-					s.begin(id)
+					s.Begin(id)
 				}
-				s.ready()
-				s.retire("old")
-				s.votes(3)
-				was, g := s.leader().Status().Cluster, acquire(t, s.leader(), "job", "owner")
+				s.Ready()
+				s.Retire("old")
+				s.Votes(3)
+				was, g := s.Leader().Status().Cluster, nodetest.Acquire(t, s.Leader(), "job", "owner")
 				for _, id := range ids {
-					s.close(s.nodes[id])
+					s.Close(s.Nodes[id])
 				}
 				if deleted {
 					record = cluster.Record{}
 				}
-				s.memory.SetRecord(record)
+				s.Memory.SetRecord(record)
 				for _, id := range append([]string{"new"}, ids...) {
-					s.begin(id)
+					s.Begin(id)
 					time.Sleep(time.Second)
 				}
-				s.ready()
-				for id, n := range s.nodes {
-					if r, err := n.Get(testContext(t), "job"); n.Status().Cluster != was || err != nil || r.Token != g.Token {
+				s.Ready()
+				for id, n := range s.Nodes {
+					if r, err := n.Get(nodetest.Context(t), "job"); n.Status().Cluster != was || err != nil || r.Token != g.Token {
 						t.Errorf("node %s is in cluster %s, and was in %s; the lease is %+v, %v", id, n.Status().Cluster, was, r, err)
 					}
 				}
@@ -133,17 +135,17 @@ func TestRecord_SetBackWhileAllAreDown(t *testing.T) {
 // A registry does not know that a disk is lost. Replicas without volumes are replaced one after the
 // other, each when the last one is ready: it has the vote of the one before then.
 func TestReady_WhenTheLostVoteIsReplaced(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.begin(id)
+			s.Begin(id)
 		}
-		s.ready()
-		s.votes(3)
+		s.Ready()
+		s.Votes(3)
 		for _, id := range []string{"a", "b", "c"} {
-			s.close(s.nodes[id])
-			n := s.begin("next-" + id)
-			if err := n.Ready(testContext(t)); err != nil || !isVoter(n, n.ID()) {
-				t.Fatalf("node %s is ready, and has a vote: %t; %v", n.ID(), isVoter(n, n.ID()), err)
+			s.Close(s.Nodes[id])
+			n := s.Begin("next-" + id)
+			if err := n.Ready(nodetest.Context(t)); err != nil || !nodetest.IsVoter(n, n.ID()) {
+				t.Fatalf("node %s is ready, and has a vote: %t; %v", n.ID(), nodetest.IsVoter(n, n.ID()), err)
 			}
 		}
 	})

@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"context"
@@ -17,57 +17,59 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // standby opens a node that is no founder.
-func (c *testCluster) standby(id string) *Node {
-	c.t.Helper()
-	cfg := c.config(id)
-	cfg.Listen = c.addr(id)
-	n, err := c.openAs(cfg)
+func standby(c *nodetest.Cluster, id string) *raftlease.Node {
+	c.T.Helper()
+	cfg := c.Config(id)
+	cfg.Listen = c.Addr(id)
+	n, err := c.OpenAs(cfg)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	c.nodes[id] = n
+	c.Nodes[id] = n
 	return n
 }
 
 // A node that is no founder is a member without a vote. It gets one when the list of
 // founders has its address, and who is taken out of the list loses its own.
 func TestNode_TheListOfFoundersSaysWhoVotes(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		held := acquire(t, c.nodes["a"], "held", "somebody")
-		d := c.standby("d")
-		c.eventually("the new node is a member", func() bool { return len(c.leader().Status().Members) == 4 })
-		r, err := d.Get(testContext(t), "held")
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		held := nodetest.Acquire(t, c.Nodes["a"], "held", "somebody")
+		d := standby(c, "d")
+		c.Eventually("the new node is a member", func() bool { return len(c.Leader().Status().Members) == 4 })
+		r, err := d.Get(nodetest.Context(t), "held")
 		if err != nil || r.Token != held.Token {
 			t.Errorf("the new node reads %+v, %v", r, err)
 		}
-		if isVoter(c.leader(), "d") {
+		if nodetest.IsVoter(c.Leader(), "d") {
 			t.Error("the new node has a vote and is no founder")
 		}
 		restart := func() {
-			for id, n := range maps.Clone(c.nodes) {
-				c.close(n)
-				c.start(id)
-				c.ready()
+			for id, n := range maps.Clone(c.Nodes) {
+				c.Close(n)
+				c.Start(id)
+				c.Ready()
 			}
 		}
-		c.peers["d"], c.peers["e"] = d.Addr(), c.addr("e")
+		c.Peers["d"], c.Peers["e"] = d.Addr(), c.Addr("e")
 		restart()
-		c.start("e")
-		c.eventually("all five have votes", func() bool { return isVoter(c.leader(), "d") && isVoter(c.leader(), "e") })
-		delete(c.peers, "a")
-		delete(c.peers, "b")
-		c.close(c.nodes["a"])
-		c.close(c.nodes["b"])
+		c.Start("e")
+		c.Eventually("all five have votes", func() bool { return nodetest.IsVoter(c.Leader(), "d") && nodetest.IsVoter(c.Leader(), "e") })
+		delete(c.Peers, "a")
+		delete(c.Peers, "b")
+		c.Close(c.Nodes["a"])
+		c.Close(c.Nodes["b"])
 		restart()
-		c.eventually("those that left have no vote", func() bool { return !isVoter(c.leader(), "a") && !isVoter(c.leader(), "b") })
-		if g := acquire(t, c.nodes["d"], "other", "d"); g.Token <= held.Token {
+		c.Eventually("those that left have no vote", func() bool { return !nodetest.IsVoter(c.Leader(), "a") && !nodetest.IsVoter(c.Leader(), "b") })
+		if g := nodetest.Acquire(t, c.Nodes["d"], "other", "d"); g.Token <= held.Token {
 			t.Errorf("token %d after %d", g.Token, held.Token)
 		}
 	})
@@ -75,13 +77,13 @@ func TestNode_TheListOfFoundersSaysWhoVotes(t *testing.T) {
 
 // A member that comes back at another address tells the others.
 func TestNode_MovesToAnotherAddress(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.follower()
-		c.close(n)
-		c.peers[n.ID()] = c.addr("another-host")
-		moved := c.start(n.ID())
-		c.eventually("everybody knows the new address", func() bool {
-			for _, n := range c.nodes {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Follower()
+		c.Close(n)
+		c.Peers[n.ID()] = c.Addr("another-host")
+		moved := c.Start(n.ID())
+		c.Eventually("everybody knows the new address", func() bool {
+			for _, n := range c.Nodes {
 				for _, m := range n.Status().Members {
 					if m.ID == moved.ID() && m.Address != moved.Addr() {
 						return false
@@ -90,18 +92,18 @@ func TestNode_MovesToAnotherAddress(t *testing.T) {
 			}
 			return true
 		})
-		if !isVoter(c.leader(), moved.ID()) {
+		if !nodetest.IsVoter(c.Leader(), moved.ID()) {
 			t.Error("it has lost its vote")
 		}
-		acquire(t, moved, "job", "owner")
+		nodetest.Acquire(t, moved, "job", "owner")
 	})
 }
 
 // Case 9: a member that is removed stops; what it owns keeps its promise.
 func TestNode_RemovedMemberStops(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		ctx := testContext(t)
-		n := c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := nodetest.Context(t)
+		n := c.Follower()
 		g, err := n.Acquire(ctx, "job", n.Owner(), time.Hour)
 		if err != nil {
 			t.Fatal(err)
@@ -109,15 +111,15 @@ func TestNode_RemovedMemberStops(t *testing.T) {
 		if err := n.RemoveMember(ctx, n.ID()); err != nil {
 			t.Fatal(err)
 		}
-		delete(c.nodes, n.ID())
-		stopped(t, n, ErrRemoved)
+		delete(c.Nodes, n.ID())
+		nodetest.Stopped(t, n, raftlease.ErrRemoved)
 		if err := g.Check(); err != nil {
 			t.Errorf("the removed member's grant: %v", err)
 		}
-		if _, err := c.leader().Acquire(ctx, "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
+		if _, err := c.Leader().Acquire(ctx, "job", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("acquire what the removed member still has: %v, want %v", err, lease.ErrHeld)
 		}
-		if err := c.leader().RemoveMember(ctx, n.ID()); err != nil {
+		if err := c.Leader().RemoveMember(ctx, n.ID()); err != nil {
 			t.Errorf("remove it again: %v", err)
 		}
 	})
@@ -126,52 +128,52 @@ func TestNode_RemovedMemberStops(t *testing.T) {
 // A node that joined a moment ago is removed: it must not take that for its first time, and
 // join again.
 func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		d := c.standby("d")
-		delete(c.nodes, "d")
-		for len(c.leader().members.Members()) < 4 {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		d := standby(c, "d")
+		delete(c.Nodes, "d")
+		for len(nodetest.Parts(c.Leader()).Members.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
 		}
-		if err := c.leader().RemoveMember(testContext(t), "d"); err != nil {
+		if err := c.Leader().RemoveMember(nodetest.Context(t), "d"); err != nil {
 			t.Fatal(err)
 		}
-		stopped(t, d, ErrRemoved)
+		nodetest.Stopped(t, d, raftlease.ErrRemoved)
 	})
 }
 
 // A member that was removed while it was down comes back with an empty disk, as another
 // server.
 func TestNode_RemovedWhileItWasDown(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.follower()
-		old := n.store.Identity().Disk
-		c.close(n)
-		if err := c.leader().RemoveMember(testContext(t), n.ID()); err != nil {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Follower()
+		old := nodetest.Parts(n).Store.Identity().Disk
+		c.Close(n)
+		if err := c.Leader().RemoveMember(nodetest.Context(t), n.ID()); err != nil {
 			t.Fatal(err)
 		}
-		again := c.start(n.ID())
-		c.ready()
-		if again.store.Identity().Disk == old {
+		again := c.Start(n.ID())
+		c.Ready()
+		if nodetest.Parts(again).Store.Identity().Disk == old {
 			t.Error("it is a member again with a disk that was removed")
 		}
-		acquire(t, again, "job", "owner")
+		nodetest.Acquire(t, again, "job", "owner")
 	})
 }
 
 // A change after which no majority is there could neither be committed nor taken
 // back: raft uses it at once.
 func TestNode_ChangesKeepALivingMajority(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		down, ctx := c.follower(), testContext(t)
-		c.close(down)
-		lead, other := c.leader(), c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		down, ctx := c.Follower(), nodetest.Context(t)
+		c.Close(down)
+		lead, other := c.Leader(), c.Follower()
 		if err := lead.RemoveMember(ctx, other.ID()); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), down.ID()) {
 			t.Errorf("remove a living member while %s is down: %v, want %v that names it", down.ID(), err, lease.ErrInvalid)
 		}
 		if err := lead.RemoveMember(ctx, down.ID()); err != nil {
 			t.Errorf("remove the dead one: %v", err)
 		}
-		acquire(t, other, "job", "owner")
+		nodetest.Acquire(t, other, "job", "owner")
 	})
 }
 
@@ -182,31 +184,31 @@ func TestNode_KnowsItselfByAnotherName(t *testing.T) {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := prepare(t, "a", "b", "c")
-	for id, addr := range c.peers {
+	c := nodetest.Prepare(t, "a", "b", "c")
+	for id, addr := range c.Peers {
 		_, port, err := net.SplitHostPort(addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.peers[id] = "localhost:" + port
+		c.Peers[id] = "localhost:" + port
 	}
-	for id, addr := range c.peers {
-		cfg := c.config(id)
+	for id, addr := range c.Peers {
+		cfg := c.Config(id)
 		_, port, _ := net.SplitHostPort(addr)
 		cfg.Listen, cfg.Insecure = ":"+port, true
-		n, err := Open(cfg)
+		n, err := raftlease.Open(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[id] = n
+		c.Nodes[id] = n
 	}
-	c.ready()
-	for id, n := range c.nodes {
-		if n.Addr() != c.peers[id] {
-			t.Errorf("node %s is at %s, want %s", id, n.Addr(), c.peers[id])
+	c.Ready()
+	for id, n := range c.Nodes {
+		if n.Addr() != c.Peers[id] {
+			t.Errorf("node %s is at %s, want %s", id, n.Addr(), c.Peers[id])
 		}
 	}
-	acquire(t, c.follower(), "job", "owner")
+	nodetest.Acquire(t, c.Follower(), "job", "owner")
 }
 
 // deaf is a network on which a host does not reach itself at the address that others use, as
@@ -230,45 +232,45 @@ func TestNode_FounderThatDoesNotReachItself(t *testing.T) {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := prepare(t, "a", "b", "c")
+	c := nodetest.Prepare(t, "a", "b", "c")
 	ports := map[string]string{}
-	for id, addr := range c.peers {
+	for id, addr := range c.Peers {
 		_, ports[id], _ = net.SplitHostPort(addr)
-		c.peers[id] = "localhost:" + ports[id]
+		c.Peers[id] = "localhost:" + ports[id]
 	}
-	for id := range c.peers {
-		cfg := c.config(id)
+	for id := range c.Peers {
+		cfg := c.Config(id)
 		cfg.Listen, cfg.Insecure = ":"+ports[id], true
 		on := host.Machine(cfg.Dir)
-		on.Network = deaf{on.Network, c.peers[id]}
-		n, err := OpenOn(cfg, on)
+		on.Network = deaf{on.Network, c.Peers[id]}
+		n, err := raftlease.OpenOn(cfg, on)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[id] = n
+		c.Nodes[id] = n
 	}
-	c.ready()
+	c.Ready()
 }
 
 // A member has moved to another host, and its old host comes back: the supervisor there
 // starts the old directory again and again, which must not get in, nor make the others
 // forget where the real one is.
 func TestNode_OldCopyNeverGetsIn(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.follower()
-		c.close(n)
-		old := c.config(n.ID())
-		old.Dir = filepath.Join(c.dir, "old")
-		if err := os.CopyFS(old.Dir, os.DirFS(c.config(n.ID()).Dir)); err != nil {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Follower()
+		c.Close(n)
+		old := c.Config(n.ID())
+		old.Dir = filepath.Join(c.Dir, "old")
+		if err := os.CopyFS(old.Dir, os.DirFS(c.Config(n.ID()).Dir)); err != nil {
 			t.Fatal(err)
 		}
-		c.peers[n.ID()] = c.addr("another-host")
-		moved := c.start(n.ID())
-		c.ready()
+		c.Peers[n.ID()] = c.Addr("another-host")
+		moved := c.Start(n.ID())
+		c.Ready()
 		for range 5 {
-			_, err := c.openAs(old)
-			says(t, err, ErrDirectory, "copy")
-			if s := c.leader().members.Server(moved.store.Identity().Disk); s.Address != moved.Addr() {
+			_, err := c.OpenAs(old)
+			nodetest.Says(t, err, raftlease.ErrDirectory, "copy")
+			if s := nodetest.Parts(c.Leader()).Members.Server(nodetest.Parts(moved).Store.Identity().Disk); s.Address != moved.Addr() {
 				t.Errorf("the leader believes that %s is at %s, want %s", moved.ID(), s.Address, moved.Addr())
 			}
 		}
@@ -278,62 +280,62 @@ func TestNode_OldCopyNeverGetsIn(t *testing.T) {
 // G5: a disk that was set back to an older copy has forgotten what it had acknowledged,
 // and only the others can tell. After all were down it waits for them, and is refused.
 func TestNode_SetBackToAnOldCopy(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n, lead := c.follower(), c.leader()
-		c.close(n)
-		dir, backup := c.config(n.ID()).Dir, filepath.Join(c.dir, "backup")
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n, lead := c.Follower(), c.Leader()
+		c.Close(n)
+		dir, backup := c.Config(n.ID()).Dir, filepath.Join(c.Dir, "backup")
 		if err := os.CopyFS(backup, os.DirFS(dir)); err != nil {
 			t.Fatal(err)
 		}
-		n = c.start(n.ID())
-		c.ready()
-		acquire(t, n, "job", "owner")
-		for _, n := range maps.Clone(c.nodes) {
-			c.close(n)
+		n = c.Start(n.ID())
+		c.Ready()
+		nodetest.Acquire(t, n, "job", "owner")
+		for _, n := range maps.Clone(c.Nodes) {
+			c.Close(n)
 		}
 		if err := errors.Join(os.RemoveAll(dir), os.Rename(backup, dir)); err != nil {
 			t.Fatal(err)
 		}
-		n = c.start(n.ID())
-		c.eventually("it waits for a majority", func() bool { return strings.Contains(n.members.Waiting(), "majority") })
-		c.start(lead.ID())
-		stopped(t, n, ErrDirectory, "older copy", "empty")
+		n = c.Start(n.ID())
+		c.Eventually("it waits for a majority", func() bool { return strings.Contains(nodetest.Parts(n).Members.Waiting(), "majority") })
+		c.Start(lead.ID())
+		nodetest.Stopped(t, n, raftlease.ErrDirectory, "older copy", "empty")
 	})
 }
 
 // Clusters that were formed apart never mix: both have granted the same leases.
 func TestNode_AloneAndThenAmongFounders(t *testing.T) {
 	t.Parallel()
-	c := prepare(t, "a", "b", "c")
+	c := nodetest.Prepare(t, "a", "b", "c")
 	for _, id := range []string{"c", "a"} {
-		cfg := c.config(id)
-		cfg.Cluster = Alone()
-		n, err := Open(cfg)
+		cfg := c.Config(id)
+		cfg.Cluster = raftlease.Alone()
+		n, err := raftlease.Open(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		acquire(t, n, "job", id)
+		nodetest.Acquire(t, n, "job", id)
 		if id == "c" {
-			c.close(n)
+			c.Close(n)
 		} else {
 			defer n.Close()
 		}
 	}
-	refused(t, c.config("c"), ErrDirectory, `founder "a"`, "a cluster of its own")
+	refused(t, c.Config("c"), raftlease.ErrDirectory, `founder "a"`, "a cluster of its own")
 }
 
 // Two operators want a voter to lead that does not answer: leaders go on to lead.
 func TestNode_TransferToOneThatIsDown(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		down := c.follower()
-		c.close(down)
-		lead := c.leader()
-		ctx, cancel := contextWithTimeout(5 * time.Second)
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		down := c.Follower()
+		c.Close(down)
+		lead := c.Leader()
+		ctx, cancel := nodetest.WithTimeout(5 * time.Second)
 		defer cancel()
 		var callers sync.WaitGroup
 		for range 3 {
 			callers.Go(func() {
-				leader, err := c.follower().Transfer(ctx, down.ID())
+				leader, err := c.Follower().Transfer(ctx, down.ID())
 				if err == nil || !strings.Contains(err.Error(), "who is to lead may be down") {
 					t.Errorf("%q leads, which is down: %v", leader, err)
 				}
@@ -343,21 +345,21 @@ func TestNode_TransferToOneThatIsDown(t *testing.T) {
 		if err := lead.Err(); err != nil {
 			t.Errorf("the leader has stopped: %v", err)
 		}
-		acquire(t, lead, "job", "owner")
+		nodetest.Acquire(t, lead, "job", "owner")
 	})
 }
 
 // G6: without a leader nobody was asked, so nothing can have been done.
 func TestNode_OperatorsHearThatNothingWasDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openOn(t, memnet.New(), "a", "b", "c")
-		n := c.nodes["a"]
+		c := nodetest.OpenOn(t, memnet.New(), "a", "b", "c")
+		n := c.Nodes["a"]
 		refuses := func(within time.Duration) {
 			t.Helper()
-			first, cancel := contextWithTimeout(within)
+			first, cancel := nodetest.WithTimeout(within)
 			defer cancel()
 			_, err := n.Transfer(first, "b")
-			second, cancel := contextWithTimeout(within)
+			second, cancel := nodetest.WithTimeout(within)
 			defer cancel()
 			for _, err := range []error{err, n.RemoveMember(second, "b")} {
 				if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) || strings.Contains(err.Error(), "not in a cluster") {
@@ -368,29 +370,29 @@ func TestNode_OperatorsHearThatNothingWasDone(t *testing.T) {
 		for range 10 {
 			refuses(0)
 		}
-		c.close(c.nodes["b"])
-		c.close(c.nodes["c"])
+		c.Close(c.Nodes["b"])
+		c.Close(c.Nodes["c"])
 		time.Sleep(10 * time.Second)
 		refuses(2 * time.Second)
-		c.close(n)
+		c.Close(n)
 	})
 }
 
 func TestNode_RemovedLeaderStops(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.leader()
-		if err := c.follower().RemoveMember(testContext(t), n.ID()); err != nil {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Leader()
+		if err := c.Follower().RemoveMember(nodetest.Context(t), n.ID()); err != nil {
 			t.Fatal(err)
 		}
-		delete(c.nodes, n.ID())
-		stopped(t, n, ErrRemoved)
-		acquire(t, c.leader(), "job", "owner")
+		delete(c.Nodes, n.ID())
+		nodetest.Stopped(t, n, raftlease.ErrRemoved)
+		nodetest.Acquire(t, c.Leader(), "job", "owner")
 	})
 }
 
 func TestNode_MembershipRefuses(t *testing.T) {
-	n := openOne(t, lease.Limits{})
-	ctx := testContext(t)
+	n := nodetest.OpenOne(t, lease.Limits{})
+	ctx := nodetest.Context(t)
 	for _, c := range []struct {
 		what string
 		err  error
@@ -407,25 +409,25 @@ func TestNode_MembershipRefuses(t *testing.T) {
 	if err := n.RemoveMember(ctx, "stranger"); err != nil {
 		t.Errorf("remove a stranger: %v", err)
 	}
-	acquire(t, n, "job", "owner")
+	nodetest.Acquire(t, n, "job", "owner")
 }
 
 func TestNode_Break(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		ctx := testContext(t)
-		g := acquire(t, c.leader(), "job", "owner")
-		if _, err := c.follower().BreakGrant(ctx, "job", g.Token+1); !errors.Is(err, lease.ErrLost) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := nodetest.Context(t)
+		g := nodetest.Acquire(t, c.Leader(), "job", "owner")
+		if _, err := c.Follower().BreakGrant(ctx, "job", g.Token+1); !errors.Is(err, lease.ErrLost) {
 			t.Errorf("break another grant: %v, want %v", err, lease.ErrLost)
 		}
-		r, err := c.follower().BreakGrant(ctx, "job", g.Token)
+		r, err := c.Follower().BreakGrant(ctx, "job", g.Token)
 		if err != nil || r.Owner != "owner" || r.Token != g.Token {
 			t.Errorf("break: %+v, %v", r, err)
 		}
 		var lost *lease.LostError
-		if _, err := c.follower().Renew(ctx, g, ttl); !errors.As(err, &lost) || lost.Reason != lease.ReasonBroken {
+		if _, err := c.Follower().Renew(ctx, g, nodetest.TTL); !errors.As(err, &lost) || lost.Reason != lease.ReasonBroken {
 			t.Errorf("renew after the break: %v, want reason %q", err, lease.ReasonBroken)
 		}
-		if _, err := c.follower().Break(ctx, "job"); !errors.Is(err, lease.ErrNotFound) {
+		if _, err := c.Follower().Break(ctx, "job"); !errors.Is(err, lease.ErrNotFound) {
 			t.Errorf("break what nobody has: %v, want %v", err, lease.ErrNotFound)
 		}
 	})
@@ -438,26 +440,26 @@ func TestNode_StopsWhenATransferIsStuck(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Follower()
 		// It takes many attempts to bring it about, so raft's own flag is set.
-		flag := reflect.ValueOf(n.replica).Elem().FieldByName("raft").Elem().FieldByName("leaderState").FieldByName("leadershipTransferInProgress")
+		flag := reflect.ValueOf(nodetest.Parts(n).Replica).Elem().FieldByName("raft").Elem().FieldByName("leaderState").FieldByName("leadershipTransferInProgress")
 		atomic.StoreInt32((*int32)(flag.Addr().UnsafePointer()), 1)
-		c.eventually("it leads, and stops", func() bool {
+		c.Eventually("it leads, and stops", func() bool {
 			select {
 			case <-n.Done():
 				return true
 			default:
-				ctx, cancel := contextWithTimeout(time.Second)
+				ctx, cancel := nodetest.WithTimeout(time.Second)
 				defer cancel()
-				_, _ = c.leader().Transfer(ctx, n.ID())
+				_, _ = c.Leader().Transfer(ctx, n.ID())
 				return false
 			}
 		})
 		if err := n.Err(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			t.Errorf("it stopped with %v, want what raft said", err)
 		}
-		delete(c.nodes, n.ID())
-		acquire(t, c.leader(), "job", "owner")
+		delete(c.Nodes, n.ID())
+		nodetest.Acquire(t, c.Leader(), "job", "owner")
 	})
 }

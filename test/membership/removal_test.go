@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"fmt"
@@ -6,55 +6,58 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/membership"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // A node says that it has come to join, and is removed while that round of greetings waits for somebody
 // else. Its answer must not bring it back.
 func TestNode_RemovedDuringARoundOfGreetings(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
-		calls := func(addr string) { leader.members.Greet(membership.Server{Address: addr}, leader.members.Cluster()) }
-		c.network.SetLink(leader.ID(), "silent", memnet.Link{Cut: true})
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		leader := c.Leader()
+		calls := func(addr string) {
+			nodetest.Parts(leader).Members.Greet(membership.Server{Address: addr}, nodetest.Parts(leader).Members.Cluster())
+		}
+		c.Network.SetLink(leader.ID(), "silent", memnet.Link{Cut: true})
 		calls("silent:1")
-		d := c.standby("d")
-		for len(leader.members.Members()) < 4 {
+		d := standby(c, "d")
+		for len(nodetest.Parts(leader).Members.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
 		}
 		time.Sleep(50 * time.Millisecond)
 		for i := range 2000 { // they displace the silent one, so the removal does not wait for it
 			calls(fmt.Sprint("nobody:", i))
 		}
-		c.network.Crash("d")
-		defer c.close(d)
-		if err := leader.RemoveMember(testContext(t), "d"); err != nil {
+		c.Network.Crash("d")
+		defer c.Close(d)
+		if err := leader.RemoveMember(nodetest.Context(t), "d"); err != nil {
 			t.Fatal(err)
 		}
-		if time.Sleep(3 * time.Second); len(leader.members.Members()) != 3 {
-			t.Errorf("the members are %+v", leader.members.Members())
+		if time.Sleep(3 * time.Second); len(nodetest.Parts(leader).Members.Members()) != 3 {
+			t.Errorf("the members are %+v", nodetest.Parts(leader).Members.Members())
 		}
 	})
 }
 
 // A new leader has not yet heard the id of a member that it is asked to remove.
 func TestNode_RemovedByALeaderThatHasToAskWhoItIs(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		old, next := c.leader(), c.follower()
-		for id, n := range c.nodes {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		old, next := c.Leader(), c.Follower()
+		for id, n := range c.Nodes {
 			if n != old && n != next { // so its rounds of greetings are slow
-				c.network.SetLink(next.ID(), id, memnet.Link{Cut: true})
+				c.Network.SetLink(next.ID(), id, memnet.Link{Cut: true})
 			}
 		}
 		time.Sleep(time.Second)
-		defer c.close(c.standby("d"))
-		for len(next.members.Members()) < 4 {
+		defer c.Close(standby(c, "d"))
+		for len(nodetest.Parts(next).Members.Members()) < 4 {
 			time.Sleep(time.Millisecond)
 		}
-		if _, err := old.Transfer(testContext(t), next.ID()); err != nil {
+		if _, err := old.Transfer(nodetest.Context(t), next.ID()); err != nil {
 			t.Fatal(err)
 		}
-		if err := old.RemoveMember(testContext(t), "d"); err != nil || len(next.members.Members()) != 3 {
-			t.Errorf("got %v, and the members are %+v", err, next.members.Members())
+		if err := old.RemoveMember(nodetest.Context(t), "d"); err != nil || len(nodetest.Parts(next).Members.Members()) != 3 {
+			t.Errorf("got %v, and the members are %+v", err, nodetest.Parts(next).Members.Members())
 		}
 	})
 }

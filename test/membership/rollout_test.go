@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"context"
@@ -9,24 +9,25 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // three starts the replicas a, b and c, and waits until all of them vote.
-func (s *replicas) three() {
-	s.t.Helper()
-	for _, id := range abc {
-		s.begin(id)
+func three(s *nodetest.Replicas) {
+	s.T.Helper()
+	for _, id := range nodetest.ABC {
+		s.Begin(id)
 	}
-	s.ready()
-	s.votes(3)
+	s.Ready()
+	s.Votes(3)
 }
 
 // part loses everything that is sent between host and the others.
-func (s *replicas) part(host string, others ...string) {
+func part(s *nodetest.Replicas, host string, others ...string) {
 	for _, other := range others {
-		s.network.SetLink(host, other, memnet.Link{Cut: true})
-		s.network.SetLink(other, host, memnet.Link{Cut: true})
+		s.Network.SetLink(host, other, memnet.Link{Cut: true})
+		s.Network.SetLink(other, host, memnet.Link{Cut: true})
 	}
 }
 
@@ -45,33 +46,33 @@ func TestRollout_AllVotersStop(t *testing.T) {
 		{name: "while every round of greetings waits for a dead address", pause: 10 * time.Second, dead: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inReplicas(t, func(t *testing.T, s *replicas) {
-				s.three()
+			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+				three(s)
 				next := []string{"d", "e", "f"}
 				if c.dead {
-					s.memory.Start("dead")
-					s.part("dead", slices.Concat(abc, next)...)
+					s.Memory.Start("dead")
+					part(s, "dead", slices.Concat(nodetest.ABC, next)...)
 				}
 				time.Sleep(time.Second)
 				for _, id := range next {
-					s.begin(id)
+					s.Begin(id)
 				}
-				s.ready()
+				s.Ready()
 				time.Sleep(c.pause)
 				var stopping sync.WaitGroup
-				for _, id := range abc {
-					n := s.nodes[id]
-					delete(s.nodes, id)
+				for _, id := range nodetest.ABC {
+					n := s.Nodes[id]
+					delete(s.Nodes, id)
 					stopping.Go(func() { n.Close() })
 				}
 				stopping.Wait()
-				ctx, cancel := contextWithTimeout(5 * time.Second)
+				ctx, cancel := nodetest.WithTimeout(5 * time.Second)
 				defer cancel()
-				if _, err := s.nodes["d"].Acquire(ctx, "job", "owner", ttl); err != nil {
+				if _, err := s.Nodes["d"].Acquire(ctx, "job", "owner", nodetest.TTL); err != nil {
 					t.Error(err)
 				}
-				for _, id := range abc {
-					if isVoter(s.nodes["d"], id) {
+				for _, id := range nodetest.ABC {
+					if nodetest.IsVoter(s.Nodes["d"], id) {
 						t.Errorf("node %s has stopped with its vote", id)
 					}
 				}
@@ -82,17 +83,17 @@ func TestRollout_AllVotersStop(t *testing.T) {
 
 // G5: a voter is stopped in a moment in which it knows no leader, as when the leader was stopped just before.
 func TestRollout_VoterStopsBetweenTwoLeaders(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
-		leader, n := s.leader(), s.follower()
-		s.begin("d")
-		s.ready()
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
+		leader, n := s.Leader(), s.Follower()
+		s.Begin("d")
+		s.Ready()
 		time.Sleep(6 * time.Second)
-		s.network.SetLink(leader.ID(), n.ID(), memnet.Link{Cut: true})
-		s.eventually("the voter knows no leader", func() bool { return n.replica.Leader() == "" })
-		time.AfterFunc(100*time.Millisecond, func() { s.network.SetLink(leader.ID(), n.ID(), memnet.Link{}) })
-		s.close(n)
-		if isVoter(s.leader(), n.ID()) {
+		s.Network.SetLink(leader.ID(), n.ID(), memnet.Link{Cut: true})
+		s.Eventually("the voter knows no leader", func() bool { return nodetest.Parts(n).Replica.Leader() == "" })
+		time.AfterFunc(100*time.Millisecond, func() { s.Network.SetLink(leader.ID(), n.ID(), memnet.Link{}) })
+		s.Close(n)
+		if nodetest.IsVoter(s.Leader(), n.ID()) {
 			t.Errorf("node %s has stopped with its vote", n.ID())
 		}
 	})
@@ -101,14 +102,14 @@ func TestRollout_VoterStopsBetweenTwoLeaders(t *testing.T) {
 // G5: a voter restarts just after the only stand-by has stopped. It keeps its vote: without it, the loss of
 // one more disk would end the cluster.
 func TestRollout_VoterStopsAfterTheStandby(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
-		n, standby := s.follower(), s.begin("d")
-		s.ready()
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
+		n, standby := s.Follower(), s.Begin("d")
+		s.Ready()
 		time.Sleep(6 * time.Second)
-		s.close(standby)
-		s.close(n)
-		if !isVoter(s.leader(), n.ID()) {
+		s.Close(standby)
+		s.Close(n)
+		if !nodetest.IsVoter(s.Leader(), n.ID()) {
 			t.Errorf("node %s has given its vote to nobody", n.ID())
 		}
 	})
@@ -117,25 +118,25 @@ func TestRollout_VoterStopsAfterTheStandby(t *testing.T) {
 // G5: a rollout begins with two replicas at once, which have a wrong port or secret. That they reach
 // each other does not let it go on: it would replace every voter.
 func TestRollout_StopsAtReplicasThatReachOnlyEachOther(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
 		for _, id := range []string{"d", "e"} {
-			s.part(id, abc...)
-			s.begin(id)
+			part(s, id, nodetest.ABC...)
+			s.Begin(id)
 		}
 		time.Sleep(10 * time.Second)
-		if s.nodes["d"].Started() == nil {
-			t.Errorf("a replica has started that says: %s", s.nodes["d"].Status().Waiting)
+		if s.Nodes["d"].Started() == nil {
+			t.Errorf("a replica has started that says: %s", s.Nodes["d"].Status().Waiting)
 		}
 	})
 }
 
 // G5: nor does a rollout go on when its new replica reaches every member but the leader.
 func TestRollout_StopsAtAReplicaWithoutTheLeader(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
-		s.part("d", s.leader().ID())
-		d := s.begin("d")
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
+		part(s, "d", s.Leader().ID())
+		d := s.Begin("d")
 		time.Sleep(10 * time.Second)
 		if d.Started() == nil {
 			t.Error("a replica has started that is no member")
@@ -146,13 +147,13 @@ func TestRollout_StopsAtAReplicaWithoutTheLeader(t *testing.T) {
 // All disks were lost, and the next cluster waits for a ttl that is longer than a startup probe is patient. Its
 // replicas have started: the wait would begin anew at every restart.
 func TestRollout_GoesOnWhileTheNextClusterWaits(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		if _, err := s.begin("a").Acquire(testContext(t), "job", "owner", time.Hour); err != nil {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		if _, err := s.Begin("a").Acquire(nodetest.Context(t), "job", "owner", time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		s.lose("a")
+		s.Lose("a")
 		for _, id := range []string{"b", "c"} {
-			n := s.begin(id)
+			n := s.Begin(id)
 			time.Sleep(5 * time.Second)
 			if err := n.Started(); err != nil {
 				t.Error(err)
@@ -164,16 +165,16 @@ func TestRollout_GoesOnWhileTheNextClusterWaits(t *testing.T) {
 // G1: a new replica reaches no member and waits. Somebody deletes the record to help it. The
 // leader writes the record again before that replica forms a cluster.
 func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
-		s.part("d", abc...)
-		d := s.begin("d")
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
+		part(s, "d", nodetest.ABC...)
+		d := s.Begin("d")
 		for range 6 { // at every moment between two looks of the leader
 			time.Sleep(13 * time.Second)
-			s.memory.SetRecord(cluster.Record{})
+			s.Memory.SetRecord(cluster.Record{})
 		}
 		if got := d.Status().Cluster; got != "" {
-			t.Errorf("the replica has formed cluster %s beside %s", got, s.nodes["a"].Status().Cluster)
+			t.Errorf("the replica has formed cluster %s beside %s", got, s.Nodes["a"].Status().Cluster)
 		}
 	})
 }
@@ -181,16 +182,16 @@ func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
 // The first cluster of a service has no grants to wait for, whichever generation the date gives it. One that
 // forms while other replicas are silent may have: their record was lost (G1).
 func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
 		began := time.Now()
-		g, err := s.begin("a").Acquire(testContext(t), "job", "owner", 30*time.Second)
+		g, err := s.Begin("a").Acquire(nodetest.Context(t), "job", "owner", 30*time.Second)
 		if took := time.Since(began); err != nil || took > 5*time.Second {
 			t.Errorf("the first grant took %v: %v", took, err)
 		}
-		s.close(s.nodes["a"])
-		s.memory.SetRecord(cluster.Record{})
-		if acquire(t, s.begin("b"), "job", "another"); g.Check() == nil {
+		s.Close(s.Nodes["a"])
+		s.Memory.SetRecord(cluster.Record{})
+		if nodetest.Acquire(t, s.Begin("b"), "job", "another"); g.Check() == nil {
 			t.Error("two owners hold the lease")
 		}
 	})
@@ -199,15 +200,15 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 // G5: the replica that began the next cluster restarts long after its wait, and does not reach the leader. Its
 // log is not applied yet, which is no reason for a rolling restart to go on.
 func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.begin("lost")
-		s.ready()
-		s.lose("lost")
-		s.three()
-		s.close(s.nodes["a"])
-		s.part("a", s.leader().ID())
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		s.Begin("lost")
+		s.Ready()
+		s.Lose("lost")
+		three(s)
+		s.Close(s.Nodes["a"])
+		part(s, "a", s.Leader().ID())
 		time.Sleep(time.Second)
-		a := s.begin("a")
+		a := s.Begin("a")
 		time.Sleep(5 * time.Second)
 		if err, waiting := a.Started(), a.Status().Waiting; err == nil || waiting != "" {
 			t.Errorf("Started is %v and the status says %q; want an error, and no wait for a lost cluster", err, waiting)
@@ -217,10 +218,10 @@ func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
 
 // G5: a voter restarts while the only stand-by is being stopped and waits for its job. The vote does not go to that one.
 func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
-		n, standby := s.follower(), s.begin("d")
-		s.ready()
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
+		n, standby := s.Follower(), s.Begin("d")
+		s.Ready()
 		var stopping sync.WaitGroup
 		stopping.Go(func() {
 			_ = lease.Run(t.Context(), standby, lease.Job{Name: "slow"}, func(ctx context.Context, _ lease.Grant) error {
@@ -230,13 +231,13 @@ func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 			})
 		})
 		time.Sleep(time.Second)
-		delete(s.nodes, "d")
+		delete(s.Nodes, "d")
 		stopping.Go(func() { standby.Close() })
 		time.Sleep(time.Second)
-		s.close(n)
+		s.Close(n)
 		stopping.Wait()
-		if isVoter(s.leader(), "d") || !isVoter(s.leader(), n.ID()) {
-			t.Errorf("the members are %+v, want the voters of before", s.leader().Status().Members)
+		if nodetest.IsVoter(s.Leader(), "d") || !nodetest.IsVoter(s.Leader(), n.ID()) {
+			t.Errorf("the members are %+v, want the voters of before", s.Leader().Status().Members)
 		}
 	})
 }
@@ -244,17 +245,17 @@ func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 // G5: an operator goes from three replicas to one, soon after a stand-by has stopped. A database does not know that
 // the stand-by is gone. It is no reason to keep two voters, of which neither may stop.
 func TestRollout_DownToOneAfterAStandbyHasStopped(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.three()
-		standby := s.begin("d")
-		s.ready()
-		s.close(standby)
-		s.close(s.nodes["c"])
-		if err := s.leader().RemoveMember(testContext(t), "c"); err != nil {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		three(s)
+		standby := s.Begin("d")
+		s.Ready()
+		s.Close(standby)
+		s.Close(s.Nodes["c"])
+		if err := s.Leader().RemoveMember(nodetest.Context(t), "c"); err != nil {
 			t.Fatal(err)
 		}
-		s.votes(1)
-		s.close(s.leader())
-		acquire(t, s.leader(), "job", "owner")
+		s.Votes(1)
+		s.Close(s.Leader())
+		nodetest.Acquire(t, s.Leader(), "job", "owner")
 	})
 }

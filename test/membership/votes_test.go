@@ -1,41 +1,36 @@
-package raftlease
+package membership
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
 // cut cuts or mends the links between two nodes.
-func cut(network *memnet.Network, a, b *Node, cut bool) {
+func cut(network *memnet.Network, a, b *raftlease.Node, cut bool) {
 	network.SetLink(a.ID(), b.ID(), memnet.Link{Cut: cut})
 	network.SetLink(b.ID(), a.ID(), memnet.Link{Cut: cut})
 }
 
 // demote lets the leader append that a server loses its vote, which nobody commits.
-func demote(t *testing.T, lead, n *Node) {
+func demote(t *testing.T, lead, n *raftlease.Node) {
 	t.Helper()
-	basis, err := lead.replica.Committed()
+	basis, err := nodetest.Parts(lead).Replica.Committed()
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := contextWithTimeout(100 * time.Millisecond)
+	ctx, cancel := nodetest.WithTimeout(100 * time.Millisecond)
 	defer cancel()
-	if err := lead.replica.Demote(ctx, n.members.Self(), basis); err == nil {
+	if err := nodetest.Parts(lead).Replica.Demote(ctx, nodetest.Parts(n).Members.Self(), basis); err == nil {
 		t.Fatal("the change was committed")
 	}
-	if _, voter := lead.replica.Members().Has(n.members.Self()); voter {
+	if _, voter := nodetest.Parts(lead).Replica.Members().Has(nodetest.Parts(n).Members.Self()); voter {
 		t.Fatal("the leader did not append the change")
 	}
-}
-
-// lose ends a node without a word.
-func (c *testCluster) lose(network *memnet.Network, n *Node) {
-	delete(c.nodes, n.ID())
-	network.Crash(n.ID())
-	n.Close()
 }
 
 // G5: a change of the voters that was never committed keeps nobody from voting. a appends
@@ -43,10 +38,10 @@ func (c *testCluster) lose(network *memnet.Network, n *Node) {
 func TestNode_VotesForWhomItsOwnLogDeniesTheVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
-		cluster := openOn(t, network, "a", "b", "c")
-		a, b := cluster.leader(), cluster.follower()
-		var c *Node
-		for _, n := range cluster.nodes {
+		cluster := nodetest.OpenOn(t, network, "a", "b", "c")
+		a, b := cluster.Leader(), cluster.Follower()
+		var c *raftlease.Node
+		for _, n := range cluster.Nodes {
 			if n != a && n != b {
 				c = n
 			}
@@ -54,20 +49,20 @@ func TestNode_VotesForWhomItsOwnLogDeniesTheVote(t *testing.T) {
 		cut(network, a, b, true)
 		cut(network, a, c, true)
 		demote(t, a, b)
-		cluster.eventually("b leads", func() bool {
-			ctx, cancel := contextWithTimeout(time.Second)
+		cluster.Eventually("b leads", func() bool {
+			ctx, cancel := nodetest.WithTimeout(time.Second)
 			defer cancel()
 			_, _ = c.Transfer(ctx, b.ID())
-			return b.replica.Serves()
+			return nodetest.Parts(b).Replica.Serves()
 		})
-		g := acquire(t, b, "job", "owner")
-		cluster.lose(network, c)
-		cluster.eventually("b leads no more", func() bool { return b.replica.Leader() == "" })
+		g := nodetest.Acquire(t, b, "job", "owner")
+		cluster.Lose(network, c)
+		cluster.Eventually("b leads no more", func() bool { return nodetest.Parts(b).Replica.Leader() == "" })
 		cut(network, a, b, false)
-		if r, err := a.Get(testContext(t), "job"); err != nil || r.Token != g.Token {
+		if r, err := a.Get(nodetest.Context(t), "job"); err != nil || r.Token != g.Token {
 			t.Errorf("two of three nodes are there, and what was granted is %+v, %v", r, err)
 		}
-		cluster.closeAll()
+		cluster.CloseAll()
 	})
 }
 
@@ -76,27 +71,19 @@ func TestNode_VotesForWhomItsOwnLogDeniesTheVote(t *testing.T) {
 func TestNode_LosesItsVoteOnlyByWhatIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
-		cluster := openOn(t, network, "a", "b", "c")
-		a, b := cluster.leader(), cluster.follower()
-		for _, n := range cluster.nodes {
+		cluster := nodetest.OpenOn(t, network, "a", "b", "c")
+		a, b := cluster.Leader(), cluster.Follower()
+		for _, n := range cluster.Nodes {
 			if n != a && n != b {
 				cut(network, a, n, true)
 			}
 		}
 		demote(t, a, b)
-		if _, voter := b.replica.Members().Has(b.members.Self()); !voter {
+		if _, voter := nodetest.Parts(b).Replica.Members().Has(nodetest.Parts(b).Members.Self()); !voter {
 			t.Error("b has stored that it has no vote, and nobody else has")
 		}
-		cluster.lose(network, a)
-		acquire(t, b, "job", "owner")
-		cluster.closeAll()
+		cluster.Lose(network, a)
+		nodetest.Acquire(t, b, "job", "owner")
+		cluster.CloseAll()
 	})
-}
-
-// closeAll closes all nodes, which a bubble needs.
-func (c *testCluster) closeAll() {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		c.close(n)
-	}
 }

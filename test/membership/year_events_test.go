@@ -1,10 +1,12 @@
-package raftlease
+package membership
 
 import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -121,7 +123,7 @@ func (y *year) cutNetwork() {
 		}
 	}
 	for _, c := range y.cuts {
-		y.part(c[0], c[1])
+		part(y.Replicas, c[0], c[1])
 	}
 }
 
@@ -132,8 +134,8 @@ func (y *year) mend() {
 		p.place.SetLink(clustertest.Link{})
 	}
 	for _, c := range y.cuts {
-		y.network.SetLink(c[0], c[1], memnet.Link{})
-		y.network.SetLink(c[1], c[0], memnet.Link{})
+		y.Network.SetLink(c[0], c[1], memnet.Link{})
+		y.Network.SetLink(c[1], c[0], memnet.Link{})
 	}
 	y.cuts, y.disturbed = nil, false
 }
@@ -147,7 +149,7 @@ func (y *year) withFounders() error {
 	for range hosts {
 		y.add(hosts[:founders]...)
 	}
-	err := y.ready(patience)
+	err := y.ready(nodetest.Patience)
 	for range 3 {
 		if err != nil {
 			break
@@ -160,7 +162,7 @@ func (y *year) withFounders() error {
 		y.shuffle(hosts[:founders])
 		y.shuffle(hosts[founders:])
 		y.changeList(hosts[:founders], mayLose)
-		err = y.ready(patience)
+		err = y.ready(nodetest.Patience)
 	}
 	return err
 }
@@ -175,7 +177,7 @@ func (y *year) changeList(founders []string, mayLose bool) {
 	waits, loses := y.coin(), y.one()
 	mayLose = mayLose && waits && y.coin()
 	y.tell("founders %v; %s loses its disk: %t", founders, loses.id, mayLose)
-	in := Founders(founders...)
+	in := raftlease.Founders(founders...)
 	for _, i := range y.rng.Perm(len(y.pods)) {
 		p, stopped := y.pods[i], make(chan struct{})
 		p.stops <- stop{crash: y.rng.IntN(3) == 0, then: func() {

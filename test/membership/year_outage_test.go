@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"cmp"
@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // longestOutage is for how long no lease may be served while a majority of the voters is up and connected.
@@ -14,7 +16,7 @@ const longestOutage = 5 * time.Second
 
 // watch fails the test when the same majority has served nothing for longestOutage (G5). It ends with ctx.
 func (y *year) watch(ctx context.Context) {
-	var majority []*Node
+	var majority []*raftlease.Node
 	var since time.Time
 	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 		y.mu.Lock()
@@ -34,7 +36,7 @@ func (y *year) watch(ctx context.Context) {
 }
 
 // probe keeps a lease of its own until the node closes, and notes when it was served.
-func (y *year) probe(n *Node) {
+func (y *year) probe(n *raftlease.Node) {
 	var g lease.Grant
 	for {
 		select {
@@ -48,7 +50,7 @@ func (y *year) probe(n *Node) {
 		if !due {
 			continue
 		}
-		ctx, cancel := contextWithTimeout(time.Minute)
+		ctx, cancel := nodetest.WithTimeout(time.Minute)
 		var err error
 		if g.Token == 0 || g.Check() != nil {
 			g, err = n.Acquire(ctx, "probe of "+n.Owner(), n.Owner(), 30*time.Second)
@@ -67,31 +69,31 @@ func (y *year) probe(n *Node) {
 
 // majority returns the voters that are open and reach each other, if they are a majority by the latest log of the
 // latest cluster, and that cluster does not wait for the leases of the one before. The caller has the lock.
-func (y *year) majority() []*Node {
-	open := slices.DeleteFunc(slices.Clone(y.all), func(p *pod) bool { return p.node == nil || p.node.ctx.Err() != nil })
+func (y *year) majority() []*raftlease.Node {
+	open := slices.DeleteFunc(slices.Clone(y.all), func(p *pod) bool { return p.node == nil || nodetest.Parts(p.node).Running.Err() != nil })
 	if len(open) == 0 {
 		return nil
 	}
 	latest := slices.MaxFunc(open, func(a, b *pod) int {
-		aTerm, aIndex := a.node.store.Last()
-		bTerm, bIndex := b.node.store.Last()
-		return cmp.Or(cmp.Compare(a.node.members.Identity().Generation, b.node.members.Identity().Generation),
+		aTerm, aIndex := nodetest.Parts(a.node).Store.Last()
+		bTerm, bIndex := nodetest.Parts(b.node).Store.Last()
+		return cmp.Or(cmp.Compare(nodetest.Parts(a.node).Members.Identity().Generation, nodetest.Parts(b.node).Members.Identity().Generation),
 			cmp.Compare(aTerm, bTerm), cmp.Compare(aIndex, bIndex))
 	}).node
-	if latest.waits() > 0 {
+	if nodetest.Parts(latest).Waits() > 0 {
 		return nil
 	}
 	var voters []string
-	for _, m := range latest.members.Members() {
+	for _, m := range nodetest.Parts(latest).Members.Members() {
 		if m.Voter {
 			voters = append(voters, m.Disk)
 		}
 	}
 	// Only the registry tells where a pod has moved to.
 	up := slices.DeleteFunc(open, func(p *pod) bool {
-		return !slices.Contains(voters, p.node.members.Self()) || y.disturbed && p.host != p.id
+		return !slices.Contains(voters, nodetest.Parts(p.node).Members.Self()) || y.disturbed && p.host != p.id
 	})
-	var connected []*Node
+	var connected []*raftlease.Node
 	for _, p := range up {
 		if !slices.ContainsFunc(up, func(other *pod) bool { return slices.Contains(y.cuts, [2]string{p.host, other.host}) }) {
 			connected = append(connected, p.node)

@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"fmt"
@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // pod is a replica that its platform keeps running: when its node has stopped, it is
@@ -21,8 +23,8 @@ type pod struct {
 
 	// Guarded by year.mu.
 	host    string
-	cluster Cluster
-	node    *Node // nil while none is open
+	cluster raftlease.Cluster
+	node    *raftlease.Node // nil while none is open
 }
 
 // stop is how a platform stops a pod.
@@ -36,10 +38,10 @@ type stop struct {
 func (y *year) add(founders ...string) *pod {
 	y.added++
 	p := &pod{id: fmt.Sprint("p", y.added), stops: make(chan stop, 100)}
-	p.host, p.place = p.id, y.memory.Start(p.id)
+	p.host, p.place = p.id, y.Memory.Start(p.id)
 	p.cluster = cluster.Recorded(p.place)
 	if len(founders) > 0 {
-		p.cluster = Founders(founders...)
+		p.cluster = raftlease.Founders(founders...)
 	}
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -65,7 +67,7 @@ func (y *year) move(p *pod) func() {
 }
 
 // wipe is what gives a stopped pod an empty disk.
-func (y *year) wipe(p *pod) { _ = os.RemoveAll(filepath.Join(y.dir, p.id)) }
+func (y *year) wipe(p *pod) { _ = os.RemoveAll(filepath.Join(y.Dir, p.id)) }
 
 // run keeps a node open until the pod is gone.
 func (y *year) run(p *pod) {
@@ -81,7 +83,7 @@ func (y *year) run(p *pod) {
 }
 
 // stopped waits until a pod is to be stopped, or has no node that runs.
-func (y *year) stopped(p *pod, n *Node) (s stop) {
+func (y *year) stopped(p *pod, n *raftlease.Node) (s stop) {
 	if n == nil {
 		select {
 		case s = <-p.stops:
@@ -98,11 +100,11 @@ func (y *year) stopped(p *pod, n *Node) (s stop) {
 }
 
 // open opens the node of a pod, with a job; nil if it does not open.
-func (y *year) open(p *pod) *Node {
+func (y *year) open(p *pod) *raftlease.Node {
 	y.mu.Lock()
 	host, in := p.host, p.cluster
 	y.mu.Unlock()
-	n, err := y.openAt(p.id, host, in)
+	n, err := y.OpenAt(p.id, host, in)
 	if err != nil {
 		y.tell("%s does not open: %v", p.id, err)
 		return nil
@@ -119,9 +121,9 @@ func (y *year) open(p *pod) *Node {
 }
 
 // stop closes the node of a pod, if one is open.
-func (y *year) stop(p *pod, n *Node, s stop) {
+func (y *year) stop(p *pod, n *raftlease.Node, s stop) {
 	if s.crash {
-		y.network.Crash(p.host)
+		y.Network.Crash(p.host)
 	} else if s.gone {
 		p.place.SetLeaving(true)
 	}
@@ -143,7 +145,7 @@ func (y *year) stop(p *pod, n *Node, s stop) {
 }
 
 // nodeOf returns the node of a pod; nil while none is open.
-func (y *year) nodeOf(p *pod) *Node {
+func (y *year) nodeOf(p *pod) *raftlease.Node {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return p.node
@@ -151,7 +153,7 @@ func (y *year) nodeOf(p *pod) *Node {
 
 // work is the job of a replica, which wants the one lease until its node closes. It gives
 // the lease back, or forgets it.
-func (y *year) work(n *Node, rng *rand.Rand) {
+func (y *year) work(n *raftlease.Node, rng *rand.Rand) {
 	for i := 0; ; i++ {
 		select {
 		case <-n.Done():
@@ -159,7 +161,7 @@ func (y *year) work(n *Node, rng *rand.Rand) {
 		case <-time.After(time.Duration(rng.Int64N(int64(5 * time.Second)))):
 		}
 		ttl := 2 * time.Second << rng.IntN(5)
-		ctx, cancel := contextWithTimeout(time.Minute)
+		ctx, cancel := nodetest.WithTimeout(time.Minute)
 		g, err := n.AcquireWait(ctx, "job", fmt.Sprint(n.Owner(), "/", i), ttl)
 		for renewals := rng.IntN(4); err == nil && y.holds(g) && renewals > 0; renewals-- {
 			time.Sleep(ttl / 5)

@@ -1,4 +1,4 @@
-package raftlease
+package membership
 
 import (
 	"context"
@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 var (
@@ -24,7 +26,7 @@ var (
 // year is a service that lives through all that its platform does with it in a year, within
 // minutes. Its seed draws the plan, which does not depend on what comes of it.
 type year struct {
-	*replicas
+	*nodetest.Replicas
 	seed    uint64
 	rng     *rand.Rand // of the plan
 	pods    []*pod
@@ -76,14 +78,14 @@ func TestYear(t *testing.T) {
 
 // liveAYear returns the year when it is over.
 func liveAYear(t *testing.T, seed uint64, live func(y *year) error) (y *year) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
-		s.memory = clustertest.NewMemory(seed)
-		y = &year{replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		s.Memory = clustertest.NewMemory(seed)
+		y = &year{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
 		ctx, cancel := context.WithCancel(t.Context())
 		y.running.Go(func() { y.watch(ctx) })
 		err := live(y)
 		if cancel(); err != nil {
-			t.Errorf("%v; the record is %+v", err, s.memory.Record())
+			t.Errorf("%v; the record is %+v", err, s.Memory.Record())
 			for _, p := range y.pods {
 				if n := y.nodeOf(p); n != nil {
 					y.tell("%+v", n.Status())
@@ -103,10 +105,10 @@ func liveAYear(t *testing.T, seed uint64, live func(y *year) error) (y *year) {
 
 // ready waits until every pod is ready and sees the founders of its list vote, if it has one.
 func (y *year) ready(most time.Duration) error {
-	ctx, cancel := contextWithTimeout(most)
+	ctx, cancel := nodetest.WithTimeout(most)
 	defer cancel()
 	for _, p := range y.pods {
-		if err := y.until(ctx, p, func(n *Node) error { return errors.Join(n.Ready(ctx), voted(n)) }); err != nil {
+		if err := y.until(ctx, p, func(n *raftlease.Node) error { return errors.Join(n.Ready(ctx), voted(n)) }); err != nil {
 			return fmt.Errorf("%s is not ready after %v: %w", p.id, most, err)
 		}
 	}
@@ -115,8 +117,8 @@ func (y *year) ready(most time.Duration) error {
 }
 
 // voted returns an error until exactly the founders of the node's list vote.
-func voted(n *Node) error {
-	want, got := n.cfg.Cluster.Founders(), []string(nil)
+func voted(n *raftlease.Node) error {
+	want, got := nodetest.Config(n).Cluster.Founders(), []string(nil)
 	for _, m := range n.Status().Members {
 		if m.Voter {
 			got = append(got, m.Address)
@@ -130,13 +132,13 @@ func voted(n *Node) error {
 
 // started waits for the startup probe of a pod, as a rolling update does, but not for ever.
 func (y *year) started(p *pod) {
-	ctx, cancel := contextWithTimeout(30 * time.Second)
+	ctx, cancel := nodetest.WithTimeout(30 * time.Second)
 	defer cancel()
-	_ = y.until(ctx, p, (*Node).Started)
+	_ = y.until(ctx, p, (*raftlease.Node).Started)
 }
 
 // until waits until a pod has a node for which ok returns nil.
-func (y *year) until(ctx context.Context, p *pod, ok func(n *Node) error) error {
+func (y *year) until(ctx context.Context, p *pod, ok func(n *raftlease.Node) error) error {
 	for {
 		err := errors.New("no node is open")
 		if n := y.nodeOf(p); n != nil {
@@ -194,7 +196,7 @@ func (y *year) say(format string, args ...any) {
 
 // wrong fails the test. The caller has the lock.
 func (y *year) wrong(format string, args ...any) {
-	y.t.Helper()
-	y.t.Errorf(format, args...)
+	y.T.Helper()
+	y.T.Errorf(format, args...)
 	y.say("WRONG: "+format, args...)
 }

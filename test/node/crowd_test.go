@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"bufio"
@@ -14,7 +14,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/link"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -26,10 +28,10 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 		t.Skip("slow")
 	}
 	const crowd = 20_000
-	c := openCluster(t, "a", "b", "c")
-	n := c.follower()
+	c := nodetest.OpenCluster(t, "a", "b", "c")
+	n := c.Follower()
 	const ttl = time.Hour
-	g, err := n.Acquire(testContext(t), "wanted", "holder", ttl)
+	g, err := n.Acquire(nodetest.Context(t), "wanted", "holder", ttl)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,10 +53,10 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 		conn.Start(async.New(t.Context()), request, func([]byte, error) {})
 	}
 	all := func() bool {
-		use, leads := c.leader().replica.Use()
+		use, leads := nodetest.Parts(c.Leader()).Replica.Use()
 		return leads && use.Waiters == crowd
 	}
-	c.eventually("all wait", all)
+	c.Eventually("all wait", all)
 	each := (size() - before) / crowd
 	if t.Logf("a waiter takes %d bytes on all three members together", each); each > 4000 {
 		t.Error("want at most 4000")
@@ -62,13 +64,13 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 
 	term := n.Status().Term
 	began := time.Now()
-	if _, err := n.Transfer(testContext(t), ""); err != nil {
+	if _, err := n.Transfer(nodetest.Context(t), ""); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("all wait again", all)
+	c.Eventually("all wait again", all)
 	t.Logf("all wait again after %v", time.Since(began).Round(time.Millisecond))
 	for range 10 {
-		if g, err = n.Renew(testContext(t), g, ttl); err != nil {
+		if g, err = n.Renew(nodetest.Context(t), g, ttl); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -78,13 +80,13 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 }
 
 // linkTo returns a client's link to n. Its calls take next to no memory on this side.
-func linkTo(t *testing.T, n *Node) *link.Conn {
+func linkTo(t *testing.T, n *raftlease.Node) *link.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", n.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
-	fmt.Fprintf(conn, "GET /raftlease.link HTTP/1.1\r\nHost: x\r\nUpgrade: raftlease-link/2\r\nRaftlease-Cluster: %s\r\n\r\n", n.members.Origin())
+	fmt.Fprintf(conn, "GET /raftlease.link HTTP/1.1\r\nHost: x\r\nUpgrade: raftlease-link/2\r\nRaftlease-Cluster: %s\r\n\r\n", nodetest.Parts(n).Members.Origin())
 	if res, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || res.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("no link: %v, %v", res, err)
 	}

@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"context"
@@ -11,10 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -65,12 +66,12 @@ func TestNode_PutKeepsNoBuffer(t *testing.T) {
 	t.Parallel()
 	on := host.Machine("")
 	on.Disk = &faultyDisk{Directory: raftstore.Directory(t.TempDir()), slow: 300 * time.Millisecond}
-	n, err := OpenOn(Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: Alone(), Logger: testLogger(t)}, on)
+	n, err := raftlease.OpenOn(raftlease.Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)}, on)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	g := acquire(t, n, "job", "owner")
+	g := nodetest.Acquire(t, n, "job", "owner")
 	var puts sync.WaitGroup
 	for range 4 { // those that wait for the first one's write
 		puts.Go(func() {
@@ -96,21 +97,21 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 	d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), step: 1500 * time.Millisecond}
 	on := host.Machine("")
 	on.Disk = d
-	cfg := Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: Alone(), Logger: testLogger(t)}
-	n, err := OpenOn(cfg, on)
+	cfg := raftlease.Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)}
+	n, err := raftlease.OpenOn(cfg, on)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := 0; d.wrote.Load() == 0; i++ {
-		g := acquire(t, n, fmt.Sprint("job ", i), "owner")
-		if err := n.Put(testContext(t), g, make([]byte, 64<<10)); err != nil {
+		g := nodetest.Acquire(t, n, fmt.Sprint("job ", i), "owner")
+		if err := n.Put(nodetest.Context(t), g, make([]byte, 64<<10)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := n.Close(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if n, err = OpenOn(cfg, on); err != nil {
+	if n, err = raftlease.OpenOn(cfg, on); err != nil {
 		t.Fatalf("open again: %v", err)
 	}
 	if err := n.Close(); err != nil {
@@ -120,64 +121,64 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 
 // A leader does not wait either for a member whose slow disk takes a large snapshot.
 func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.leader()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Leader()
 		for i := range 20 {
-			g := acquire(t, n, fmt.Sprint("job ", i), "owner")
-			if err := n.Put(testContext(t), g, make([]byte, 64<<10)); err != nil {
+			g := nodetest.Acquire(t, n, fmt.Sprint("job ", i), "owner")
+			if err := n.Put(nodetest.Context(t), g, make([]byte, 64<<10)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		n.replica.Snapshot(0) // a new node gets it
+		nodetest.Parts(n).Replica.Snapshot(0) // a new node gets it
 		d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), step: time.Second}
-		cfg := c.config("d")
-		cfg.Listen = c.addr("d")
-		on := c.host(cfg)
+		cfg := c.Config("d")
+		cfg.Listen = c.Addr("d")
+		on := c.Host(cfg)
 		on.Disk = d
-		slow, err := OpenOn(cfg, on)
+		slow, err := raftlease.OpenOn(cfg, on)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { slow.Close() })
-		c.eventually("the new node gets a snapshot", func() bool { return d.wrote.Load() > 0 })
-		c.close(n)
+		c.Eventually("the new node gets a snapshot", func() bool { return d.wrote.Load() > 0 })
+		c.Close(n)
 	})
 }
 
 // catchingUp calls f while a leads, and c, which was away, stores a snapshot for 20 s before it
 // can follow again.
-func catchingUp(t *testing.T, f func(t *testing.T, c *testCluster, d *faultyDisk)) {
+func catchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *faultyDisk)) {
 	synctest.Test(t, func(t *testing.T) {
-		network, c := memnet.New(), prepare(t, "a", "b", "c")
-		for id := range c.peers {
-			c.peers[id] = id + ":7400"
+		network, c := memnet.New(), nodetest.Prepare(t, "a", "b", "c")
+		for id := range c.Peers {
+			c.Peers[id] = id + ":7400"
 		}
-		for id := range c.peers {
-			c.startOn(network, id)
+		for id := range c.Peers {
+			c.StartOn(network, id)
 		}
-		c.ready()
-		if _, err := c.nodes["a"].Transfer(testContext(t), "a"); err != nil {
+		c.Ready()
+		if _, err := c.Nodes["a"].Transfer(nodetest.Context(t), "a"); err != nil {
 			t.Fatal(err)
 		}
-		c.close(c.nodes["c"])
+		c.Close(c.Nodes["c"])
 		for i := range 100 {
-			g := acquire(t, c.nodes["a"], fmt.Sprint("job ", i), "owner")
-			if err := c.nodes["a"].Put(testContext(t), g, make([]byte, 64<<10)); err != nil {
+			g := nodetest.Acquire(t, c.Nodes["a"], fmt.Sprint("job ", i), "owner")
+			if err := c.Nodes["a"].Put(nodetest.Context(t), g, make([]byte, 64<<10)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(5 * time.Second) // a leaves out of its log what is in its snapshot
-		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, "c")), step: 3 * time.Second}
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, "c")), step: 3 * time.Second}
 		on := host.Machine("")
 		on.Network, on.Disk = network.Host("c"), d
 		var err error
-		if c.nodes["c"], err = OpenOn(c.config("c"), on); err != nil {
+		if c.Nodes["c"], err = raftlease.OpenOn(c.Config("c"), on); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it gets a snapshot", func() bool { return d.wrote.Load() > 0 })
+		c.Eventually("it gets a snapshot", func() bool { return d.wrote.Load() > 0 })
 		f(t, c, d)
-		for _, n := range c.nodes {
-			c.close(n)
+		for _, n := range c.Nodes {
+			c.Close(n)
 		}
 	})
 }
@@ -188,15 +189,15 @@ func TestNode_TransferToOneThatHasToCatchUp(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	catchingUp(t, func(t *testing.T, c *testCluster, d *faultyDisk) {
+	catchingUp(t, func(t *testing.T, c *nodetest.Cluster, d *faultyDisk) {
 		leads := make(chan error, 1)
 		go func() {
-			_, err := c.nodes["a"].Transfer(testContext(t), "c")
+			_, err := c.Nodes["a"].Transfer(nodetest.Context(t), "c")
 			leads <- err
 		}()
 		for i := 0; len(leads) == 0; i++ {
 			began := time.Now()
-			acquire(t, c.nodes["b"], fmt.Sprint("another job ", i), "owner")
+			nodetest.Acquire(t, c.Nodes["b"], fmt.Sprint("another job ", i), "owner")
 			if took := time.Since(began); took > time.Second {
 				t.Errorf("acquire took %v during a transfer", took)
 			}
@@ -214,9 +215,9 @@ func TestNode_ClosesWhileASnapshotIsStored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	catchingUp(t, func(t *testing.T, c *testCluster, _ *faultyDisk) {
+	catchingUp(t, func(t *testing.T, c *nodetest.Cluster, _ *faultyDisk) {
 		began := time.Now()
-		c.close(c.nodes["a"])
+		c.Close(c.Nodes["a"])
 		if took := time.Since(began); took > 2*time.Second {
 			t.Errorf("closed after %v", took)
 		}
@@ -228,15 +229,15 @@ func TestNode_ClosesWhileASnapshotIsStored(t *testing.T) {
 func TestNode_LeaderWithABadDisk(t *testing.T) {
 	for _, what := range []string{"hangs", "fails"} {
 		t.Run("that "+what, func(t *testing.T) {
-			inMemory(t, abc, func(t *testing.T, c *testCluster) {
-				disks := c.onFaultyDisks(t, 0)
-				ctx := testContext(t)
-				n := c.leader()
-				held := acquire(t, n, "held", "somebody")
-				var other *Node
-				for id := range c.nodes {
-					if c.nodes[id] != n {
-						other = c.nodes[id]
+			nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+				disks := onFaultyDisks(c, t, 0)
+				ctx := nodetest.Context(t)
+				n := c.Leader()
+				held := nodetest.Acquire(t, n, "held", "somebody")
+				var other *raftlease.Node
+				for id := range c.Nodes {
+					if c.Nodes[id] != n {
+						other = c.Nodes[id]
 					}
 				}
 				hang := make(chan struct{})
@@ -247,9 +248,9 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 					full := errors.New("no space left on device")
 					disks[n].fail.Store(&full)
 				}
-				delete(c.nodes, n.ID())
+				delete(c.Nodes, n.ID())
 				start := time.Now()
-				g, err := other.Acquire(ctx, "next", "owner", ttl)
+				g, err := other.Acquire(ctx, "next", "owner", nodetest.TTL)
 				if err != nil {
 					t.Fatalf("acquire while the leader's disk %s: %v", what, err)
 				}
@@ -257,7 +258,7 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 				if g.Token <= held.Token {
 					t.Errorf("G2: token %d after %d", g.Token, held.Token)
 				}
-				stopped(t, n, ErrDisk)
+				nodetest.Stopped(t, n, raftlease.ErrDisk)
 				if r, err := other.Get(ctx, "held"); err != nil || r.Token != held.Token {
 					t.Errorf("G5: after the disk failed: %+v, %v", r, err)
 				}
@@ -270,34 +271,34 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 // leases are granted.
 func TestNode_AllDisksAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network, c := memnet.New(), prepare(t, "a", "b", "c")
-		for id := range c.peers {
-			c.peers[id] = id + ":7400"
+		network, c := memnet.New(), nodetest.Prepare(t, "a", "b", "c")
+		for id := range c.Peers {
+			c.Peers[id] = id + ":7400"
 		}
-		for id := range c.peers {
+		for id := range c.Peers {
 			on := host.Machine("")
 			on.Network = network.Host(id)
-			on.Disk = &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, id)), slow: 700 * time.Millisecond}
-			n, err := OpenOn(c.config(id), on)
+			on.Disk = &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, id)), slow: 700 * time.Millisecond}
+			n, err := raftlease.OpenOn(c.Config(id), on)
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.nodes[id] = n
+			c.Nodes[id] = n
 		}
-		c.ready()
-		term := c.leader().Status().Term
+		c.Ready()
+		term := c.Leader().Status().Term
 		for i := range 20 {
 			began := time.Now()
-			acquire(t, c.follower(), fmt.Sprint("job ", i), "owner")
+			nodetest.Acquire(t, c.Follower(), fmt.Sprint("job ", i), "owner")
 			if took := time.Since(began); took > 3*time.Second {
 				t.Errorf("acquire took %v, want no more than four writes", took)
 			}
 			time.Sleep(10 * time.Second)
 		}
-		if now := c.leader().Status().Term; now != term {
+		if now := c.Leader().Status().Term; now != term {
 			t.Errorf("leadership went from term %d to %d, and no disk is quicker", term, now)
 		}
-		for id, n := range c.nodes {
+		for id, n := range c.Nodes {
 			if err := n.Close(); err != nil {
 				t.Errorf("close node %s: %v", id, err)
 			}
@@ -307,38 +308,38 @@ func TestNode_AllDisksAreSlow(t *testing.T) {
 
 // A follower's bad disk stops that follower and nobody else.
 func TestNode_FollowerWithABadDisk(t *testing.T) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		c.start("a")
-		c.start("b")
-		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, "c"))}
-		cfg := c.config("c")
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+		c.Start("a")
+		c.Start("b")
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, "c"))}
+		cfg := c.Config("c")
 		cfg.DiskTimeout = time.Second
-		on := c.host(cfg)
+		on := c.Host(cfg)
 		on.Disk = d
-		n, err := OpenOn(cfg, on)
+		n, err := raftlease.OpenOn(cfg, on)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
-		if err := n.Ready(testContext(t)); err != nil {
+		if err := n.Ready(nodetest.Context(t)); err != nil {
 			t.Fatal(err)
 		}
-		if n.replica.Serves() {
-			if _, err := n.Transfer(testContext(t), ""); err != nil {
+		if nodetest.Parts(n).Replica.Serves() {
+			if _, err := n.Transfer(nodetest.Context(t), ""); err != nil {
 				t.Fatal(err)
 			}
 		}
-		c.eventually("c has a vote", func() bool { return isVoter(c.leader(), "c") })
+		c.Eventually("c has a vote", func() bool { return nodetest.IsVoter(c.Leader(), "c") })
 		full := errors.New("no space left on device")
 		d.fail.Store(&full)
 		for i := range 3 {
-			acquire(t, c.leader(), fmt.Sprint("job ", i), "owner")
+			nodetest.Acquire(t, c.Leader(), fmt.Sprint("job ", i), "owner")
 		}
-		stopped(t, n, ErrDisk, "no space left")
-		if err := c.leader().RemoveMember(testContext(t), "c"); err != nil {
+		nodetest.Stopped(t, n, raftlease.ErrDisk, "no space left")
+		if err := c.Leader().RemoveMember(nodetest.Context(t), "c"); err != nil {
 			t.Error(err)
 		}
-		if _, err := c.leader().Acquire(testContext(t), "last", "owner", ttl); errors.Is(err, lease.ErrClosed) {
+		if _, err := c.Leader().Acquire(nodetest.Context(t), "last", "owner", nodetest.TTL); errors.Is(err, lease.ErrClosed) {
 			t.Error(err)
 		}
 	})
@@ -347,31 +348,31 @@ func TestNode_FollowerWithABadDisk(t *testing.T) {
 // A node that is told to stop while its disk hangs does so within the bound of docs/operations/deployment.md.
 func TestNode_ClosesWhileItsDiskHangs(t *testing.T) {
 	for _, leader := range []string{"a", "b"} {
-		inMemory(t, abc, func(t *testing.T, c *testCluster) {
-			cfg := c.config("a")
-			on, d := c.host(cfg), &faultyDisk{Directory: raftstore.Directory(cfg.Dir)}
+		nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+			cfg := c.Config("a")
+			on, d := c.Host(cfg), &faultyDisk{Directory: raftstore.Directory(cfg.Dir)}
 			on.Disk = d
-			n, err := OpenOn(cfg, on)
+			n, err := raftlease.OpenOn(cfg, on)
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.nodes["a"] = n
-			c.start("b")
-			c.start("c")
-			c.ready()
-			c.ledBy(leader)
+			c.Nodes["a"] = n
+			c.Start("b")
+			c.Start("c")
+			c.Ready()
+			ledBy(c, leader)
 			hang := make(chan struct{})
 			defer close(hang)
 			d.hang.Store(&hang)
-			ctx, cancel := contextWithTimeout(100 * time.Millisecond)
+			ctx, cancel := nodetest.WithTimeout(100 * time.Millisecond)
 			defer cancel()
-			_, _ = n.Acquire(ctx, "job", "owner", ttl) // for a write
+			_, _ = n.Acquire(ctx, "job", "owner", nodetest.TTL) // for a write
 			began := time.Now()
 			err = n.Close()
-			if took := time.Since(began); took > 2*defaultDiskTimeout+2*time.Second {
+			if took := time.Since(began); took > 2*nodetest.Config(n).DiskTimeout+2*time.Second {
 				t.Errorf("led by %s: closed after %v: %v", leader, took, err)
 			}
-			acquire(t, c.nodes["c"], "next", "owner")
+			nodetest.Acquire(t, c.Nodes["c"], "next", "owner")
 		})
 	}
 }

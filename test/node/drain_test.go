@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"context"
@@ -7,21 +7,23 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // Case 17: Close waits for jobs, whose leases are released when they have
 // returned and not before.
 func TestNode_CloseDrainsJobs(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		n := c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Follower()
 		started, asked, finish := make(chan struct{}), make(chan struct{}), make(chan struct{})
 		result := make(chan error, 1)
 		go func() {
-			result <- lease.Run(context.Background(), n, lease.Job{Name: "job", TTL: ttl, Require: lease.Exclusive},
+			result <- lease.Run(context.Background(), n, lease.Job{Name: "job", TTL: nodetest.TTL, Require: lease.Exclusive},
 				func(ctx context.Context, _ lease.Grant) error {
 					close(started)
 					<-ctx.Done()
@@ -37,7 +39,7 @@ func TestNode_CloseDrainsJobs(t *testing.T) {
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()
 		<-asked
-		if _, err := c.leader().Acquire(testContext(t), "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
+		if _, err := c.Leader().Acquire(nodetest.Context(t), "job", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("acquire while the job stops: %v, want %v", err, lease.ErrHeld)
 		}
 		select {
@@ -50,26 +52,26 @@ func TestNode_CloseDrainsJobs(t *testing.T) {
 			t.Error(err)
 		}
 		<-result
-		delete(c.nodes, n.ID())
-		acquire(t, c.leader(), "job", "another") // released, long before its ttl
+		delete(c.Nodes, n.ID())
+		nodetest.Acquire(t, c.Leader(), "job", "another") // released, long before its ttl
 	})
 }
 
 // A service that stops does not wait for connections on which nobody asks anything.
 func TestNode_CloseOfAnIdleFollower(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		fastest := time.Hour
 		for range 5 { // a busy machine may hold up any of them
-			n := c.follower()
+			n := c.Follower()
 			begun := time.Now()
-			eventually(t, "nobody reads an answer any more", func() bool { return time.Since(begun) > 1100*time.Millisecond })
+			nodetest.Eventually(t, "nobody reads an answer any more", func() bool { return time.Since(begun) > 1100*time.Millisecond })
 			begun = time.Now()
 			if err := n.Close(); err != nil {
 				t.Error(err)
 			}
 			fastest = min(fastest, time.Since(begun))
-			c.start(n.ID())
-			c.ready()
+			c.Start(n.ID())
+			c.Ready()
 			if fastest < 500*time.Millisecond {
 				return
 			}
@@ -79,7 +81,7 @@ func TestNode_CloseOfAnIdleFollower(t *testing.T) {
 }
 
 func TestNode_CloseDoesNotWaitForEver(t *testing.T) {
-	n, err := Open(Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone(), DrainTimeout: 50 * time.Millisecond})
+	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), DrainTimeout: 50 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,16 +99,16 @@ func TestNode_CloseDoesNotWaitForEver(t *testing.T) {
 }
 
 func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {
-	n := openOne(t, lease.Limits{})
-	acquire(t, n, "job", "owner")
+	n := nodetest.OpenOne(t, lease.Limits{})
+	nodetest.Acquire(t, n, "job", "owner")
 	waiting := make(chan error, 1)
 	go func() {
-		_, err := n.AcquireWait(context.Background(), "job", "another", ttl)
+		_, err := n.AcquireWait(context.Background(), "job", "another", nodetest.TTL)
 		waiting <- err
 	}()
 	watching := make(chan error, 1)
 	go func() { watching <- n.Watch(context.Background(), "", 0, func(lease.Event) error { return nil }) }()
-	eventually(t, "both are under way", func() bool { return n.Status().Leases == 1 })
+	nodetest.Eventually(t, "both are under way", func() bool { return n.Status().Leases == 1 })
 	for range 2 {
 		if err := n.Close(); err != nil {
 			t.Error(err)
@@ -120,8 +122,8 @@ func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {
 	if _, err := n.Get(context.Background(), "job"); !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("get: %v, want %v", err, lease.ErrClosed)
 	}
-	if s := n.Status(); s.State != stateStopping {
-		t.Errorf("state %q, want %q", s.State, stateStopping)
+	if s := n.Status(); s.State != "stopping" {
+		t.Errorf("state %q, want %q", s.State, "stopping")
 	}
 	if n.Err() != nil {
 		t.Errorf("stopped by itself: %v", n.Err())
@@ -130,17 +132,17 @@ func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {
 
 // Close returns after the goroutine that ends the calls under way, however many there are.
 func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
-	inMemory(t, []string{"a"}, func(t *testing.T, c *testCluster) {
-		n := c.start("a")
-		acquire(t, n, "job", "holder")
+	nodetest.InMemory(t, []string{"a"}, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Start("a")
+		nodetest.Acquire(t, n, "job", "holder")
 		task, ended := async.New(t.Context()), make(chan time.Time, 1)
-		wait := granter.Request{Verb: granter.Acquire, Name: "job", Owner: "next", TTL: ttl, Wait: true}
-		n.replica.Start(task, wait, replica.Local, func(replica.Result, error) {
+		wait := granter.Request{Verb: granter.Acquire, Name: "job", Owner: "next", TTL: nodetest.TTL, Wait: true}
+		nodetest.Parts(n).Replica.Start(task, wait, replica.Local, func(replica.Result, error) {
 			time.Sleep(2 * time.Second) // stands for thousands of other calls
 			ended <- time.Now()
 		})
 		synctest.Wait()
-		n.cancel(lease.ErrClosed) // before the end of the term can answer the call
+		nodetest.Parts(n).Cancel(lease.ErrClosed) // before the end of the term can answer the call
 		synctest.Wait()
 		err := n.Close()
 		if closed := time.Now(); err != nil || closed.Before(<-ended) {
@@ -151,9 +153,9 @@ func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
 
 // While the last answers are read, a client that comes is refused at once, and shakes no hands in vain.
 func TestNode_ClosesItsPortFirst(t *testing.T) {
-	inMemory(t, []string{"a"}, func(t *testing.T, c *testCluster) {
-		n, host := c.start("a"), c.network.Host("client")
-		lingers, err := host.Dial(t.Context(), n.addr)
+	nodetest.InMemory(t, []string{"a"}, func(t *testing.T, c *nodetest.Cluster) {
+		n, host := c.Start("a"), c.Network.Host("client")
+		lingers, err := host.Dial(t.Context(), nodetest.Parts(n).Listen)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +166,7 @@ func TestNode_ClosesItsPortFirst(t *testing.T) {
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()
 		time.Sleep(100 * time.Millisecond)
-		if conn, err := host.Dial(t.Context(), n.addr); err == nil {
+		if conn, err := host.Dial(t.Context(), nodetest.Parts(n).Listen); err == nil {
 			conn.Close()
 			t.Error("the port is still open")
 		}

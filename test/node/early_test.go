@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"errors"
@@ -7,39 +7,41 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // onFaultyDisks starts all nodes of c on disks whose writes take so long.
-func (c *testCluster) onFaultyDisks(t *testing.T, slow time.Duration) map[*Node]*faultyDisk {
-	disks := map[*Node]*faultyDisk{}
-	for id := range c.peers {
-		cfg := c.config(id)
+func onFaultyDisks(c *nodetest.Cluster, t *testing.T, slow time.Duration) map[*raftlease.Node]*faultyDisk {
+	disks := map[*raftlease.Node]*faultyDisk{}
+	for id := range c.Peers {
+		cfg := c.Config(id)
 		cfg.DiskTimeout = 2 * time.Second
-		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.dir, id)), slow: slow}
-		on := c.host(cfg)
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, id)), slow: slow}
+		on := c.Host(cfg)
 		on.Disk = d
-		n, err := OpenOn(cfg, on)
+		n, err := raftlease.OpenOn(cfg, on)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[id], disks[n] = n, d
+		c.Nodes[id], disks[n] = n, d
 	}
-	c.ready()
+	c.Ready()
 	return disks
 }
 
 // The leader and its followers write at the same time.
 func TestNode_AGrantTakesOneFlush(t *testing.T) {
 	const flush = 20 * time.Millisecond
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		c.onFaultyDisks(t, flush)
-		n := c.leader()
-		acquire(t, n, "first", "owner")
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+		onFaultyDisks(c, t, flush)
+		n := c.Leader()
+		nodetest.Acquire(t, n, "first", "owner")
 		for i := range 20 {
 			began := time.Now()
-			acquire(t, n, fmt.Sprint("job ", i), "owner")
+			nodetest.Acquire(t, n, fmt.Sprint("job ", i), "owner")
 			if took := time.Since(began); took < flush || took > flush*5/4 {
 				t.Errorf("acquire %d took %v, want little more than %v", i, took, flush)
 			}
@@ -50,15 +52,15 @@ func TestNode_AGrantTakesOneFlush(t *testing.T) {
 // G5, G6: the followers have an entry while the leader's own write has not ended. Nobody is told that it is
 // done, nor that it is not. If the leader never stores it, the next one commits it.
 func TestNode_EntryThatOnlyFollowersHave(t *testing.T) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		disks := c.onFaultyDisks(t, 0)
-		n, other := c.leader(), c.follower()
-		acquire(t, n, "first", "owner")
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+		disks := onFaultyDisks(c, t, 0)
+		n, other := c.Leader(), c.Follower()
+		nodetest.Acquire(t, n, "first", "owner")
 		time.Sleep(time.Second) // both followers have it
 		last, hang := n.Status().LastIndex, make(chan struct{})
 		t.Cleanup(func() { close(hang) })
 		disks[n].hang.Store(&hang)
-		ctx, cancel := contextWithTimeout(time.Second)
+		ctx, cancel := nodetest.WithTimeout(time.Second)
 		defer cancel()
 		if g, err := n.Acquire(ctx, "job", "owner", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("got %v, %v, want an unknown outcome", g, err)
@@ -66,9 +68,9 @@ func TestNode_EntryThatOnlyFollowersHave(t *testing.T) {
 		if s := other.Status(); s.LastIndex != last+1 || s.CommitIndex > last {
 			t.Errorf("a follower has the log up to %d, committed to %d; want %d and %d", s.LastIndex, s.CommitIndex, last+1, last)
 		}
-		delete(c.nodes, n.ID())
-		stopped(t, n, ErrDisk)
-		if _, err := other.Acquire(testContext(t), "job", "another", ttl); !errors.Is(err, lease.ErrHeld) {
+		delete(c.Nodes, n.ID())
+		nodetest.Stopped(t, n, raftlease.ErrDisk)
+		if _, err := other.Acquire(nodetest.Context(t), "job", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("at the next leader: got %v, want %v", err, lease.ErrHeld)
 		}
 	})

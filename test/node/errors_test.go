@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"bytes"
@@ -8,9 +8,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -19,41 +21,41 @@ import (
 func TestNode_WhyItStopped(t *testing.T) {
 	for what, end := range map[string]struct {
 		kind error
-		do   func(*Node, *faultyDisk)
+		do   func(*raftlease.Node, *faultyDisk)
 	}{
-		"the disk fails": {ErrDisk, func(_ *Node, d *faultyDisk) {
+		"the disk fails": {raftlease.ErrDisk, func(_ *raftlease.Node, d *faultyDisk) {
 			full := errors.New("no space left on device")
 			d.fail.Store(&full)
 		}},
-		"the leader sends the state of a newer version": {ErrVersion, func(n *Node, _ *faultyDisk) {
+		"the leader sends the state of a newer version": {raftlease.ErrVersion, func(n *raftlease.Node, _ *faultyDisk) {
 			var state bytes.Buffer
-			if err := n.machine.state.Snapshot().Write(&state); err != nil {
+			if err := nodetest.Parts(n).State.Snapshot().Write(&state); err != nil {
 				t.Fatal(err)
 			}
 			state.Bytes()[len("RLSTATE")]++ // its format
-			if err := n.readable(&state); err == nil {
+			if err := nodetest.Parts(n).Readable(&state); err == nil {
 				t.Error("it was read")
 			}
 		}},
-		"a call fails that may be repeated": {nil, func(n *Node, _ *faultyDisk) { n.fail(errors.New("start this node again")) }},
+		"a call fails that may be repeated": {nil, func(n *raftlease.Node, _ *faultyDisk) { nodetest.Parts(n).Fail(errors.New("start this node again")) }},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(t.TempDir(), "a"))}
 				on := host.Machine("")
 				on.Disk, on.Network = d, memnet.New().Host("a")
-				n, err := OpenOn(Config{ID: "a", Dir: "a", Listen: "a:7400", Cluster: Alone(), Logger: testLogger(t)}, on)
+				n, err := raftlease.OpenOn(raftlease.Config{ID: "a", Dir: "a", Listen: "a:7400", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)}, on)
 				if err != nil {
 					t.Fatal(err)
 				}
-				acquire(t, n, "job", "owner")
+				nodetest.Acquire(t, n, "job", "owner")
 				waiting, loop, cause := make(chan error), make(chan error), make(chan error, 1)
 				go func() {
-					_, err := n.AcquireWait(testContext(t), "job", "another", ttl)
+					_, err := n.AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
 					waiting <- err
 				}()
 				go func() {
-					loop <- lease.RunLoop(testContext(t), n, lease.Job{Name: "loop"}, func(ctx context.Context, _ lease.Grant) error {
+					loop <- lease.RunLoop(nodetest.Context(t), n, lease.Job{Name: "loop"}, func(ctx context.Context, _ lease.Grant) error {
 						<-ctx.Done()
 						cause <- context.Cause(ctx)
 						return ctx.Err()
@@ -61,13 +63,13 @@ func TestNode_WhyItStopped(t *testing.T) {
 				}()
 				synctest.Wait()
 				end.do(n, d)
-				go func() { _, _ = n.Acquire(testContext(t), "next", "owner", ttl) }() // it writes
+				go func() { _, _ = n.Acquire(nodetest.Context(t), "next", "owner", nodetest.TTL) }() // it writes
 				for _, err := range []error{<-waiting, <-cause, <-loop} {
-					if says(t, err, end.kind); !errors.Is(err, lease.ErrClosed) {
+					if nodetest.Says(t, err, end.kind); !errors.Is(err, lease.ErrClosed) {
 						t.Errorf("got %v, want %v", err, lease.ErrClosed)
 					}
 				}
-				stopped(t, n, end.kind)
+				nodetest.Stopped(t, n, end.kind)
 			})
 		})
 	}

@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"context"
@@ -8,43 +8,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
-
-const ttl = 10 * time.Second
-
-func acquire(t testing.TB, n *Node, name, owner string) lease.Grant {
-	t.Helper()
-	g, err := n.Acquire(testContext(t), name, owner, ttl)
-	if err != nil {
-		t.Fatalf("acquire at node %s: %v", n.ID(), err)
-	}
-	return g
-}
 
 // G3, G5: a leader that closes hands its cluster over; calls under way on the
 // other nodes succeed and no grant is lost.
 func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
-		others := []*Node{}
-		for _, n := range c.nodes {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		leader := c.Leader()
+		others := []*raftlease.Node{}
+		for _, n := range c.Nodes {
 			if n != leader {
 				others = append(others, n)
 			}
 		}
-		ctx, stop := context.WithCancel(testContext(t))
+		ctx, stop := context.WithCancel(nodetest.Context(t))
 		defer stop()
 		var wg sync.WaitGroup
 		var mu sync.Mutex
 		longest, renewals := time.Duration(0), 0
 		for i := range 8 {
 			n := others[i%2]
-			g := acquire(t, n, fmt.Sprint("job ", i), "owner")
+			g := nodetest.Acquire(t, n, fmt.Sprint("job ", i), "owner")
 			wg.Go(func() {
 				for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
 					start := time.Now()
-					next, err := n.Renew(ctx, g, ttl)
+					next, err := n.Renew(ctx, g, nodetest.TTL)
 					if ctx.Err() != nil {
 						return
 					}
@@ -59,13 +50,13 @@ func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
 				}
 			})
 		}
-		c.eventually("some renewals", func() bool { mu.Lock(); defer mu.Unlock(); return renewals > 50 })
-		c.close(leader)
-		next := c.leader()
+		c.Eventually("some renewals", func() bool { mu.Lock(); defer mu.Unlock(); return renewals > 50 })
+		c.Close(leader)
+		next := c.Leader()
 		mu.Lock()
 		before := renewals
 		mu.Unlock()
-		c.eventually("more renewals", func() bool { mu.Lock(); defer mu.Unlock(); return renewals > before+50 })
+		c.Eventually("more renewals", func() bool { mu.Lock(); defer mu.Unlock(); return renewals > before+50 })
 		stop()
 		wg.Wait()
 		t.Logf("%s handed over to %s: %d renewals, the longest took %v", leader.ID(), next.ID(), renewals, longest)
@@ -75,24 +66,24 @@ func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
 // Renewals are answered from memory: ten thousand add no entry to the log. An
 // election does, so they are counted in a term that lasts.
 func TestNode_RenewalsWriteNothing(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		var grants []lease.Grant
 		for i := range 100 {
-			grants = append(grants, acquire(t, c.leader(), fmt.Sprint("job ", i), "owner"))
+			grants = append(grants, nodetest.Acquire(t, c.Leader(), fmt.Sprint("job ", i), "owner"))
 		}
 		for try := range 5 {
-			c.eventually("everything is applied everywhere", func() bool {
-				want := c.leader().Status().LastIndex
-				for _, n := range c.nodes {
+			c.Eventually("everything is applied everywhere", func() bool {
+				want := c.Leader().Status().LastIndex
+				for _, n := range c.Nodes {
 					if s := n.Status(); s.AppliedIndex != want || s.LastIndex != want {
 						return false
 					}
 				}
 				return true
 			})
-			leader := c.leader()
+			leader := c.Leader()
 			before := leader.Status()
-			renewAll(t, grants, 100, leader, c.follower())
+			renewAll(t, grants, 100, leader, c.Follower())
 			after := leader.Status()
 			if after.Term != before.Term {
 				t.Logf("try %d: the leader changed, from term %d to %d", try, before.Term, after.Term)
@@ -108,16 +99,16 @@ func TestNode_RenewalsWriteNothing(t *testing.T) {
 }
 
 // renewAll renews each grant several times, at the nodes in turn.
-func renewAll(t *testing.T, grants []lease.Grant, times int, nodes ...*Node) {
+func renewAll(t *testing.T, grants []lease.Grant, times int, nodes ...*raftlease.Node) {
 	t.Helper()
-	ctx := testContext(t)
+	ctx := nodetest.Context(t)
 	var wg sync.WaitGroup
 	for i, g := range grants {
 		n := nodes[i%len(nodes)]
 		wg.Go(func() {
 			for range times {
 				var err error
-				if g, err = n.Renew(ctx, g, ttl); err != nil {
+				if g, err = n.Renew(ctx, g, nodetest.TTL); err != nil {
 					t.Errorf("renew: %v", err)
 					return
 				}
@@ -129,17 +120,17 @@ func renewAll(t *testing.T, grants []lease.Grant, times int, nodes ...*Node) {
 
 // Under load one log entry carries many commands.
 func TestNode_PacksCommands(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		ctx := testContext(t)
-		leader, follower := c.leader(), c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := nodetest.Context(t)
+		leader, follower := c.Leader(), c.Follower()
 		before := leader.Status().LastIndex
 		const callers, each = 64, 20
 		var wg sync.WaitGroup
 		for i := range callers {
-			n := []*Node{leader, follower}[i%2]
+			n := []*raftlease.Node{leader, follower}[i%2]
 			wg.Go(func() {
 				for j := range each {
-					if _, err := n.Acquire(ctx, fmt.Sprint(i, "/", j), "owner", ttl); err != nil {
+					if _, err := n.Acquire(ctx, fmt.Sprint(i, "/", j), "owner", nodetest.TTL); err != nil {
 						t.Errorf("acquire: %v", err)
 						return
 					}
@@ -158,27 +149,27 @@ func TestNode_PacksCommands(t *testing.T) {
 // G1, G2, G5: everything acknowledged is there after all nodes were closed and
 // opened again, and tokens go on rising.
 func TestNode_KeepsGrantsOverARestart(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		ctx := testContext(t)
-		held := acquire(t, c.nodes["a"], "held", "somebody")
-		if err := c.nodes["b"].Put(ctx, held, []byte("checkpoint")); err != nil {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := nodetest.Context(t)
+		held := nodetest.Acquire(t, c.Nodes["a"], "held", "somebody")
+		if err := c.Nodes["b"].Put(ctx, held, []byte("checkpoint")); err != nil {
 			t.Fatal(err)
 		}
-		for _, n := range []*Node{c.nodes["a"], c.nodes["b"], c.nodes["c"]} {
-			c.close(n)
+		for _, n := range []*raftlease.Node{c.Nodes["a"], c.Nodes["b"], c.Nodes["c"]} {
+			c.Close(n)
 		}
-		for id := range c.peers {
-			c.start(id)
+		for id := range c.Peers {
+			c.Start(id)
 		}
-		c.ready()
-		r, err := c.nodes["c"].Get(ctx, "held")
+		c.Ready()
+		r, err := c.Nodes["c"].Get(ctx, "held")
 		if err != nil || r.Owner != "somebody" || r.Token != held.Token || string(r.Data) != "checkpoint" {
 			t.Fatalf("after the restart: %+v, %v", r, err)
 		}
-		if _, err := c.nodes["a"].Acquire(ctx, "held", "another", ttl); !errors.Is(err, lease.ErrHeld) {
+		if _, err := c.Nodes["a"].Acquire(ctx, "held", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("acquire what another holds: %v, want %v", err, lease.ErrHeld)
 		}
-		if g := acquire(t, c.nodes["b"], "other", "another"); g.Token <= held.Token {
+		if g := nodetest.Acquire(t, c.Nodes["b"], "other", "another"); g.Token <= held.Token {
 			t.Errorf("token %d after %d", g.Token, held.Token)
 		}
 	})
@@ -187,23 +178,23 @@ func TestNode_KeepsGrantsOverARestart(t *testing.T) {
 // Row a of the faults at the edges (G3): a process that closes its node and opens it
 // again may still believe in what it had. Nobody else gets it before its ttl.
 func TestNode_KeepsWhatItsFormerRunHad(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		ctx := testContext(t)
-		n := c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := nodetest.Context(t)
+		n := c.Follower()
 		own := n.Owner()
 		g, err := n.Acquire(ctx, "job", own, time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.close(n)
-		again := c.start(n.ID())
+		c.Close(n)
+		again := c.Start(n.ID())
 		if again.Owner() == own {
 			t.Errorf("owner is %q in both runs", own)
 		}
 		if err := again.Ready(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := again.Acquire(ctx, "job", again.Owner(), ttl); !errors.Is(err, lease.ErrHeld) {
+		if _, err := again.Acquire(ctx, "job", again.Owner(), nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("acquire what the former run has: %v, want %v", err, lease.ErrHeld)
 		}
 		if err := g.Check(); err != nil {
@@ -212,23 +203,23 @@ func TestNode_KeepsWhatItsFormerRunHad(t *testing.T) {
 		if err := again.Release(ctx, g); err != nil { // as whoever has the grant may
 			t.Fatal(err)
 		}
-		acquire(t, again, "job", again.Owner())
+		nodetest.Acquire(t, again, "job", again.Owner())
 	})
 }
 
 // G6: without a majority nothing is done, and the error says that.
 func TestNode_WithoutAMajority(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		leader := c.leader()
-		g := acquire(t, leader, "job", "owner")
-		for _, n := range []*Node{c.nodes["a"], c.nodes["b"], c.nodes["c"]} {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		leader := c.Leader()
+		g := nodetest.Acquire(t, leader, "job", "owner")
+		for _, n := range []*raftlease.Node{c.Nodes["a"], c.Nodes["b"], c.Nodes["c"]} {
 			if n != leader {
-				c.close(n)
+				c.Close(n)
 			}
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
-		_, err := leader.Renew(ctx, g, ttl)
+		_, err := leader.Renew(ctx, g, nodetest.TTL)
 		if errors.Is(err, lease.ErrLost) || !errors.Is(err, lease.ErrUnavailable) && !errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("renew: %v, want unavailable or unknown", err)
 		}
@@ -246,21 +237,21 @@ func TestNode_WithoutAMajority(t *testing.T) {
 }
 
 func TestNode_Transfer(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		ctx := testContext(t)
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := nodetest.Context(t)
 		for _, to := range []string{"a", "b", "c", "c"} {
-			got, err := c.nodes["b"].Transfer(ctx, to)
+			got, err := c.Nodes["b"].Transfer(ctx, to)
 			if err != nil || got != to {
 				t.Fatalf("transfer to %s: %q, %v", to, got, err)
 			}
-			acquire(t, c.nodes["a"], "job", "owner")
+			nodetest.Acquire(t, c.Nodes["a"], "job", "owner")
 		}
-		before := c.leader()
+		before := c.Leader()
 		got, err := before.Transfer(ctx, "")
 		if err != nil || got == before.ID() || got == "" {
 			t.Errorf("transfer to anybody: %q, %v", got, err)
 		}
-		if _, err := c.nodes["a"].Transfer(ctx, "nobody"); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := c.Nodes["a"].Transfer(ctx, "nobody"); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("transfer to nobody: %v, want %v", err, lease.ErrInvalid)
 		}
 	})

@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"archive/zip"
@@ -12,30 +12,33 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 var newGolden = flag.String("golden.add", "", "add testdata/NAME.zip and NAME.backup, written by this build")
 
 // addGolden keeps what a node has written: a snapshot with notes, and log entries behind it.
-func addGolden(t *testing.T, c *testCluster) {
+func addGolden(t *testing.T, c *nodetest.Cluster) {
 	inThisYear()
-	n := c.start("a")
-	g := acquire(t, n, "kept", "owner")
+	n := c.Start("a")
+	g := nodetest.Acquire(t, n, "kept", "owner")
 	put(t, n, g, "in the snapshot")
-	released := n.Release(testContext(t), g)
-	n.replica.Snapshot(0)
+	released := n.Release(nodetest.Context(t), g)
+	nodetest.Parts(n).Replica.Snapshot(0)
 	acquireBoth(t, n, "")
-	put(t, n, acquire(t, n, "one", "owner"), "in the log")
+	put(t, n, nodetest.Acquire(t, n, "one", "owner"), "in the log")
 	var backup, dir bytes.Buffer
 	z, path := zip.NewWriter(&dir), filepath.Join("testdata", *newGolden)
-	err := errors.Join(released, n.SaveSnapshot(testContext(t), &backup), n.Close(), z.AddFS(os.DirFS(n.cfg.Dir)), z.Close())
+	err := errors.Join(released, n.SaveSnapshot(nodetest.Context(t), &backup), n.Close(), z.AddFS(os.DirFS(nodetest.Config(n).Dir)), z.Close())
 	if err := errors.Join(err, os.WriteFile(path+".zip", dir.Bytes(), 0o644), os.WriteFile(path+".backup", backup.Bytes(), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // eachGolden calls f for the files with this ending, each with a node "a" that is not started yet.
-func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *testCluster, file *bytes.Reader)) {
+func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader)) {
 	paths, _ := filepath.Glob("testdata/*" + ending)
 	if len(paths) == 0 {
 		t.Fatal("no golden files")
@@ -46,7 +49,7 @@ func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *testCluster
 			if err != nil {
 				t.Fatal(err)
 			}
-			inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+			nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 				inThisYear()
 				time.Sleep(time.Hour)
 				f(t, c, bytes.NewReader(b))
@@ -55,9 +58,9 @@ func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *testCluster
 	}
 }
 
-func hasRecords(t *testing.T, n *Node, want string) {
+func hasRecords(t *testing.T, n *raftlease.Node, want string) {
 	t.Helper()
-	records, err := n.List(testContext(t), "")
+	records, err := n.List(nodetest.Context(t), "")
 	var got []string
 	for _, r := range records {
 		got = append(got, fmt.Sprintf("%s/%s/%s", r.Name, r.Owner, r.Data))
@@ -70,23 +73,23 @@ func hasRecords(t *testing.T, n *Node, want string) {
 // G5: a node goes on with the data directory of every earlier version.
 func TestGolden_Directory(t *testing.T) {
 	if *newGolden != "" {
-		inMemory(t, abc[:1], addGolden)
+		nodetest.InMemory(t, nodetest.ABC[:1], addGolden)
 	}
-	eachGolden(t, ".zip", func(t *testing.T, c *testCluster, file *bytes.Reader) {
+	eachGolden(t, ".zip", func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader) {
 		z, err := zip.NewReader(file, file.Size())
 		if err == nil {
-			err = os.CopyFS(c.config("a").Dir, z)
+			err = os.CopyFS(c.Config("a").Dir, z)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := c.start("a")
+		n := c.Start("a")
 		hasRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
-		past, err := n.History(testContext(t), "kept", 0)
+		past, err := n.History(nodetest.Context(t), "kept", 0)
 		if err != nil || len(past) != 1 {
 			t.Fatalf("history %v, %v; want one grant", past, err)
 		}
-		if got, want := acquire(t, n, "next", "owner").Token, past[0].Token+3; got != want {
+		if got, want := nodetest.Acquire(t, n, "next", "owner").Token, past[0].Token+3; got != want {
 			t.Errorf("G2: token %d, want %d", got, want)
 		}
 	})
@@ -95,33 +98,33 @@ func TestGolden_Directory(t *testing.T) {
 // The backup of every earlier version is restored. It has no level, so it is the way back to an
 // older build too.
 func TestGolden_Backup(t *testing.T) {
-	eachGolden(t, ".backup", func(t *testing.T, c *testCluster, file *bytes.Reader) {
-		if _, err := RestoreSnapshot(c.config("a").Dir, file, time.Hour); err != nil {
+	eachGolden(t, ".backup", func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader) {
+		if _, err := raftlease.RestoreSnapshot(c.Config("a").Dir, file, time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Recover(c.config("a").Dir, time.Second); err != nil { // the hour has passed
+		if _, err := raftlease.Recover(c.Config("a").Dir, time.Second); err != nil { // the hour has passed
 			t.Fatal(err)
 		}
-		c.deploy(oldBuild, "a")
-		hasRecords(t, c.nodes["a"], "kept//in the snapshot, one//in the log")
+		deploy(c, oldBuild, "a")
+		hasRecords(t, c.Nodes["a"], "kept//in the snapshot, one//in the log")
 	})
 }
 
 // A member of this version shakes hands and asks for the promised term, byte by byte.
 func TestGolden_Link(t *testing.T) {
-	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
-		n := c.start("a")
-		c.ready()
-		conn, err := c.network.Host("b").Dial(testContext(t), c.addr("a"))
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Start("a")
+		c.Ready()
+		conn, err := c.Network.Host("b").Dial(nodetest.Context(t), c.Addr("a"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(nodetest.Patience))
 		field := func(s string) string { return string(rune(len(s))) + s }
 		const call = "\x00\x00\x00\x00\x00\x00\x00\x07"
 		for _, turn := range [][2]string{
-			{"\x1e\x01" + field(n.members.Cluster()) + field("b") + field(n.members.Self()), "\x1d\x00\x00"},
+			{"\x1e\x01" + field(nodetest.Parts(n).Members.Cluster()) + field("b") + field(nodetest.Parts(n).Members.Self()), "\x1d\x00\x00"},
 			{"\x00\x00\x00\x02\x01" + call + "\x0a\x00", "\x00\x00\x00\x04\x02" + call + "\x08\x01\x18" + string(rune(n.Status().Term))},
 		} {
 			got := make([]byte, len(turn[1]))

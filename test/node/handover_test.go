@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"context"
@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 const handoverTTL = 3 * time.Second // a holder is asked with its next renewal, after a third
@@ -21,7 +23,7 @@ type tenure struct {
 }
 
 // competitor runs tenures of the lease "job" at n until the test ends.
-func competitor(t testing.TB, n *Node, owner string) <-chan tenure {
+func competitor(t testing.TB, n *raftlease.Node, owner string) <-chan tenure {
 	t.Helper()
 	begun := make(chan tenure)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -56,7 +58,7 @@ func next(t testing.TB, begun <-chan tenure) tenure {
 	select {
 	case now := <-begun:
 		return now
-	case <-testContext(t).Done():
+	case <-nodetest.Context(t).Done():
 		t.Fatal("no tenure begins")
 		return tenure{}
 	}
@@ -67,7 +69,7 @@ func (now tenure) asked(t testing.TB, to string) {
 	t.Helper()
 	select {
 	case <-now.ctx.Done():
-	case <-testContext(t).Done():
+	case <-nodetest.Context(t).Done():
 		t.Fatal("the job is not asked to finish")
 	}
 	var h *lease.HandoverError
@@ -86,9 +88,9 @@ type handedOver struct {
 
 // handover hands the lease over in the background, as soon as one waits for it whose owner begins
 // with to.
-func handover(t testing.TB, n *Node, to string) <-chan handedOver {
+func handover(t testing.TB, n *raftlease.Node, to string) <-chan handedOver {
 	done := make(chan handedOver, 1)
-	ctx := testContext(t)
+	ctx := nodetest.Context(t)
 	go func() {
 		for {
 			line, err := n.Waiters(ctx, "job")
@@ -109,7 +111,7 @@ func handover(t testing.TB, n *Node, to string) <-chan handedOver {
 
 // inLine waits for the lease and does nothing with it. It leaves the line, or
 // dies, when leave returns.
-func inLine(t testing.TB, n *Node, owner string) (got <-chan lease.Grant, leave func()) {
+func inLine(t testing.TB, n *raftlease.Node, owner string) (got <-chan lease.Grant, leave func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	granted, gone := make(chan lease.Grant, 1), make(chan struct{})
@@ -127,9 +129,9 @@ func inLine(t testing.TB, n *Node, owner string) (got <-chan lease.Grant, leave 
 // The heir is chosen from those who wait, and the former holder comes back behind
 // it. One node has no elections, after which the line forms anew.
 func TestNode_HandoverOfARunningJob(t *testing.T) {
-	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
-		n := c.start("a")
-		c.ready()
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Start("a")
+		c.Ready()
 		holder := competitor(t, n, "holder")
 		first := next(t, holder)
 		got, leave := inLine(t, n, "another")
@@ -166,13 +168,13 @@ func TestNode_HandoverOfARunningJob(t *testing.T) {
 // An heir that leaves before its turn inherits nothing: the operator is told, and
 // the one who was asked has the lease again.
 func TestNode_HandoverToOneWhoLeaves(t *testing.T) {
-	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
-		n := c.start("a")
-		c.ready()
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Start("a")
+		c.Ready()
 		holder := competitor(t, n, "holder")
 		first := next(t, holder)
 		got, leave := inLine(t, n, "heir")
-		ctx := testContext(t)
+		ctx := nodetest.Context(t)
 		told := make(chan error, 1)
 		go func() {
 			for asked := false; ; { // until it waits, and then until it has left
@@ -197,9 +199,9 @@ func TestNode_HandoverToOneWhoLeaves(t *testing.T) {
 
 // An heir that dies with the lease loses it like any holder, with its ttl.
 func TestNode_HandoverToOneWhoDies(t *testing.T) {
-	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
-		n := c.start("a")
-		c.ready()
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Start("a")
+		c.Ready()
 		holder := competitor(t, n, "holder")
 		first := next(t, holder)
 		got, _ := inLine(t, n, "heir")

@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"errors"
@@ -10,20 +10,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // told is what a node tells of the past of job.
-func told(t testing.TB, n *Node) string {
+func told(t testing.TB, n *raftlease.Node) string {
 	t.Helper()
-	hs, err := n.History(testContext(t), "job", 0)
+	hs, err := n.History(nodetest.Context(t), "job", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var lines []string
 	for _, h := range hs {
-		if h.Since.IsZero() || (h.End != "") == h.Until.IsZero() || h.Until.After(time.Now()) || time.Since(h.Since) > patience {
+		if h.Since.IsZero() || (h.End != "") == h.Until.IsZero() || h.Until.After(time.Now()) || time.Since(h.Since) > nodetest.Patience {
 			t.Errorf("%s tells impossible times: %+v", n.ID(), h)
 		}
 		lines = append(lines, fmt.Sprint(h.Owner, " ", h.Token, " ", h.End, " ", h.Since.UnixMicro(), " ", h.Until.UnixMicro(), " ", h.Waited, " ", h.Outcome))
@@ -33,27 +35,27 @@ func told(t testing.TB, n *Node) string {
 
 // All members tell the same, also those that start again, and those that are new.
 func TestNode_History(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		lead := c.leader()
-		first := acquire(t, lead, "job", "x")
-		granted, _ := inLine(t, c.follower(), "y")
-		eventually(t, "y waits", func() bool {
-			waiting, err := lead.Waiters(testContext(t), "job")
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		lead := c.Leader()
+		first := nodetest.Acquire(t, lead, "job", "x")
+		granted, _ := inLine(t, c.Follower(), "y")
+		nodetest.Eventually(t, "y waits", func() bool {
+			waiting, err := lead.Waiters(nodetest.Context(t), "job")
 			return err == nil && len(waiting) == 1 && waiting[0].Waited > 10*time.Millisecond
 		})
-		if err := c.follower().Release(testContext(t), first.WithOutcome("crashed")); !errors.Is(err, lease.ErrInvalid) {
+		if err := c.Follower().Release(nodetest.Context(t), first.WithOutcome("crashed")); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("release with an unknown outcome: %v, want %v", err, lease.ErrInvalid)
 		}
-		if err := c.follower().Release(testContext(t), first.WithOutcome(lease.OutcomeFailed)); err != nil {
+		if err := c.Follower().Release(nodetest.Context(t), first.WithOutcome(lease.OutcomeFailed)); err != nil {
 			t.Fatal(err)
 		}
 		<-granted
-		if _, err := lead.Break(testContext(t), "job"); err != nil {
+		if _, err := lead.Break(nodetest.Context(t), "job"); err != nil {
 			t.Fatal(err)
 		}
-		acquire(t, lead, "job", "z")
-		acquire(t, lead, "job2", "x")
-		hs, err := lead.History(testContext(t), "job", 0)
+		nodetest.Acquire(t, lead, "job", "z")
+		nodetest.Acquire(t, lead, "job2", "x")
+		hs, err := lead.History(nodetest.Context(t), "job", 0)
 		if err != nil || len(hs) != 3 || hs[0].Owner != "x" || hs[0].End != "released" || hs[0].Waited != 0 || hs[0].Outcome != lease.OutcomeFailed ||
 			hs[1].Owner != "y" || hs[1].End != "broken" || hs[1].Waited < 10*time.Millisecond || hs[2].Owner != "z" || hs[2].End != "" {
 			t.Fatalf("got %+v and %v, want x released, y who had waited broken, and z", hs, err)
@@ -61,7 +63,7 @@ func TestNode_History(t *testing.T) {
 		want := told(t, lead)
 		same := func(when string) {
 			t.Helper()
-			for id, n := range c.nodes {
+			for id, n := range c.Nodes {
 				if got := told(t, n); got != want {
 					t.Errorf("%s %s tells\n%s\nwant\n%s", when, id, got, want)
 				}
@@ -71,31 +73,31 @@ func TestNode_History(t *testing.T) {
 
 		for _, id := range []string{"a", "b", "c"} {
 			if id != "b" { // which has its past from the log alone
-				c.nodes[id].replica.Snapshot(256) // as the store leaves at least
+				nodetest.Parts(c.Nodes[id]).Replica.Snapshot(256) // as the store leaves at least
 			}
-			c.close(c.nodes[id])
+			c.Close(c.Nodes[id])
 		}
 		for _, id := range []string{"a", "b", "c"} {
-			c.start(id)
+			c.Start(id)
 		}
-		c.ready()
+		c.Ready()
 		same("after a restart")
 
-		lost := c.follower()
-		c.close(lost)
-		c.leader().replica.Snapshot(0) // the new disk gets it
-		if err := os.RemoveAll(filepath.Join(c.dir, lost.ID())); err != nil {
+		lost := c.Follower()
+		c.Close(lost)
+		nodetest.Parts(c.Leader()).Replica.Snapshot(0) // the new disk gets it
+		if err := os.RemoveAll(filepath.Join(c.Dir, lost.ID())); err != nil {
 			t.Fatal(err)
 		}
-		c.start(lost.ID())
-		c.ready()
+		c.Start(lost.ID())
+		c.Ready()
 		same("with a new disk")
 
-		all, err := c.leader().History(testContext(t), "", time.Nanosecond)
+		all, err := c.Leader().History(nodetest.Context(t), "", time.Nanosecond)
 		if err != nil || len(all) != 2 || all[0].Owner != "z" || all[1].Name != "job2" {
 			t.Errorf("of all leases lately: %+v and %v, want those that are live", all, err)
 		}
-		if _, err := c.leader().History(testContext(t), " ", 0); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := c.Leader().History(nodetest.Context(t), " ", 0); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("of a bad name: %v, want %v", err, lease.ErrInvalid)
 		}
 	})
@@ -103,13 +105,13 @@ func TestNode_History(t *testing.T) {
 
 // Who looks at the past often does so in an outage.
 func TestNode_HistoryWithoutALeader(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		acquire(t, c.leader(), "job", "x")
-		n := c.follower()
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.Acquire(t, c.Leader(), "job", "x")
+		n := c.Follower()
 		want := told(t, n)
-		for _, other := range c.nodes {
+		for _, other := range c.Nodes {
 			if other != n {
-				c.close(other)
+				c.Close(other)
 			}
 		}
 		if got := told(t, n); got != want {
@@ -120,19 +122,19 @@ func TestNode_HistoryWithoutALeader(t *testing.T) {
 
 // Clients take turns at histories. In an outage each turn must not wait for a leader again.
 func TestNode_ManyHistoriesWithoutALeader(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		last := c.follower()
-		cl := c.client(client.Config{Addrs: []string{c.addr(last.ID())}})
-		for _, n := range c.nodes {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		last := c.Follower()
+		cl := c.Client(client.Config{Addrs: []string{c.Addr(last.ID())}})
+		for _, n := range c.Nodes {
 			if n != last {
-				c.close(n)
+				c.Close(n)
 			}
 		}
 		began := time.Now()
 		var readers sync.WaitGroup
 		for range 60 {
 			readers.Go(func() {
-				if _, err := cl.History(testContext(t), "job", 0); err != nil {
+				if _, err := cl.History(nodetest.Context(t), "job", 0); err != nil {
 					t.Error(err)
 				}
 			})

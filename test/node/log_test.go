@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"fmt"
@@ -13,7 +13,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -61,11 +63,11 @@ func TestNode_LogsToSlog(t *testing.T) {
 	log, before := &lines{}, slog.Default()
 	slog.SetDefault(slog.New(slog.NewTextHandler(log, nil)))
 	defer slog.SetDefault(before)
-	n, err := Open(Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone()})
+	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Ready(testContext(t)); err != nil {
+	if err := n.Ready(nodetest.Context(t)); err != nil {
 		t.Error(err)
 	}
 	if err := n.Close(); err != nil {
@@ -85,36 +87,36 @@ func TestNode_LogOfTroubles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inReplicas(t, func(t *testing.T, s *replicas) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		log := &lines{}
-		s.log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn, DisableTime: true})
-		s.begin("a")
-		s.ready()
+		s.Log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn, DisableTime: true})
+		s.Begin("a")
+		s.Ready()
 		log.take()
-		s.places["a"].SetLink(clustertest.Link{Cut: true})
+		s.Places["a"].SetLink(clustertest.Link{Cut: true})
 		time.Sleep(5 * time.Minute)
 		log.expect(t, "the record is away", `\[WARN\]  the record of the cluster cannot be written, .*: node=a err=".*" for=1\ds`)
-		s.places["a"].SetLink(clustertest.Link{})
+		s.Places["a"].SetLink(clustertest.Link{})
 		time.Sleep(time.Minute)
-		s.close(s.nodes["a"])
+		s.Close(s.Nodes["a"])
 
-		lists := map[string]Cluster{"b": Founders("b:7400", "c:7400"), "c": Founders("b:7400", "c:7400")}
+		lists := map[string]raftlease.Cluster{"b": raftlease.Founders("b:7400", "c:7400"), "c": raftlease.Founders("b:7400", "c:7400")}
 		open := func(id string) {
-			n, err := s.openAt(id, id, lists[id])
+			n, err := s.OpenAt(id, id, lists[id])
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.nodes[id] = n
+			s.Nodes[id] = n
 		}
 		open("b")
 		open("c")
-		s.ready()
+		s.Ready()
 		time.Sleep(time.Minute)
 		log.expect(t, "all have the same founders")
-		lists["c"] = Founders("b:7400", "c:7400", "slip:7400")
-		s.close(s.nodes["c"])
+		lists["c"] = raftlease.Founders("b:7400", "c:7400", "slip:7400")
+		s.Close(s.Nodes["c"])
 		open("c")
-		s.ready()
+		s.Ready()
 		time.Sleep(5 * time.Minute)
 		differ := `\[WARN\]  members have different founders, .*: node=%s err="node \\"%s\\" has .*" for=1\ds`
 		log.expect(t, "one has another list", fmt.Sprintf(differ, "b", "c"), fmt.Sprintf(differ, "c", "b"))
@@ -126,16 +128,16 @@ func TestNode_LogOfTroubles(t *testing.T) {
 func TestNode_LogOfAMissingMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, log := memnet.New(), &lines{}
-		c := prepare(t, "a", "b", "c")
-		c.log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Info, DisableTime: true})
-		for id := range c.peers {
-			c.peers[id] = id + ":7400"
+		c := nodetest.Prepare(t, "a", "b", "c")
+		c.Log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Info, DisableTime: true})
+		for id := range c.Peers {
+			c.Peers[id] = id + ":7400"
 		}
-		for id := range c.peers {
-			c.startOn(network, id)
+		for id := range c.Peers {
+			c.StartOn(network, id)
 		}
-		c.ready()
-		n, lead := c.follower(), c.leader().ID()
+		c.Ready()
+		n, lead := c.Follower(), c.Leader().ID()
 		id, third := n.ID(), strings.Trim("abc", n.ID()+lead)
 		silent := func(node, id string) string {
 			return fmt.Sprintf(`\[WARN\]  member is silent: node=%s id=%s addr=%[2]s:7400 for=1\ds`, node, id)
@@ -150,10 +152,10 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		log.expect(t, "nothing happens")
 
-		c.close(n)
+		c.Close(n)
 		time.Sleep(time.Minute)
 		log.expect(t, "a member is closed", silent(lead, id), silent(third, id))
-		c.startOn(network, id)
+		c.StartOn(network, id)
 		time.Sleep(20 * time.Second)
 		log.expect(t, "it is back", `\[INFO\]  node listens: .*`, `\[INFO\]  in cluster: .*`, follows, back(lead, id), back(third, id))
 
@@ -172,48 +174,16 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		log.expect(t, "it is reached again", back(lead, id), back(third, id), back(id, lead), back(id, third), follows,
 			`\[INFO\]  a leader is known again: node=`+id+` after=\S+`)
 
-		c.close(c.leader())
+		c.Close(c.Leader())
 		for _, line := range log.take() {
 			if !strings.HasPrefix(line, "[INFO]") {
 				t.Errorf("while the leader closes: %s", line)
 			}
 		}
-		for _, n := range c.nodes {
-			c.close(n)
+		for _, n := range c.Nodes {
+			c.Close(n)
 		}
 	})
-}
-
-// A logger that is slower than what comes takes some of it, and hears once where lines are missing.
-func TestLogQueue_SlowLogger(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
-		h, _ := loggerOf(slog.New(slog.NewTextHandler(slowly{log}, nil)))
-		const all = 8 * maxLines
-		for range all {
-			h.Info("something")
-			time.Sleep(time.Millisecond)
-		}
-		time.Sleep(time.Hour) // all lines have gone through
-		missing := 0
-		got := log.take()
-		for _, line := range got {
-			if strings.Contains(line, "lines are missing") {
-				missing++
-			}
-		}
-		if len(got) < all/2 || missing == 0 || missing > all/maxLines {
-			t.Errorf("%d of %d lines came, of which %d say that some are missing", len(got), all, missing)
-		}
-	})
-}
-
-// slowly takes 2 ms for each line.
-type slowly struct{ *lines }
-
-func (s slowly) Write(line []byte) (int, error) {
-	time.Sleep(2 * time.Millisecond)
-	return s.lines.Write(line)
 }
 
 // pipe is a log that takes nothing while there is something in it. It is no lock, for which
@@ -229,38 +199,38 @@ func (p pipe) Write(line []byte) (int, error) {
 // A leader whose log nobody takes, because a pipe is full or a terminal stopped, goes on
 // serving: also when it has much to tell, and when it leads for a second time.
 func TestNode_LoggerThatHangs(t *testing.T) {
-	for what, logger := range map[string]func(pipe) Logger{
-		"slog":  func(p pipe) Logger { return slog.New(slog.NewTextHandler(p, nil)) },
-		"hclog": func(p pipe) Logger { return hclog.New(&hclog.LoggerOptions{Output: p, Level: hclog.Debug}) },
+	for what, logger := range map[string]func(pipe) raftlease.Logger{
+		"slog":  func(p pipe) raftlease.Logger { return slog.New(slog.NewTextHandler(p, nil)) },
+		"hclog": func(p pipe) raftlease.Logger { return hclog.New(&hclog.LoggerOptions{Output: p, Level: hclog.Debug}) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network, c, log := memnet.New(), prepare(t, "a", "b", "c"), make(pipe, 1)
-				for id := range c.peers {
-					c.peers[id] = id + ":7400"
+				network, c, log := memnet.New(), nodetest.Prepare(t, "a", "b", "c"), make(pipe, 1)
+				for id := range c.Peers {
+					c.Peers[id] = id + ":7400"
 				}
 				for _, id := range []string{"b", "c"} {
-					c.startOn(network, id)
+					c.StartOn(network, id)
 				}
-				others := c.log
-				c.log = logger(log)
-				n := c.startOn(network, "a")
-				c.log = others
-				c.ready()
+				others := c.Log
+				c.Log = logger(log)
+				n := c.StartOn(network, "a")
+				c.Log = others
+				c.Ready()
 				lead := func(id string) {
 					t.Helper()
-					if _, err := c.nodes["b"].Transfer(testContext(t), id); err != nil {
+					if _, err := c.Nodes["b"].Transfer(nodetest.Context(t), id); err != nil {
 						t.Fatal(err)
 					}
-					acquire(t, c.nodes["b"], "job", "owner")
+					nodetest.Acquire(t, c.Nodes["b"], "job", "owner")
 				}
 				lead("a")
 				log <- struct{}{}
-				c.close(c.nodes["c"])
+				c.Close(c.Nodes["c"])
 				time.Sleep(time.Minute) // it says that c is silent
-				acquire(t, c.nodes["b"], "job", "owner")
-				c.startOn(network, "c")
-				c.ready()
+				nodetest.Acquire(t, c.Nodes["b"], "job", "owner")
+				c.StartOn(network, "c")
+				c.Ready()
 				lead("b")
 				lead("a")
 				closed := make(chan error, 1)
@@ -274,23 +244,12 @@ func TestNode_LoggerThatHangs(t *testing.T) {
 				default:
 					t.Error("it does not close")
 				}
-				delete(c.nodes, "a")
+				delete(c.Nodes, "a")
 				<-log
-				for _, n := range c.nodes {
-					c.close(n)
+				for _, n := range c.Nodes {
+					c.Close(n)
 				}
 			})
 		})
 	}
-}
-
-// raft leaves the formatting of some values to its logger.
-func TestLogQueue_FormatsForSlog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
-		h, q := loggerOf(slog.New(slog.NewTextHandler(log, nil)))
-		h.Info("snapshot", "received", hclog.Fmt("%d / %d", 1, 2))
-		q.flush()
-		log.expect(t, "a value with a format", `.* received="1 / 2"`)
-	})
 }

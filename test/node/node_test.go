@@ -1,41 +1,29 @@
-package raftlease
+package node
 
 import (
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/lease/leasetest"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// openOne opens a cluster of one.
-func openOne(t testing.TB, limits lease.Limits) *Node {
-	t.Helper()
-	n, err := Open(Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone(), Limits: limits, Logger: testLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Close() })
-	if err := n.Ready(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 // again closes a node and opens it on what it had kept.
-func again(t testing.TB, n *Node) *Node {
+func again(t testing.TB, n *raftlease.Node) *raftlease.Node {
 	t.Helper()
 	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
-	next, err := Open(n.cfg)
+	next, err := raftlease.Open(nodetest.Config(n))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { next.Close() })
-	if err := next.Ready(testContext(t)); err != nil {
+	if err := next.Ready(nodetest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	return next
@@ -43,8 +31,8 @@ func again(t testing.TB, n *Node) *Node {
 
 func TestNode_ContractAlone(t *testing.T) {
 	leasetest.Suite{
-		Open:   func(t testing.TB) lease.Store { return openOne(t, lease.Limits{}) },
-		Reopen: func(t testing.TB, s lease.Store) lease.Store { return again(t, s.(*Node)) },
+		Open:   func(t testing.TB) lease.Store { return nodetest.OpenOne(t, lease.Limits{}) },
+		Reopen: func(t testing.TB, s lease.Store) lease.Store { return again(t, s.(*raftlease.Node)) },
 		Closes: true,
 	}.Run(t)
 }
@@ -52,7 +40,7 @@ func TestNode_ContractAlone(t *testing.T) {
 // A client of a real node, which is closed and opened again under it.
 func TestClient_ContractOnANode(t *testing.T) {
 	var nodes sync.Map // by client
-	dial := func(t testing.TB, n *Node) lease.Store {
+	dial := func(t testing.TB, n *raftlease.Node) lease.Store {
 		c, err := client.Dial(n.Addr())
 		if err != nil {
 			t.Fatal(err)
@@ -62,10 +50,10 @@ func TestClient_ContractOnANode(t *testing.T) {
 		return c
 	}
 	leasetest.Suite{
-		Open: func(t testing.TB) lease.Store { return dial(t, openOne(t, lease.Limits{})) },
+		Open: func(t testing.TB) lease.Store { return dial(t, nodetest.OpenOne(t, lease.Limits{})) },
 		Reopen: func(t testing.TB, s lease.Store) lease.Store {
 			n, _ := nodes.Load(s)
-			return dial(t, again(t, n.(*Node)))
+			return dial(t, again(t, n.(*raftlease.Node)))
 		},
 		Closes: true,
 	}.Run(t)
@@ -73,18 +61,18 @@ func TestClient_ContractOnANode(t *testing.T) {
 
 func TestNode_ContractOnThree(t *testing.T) {
 	t.Parallel()
-	c := openCluster(t, "a", "b", "c")
+	c := nodetest.OpenCluster(t, "a", "b", "c")
 	leasetest.Suite{
-		Open: func(testing.TB) lease.Store { return c.nodes["a"] },
+		Open: func(testing.TB) lease.Store { return c.Nodes["a"] },
 		Others: func(testing.TB, lease.Store) []lease.Store {
-			return []lease.Store{c.nodes["b"], c.nodes["c"]}
+			return []lease.Store{c.Nodes["b"], c.Nodes["c"]}
 		},
 	}.Run(t)
 }
 
 func TestNode_Works(t *testing.T) {
-	n := openOne(t, lease.Limits{})
-	g, err := n.Acquire(testContext(t), "report", n.Owner(), 10*time.Second)
+	n := nodetest.OpenOne(t, lease.Limits{})
+	g, err := n.Acquire(nodetest.Context(t), "report", n.Owner(), 10*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,8 +82,8 @@ func TestNode_Works(t *testing.T) {
 // G2: a node that has lost its only disk forms another cluster, whose tokens are larger than
 // those that its resources have seen.
 func TestNode_TokensRiseAfterAllDisksWereLost(t *testing.T) {
-	first := acquire(t, openOne(t, lease.Limits{}), "job", "owner")
-	if second := acquire(t, openOne(t, lease.Limits{}), "job", "owner"); second.Token <= first.Token {
+	first := nodetest.Acquire(t, nodetest.OpenOne(t, lease.Limits{}), "job", "owner")
+	if second := nodetest.Acquire(t, nodetest.OpenOne(t, lease.Limits{}), "job", "owner"); second.Token <= first.Token {
 		t.Errorf("token %d after %d", second.Token, first.Token)
 	}
 }

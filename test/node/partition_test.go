@@ -1,48 +1,17 @@
-package raftlease
+package node
 
 import (
 	"fmt"
-	"maps"
-	"path/filepath"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/lease/leasetest"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
-
-// openOn opens a cluster on a network in memory and waits until it is ready.
-func openOn(t testing.TB, network *memnet.Network, ids ...string) *testCluster {
-	t.Helper()
-	c := prepare(t, ids...)
-	c.network = network
-	for id := range c.peers {
-		c.peers[id] = id + ":7400"
-	}
-	for _, id := range slices.Sorted(maps.Keys(c.peers)) {
-		c.startOn(network, id)
-	}
-	c.ready()
-	return c
-}
-
-func (c *testCluster) startOn(network *memnet.Network, id string) *Node {
-	c.t.Helper()
-	on := host.Machine(filepath.Join(c.dir, id))
-	on.Network, on.Holder = network.Host(id), virtual{}
-	on.SnapshotEvery = 16 // who was away for longer gets one
-	n, err := OpenOn(c.config(id), on)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes[id] = n
-	return n
-}
 
 // G1, G3, G4: whichever direction of the leader's links is cut, nobody else is
 // granted its lease before the holder on its side has been told by its own clock
@@ -60,17 +29,17 @@ func TestNode_LeaderCutOff(t *testing.T) {
 		t.Run(cut.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := memnet.New()
-				c := openOn(t, network, "a", "b", "c")
-				lead := c.leader()
-				g := acquire(t, lead, "cut", "inside")
-				for id := range c.peers {
+				c := nodetest.OpenOn(t, network, "a", "b", "c")
+				lead := c.Leader()
+				g := nodetest.Acquire(t, lead, "cut", "inside")
+				for id := range c.Peers {
 					if id != lead.ID() {
 						network.SetLink(id, lead.ID(), memnet.Link{Cut: cut.toIt})
 						network.SetLink(lead.ID(), id, memnet.Link{Cut: cut.fromIt})
 					}
 				}
-				other := c.nodes[map[string]string{"a": "b", "b": "c", "c": "a"}[lead.ID()]]
-				next, err := other.AcquireWait(testContext(t), "cut", "outside", ttl)
+				other := c.Nodes[map[string]string{"a": "b", "b": "c", "c": "a"}[lead.ID()]]
+				next, err := other.AcquireWait(nodetest.Context(t), "cut", "outside", nodetest.TTL)
 				if err != nil {
 					t.Fatalf("acquire on the other side: %v", err)
 				}
@@ -80,15 +49,15 @@ func TestNode_LeaderCutOff(t *testing.T) {
 				if next.Token <= g.Token {
 					t.Errorf("G2: token %d after %d", next.Token, g.Token)
 				}
-				for id := range c.peers {
+				for id := range c.Peers {
 					network.SetLink(id, lead.ID(), memnet.Link{})
 					network.SetLink(lead.ID(), id, memnet.Link{})
 				}
-				c.eventually("the node that was cut off knows the new holder", func() bool {
-					r, err := lead.Get(testContext(t), "cut")
+				c.Eventually("the node that was cut off knows the new holder", func() bool {
+					r, err := lead.Get(nodetest.Context(t), "cut")
 					return err == nil && r.Owner == "outside" && r.Token == next.Token
 				})
-				for id, n := range c.nodes {
+				for id, n := range c.Nodes {
 					if err := n.Close(); err != nil {
 						t.Errorf("close node %s: %v", id, err)
 					}
@@ -104,18 +73,18 @@ func TestNode_CutOff(t *testing.T) {
 		t.Run(where, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := memnet.New()
-				c := openOn(t, network, "a", "b", "c")
-				n := c.leader()
+				c := nodetest.OpenOn(t, network, "a", "b", "c")
+				n := c.Leader()
 				if where == "a follower" {
-					n = c.follower()
+					n = c.Follower()
 				}
 				leasetest.CutOff(t, n, func(lease.Grant) {
-					for id := range c.peers {
+					for id := range c.Peers {
 						network.SetLink(id, n.ID(), memnet.Link{Cut: true})
 						network.SetLink(n.ID(), id, memnet.Link{Cut: true})
 					}
 				})
-				for id, n := range c.nodes {
+				for id, n := range c.Nodes {
 					if err := n.Close(); err != nil {
 						t.Errorf("close node %s: %v", id, err)
 					}
@@ -132,35 +101,35 @@ func TestNode_ReadyMeansThatTheNextMayGo(t *testing.T) {
 		t.Run("after "+down.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := memnet.New()
-				c := openOn(t, network, "a", "b", "c")
-				first := c.follower()
-				c.close(first)
+				c := nodetest.OpenOn(t, network, "a", "b", "c")
+				first := c.Follower()
+				c.Close(first)
 				for i := range 40 {
-					acquire(t, c.leader(), fmt.Sprint("missed ", i), "owner")
+					nodetest.Acquire(t, c.Leader(), fmt.Sprint("missed ", i), "owner")
 				}
 				time.Sleep(down)
-				missed := acquire(t, c.leader(), "missed", "owner")
+				missed := nodetest.Acquire(t, c.Leader(), "missed", "owner")
 				began := time.Now()
-				first = c.startOn(network, first.ID())
-				if err := first.Ready(testContext(t)); err != nil {
+				first = c.StartOn(network, first.ID())
+				if err := first.Ready(nodetest.Context(t)); err != nil {
 					t.Fatal(err)
 				}
 				ready := time.Since(began)
-				if r, _, err := first.GetStale(testContext(t), "missed"); err != nil || r.Token != missed.Token {
+				if r, _, err := first.GetStale(nodetest.Context(t), "missed"); err != nil || r.Token != missed.Token {
 					t.Errorf("%s is ready and lacks what was granted without it: %+v, %v", first.ID(), r, err)
 				}
-				for id, n := range c.nodes {
-					if id != first.ID() && n != c.leader() {
-						c.close(n)
+				for id, n := range c.Nodes {
+					if id != first.ID() && n != c.Leader() {
+						c.Close(n)
 						break
 					}
 				}
 				began = time.Now()
-				acquire(t, c.leader(), "job", "owner")
+				nodetest.Acquire(t, c.Leader(), "job", "owner")
 				if took := time.Since(began); ready > 2*time.Second || took > 100*time.Millisecond {
 					t.Errorf("%s was ready after %v, and without the next one an acquire took %v", first.ID(), ready, took)
 				}
-				for id, n := range c.nodes {
+				for id, n := range c.Nodes {
 					if err := n.Close(); err != nil {
 						t.Errorf("close node %s: %v", id, err)
 					}
@@ -176,13 +145,13 @@ func TestClient_WaitsAtAMemberThatIsCutOff(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			network := memnet.New()
-			c := openOn(t, network, "a", "b", "c")
-			at := c.follower()
+			c := nodetest.OpenOn(t, network, "a", "b", "c")
+			at := c.Follower()
 			if leads {
-				at = c.leader()
+				at = c.Leader()
 			}
 			addrs := []string{at.Addr()}
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				if n != at {
 					addrs = append(addrs, n.Addr())
 				}
@@ -192,25 +161,25 @@ func TestClient_WaitsAtAMemberThatIsCutOff(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer cl.Close()
-			if _, err := cl.Acquire(testContext(t), "job", "one", time.Second); err != nil {
+			if _, err := cl.Acquire(nodetest.Context(t), "job", "one", time.Second); err != nil {
 				t.Fatal(err)
 			}
-			for id := range c.nodes {
+			for id := range c.Nodes {
 				if id != at.ID() {
 					network.SetLink(id, at.ID(), memnet.Link{Cut: true})
 					network.SetLink(at.ID(), id, memnet.Link{Cut: true})
 				}
 			}
 			began := time.Now()
-			_, err = cl.AcquireWait(testContext(t), "job", "two", time.Second)
+			_, err = cl.AcquireWait(nodetest.Context(t), "job", "two", time.Second)
 			if took := time.Since(began); err != nil || took > 10*time.Second {
 				t.Errorf("through a member that is cut off, and leads: %t: %v after %v", leads, err, took)
 			}
-			for id := range c.nodes {
+			for id := range c.Nodes {
 				network.SetLink(id, at.ID(), memnet.Link{})
 				network.SetLink(at.ID(), id, memnet.Link{})
 			}
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				n.Close()
 			}
 		})

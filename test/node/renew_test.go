@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"errors"
@@ -12,6 +12,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/wire"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -25,7 +26,7 @@ func everyone(t testing.TB, s lease.Store, n int) []*pb.RenewRequest {
 	var wg sync.WaitGroup
 	for i := range rs {
 		wg.Go(func() {
-			g, err := s.Acquire(testContext(t), fmt.Sprint("job ", i), "a", time.Hour)
+			g, err := s.Acquire(nodetest.Context(t), fmt.Sprint("job ", i), "a", time.Hour)
 			if err != nil {
 				t.Error(err)
 			}
@@ -46,15 +47,15 @@ func rawClients(t testing.TB, from transport.Network) *rpc.Clients {
 // Case 24: one message with many renewals, to a node that does not lead; each has
 // its own answer.
 func TestNode_RenewsMany(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		if _, err := c.nodes["a"].Transfer(testContext(t), "a"); err != nil {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		if _, err := c.Nodes["a"].Transfer(nodetest.Context(t), "a"); err != nil {
 			t.Fatal(err)
 		}
-		s := rawClients(t, c.network.Host("client")).Lease(c.peers["b"])
-		rs := everyone(t, c.nodes["b"], 20)
+		s := rawClients(t, c.Network.Host("client")).Lease(c.Peers["b"])
+		rs := everyone(t, c.Nodes["b"], 20)
 		rs[3] = &pb.RenewRequest{Name: rs[3].Name, Owner: rs[3].Owner, Token: rs[3].Token + 100, Ttl: rs[3].Ttl}
 		rs[5] = &pb.RenewRequest{}
-		res, err := s.RenewMany(testContext(t), &pb.RenewManyRequest{Renewals: rs})
+		res, err := s.RenewMany(nodetest.Context(t), &pb.RenewManyRequest{Renewals: rs})
 		if err != nil || len(res.Results) != len(rs) {
 			t.Fatalf("%d results for %d, %v", len(res.GetResults()), len(rs), err)
 		}
@@ -71,9 +72,9 @@ func TestNode_RenewsMany(t *testing.T) {
 
 func TestNode_RenewsNoMoreThanItSays(t *testing.T) {
 	t.Parallel()
-	c := openCluster(t, "a")
+	c := nodetest.OpenCluster(t, "a")
 	req := &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, wire.MaxRenewals+1)}
-	_, err := rawClients(t, transport.TCP()).Lease(c.peers["a"]).RenewMany(testContext(t), req)
+	_, err := rawClients(t, transport.TCP()).Lease(c.Peers["a"]).RenewMany(nodetest.Context(t), req)
 	var invalid *lease.InvalidError
 	if !errors.As(wire.Err(rpc.Detail(err)), &invalid) || invalid.Faults[0].Field != "renewals" || invalid.Faults[0].Value != "513" {
 		t.Errorf("got %v, want an InvalidError for 513 renewals", err)
@@ -83,8 +84,8 @@ func TestNode_RenewsNoMoreThanItSays(t *testing.T) {
 // A thousand leases of one process that is no member are renewed at once: in
 // shared messages, and each in its own.
 func BenchmarkClient_RenewAThousand(b *testing.B) {
-	c := openCluster(b, "a", "b", "c")
-	cl, err := client.Dial(c.peers["a"], c.peers["b"], c.peers["c"])
+	c := nodetest.OpenCluster(b, "a", "b", "c")
+	cl, err := client.Dial(c.Peers["a"], c.Peers["b"], c.Peers["c"])
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -106,13 +107,13 @@ func BenchmarkClient_RenewAThousand(b *testing.B) {
 	}
 	b.Run("shared messages", func(b *testing.B) {
 		all(b, func(r *pb.RenewRequest) error {
-			_, err := cl.Renew(testContext(b), lease.Grant{Name: r.Name, Owner: r.Owner, Token: r.Token}, time.Hour)
+			_, err := cl.Renew(nodetest.Context(b), lease.Grant{Name: r.Name, Owner: r.Owner, Token: r.Token}, time.Hour)
 			return err
 		})
 	})
 	b.Run("a message each", func(b *testing.B) {
 		all(b, func(r *pb.RenewRequest) error {
-			_, err := raw.Lease(c.peers["a"]).Renew(testContext(b), r)
+			_, err := raw.Lease(c.Peers["a"]).Renew(nodetest.Context(b), r)
 			return err
 		})
 	})

@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"bytes"
@@ -11,8 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -20,24 +21,24 @@ import (
 func inThisYear() { time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) }
 
 // loseAll ends all nodes without a word, and removes their disks but those of kept.
-func (c *testCluster) loseAll(network *memnet.Network, kept ...string) {
-	c.t.Helper()
-	for id := range c.peers {
-		if n := c.nodes[id]; n != nil {
-			c.lose(network, n)
+func loseAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
+	c.T.Helper()
+	for id := range c.Peers {
+		if n := c.Nodes[id]; n != nil {
+			c.Lose(network, n)
 		}
 		if len(kept) == 0 || kept[0] != id {
-			if err := os.RemoveAll(filepath.Join(c.dir, id)); err != nil {
-				c.t.Fatal(err)
+			if err := os.RemoveAll(filepath.Join(c.Dir, id)); err != nil {
+				c.T.Fatal(err)
 			}
 		}
 	}
 }
 
 // put keeps data with a lease.
-func put(t testing.TB, n *Node, g lease.Grant, data string) {
+func put(t testing.TB, n *raftlease.Node, g lease.Grant, data string) {
 	t.Helper()
-	if err := n.Put(testContext(t), g, []byte(data)); err != nil {
+	if err := n.Put(nodetest.Context(t), g, []byte(data)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -51,31 +52,31 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inThisYear()
 		network := memnet.New()
-		c := openOn(t, network, "a", "b", "c")
-		g := acquire(t, c.leader(), "kept", "owner")
-		put(t, c.leader(), g, "as it was")
+		c := nodetest.OpenOn(t, network, "a", "b", "c")
+		g := nodetest.Acquire(t, c.Leader(), "kept", "owner")
+		put(t, c.Leader(), g, "as it was")
 		var file bytes.Buffer
-		if err := c.follower().SaveSnapshot(testContext(t), &file); err != nil {
+		if err := c.Follower().SaveSnapshot(nodetest.Context(t), &file); err != nil {
 			t.Fatal(err)
 		}
-		put(t, c.leader(), g, "later")
-		last, err := c.leader().Acquire(testContext(t), "job", "one", 2*time.Minute)
+		put(t, c.Leader(), g, "later")
+		last, err := c.Leader().Acquire(nodetest.Context(t), "job", "one", 2*time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}
-		index := c.leader().Status().AppliedIndex
-		c.loseAll(network)
+		index := c.Leader().Status().AppliedIndex
+		loseAll(c, network)
 
-		info, err := RestoreSnapshot(filepath.Join(c.dir, "b"), &file, 2*time.Minute)
+		info, err := raftlease.RestoreSnapshot(filepath.Join(c.Dir, "b"), &file, 2*time.Minute)
 		if err != nil || info.WithData != 1 || info.Leases != 1 {
 			t.Fatalf("restored %+v, %v", info, err)
 		}
 		for _, id := range []string{"a", "b", "c"} {
-			c.startOn(network, id)
+			c.StartOn(network, id)
 		}
-		ctx, cancel := contextWithTimeout(5 * time.Minute)
+		ctx, cancel := nodetest.WithTimeout(5 * time.Minute)
 		defer cancel()
-		next, err := c.nodes["c"].AcquireWait(ctx, "job", "another", ttl)
+		next, err := c.Nodes["c"].AcquireWait(ctx, "job", "another", nodetest.TTL)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,14 +86,14 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 		if next.Token <= last.Token {
 			t.Errorf("G2: token %d after %d", next.Token, last.Token)
 		}
-		if _, err := c.leader().Renew(ctx, g, ttl); !errors.Is(err, lease.ErrLost) {
+		if _, err := c.Leader().Renew(ctx, g, nodetest.TTL); !errors.Is(err, lease.ErrLost) {
 			t.Errorf("renew a grant of the last cluster: %v, want %v", err, lease.ErrLost)
 		}
-		if r, err := c.leader().Get(ctx, "kept"); err != nil || string(r.Data) != "as it was" || r.Held() {
+		if r, err := c.Leader().Get(ctx, "kept"); err != nil || string(r.Data) != "as it was" || r.Held() {
 			t.Errorf("got %+v, %v", r, err)
 		}
 		synced := errors.New("synced")
-		err = c.nodes["c"].Watch(ctx, "", index, func(e lease.Event) error {
+		err = c.Nodes["c"].Watch(ctx, "", index, func(e lease.Event) error {
 			if e.Kind == lease.EventSynced {
 				return synced
 			}
@@ -101,13 +102,13 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 		if err != synced {
 			t.Errorf("a watch that goes on from the last cluster: %v, want the present state", err)
 		}
-		c.ready()
-		for id, n := range c.nodes {
+		c.Ready()
+		for id, n := range c.Nodes {
 			if s := n.Status(); len(s.Members) != 3 {
 				t.Errorf("node %s: members %+v", id, s.Members)
 			}
 		}
-		c.closeAll()
+		c.CloseAll()
 	})
 }
 
@@ -118,57 +119,57 @@ func TestRecover_FormerMembersComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inThisYear()
 		network := memnet.New()
-		c := openOn(t, network, "a", "b", "c")
-		lead := c.leader()
-		g := acquire(t, lead, "kept", "owner")
+		c := nodetest.OpenOn(t, network, "a", "b", "c")
+		lead := c.Leader()
+		g := nodetest.Acquire(t, lead, "kept", "owner")
 		put(t, lead, g, "data")
-		c.ready()
+		c.Ready()
 		old := lead.Status().Cluster
-		for _, n := range c.nodes {
-			c.lose(network, n)
+		for _, n := range c.Nodes {
+			c.Lose(network, n)
 		}
-		info, err := Recover(filepath.Join(c.dir, "a"), ttl)
+		info, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL)
 		if err != nil || info.Node != "a" || info.WithData != 1 || len(info.Others) != 2 {
 			t.Fatalf("recovered %+v, %v", info, err)
 		}
-		a := c.startOn(network, "a")
-		c.eventually("the new cluster has begun", func() bool { return formed(a) })
-		b := c.startOn(network, "b")
+		a := c.StartOn(network, "a")
+		c.Eventually("the new cluster has begun", func() bool { return formed(a) })
+		b := c.StartOn(network, "b")
 		if s := b.Status(); s.Cluster == old {
 			t.Errorf("the last cluster goes on: %+v", s)
 		}
-		c.startOn(network, "c")
-		c.ready()
-		for id, n := range c.nodes {
+		c.StartOn(network, "c")
+		c.Ready()
+		for id, n := range c.Nodes {
 			if s := n.Status(); s.Cluster == old || s.Cluster != a.Status().Cluster || len(s.Members) != 3 {
 				t.Errorf("node %s: %+v", id, s)
 			}
 		}
-		if r, err := b.Get(testContext(t), "kept"); err != nil || string(r.Data) != "data" {
+		if r, err := b.Get(nodetest.Context(t), "kept"); err != nil || string(r.Data) != "data" {
 			t.Errorf("got %+v, %v", r, err)
 		}
-		if next := acquire(t, b, "kept", "another"); next.Token <= g.Token {
+		if next := nodetest.Acquire(t, b, "kept", "another"); next.Token <= g.Token {
 			t.Errorf("G2: token %d after %d", next.Token, g.Token)
 		}
-		c.closeAll()
+		c.CloseAll()
 	})
 }
 
 // restartEnded starts the nodes again that have ended by themselves, as a supervisor does,
 // until all are members of one cluster.
-func (c *testCluster) restartEnded(network *memnet.Network) {
-	c.t.Helper()
-	c.eventually("all are members of one cluster", func() bool {
+func restartEnded(c *nodetest.Cluster, network *memnet.Network) {
+	c.T.Helper()
+	c.Eventually("all are members of one cluster", func() bool {
 		clusters := map[string]bool{}
-		for id, n := range maps.Clone(c.nodes) {
+		for id, n := range maps.Clone(c.Nodes) {
 			select {
 			case <-n.Done():
-				c.startOn(network, id)
+				c.StartOn(network, id)
 			default:
 			}
-			s := c.nodes[id].Status()
+			s := c.Nodes[id].Status()
 			clusters[s.Cluster] = true
-			if s.Leader == "" || len(s.Members) != len(c.peers) {
+			if s.Leader == "" || len(s.Members) != len(c.Peers) {
 				return false
 			}
 		}
@@ -181,21 +182,21 @@ func TestRecover_AllStartAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inThisYear()
 		network := memnet.New()
-		c := openOn(t, network, "a", "b", "c")
-		for _, n := range c.nodes {
-			c.lose(network, n)
+		c := nodetest.OpenOn(t, network, "a", "b", "c")
+		for _, n := range c.Nodes {
+			c.Lose(network, n)
 		}
-		if _, err := Recover(filepath.Join(c.dir, "a"), ttl); err != nil {
+		if _, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.RemoveAll(filepath.Join(c.dir, "b")); err != nil {
+		if err := os.RemoveAll(filepath.Join(c.Dir, "b")); err != nil {
 			t.Fatal(err)
 		}
 		for _, id := range []string{"b", "c", "a"} {
-			c.startOn(network, id)
+			c.StartOn(network, id)
 		}
-		c.restartEnded(network)
-		c.closeAll()
+		restartEnded(c, network)
+		c.CloseAll()
 	})
 }
 
@@ -214,25 +215,25 @@ func majorityIsBack(t *testing.T, order string) {
 	synctest.Test(t, func(t *testing.T) {
 		inThisYear()
 		network := memnet.New()
-		c := openOn(t, network, "a", "b", "c")
-		old := c.leader().Status().Cluster
-		for _, n := range c.nodes {
-			c.lose(network, n)
+		c := nodetest.OpenOn(t, network, "a", "b", "c")
+		old := c.Leader().Status().Cluster
+		for _, n := range c.Nodes {
+			c.Lose(network, n)
 		}
-		if _, err := Recover(filepath.Join(c.dir, "a"), ttl); err != nil {
+		if _, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL); err != nil {
 			t.Fatal(err)
 		}
 		for _, id := range order {
-			c.startOn(network, string(id))
+			c.StartOn(network, string(id))
 		}
 		time.Sleep(time.Minute)
-		if s := c.nodes["a"].Status(); s.State != stateWaiting || !strings.Contains(s.Waiting, "is in cluster "+old) {
+		if s := c.Nodes["a"].Status(); s.State != "waiting" || !strings.Contains(s.Waiting, "is in cluster "+old) {
 			t.Errorf("a is %+v", s)
 		}
-		if got := acquire(t, c.nodes["b"], "job", "owner"); got.Check() != nil || c.nodes["b"].Status().Cluster != old {
-			t.Errorf("the last cluster does not go on: %+v", c.nodes["b"].Status())
+		if got := nodetest.Acquire(t, c.Nodes["b"], "job", "owner"); got.Check() != nil || c.Nodes["b"].Status().Cluster != old {
+			t.Errorf("the last cluster does not go on: %+v", c.Nodes["b"].Status())
 		}
-		c.closeAll()
+		c.CloseAll()
 	})
 }
 
@@ -242,12 +243,12 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inThisYear()
 		network := memnet.New()
-		c := openOn(t, network, "a", "b", "c")
-		c.close(c.nodes["a"])
-		if _, err := Recover(filepath.Join(c.dir, "a"), ttl); err != nil {
+		c := nodetest.OpenOn(t, network, "a", "b", "c")
+		c.Close(c.Nodes["a"])
+		if _, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL); err != nil {
 			t.Fatal(err)
 		}
-		g, err := c.leader().Acquire(testContext(t), "job", "one", ttl)
+		g, err := c.Leader().Acquire(nodetest.Context(t), "job", "one", nodetest.TTL)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -255,67 +256,67 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 			network.SetLink("a", id, memnet.Link{Cut: true})
 			network.SetLink(id, "a", memnet.Link{Cut: true})
 		}
-		a := c.startOn(network, "a")
-		c.eventually("the new cluster has begun", func() bool { return formed(a) })
+		a := c.StartOn(network, "a")
+		c.Eventually("the new cluster has begun", func() bool { return formed(a) })
 		for _, id := range []string{"b", "c"} {
 			network.SetLink("a", id, memnet.Link{})
 			network.SetLink(id, "a", memnet.Link{})
 		}
 		for _, id := range []string{"b", "c"} {
-			n := c.nodes[id]
+			n := c.Nodes[id]
 			<-n.Done()
-			if !errors.Is(n.Err(), ErrRemoved) {
-				t.Errorf("node %s ends with %v, want %v", id, n.Err(), ErrRemoved)
+			if !errors.Is(n.Err(), raftlease.ErrRemoved) {
+				t.Errorf("node %s ends with %v, want %v", id, n.Err(), raftlease.ErrRemoved)
 			}
 		}
 		// Only now: an empty disk may join the last cluster while that has a leader, and end again.
-		c.startOn(network, "b")
-		c.startOn(network, "c")
-		next, err := a.AcquireWait(testContext(t), "job", "another", ttl)
+		c.StartOn(network, "b")
+		c.StartOn(network, "c")
+		next, err := a.AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if g.Check() == nil || next.Token <= g.Token {
 			t.Errorf("granted token %d after %d, which is believed: %t", next.Token, g.Token, g.Check() == nil)
 		}
-		c.ready()
-		c.closeAll()
+		c.Ready()
+		c.CloseAll()
 	})
 }
 
 // G1, G2: with a record a backup begins the next generation, and only when the last cluster
 // is over.
 func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
-	inReplicas(t, func(t *testing.T, s *replicas) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.begin(id)
+			s.Begin(id)
 		}
-		s.ready()
-		s.votes(3)
-		g := acquire(t, s.leader(), "kept", "owner")
-		put(t, s.leader(), g, "data")
+		s.Ready()
+		s.Votes(3)
+		g := nodetest.Acquire(t, s.Leader(), "kept", "owner")
+		put(t, s.Leader(), g, "data")
 		var file bytes.Buffer
-		if err := s.leader().SaveSnapshot(testContext(t), &file); err != nil {
+		if err := s.Leader().SaveSnapshot(nodetest.Context(t), &file); err != nil {
 			t.Fatal(err)
 		}
-		last, err := s.leader().Acquire(testContext(t), "job", "one", 2*time.Minute) // the record has that ttl
+		last, err := s.Leader().Acquire(nodetest.Context(t), "job", "one", 2*time.Minute) // the record has that ttl
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := RestoreSnapshot(filepath.Join(s.dir, "next"), &file, ttl); err != nil {
+		if _, err := raftlease.RestoreSnapshot(filepath.Join(s.Dir, "next"), &file, nodetest.TTL); err != nil {
 			t.Fatal(err)
 		}
-		next := s.begin("next")
+		next := s.Begin("next")
 		time.Sleep(time.Minute)
 		if w := next.Status().Waiting; !strings.Contains(w, "when the previous one is lost") {
 			t.Errorf("the last cluster is there, and the next one waits for %q", w)
 		}
 		for _, id := range []string{"a", "b", "c"} {
-			s.lose(id)
+			s.Lose(id)
 		}
-		ctx, cancel := contextWithTimeout(5 * time.Minute)
+		ctx, cancel := nodetest.WithTimeout(5 * time.Minute)
 		defer cancel()
-		now, err := next.AcquireWait(ctx, "job", "another", ttl)
+		now, err := next.AcquireWait(ctx, "job", "another", nodetest.TTL)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -325,30 +326,30 @@ func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
 		if r, err := next.Get(ctx, "kept"); err != nil || string(r.Data) != "data" {
 			t.Errorf("got %+v, %v", r, err)
 		}
-		s.begin("other")
-		s.begin("third")
-		s.ready()
-		s.votes(3)
+		s.Begin("other")
+		s.Begin("third")
+		s.Ready()
+		s.Votes(3)
 	})
 }
 
 // G8: whatever is not a whole backup is refused, and nothing is written.
 func TestRestoreSnapshot_Refuses(t *testing.T) {
-	n, err := Open(Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: Alone(), Logger: testLogger(t)})
+	n, err := raftlease.Open(raftlease.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	put(t, n, acquire(t, n, "job", "owner"), "data")
+	put(t, n, nodetest.Acquire(t, n, "job", "owner"), "data")
 	var file bytes.Buffer
-	if err := n.SaveSnapshot(testContext(t), &file); err != nil {
+	if err := n.SaveSnapshot(nodetest.Context(t), &file); err != nil {
 		t.Fatal(err)
 	}
 	whole := file.Bytes()
 	dir := filepath.Join(t.TempDir(), "node")
 	refuses := func(what string, b []byte, text string) {
 		t.Helper()
-		_, err := RestoreSnapshot(dir, bytes.NewReader(b), ttl)
+		_, err := raftlease.RestoreSnapshot(dir, bytes.NewReader(b), nodetest.TTL)
 		if err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("restore %s: %v, want an error with %q", what, err, text)
 		}
@@ -370,17 +371,17 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 	refuses("half of one", whole[:len(whole)/2], "cut off")
 	refuses("two", append(bytes.Clone(whole), whole...), "there are more bytes")
 
-	if _, err := RestoreSnapshot(dir, bytes.NewReader(whole), 0); !errors.Is(err, lease.ErrInvalid) {
+	if _, err := raftlease.RestoreSnapshot(dir, bytes.NewReader(whole), 0); !errors.Is(err, lease.ErrInvalid) {
 		t.Errorf("restore without a wait: %v, want %v", err, lease.ErrInvalid)
 	}
-	if _, err := RestoreSnapshot(n.cfg.Dir, bytes.NewReader(whole), ttl); !errors.Is(err, ErrDirectory) {
-		t.Errorf("restore over a node that runs: %v, want %v", err, ErrDirectory)
+	if _, err := raftlease.RestoreSnapshot(nodetest.Config(n).Dir, bytes.NewReader(whole), nodetest.TTL); !errors.Is(err, raftlease.ErrDirectory) {
+		t.Errorf("restore over a node that runs: %v, want %v", err, raftlease.ErrDirectory)
 	}
-	if _, err := Recover(dir, ttl); !errors.Is(err, ErrDirectory) {
-		t.Errorf("recover what is not there: %v, want %v", err, ErrDirectory)
+	if _, err := raftlease.Recover(dir, nodetest.TTL); !errors.Is(err, raftlease.ErrDirectory) {
+		t.Errorf("recover what is not there: %v, want %v", err, raftlease.ErrDirectory)
 	}
-	for _, want := range []error{nil, ErrDirectory} {
-		if _, err := RestoreSnapshot(dir, bytes.NewReader(whole), ttl); !errors.Is(err, want) {
+	for _, want := range []error{nil, raftlease.ErrDirectory} {
+		if _, err := raftlease.RestoreSnapshot(dir, bytes.NewReader(whole), nodetest.TTL); !errors.Is(err, want) {
 			t.Errorf("restore into one directory again: %v, want %v", err, want)
 		}
 	}
@@ -388,35 +389,32 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 
 // G1: a wait below the ttl of a known lease is refused. Only a second step shortens the pause.
 func TestRecover_WaitCoversKnownLeases(t *testing.T) {
-	inMemory(t, abc[:1], func(t *testing.T, c *testCluster) {
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		inThisYear()
-		n := c.start("a")
+		n := c.Start("a")
 		var file bytes.Buffer
-		g, err := n.Acquire(testContext(t), "job", "one", time.Hour)
+		g, err := n.Acquire(nodetest.Context(t), "job", "one", time.Hour)
 		put(t, n, g, "data")
-		if err := errors.Join(err, n.SaveSnapshot(testContext(t), &file)); err != nil {
+		if err := errors.Join(err, n.SaveSnapshot(nodetest.Context(t), &file)); err != nil {
 			t.Fatal(err)
 		}
-		c.close(n)
+		c.Close(n)
 		time.Sleep(time.Second)
-		if _, err := RestoreSnapshot(t.TempDir(), &file, time.Minute); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := raftlease.RestoreSnapshot(t.TempDir(), &file, time.Minute); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("restore: %v, want %v", err, lease.ErrInvalid)
 		}
-		if _, err := Recover(n.cfg.Dir, time.Minute); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := raftlease.Recover(nodetest.Config(n).Dir, time.Minute); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("recover: %v, want %v", err, lease.ErrInvalid)
 		}
 		time.Sleep(time.Hour)
 		for _, wait := range []time.Duration{time.Hour, time.Second} {
-			if _, err := Recover(n.cfg.Dir, wait); err != nil {
+			if _, err := raftlease.Recover(nodetest.Config(n).Dir, wait); err != nil {
 				t.Fatal(err)
 			}
 		}
-		hasRecords(t, c.start("a"), "job//data")
+		hasRecords(t, c.Start("a"), "job//data")
 	})
 }
 
 // formed reports whether n has its part in a cluster.
-func formed(n *Node) (yes bool) {
-	n.onceFormed(func(*replica.Replica) { yes = true })
-	return yes
-}
+func formed(n *raftlease.Node) bool { return nodetest.Parts(n).Replica != nil }

@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"context"
@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // sharing counts which node's replica works on what, and that no two do at once.
@@ -29,7 +31,7 @@ func (s *sharing) counts() map[string]int {
 }
 
 // spread runs a replica beside n until ctx ends or the node closes.
-func (s *sharing) spread(ctx context.Context, t testing.TB, n *Node) error {
+func (s *sharing) spread(ctx context.Context, t testing.TB, n *raftlease.Node) error {
 	job := lease.Job{Name: "orders", TTL: 3 * time.Second, Require: lease.Exclusive}
 	shards := lease.Shards{Names: lease.Numbered(30), Settle: 500 * time.Millisecond}
 	return lease.Spread(ctx, n, job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
@@ -55,23 +57,23 @@ func (s *sharing) spread(ctx context.Context, t testing.TB, n *Node) error {
 // Three replicas have ten shards each. The leader closes, which moves its ten and no
 // others: the two that are left keep what they have through the change of leader.
 func TestNode_SpreadOutlivesTheLeader(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		s := sharing{work: map[string]map[string]lease.Grant{}}
 		ctx, cancel := context.WithCancel(context.Background())
 		var all sync.WaitGroup
 		defer all.Wait()
 		defer cancel()
 		ended := make(chan error, 3)
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			all.Go(func() { ended <- s.spread(ctx, t, n) })
 		}
-		eventually(t, "ten shards each", func() bool {
+		nodetest.Eventually(t, "ten shards each", func() bool {
 			n := s.counts()
 			return n["a"] == 10 && n["b"] == 10 && n["c"] == 10
 		})
 		s.mu.Lock()
 		before := map[string]uint64{}
-		leader := c.leader()
+		leader := c.Leader()
 		for shard, by := range s.work {
 			for id, g := range by {
 				if id != leader.ID() {
@@ -83,11 +85,11 @@ func TestNode_SpreadOutlivesTheLeader(t *testing.T) {
 		if err := leader.Close(); err != nil {
 			t.Error(err)
 		}
-		delete(c.nodes, leader.ID())
+		delete(c.Nodes, leader.ID())
 		if err := <-ended; !errors.Is(err, lease.ErrClosed) {
 			t.Errorf("the replica of the closed node: %v, want %v", err, lease.ErrClosed)
 		}
-		eventually(t, "fifteen shards each", func() bool {
+		nodetest.Eventually(t, "fifteen shards each", func() bool {
 			n := s.counts()
 			return len(n) == 2 && n["a"]+n["b"]+n["c"] == 30 && n["a"]*n["b"]*n["c"] == 0 && max(n["a"], n["b"], n["c"]) == 15
 		})

@@ -1,14 +1,17 @@
-package raftlease
+package node
 
 import (
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // missing returns the ids of the members that n does not hear.
-func missing(n *Node) []string {
+func missing(n *raftlease.Node) []string {
 	ids := []string{}
 	for _, m := range n.Status().Members {
 		if m.Silent > 0 {
@@ -21,37 +24,37 @@ func missing(n *Node) []string {
 
 // Every node knows who is missing, also one that waits for a majority.
 func TestStatus_SaysWhoIsMissing(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		all := func(what string, want ...string) {
 			t.Helper()
-			for _, n := range c.nodes {
-				c.eventually("node "+n.ID()+" knows "+what, func() bool { return slices.Equal(missing(n), want) })
+			for _, n := range c.Nodes {
+				c.Eventually("node "+n.ID()+" knows "+what, func() bool { return slices.Equal(missing(n), want) })
 			}
 		}
-		gone := c.follower()
-		c.close(gone)
+		gone := c.Follower()
+		c.Close(gone)
 		all("who is missing", gone.ID())
-		c.start(gone.ID())
+		c.Start(gone.ID())
 		all("that nobody is missing", []string{}...)
 
-		for _, n := range maps.Clone(c.nodes) {
-			c.close(n)
+		for _, n := range maps.Clone(c.Nodes) {
+			c.Close(n)
 		}
-		early := c.start("b")
+		early := c.Start("b")
 		all("who is missing", "a", "c")
 		s := early.Status()
-		if s.State != stateWaiting || s.Cluster == "" || s.Leader != "" || !strings.Contains(s.Waiting, c.peers["a"]) || !strings.Contains(s.Waiting, c.peers["c"]) {
+		if s.State != "waiting" || s.Cluster == "" || s.Leader != "" || !strings.Contains(s.Waiting, c.Peers["a"]) || !strings.Contains(s.Waiting, c.Peers["c"]) {
 			t.Errorf("a node that waits for the others says %+v", s)
 		}
-		c.start("a")
+		c.Start("a")
 		all("who is missing", "c")
 	})
 }
 
 func TestStatus_ShowsTheLimits(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		most := map[string]int{}
-		for _, l := range c.leader().Status().Limits {
+		for _, l := range c.Leader().Status().Limits {
 			most[l.Of] = l.Most
 		}
 		for _, of := range []string{

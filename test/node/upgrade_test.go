@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"errors"
@@ -9,10 +9,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -26,71 +28,71 @@ const (
 const greeted = 7 * time.Second
 
 // openBuild opens a node that plays this build, in place of the one that runs.
-func (c *testCluster) openBuild(id string, build raftstore.Level) error {
-	c.t.Helper()
-	if n := c.nodes[id]; n != nil {
-		c.close(n)
+func openBuild(c *nodetest.Cluster, id string, build raftstore.Level) error {
+	c.T.Helper()
+	if n := c.Nodes[id]; n != nil {
+		c.Close(n)
 	}
-	cfg := c.config(id)
-	cfg.Listen = c.addr(id)
-	on := c.host(cfg)
+	cfg := c.Config(id)
+	cfg.Listen = c.Addr(id)
+	on := c.Host(cfg)
 	on.Behind = raftstore.NewestLevel - build
-	n, err := OpenOn(cfg, on)
+	n, err := raftlease.OpenOn(cfg, on)
 	if err == nil {
-		c.nodes[id] = n
+		c.Nodes[id] = n
 	}
 	return err
 }
 
 // deploy starts these nodes with this build, all at once, and waits until that is known.
-func (c *testCluster) deploy(build raftstore.Level, ids ...string) {
-	c.t.Helper()
+func deploy(c *nodetest.Cluster, build raftstore.Level, ids ...string) {
+	c.T.Helper()
 	for _, id := range ids {
-		if err := c.openBuild(id, build); err != nil {
-			c.t.Fatal(err)
+		if err := openBuild(c, id, build); err != nil {
+			c.T.Fatal(err)
 		}
 	}
-	c.ready()
+	c.Ready()
 	time.Sleep(greeted)
 }
 
-func (c *testCluster) ledBy(id string) {
-	c.t.Helper()
-	if _, err := c.nodes[id].Transfer(testContext(c.t), id); err != nil {
-		c.t.Fatal(err)
+func ledBy(c *nodetest.Cluster, id string) {
+	c.T.Helper()
+	if _, err := c.Nodes[id].Transfer(nodetest.Context(c.T), id); err != nil {
+		c.T.Fatal(err)
 	}
 }
 
 // acquireBoth wants an AcquireAll to be refused because of the member older, or with "" granted.
 func acquireBoth(t *testing.T, s lease.MultiStore, older string) {
 	t.Helper()
-	_, err := s.AcquireAll(testContext(t), []string{"one", "two"}, "owner", time.Hour)
+	_, err := s.AcquireAll(nodetest.Context(t), []string{"one", "two"}, "owner", time.Hour)
 	if older == "" && err != nil || older != "" && (!errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), older+" at ")) {
 		t.Fatalf("acquire all with the older member %q: %v", older, err)
 	}
 }
 
 // newerOnDisk has n take a snapshot, and tells what on its disk an old build could not read.
-func newerOnDisk(t *testing.T, n *Node) (together, notes bool) {
+func newerOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 	t.Helper()
-	if err := n.Ready(testContext(t)); err != nil {
+	if err := n.Ready(nodetest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	n.replica.Snapshot(1000)
-	for _, i := n.store.Last(); i > 0; i-- {
+	nodetest.Parts(n).Replica.Snapshot(1000)
+	for _, i := nodetest.Parts(n).Store.Last(); i > 0; i-- {
 		var l raft.Log
-		if n.store.Logs.GetLog(i, &l) == nil && l.Type == raft.LogCommand {
+		if nodetest.Parts(n).Store.Logs.GetLog(i, &l) == nil && l.Type == raft.LogCommand {
 			e, _ := state.DecodeEntry(l.Data)
 			for _, c := range e.Commands {
 				together = together || c.Kind == state.KindTogether
 			}
 		}
 	}
-	all, err := n.store.Snapshots.List()
+	all, err := nodetest.Parts(n).Store.Snapshots.List()
 	if err != nil || len(all) == 0 {
 		t.Fatalf("snapshots %v, %v", all, err)
 	}
-	_, r, err := n.store.Snapshots.Open(all[0].ID)
+	_, r, err := nodetest.Parts(n).Store.Snapshots.Open(all[0].ID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,13 +107,13 @@ func newerOnDisk(t *testing.T, n *Node) (together, notes bool) {
 // G8: a cluster is upgraded in part, goes back, and is upgraded whole, while a lease is held. The
 // node that was just replaced leads. Nothing new is on any disk before the last one reads it.
 func TestUpgrade_AndBack(t *testing.T) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		c.deploy(oldBuild, abc...)
-		held, err := c.nodes["a"].Acquire(testContext(t), "held", "owner", time.Hour)
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+		deploy(c, oldBuild, nodetest.ABC...)
+		held, err := c.Nodes["a"].Acquire(nodetest.Context(t), "held", "owner", time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		cl := c.client(client.Config{Addrs: []string{c.addr("a"), c.addr("b"), c.addr("c")}})
+		cl := c.Client(client.Config{Addrs: []string{c.Addr("a"), c.Addr("b"), c.Addr("c")}})
 		for i, step := range []struct {
 			id    string
 			build raftstore.Level
@@ -122,13 +124,13 @@ func TestUpgrade_AndBack(t *testing.T) {
 			{"b", oldBuild, "b"}, {"c", oldBuild, "c"},
 			{"a", newBuild, "b"}, {"b", newBuild, "c"}, {"c", newBuild, ""},
 		} {
-			c.deploy(step.build, step.id)
-			c.ledBy(step.id)
-			acquire(t, c.nodes[step.id], fmt.Sprint("job ", i), "owner")
+			deploy(c, step.build, step.id)
+			ledBy(c, step.id)
+			nodetest.Acquire(t, c.Nodes[step.id], fmt.Sprint("job ", i), "owner")
 			acquireBoth(t, cl, step.older)
-			for id, n := range c.nodes {
+			for id, n := range c.Nodes {
 				acquireBoth(t, n, step.older)
-				if held, err = n.Renew(testContext(t), held, time.Hour); err != nil {
+				if held, err = n.Renew(nodetest.Context(t), held, time.Hour); err != nil {
 					t.Fatalf("step %d: %v", i, err)
 				}
 				if together, notes := newerOnDisk(t, n); together != (step.older == "") || notes != together {
@@ -142,73 +144,73 @@ func TestUpgrade_AndBack(t *testing.T) {
 // An older member counts without a vote and while it is down, also for processes that have never
 // seen it, until it is removed.
 func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		c.deploy(oldBuild, "d")
-		for _, n := range c.nodes {
-			c.close(n)
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		deploy(c, oldBuild, "d")
+		for _, n := range c.Nodes {
+			c.Close(n)
 		}
-		c.deploy(newBuild, abc...)
-		for _, id := range abc {
-			c.ledBy(id)
-			acquireBoth(t, c.nodes[id], "d")
+		deploy(c, newBuild, nodetest.ABC...)
+		for _, id := range nodetest.ABC {
+			ledBy(c, id)
+			acquireBoth(t, c.Nodes[id], "d")
 		}
-		if err := c.leader().RemoveMember(testContext(t), "d"); err != nil {
+		if err := c.Leader().RemoveMember(nodetest.Context(t), "d"); err != nil {
 			t.Fatal(err)
 		}
-		acquireBoth(t, c.leader(), "")
+		acquireBoth(t, c.Leader(), "")
 	})
 }
 
 // Equal builds lose nothing by a member that has been down from the first moment.
 func TestUpgrade_EqualBuildsWithAMemberDown(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		for _, n := range c.nodes {
-			c.close(n)
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		for _, n := range c.Nodes {
+			c.Close(n)
 		}
-		c.start("b")
-		acquireBoth(t, c.start("c"), "")
+		c.Start("b")
+		acquireBoth(t, c.Start("c"), "")
 	})
 }
 
 // Once a level is in use an older build does not start, and takes nothing away from the others.
 func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		refused := func(id, who string) {
 			t.Helper()
-			if err := c.openBuild(id, oldBuild); !errors.Is(err, ErrVersion) {
+			if err := openBuild(c, id, oldBuild); !errors.Is(err, raftlease.ErrVersion) {
 				t.Fatalf("%s: %v, want ErrVersion", who, err)
 			}
 		}
-		c.ledBy("a")
-		c.close(c.nodes["c"])
-		acquireBoth(t, c.nodes["a"], "")
+		ledBy(c, "a")
+		c.Close(c.Nodes["c"])
+		acquireBoth(t, c.Nodes["a"], "")
 		refused("c", "a member that was down meanwhile")
 		refused("d", "a new node")
-		if got := c.nodes["a"].Status().Members; len(got) != 3 {
+		if got := c.Nodes["a"].Status().Members; len(got) != 3 {
 			t.Errorf("members %v, want three", got)
 		}
 		time.Sleep(greeted)
-		c.close(c.nodes["a"])
+		c.Close(c.Nodes["a"])
 		refused("b", "a follower that has nobody to ask")
-		c.deploy(newBuild, "b", "c")
-		acquireBoth(t, c.leader(), "")
+		deploy(c, newBuild, "b", "c")
+		acquireBoth(t, c.Leader(), "")
 	})
 }
 
 // A node that joins hears of the leader before its log names any member. A call at that moment
 // must not put a level into use that the members cannot read.
 func TestUpgrade_ANewerNodeJoins(t *testing.T) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		c.deploy(oldBuild, abc...)
-		c.deploy(newBuild, "a")
-		c.ledBy("a")
-		c.network.SetLink("a", "d", memnet.Link{Delay: func() time.Duration { return 20 * time.Millisecond }})
-		if err := c.openBuild("d", newBuild); err != nil {
+	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+		deploy(c, oldBuild, nodetest.ABC...)
+		deploy(c, newBuild, "a")
+		ledBy(c, "a")
+		c.Network.SetLink("a", "d", memnet.Link{Delay: func() time.Duration { return 20 * time.Millisecond }})
+		if err := openBuild(c, "d", newBuild); err != nil {
 			t.Fatal(err)
 		}
-		acquireBoth(t, c.nodes["d"], "b")
+		acquireBoth(t, c.Nodes["d"], "b")
 		time.Sleep(2 * greeted)
-		acquireBoth(t, c.nodes["a"], "b")
-		c.deploy(oldBuild, "b")
+		acquireBoth(t, c.Nodes["a"], "b")
+		deploy(c, oldBuild, "b")
 	})
 }

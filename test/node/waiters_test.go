@@ -1,4 +1,4 @@
-package raftlease
+package node
 
 import (
 	"errors"
@@ -7,17 +7,18 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 // Every node tells who waits, wherever they do, also after a change of leader.
 func TestNode_Waiters(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *testCluster) {
-		acquire(t, c.leader(), "job", "holder")
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.Acquire(t, c.Leader(), "job", "holder")
 		told := func(want ...string) {
 			t.Helper()
-			for id, n := range c.nodes {
-				c.eventually(fmt.Sprintf("%s tells that %v wait", id, want), func() bool {
-					waiting, err := n.Waiters(testContext(t), "job")
+			for id, n := range c.Nodes {
+				c.Eventually(fmt.Sprintf("%s tells that %v wait", id, want), func() bool {
+					waiting, err := n.Waiters(nodetest.Context(t), "job")
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -33,16 +34,16 @@ func TestNode_Waiters(t *testing.T) {
 			}
 		}
 		told()
-		_, leave := inLine(t, c.follower(), "y")
-		inLine(t, c.leader(), "z")
+		_, leave := inLine(t, c.Follower(), "y")
+		inLine(t, c.Leader(), "z")
 		told("y", "z")
-		if _, err := c.leader().Transfer(testContext(t), ""); err != nil {
+		if _, err := c.Leader().Transfer(nodetest.Context(t), ""); err != nil {
 			t.Fatal(err)
 		}
 		told("y", "z")
 		leave()
 		told("z")
-		if _, err := c.leader().Waiters(testContext(t), ""); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := c.Leader().Waiters(nodetest.Context(t), ""); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("without a name: %v, want %v", err, lease.ErrInvalid)
 		}
 	})

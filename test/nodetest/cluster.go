@@ -1,131 +1,132 @@
-package raftlease
+package nodetest
 
 import (
-	"context"
 	"crypto/tls"
 	"flag"
-	"fmt"
 	"maps"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// patience bounds the wait for what must happen, on a machine of any speed.
-const patience = 60 * time.Second
+// Patience bounds the wait for what must happen, on a machine of any speed.
+const Patience = 60 * time.Second
 
-func TestMain(m *testing.M) {
+// Main is the TestMain of a package that uses the harness. It fails if a goroutine leaks.
+func Main(m *testing.M) {
 	_ = flag.Set("test.parallel", "4") // most tests wait, for elections above all
 	goleak.VerifyTestMain(m)
 }
 
-// testCluster is a cluster with real disks.
-type testCluster struct {
-	t       testing.TB
-	dir     string
-	network *memnet.Network // nil for loopback
-	peers   map[string]string
-	nodes   map[string]*Node // those that are open
-	log     Logger           // of all nodes
+// Cluster is a cluster with real disks.
+type Cluster struct {
+	T       testing.TB
+	Dir     string
+	Network *memnet.Network // nil for loopback
+	Peers   map[string]string
+	Nodes   map[string]*raftlease.Node // those that are open
+	Log     raftlease.Logger           // of all nodes
 
 	// Of nodes that are opened from now on:
-	secret string
-	tls    func() (*tls.Config, error)
-	rules  string
+	Secret string
+	TLS    func() (*tls.Config, error)
+	Rules  string
 }
 
-var abc = []string{"a", "b", "c"}
+var ABC = []string{"a", "b", "c"}
 
-// inMemory calls f in virtual time, with nodes prepared on a network in memory. Those that are
+// InMemory calls f in virtual time, with nodes prepared on a network in memory. Those that are
 // open in the end are closed.
-func inMemory(t *testing.T, ids []string, f func(t *testing.T, c *testCluster)) {
+func InMemory(t *testing.T, ids []string, f func(t *testing.T, c *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := prepare(t, ids...)
-		c.network = memnet.New()
+		c := Prepare(t, ids...)
+		c.Network = memnet.New()
 		// No time passes while somebody computes: who calls nodes again and again has to wait a little.
 		link := memnet.Link{Delay: func() time.Duration { return 100 * time.Microsecond }}
-		for from := range c.peers {
-			for to := range c.peers {
-				c.network.SetLink(from, to, link)
+		for from := range c.Peers {
+			for to := range c.Peers {
+				c.Network.SetLink(from, to, link)
 			}
-			c.peers[from] = c.addr(from)
+			c.Peers[from] = c.Addr(from)
 		}
 		f(t, c)
 	})
 }
 
-// inCluster is inMemory with three nodes that are ready.
-func inCluster(t *testing.T, f func(t *testing.T, c *testCluster)) {
-	inMemory(t, abc, func(t *testing.T, c *testCluster) {
-		for _, id := range abc {
-			c.start(id)
+// InCluster is inMemory with three nodes that are ready.
+func InCluster(t *testing.T, f func(t *testing.T, c *Cluster)) {
+	InMemory(t, ABC, func(t *testing.T, c *Cluster) {
+		for _, id := range ABC {
+			c.Start(id)
 		}
-		c.ready()
+		c.Ready()
 		f(t, c)
 	})
 }
 
-// openCluster opens nodes with these ids on loopback and waits until all are ready.
-func openCluster(t testing.TB, ids ...string) *testCluster {
+// OpenCluster opens nodes with these ids on loopback and waits until all are ready.
+func OpenCluster(t testing.TB, ids ...string) *Cluster {
 	t.Helper()
-	c := prepare(t, ids...)
+	c := Prepare(t, ids...)
 	for _, id := range ids {
-		c.start(id)
+		c.Start(id)
 	}
-	c.ready()
+	c.Ready()
 	return c
 }
 
-// prepare makes a cluster whose nodes are not started yet.
-func prepare(t testing.TB, ids ...string) *testCluster {
+// Prepare makes a cluster whose nodes are not started yet.
+func Prepare(t testing.TB, ids ...string) *Cluster {
 	t.Helper()
-	c := &testCluster{t: t, dir: t.TempDir(), peers: map[string]string{}, nodes: map[string]*Node{}, log: testLogger(t)}
+	c := &Cluster{T: t, Dir: t.TempDir(), Peers: map[string]string{}, Nodes: map[string]*raftlease.Node{}, Log: Logger(t)}
 	for _, id := range ids {
-		c.peers[id] = loopback.Addr(t)
+		c.Peers[id] = loopback.Addr(t)
 	}
 	t.Cleanup(func() {
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			n.Close()
 		}
 	})
 	return c
 }
 
-// start opens a node without waiting for the cluster.
-func (c *testCluster) start(id string) *Node {
-	c.t.Helper()
-	n, err := c.open(id)
+// Start opens a node without waiting for the cluster.
+func (c *Cluster) Start(id string) *raftlease.Node {
+	c.T.Helper()
+	n, err := c.Open(id)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	c.nodes[id] = n
+	c.Nodes[id] = n
 	return n
 }
 
-func (c *testCluster) open(id string) (*Node, error) { return c.openAs(c.config(id)) }
+func (c *Cluster) Open(id string) (*raftlease.Node, error) { return c.OpenAs(c.Config(id)) }
 
-// openAs opens any node on the network of the cluster.
-func (c *testCluster) openAs(cfg Config) (*Node, error) { return OpenOn(cfg, c.host(cfg)) }
+// OpenAs opens any node on the network of the cluster.
+func (c *Cluster) OpenAs(cfg raftlease.Config) (*raftlease.Node, error) {
+	return raftlease.OpenOn(cfg, c.Host(cfg))
+}
 
-// host is the machine of a node on the network of the cluster.
-func (c *testCluster) host(cfg Config) host.Host {
+// Host is the machine of a node on the network of the cluster.
+func (c *Cluster) Host(cfg raftlease.Config) host.Host {
 	on := host.Machine(cfg.Dir)
-	if c.network != nil {
+	if c.Network != nil {
 		name, _, _ := net.SplitHostPort(cfg.Listen)
-		on.Network, on.Holder = c.network.Host(name), virtual{}
+		on.Network, on.Holder = c.Network.Host(name), virtual{}
 	}
 	return on
 }
@@ -139,59 +140,57 @@ func (virtual) Now() clock.Reading {
 	return clock.Reading{Boot: now, Wall: now}
 }
 
-// addr returns an address for another node.
-func (c *testCluster) addr(host string) string {
-	if c.network != nil {
+// Addr returns an address for another node.
+func (c *Cluster) Addr(host string) string {
+	if c.Network != nil {
 		return host + ":7400"
 	}
-	return loopback.Addr(c.t)
+	return loopback.Addr(c.T)
 }
 
-// founders is the cluster of all nodes that were prepared, where they are now.
-func (c *testCluster) founders() Cluster { return Founders(slices.Collect(maps.Values(c.peers))...) }
-
-func (c *testCluster) config(id string) Config {
-	return Config{ID: id, Dir: filepath.Join(c.dir, id), Listen: c.peers[id], Cluster: c.founders(), Secret: c.secret, TLS: c.tls, Rules: c.rules, Logger: c.log}
+// Founders is the cluster of all nodes that were prepared, where they are now.
+func (c *Cluster) Founders() raftlease.Cluster {
+	return raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)
 }
 
-// ready waits until every open node knows the leader.
-func (c *testCluster) ready() {
-	c.t.Helper()
-	ctx := testContext(c.t)
-	for id, n := range c.nodes {
+func (c *Cluster) Config(id string) raftlease.Config {
+	return raftlease.Config{ID: id, Dir: filepath.Join(c.Dir, id), Listen: c.Peers[id], Cluster: c.Founders(), Secret: c.Secret, TLS: c.TLS, Rules: c.Rules, Logger: c.Log}
+}
+
+// Ready waits until every open node knows the leader.
+func (c *Cluster) Ready() {
+	c.T.Helper()
+	ctx := Context(c.T)
+	for id, n := range c.Nodes {
 		if err := n.Ready(ctx); err != nil {
-			c.t.Fatalf("node %s: %v", id, err)
+			c.T.Fatalf("node %s: %v", id, err)
 		}
 	}
 }
 
-// client returns a client on the network of the cluster.
-func (c *testCluster) client(cfg client.Config) *client.Client {
-	c.t.Helper()
-	if c.network != nil {
-		cfg.Dial = c.network.Host("client").Dial
+// Client returns a client on the network of the cluster.
+func (c *Cluster) Client(cfg client.Config) *client.Client {
+	c.T.Helper()
+	if c.Network != nil {
+		cfg.Dial = c.Network.Host("client").Dial
 	}
 	cl, err := client.Open(cfg)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	c.t.Cleanup(func() { cl.Close() })
+	c.T.Cleanup(func() { cl.Close() })
 	return cl
 }
 
-// leader waits for a node that serves as leader.
-func (c *testCluster) leader() *Node {
-	c.t.Helper()
-	var found *Node
-	c.eventually("a node leads", func() bool {
-		for _, n := range c.nodes {
-			select {
-			case <-n.formed:
-				if n.replica.Serves() {
-					found = n
-					return true
-				}
-			default:
+// Leader waits for a node that serves as leader.
+func (c *Cluster) Leader() *raftlease.Node {
+	c.T.Helper()
+	var found *raftlease.Node
+	c.Eventually("a node leads", func() bool {
+		for _, n := range c.Nodes {
+			if r := Parts(n).Replica; r != nil && r.Serves() {
+				found = n
+				return true
 			}
 		}
 		return false
@@ -199,60 +198,103 @@ func (c *testCluster) leader() *Node {
 	return found
 }
 
-// follower returns some open node that does not lead.
-func (c *testCluster) follower() *Node {
-	c.t.Helper()
-	lead := c.leader()
-	for _, n := range c.nodes {
+// Follower returns some open node that does not lead.
+func (c *Cluster) Follower() *raftlease.Node {
+	c.T.Helper()
+	lead := c.Leader()
+	for _, n := range c.Nodes {
 		if n != lead {
 			return n
 		}
 	}
-	c.t.Fatal("there is no follower")
+	c.T.Fatal("there is no follower")
 	return nil
 }
 
-// close stops a node as an operator would.
-func (c *testCluster) close(n *Node) {
-	c.t.Helper()
-	delete(c.nodes, n.ID())
+// Close stops a node as an operator would.
+func (c *Cluster) Close(n *raftlease.Node) {
+	c.T.Helper()
+	delete(c.Nodes, n.ID())
 	if err := n.Close(); err != nil {
-		c.t.Errorf("close node %s: %v", n.ID(), err)
+		c.T.Errorf("close node %s: %v", n.ID(), err)
 	}
 }
 
-func (c *testCluster) eventually(what string, ok func() bool) {
-	c.t.Helper()
-	eventually(c.t, what, ok)
+func (c *Cluster) Eventually(what string, ok func() bool) {
+	c.T.Helper()
+	Eventually(c.T, what, ok)
 }
 
-// eventually waits for a condition.
-func eventually(t testing.TB, what string, ok func() bool) {
+// OpenOne opens a cluster of one.
+func OpenOne(t testing.TB, limits lease.Limits) *raftlease.Node {
 	t.Helper()
-	ctx := testContext(t)
-	for !ok() {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("waited %v and it did not happen: %s", patience, what)
-		}
+	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Limits: limits, Logger: Logger(t)})
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// testLogger logs only when asked to, because a cluster says a lot.
-func testLogger(t testing.TB) hclog.Logger {
-	if os.Getenv("RAFTLEASE_TEST_LOG") == "" {
-		return hclog.NewNullLogger()
+	t.Cleanup(func() { n.Close() })
+	if err := n.Ready(Context(t)); err != nil {
+		t.Fatal(err)
 	}
-	return hclog.New(&hclog.LoggerOptions{Name: fmt.Sprintf("%.20s", t.Name()), Level: hclog.Debug})
+	return n
 }
 
-func contextWithTimeout(d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), d)
+// OpenOn opens a cluster on a network in memory and waits until it is ready.
+func OpenOn(t testing.TB, network *memnet.Network, ids ...string) *Cluster {
+	t.Helper()
+	c := Prepare(t, ids...)
+	c.Network = network
+	for id := range c.Peers {
+		c.Peers[id] = id + ":7400"
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.Peers)) {
+		c.StartOn(network, id)
+	}
+	c.Ready()
+	return c
+}
+
+func (c *Cluster) StartOn(network *memnet.Network, id string) *raftlease.Node {
+	c.T.Helper()
+	on := host.Machine(filepath.Join(c.Dir, id))
+	on.Network, on.Holder = network.Host(id), virtual{}
+	on.SnapshotEvery = 16 // who was away for longer gets one
+	n, err := raftlease.OpenOn(c.Config(id), on)
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	c.Nodes[id] = n
+	return n
+}
+
+func (c *Cluster) ClientWith(secret string, addrs ...string) *client.Client {
+	c.T.Helper()
+	return c.Client(client.Config{Addrs: addrs, Secret: secret})
+}
+
+// OpenWith opens nodes that have a secret.
+func OpenWith(t testing.TB, secret string, ids ...string) *Cluster {
+	t.Helper()
+	c := Prepare(t, ids...)
+	c.Secret = secret
+	for _, id := range ids {
+		c.Start(id)
+	}
+	c.Ready()
+	return c
+}
+
+// Lose ends a node without a word.
+func (c *Cluster) Lose(network *memnet.Network, n *raftlease.Node) {
+	delete(c.Nodes, n.ID())
+	network.Crash(n.ID())
+	n.Close()
+}
+
+// CloseAll closes all nodes, which a bubble needs.
+func (c *Cluster) CloseAll() {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		c.Close(n)
+	}
 }

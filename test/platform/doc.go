@@ -1,3 +1,3 @@
-// Package membership tests, in virtual time, how clusters behave on a container platform: pods
+// Package platform tests, in virtual time, how clusters behave on a container platform: pods
 // listen on a wildcard address, their addresses are published late, and a dead address is silent.
-package membership
+package platform

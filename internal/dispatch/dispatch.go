@@ -1,0 +1,162 @@
+// Package dispatch is the entry point for a node's lease requests, from the embedding service and
+// from clients alike. It validates a request, holds it until the node has joined a cluster, and
+// passes it to package replica.
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Config is what a Dispatcher needs from its node.
+type Config struct {
+	Running context.Context // ends when the node closes, with the reason as its cause
+	Limits  lease.Limits
+	Clock   clock.Granter
+	Waiting func() string // explains why the node has not joined a cluster yet
+}
+
+// Dispatcher passes requests to the node's replica. It is safe for concurrent use.
+type Dispatcher struct {
+	cfg    Config
+	writer uint64        // identifies this process in its puts
+	puts   atomic.Uint64 // numbers them
+
+	formed  chan struct{}
+	replica *replica.Replica // set before formed is closed
+}
+
+// New returns a Dispatcher whose requests wait until Serve is called.
+func New(cfg Config) *Dispatcher {
+	return &Dispatcher{cfg: cfg, writer: rand.Uint64(), formed: make(chan struct{})}
+}
+
+// Serve passes all waiting and future requests to r. The node calls it once, when it joins a cluster.
+func (d *Dispatcher) Serve(r *replica.Replica) {
+	d.replica = r
+	close(d.formed)
+}
+
+// Formed returns the node's replica, or nil before Serve.
+func (d *Dispatcher) Formed() *replica.Replica {
+	select {
+	case <-d.formed:
+		return d.replica
+	default:
+		return nil
+	}
+}
+
+// Replica waits for the node's replica. If ctx ends first, it returns lease.ErrUnavailable.
+func (d *Dispatcher) Replica(ctx context.Context) (*replica.Replica, error) {
+	select {
+	case <-d.formed:
+	case <-ctx.Done():
+		if d.Formed() == nil {
+			return nil, fmt.Errorf("%w: %s: %w", lease.ErrUnavailable, d.cfg.Waiting(), context.Cause(ctx))
+		}
+	}
+	return d.replica, nil
+}
+
+// While returns a context that also ends when the node closes.
+func (d *Dispatcher) While(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(d.cfg.Running, func() { cancel(context.Cause(d.cfg.Running)) })
+	return ctx, func() { stop(); cancel(nil) }
+}
+
+// Ended returns nil while ctx, a result of While, is live. Afterwards it returns the error for a
+// call that has had no effect: lease.ErrClosed or lease.ErrUnavailable.
+func Ended(ctx context.Context) error {
+	switch cause := context.Cause(ctx); {
+	case cause == nil || errors.Is(cause, lease.ErrClosed):
+		return cause
+	default:
+		return fmt.Errorf("%w: %w", lease.ErrUnavailable, cause)
+	}
+}
+
+// attempts names each operation in errors.
+var attempts = map[granter.Verb]string{
+	granter.Acquire: "acquire lease", granter.Renew: "renew lease", granter.Release: "release lease", granter.Put: "put data of lease",
+	granter.Get: "get lease", granter.List: "list leases with prefix", granter.Break: "break lease", granter.Handover: "hand over lease",
+	granter.Waiters: "list who waits for lease", granter.AcquireAll: "acquire leases",
+}
+
+// Do executes r for this process and waits for the result. The anchor is the send time of the
+// attempt that was answered (rule 6).
+func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Answer, lease.Anchor, error) {
+	res, err := async.Wait(ctx, func(t *async.Task, done func(replica.Result, error)) { d.Start(t, r, replica.Local, done) })
+	if res.Parked > 0 {
+		// The queue time cannot exceed the time in flight. A leader that reports more must not
+		// extend the holder's deadline (G4).
+		res.Parked = min(res.Parked, res.Sent.Elapsed())
+	}
+	return res.Answer, res.Sent, err
+}
+
+// Start validates r and executes it at the leader, following the rules of package async. Errors
+// name the operation.
+func (d *Dispatcher) Start(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
+	if err := check(r, d.cfg.Limits); err != nil {
+		done(replica.Result{}, err)
+		return
+	}
+	if r.Verb == granter.Put && r.Order == (granter.Order{}) {
+		r.Order = granter.Order{Writer: d.writer, Number: d.puts.Add(1)}
+	}
+	verb, name, names := r.Verb, r.Name, r.Names // all of r would move to the heap
+	named := func(res replica.Result, err error) {
+		if err != nil {
+			res, err = replica.Result{}, d.failed(verb, name, names, err)
+		}
+		done(res, err)
+	}
+	select {
+	case <-d.formed:
+		d.replica.Start(t, r, caller, named)
+	default:
+		d.startWhenFormed(t, r, caller, named)
+	}
+}
+
+// startWhenFormed is replica.Start for a node that is in no cluster yet.
+func (d *Dispatcher) startWhenFormed(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
+	arrived := d.cfg.Clock()
+	t.Go(func(ctx context.Context) {
+		ctx, cancel := d.While(ctx)
+		defer cancel()
+		if _, err := d.Replica(ctx); err != nil {
+			done(replica.Result{}, err)
+			return
+		}
+		delay := d.cfg.Clock() - arrived
+		d.replica.Start(t, r, caller, func(res replica.Result, err error) {
+			if caller == replica.Remote && r.Verb == granter.Acquire {
+				res.Parked += delay // a client counts from its request, and this was no lease time
+			}
+			done(res, err)
+		})
+	})
+}
+
+// failed adds the operation and the lease to err.
+func (d *Dispatcher) failed(verb granter.Verb, name string, names []string, err error) error {
+	if closed := context.Cause(d.cfg.Running); errors.Is(err, lease.ErrUnavailable) && errors.Is(err, closed) {
+		err = closed
+	}
+	if verb == granter.AcquireAll {
+		return fmt.Errorf("%s %q: %w", attempts[verb], names, err)
+	}
+	return fmt.Errorf("%s %q: %w", attempts[verb], name, err)
+}

@@ -1,0 +1,41 @@
+// Package testhook lets this module's tests reach the components of a node from outside the root
+// package, without adding to its API.
+package testhook
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/dispatch"
+	"github.com/raftlease/raftlease/internal/membership"
+	"github.com/raftlease/raftlease/internal/monitor"
+	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/service"
+	"github.com/raftlease/raftlease/internal/state"
+)
+
+// Parts are the components of an open node.
+type Parts struct {
+	Config  any    // the raftlease.Config that the node keeps, with its defaults
+	Listen  string // the address of its listener
+	Store   *raftstore.Store
+	Members *membership.Membership
+	Peers   *service.Peers
+	Calls   *dispatch.Dispatcher
+	Monitor *monitor.Monitor
+
+	// Nil until the node has joined a cluster.
+	Replica *replica.Replica
+	State   *state.Machine
+
+	Running  context.Context // ends when the node begins to stop
+	Cancel   func(error)     // ends Running
+	Fail     func(error)     // stops the node as a fatal error would
+	Readable func(io.Reader) error
+	Waits    func() time.Duration
+}
+
+// Of returns the parts of a *raftlease.Node. The root package sets it.
+var Of func(node any) Parts

@@ -1,0 +1,2 @@
+// Package auth tests shared secrets, certificates and access rules in whole clusters.
+package auth

@@ -1,0 +1,9 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/raftlease/raftlease/test/nodetest"
+)
+
+func TestMain(m *testing.M) { nodetest.Main(m) }

@@ -1,0 +1,93 @@
+package nodetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Eventually waits for a condition.
+func Eventually(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	ctx := Context(t)
+	for !ok() {
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case <-ctx.Done():
+			t.Fatalf("waited %v and it did not happen: %s", Patience, what)
+		}
+	}
+}
+
+func Context(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// Logger logs only when asked to, because a cluster says a lot.
+func Logger(t testing.TB) hclog.Logger {
+	if os.Getenv("RAFTLEASE_TEST_LOG") == "" {
+		return hclog.NewNullLogger()
+	}
+	return hclog.New(&hclog.LoggerOptions{Name: fmt.Sprintf("%.20s", t.Name()), Level: hclog.Debug})
+}
+
+func WithTimeout(d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.Background(), d)
+}
+
+const TTL = 10 * time.Second
+
+func Acquire(t testing.TB, n *raftlease.Node, name, owner string) lease.Grant {
+	t.Helper()
+	g, err := n.Acquire(Context(t), name, owner, TTL)
+	if err != nil {
+		t.Fatalf("acquire at node %s: %v", n.ID(), err)
+	}
+	return g
+}
+
+// Says checks the text of an error, and that it is no other kind than those in want.
+func Says(t testing.TB, err error, want ...any) {
+	t.Helper()
+	for _, w := range want {
+		if text, ok := w.(string); ok && (err == nil || !strings.Contains(err.Error(), text)) {
+			t.Errorf("error %v\nlacks %q", err, text)
+		}
+	}
+	for _, kind := range []error{raftlease.ErrRemoved, raftlease.ErrDisk, raftlease.ErrDirectory, raftlease.ErrFounders, raftlease.ErrVersion} {
+		if got := errors.Is(err, kind); got != slices.Contains(want, any(kind)) {
+			t.Errorf("error %v\nis %q: %t", err, kind, got)
+		}
+	}
+}
+
+// Stopped waits until a node has stopped by itself, and checks why.
+func Stopped(t testing.TB, n *raftlease.Node, want ...any) {
+	t.Helper()
+	select {
+	case <-n.Done():
+	case <-Context(t).Done():
+		t.Fatalf("node %s has not stopped; it waits: %s", n.ID(), Parts(n).Members.Waiting())
+	}
+	Says(t, n.Err(), want...)
+	_, err := n.Acquire(Context(t), "job", "owner", TTL)
+	if Says(t, err, want...); !errors.Is(err, lease.ErrClosed) {
+		t.Errorf("acquire at a node that stopped: %v, want %v", err, lease.ErrClosed)
+	}
+}
+
+func IsVoter(n *raftlease.Node, id string) bool {
+	return slices.ContainsFunc(n.Status().Members, func(m raftlease.Member) bool { return m.ID == id && m.Voter })
+}
