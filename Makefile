@@ -59,7 +59,7 @@ sim: ## RUNS simulated clusters under faults, from a random seed
 	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
 
 year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
-	go test . -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0
+	go test ./test/membership -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0
 
 STEPS ?= 100
 operations: ## real processes through STEPS ordinary operations in any order, from a random seed

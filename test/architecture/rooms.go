@@ -143,18 +143,19 @@ var Rooms = []Room{
 	{Path: "internal/granter", Never: light, May: []string{"internal/async", "internal/state", "internal/clock", "internal/metric", "lease", hclog}},
 	{Path: "internal/host", Never: heavy, May: []string{"internal/clock", "internal/raftstore", "transport"}},
 	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/clock", "internal/metric", raft, bbolt, hclog, msgpack, unix}},
-	{Path: "internal/intake"},
+	{Path: "internal/admission"},
+	{Path: "internal/admission/httplimit", Never: light, May: []string{"internal/admission", generated, connect, protobuf}},
 	{Path: "internal/lag"},
 	{Path: "internal/async"},
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},
 
 	{Path: "transport", Never: heavy, May: []string{
-		"internal/async", "internal/intake", "transport/link", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
+		"internal/async", "internal/admission", "transport/link", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
 	}},
-	{Path: "transport/link", Never: light, May: []string{"internal/async", "internal/intake"}},
+	{Path: "transport/link", Never: light, May: []string{"internal/async", "internal/admission"}},
 	{Path: "transport/secure", Never: light, May: []string{"internal/input"}},
 	{Path: "transport/memnet", Never: heavy, May: []string{"transport"}},
-	{Path: "transport/rpc", Never: light, May: []string{"internal/async", "internal/input", "internal/intake", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
+	{Path: "transport/rpc", Never: light, May: []string{"internal/async", "internal/input", "internal/admission", "internal/admission/httplimit", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
 	{Path: generated, Tree: true, Never: light, May: []string{connect, protobuf}},
 
 	// The pure machine: what it does follows from the log alone. Its own test

@@ -58,7 +58,8 @@ func TestRooms_TestsInVirtualTimeImportBubble(t *testing.T) {
 	for path, source := range readAll(t, "_test.go") {
 		dir := filepath.Dir(path)
 		inBubbles[dir] = inBubbles[dir] || strings.Contains(source, "\t\"testing/synctest\"\n")
-		mended[dir] = mended[dir] || strings.Contains(source, "\t_ \""+module+"/test/bubble\"\n")
+		mended[dir] = mended[dir] || strings.Contains(source, "\t_ \""+module+"/test/bubble\"\n") ||
+			strings.Contains(source, "\t\""+module+"/test/nodetest\"\n") // which imports it
 	}
 	for dir, in := range inBubbles {
 		if in && !mended[dir] && filepath.Base(dir) != "bubble" {

@@ -29,6 +29,7 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
+// Context ends after Patience, or with the test.
 func Context(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	t.Cleanup(cancel)
@@ -43,12 +44,15 @@ func Logger(t testing.TB) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: fmt.Sprintf("%.20s", t.Name()), Level: hclog.Debug})
 }
 
+// WithTimeout returns a context that ends after d.
 func WithTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), d)
 }
 
+// TTL is the TTL of the leases that Acquire takes.
 const TTL = 10 * time.Second
 
+// Acquire takes a lease at n, or fails the test.
 func Acquire(t testing.TB, n *raftlease.Node, name, owner string) lease.Grant {
 	t.Helper()
 	g, err := n.Acquire(Context(t), name, owner, TTL)
@@ -88,6 +92,7 @@ func Stopped(t testing.TB, n *raftlease.Node, want ...any) {
 	}
 }
 
+// IsVoter reports whether n knows the member id as a voter.
 func IsVoter(n *raftlease.Node, id string) bool {
 	return slices.ContainsFunc(n.Status().Members, func(m raftlease.Member) bool { return m.ID == id && m.Voter })
 }

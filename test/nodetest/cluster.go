@@ -46,6 +46,7 @@ type Cluster struct {
 	Rules  string
 }
 
+// ABC is the IDs of a cluster of three.
 var ABC = []string{"a", "b", "c"}
 
 // InMemory calls f in virtual time, with nodes prepared on a network in memory. Those that are
@@ -114,6 +115,7 @@ func (c *Cluster) Start(id string) *raftlease.Node {
 	return n
 }
 
+// Open is Start for a node that may fail to open. The caller closes it.
 func (c *Cluster) Open(id string) (*raftlease.Node, error) { return c.OpenAs(c.Config(id)) }
 
 // OpenAs opens any node on the network of the cluster.
@@ -153,6 +155,7 @@ func (c *Cluster) Founders() raftlease.Cluster {
 	return raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)
 }
 
+// Config returns the configuration of the node id.
 func (c *Cluster) Config(id string) raftlease.Config {
 	return raftlease.Config{ID: id, Dir: filepath.Join(c.Dir, id), Listen: c.Peers[id], Cluster: c.Founders(), Secret: c.Secret, TLS: c.TLS, Rules: c.Rules, Logger: c.Log}
 }
@@ -220,6 +223,7 @@ func (c *Cluster) Close(n *raftlease.Node) {
 	}
 }
 
+// Eventually waits for a condition.
 func (c *Cluster) Eventually(what string, ok func() bool) {
 	c.T.Helper()
 	Eventually(c.T, what, ok)
@@ -254,6 +258,7 @@ func OpenOn(t testing.TB, network *memnet.Network, ids ...string) *Cluster {
 	return c
 }
 
+// StartOn is Start on network, with frequent snapshots.
 func (c *Cluster) StartOn(network *memnet.Network, id string) *raftlease.Node {
 	c.T.Helper()
 	on := host.Machine(filepath.Join(c.Dir, id))
@@ -267,6 +272,7 @@ func (c *Cluster) StartOn(network *memnet.Network, id string) *raftlease.Node {
 	return n
 }
 
+// ClientWith returns a client that authenticates with secret.
 func (c *Cluster) ClientWith(secret string, addrs ...string) *client.Client {
 	c.T.Helper()
 	return c.Client(client.Config{Addrs: addrs, Secret: secret})
