@@ -15,8 +15,11 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Client asks a cluster. Safe for concurrent use. Close it when it is no longer
-// needed.
+// Client is a lease store that sends its calls to the members of a cluster. Create it with [Open] or
+// [Dial], and close it when it is no longer needed. It is safe for concurrent use.
+//
+// Unless their comments say otherwise, its methods retry until they get a definite answer or their
+// context ends, so give the context a deadline.
 type Client struct {
 	limits  lease.Limits
 	patient time.Duration // Config.AttemptTimeout
@@ -40,11 +43,12 @@ type Client struct {
 	calls     sync.WaitGroup // calls under way; Add only under mu, or within a call
 }
 
-// Dial is Open with nothing but addresses.
+// Dial is shorthand for [Open] with only [Config.Addrs] set. It has no credentials, so the addresses
+// must be loopback addresses.
 func Dial(addrs ...string) (*Client, error) { return Open(Config{Addrs: addrs}) }
 
-// Open returns a client of the cluster that cfg names, or a *lease.InvalidError.
-// It connects to nobody: that is left to the first call.
+// Open returns a client for the cluster at cfg.Addrs, or a [*lease.InvalidError] if cfg is invalid. It
+// does not connect; the first call does.
 func Open(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -83,10 +87,12 @@ func Open(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close ends the client: calls under way and later ones return lease.ErrClosed,
-// those under way also lease.ErrUnknownOutcome when they may have been carried
-// out. It waits for them. Grants keep their deadlines. It is idempotent and always
-// returns nil. It must not be called from within the function of a Watch.
+// Close cancels the calls in flight, waits for them to return and closes all connections. Those calls
+// and all later ones return [lease.ErrClosed]. The error of a call that may have taken effect also
+// matches [lease.ErrUnknownOutcome]. Close does not release grants: they last until their deadlines.
+//
+// Close is idempotent and always returns nil. It must not be called from the callback of
+// [Client.Watch].
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -100,11 +106,13 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// SetSecret replaces Config.Secret while the client goes on. Connections that rest on a
-// secret that is taken out end; their calls are tried again.
+// SetSecret replaces [Config.Secret] in a running client, to rotate it. Connections that were
+// authenticated with a removed secret are closed, and their calls are retried. It returns
+// [secure.ErrNoSecret] if the client was opened without a secret, and a [*secure.ConfigError] if secret
+// is malformed. After an error the old secret stays in use.
 func (c *Client) SetSecret(secret string) error { return secure.Replace(c.proof, secret) }
 
-// Guarantee returns lease.Exclusive.
+// Guarantee returns [lease.Exclusive]: a client has the same guarantees as a member.
 func (c *Client) Guarantee() lease.Guarantee { return lease.Exclusive }
 
 // begin starts v. Its context ends with ctx, or with the client and

@@ -8,10 +8,11 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Status returns what the member at addr, "host:port", knows of itself and its
-// cluster. That member is asked once, and may be any, also of another cluster:
-// ErrUnavailable when it does not answer. With addr "" it is any member, as in
-// all other calls.
+// Status returns one member's view of itself and of its cluster.
+//
+// If addr is empty, any member responds, with the usual retries. Otherwise Status makes a single
+// attempt at addr (host:port), which may belong to another cluster, and returns [lease.ErrUnavailable]
+// if that node does not respond.
 func (c *Client) Status(ctx context.Context, addr string) (Status, error) {
 	v := call{what: "status", reads: true}
 	if addr != "" {
@@ -34,8 +35,9 @@ func (c *Client) Status(ctx context.Context, addr string) (Status, error) {
 	return s, err
 }
 
-// RemoveMember removes a member from the cluster. Its leases keep their promise
-// until their ttl.
+// RemoveMember removes the node with the given ID from the cluster, and that node stops. Leases that it
+// holds remain valid until they expire. Removing a node that is not a member is not an error. It
+// requires operator credentials.
 func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	if err := checkID(id); err != nil {
 		return err
@@ -47,8 +49,9 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	})
 }
 
-// Transfer hands leadership over to the voter with the id to, or to the first
-// one that follows the log when that is "". It returns the new leader's id.
+// Transfer transfers Raft leadership to the voter whose node ID is to, and returns the new leader's ID.
+// If to is empty, the leader chooses the first voter that is replicating its log. It requires operator
+// credentials.
 func (c *Client) Transfer(ctx context.Context, to string) (leaderID string, err error) {
 	v := call{what: "transfer leadership"}
 	if to != "" {
@@ -65,18 +68,21 @@ func (c *Client) Transfer(ctx context.Context, to string) (leaderID string, err 
 	return leaderID, err
 }
 
-// Break ends the live grant of name, whoever has it, and returns its Name, Owner and
-// Token.
-// The holder goes on believing in it until it renews or its deadline passes, so
-// two may act at once. ErrNotFound when the name is free. Unlike all other
-// calls it is not repeated by the client when its outcome is unknown, and should
-// not be without a look: it would break the grant of the next holder.
+// Break ends the current grant of name, regardless of its owner, and returns that grant's Name, Owner
+// and Token. It returns [lease.ErrNotFound] if the lease is free. It requires operator credentials.
+//
+// The holder keeps working until its next renewal or its deadline, so it may overlap with the next
+// holder.
+//
+// Break does not retry after an attempt with an unknown outcome, because that could end the next
+// holder's grant. After [lease.ErrUnknownOutcome], check the lease before calling it again, or use
+// [Client.BreakGrant].
 func (c *Client) Break(ctx context.Context, name string) (lease.Record, error) {
 	return c.BreakGrant(ctx, name, 0)
 }
 
-// BreakGrant is Break for the grant with this token only: ErrLost when another one is
-// live by now. So the holder is hit that somebody has looked at, and no other.
+// BreakGrant is like [Client.Break], but ends only the grant with the given token. It returns
+// [lease.ErrLost] if the lease has a different grant by now. A token of 0 matches any grant.
 func (c *Client) BreakGrant(ctx context.Context, name string, token uint64) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
@@ -93,12 +99,13 @@ func (c *Client) BreakGrant(ctx context.Context, name string, token uint64) (lea
 	return was, err
 }
 
-// Handover asks the holder of name to finish, and returns the token of the grant
-// of the owner to once that has the lease. The holder hears of it with its next
-// renewal (lease.Grant.Wanted); nothing is taken from one that does not release,
-// so give ctx a deadline: then the error is lease.ErrUnknownOutcome, since the
-// holder may have been asked. ErrInvalid when to does not wait for the lease, or
-// no longer; ErrNotFound when nobody has it.
+// Handover asks the holder of name to release the lease to the waiting owner to. It blocks until that
+// owner has the lease, and returns the new grant's token. It requires operator credentials.
+//
+// The holder learns of the request at its next renewal (see [lease.Grant.Wanted]) and is not forced to
+// release, so give ctx a deadline. If ctx ends first, the error is [lease.ErrUnknownOutcome], because
+// the holder may have received the request. Handover returns [lease.ErrInvalid] if to is not waiting
+// for the lease or stops waiting, and [lease.ErrNotFound] if the lease is free.
 func (c *Client) Handover(ctx context.Context, name, to string) (token uint64, err error) {
 	if err := lease.CheckHandover(name, to); err != nil {
 		return 0, err

@@ -19,7 +19,7 @@ import (
 
 const defaultAttemptTimeout = 5 * time.Second
 
-// Config says which cluster a Client asks, and how.
+// Config is the configuration of a [Client]. Only Addrs is required.
 type Config struct {
 	// Addrs are the addresses (host:port) of members, or a DNS name that resolves to them, in any
 	// order. One running member is enough, because the client learns of the others from it. An element
@@ -45,9 +45,9 @@ type Config struct {
 	Limits lease.Limits
 
 	// AttemptTimeout is how long one member may take to respond before the client tries another;
-	// connecting may take half of it. With several Addrs, it is at most half of the time left in the
-	// call's context. It does not apply to AcquireWait and Watch, which detect a dead member by pings.
-	// Defaults to 5 s.
+	// connecting may take half of it. If several members are known, it is at most half of the time left
+	// in the call's context. It does not apply to AcquireWait, Watch, Handover and SaveSnapshot, which
+	// detect a dead member by pings. Defaults to 5 s.
 	AttemptTimeout time.Duration
 
 	// Logger receives a message when no member responds, and when one responds again. Defaults to
@@ -60,8 +60,8 @@ type Config struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Validate reports everything that is wrong with c at once, as a
-// *lease.InvalidError with the names of the fields.
+// Validate returns nil, or a [*lease.InvalidError] that lists every invalid field of c. [Open] calls
+// it.
 func (c Config) Validate() error {
 	var f lease.Faults
 	c.Addrs = input.Addresses(c.Addrs...)
@@ -107,8 +107,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Format implements fmt.Formatter, so that no log shows the Secret. Package fmt does not
-// call it for a Config in an unexported field of something else: keep no Config there.
+// Format implements [fmt.Formatter] and redacts Secret, so that a Config is safe to log. Package fmt
+// does not call Format for unexported struct fields, so do not print a struct that has a Config in one.
 func (c Config) Format(f fmt.State, verb rune) {
 	type plain Config
 	if c.Secret != "" {

@@ -1,34 +1,60 @@
-// Package client is a lease store for a process that is no member of the
-// cluster: it asks the members over the network.
+// Package client gives a process access to the leases of a raftlease cluster without making it a
+// member.
 //
-// A Client is a lease.FullStore, and has the operator's calls of a cluster. Any
-// member answers any call, so it needs no leader; a member that is dead, cut off or
-// slow is passed over for the next address.
+// Call [Open], or [Dial] for a cluster on the same machine, and pass the [Client] to [lease.Run]:
 //
-// One address, or the name of a service, is enough. The client learns from the
-// cluster where its members are, and follows when they are replaced, up to all of
-// them and however fast: a member that stops in good order tells where the others
-// are. Nobody else is followed: the client stays with the cluster that answered
-// first, whoever has the addresses later.
+//	c, err := client.Open(client.Config{
+//		Addrs:  []string{"leases.example:7400"},
+//		Secret: os.Getenv("RAFTLEASE_SECRET"), // from "raftlease secret --client"
+//	})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
+//	return lease.Run(ctx, c, lease.Job{Name: "nightly-report"}, report)
 //
-// # What is promised
+// A Client implements [lease.FullStore] and has the administrative calls of a cluster, such as
+// [Client.Status], [Client.Break] and [Client.SaveSnapshot]. Package [lease] defines the terms lease,
+// grant and token.
 //
-// The promises of the cluster reach the caller: its Guarantee is
-// lease.Exclusive. A grant counts from before the attempt that won it was sent,
-// so that neither a slow answer nor a retry makes its holder believe for too
-// long (G4). Refused, not done and perhaps done stay three different answers
-// (G6): a call is tried until its ctx ends, and ErrUnavailable then means that
-// no attempt can have had an effect. A watch that moves to another member loses
-// no event and repeats none.
+// # Discovery and failover
 //
-// # What is not promised
+// A member is a node of the cluster. Every member serves every call, so the client does not need to
+// find the leader. An attempt is one request to one member. If an attempt fails or times out, the
+// client retries at the next member until the call's context ends.
 //
-// An attempt that timed out may still be carried out later by a member that was
-// frozen, and a caller may leave while the answer is on its way. What that can do:
-// an acquire leaves a grant that nobody uses, which ends with its ttl; a release
-// ends a grant that its owner has acquired again since, under the same token
-// (lease.Run takes no such grant). Owners should be unique to a process.
+// One address or DNS name is enough. The client learns the other members' addresses from the cluster
+// and keeps them up to date. A member that shuts down gracefully sends the current addresses first, so
+// the client keeps up even with a rollout that quickly replaces every member.
 //
-// Without Config.Secret or Config.TLS nothing is encrypted, and whoever answers is believed.
-// That is allowed for loopback addresses only, unless Config.Insecure is set.
+// The client stays with the first cluster that responds. It never uses a node of another cluster that
+// later takes over one of the addresses.
+//
+// # Errors
+//
+// A failed call has one of these results:
+//
+//   - Refused: the cluster gave a definite answer, such as [lease.ErrHeld], [lease.ErrLost] or
+//     [lease.ErrInvalid].
+//   - Not executed: [lease.ErrUnavailable] means that no attempt had any effect.
+//   - Outcome unknown: [lease.ErrUnknownOutcome] means that an attempt may have taken effect, or still
+//     may.
+//
+// # Guarantees
+//
+// Leases are as exclusive as on a member ([lease.Exclusive]). A grant's deadline counts from just
+// before the successful attempt was sent, so a slow response or a retry never makes a holder
+// overestimate its remaining time. A watch that fails over to another member neither loses nor repeats
+// events.
+//
+// # What is not guaranteed
+//
+// A member that was paused may execute an attempt after it has timed out, and a caller may give up
+// while the response is in flight. A late acquire leaves an unused grant, which expires after its TTL.
+// A late release ends a grant that the same owner has acquired again with the same token; [lease.Run]
+// never uses such a grant. Give each process a unique owner name.
+//
+// Without [Config.Secret] or [Config.TLS], traffic is not encrypted and members are not authenticated.
+// The client then connects only to loopback addresses, unless [Config.Insecure] or [Config.Dial] is
+// set.
 package client

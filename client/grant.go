@@ -11,14 +11,22 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Acquire implements lease.Store.
+// Acquire grants name to owner for ttl, or returns a [*lease.HeldError] if another owner holds it. If
+// owner already holds it, the grant is extended and keeps its token. See [lease.Store].
+//
+// If the client's cluster was lost, and all known members have reported for 3 s that they belong to
+// another cluster, Acquire, AcquireAll and AcquireWait return [lease.ErrClosed]. Open a new client in
+// that case.
 func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return c.acquire(ctx, call{acquires: true, turn: acquireTurn}, name, owner, ttl)
 }
 
-// AcquireWait implements lease.Waiter. A caller who leaves while the grant is on its
-// way here leaves it behind for its ttl. So the error of a wait that ends in line
-// is lease.ErrUnknownOutcome, unless it is certain that nothing was granted.
+// AcquireWait is like [Client.Acquire], but waits in a queue while another owner holds name. See
+// [lease.Waiter].
+//
+// If ctx ends while a grant is in flight to the caller, that grant stays unused until its TTL expires.
+// A wait that ends in the queue therefore returns [lease.ErrUnknownOutcome], unless it is certain that
+// nothing was granted.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return c.acquire(ctx, call{acquires: true, waits: true}, name, owner, ttl)
 }
@@ -42,7 +50,8 @@ func (c *Client) acquire(ctx context.Context, v call, name, owner string, ttl ti
 	return g, err
 }
 
-// AcquireAll implements lease.MultiStore.
+// AcquireAll acquires all of names atomically, or none of them, and returns the grants in the order of
+// names. It does not wait for a name that is held. See [lease.MultiStore].
 func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	if err := lease.CheckAcquireAll(names, owner, ttl, c.limits); err != nil {
 		return nil, err
@@ -87,7 +96,8 @@ func granted(anchor lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireRespon
 	return anchor.Grant(req.GetName(), req.GetOwner(), resp.GetToken(), ttl, parked), nil
 }
 
-// Renew implements lease.Store.
+// Renew extends g to at least ttl from now and returns the grant with its new deadline. It returns a
+// [*lease.LostError] if g is no longer the current grant. See [lease.Store].
 func (c *Client) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckRenew(g, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
@@ -106,7 +116,8 @@ func (c *Client) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (l
 	return next, err
 }
 
-// Release implements lease.Store.
+// Release frees the lease if g is its current grant, and otherwise does nothing. See [lease.Store] for
+// what to do after an unknown outcome.
 func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
@@ -119,7 +130,8 @@ func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	})
 }
 
-// Put implements lease.DataStore.
+// Put stores data with the lease, atomically with a check that g is its current grant. It returns
+// [lease.ErrLost] if it is not. Empty data deletes the stored value. See [lease.DataStore].
 func (c *Client) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err

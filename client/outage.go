@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 )
 
-// Logger takes the log of a client. A *slog.Logger is one. The arguments are keys and values by
-// turns.
+// Logger receives a client's log messages. [*log/slog.Logger] implements it. The arguments after msg
+// are alternating keys and values.
 type Logger interface {
 	Info(msg string, args ...any)
 	Warn(msg string, args ...any)

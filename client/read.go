@@ -12,34 +12,37 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Get implements lease.Inspector.
+// Get returns the record of name. The read is linearizable. It returns [lease.ErrNotFound] if the lease
+// is free and has no data. See [lease.Inspector].
 func (c *Client) Get(ctx context.Context, name string) (lease.Record, error) {
 	r, _, err := c.get(ctx, name, false)
 	return r, err
 }
 
-// GetStale is Get from the state of whichever member answers, without asking
-// the leader. It may be old, and Remaining is not known; the index of the last
-// entry that the member had applied tells how old.
+// GetStale is like [Client.Get], but reads the local state of whichever member responds, without
+// contacting the leader. The record may be out of date, and its Remaining is unknown. appliedIndex is
+// the index of the last log entry that the member had applied.
 func (c *Client) GetStale(ctx context.Context, name string) (r lease.Record, appliedIndex uint64, err error) {
 	return c.get(ctx, name, true)
 }
 
-// List implements lease.Inspector. A long list comes in pages: of a lease that
-// changes meanwhile it has one state or the other.
+// List returns the records whose names start with prefix, sorted by name. See [lease.Inspector]. A long
+// list is fetched in pages, so it is not an atomic snapshot: a lease that changes during the call
+// appears in either its old or its new state.
 func (c *Client) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	rs, _, err := c.list(ctx, prefix, false)
 	return rs, err
 }
 
-// ListStale is List as GetStale is Get. The index is that of the oldest page.
+// ListStale is like [Client.List], but reads a member's local state, as [Client.GetStale] does.
+// appliedIndex is the lowest applied index of all pages.
 func (c *Client) ListStale(ctx context.Context, prefix string) (rs []lease.Record, appliedIndex uint64, err error) {
 	return c.list(ctx, prefix, true)
 }
 
-// Waiters returns who waits for name, in the order in which they came to the present leader:
-// each owner once, the first 4096. The next of them gets the lease, unless a Handover names
-// another. Empty when nobody waits; soon after a change of leader some may be missing.
+// Waiters returns the owners that are waiting for name, in the order in which they reached the current
+// leader. It lists each owner once, and at most 4096. The first one gets the lease next, unless a
+// handover chooses another. Shortly after a leader change, some waiters may be missing.
 func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, error) {
 	if err := lease.CheckName(name); err != nil {
 		return nil, err
@@ -53,10 +56,11 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 	return wire.Waiting(resp.GetWaiting()), err
 }
 
-// History returns who had the lease name, or with "" any lease, in the order in which they
-// got it. The live grants are among them. within leaves out those that ended longer ago; 0
-// leaves out none. Remembered are the latest 4096 grants that have ended, and at most 64 of one
-// lease. Any member answers, also without a majority.
+// History returns the past and current grants of name, oldest first, or those of all leases if name is
+// empty. If within is positive, it omits grants that ended longer ago than that.
+//
+// The cluster remembers the last 4096 ended grants, and at most 64 for each lease. The result is
+// limited to the latest 4096 grants. Any member can respond, even without a quorum.
 func (c *Client) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
 	v := call{what: "history of leases", reads: true}
 	if name != "" {

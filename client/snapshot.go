@@ -9,9 +9,12 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// SaveSnapshot writes a backup of the cluster to w, with everything that was acknowledged
-// before the call, for raftlease.RestoreSnapshot. The cluster goes on meanwhile. A backup is
-// complete only if the error is nil: after ErrUnavailable begin with an empty w.
+// SaveSnapshot writes a backup of the cluster to w, for use with raftlease.RestoreSnapshot. The backup
+// contains every write that was acknowledged before the call, and the cluster keeps serving meanwhile.
+// It requires operator credentials.
+//
+// The backup is complete only if the error is nil. SaveSnapshot does not retry once it has written to
+// w: after [lease.ErrUnavailable], discard the output and call it again.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	v := call{what: "save snapshot", reads: true, waits: true}
 	var broken error // when a part was written: another member would begin at the front

@@ -5,10 +5,10 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Member is one member of a cluster.
+// Member describes one member of a cluster. See [cluster.Member] for its fields.
 type Member = cluster.Member
 
-// Status is what one member knows of itself and its cluster.
+// Status is one member's view of itself and of its cluster. See [cluster.Status] for its fields.
 type Status = cluster.Status
 
 func statusOf(m *pb.StatusResponse) Status {

@@ -10,12 +10,15 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Watch implements lease.Watcher. When its member fails it goes on at another
-// one, without loss or repetition; if that no longer has the changes in between,
-// fn gets the present state, as after falling behind; and so it does when the cluster was
-// lost and another one has followed it. The state is reported when
-// it has arrived as a whole, so it is held in memory once. fn runs on the
-// caller's goroutine and may call the client, but not Close.
+// Watch calls fn for each change to the leases whose names start with prefix, beginning after the index
+// after. If after is 0, it first reports the current state. It blocks until ctx ends or fn returns an
+// error, and never returns nil. See [lease.Watcher].
+//
+// If the member fails, the watch resumes at another one without losing or repeating events. If that
+// member no longer has the intervening changes, or if the cluster was lost and replaced, fn receives
+// the current state again. The client holds a state in memory until all of it has arrived.
+//
+// fn runs on the caller's goroutine. It may call any method of the client except Close.
 func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
