@@ -1,5 +1,6 @@
 // Package boltstore keeps a node's Raft log and vote in github.com/hashicorp/raft-boltdb, the log
-// store of Consul and Nomad, instead of the default journal.
+// store of Consul and Nomad, instead of the journal, which is raftlease's built-in log store.
+// To select it, set [raftlease.Config.LogStore] to the result of [New].
 //
 // Each member chooses its own log store, and a data directory is converted at start in either
 // direction. Entries keep their checksums. An append takes two disk flushes where the journal takes
@@ -19,7 +20,8 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// New returns the value for raftlease.Config.LogStore that selects raft-boltdb.
+// New returns the value for [raftlease.Config.LogStore] that selects raft-boltdb. It opens no file;
+// [raftlease.Open] does.
 func New() raftlease.LogStore { return raftstore.Bolt(open) }
 
 func open(path string) (raftstore.BoltStore, error) {

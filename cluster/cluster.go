@@ -9,10 +9,11 @@ import (
 	"github.com/raftlease/raftlease/internal/input"
 )
 
-// Cluster says to which cluster a node belongs, as far as the node cannot know it by
-// itself: nothing that a replica with an empty disk sees tells a first start from a
-// start that is cut off from the others. Every replica of a service has the same one.
-// The zero value says nothing and is refused.
+// Cluster tells a node how to form or find its cluster. Create one with [Founders], [Alone] or
+// [Recorded], and use the same value in every replica of a service. The zero value is invalid.
+//
+// There is no default, because a node with an empty data directory cannot distinguish the first start
+// of a service from a network partition that hides an existing cluster.
 type Cluster struct {
 	founders []string
 	alone    bool
@@ -36,86 +37,95 @@ func Founders(addresses ...string) Cluster {
 	return Cluster{founders: slices.Sorted(slices.Values(input.Addresses(addresses...)))}
 }
 
-// Alone is a cluster of one process. It must never have a second replica: that would
-// be a second cluster, which grants the same leases.
+// Alone is a cluster of a single process. Never run a second replica with it: that replica would form
+// its own cluster and grant the same leases.
 func Alone() Cluster { return Cluster{alone: true} }
 
-// Recorded is a cluster whose record is kept outside of its replicas. They may come and
-// go, in any number and at any address.
+// Recorded is a cluster whose record is stored outside its replicas, in r. The number of replicas and
+// their addresses may change at any time. kube.Cluster and sqlstore.Cluster call Recorded; call it
+// directly only with a Registry of your own.
 func Recorded(r Registry) Cluster { return Cluster{registry: r} }
 
-// Founders returns the addresses of the founders, in order; nil if there are none.
+// Founders returns the sorted addresses that were passed to [Founders], or nil for another kind of
+// cluster. The caller must not modify the slice.
 func (c Cluster) Founders() []string { return c.founders }
 
-// Alone reports whether the cluster is that of one process.
+// Alone reports whether c was created by [Alone].
 func (c Cluster) Alone() bool { return c.alone }
 
-// Registry returns where the record is kept; nil if there is none.
+// Registry returns the registry that was passed to [Recorded], or nil for another kind of cluster.
 func (c Cluster) Registry() Registry { return c.registry }
 
-// Registry keeps the record of a cluster, and knows the places at which its replicas
-// run. It is asked when a replica starts and when the voters change. In between no
-// lease needs it, and it may be away. All methods are safe for concurrent use, and
-// return soon after ctx has ended.
+// Registry stores the cluster record, lists the replicas of a service, and reports which data volumes
+// are permanently lost. Implement it to run on a new platform, and test the implementation with package
+// clustertest.
+//
+// Nodes depend on it when a replica starts and when the voters change. In between, leases keep working
+// while it is unavailable.
+//
+// All methods must be safe for concurrent use and must return promptly when ctx ends. A Registry may
+// also implement [Validator], [Locator], [Adviser] and [Declarer].
 type Registry interface {
-	// Find returns the addresses, host:port, at which replicas of the service may be
-	// reached, self among them. It is a hint: too many do no harm. A registry that knows
-	// only hosts takes the port of self for all of them.
+	// Find returns the addresses (host:port) at which replicas of the service may be reachable,
+	// including self. The result is a hint, so extra addresses are harmless. A registry that knows only
+	// hosts uses the port of self.Address for all of them.
 	Find(ctx context.Context, self Replica) (addresses []string, err error)
 
-	// Load returns the latest record, never a cached one. It is the zero Record before
-	// the first Swap.
+	// Load returns the latest record. It must not use a cache. Before the first Swap it returns the
+	// zero Record.
 	Load(ctx context.Context) (Record, error)
 
-	// Swap replaces the record from by the record to. ErrChanged means that from is not
-	// the latest record, and nothing was done. After any other error it may have been
-	// done.
+	// Swap is an atomic compare-and-swap: it stores to if the latest record equals from. Otherwise it
+	// changes nothing and returns ErrChanged. After any other error the outcome is unknown.
 	Swap(ctx context.Context, from, to Record) error
 
-	// Place names the place of the disk of self. A process that starts again with its
-	// disk is at the same place, and a process that starts without it is at another one.
-	// It refuses a place at which a replica cannot work, and says what to change.
+	// Place returns an identifier for the volume that holds self.Dir. It must return the same
+	// identifier after a restart with the same volume, and a different one for any other volume. If a
+	// replica cannot work where it runs, Place returns an error that says what to change.
 	Place(ctx context.Context, self Replica) (place string, err error)
 
-	// Gone reports whether no process can ever run again with the disk of place. False
-	// when that is not certain: two clusters would be possible otherwise.
+	// Gone reports whether the volume identified by place is permanently lost, so that no process can
+	// ever run with it again. It must return false unless that is certain: a wrong true can lead to two
+	// clusters that grant the same leases.
 	Gone(ctx context.Context, place string) (bool, error)
 
-	// Leaving reports whether self, which is being stopped, will not come back with its
-	// disk. False when that is not known.
+	// Leaving reports whether self, which is shutting down, will never restart with its current volume.
+	// It returns false if that is unknown.
 	Leaving(ctx context.Context, self Replica) (bool, error)
 }
 
-// Replica is what a node tells its Registry of itself.
+// Replica describes the calling node to its [Registry].
 type Replica struct {
-	Node    string // its id, for people
-	Server  string // the id of its disk
-	Dir     string // the directory that has the disk
-	Address string // host:port at which others reach it, as far as it knows
+	Node    string // node ID, a display name
+	Server  string // server ID, which identifies the data directory
+	Dir     string // path of the data directory
+	Address string // host:port at which other nodes reach it, as far as it knows
 
 	// Following is true while the replica is a member that follows another node. It learns the
 	// members from that leader, so Registry.Find may return only Address and save the request.
 	Following bool
 }
 
-// Declarer is a Registry that learns from people which disks are lost.
+// Declarer is an optional interface of a [Registry] that cannot detect lost volumes itself, and relies
+// on an operator to declare them.
 type Declarer interface {
-	// DeclareGone says that no process can ever run again with the disk of this place:
-	// from then on Gone is true, until a replica runs there after all. It refuses a place
-	// that has no voter, and one whose replica was there a moment ago.
+	// DeclareGone records that the volume identified by place is permanently lost. Gone then returns
+	// true for it, unless a replica runs there again. DeclareGone returns an error if no voter is at
+	// place, or if the replica there was active recently.
 	DeclareGone(ctx context.Context, place string) error
 }
 
-// Validator is a Registry that can know by itself that it will never work in this process.
-// Such a node does not open.
+// Validator is an optional interface of a [Registry] that can check its own configuration. A node does
+// not open if the check fails.
 type Validator interface {
-	// Validate returns nil, or what is wanted instead, such as "a name of lower-case
-	// letters". It asks nobody.
+	// Validate returns an error if the registry can never work in this process. It must not use the
+	// network. The node prints the error's text after the word "want", so the text should describe a
+	// valid configuration, such as "a name of lower-case letters".
 	Validate() error
 }
 
-// Locator is a Registry that knows the failure domains of a replica. The leader spreads the
-// votes over them.
+// Locator is an optional interface of a [Registry] that knows the failure domains of a replica. The
+// leader spreads the voters across them.
 type Locator interface {
 	// Locate returns where self runs. A node calls it until it succeeds once.
 	Locate(ctx context.Context, self Replica) (Location, error)
@@ -127,7 +137,8 @@ type Location struct {
 	Zone    string
 }
 
-// Adviser is a Registry that can tell an operator how to end the wait for a missing voter.
+// Adviser is an optional interface of a [Registry] that can tell an operator what to do about a missing
+// voter.
 type Adviser interface {
 	// Advise returns one sentence about the voter at place, which does not respond: why it is
 	// missing, and the command that brings it back or marks its disk as lost. It must not suggest
@@ -136,24 +147,35 @@ type Adviser interface {
 	Advise(ctx context.Context, place string) string
 }
 
-// ErrChanged is why a Registry has not replaced a record.
+// ErrChanged is returned by [Registry.Swap] if the stored record is not the expected one. The swap had
+// no effect.
 var ErrChanged = errors.New("record was changed by another node")
 
-// Record says which cluster a service has.
+// Record is the cluster record: it names the current cluster of a service and that cluster's voters.
+// Nodes write it, and a [Registry] must store all of its fields unchanged. The zero Record means that
+// no cluster has formed.
 type Record struct {
-	Cluster    string `json:"cluster"`
-	Origin     string `json:"origin"`     // the service's first cluster: clients go on from each to the next
-	Generation uint64 `json:"generation"` // rises with every cluster that follows one which was lost; from 1
-	Change     uint64 `json:"change"`     // rises with every Swap, so that no record is ever the same again
-	Term       uint64 `json:"term"`       // of the leader that wrote the record; 0 for who formed the cluster
+	// Cluster is the ID of the current cluster.
+	Cluster string `json:"cluster"`
+	// Origin is the ID of the service's first cluster. A replacement for a lost cluster inherits it, so
+	// that clients accept the replacement.
+	Origin string `json:"origin"`
+	// Generation is at least 1, and increases when a lost cluster is replaced. It also increases over
+	// time, so it is not a count of replacements.
+	Generation uint64 `json:"generation"`
+	// Change increases with every Swap, so that a record never equals an earlier one.
+	Change uint64 `json:"change"`
+	// Term is the Raft term of the leader that wrote the record, or 0 if it was written by the node
+	// that formed the cluster.
+	Term uint64 `json:"term"`
 
-	// Voters are the voters of the cluster; two sets while it changes from the first to
-	// the second.
+	// Voters holds one set of voters. During a membership change it holds two: the old set, then the
+	// new one.
 	Voters [][]Voter `json:"voters"`
 
-	// TTL is at least as long as the TTL of every lease that may be live. The cluster that
-	// follows this one waits that long before it grants.
-	TTL time.Duration `json:"ttl"` // in nanoseconds
+	// TTL is at least the longest TTL of any current grant. A replacement cluster waits this long
+	// before it grants a lease. In JSON it is in nanoseconds.
+	TTL time.Duration `json:"ttl"`
 
 	// Token is above every token that this cluster has granted, and the cluster that follows starts
 	// at no less. If it is 0, that cluster starts above Generation × 2^40, which can be months ahead
@@ -161,13 +183,13 @@ type Record struct {
 	Token uint64 `json:"token,omitempty"`
 }
 
-// Voter is a server that has a vote.
+// Voter identifies a voting member in a [Record].
 type Voter struct {
-	Server string `json:"server"` // the id of its disk
-	Place  string `json:"place"`  // see Registry.Place
+	Server string `json:"server"` // server ID, which identifies the data directory
+	Place  string `json:"place"`  // its volume, as returned by Registry.Place
 }
 
-// Equal reports whether two records say the same.
+// Equal reports whether all fields of r and s are equal. The order of voters matters.
 func (r Record) Equal(s Record) bool {
 	return r.Cluster == s.Cluster && r.Origin == s.Origin && r.Generation == s.Generation && r.Change == s.Change && r.Term == s.Term && r.TTL == s.TTL &&
 		r.Token == s.Token && slices.EqualFunc(r.Voters, s.Voters, slices.Equal[[]Voter])

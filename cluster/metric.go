@@ -1,23 +1,25 @@
 package cluster
 
-// Metric is one number that a node keeps for monitoring, or a distribution.
+// Metric is one sample of a node's counter, gauge or histogram. A metric with a label has one Metric
+// for each value of the label.
 type Metric struct {
-	Name  string // as Prometheus has it, with the unit: raftlease_renewal_seconds
-	Help  string
-	Label string // such as reason; "" when there is one value only
-	Of    string // the value of the label
+	Name  string // Prometheus name, including the unit, such as raftlease_renewal_seconds
+	Help  string // one-line description
+	Label string // name of the label, such as "reason"; empty if there is none
+	Of    string // value of the label
 
-	// Value is the number. A counter only rises while the node is open.
-	Value   float64
+	// Value is the value of a counter or gauge.
+	Value float64
+	// Counter is true if Value never decreases while the node is open.
 	Counter bool
 
-	// Distribution is nil for a plain number.
+	// Distribution holds the data of a histogram. It is nil for a counter or gauge.
 	Distribution *Distribution
 }
 
-// Distribution is how large values were.
+// Distribution is a histogram with cumulative buckets.
 type Distribution struct {
-	Count uint64
-	Sum   float64
-	UpTo  map[float64]uint64 // how many were at most so large
+	Count uint64             // number of observations
+	Sum   float64            // sum of all observations
+	UpTo  map[float64]uint64 // for each upper bound, the number of observations at or below it
 }

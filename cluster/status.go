@@ -1,4 +1,3 @@
-// Package cluster has the words in which nodes and clients speak of a cluster.
 package cluster
 
 import (
@@ -6,16 +5,16 @@ import (
 	"time"
 )
 
-// Member is a node of a cluster.
+// Member describes one member of a cluster, as seen by the node that reports a [Status].
 type Member struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Server  string `json:"server,omitempty"` // its disk: a node that comes with a new one is another server
-	Voter   bool   `json:"voter"`
-	Leader  bool   `json:"leader"`
+	ID      string `json:"id"`               // the configured node ID, a display name
+	Address string `json:"address"`          // host:port
+	Server  string `json:"server,omitempty"` // server ID; a new data directory gets a new one
+	Voter   bool   `json:"voter"`            // false for a standby (a non-voter)
+	Leader  bool   `json:"leader"`           // whether it is the Raft leader
 
-	// Silent is for how long the node that was asked has not heard from this one, which is
-	// missing then; 0 while it answers. As JSON it is in milliseconds, or absent.
+	// Silent is how long the reporting node has not heard from an unresponsive member. It is 0 while
+	// the member responds. In JSON it is "silent", in milliseconds, and omitted if 0.
 	Silent time.Duration `json:"-"`
 
 	// Problem says why a member that responds cannot serve its own jobs; empty if it can.
@@ -29,7 +28,7 @@ type Member struct {
 // Up reports whether the member responds and can serve its own jobs.
 func (m Member) Up() bool { return m.Silent == 0 && m.Problem == "" }
 
-// MarshalJSON implements json.Marshaler.
+// MarshalJSON implements [json.Marshaler]. It encodes Silent in milliseconds.
 func (m Member) MarshalJSON() ([]byte, error) {
 	type fields Member
 	return json.Marshal(struct {
@@ -38,40 +37,42 @@ func (m Member) MarshalJSON() ([]byte, error) {
 	}{fields(m), m.Silent.Milliseconds()})
 }
 
-// Status is what one node knows, without asking the others. As JSON it has the
-// names of proto/raftlease/v1; all numbers are JSON numbers.
+// Status is one node's view of itself and of its cluster. The node reports it without contacting the
+// other members, so it may be out of date. Its JSON form uses the field names of proto/raftlease/v1,
+// and all numbers are JSON numbers.
 type Status struct {
-	ID            string   `json:"id"`
-	Cluster       string   `json:"clusterId"` // empty while in none
-	Address       string   `json:"address"`
-	State         string   `json:"state"`    // forming, waiting, follower, candidate, leader, stopping
-	Leader        string   `json:"leaderId"` // empty when none is known
-	LeaderAddress string   `json:"leaderAddress"`
-	Term          uint64   `json:"term"`
-	AppliedIndex  uint64   `json:"appliedIndex"`
-	CommitIndex   uint64   `json:"commitIndex"`
-	LastIndex     uint64   `json:"lastIndex"`
-	Members       []Member `json:"members"`
-	Leases        int      `json:"leases"`    // live grants in this node's state
-	NextToken     uint64   `json:"nextToken"` // of the next grant
+	ID            string   `json:"id"`            // node ID
+	Cluster       string   `json:"clusterId"`     // cluster ID; empty until the node is in a cluster
+	Address       string   `json:"address"`       // host:port at which other nodes reach it
+	State         string   `json:"state"`         // forming, waiting, follower, candidate, leader or stopping
+	Leader        string   `json:"leaderId"`      // the leader's node ID; empty if no leader is known
+	LeaderAddress string   `json:"leaderAddress"` // the leader's host:port
+	Term          uint64   `json:"term"`          // current Raft term
+	AppliedIndex  uint64   `json:"appliedIndex"`  // last log entry applied to the state machine
+	CommitIndex   uint64   `json:"commitIndex"`   // last log entry known to be committed
+	LastIndex     uint64   `json:"lastIndex"`     // last entry in this node's log
+	Members       []Member `json:"members"`       // voters and standbys
+	Leases        int      `json:"leases"`        // number of current grants in this node's state
+	NextToken     uint64   `json:"nextToken"`     // fencing token of the next grant
 
-	// LastContact is how long ago the node heard from its leader. As JSON it is in
-	// milliseconds, and absent without a contact.
+	// LastContact is the time since the node last heard from its leader. It is valid only if HasContact
+	// is true. In JSON it is "lastContact", in milliseconds, and omitted if not valid.
 	LastContact time.Duration `json:"-"`
-	HasContact  bool          `json:"-"` // a leader was heard; false on the leader itself
+	HasContact  bool          `json:"-"` // false on the leader, and before the first contact with one
 
-	// Limits are the bounds of what this node takes from outside. Those of the leader's own
-	// work are there on the leader only.
+	// Limits lists the node's resource limits and their current use. Limits on the leader's work, such
+	// as waiting acquires, appear only on the leader.
 	Limits []Limit `json:"limits,omitempty"`
 
-	// Rules stand for the access rules in force: members that have the same tell the same. Empty
-	// for none. RulesFault says why those that are in the file now are not in force.
-	Rules      string `json:"rules,omitempty"`
+	// Rules is a fingerprint of the access rules in force, and is empty if there are none. Members with
+	// the same rules report the same value.
+	Rules string `json:"rules,omitempty"`
+	// RulesFault says why the current content of the rules file is not in force; empty if it is.
 	RulesFault string `json:"rulesFault,omitempty"`
 
-	Owner   string `json:"owner"`             // of the leases of the node's own service
-	Waiting string `json:"waiting,omitempty"` // why no lease is granted: what the node waits for, and how to end the wait
-	Version string `json:"version"`
+	Owner   string `json:"owner"`             // owner name that the node's own service uses for its leases
+	Waiting string `json:"waiting,omitempty"` // why no lease can be granted yet, and what to do about it
+	Version string `json:"version"`           // version of raftlease that the node runs
 }
 
 // CriticalMachine returns the machine that holds a majority of the voters, so that its failure would
@@ -92,14 +93,14 @@ func (s Status) CriticalMachine() string {
 	return ""
 }
 
-// Limit is one bound of what a node takes from outside.
+// Limit is one of a node's resource limits, with its current use.
 type Limit struct {
-	Of   string `json:"of"` // names, bytes of data, connections, watches, …
-	Used int    `json:"used"`
-	Most int    `json:"most"`
+	Of   string `json:"of"`   // the resource, such as "names", "bytes of data" or "watches"
+	Used int    `json:"used"` // current use
+	Most int    `json:"most"` // maximum
 }
 
-// MarshalJSON implements json.Marshaler.
+// MarshalJSON implements [json.Marshaler]. It encodes LastContact in milliseconds.
 func (s Status) MarshalJSON() ([]byte, error) {
 	type fields Status
 	out := struct {

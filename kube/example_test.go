@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/kube"
 )
 
-// The replicas of a service in Kubernetes are one cluster. The manifests are in
-// deploy/kubernetes.
+// Every replica opens its node with the same configuration. This example must run in a pod;
+// deploy/kubernetes has the manifests.
 func ExampleCluster() {
 	node, err := raftlease.Open(raftlease.Config{ // the same in every replica
 		Dir: "/var/lib/raftlease", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),

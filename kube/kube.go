@@ -1,16 +1,18 @@
-// Package kube lets the replicas of a service in Kubernetes form one cluster, whichever
-// pods come and go:
+// Package kube forms one raftlease cluster from the pods of a Kubernetes workload, and keeps it
+// together as pods are added, replaced and removed. Pass [Cluster] to raftlease.Open in every replica:
 //
 //	node, err := raftlease.Open(raftlease.Config{
 //		Dir: "/var/lib/raftlease", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
 //		Cluster: kube.Cluster("orders"),
 //	})
 //
-// The package calls the API server over HTTPS as the pod's service account. The cluster record is
-// the ConfigMap raftlease-orders, and the replicas are the pods with the label raftlease=orders in
-// the same namespace. docs/KUBERNETES.md explains what a pod needs; deploy/kubernetes has the manifests.
+// The package calls the API server over HTTPS as the pod's service account. In this example, the
+// replicas are the pods with the label raftlease=orders in the same namespace. The cluster record,
+// which names the current cluster and its voters (the members that count toward a Raft majority), is
+// the ConfigMap raftlease-orders. docs/KUBERNETES.md explains what a pod needs; deploy/kubernetes has
+// the manifests.
 //
-// # When a vote is lost
+// # When a volume counts as lost
 //
 // A voter's volume counts as lost only on the evidence of an uncached API object. An emptyDir is lost
 // when its pod no longer exists, all its containers have terminated for good, or the kubelet has
@@ -44,9 +46,12 @@ import (
 // label is what all pods of a service have, with the name of its cluster as the value.
 const label = "raftlease"
 
-// Cluster is the cluster of that name in the pod's namespace. Every service has one of
-// its own. A name is 1 to 63 lower-case letters, digits and hyphens, and begins and ends
-// with a letter or digit; the node that gets another one does not open.
+// Cluster returns the value for raftlease.Config.Cluster that joins the pods labelled raftlease=name in
+// this pod's namespace into one cluster. Give each service its own name.
+//
+// A name has 1 to 63 lower-case letters, digits and hyphens, and starts and ends with a letter or
+// digit. Cluster itself does no I/O and checks nothing: raftlease.Open fails if the name is invalid or
+// the process does not run in a pod.
 func Cluster(name string) cluster.Cluster {
 	return cluster.Recorded(&registry{name: name, api: api{
 		account: serviceAccount, getenv: os.Getenv, timeout: 15 * time.Second, keepAlive: 30 * time.Second,

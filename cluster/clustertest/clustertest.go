@@ -1,16 +1,18 @@
-// Package clustertest is the contract of a cluster.Registry as tests, and Memory, a
-// registry for simulated clusters:
+// Package clustertest tests implementations of [cluster.Registry]. Call [Run] from a test:
 //
 //	func TestContract(t *testing.T) {
 //		clustertest.Run(t, "/var/lib/orders", func(t testing.TB) []cluster.Registry {
-//			r := newRegistry(t) // yours, without a record
+//			r := newRegistry(t) // your implementation, with no record yet
 //			return []cluster.Registry{r.Replica("a"), r.Replica("b")}
 //		})
 //	}
 //
-// A correct registry passes on a machine of any speed, also if calls come to nothing
-// now and then. The suite sees running replicas only: that a place is gone for ever
-// when it is, and not before, needs tests of your own.
+// The suite retries failed calls for 30 s, so a correct registry passes on a slow machine and despite
+// occasional errors. It sees only running replicas. Write your own tests to show that
+// [cluster.Registry.Gone] reports a volume as lost when it is, and never earlier.
+//
+// The package also provides [Memory], an in-memory registry with fault injection for simulated
+// clusters. Package [cluster] defines the terms cluster record, replica and place.
 package clustertest
 
 import (
@@ -26,8 +28,11 @@ import (
 // patience bounds the wait for anything that must happen.
 const patience = 30 * time.Second
 
-// Run runs each case as a subtest of t. open returns the registry of a new cluster as
-// two or more of its replicas see it, each with a disk of its own in the directory dir.
+// Run runs the contract tests for a [cluster.Registry] as subtests of t.
+//
+// Each subtest calls open once. It must create a registry with no record, and return one view of it for
+// each of two or more running replicas. Each replica must have its own volume. dir is the path of the
+// data directory in every replica; Run passes it as [cluster.Replica.Dir] and does not access it.
 func Run(t *testing.T, dir string, open func(t testing.TB) []cluster.Registry) {
 	t.Helper()
 	for _, c := range cases {

@@ -12,9 +12,11 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Memory is the record of one cluster, in memory, with the places at which its
-// replicas run. It has no goroutine, does no I/O and knows no time but package
-// time's, so it works in a testing/synctest bubble. It is safe for concurrent use.
+// Memory holds a cluster record in memory for simulated replicas. Create it with [NewMemory], and call
+// [Memory.Start] to get each replica's [cluster.Registry].
+//
+// It is safe for concurrent use. It has no background goroutines, does no I/O and uses only the clock
+// of package time, so it works in a [testing/synctest] bubble.
 type Memory struct {
 	seed uint64
 
@@ -23,20 +25,23 @@ type Memory struct {
 	places []*Place
 }
 
-// Link is the state of the way from a place to the record and back. The zero value
-// delivers everything at once.
+// Link describes the simulated network between one replica and the registry, in both directions. The
+// zero value delivers every message immediately.
 type Link struct {
-	// Delay is the longest time that a request or an answer is under way. Each one
-	// takes a random part of it, so that later ones may overtake it.
+	// Delay is the maximum latency of a request or response. Each message gets a random latency up to
+	// Delay, so messages can be reordered.
 	Delay time.Duration
-	// Lose is the probability, 0 to 1, that a request or an answer is lost.
+	// Lose is the probability, from 0 to 1, that a request or response is dropped. The call then blocks
+	// until its context ends.
 	Lose float64
-	// Cut loses everything that is sent while it is set.
+	// Cut simulates a network partition: it drops every message that is sent or would arrive while it
+	// is set.
 	Cut bool
 }
 
-// Place is where one disk is, and the registry as a replica there sees it. A replica
-// that starts again with its disk has the same Place; one without gets a new one.
+// Place simulates one data volume, and is the [cluster.Registry] of the replica that uses it. Reuse a
+// Place to simulate a restart with the same volume. Call [Memory.Start] again to simulate a restart
+// with an empty one. It is safe for concurrent use.
 type Place struct {
 	memory *Memory
 	name   string
@@ -51,11 +56,11 @@ type Place struct {
 
 var _ cluster.Registry = (*Place)(nil)
 
-// NewMemory returns the registry of a cluster that has no record. Equal seeds give
-// equal delays and losses to calls that come in the same order.
+// NewMemory returns a Memory with no cluster record. The same seed produces the same delays and losses
+// for the same sequence of calls.
 func NewMemory(seed uint64) *Memory { return &Memory{seed: seed} }
 
-// Start makes a place for a replica that others reach at host.
+// Start adds a replica that has a new volume and is reachable at host, and returns its registry.
 func (m *Memory) Start(host string) *Place {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,32 +70,34 @@ func (m *Memory) Start(host string) *Place {
 	return p
 }
 
-// Record returns the record as it is now.
+// Record returns a copy of the current cluster record, without any simulated delay or loss.
 func (m *Memory) Record() cluster.Record {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return clone(m.record)
 }
 
-// SetRecord replaces the record as a person would who deletes it, with the zero
-// Record, or sets it back to an older one.
+// SetRecord overwrites the cluster record. Use it to simulate an operator who deletes the record (pass
+// the zero Record) or restores an older one.
 func (m *Memory) SetRecord(r cluster.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.record = clone(r)
 }
 
-// SetLink sets the way to the record and back, also for what is under way.
+// SetLink sets the network conditions between this replica and the registry. Cut also applies to
+// messages in flight.
 func (p *Place) SetLink(l Link) { p.change(func() { p.link = l }) }
 
-// Move gives the replica another address; its disk comes with it.
+// Move changes the replica's host. It keeps its volume.
 func (p *Place) Move(host string) { p.change(func() { p.host = host }) }
 
-// SetLeaving says whether the replica is being stopped for good (Registry.Leaving).
+// SetLeaving sets the result of [Place.Leaving]: whether the replica is shutting down permanently.
 func (p *Place) SetLeaving(leaving bool) { p.change(func() { p.leaving = leaving }) }
 
-// End says that nothing can ever run again with the disk of the place. To stop the
-// replica is up to the caller: one that goes on is what a false death certificate does.
+// End marks the volume as permanently lost: Gone and Leaving report true, and Find omits the replica.
+// It does not stop the replica. Leave it running to simulate a platform that wrongly reports a volume
+// as lost.
 func (p *Place) End() { p.change(func() { p.ended, p.leaving = true, true }) }
 
 func (p *Place) change(f func()) {
@@ -99,7 +106,8 @@ func (p *Place) change(f func()) {
 	f()
 }
 
-// Find implements cluster.Registry.
+// Find implements [cluster.Registry]. It returns the hosts of all places that have not ended, with the
+// port of self.Address.
 func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
 	_, port, _ := net.SplitHostPort(self.Address)
 	return ask(ctx, p, "find replicas", func() (addresses []string, err error) {
@@ -112,13 +120,12 @@ func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error
 	})
 }
 
-// Load implements cluster.Registry.
+// Load implements [cluster.Registry]. It returns a copy of the record.
 func (p *Place) Load(ctx context.Context) (cluster.Record, error) {
 	return ask(ctx, p, "load the record", func() (cluster.Record, error) { return clone(p.memory.record), nil })
 }
 
-// Swap implements cluster.Registry. A request that is under way when ctx ends may
-// arrive later, and counts then.
+// Swap implements [cluster.Registry]. A request that is in flight when ctx ends may still take effect.
 func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
 	from, to = clone(from), clone(to)
 	_, err := ask(ctx, p, "swap the record", func() (struct{}, error) {
@@ -131,12 +138,13 @@ func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
 	return err
 }
 
-// Place implements cluster.Registry. It has one disk, whoever asks.
+// Place implements [cluster.Registry]. It returns the identifier of p, whichever replica is passed.
 func (p *Place) Place(ctx context.Context, _ cluster.Replica) (string, error) {
 	return ask(ctx, p, "name the place", func() (string, error) { return p.name, nil })
 }
 
-// Gone implements cluster.Registry.
+// Gone implements [cluster.Registry]. It reports whether [Place.End] was called for place, and returns
+// an error for an unknown place.
 func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
 	return ask(ctx, p, "ask for place "+place, func() (bool, error) {
 		i := slices.IndexFunc(p.memory.places, func(other *Place) bool { return other.name == place })
@@ -147,7 +155,7 @@ func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
 	})
 }
 
-// Leaving implements cluster.Registry.
+// Leaving implements [cluster.Registry]. See [Place.SetLeaving].
 func (p *Place) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
 	return ask(ctx, p, "ask whether the replica is leaving", func() (bool, error) { return p.leaving, nil })
 }

@@ -1,0 +1,33 @@
+// Package cluster defines how the nodes of a service find each other, and the types in which they
+// report their status and metrics.
+//
+// # Choosing a cluster
+//
+// Set raftlease.Config.Cluster to the same [Cluster] in every replica:
+//
+//   - [Founders], for machines with fixed addresses;
+//   - [Alone], for a single process;
+//   - kube.Cluster or sqlstore.Cluster, for replicas whose number and addresses change;
+//   - [Recorded], with your own [Registry], for any other platform.
+//
+// # Terms
+//
+// A replica is one instance of a service, and embeds one node. A server is the Raft identity of a node:
+// its data directory, identified by a random server ID. A member is a server in the Raft configuration.
+// It is either a voter, which counts toward the majority, or a standby, which does not.
+//
+// A registry is external storage for the cluster record, which names the service's current cluster and
+// its voters. A place is the platform's identifier for the volume that holds a data directory. The
+// registry reports when a place is permanently lost, which lets new replicas safely replace a cluster
+// that can never regain its majority.
+//
+// # Status and metrics
+//
+// Nodes and clients return a [Status], which lists each [Member] and [Limit]. Nodes report their
+// metrics as [Metric] and [Distribution] values.
+//
+// # For authors of registries
+//
+// A [Registry] stores a [Record] and is told about the calling [Replica]. [Validator], [Locator],
+// [Adviser] and [Declarer] are its optional interfaces. Package clustertest has the contract tests.
+package cluster
