@@ -34,7 +34,7 @@ func main() {
 
 func document(paths, schemas object) object {
 	failed := object{"type": "object", "properties": object{
-		"code":    object{"type": "string", "description": "of Connect; error.code tells more"},
+		"code":    object{"type": "string", "description": "the Connect error code; error.code is more specific"},
 		"message": object{"type": "string"},
 		"error": object{"allOf": []any{ref("ErrorDetail"), object{"properties": object{
 			"message": object{"type": "string"},
@@ -42,12 +42,12 @@ func document(paths, schemas object) object {
 	}}
 	responses := object{}
 	for name, text := range map[string]string{
-		"Invalid":     "invalid: a field of the request is not as allowed",
-		"NotFound":    "not_found",
-		"Conflict":    "held by another owner, or lost: the grant is no longer the live one",
-		"Denied":      "denied: the caller may not do that; nothing was done",
-		"Unknown":     "unknown_outcome: it may have been done; repeat the call",
-		"Unavailable": "unavailable or closed: nothing was done; ask another member",
+		"Invalid":     "invalid: a field of the request has an invalid value",
+		"NotFound":    "not_found: the lease is free",
+		"Conflict":    "held: another owner holds the lease; or lost: the grant has ended",
+		"Denied":      "denied: the caller lacks permission; the call was not executed",
+		"Unknown":     "unknown_outcome: the call may have taken effect; retry it",
+		"Unavailable": "unavailable or closed: the call was not executed; try another member",
 	} {
 		responses[name] = object{"description": text, "content": content(ref("Failed"))}
 	}
@@ -56,7 +56,7 @@ func document(paths, schemas object) object {
 		"openapi": "3.1.0",
 		"info": object{
 			"title": "raftlease", "version": "v1", "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
-			"description": "Leases with fencing tokens. Any member answers, and every call may be repeated. Durations are whole milliseconds. A field that is absent is zero.",
+			"description": "Leases with fencing tokens. Any member accepts every call, and every call except Break is safe to retry. Durations are whole milliseconds. An absent field is zero.",
 		},
 		"servers":    []any{object{"url": "http://127.0.0.1:7400"}},
 		"paths":      paths,
@@ -69,7 +69,7 @@ func describe(s *protogen.Service, paths, schemas object) {
 		if m.Desc.IsStreamingServer() {
 			continue
 		}
-		responses := object{"200": object{"description": "done", "content": content(schema(m.Output, schemas))}}
+		responses := object{"200": object{"description": "success", "content": content(schema(m.Output, schemas))}}
 		for status, name := range map[string]string{"400": "Invalid", "404": "NotFound", "403": "Denied", "409": "Conflict", "500": "Unknown", "503": "Unavailable"} {
 			responses[status] = object{"$ref": "#/components/responses/" + name}
 		}

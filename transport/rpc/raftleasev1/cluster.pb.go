@@ -21,14 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Member describes one member of the cluster, as seen by the responding member.
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Voter         bool                   `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`           // node ID
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // host:port
+	Voter         bool                   `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`    // false for a standby (a non-voter)
 	Leader        bool                   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`   // its disk: a node that comes with a new one is another server
-	Silent        *durationpb.Duration   `protobuf:"bytes,6,opt,name=silent,proto3" json:"silent,omitempty"`   // for which the asked member has not heard from it; absent while it answers
+	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`   // server ID; a new data directory gets a new one
+	Silent        *durationpb.Duration   `protobuf:"bytes,6,opt,name=silent,proto3" json:"silent,omitempty"`   // how long the member has been unresponsive; absent while it responds
 	Problem       string                 `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"` // why a member that responds cannot serve its own jobs; empty if it can
 	Machine       string                 `protobuf:"bytes,8,opt,name=machine,proto3" json:"machine,omitempty"` // its failure domains, if the registry reports them
 	Zone          string                 `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
@@ -165,29 +166,29 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
-// StatusResponse is what the asked member itself knows.
+// StatusResponse is the responding member's own view, which may be out of date.
 type StatusResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                // node ID
+	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty until the node is in a cluster
 	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                       // forming, waiting, follower, candidate, leader, stopping
-	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"` // empty when there is none
+	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                       // forming, waiting, follower, candidate, leader or stopping
+	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"` // empty if no leader is known
 	LeaderAddress string                 `protobuf:"bytes,6,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
 	AppliedIndex  uint64                 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	CommitIndex   uint64                 `protobuf:"varint,9,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
 	LastIndex     uint64                 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	Members       []*Member              `protobuf:"bytes,11,rep,name=members,proto3" json:"members,omitempty"`
-	Leases        uint64                 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"` // live grants in this member's state
-	NextToken     uint64                 `protobuf:"varint,13,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`
-	LastContact   *durationpb.Duration   `protobuf:"bytes,14,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"` // since the leader was heard; absent on the leader
+	Leases        uint64                 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`                             // number of current grants in this member's state
+	NextToken     uint64                 `protobuf:"varint,13,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`      // fencing token of the next grant
+	LastContact   *durationpb.Duration   `protobuf:"bytes,14,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"` // time since the last contact with the leader; absent on the leader
 	Version       string                 `protobuf:"bytes,15,opt,name=version,proto3" json:"version,omitempty"`
 	Owner         string                 `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`     // the owner name of this member's embedded service
-	Waiting       string                 `protobuf:"bytes,17,opt,name=waiting,proto3" json:"waiting,omitempty"` // while forming or waiting: for whom; on a leader: why it grants nothing yet
+	Waiting       string                 `protobuf:"bytes,17,opt,name=waiting,proto3" json:"waiting,omitempty"` // why no lease can be granted yet, and what to do about it
 	Limits        []*Limit               `protobuf:"bytes,18,rep,name=limits,proto3" json:"limits,omitempty"`
-	Rules         string                 `protobuf:"bytes,19,opt,name=rules,proto3" json:"rules,omitempty"`                             // stands for the access rules in force: the same on members that have the same; empty for none
-	RulesFault    string                 `protobuf:"bytes,20,opt,name=rules_fault,json=rulesFault,proto3" json:"rules_fault,omitempty"` // why those that are in the file now are not in force
+	Rules         string                 `protobuf:"bytes,19,opt,name=rules,proto3" json:"rules,omitempty"`                             // fingerprint of the access rules in force; empty if there are none
+	RulesFault    string                 `protobuf:"bytes,20,opt,name=rules_fault,json=rulesFault,proto3" json:"rules_fault,omitempty"` // why the current content of the rules file is not in force; empty if it is
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,12 +363,12 @@ func (x *StatusResponse) GetRulesFault() string {
 	return ""
 }
 
-// Limit is one bound of what a member takes from outside.
+// Limit is one of a member's resource limits, with its current use.
 type Limit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Of            string                 `protobuf:"bytes,1,opt,name=of,proto3" json:"of,omitempty"` // names, bytes of data, connections, watches, …
-	Used          uint64                 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
-	Most          uint64                 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
+	Of            string                 `protobuf:"bytes,1,opt,name=of,proto3" json:"of,omitempty"`      // the resource, such as "names", "bytes of data" or "watches"
+	Used          uint64                 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"` // current use
+	Most          uint64                 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"` // maximum
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,7 +426,7 @@ func (x *Limit) GetMost() uint64 {
 
 type FollowRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Members       string                 `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"` // as the last answer had it; empty for an answer at once
+	Members       string                 `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"` // the value from the previous response; empty for an immediate response
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,7 +470,7 @@ func (x *FollowRequest) GetMembers() string {
 
 type FollowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Members       string                 `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"` // stands for the addresses of all members: it differs when they do
+	Members       string                 `protobuf:"bytes,1,opt,name=members,proto3" json:"members,omitempty"` // opaque value that changes when the members' addresses do
 	Status        *StatusResponse        `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -521,7 +522,7 @@ func (x *FollowResponse) GetStatus() *StatusResponse {
 
 type RemoveMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // node ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -601,7 +602,7 @@ func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
 
 type TransferRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	To            string                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"` // empty: the first voter that answers
+	To            string                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"` // node ID of the new leader; empty for the first voter that responds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -690,7 +691,7 @@ func (x *TransferResponse) GetLeaderId() string {
 type BreakRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"` // end only this grant; 0 for whichever is live
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"` // end only the grant with this token; 0 for any grant
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -741,9 +742,9 @@ func (x *BreakRequest) GetToken() uint64 {
 
 type BreakResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The grant that was ended; its holder may still believe in it.
+	// The owner of the ended grant. It may keep working until its next renewal or its deadline.
 	Owner         string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
-	Token         uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Token         uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"` // the token of the ended grant
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -792,9 +793,9 @@ func (x *BreakResponse) GetToken() uint64 {
 	return 0
 }
 
-// HandoverRequest asks the holder of a lease to finish and gives the name to one
-// who waits for it, in one commit with the release. The call returns when that
-// is done, or with its deadline; then the order of the queue is as before.
+// HandoverRequest asks the holder of a lease to release it, and grants it to a waiter in the same
+// commit as the release. The call blocks until then or until its deadline. If the deadline passes
+// first, the wait queue keeps its original order.
 type HandoverRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -849,7 +850,7 @@ func (x *HandoverRequest) GetTo() string {
 
 type HandoverResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"` // of the new grant
+	Token         uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"` // the token of the new grant
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -891,7 +892,7 @@ func (x *HandoverResponse) GetToken() uint64 {
 	return 0
 }
 
-// SnapshotRequest asks for a backup with everything that was acknowledged before.
+// SnapshotRequest asks for a backup that contains every write acknowledged before the call.
 type SnapshotRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -928,7 +929,7 @@ func (*SnapshotRequest) Descriptor() ([]byte, []int) {
 	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
-// SnapshotResponse is the next part of the file.
+// SnapshotResponse is the next chunk of the backup file.
 type SnapshotResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`

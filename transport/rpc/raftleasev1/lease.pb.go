@@ -25,8 +25,8 @@ type EventKind int32
 
 const (
 	EventKind_EVENT_KIND_UNSPECIFIED EventKind = 0
-	EventKind_EVENT_KIND_STATE       EventKind = 1 // one live record at the start of a watch
-	EventKind_EVENT_KIND_SYNCED      EventKind = 2 // the present state is complete
+	EventKind_EVENT_KIND_STATE       EventKind = 1 // one record of the current state, at the start of a watch
+	EventKind_EVENT_KIND_SYNCED      EventKind = 2 // the current state is complete
 	EventKind_EVENT_KIND_GRANTED     EventKind = 3
 	EventKind_EVENT_KIND_EXTENDED    EventKind = 4
 	EventKind_EVENT_KIND_RELEASED    EventKind = 5
@@ -96,10 +96,10 @@ const (
 	ErrorCode_ERROR_CODE_HELD            ErrorCode = 2 // failed_precondition
 	ErrorCode_ERROR_CODE_LOST            ErrorCode = 3 // aborted
 	ErrorCode_ERROR_CODE_NOT_FOUND       ErrorCode = 4 // not_found
-	ErrorCode_ERROR_CODE_UNAVAILABLE     ErrorCode = 5 // unavailable: nothing was done
-	ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME ErrorCode = 6 // unknown: it may have been done
-	ErrorCode_ERROR_CODE_CLOSED          ErrorCode = 7 // unavailable: this member is stopping, ask another
-	ErrorCode_ERROR_CODE_DENIED          ErrorCode = 8 // permission_denied: nothing was done
+	ErrorCode_ERROR_CODE_UNAVAILABLE     ErrorCode = 5 // unavailable: the call was not executed
+	ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME ErrorCode = 6 // unknown: the call may have taken effect
+	ErrorCode_ERROR_CODE_CLOSED          ErrorCode = 7 // unavailable: this member is stopping; try another
+	ErrorCode_ERROR_CODE_DENIED          ErrorCode = 8 // permission_denied: the call was not executed
 )
 
 // Enum value maps for ErrorCode.
@@ -155,17 +155,17 @@ func (ErrorCode) EnumDescriptor() ([]byte, []int) {
 	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{1}
 }
 
-// Lease is a record as the store knows it.
+// Lease is the stored record of a name.
 type Lease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`  // empty when the name is free
-	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"` // below 2^53, so that a JSON client can hold it
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`  // empty if the lease is free
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"` // fencing token; below 2^53, so that JSON numbers represent it exactly
 	Ttl           *durationpb.Duration   `protobuf:"bytes,4,opt,name=ttl,proto3" json:"ttl,omitempty"`
-	Remaining     *durationpb.Duration   `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"` // until the store may grant it to another; absent when unknown
-	Data          []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
-	DataToken     uint64                 `protobuf:"varint,7,opt,name=data_token,json=dataToken,proto3" json:"data_token,omitempty"`
-	Index         uint64                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`
+	Remaining     *durationpb.Duration   `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"`                   // time until another owner can acquire the lease; absent if unknown
+	Data          []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`                             // the value stored by Put
+	DataToken     uint64                 `protobuf:"varint,7,opt,name=data_token,json=dataToken,proto3" json:"data_token,omitempty"` // token of the grant that stored data
+	Index         uint64                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`                          // log index of the entry that last granted, extended or freed the lease
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -259,8 +259,8 @@ func (x *Lease) GetIndex() uint64 {
 type AcquireRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	Ttl   *durationpb.Duration   `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"` // identifies the holder; use a unique value for each process
+	Ttl   *durationpb.Duration   `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`     // how long the grant lasts unless it is renewed
 	// Block while another owner holds the name, until the call's deadline.
 	Wait          bool `protobuf:"varint,4,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -327,11 +327,12 @@ func (x *AcquireRequest) GetWait() bool {
 
 type AcquireResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Token uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
-	// How long the store kept the request parked; not lease time. The holder's
-	// deadline is: moment of sending + parked + ttl, less the drift.
+	Token uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"` // fencing token
+	// How long the request waited in the queue, which does not count toward the TTL. The holder's
+	// deadline is the time at which it sent the request, plus parked, plus ttl, minus 0.1% for clock
+	// drift.
 	Parked *durationpb.Duration `protobuf:"bytes,2,opt,name=parked,proto3" json:"parked,omitempty"`
-	// The granted length: count the deadline with it.
+	// The granted TTL. Use it to compute the deadline.
 	Ttl           *durationpb.Duration `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -390,7 +391,7 @@ func (x *AcquireResponse) GetTtl() *durationpb.Duration {
 
 type AcquireAllRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // each once
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // no duplicates
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Ttl           *durationpb.Duration   `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -450,8 +451,8 @@ func (x *AcquireAllRequest) GetTtl() *durationpb.Duration {
 
 type AcquireAllResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tokens        []uint64               `protobuf:"varint,1,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // in the order of the names
-	Ttl           *durationpb.Duration   `protobuf:"bytes,2,opt,name=ttl,proto3" json:"ttl,omitempty"`               // the granted length of each
+	Tokens        []uint64               `protobuf:"varint,1,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // fencing tokens, in the order of the names
+	Ttl           *durationpb.Duration   `protobuf:"bytes,2,opt,name=ttl,proto3" json:"ttl,omitempty"`               // the granted TTL of each lease
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,8 +571,8 @@ func (x *RenewRequest) GetTtl() *durationpb.Duration {
 
 type RenewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The owner to whom the lease is to be handed over: the holder is asked to
-	// finish and to release. Empty when nobody asks.
+	// The target of a pending handover, or empty if there is none. If it is set, the holder should finish
+	// its work and release the lease.
 	WantedBy      string `protobuf:"bytes,1,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -660,7 +661,7 @@ func (x *RenewManyRequest) GetRenewals() []*RenewRequest {
 
 type RenewManyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Results       []*RenewResult         `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"` // one per renewal, by position
+	Results       []*RenewResult         `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"` // one for each renewal, in the same order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -704,7 +705,7 @@ func (x *RenewManyResponse) GetResults() []*RenewResult {
 
 type RenewResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Error         *ErrorDetail           `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"` // absent when the lease was renewed
+	Error         *ErrorDetail           `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"` // absent if the lease was renewed
 	Renewed       *RenewResponse         `protobuf:"bytes,2,opt,name=renewed,proto3" json:"renewed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -759,7 +760,7 @@ type ReleaseRequest struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Outcome       string                 `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"` // succeeded, failed or interrupted: how the work ended, for the history. Optional
+	Outcome       string                 `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"` // optional result of the work, for the history: succeeded, failed or interrupted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -861,8 +862,8 @@ func (*ReleaseResponse) Descriptor() ([]byte, []int) {
 type GetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Answer from this member's own state, without asking the leader; it may be
-	// old. The response's index says how old.
+	// Read this member's local state without contacting the leader. The result may be out of date; the
+	// response has the log index that it reflects.
 	Stale         bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -915,7 +916,7 @@ func (x *GetRequest) GetStale() bool {
 type GetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	AppliedIndex  uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	AppliedIndex  uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // last log entry that the member had applied
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -967,8 +968,8 @@ func (x *GetResponse) GetAppliedIndex() uint64 {
 type ListRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	Stale  bool                   `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
-	// Only names after this one, in byte order: the last one of the page before.
+	Stale  bool                   `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"` // read this member's local state, as in GetRequest
+	// Return only names that sort after this one in byte order. Pass the last name of the previous page.
 	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1028,8 +1029,8 @@ func (x *ListRequest) GetAfter() string {
 type ListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leases        []*Lease               `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
-	AppliedIndex  uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"` // ask again, with after
+	AppliedIndex  uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // last log entry that the member had applied
+	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`                                     // there is another page; request it with "after"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1131,7 +1132,7 @@ func (x *WaitersRequest) GetName() string {
 
 type WaitersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Waiting       []*Waiting             `protobuf:"bytes,1,rep,name=waiting,proto3" json:"waiting,omitempty"` // in the order in which they came, the first 4096
+	Waiting       []*Waiting             `protobuf:"bytes,1,rep,name=waiting,proto3" json:"waiting,omitempty"` // in order of arrival; at most the first 4096
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1173,10 +1174,11 @@ func (x *WaitersResponse) GetWaiting() []*Waiting {
 	return nil
 }
 
+// Waiting is an owner in the wait queue of a lease.
 type Waiting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
-	Waited        *durationpb.Duration   `protobuf:"bytes,2,opt,name=waited,proto3" json:"waited,omitempty"` // since the leader got its call
+	Waited        *durationpb.Duration   `protobuf:"bytes,2,opt,name=waited,proto3" json:"waited,omitempty"` // time since the leader received its request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1228,7 +1230,7 @@ func (x *Waiting) GetWaited() *durationpb.Duration {
 type HistoryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`     // empty for all leases
-	Within        *durationpb.Duration   `protobuf:"bytes,2,opt,name=within,proto3" json:"within,omitempty"` // leaves out what ended longer ago; absent for all that is remembered
+	Within        *durationpb.Duration   `protobuf:"bytes,2,opt,name=within,proto3" json:"within,omitempty"` // omit grants that ended longer ago than this; absent for no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1279,7 +1281,7 @@ func (x *HistoryRequest) GetWithin() *durationpb.Duration {
 
 type HistoryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Holdings      []*Holding             `protobuf:"bytes,1,rep,name=holdings,proto3" json:"holdings,omitempty"` // the latest 4096
+	Holdings      []*Holding             `protobuf:"bytes,1,rep,name=holdings,proto3" json:"holdings,omitempty"` // at most the latest 4096
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1321,18 +1323,18 @@ func (x *HistoryResponse) GetHoldings() []*Holding {
 	return nil
 }
 
-// Holding is one grant, from its beginning to its end. Times are milliseconds since 1970 by the
-// clock of the node that led then. Nothing rests on them: the order of the tokens is certain.
+// Holding is one past or current grant. Times are Unix milliseconds on the clock of the leader at that
+// time. They are informational: use the tokens to order grants.
 type Holding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	Ttl           *durationpb.Duration   `protobuf:"bytes,4,opt,name=ttl,proto3" json:"ttl,omitempty"`
-	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`    // absent when that is not known any more
-	Until         uint64                 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`    // absent while the lease is held
+	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`    // start of the grant; absent if no longer known
+	Until         uint64                 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`    // end of the grant; absent while the lease is held
 	End           string                 `protobuf:"bytes,7,opt,name=end,proto3" json:"end,omitempty"`         // released, handed over, expired or broken; absent while the lease is held
-	Waited        *durationpb.Duration   `protobuf:"bytes,8,opt,name=waited,proto3" json:"waited,omitempty"`   // for which the owner had stood in line; absent when the lease was free
+	Waited        *durationpb.Duration   `protobuf:"bytes,8,opt,name=waited,proto3" json:"waited,omitempty"`   // time that the owner spent in the wait queue; absent if the lease was free
 	Outcome       string                 `protobuf:"bytes,9,opt,name=outcome,proto3" json:"outcome,omitempty"` // succeeded, failed or interrupted; absent if the holder reported none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1434,8 +1436,8 @@ func (x *Holding) GetOutcome() string {
 type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`                         // resume after this index; 0 starts with the present state
-	ClusterId     string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // to which after belongs; the watch starts anew in another one. Optional
+	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`                         // resume after this index; 0 starts with the current state
+	ClusterId     string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // optional: the cluster that "after" refers to; in another cluster the watch starts over
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1496,7 +1498,7 @@ type WatchResponse struct {
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Kind          EventKind              `protobuf:"varint,2,opt,name=kind,proto3,enum=raftlease.v1.EventKind" json:"kind,omitempty"`
 	Lease         *Lease                 `protobuf:"bytes,3,opt,name=lease,proto3" json:"lease,omitempty"`
-	ClusterId     string                 `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // to which index belongs: that of a cluster formed anew begins anew
+	ClusterId     string                 `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // the cluster that index refers to; a replacement cluster has its own indexes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1564,11 +1566,12 @@ type PutRequest struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Token uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Data  []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"` // at most 64 KiB; empty removes the value
-	// Of two puts of one writer the one with the larger number stays, whichever comes
-	// first: an attempt that was given up may still be on its way. Optional.
-	Writer        uint64 `protobuf:"fixed64,5,opt,name=writer,proto3" json:"writer,omitempty"` // random for each process
-	Number        uint64 `protobuf:"varint,6,opt,name=number,proto3" json:"number,omitempty"`  // the same in every attempt of one put
+	Data  []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"` // at most 64 KiB; empty deletes the value
+	// Optional: a random ID of the calling process. Of two puts with the same writer, the one with the
+	// higher number wins, in whichever order they arrive. This keeps a delayed, abandoned attempt from
+	// overwriting a later put.
+	Writer        uint64 `protobuf:"fixed64,5,opt,name=writer,proto3" json:"writer,omitempty"`
+	Number        uint64 `protobuf:"varint,6,opt,name=number,proto3" json:"number,omitempty"` // increases with each put of the writer; a retry reuses it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1681,18 +1684,21 @@ func (*PutResponse) Descriptor() ([]byte, []int) {
 	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{25}
 }
 
-// ErrorDetail is attached to every error of these services.
+// ErrorDetail is attached to every error of these services. The code determines which other fields are
+// set.
 type ErrorDetail struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Code          ErrorCode              `protobuf:"varint,1,opt,name=code,proto3,enum=raftlease.v1.ErrorCode" json:"code,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                       // held: the holder. lost: the owner of the lost grant
-	Token         uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`                      // held: the holder's token. lost: the lost token
-	Remaining     *durationpb.Duration   `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"`               // held
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                     // lost: expired, taken, released, broken, gone
-	NewOwner      string                 `protobuf:"bytes,7,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"` // lost: who holds the name now, where known
-	NewToken      uint64                 `protobuf:"varint,8,opt,name=new_token,json=newToken,proto3" json:"new_token,omitempty"`
-	Faults        []*Fault               `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"` // invalid; denied: who the caller is, and what would have to be
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Code      ErrorCode              `protobuf:"varint,1,opt,name=code,proto3,enum=raftlease.v1.ErrorCode" json:"code,omitempty"`
+	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                          // for held and lost: the name of the lease
+	Owner     string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                        // for held: the holder; for lost: the owner of the lost grant
+	Token     uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`                       // for held: the holder's token; for lost: the token of the lost grant
+	Remaining *durationpb.Duration   `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"`                // for held: time until the grant expires unless it is renewed
+	Reason    string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                      // for lost: expired, taken, released, broken or gone
+	NewOwner  string                 `protobuf:"bytes,7,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"`  // for lost: the current holder, if known
+	NewToken  uint64                 `protobuf:"varint,8,opt,name=new_token,json=newToken,proto3" json:"new_token,omitempty"` // for lost: the current holder's token, if known
+	// For invalid: the invalid fields. For denied: the caller and the required permission. For
+	// unavailable: the limit that was reached, if that is the cause.
+	Faults        []*Fault `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1790,11 +1796,12 @@ func (x *ErrorDetail) GetFaults() []*Fault {
 	return nil
 }
 
+// Fault is one validation error.
 type Fault struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Field         string                 `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
-	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	Allowed       string                 `protobuf:"bytes,3,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Field         string                 `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`     // name of the field
+	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`     // the rejected value, formatted for display
+	Allowed       string                 `protobuf:"bytes,3,opt,name=allowed,proto3" json:"allowed,omitempty"` // description of the valid values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -20,13 +20,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Outcome says whether a PeerCall was executed.
 type Outcome int32
 
 const (
 	Outcome_OUTCOME_UNSPECIFIED Outcome = 0
-	Outcome_OUTCOME_DONE        Outcome = 1 // the fields hold the answer, or error a refusal
-	Outcome_OUTCOME_NOT_LEADER  Outcome = 2 // not done: ask the leader
-	Outcome_OUTCOME_UNKNOWN     Outcome = 3 // may have been done: repeat
+	Outcome_OUTCOME_DONE        Outcome = 1 // executed or refused: see the result fields and error
+	Outcome_OUTCOME_NOT_LEADER  Outcome = 2 // not executed: send it to the leader
+	Outcome_OUTCOME_UNKNOWN     Outcome = 3 // may have taken effect: retry
 )
 
 // Enum value maps for Outcome.
@@ -72,21 +73,21 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{0}
 }
 
-// Server is one data directory and where its process is reached. An empty
-// directory is always another server.
+// Server is a Raft identity: one data directory, with the address of the process that uses it. An empty
+// directory is always a new server.
 type Server struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
-	Disk        string                 `protobuf:"bytes,1,opt,name=disk,proto3" json:"disk,omitempty"` // random, made with the directory
-	Id          string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`     // the configured id, for people
+	Disk        string                 `protobuf:"bytes,1,opt,name=disk,proto3" json:"disk,omitempty"` // server ID, generated at random with the directory
+	Id          string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`     // the configured node ID, a display name
 	Address     string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	Incarnation uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // rises at every start: the higher one knows the address
-	Voter       bool                   `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`             // as the sender of the message knows
-	// A log index up to which this disk has known the log as committed. It never
-	// falls, unless somebody puts an older copy of the disk in its place.
+	Incarnation uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // increases at every start; the address with the highest incarnation is current
+	Voter       bool                   `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`             // according to the sender of the message
+	// A log index that this server has known to be committed. It decreases only if the data directory is
+	// replaced with an older copy.
 	Committed     uint64 `protobuf:"varint,6,opt,name=committed,proto3" json:"committed,omitempty"`
-	Place         string `protobuf:"bytes,7,opt,name=place,proto3" json:"place,omitempty"`                        // where the disk is, as the cluster's registry names it
-	Leaving       bool   `protobuf:"varint,8,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // it asks to be without a vote
-	LastTerm      uint64 `protobuf:"varint,9,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"` // of the last entry in its log
+	Place         string `protobuf:"bytes,7,opt,name=place,proto3" json:"place,omitempty"`                        // the registry's identifier for the volume that holds the directory
+	Leaving       bool   `protobuf:"varint,8,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // it asks to give up its vote
+	LastTerm      uint64 `protobuf:"varint,9,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"` // term of the last entry in its log
 	LastIndex     uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	Reads         uint32 `protobuf:"varint,11,opt,name=reads,proto3" json:"reads,omitempty"`    // the newest format level of its process (docs/design/formats.md)
 	Machine       string `protobuf:"bytes,12,opt,name=machine,proto3" json:"machine,omitempty"` // its failure domains, if the registry reports them
@@ -235,7 +236,7 @@ func (x *Server) GetDelay() int64 {
 type HelloRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          *Server                `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty while the sender is in no cluster
+	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty until the sender is in a cluster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -287,21 +288,20 @@ func (x *HelloRequest) GetClusterId() string {
 type HelloResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	From      *Server                `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty while in no cluster
-	Addresses []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`                  // of the founders, as configured
-	// The disks that formed the cluster. A node that finds its own here takes part
-	// in the forming.
+	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty until the sender is in a cluster
+	Addresses []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`                  // the configured addresses of the founders (the initial voters)
+	// The server IDs that formed the cluster. A node that finds its own ID here takes part in forming it.
 	Founders []string  `protobuf:"bytes,4,rep,name=founders,proto3" json:"founders,omitempty"`
-	Members  []*Server `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"` // of the latest configuration that the sender knows
-	Leads    bool      `protobuf:"varint,6,opt,name=leads,proto3" json:"leads,omitempty"`
+	Members  []*Server `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"` // the latest Raft configuration that the sender knows
+	Leads    bool      `protobuf:"varint,6,opt,name=leads,proto3" json:"leads,omitempty"`    // the sender is the leader
 	Term     uint64    `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	// Random for each process, so that a node knows itself, also by another address.
+	// A random ID of the process, by which a node recognizes itself at another address.
 	Process       uint64   `protobuf:"varint,8,opt,name=process,proto3" json:"process,omitempty"`
-	Callers       []string `protobuf:"bytes,9,rep,name=callers,proto3" json:"callers,omitempty"`   // addresses from which members greeted lately
-	Joins         bool     `protobuf:"varint,10,opt,name=joins,proto3" json:"joins,omitempty"`     // it belongs to the cluster and has never been a member
-	Caller        string   `protobuf:"bytes,11,opt,name=caller,proto3" json:"caller,omitempty"`    // where the request came from: a founder's address, or only a host
-	Standby       bool     `protobuf:"varint,12,opt,name=standby,proto3" json:"standby,omitempty"` // the sender leads, and has no vote to give to the member that asked
-	Follows       []string `protobuf:"bytes,13,rep,name=follows,proto3" json:"follows,omitempty"`  // the clusters from which this one has its state, the first one first
+	Callers       []string `protobuf:"bytes,9,rep,name=callers,proto3" json:"callers,omitempty"`   // addresses of members that have recently probed the sender
+	Joins         bool     `protobuf:"varint,10,opt,name=joins,proto3" json:"joins,omitempty"`     // the sender belongs to the cluster but has not yet become a member
+	Caller        string   `protobuf:"bytes,11,opt,name=caller,proto3" json:"caller,omitempty"`    // source of the request: a founder's address, or only a host
+	Standby       bool     `protobuf:"varint,12,opt,name=standby,proto3" json:"standby,omitempty"` // the sender is the leader and needs no further voter, so the requesting member is not promoted
+	Follows       []string `protobuf:"bytes,13,rep,name=follows,proto3" json:"follows,omitempty"`  // the earlier clusters from which this one inherited its state, oldest first
 	Led           bool     `protobuf:"varint,14,opt,name=led,proto3" json:"led,omitempty"`         // the sender knows a leader
 	Uses          uint32   `protobuf:"varint,15,opt,name=uses,proto3" json:"uses,omitempty"`       // the highest format level that the cluster uses, as far as the sender knows
 	unknownFields protoimpl.UnknownFields
@@ -443,7 +443,7 @@ func (x *HelloResponse) GetUses() uint32 {
 	return 0
 }
 
-// PeerCall is one question of a member to another.
+// PeerCall is a request from one member to another.
 type PeerCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Call:
@@ -590,8 +590,8 @@ func (*PeerCall_Picture) isPeerCall_Call() {}
 
 func (*PeerCall_Record) isPeerCall_Call() {}
 
-// Confirm asks for the highest term that a server ever promised (DESIGN, the
-// confirm round).
+// Confirm is the request of a quorum check. It asks for the highest term that the server has ever
+// adopted or voted in (see docs/DESIGN.md).
 type Confirm struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -628,8 +628,8 @@ func (*Confirm) Descriptor() ([]byte, []int) {
 	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
-// Operation is a call of a store on its way to the leader. The fields that a verb
-// needs are those of its request in lease.proto and cluster.proto.
+// Operation is a lease operation that a member forwards to the leader. Each verb uses the fields of its
+// request in lease.proto or cluster.proto.
 type Operation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Verb          uint32                 `protobuf:"varint,1,opt,name=verb,proto3" json:"verb,omitempty"` // granter.Verb
@@ -754,10 +754,10 @@ func (x *Operation) GetNames() []string {
 	return nil
 }
 
-// Remove asks the leader to take a node out of the cluster.
+// Remove asks the leader to remove a node from the cluster.
 type Remove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // of the node, or of one of its disks
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // a node ID or a server ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -799,11 +799,11 @@ func (x *Remove) GetId() string {
 	return ""
 }
 
-// Yield asks the leader of a term to hand leadership over.
+// Yield asks the leader of a term to transfer leadership.
 type Yield struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"` // a disk; empty for the first voter that answers
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"` // server ID of the new leader; empty for the first voter that responds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -852,12 +852,13 @@ func (x *Yield) GetTo() string {
 	return ""
 }
 
-// Picture asks the leader for what only that one knows of leases, for people to look at.
+// Picture asks for the leader's view of the leases: the state that is not replicated, such as deadlines
+// and wait queues. It is used only for monitoring.
 type Picture struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`   // of the answer before; 0 for none
-	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"` // its number: only what has changed since is wanted
-	Names         []string               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`  // leases that are wanted all the same
+	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`   // term of the previous response; 0 if there was none
+	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"` // number of the previous response; only later changes are returned
+	Names         []string               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`  // leases to return even if they have not changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -967,27 +968,28 @@ func (x *ClusterRecord) GetTo() []byte {
 	return nil
 }
 
+// PeerAnswer is the response to a PeerCall. The kind of call determines which fields are set.
 type PeerAnswer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Outcome  Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=raftlease.v1.Outcome" json:"outcome,omitempty"`
 	Error    *ErrorDetail           `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	Promised uint64                 `protobuf:"varint,3,opt,name=promised,proto3" json:"promised,omitempty"` // confirm
-	// Of an operation.
+	Promised uint64                 `protobuf:"varint,3,opt,name=promised,proto3" json:"promised,omitempty"` // for Confirm: the server's highest term
+	// The fields from token to waiting are the result of an Operation.
 	Token    uint64     `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	Ttl      int64      `protobuf:"varint,5,opt,name=ttl,proto3" json:"ttl,omitempty"`       // nanoseconds
-	Parked   int64      `protobuf:"varint,6,opt,name=parked,proto3" json:"parked,omitempty"` // nanoseconds
+	Parked   int64      `protobuf:"varint,6,opt,name=parked,proto3" json:"parked,omitempty"` // time in the wait queue, in nanoseconds
 	WantedBy string     `protobuf:"bytes,7,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"`
 	Leases   []*Lease   `protobuf:"bytes,8,rep,name=leases,proto3" json:"leases,omitempty"`
 	More     bool       `protobuf:"varint,9,opt,name=more,proto3" json:"more,omitempty"`
 	Index    uint64     `protobuf:"varint,10,opt,name=index,proto3" json:"index,omitempty"`
 	Waiting  []*Waiting `protobuf:"bytes,11,rep,name=waiting,proto3" json:"waiting,omitempty"`
-	// Of a picture, as are term and number.
+	// The fields from standings to silent are the result of a Picture.
 	Standings     []*Standing `protobuf:"bytes,12,rep,name=standings,proto3" json:"standings,omitempty"`
 	Term          uint64      `protobuf:"varint,13,opt,name=term,proto3" json:"term,omitempty"`
-	Number        uint64      `protobuf:"varint,14,opt,name=number,proto3" json:"number,omitempty"`        // of the latest change
-	Whole         bool        `protobuf:"varint,15,opt,name=whole,proto3" json:"whole,omitempty"`          // leases that are not in it have nothing to tell
-	Silent        []string    `protobuf:"bytes,16,rep,name=silent,proto3" json:"silent,omitempty"`         // disks of members that the leader does not hear
-	Tokens        []uint64    `protobuf:"varint,17,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // of an operation
+	Number        uint64      `protobuf:"varint,14,opt,name=number,proto3" json:"number,omitempty"`        // sequence number of the latest change
+	Whole         bool        `protobuf:"varint,15,opt,name=whole,proto3" json:"whole,omitempty"`          // the view is complete: leases that it omits have nothing to report
+	Silent        []string    `protobuf:"bytes,16,rep,name=silent,proto3" json:"silent,omitempty"`         // server IDs of the members that do not respond to the leader
+	Tokens        []uint64    `protobuf:"varint,17,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // for an Operation on several leases
 	Record        []byte      `protobuf:"bytes,18,opt,name=record,proto3" json:"record,omitempty"`         // the cluster record, as JSON
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1149,16 +1151,16 @@ func (x *PeerAnswer) GetRecord() []byte {
 	return nil
 }
 
-// Standing is what the leader knows of one lease besides its record.
+// Standing is the status of one lease on the leader, beyond its replicated record.
 type Standing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`         // 0 when free
-	Remaining     int64                  `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"` // nanoseconds
-	Line          []string               `protobuf:"bytes,4,rep,name=line,proto3" json:"line,omitempty"`            // owners that wait, the first 16
-	Waiting       uint32                 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`     // acquires that wait
-	WantedBy      string                 `protobuf:"bytes,6,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"`
-	Silent        bool                   `protobuf:"varint,7,opt,name=silent,proto3" json:"silent,omitempty"` // the holder does not renew as it did
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`                      // 0 if the lease is free
+	Remaining     int64                  `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"`              // nanoseconds
+	Line          []string               `protobuf:"bytes,4,rep,name=line,proto3" json:"line,omitempty"`                         // the first 16 owners in the wait queue
+	Waiting       uint32                 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`                  // number of waiting acquires
+	WantedBy      string                 `protobuf:"bytes,6,opt,name=wanted_by,json=wantedBy,proto3" json:"wanted_by,omitempty"` // target of a pending handover
+	Silent        bool                   `protobuf:"varint,7,opt,name=silent,proto3" json:"silent,omitempty"`                    // the holder's renewal is overdue
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -52,14 +52,21 @@ const (
 
 // ClusterServiceClient is a client for the raftlease.v1.ClusterService service.
 type ClusterServiceClient interface {
+	// Status returns the member's own view of itself and its cluster.
 	Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error)
-	// Follow answers when members have come, gone or moved, when the asked one ends, or after
-	// half a minute.
+	// Follow is a long poll for the members' addresses. It returns when they change, when the member
+	// shuts down, or after 30 seconds.
 	Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error)
+	// RemoveMember removes a node from the cluster. Its leases remain valid until they expire.
 	RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error)
+	// Transfer transfers Raft leadership to another voter.
 	Transfer(context.Context, *raftleasev1.TransferRequest) (*raftleasev1.TransferResponse, error)
+	// Break ends a grant, regardless of its owner. Without a token, do not retry it after an unknown
+	// outcome: that could end the next holder's grant.
 	Break(context.Context, *raftleasev1.BreakRequest) (*raftleasev1.BreakResponse, error)
+	// Handover asks the holder of a lease to release it to a chosen waiter.
 	Handover(context.Context, *raftleasev1.HandoverRequest) (*raftleasev1.HandoverResponse, error)
+	// Snapshot streams a backup of the cluster.
 	Snapshot(context.Context, *raftleasev1.SnapshotRequest) (*connect.ServerStreamForClient[raftleasev1.SnapshotResponse], error)
 }
 
@@ -191,14 +198,21 @@ func (c *clusterServiceClient) Snapshot(ctx context.Context, req *raftleasev1.Sn
 
 // ClusterServiceHandler is an implementation of the raftlease.v1.ClusterService service.
 type ClusterServiceHandler interface {
+	// Status returns the member's own view of itself and its cluster.
 	Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error)
-	// Follow answers when members have come, gone or moved, when the asked one ends, or after
-	// half a minute.
+	// Follow is a long poll for the members' addresses. It returns when they change, when the member
+	// shuts down, or after 30 seconds.
 	Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error)
+	// RemoveMember removes a node from the cluster. Its leases remain valid until they expire.
 	RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error)
+	// Transfer transfers Raft leadership to another voter.
 	Transfer(context.Context, *raftleasev1.TransferRequest) (*raftleasev1.TransferResponse, error)
+	// Break ends a grant, regardless of its owner. Without a token, do not retry it after an unknown
+	// outcome: that could end the next holder's grant.
 	Break(context.Context, *raftleasev1.BreakRequest) (*raftleasev1.BreakResponse, error)
+	// Handover asks the holder of a lease to release it to a chosen waiter.
 	Handover(context.Context, *raftleasev1.HandoverRequest) (*raftleasev1.HandoverResponse, error)
+	// Snapshot streams a backup of the cluster.
 	Snapshot(context.Context, *raftleasev1.SnapshotRequest, *connect.ServerStream[raftleasev1.SnapshotResponse]) error
 }
 

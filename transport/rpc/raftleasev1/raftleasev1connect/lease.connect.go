@@ -59,20 +59,29 @@ const (
 
 // LeaseServiceClient is a client for the raftlease.v1.LeaseService service.
 type LeaseServiceClient interface {
+	// Acquire grants a lease to an owner. If that owner already holds it, the grant is extended and keeps
+	// its token. If another owner holds it, the error is "held".
 	Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error)
-	// AcquireAll acquires up to 64 leases in one step, or none. It does not wait.
+	// AcquireAll acquires up to 64 leases atomically, or none of them. It does not wait.
 	AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error)
+	// Renew extends a grant to at least ttl from now. If the grant has ended, the error is "lost".
 	Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error)
-	// RenewMany renews up to 512 leases in one message, each as Renew does.
+	// RenewMany renews up to 512 leases in one request. Each renewal succeeds or fails independently.
 	RenewMany(context.Context, *raftleasev1.RenewManyRequest) (*raftleasev1.RenewManyResponse, error)
+	// Release ends a grant. Releasing a grant that has already ended is not an error.
 	Release(context.Context, *raftleasev1.ReleaseRequest) (*raftleasev1.ReleaseResponse, error)
+	// Get returns one lease. If the lease is free and has no data, the error is "not_found".
 	Get(context.Context, *raftleasev1.GetRequest) (*raftleasev1.GetResponse, error)
+	// List returns one page of the leases whose names start with a prefix, sorted by name.
 	List(context.Context, *raftleasev1.ListRequest) (*raftleasev1.ListResponse, error)
-	// Waiters tells who waits for a lease.
+	// Waiters lists the owners that are waiting for a lease.
 	Waiters(context.Context, *raftleasev1.WaitersRequest) (*raftleasev1.WaitersResponse, error)
-	// History tells who had leases, in the order in which they got them.
+	// History lists past and current grants, oldest first.
 	History(context.Context, *raftleasev1.HistoryRequest) (*raftleasev1.HistoryResponse, error)
+	// Watch streams the changes to the leases whose names start with a prefix.
 	Watch(context.Context, *raftleasev1.WatchRequest) (*connect.ServerStreamForClient[raftleasev1.WatchResponse], error)
+	// Put stores data with a lease, atomically with a check of the token. If the grant has ended, the
+	// error is "lost".
 	Put(context.Context, *raftleasev1.PutRequest) (*raftleasev1.PutResponse, error)
 }
 
@@ -268,20 +277,29 @@ func (c *leaseServiceClient) Put(ctx context.Context, req *raftleasev1.PutReques
 
 // LeaseServiceHandler is an implementation of the raftlease.v1.LeaseService service.
 type LeaseServiceHandler interface {
+	// Acquire grants a lease to an owner. If that owner already holds it, the grant is extended and keeps
+	// its token. If another owner holds it, the error is "held".
 	Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error)
-	// AcquireAll acquires up to 64 leases in one step, or none. It does not wait.
+	// AcquireAll acquires up to 64 leases atomically, or none of them. It does not wait.
 	AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error)
+	// Renew extends a grant to at least ttl from now. If the grant has ended, the error is "lost".
 	Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error)
-	// RenewMany renews up to 512 leases in one message, each as Renew does.
+	// RenewMany renews up to 512 leases in one request. Each renewal succeeds or fails independently.
 	RenewMany(context.Context, *raftleasev1.RenewManyRequest) (*raftleasev1.RenewManyResponse, error)
+	// Release ends a grant. Releasing a grant that has already ended is not an error.
 	Release(context.Context, *raftleasev1.ReleaseRequest) (*raftleasev1.ReleaseResponse, error)
+	// Get returns one lease. If the lease is free and has no data, the error is "not_found".
 	Get(context.Context, *raftleasev1.GetRequest) (*raftleasev1.GetResponse, error)
+	// List returns one page of the leases whose names start with a prefix, sorted by name.
 	List(context.Context, *raftleasev1.ListRequest) (*raftleasev1.ListResponse, error)
-	// Waiters tells who waits for a lease.
+	// Waiters lists the owners that are waiting for a lease.
 	Waiters(context.Context, *raftleasev1.WaitersRequest) (*raftleasev1.WaitersResponse, error)
-	// History tells who had leases, in the order in which they got them.
+	// History lists past and current grants, oldest first.
 	History(context.Context, *raftleasev1.HistoryRequest) (*raftleasev1.HistoryResponse, error)
+	// Watch streams the changes to the leases whose names start with a prefix.
 	Watch(context.Context, *raftleasev1.WatchRequest, *connect.ServerStream[raftleasev1.WatchResponse]) error
+	// Put stores data with a lease, atomically with a check of the token. If the grant has ended, the
+	// error is "lost".
 	Put(context.Context, *raftleasev1.PutRequest) (*raftleasev1.PutResponse, error)
 }
 

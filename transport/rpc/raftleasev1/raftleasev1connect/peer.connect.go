@@ -39,7 +39,7 @@ const (
 
 // PeerServiceClient is a client for the raftlease.v1.PeerService service.
 type PeerServiceClient interface {
-	// Hello tells who is there.
+	// Hello is the discovery probe. It returns the identity of the node and its view of the cluster.
 	Hello(context.Context, *raftleasev1.HelloRequest) (*raftleasev1.HelloResponse, error)
 }
 
@@ -79,7 +79,7 @@ func (c *peerServiceClient) Hello(ctx context.Context, req *raftleasev1.HelloReq
 
 // PeerServiceHandler is an implementation of the raftlease.v1.PeerService service.
 type PeerServiceHandler interface {
-	// Hello tells who is there.
+	// Hello is the discovery probe. It returns the identity of the node and its view of the cluster.
 	Hello(context.Context, *raftleasev1.HelloRequest) (*raftleasev1.HelloResponse, error)
 }
 
