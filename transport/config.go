@@ -12,26 +12,26 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Config says where a Mux listens and how patient it is.
+// Config is the configuration of a [Mux]. Only Addr is required.
 type Config struct {
-	// Network defaults to TCP.
+	// Network is used to listen and to dial. Defaults to TCP().
 	Network Network
-	// Addr is "host:port"; port 0 takes any free one.
+	// Addr is the host:port to listen on. Port 0 selects a free port.
 	Addr string
-	// Credentials encrypt all connections, and prove who is at their ends. Without
-	// them everybody who reaches the port is taken for a member.
+	// Credentials encrypt and authenticate all connections. If it is nil, every caller that reaches the
+	// port is trusted as a member.
 	Credentials secure.Credentials
-	// Insecure allows an address of TCP that is not loopback without Credentials. Set
-	// it only where everybody who reaches the port is trusted.
+	// Insecure allows listening on a non-loopback TCP address without Credentials. Set it only if every
+	// host that can reach the port is trusted.
 	Insecure bool
-	// Logger defaults to none.
+	// Logger receives warnings about rejected connections. By default nothing is logged.
 	Logger hclog.Logger
 
-	// HelloTimeout is how long a new connection may take to say what it is: its
-	// first byte, and on a member's connection the whole handshake. Defaults to 5 s.
+	// HelloTimeout is how long a new connection may take to identify its protocol: to complete the TLS
+	// handshake, send its first byte and, for a member, complete the member handshake. Defaults to 5 s.
 	HelloTimeout time.Duration
-	// MaxUnknown limits the connections that have not said what they are. One
-	// more closes the oldest of the host that has most. Defaults to 256.
+	// MaxUnknown limits the connections that have not yet identified their protocol. At the limit, the
+	// Mux closes the oldest such connection of the host that has the most. Defaults to 256.
 	MaxUnknown int
 }
 
@@ -54,7 +54,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate reports all faults of c at once. Zero values are no faults.
+// Validate returns nil, or an error that lists every invalid field of c. [Listen] calls it.
 func (c Config) Validate() error {
 	var errs []error
 	if _, _, err := net.SplitHostPort(c.Addr); err != nil {

@@ -1,15 +1,41 @@
-// Package transport is everything a node says over the network: one port that
-// carries raft's own stream, the members' link and HTTP, the handshake that opens
-// the first two, and the raft.Transport built on it.
+// Package transport carries all network traffic of a raftlease node on a single port.
 //
-// It promises that a connection reaches raft or the link only after both ends
-// agreed on the cluster and on who is who, that nobody
-// who keeps silent holds a place for long, and that Close leaves no connection
-// and no goroutine behind. Every byte goes through a Network, so that a
-// simulation over transport/memnet runs the same code as TCP.
+// Applications do not need to call this package: raftlease.Open sets it up from raftlease.Config. To
+// run a transport of your own, call [Listen], and then [NewRaft] and [NewLink] on the result.
 //
-// With Credentials all of it is encrypted, and only a proven member reaches raft and the
-// link. Which member that is, it says itself: the handshake has the ids of both. Without
-// Credentials anybody who reaches the port can speak as a member. That is why Listen
-// accepts only loopback addresses then, unless Insecure is set.
+// # The shared port
+//
+// A [Mux], configured by [Config], listens on the port and routes each connection by its first byte to
+// one of three protocols:
+//
+//   - Raft messages between members, the nodes of one cluster: [Raft] and [RaftConfig].
+//   - The link, a multiplexed connection for all other calls between members: [Link], [LinkConfig] and
+//     [NotSent].
+//   - HTTP, for clients and discovery probes: [Mux.HTTP], served by package transport/rpc.
+//
+// # Networks
+//
+// All traffic passes through a [Network]. [TCP] is the default. Package transport/memnet has an
+// in-memory implementation, so a simulation runs the same code as production.
+//
+// # The handshake
+//
+// A connection between members starts with a handshake that names the cluster, the dialer and the
+// intended server. A server is one data directory, identified by its server ID. The connection reaches
+// Raft or the link only if both ends agree on all three. Otherwise the dialer gets a [HandshakeError]
+// with a [Refusal] code. A connection that does not complete its handshake in time is closed.
+//
+// # Security
+//
+// With [Config.Credentials], all traffic is encrypted, and only authenticated members reach Raft and
+// the link. Members are trusted to state their own server IDs, unless their certificates name a node
+// (see [Nodes]). Without credentials, anyone who can reach the port can act as a member, so Listen
+// accepts only loopback addresses unless [Config.Insecure] is set. Package [secure] has the
+// credentials.
+//
+// # Plumbing
+//
+// [Link], [LinkConfig], [NotSent], [Nodes] and the packages transport/link and transport/rpc connect
+// the parts of a node. They remain compatible, but some of their signatures use internal types, so
+// other modules cannot use them fully.
 package transport

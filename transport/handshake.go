@@ -26,35 +26,37 @@ const version = 1
 // maxField is the most bytes of an id in a handshake, by its one length byte.
 const maxField = 255
 
-// Refusal says why a member's connection was turned away.
+// Refusal is the reason why a node rejected the handshake of a member's connection. See
+// [HandshakeError].
 type Refusal uint8
 
-// Refusals. Their numbers are part of the wire format.
+// The reasons for rejecting a handshake. Their numbers are part of the wire format.
 const (
 	accepted          Refusal = 0
-	RefusedNotFormed  Refusal = 1 // the dialled node is in no cluster yet
-	RefusedCluster    Refusal = 2 // it is in another cluster
-	RefusedNode       Refusal = 3 // it is another node than the one meant
-	RefusedSelf       Refusal = 4 // it is the dialler itself, or uses its id
-	RefusedVersion    Refusal = 5 // it speaks another version of the handshake
-	RefusedHello      Refusal = 6 // it could not make sense of the greeting
-	RefusedNotSpoken  Refusal = 7 // what answers there is no raftlease node; never sent
-	RefusedStranger   Refusal = 8 // the dialler has not proved to be a member, or the one that it names
+	RefusedNotFormed  Refusal = 1 // the dialed node is not in a cluster yet
+	RefusedCluster    Refusal = 2 // the dialed node belongs to another cluster
+	RefusedNode       Refusal = 3 // the dialed node is not the intended server
+	RefusedSelf       Refusal = 4 // the dialed node is the dialer itself, or has the same ID
+	RefusedVersion    Refusal = 5 // the dialed node does not support this version of the handshake
+	RefusedHello      Refusal = 6 // the dialed node could not parse the handshake
+	RefusedNotSpoken  Refusal = 7 // the response did not come from a raftlease node; never sent
+	RefusedStranger   Refusal = 8 // the dialer is not authenticated as a member, or not as the one it claims to be
 	firstUnusedNumber Refusal = 9
 )
 
-// HandshakeError says that the process at Addr refused a member's connection.
-// Dialling again helps only after something was changed, or formed.
+// HandshakeError reports that the process at Addr rejected a member's connection. A retry succeeds only
+// after something has changed, such as an address or credentials, or after the dialed node has joined
+// the cluster.
 type HandshakeError struct {
-	Addr    string // dialled
-	Cluster string // the dialler's
-	From    string // the dialler
-	To      string // the node that was meant
-	Refusal Refusal
-	Reason  string // in the words of the other side
+	Addr    string  // the dialed address
+	Cluster string  // the dialer's cluster ID
+	From    string  // the dialer's server ID
+	To      string  // the intended server's ID
+	Refusal Refusal // the reason as a code
+	Reason  string  // the reason as text, usually supplied by the dialed node
 }
 
-// Error implements error.
+// Error returns a message that names both servers, the address and the reason.
 func (e *HandshakeError) Error() string {
 	return fmt.Sprintf("node %q at %q refused connection of node %q in cluster %q: %s",
 		e.To, e.Addr, e.From, e.Cluster, e.Reason)
@@ -112,8 +114,9 @@ func readField(r io.Reader) (string, error) {
 	return string(b), err
 }
 
-// Nodes returns the id of the node that a server belongs to, "" when that is not known.
-// Handshakes name servers, which are data directories; certificates name nodes.
+// Nodes returns the ID of the node that owns a server ID, or "" if that is unknown. A handshake names a
+// server (a data directory), while a certificate may name a node. A connection is rejected if the two
+// disagree; an unknown server is accepted. It is plumbing for nodes.
 type Nodes func(server string) (node string)
 
 // check returns an error if p has proved to be another node than that of server. A server that is

@@ -13,22 +13,27 @@ import (
 	"github.com/raftlease/raftlease/transport/link"
 )
 
-// LinkConfig says who this node is to the others, and what it does for them.
+// LinkConfig is the configuration of a [Link]. Cluster, ID, Address and Handle are required. It is
+// plumbing: the signature of Handle uses an internal type.
 type LinkConfig struct {
-	Cluster string // the id of the cluster
-	ID      string // of this node
-	// Address returns where a member is to be dialled, by its id; false when
-	// that is not known yet.
+	// Cluster is the ID of the cluster.
+	Cluster string
+	// ID is this node's server ID.
+	ID string
+	// Address returns the address of the member with the given server ID, or false if it is not known
+	// yet.
 	Address func(id string) (addr string, ok bool)
-	// Nodes is what certificates are compared with. Nil to compare nothing.
+	// Nodes maps server IDs to the node IDs that their certificates must name. Nil disables that check.
 	Nodes Nodes
-	// Handle starts a call of the member from, see link.Handler.
+	// Handle starts to serve a request from the member with the server ID from. It must not block; see
+	// link.Handler.
 	Handle func(t *async.Task, from string, request []byte, answer func([]byte))
-	// AtOnce is that of link.Config.
+	// AtOnce is an optional fast path for requests; see link.Config.AtOnce.
 	AtOnce func(request []byte) (answer []byte)
-	// Extra is that of RaftConfig.
+	// Extra returns the time to add to timeouts while this process or its peers are slow. It may be
+	// nil.
 	Extra func() time.Duration
-	// Logger defaults to none.
+	// Logger receives debug messages. By default nothing is logged.
 	Logger hclog.Logger
 }
 
@@ -42,11 +47,12 @@ const (
 	maxCalls = 1 << 16
 )
 
-// Link carries calls among the members of a cluster: any number at a time on one
-// lasting connection to each, and each is answered when it is done, so that a
-// long wait delays nobody. A connection is opened by the first call. A member
-// that says nothing for 3 s while a call is under way is given up. Safe for
-// concurrent use.
+// Link carries calls between the members of a cluster. It keeps one multiplexed connection to each
+// member, which the first call opens. Responses arrive in any order, so a slow call does not delay the
+// others. If a member sends nothing for about 3 s (plus [LinkConfig.Extra]) while a call is in flight,
+// the connection is closed and its calls fail.
+//
+// It is safe for concurrent use. It is plumbing for nodes.
 type Link struct {
 	mux     *Mux
 	cfg     LinkConfig
@@ -72,8 +78,9 @@ type linkDial struct {
 	err  error
 }
 
-// NewLink makes m accept calls for the node cfg.ID of cfg.Cluster. There is one
-// for each Mux. Closing it makes m refuse them again; closing m closes it.
+// NewLink returns a Link and makes m accept calls for the server cfg.ID of cfg.Cluster. Create at most
+// one Link at a time for each Mux. After the Link is closed, m rejects such connections again. Closing
+// m closes the Link.
 func NewLink(m *Mux, cfg LinkConfig) *Link {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -91,7 +98,8 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 	return l
 }
 
-// Start sends request to a member, see link.Conn.Start.
+// Start sends request to the member with the server ID to, and connects first if necessary. It does not
+// block, and calls done exactly once. See [link.Conn.Start] for the full contract.
 func (l *Link) Start(t *async.Task, to string, request []byte, done func(answer []byte, err error)) {
 	d, err := l.connect(to)
 	if err != nil {
@@ -122,8 +130,8 @@ func (d *linkDial) start(t *async.Task, request []byte, done func([]byte, error)
 	d.conn.Start(t, request, done)
 }
 
-// NotSent reports whether the call that returned err never left this process, or
-// was refused before anybody handled it: nothing was done.
+// NotSent reports whether err, from [Link.Start], means that the call was not executed: it never left
+// this process, or was rejected before a handler saw it. After any other error the outcome is unknown.
 func NotSent(err error) bool { return link.NotSent(err) }
 
 // connect returns the connection to a member. One that is being opened serves
@@ -227,10 +235,11 @@ func (l *Link) add(c *link.Conn, opener string) bool {
 	return !l.closed
 }
 
-// Close ends all calls. Callers of this node get an error. Those of the others
-// get the answers that Handle gives when its tasks are cancelled, and learn that
-// nothing else was done. It waits for Handle, and up to 1 s for each member to
-// take its answers. Idempotent. Handle must not call it.
+// Close fails all outgoing calls and cancels the handlers of incoming ones. Remote callers receive the
+// responses that those handlers still produce, and learn that their remaining calls were not executed.
+//
+// Close waits for the handlers, and for up to 1 s for each member to read its responses. It is
+// idempotent and always returns nil. It must not be called from [LinkConfig.Handle].
 func (l *Link) Close() error {
 	l.mux.leave(linkMagic, l.service)
 	l.mu.Lock()

@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// Network is the one seam between a node and the wires. Implementations are
-// safe for concurrent use. TCP is the real one; package memnet has one in
-// memory whose links can be slowed and cut.
+// Network opens all listeners and connections of a node. [TCP] returns the real network, and package
+// transport/memnet has an in-memory one with fault injection. Implementations must be safe for
+// concurrent use.
 type Network interface {
-	// Listen binds addr, "host:port" with port 0 for any free one.
+	// Listen listens on addr (host:port). Port 0 selects a free port.
 	Listen(addr string) (net.Listener, error)
-	// Dial connects to addr. It gives up when ctx ends.
+	// Dial connects to addr (host:port). It must return when ctx ends.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// TCP returns the operating system's network. Its connections send keepalives,
-// so that a host which died without a word is noticed after about 11 s even on
-// a connection that is only read from.
+// TCP returns the operating system's network. Its connections use TCP keepalives, so a host that fails
+// silently is detected after about 11 s, even on a connection that is only read from.
 func TCP() Network { return tcp{} }
 
 type tcp struct{}

@@ -21,32 +21,36 @@ type call struct {
 	done func([]byte, error)
 }
 
-// NotSentError marks a call that nobody has handled or will handle.
+// NotSentError is the error of a call that was not executed and never will be. Err is the cause.
 type NotSentError struct{ Err error }
 
-// Error implements error.
+// Error returns the message of e.Err.
 func (e NotSentError) Error() string { return e.Err.Error() }
 
-// Unwrap returns why the call was not sent.
+// Unwrap returns e.Err.
 func (e NotSentError) Unwrap() error { return e.Err }
 
-// NotSent reports whether the call that returned err never left this process, or
-// was refused before anybody handled it: nothing was done.
+// NotSent reports whether err is or wraps a [NotSentError]: the call never left this process, or was
+// rejected before a handler saw it.
 func NotSent(err error) bool {
 	_, is := errors.AsType[NotSentError](err)
 	return is
 }
 
-// Call is Start for a caller who waits, for the answer or for ctx. It may keep the answer.
+// Call sends request and blocks until the response arrives, the connection fails or ctx ends. The
+// caller owns the returned slice. Errors are those of [Conn.Start]. Use it only on the calling side.
 func (c *Conn) Call(ctx context.Context, request []byte) ([]byte, error) {
 	return async.Wait(ctx, func(t *async.Task, done func([]byte, error)) {
 		c.Start(t, request, func(answer []byte, err error) { done(bytes.Clone(answer), err) })
 	})
 }
 
-// Start sends request, by the rules of package async. After an error for which NotSent is false the
-// request may have been handled, or may still be. It needs request until it calls done, and the answer
-// is valid until done returns.
+// Start sends request without blocking. It calls done exactly once, on any goroutine and possibly
+// before Start returns; done must not block. Cancelling t cancels the call. After an error for which
+// [NotSent] is false, the request may have been executed, or still may be.
+//
+// The caller must not modify request until done is called, and answer is valid only until done returns.
+// Start is plumbing, since t has an internal type; other modules use [Conn.Call].
 func (c *Conn) Start(t *async.Task, request []byte, done func(answer []byte, err error)) {
 	switch err := c.send(t, request, done); {
 	case errors.Is(err, errFull):

@@ -10,9 +10,12 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 )
 
-// Handler starts a call of the other side, by the rules of package async: it runs on the goroutine that
-// reads. t is cancelled when the caller gave up, when the connection broke, and at Close. request is
-// valid until it returns.
+// Handler starts to serve one request. It runs on the goroutine that reads the connection, so it must
+// not block. It must call answer exactly once, from any goroutine, before or after it returns. request
+// is valid only until the Handler returns.
+//
+// t is cancelled when the caller gives up, the connection breaks or the [Conn] is closed, and answer
+// must be called soon afterwards. Handler is plumbing, since t has an internal type.
 type Handler func(t *async.Task, request []byte, answer func([]byte))
 
 // begin handles a request of the other side. c.mu is held, but not meanwhile.

@@ -1,10 +1,13 @@
-// Package memnet is a network in memory with faults, for tests of what stands on
-// transport.Network. Every link between two hosts, in each direction, can be
-// delayed message by message, limited in bandwidth, made lossy, or cut.
+// Package memnet is an in-memory [transport.Network] with fault injection, for tests.
 //
-// It behaves as TCP does towards a program: bytes arrive in order or not at all.
-// So a message that is lost takes its connection with it, as when a packet is
-// lost for good, and what is written into a cut link waits for the link to be
-// mended. It knows no time but package time's, and runs in a testing/synctest
-// bubble: no goroutine is its own, and none waits while it holds a lock.
+// Call [New], and give each simulated host its view of the network from [Network.Host]. Then inject
+// faults with [Network.SetLink] and [Network.Crash]. A link is one direction of the path between two
+// hosts, and a message is the data of one Write. A [Link] can delay or lose messages, limit bandwidth,
+// or be cut to simulate a network partition.
+//
+// Connections behave like TCP: bytes arrive in order or not at all. A lost message therefore resets its
+// connection, and data written during a partition is delivered when the partition heals.
+//
+// The package works in a [testing/synctest] bubble. It uses only the clock of package time, has no
+// background goroutines, and never blocks while it holds a lock.
 package memnet

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// Two hosts, a link that is cut and mended, and a crash.
+// Two hosts communicate across a network partition that heals. Then one of them crashes.
 func Example() {
 	network := memnet.New()
 	listener, err := network.Host("b").Listen("b:7400")
@@ -25,7 +25,7 @@ func Example() {
 	}
 
 	network.SetLink("a", "b", memnet.Link{Cut: true})
-	if _, err := from.Write([]byte("late")); err != nil { // it is on its way, and does not arrive
+	if _, err := from.Write([]byte("late")); err != nil { // held back until the partition heals
 		log.Fatal(err)
 	}
 	network.SetLink("a", "b", memnet.Link{})

@@ -12,24 +12,24 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// Link is the state of the way from one host to another. The zero value is a
-// link that delivers everything at once.
+// Link describes the network conditions from one host to another, in one direction. The zero value
+// delivers every message immediately.
 type Link struct {
-	// Delay returns how long a message is under way; one that was sent later
-	// never arrives earlier. Defaults to no delay. It may be called concurrently.
+	// Delay returns the latency of the next message. Messages on one connection are never reordered.
+	// Nil means no delay. It may be called concurrently.
 	Delay func() time.Duration
-	// Lose reports whether a message is lost, which resets its connection.
-	// Defaults to never. It may be called concurrently.
+	// Lose reports whether to drop the next message, which resets its connection. A dial whose message
+	// is dropped blocks until its context ends. Nil means no loss. It may be called concurrently.
 	Lose func() bool
 	// Bandwidth limits each connection to this many bytes per second, so that the
 	// bytes of a long message arrive gradually. Zero means no limit.
 	Bandwidth int
-	// Cut keeps everything back that would be delivered, until it is unset.
+	// Cut simulates a network partition: it holds back all messages and dials until it is unset.
 	Cut bool
 }
 
-// Network is a set of hosts, each of which reaches all others. It is safe for
-// concurrent use.
+// Network is a fully connected set of simulated hosts. Create it with [New]. It is safe for concurrent
+// use.
 type Network struct {
 	mu        sync.Mutex // guards everything below, and all connections
 	links     map[way]Link
@@ -42,19 +42,20 @@ type Network struct {
 // way is a direction between two hosts.
 type way struct{ from, to string }
 
-// New returns a network whose links are all good.
+// New returns a network with no faults.
 func New() *Network {
 	n := &Network{links: map[way]Link{}, listeners: map[address]*listener{}, pipes: map[*pipe]struct{}{}, ports: 1 << 15}
 	n.changed = sync.NewCond(&n.mu)
 	return n
 }
 
-// Host returns the network as host sees it. It listens on addresses of its own
-// name only.
+// Host returns the network as seen from the named host. Hosts need not be declared first. The result
+// can listen only on addresses of the form host:port with that host name.
 func (n *Network) Host(host string) transport.Network { return view{n, host} }
 
-// SetLink sets the way from one host to another, at once and also for what is
-// under way; a message keeps the delay and the bandwidth with which it was sent.
+// SetLink sets the conditions from one host to another; the opposite direction is not affected. It
+// applies immediately to existing connections. Messages in flight are subject to Cut, but keep the
+// delay and bandwidth with which they were sent.
 func (n *Network) SetLink(from, to string, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -65,8 +66,8 @@ func (n *Network) SetLink(from, to string, l Link) {
 	}
 }
 
-// Crash resets all connections of host and closes its listeners, as the end of
-// its process would.
+// Crash resets all connections of host and closes its listeners, as if its process had been killed. The
+// host can listen and dial again afterwards.
 func (n *Network) Crash(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,13 +1,36 @@
-// Package rpc is the client and the server of the services in
-// proto/raftlease/v1: Connect over HTTP/2, so that any gRPC client, curl and a browser
-// can speak to a node as well. The connections come from package transport, encrypted
-// or not, and say who calls. What each role may call is decided here,
-// and for which leases by the node (raftlease.Config.Rules).
+// Package rpc implements the client and the server of the services in proto/raftlease/v1.
 //
-// It promises that sizes are limited on both sides, that a peer which died
-// without a word is noticed by pings, that an error detail survives the way, and
-// that a call which never left this process can be told from one that may have
-// arrived (NotSent). It does not know what the services mean.
+// It is plumbing. Go programs should use package client, which adds discovery, retries and failover,
+// and raftlease.Open starts the server. To make single calls with the generated protobuf types, call
+// [NewClients] and then [Clients.Lease] or [Clients.Cluster].
+//
+// The protocol is Connect, so a node also serves gRPC clients, curl and browsers. Connections come from
+// package transport, with or without TLS, and carry the caller's authenticated role. This package
+// decides which procedures each role may call. The node decides which leases a client may use
+// (raftlease.Config.Rules), and implements the services.
+//
+// # Calling a node
+//
+// [Clients] connects through a [Dialer]. [Clients.OneCluster] returns a [Cluster], which pins the
+// clients to the first cluster that responds; see also [OfOwnCluster] and [IsOtherCluster].
+//
+// [Detail] returns the structured error that a node sent. [NotSent] reports that a call never left this
+// process, and so was not executed. If neither applies to an error, the outcome of the call is unknown.
+//
+// # Serving
+//
+// [NewServer] creates a [Server] from a [ServerConfig]. Handlers use [Caller] to identify the caller,
+// [Timeout] to get the time left, and [Error] to return a structured error. [Use] reports the load on
+// one of the server's limits.
+//
+// # JSON
+//
+// [MarshalJSON] and [ErrorJSON] produce the JSON of the HTTP API, which differs from the standard
+// mapping of protobuf: tokens are numbers, and durations are milliseconds.
+//
+// # Guarantees
+//
+// Both sides limit the size of messages, and detect a dead peer with pings.
 package rpc
 
 import "time"

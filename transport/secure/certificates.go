@@ -14,14 +14,21 @@ import (
 	"time"
 )
 
-// Certificates are the Credentials of a process in a public key infrastructure. A
-// certificate gives its owner a role by a DNS name in it, where N is the ServerName of
-// the configuration, such as leases.example: N is that of a node, operator.N and
-// client.N those of the others. That of a client with a name has NAME.client.N; of several the
-// first counts. A wildcard gives no role. It has to be valid at the time of day.
+// Certificates implements [Credentials] with X.509 certificates from a trusted CA. It is safe for
+// concurrent use.
 //
-// A node's certificate with the URI raftlease://N/node/ID is good for the node with that id
-// alone; one without such a URI for any node.
+// A DNS name in the certificate determines the role. If the ServerName of the TLS configuration is
+// leases.example, the names are:
+//
+//	leases.example              a node
+//	operator.leases.example     an operator
+//	client.leases.example       a client without a name
+//	NAME.client.leases.example  the client NAME (the first, if there are several)
+//
+// A wildcard name grants no role. The certificate must be valid according to the verifier's clock.
+//
+// A node's certificate that has the URI raftlease://leases.example/node/ID is valid only for the node
+// with that ID. Without such a URI it is valid for any node.
 type Certificates struct {
 	config func() (*tls.Config, error)
 	warn   func(error)
@@ -32,11 +39,16 @@ type Certificates struct {
 
 var _ Credentials = (*Certificates)(nil)
 
-// NewCertificates returns credentials by the configuration that config returns for each
-// new connection. An error beside a configuration is given to warn, once. It has to
-// have a ServerName, a certificate, and RootCAs or ClientCAs, each of which stands in for
-// the other. What it says of versions, of tickets and of who has to show a
-// certificate does not count.
+// NewCertificates returns credentials that call config for each new connection. It also calls config
+// once itself, and returns an error if the result is unusable. It is plumbing: nodes and clients call
+// it for their TLS setting.
+//
+// The configuration needs a ServerName, a certificate, and RootCAs or ClientCAs; if only one of those
+// pools is set, it serves as both. InsecureSkipVerify is rejected. Settings for TLS versions, session
+// tickets and ClientAuth are ignored.
+//
+// If config returns both a configuration and an error, the configuration is used and the error is
+// passed to warn, unless it repeats the previous one. warn may be nil.
 func NewCertificates(config func() (*tls.Config, error), warn func(error)) (*Certificates, error) {
 	c := &Certificates{config: config, warn: warn}
 	_, err := c.current()
@@ -101,7 +113,8 @@ func (c *Certificates) report(err error) {
 	}
 }
 
-// Connect implements Credentials.
+// Connect implements [Credentials]. The node's certificate must have the configured ServerName, and not
+// only through a wildcard.
 func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
 	cfg, err := c.current()
 	if err != nil {
@@ -125,7 +138,7 @@ func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error
 	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member, Node: nodeIn(shown(t.ConnectionState()), cfg.ServerName)}}, nil
 }
 
-// Accept implements Credentials.
+// Accept implements [Credentials]. The caller's certificate determines its role.
 func (c *Certificates) Accept(conn net.Conn) (*Conn, error) {
 	cfg, err := c.current()
 	if err != nil {

@@ -6,22 +6,24 @@ import (
 	"fmt"
 )
 
-// ConfigError says what is wrong with a setting, without showing a secret.
+// ConfigError reports an invalid setting. It never contains a secret, so it is safe to log.
 type ConfigError struct {
-	Field string // Secret or TLS
-	Is    Description
-	Want  string
+	Field string      // "Secret", "TLS" or "Name"
+	Is    Description // what is wrong with the value
+	Want  string      // what a valid value looks like
 }
 
-// Description is what people may be told of a setting.
+// Description describes the value of a setting, such as "empty", without revealing it.
 type Description string
 
-// Error implements error.
+// Error returns a message of the form "Field is Is, want Want".
 func (e *ConfigError) Error() string { return fmt.Sprintf("%s is %s, want %s", e.Field, e.Is, e.Want) }
 
-// Choose returns the credentials of a node, or of a client, that has been given a
-// secret, a source of TLS configurations (see NewCertificates), or neither: then they
-// are nil. The error is a *ConfigError.
+// Choose returns the credentials for a node, or for a client if node is false: [Secrets] if secret is
+// set, [Certificates] if config is set, and nil if neither is. Setting both is an error. See
+// [NewCertificates] for config and warn. Any error is a [*ConfigError].
+//
+// It is plumbing for raftlease.Open and client.Open.
 func Choose(node bool, secret string, config func() (*tls.Config, error), warn func(error)) (Credentials, error) {
 	switch {
 	case secret != "" && config != nil:
@@ -45,10 +47,12 @@ func Choose(node bool, secret string, config func() (*tls.Config, error), warn f
 	return nil, nil
 }
 
-// ErrNoSecret is the answer to a new secret where there was none.
+// ErrNoSecret is returned by an attempt to replace the secret of a process that was started without
+// one.
 var ErrNoSecret = errors.New("this process was started without a secret: start it anew with one")
 
-// Replace gives c another secret.
+// Replace calls [Secrets.Set] if c is a [*Secrets], and returns [ErrNoSecret] otherwise. It is plumbing
+// for the SetSecret methods of nodes and clients.
 func Replace(c Credentials, secret string) error {
 	if s, ok := c.(*Secrets); ok {
 		return s.Set(secret)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Conn is an encrypted connection.
+// Conn is a TLS connection that has completed its handshake. It is plumbing: [Credentials] return it.
 type Conn struct {
 	*tls.Conn
 	raw   net.Conn
@@ -16,11 +16,12 @@ type Conn struct {
 	ended func() // nil for none
 }
 
-// Peer returns what the other end has proved to be.
+// Peer returns the authenticated identity of the other end.
 func (c *Conn) Peer() Peer { return c.peer }
 
-// Close implements net.Conn. It says no goodbye, as TLS would: that waits up to
-// 5 s for a peer that reads nothing. All protocols here know where a message ends.
+// Close closes the underlying connection without sending a TLS close_notify alert, which can block for
+// 5 s if the peer is not reading. All raftlease protocols frame their messages, so they detect
+// truncation without it.
 func (c *Conn) Close() error {
 	if c.ended != nil {
 		c.ended()

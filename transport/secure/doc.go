@@ -1,31 +1,56 @@
-// Package secure is TLS 1.3 between nodes and whoever calls them, in which both
-// ends have proved who they are.
+// Package secure authenticates and encrypts the connections of nodes and clients with mutual TLS 1.3.
 //
-// One secret is enough for that (Secrets). Key pairs follow from it: one with
-// which all nodes serve, and one for each kind of caller and for each name of a
-// client. Both ends show them in certificates, and each compares the other's key with
-// the one that it expects; a client's name only says which one that is. No date or
-// issuer is read, so there is no certificate authority, and clocks need not agree. The
-// proof is TLS's own, a signature over the handshake.
-// Who has a public key infrastructure uses Certificates instead.
+// Most programs only need to fill in the Secret or the TLS field of raftlease.Config and client.Config.
+// Call [New] and [For] to generate secrets, or [Files] to load certificates.
 //
-// # What is promised
+// # Roles
 //
-//   - Nobody gets in between, however much was recorded or is replayed: each
-//     connection has a key exchange of its own, and none is resumed.
-//   - The secret of a client or operator cannot play a node, nor a member.
-//   - Who does not know the secret costs a node no more than a ClientHello, unless
-//     it has seen another one.
+// A [Peer] is the process at the other end of a connection. Its credentials give it a [Role]: [Client],
+// [Operator] or [Member]. A peer without valid credentials is a [Stranger].
 //
-// # What is not promised
+// # Shared secrets
 //
-// The name in a ClientHello is in clear text. Who repeats it is shown the nodes' public
-// key, and stays a Stranger.
+// [New] generates the node secret, which all nodes of a cluster share. [For] derives client and
+// operator secrets from it, and [PEM] exports those for other TLS clients, such as curl. [ReadPrivate]
+// reads a secret from a file, and [Hide] redacts secrets in a message.
 //
-// A connection proves a role, and of a client the name for which its secret was made or
-// its certificate issued; not which operator it is, nor which member unless its certificate
-// names one. Who has the nodes' own secret is the cluster, until it is replaced. A secret has
-// to be random: whoever records a connection can try guesses.
+// Key pairs are derived from the secret: one that all nodes serve with, one for each role and one for
+// each named client. Each side presents its key in a self-signed certificate and compares the peer's
+// key with the one that it expects; a client's name only selects that key. The TLS handshake proves
+// possession of the private key. Dates and issuers are ignored, so there is no certificate authority
+// (CA) and clocks need not be synchronized.
+//
+// # Certificates
+//
+// With an existing public key infrastructure, use certificates instead of a secret. [Files] loads and
+// reloads them, and [Certificates] describes the names that they must contain.
+//
+// # Guarantees
+//
+//   - An attacker cannot intercept a connection, even by replaying recorded traffic. Every connection
+//     has its own key exchange, and sessions are never resumed.
+//   - A client or operator secret cannot impersonate a node, as either server or caller.
+//   - A caller that does not know the secret costs a node only the parsing of a ClientHello, unless it
+//     has observed a valid one.
+//
+// # What is not guaranteed
+//
+// The server name in a ClientHello is not encrypted. An attacker that replays it receives the nodes'
+// public key, but remains unauthenticated.
+//
+// Credentials prove a role and, for a named client, its name. They do not distinguish operators from
+// each other, or members unless their certificates name a node. Anyone who has the node secret fully
+// controls the cluster until that secret is replaced. A secret must be random, because a recorded
+// connection allows offline guessing.
+//
+// # Plumbing
+//
+// The remaining names connect the packages of this module, and applications rarely need them:
+//
+//   - Creating credentials: [Choose], [ForNode], [ForClient], [NewCertificates], [OfNode], [Replace].
+//   - Handshakes: [Credentials], [Secrets], [Conn], [PeerOf], [NodeOf].
+//   - Validation: [Loopback], [IsName], [WantName].
+//   - Messages for a peer when only one side uses TLS: [PlainRefusal], [PlainHTTP2], [NotEncrypted].
 package secure
 
 import (
@@ -35,24 +60,24 @@ import (
 	"regexp"
 )
 
-// Role is what the other end of a connection has proved to be. Each may do what
-// the ones before it may.
+// Role is the level of access that a peer has authenticated for. Roles are ordered: each has all the
+// permissions of the lower ones.
 type Role uint8
 
-// Roles.
+// The roles, from the least to the most privileged.
 const (
-	Stranger Role = iota // nobody known
-	Client               // acquires and reads leases
-	Operator             // changes the cluster, and ends leases of others
-	Member               // is a node
+	Stranger Role = iota // is not authenticated and may call nothing
+	Client               // may acquire and read leases
+	Operator             // may also administer the cluster and break other owners' grants
+	Member               // is a node, and is fully trusted
 )
 
-// String returns the name of r.
+// String returns "stranger", "client", "operator" or "member".
 func (r Role) String() string {
 	return [...]string{"stranger", "client", "operator", "member"}[r]
 }
 
-// Noun is r with its article.
+// Noun returns the name of r with an indefinite article, such as "an operator", for use in messages.
 func (r Role) Noun() string {
 	if r == Operator {
 		return "an operator"
@@ -60,8 +85,9 @@ func (r Role) Noun() string {
 	return "a " + r.String()
 }
 
-// Loopback reports whether addr, "host:port", can be reached from this machine only. A
-// name other than localhost counts as public: what it stands for may change.
+// Loopback reports whether addr (host:port) is reachable only from this machine. It resolves no names:
+// any name other than localhost counts as public, because its address can change. It is plumbing for
+// configuration checks.
 func Loopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -71,18 +97,20 @@ func Loopback(addr string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// Peer is whoever is at the other end of a connection.
+// Peer is the authenticated identity of the process at the other end of a connection. The zero value is
+// an unauthenticated peer.
 type Peer struct {
-	Role  Role
-	Name  string // of a Client: the one that it has proved, "" for none
-	Node  string // of a Member: the id in its certificate, "" if it may be any node
-	Doubt string // why it is a Stranger, for people
+	Role  Role   // what the peer may do
+	Name  string // for a Client, its authenticated name; empty if it has none
+	Node  string // for a Member, the node ID in its certificate; empty if it may be any node
+	Doubt string // for a Stranger, a human-readable reason why authentication failed
 }
 
-// Operates reports whether p has proved that it may operate the cluster: operators and nodes.
+// Operates reports whether p may administer the cluster, that is, whether it is an operator or a
+// member.
 func (p Peer) Operates() bool { return p.Role >= Operator }
 
-// Noun is p in words, with its article.
+// Noun describes p for use in messages, such as `an operator` or `client "billing"`.
 func (p Peer) Noun() string {
 	switch {
 	case p.Role == Stranger:
@@ -93,17 +121,17 @@ func (p Peer) Noun() string {
 	return p.Role.Noun()
 }
 
-// WantName is what names of clients have to be. With what certificates put before it, it is no
-// longer than their names may be.
+// WantName describes a valid client name, for use in error messages. The length limit lets the name and
+// its prefix fit into a certificate's common name.
 const WantName = "1 to 40 lower-case letters, digits, dots, underscores or hyphens"
 
 var name = regexp.MustCompile(`^[a-z0-9._-]{1,40}$`)
 
-// IsName reports whether a client can have this name.
+// IsName reports whether text is a valid client name; see [WantName].
 func IsName(text string) bool { return name.MatchString(text) }
 
-// PeerOf returns who is at the other end of c: a Stranger for a connection of which
-// nobody has said that.
+// PeerOf returns the result of c's Peer method, such as [Conn.Peer], or a [Stranger] if c has no such
+// method. It is plumbing for servers.
 func PeerOf(c net.Conn) Peer {
 	if known, ok := c.(interface{ Peer() Peer }); ok {
 		return known.Peer()
@@ -111,25 +139,27 @@ func PeerOf(c net.Conn) Peer {
 	return Peer{Doubt: "nobody has asked who calls"}
 }
 
-// Credentials prove who this process is, and tell who others are. Safe for
-// concurrent use.
+// Credentials authenticate this process to its peers, and its peers to this process. [Secrets] and
+// [Certificates] implement the interface. Implementations are safe for concurrent use.
+//
+// It is plumbing: nodes and clients create their Credentials from their configuration.
 type Credentials interface {
-	// Connect shakes hands with a node over a connection that this process has
-	// opened, until ctx ends. The error is a *DeniedError if the handshake was
-	// refused by either end: then a new one will be, too. The connection is closed
-	// then.
+	// Connect performs the client side of the handshake on conn, which this process has dialed to a
+	// node. It gives up when ctx ends, and closes conn on any error. The error is a *DeniedError if
+	// either side rejected the handshake; a retry with the same credentials will fail too.
 	Connect(ctx context.Context, conn net.Conn) (*Conn, error)
-	// Accept shakes hands over a connection that was opened to this node, within
-	// its deadline. A caller who proves nothing is a Stranger, whom the protocol has
-	// to refuse: in TLS 1.3 a caller would hear of an alert only when it has sent its
-	// request, and could not know that nothing was done (G6). The error is a
-	// tls.RecordHeaderError if the caller does not speak TLS. The connection stays
-	// open after an error.
+	// Accept performs the server side of the handshake on conn, within the deadline of conn. It leaves
+	// conn open on error. The error is a tls.RecordHeaderError if the caller does not use TLS.
+	//
+	// A caller without a valid certificate completes the handshake as a Stranger, and the application
+	// protocol must reject it. A TLS 1.3 client would see an alert only after sending its request, and
+	// could not know that the request was not executed.
 	Accept(conn net.Conn) (*Conn, error)
 }
 
-// DeniedError says why two processes do not talk to each other.
+// DeniedError reports that one side of a connection rejected the other's credentials, or that only one
+// side uses TLS. Reason is a human-readable explanation.
 type DeniedError struct{ Reason string }
 
-// Error implements error.
+// Error returns e.Reason.
 func (e *DeniedError) Error() string { return e.Reason }

@@ -16,10 +16,15 @@ import (
 	"github.com/raftlease/raftlease/internal/input"
 )
 
-// Files returns a configuration for NewCertificates from files in PEM: a certificate
-// with its chain, its key, and the authorities that are believed. name is the
-// ServerName. The files are read again when one of them has changed; while that does
-// not work the last good ones count, and the error is beside them.
+// Files returns a function that loads a TLS configuration from PEM files, for the TLS field of
+// raftlease.Config or client.Config. name is the DNS name in the nodes' certificates (see
+// [Certificates]). cert, key and ca are the paths of the certificate with its chain, its private key
+// and the trusted CA certificates. The key must pass the checks of [ReadPrivate], and ca must not be
+// world-writable.
+//
+// The function reloads the files when the size or modification time of one changes, so certificates can
+// be rotated without a restart. If a reload fails, it returns the last good configuration together with
+// the error. It is safe for concurrent use.
 func Files(name, cert, key, ca string) func() (*tls.Config, error) {
 	f := &files{name: name, paths: [3]string{cert, key, ca}}
 	return f.config
@@ -107,7 +112,8 @@ var (
 	pemBlock = regexp.MustCompile(`(?s)-----BEGIN(.*-----END[A-Z ]*-----|.*)`)
 )
 
-// Hide returns text without the secrets and keys in it. An error that quotes a wrong argument may have one.
+// Hide returns text with all raftlease secrets and PEM blocks redacted. Use it for messages that quote
+// user input, which may contain a secret by mistake.
 func Hide(text string) string {
 	return secrets.ReplaceAllStringFunc(pemBlock.ReplaceAllString(text, "-----BEGIN…"), func(s string) string {
 		if s == strings.ToLower(s) { // random bytes in base64 never are
@@ -117,9 +123,9 @@ func Hide(text string) string {
 	})
 }
 
-// ReadPrivate reads a file with a secret or a key. It refuses one that every user of
-// the machine can read or change. A group may: that is how Kubernetes gives a file to
-// a process that is not root.
+// ReadPrivate reads a file that contains a secret or a private key. It returns an error if the file is
+// empty or, except on Windows, accessible to all users. Group access is allowed, because Kubernetes
+// uses it to share files with non-root processes.
 func ReadPrivate(path string) ([]byte, error) {
 	s, err := os.Stat(path)
 	if err != nil && Hide(path) != path { // and err would show it

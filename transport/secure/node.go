@@ -13,10 +13,13 @@ import (
 // maxChain leaves room for the rest of a handshake.
 const maxChain = maxHandshake - 3<<10
 
-// OfNode returns config for the node with this id. A certificate that others would not take for that
-// node's is an error, beside the last configuration that had a good one: the node would go on over
-// its open connections, and drop out days later. Certificates from a callback are not looked at.
-// Nil for nil.
+// OfNode wraps config with a check that other members would accept its certificate for the node with
+// the given ID. If they would not, the wrapper returns an error together with the last configuration
+// that passed, if any. Without this check, a node with a bad certificate would keep working over its
+// open connections and drop out days later.
+//
+// Certificates that come from a callback of [tls.Config] are not checked. OfNode returns nil if config
+// is nil. It is plumbing for raftlease.Open.
 func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, error) {
 	if config == nil {
 		return nil
@@ -91,8 +94,9 @@ func provesNode(cfg *tls.Config, c tls.Certificate, believed *x509.CertPool, use
 	return nil
 }
 
-// NodeOf returns the id of the node that the own certificate of c names at the moment. It is ""
-// for none, for a secret, and for a certificate that only a callback of tls.Config knows.
+// NodeOf returns the node ID in the current certificate of c. It returns "" if the certificate names no
+// node, if it comes from a callback of [tls.Config], or if c does not use certificates. It is plumbing
+// for nodes.
 func NodeOf(c Credentials) string {
 	certificates, ok := c.(*Certificates)
 	if !ok {

@@ -7,10 +7,12 @@ import (
 	"fmt"
 )
 
-// PEM returns what any other TLS client needs to call nodes that have the secret text:
-// the name under which they serve, which the client has to use as that of the host, and
-// in one file a certificate by which it proves to be p, its key, and the certificate that all
-// nodes show, as the authority to believe.
+// PEM exports the credentials that [For] derives for p from the node secret text, for other TLS clients
+// such as curl.
+//
+// name is the host name that the client must use for the nodes (the TLS server name). file contains
+// three PEM blocks: the client's certificate, its private key, and the nodes' certificate, which the
+// client must trust as its CA. Protect file like a secret.
 func PEM(p Peer, text string) (name string, file []byte, err error) {
 	theirs, err := For(p, text)
 	if err != nil {

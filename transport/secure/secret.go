@@ -31,15 +31,17 @@ type secret struct {
 	node pin // of the nodes' public key; follows from the seed of a Member
 }
 
-// New returns a new secret for the nodes of a cluster.
+// New generates a random node secret, as the command "raftlease secret" does. All nodes of a cluster
+// use the same one.
 func New() string {
 	s := secret{role: Member}
 	rand.Read(s.seed[:])
 	return s.text()
 }
 
-// For returns the secret by which clients or operators of the nodes that have text prove to
-// be p. It can prove nothing else.
+// For derives the secret of a client or an operator from the node secret text. p.Role must be [Client]
+// or [Operator], and only a client may have a Name. The result authenticates as p and as nothing else,
+// and does not reveal the node secret. The same arguments always give the same result.
 func For(p Peer, text string) (string, error) {
 	s, err := parse(text)
 	switch {

@@ -14,8 +14,10 @@ import (
 	"github.com/raftlease/raftlease/internal/input"
 )
 
-// Secrets are the Credentials of a process with one secret, or with two while one
-// replaces the other.
+// Secrets implements [Credentials] with one shared secret, or with two during a rotation. Create it
+// with [ForNode] or [ForClient]. It is safe for concurrent use.
+//
+// It is plumbing: nodes and clients create it from their Secret setting.
 type Secrets struct {
 	nodes bool // they are a node's
 
@@ -26,12 +28,12 @@ type Secrets struct {
 
 var _ Credentials = (*Secrets)(nil)
 
-// ForNode returns the credentials of a node that has this secret, or two with space
-// between them. An error does not show them.
+// ForNode returns the credentials of a node. text is a node secret, or two separated by a space. Any
+// error is a [*ConfigError]. It is plumbing.
 func ForNode(text string) (*Secrets, error) { return newSecrets(text, true) }
 
-// ForClient returns the credentials of a client that has this secret, or two with
-// space between them: that of a client, an operator or a node.
+// ForClient returns credentials that can only dial. text is a client, operator or node secret, or two
+// separated by a space. Any error is a [*ConfigError]. It is plumbing.
 func ForClient(text string) (*Secrets, error) { return newSecrets(text, false) }
 
 func newSecrets(text string, nodes bool) (*Secrets, error) {
@@ -39,9 +41,9 @@ func newSecrets(text string, nodes bool) (*Secrets, error) {
 	return s, s.Set(text)
 }
 
-// Set replaces the secrets, and changes nothing when it returns an error. New
-// connections rest on the first of them that both ends know. Those that rest on one
-// that was taken out end now.
+// Set replaces the secrets with the one or two in text. New connections use the first of the node's
+// secrets that the dialer also has. Connections that were authenticated with a removed secret are
+// closed immediately. If Set returns an error, it is a [*ConfigError] and nothing has changed.
 func (s *Secrets) Set(text string) error {
 	fields := input.List(text)
 	if len(fields) == 0 {
@@ -88,8 +90,8 @@ func (s *Secrets) current() []*keys {
 	return s.keys
 }
 
-// Connect implements Credentials. It shows this process's key to who has proved to be
-// a node of the cluster, and to nobody else.
+// Connect implements [Credentials]. It sends this process's certificate only after the server has
+// authenticated as a node of the cluster.
 func (s *Secrets) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
 	var on *keys
 	all := s.current()
@@ -120,8 +122,9 @@ func (s *Secrets) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
 
 var errUnknownSecret = errors.New("the caller does not know the secret of this node")
 
-// Accept implements Credentials. Who names no secret of this node is turned away
-// before anything is computed for it.
+// Accept implements [Credentials], for credentials from [ForNode]. If the server name in the
+// ClientHello identifies none of the node's secrets, Accept returns an error before doing any
+// cryptography.
 func (s *Secrets) Accept(conn net.Conn) (*Conn, error) {
 	var on *keys
 	cfg := common()
