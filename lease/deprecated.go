@@ -1,9 +1,9 @@
 package lease
 
-// OwnerNamer is a Store that generates owner names.
+// OwnerNamer is implemented by stores that generate owner names.
 //
-// Deprecated: Run does not consult it, because it makes every owner unique by itself. To choose the
-// readable part of the name, set Job.Owner.
+// Deprecated: [Run] ignores it and generates a unique owner itself. To choose the readable part of
+// the owner, set [Job.Owner].
 type OwnerNamer interface {
 	// JobOwner returns an owner name that no other call returns.
 	JobOwner() string

@@ -1,22 +1,104 @@
-// Package lease is the vocabulary of raftlease: the store, the grant and the
-// errors; and Run, which runs a job under a lease.
+// Package lease runs a function on one replica of a service at a time, and defines the interfaces
+// that all lease stores implement.
 //
-// A lease is a replicated record that says which owner has a name. A grant is the
-// owner's side of it: name, owner, fencing token, ttl and a deadline on this
-// process's own clock. A store grants a name to one owner at a time, and every
-// new grant of a name carries a larger token than all before it (promise G2).
+// Start with [Run]. It acquires a lease, calls your function, renews the lease in the background,
+// and releases it when the function returns:
 //
-// # What is promised
+//	job := lease.Job{Name: "nightly report", TTL: 30 * time.Second}
+//	err := lease.Run(ctx, store, job, func(ctx context.Context, g lease.Grant) error {
+//		return writeReport(ctx, g.Token) // ctx is canceled if the lease is lost
+//	})
 //
-// A store states its Guarantee. An Exclusive store never grants a name while
-// an earlier grant may still be believed by its holder (G1, G3). Every store
-// makes the holder know first: Grant.Check fails, by the local clock alone,
-// before anybody else can be granted the name (G4).
+// The store comes from another package of this module:
 //
-// # What is not promised
+//   - raftlease.Open embeds a Raft node in each replica.
+//   - Package client connects to a Raft cluster without joining it.
+//   - Package sqlstore uses a table in a SQL database.
+//   - Package memstore uses the memory of one process, for tests and single instances.
 //
-// No lease stops a process that is frozen between Grant.Check and the act that
-// follows it. Where that matters the resource has to check the token (G7). An
-// Eventual store may, in documented situations, grant a name while a frozen
-// holder has not looked at its clock yet.
+// # Terms
+//
+//   - A lease is a named lock that expires unless it is renewed.
+//   - An owner is the string that identifies the caller that acquires a lease.
+//   - A grant is one owner's right to a lease for a limited time. It is live until it expires, is
+//     released, or is broken (ended by an operator). The process that has it is the holder.
+//   - The TTL (time to live) is how long a grant lasts after each acquire or renewal.
+//   - The deadline is the time at which a grant ends unless it is renewed. The holder computes it
+//     on its own clock, so that it is earlier than the expiry at the store.
+//   - The fencing token is a number that increases with every new grant of a lease. Renewals keep
+//     it.
+//   - A job is a function that runs under a lease. [Job] has its settings.
+//   - A handover is a request that the holder finish its work and release the lease to a chosen
+//     owner.
+//   - A slot is one scheduled time of a job. In [Job.Slots], it is one of several interchangeable
+//     leases.
+//
+// # Guarantees
+//
+// An [Exclusive] store, such as a Raft cluster, has at most one holder per lease at any time: it
+// does not grant a lease again before the holder's deadline, unless the holder releases it or an
+// operator breaks it. This holds through crashes and network partitions. Clocks need not be
+// synchronized, but their rates must agree within 0.1% ([MaxDrift]). [Grant.Check] detects the
+// deadline without contacting the store.
+//
+// An [Eventual] store, such as a SQL table, can have two holders for a limited time after a clock
+// step or a database failover. Set [Job.Require] to reject such a store.
+//
+// No store can stop a process that pauses between Grant.Check and its next action, for example
+// because its virtual machine is frozen. If a late write can do damage, send [Grant.Token] with
+// each write and have the resource reject tokens lower than the highest it has seen. Package fence
+// implements that check.
+//
+// # Running jobs
+//
+//   - [Run] runs a function once under a lease, and [RunLoop] runs it whenever this replica holds
+//     the lease (leader election).
+//   - [RunSchedule] runs a function for each slot of a [Schedule]; see [Every], [Daily] and
+//     [InZone]. [Once] runs a single slot, for callers that have their own scheduler.
+//   - [Spread] distributes [Shards] among the replicas.
+//   - [RunAll] holds several leases together.
+//   - [Job.Slots] lets several replicas run a job at once, like a semaphore.
+//   - [HoldEvent] and [Outcome] report what happens to a job.
+//
+// # Calling a store directly
+//
+// [Store] has the basic operations: Acquire, Renew and Release. A store can also implement these
+// interfaces:
+//
+//   - [Waiter] blocks until a lease is free.
+//   - [MultiStore] acquires several leases atomically.
+//   - [Inspector] reads leases as [Record] values. [AcquireAny] uses it to take any free lease of a
+//     set.
+//   - [DataStore] keeps a small value, such as a checkpoint, with each lease.
+//   - [Watcher] streams changes as [Event] values.
+//
+// Declare a variable as [CommonStore] to accept every store of this module, or as [FullStore] to
+// accept all but the SQL store. [NewSingleton] wraps a store in a simpler interface without tokens.
+// [Limits] configures the TTLs that a store accepts. [Holding] and [Waiting] describe a cluster's
+// past holders and current waiters.
+//
+// # Errors
+//
+// Test errors with [errors.Is], and get their details with [errors.As]. A failed call has one of
+// these results:
+//
+//   - Refused: another owner holds the lease ([ErrHeld], [HeldError]), or the caller's grant has
+//     ended ([ErrLost], [LostError]).
+//   - Not executed: the call had no effect ([ErrUnavailable], including [FullError] and
+//     [DeniedError]).
+//   - Outcome unknown: the call may have taken effect ([ErrUnknownOutcome]). It is safe to retry.
+//   - Permanent failure: an argument is invalid ([ErrInvalid], [InvalidError]), or the store is
+//     closed ([ErrClosed]).
+//
+// # For store authors
+//
+// Applications do not need the remaining names. They are for implementing a [Store], which package
+// leasetest can then test:
+//
+//   - Deadlines: [NewAnchor], [Anchor], [Shorter] and [Longer].
+//   - Argument validation: [CheckAcquire], [CheckAcquireAll], [CheckRenew], [CheckGrant],
+//     [CheckPut], [CheckHandover], [CheckName], [CheckPrefix] and [Faults].
+//   - Cooperation with running jobs: [Notifier], [Drainer] and [Grant.WithWanted].
+//
+// [AnchorOn] is plumbing for the stores of this module.
 package lease

@@ -6,12 +6,17 @@ import (
 	"time"
 )
 
-// Drainer is a Store that lets running jobs stop before it closes.
+// Drainer is implemented by stores that let running jobs stop and release their leases before the
+// store closes, as raftlease.Node does.
+//
+// It is for store authors. The job functions call it automatically.
 type Drainer interface {
-	// Hold keeps the store open for a job until the job calls release. drain ends
-	// when the store is about to close, and its cause says why: the job then has to
-	// stop, release its lease and call release. The store waits for that, within
-	// bounds. drain has ended from the start if the store is closing or closed.
+	// Hold registers a running job. The store delays closing until the job calls release, up to a
+	// timeout of the store's choice.
+	//
+	// drain is canceled when the store starts to close, with the reason as its cause. The job must
+	// then stop, release its lease and call release. If the store is already closing or closed,
+	// drain is already canceled.
 	Hold() (drain context.Context, release func())
 }
 

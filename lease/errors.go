@@ -7,27 +7,37 @@ import (
 	"time"
 )
 
-// The kinds of failure. Test with errors.Is. Held, lost, unavailable and
-// unknown are different answers (G6): the first two are refusals by the store,
-// ErrUnavailable means nothing was done, ErrUnknownOutcome that it may have
-// been. All calls may be repeated after any of them.
+// Errors returned by stores and job functions. Test for them with [errors.Is].
 var (
-	ErrHeld           = errors.New("lease is held by another owner")
-	ErrLost           = errors.New("lease is lost")
-	ErrNotFound       = errors.New("lease not found")
-	ErrInvalid        = errors.New("invalid argument")
-	ErrUnavailable    = errors.New("lease store unavailable")
-	ErrDenied         = errors.New("not allowed") // a kind of ErrUnavailable
+	// ErrHeld means that another owner holds the lease. HeldError has the details.
+	ErrHeld = errors.New("lease is held by another owner")
+	// ErrLost means that the caller's grant has ended. LostError has the details.
+	ErrLost = errors.New("lease is lost")
+	// ErrNotFound means that the lease is free and has no data, or that there is no grant to break.
+	ErrNotFound = errors.New("lease not found")
+	// ErrInvalid means that an argument or setting is invalid, so a retry cannot succeed.
+	// InvalidError has the details.
+	ErrInvalid = errors.New("invalid argument")
+	// ErrUnavailable means that the store did not execute the call. A retry is safe and may
+	// succeed.
+	ErrUnavailable = errors.New("lease store unavailable")
+	// ErrDenied means that the caller is not authorized to make the call. Such an error also
+	// matches ErrUnavailable. DeniedError has the details.
+	ErrDenied = errors.New("not allowed")
+	// ErrUnknownOutcome means that the store may have executed the call, or may still do so, for
+	// example after a timeout. A retry is safe, except for FullStore.Break.
 	ErrUnknownOutcome = errors.New("outcome unknown")
-	ErrClosed         = errors.New("lease store closed")
+	// ErrClosed means that the store is closed or closing.
+	ErrClosed = errors.New("lease store closed")
 )
 
-// HeldError is the refusal of an acquire. It is ErrHeld.
+// HeldError reports that an acquire was refused because another owner holds the lease. It matches
+// [ErrHeld].
 type HeldError struct {
 	Name      string
-	Owner     string        // who holds the lease
-	Token     uint64        // the holder's token
-	Remaining time.Duration // until the store may grant it to another; a hint, the holder may renew
+	Owner     string        // the current holder
+	Token     uint64        // the holder's fencing token
+	Remaining time.Duration // time until the lease expires, unless the holder renews or releases it
 }
 
 // Error implements error.
@@ -39,11 +49,13 @@ func (e *HeldError) Error() string {
 // Is reports whether target is ErrHeld.
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 
-// FullError is the refusal of a call that would make the store keep more than it may, or,
-// during an upgrade, something that a member cannot read yet. It is ErrUnavailable: nothing
-// was done, and later there may be room. Nobody who has a lease gets it for a renewal, for a
-// release or for data that is no longer than before.
-type FullError struct{ Fault } // what there is too much of, how much there is, and how much may be
+// FullError reports that a call would exceed one of the store's quotas or, during a rolling
+// upgrade, write data that an older member cannot read. It matches [ErrUnavailable]: the call had
+// no effect and may succeed later. A holder never gets it from a renewal, a release, or a Put that
+// does not increase the size of the data.
+//
+// Field names the resource, Value is its current usage, and Allowed is the limit.
+type FullError struct{ Fault }
 
 // Error implements error.
 func (e *FullError) Error() string {
@@ -53,11 +65,13 @@ func (e *FullError) Error() string {
 // Is reports whether target is ErrUnavailable.
 func (e *FullError) Is(target error) bool { return target == ErrUnavailable }
 
-// DeniedError is the refusal of a call that its caller may not make, by the cluster's access
-// rules or by what it has proved to be. It is ErrDenied, and ErrUnavailable: nothing was done, and
-// it may be done later. A rule may have been changed by mistake, or a certificate have expired, so
-// jobs go on trying, and report it (Job.Events).
-type DeniedError struct{ Fault } // who the caller is, and what would have to be
+// DeniedError reports that the caller's credentials or the cluster's access rules do not permit the
+// call. It matches both [ErrDenied] and [ErrUnavailable], because the call had no effect and the
+// cause is often temporary, such as an expired certificate or a mistaken rule. Jobs therefore keep
+// retrying, and report the error to [Job.Logger] and [Job.Events].
+//
+// Field and Value describe the caller, and Allowed describes what is required.
+type DeniedError struct{ Fault }
 
 // Error implements error.
 func (e *DeniedError) Error() string {
@@ -67,28 +81,29 @@ func (e *DeniedError) Error() string {
 // Is reports whether target is ErrDenied or ErrUnavailable.
 func (e *DeniedError) Is(target error) bool { return target == ErrDenied || target == ErrUnavailable }
 
-// Reason says why a grant is over.
+// Reason is the reason why a grant ended. See [LostError].
 type Reason string
 
-// Reasons of a LostError. A store that no longer knows why says ReasonGone.
+// Values of [LostError.Reason].
 const (
-	ReasonExpired  Reason = "expired"  // its deadline passed
-	ReasonTaken    Reason = "taken"    // another grant of the name is live
-	ReasonReleased Reason = "released" // its owner released it
-	ReasonBroken   Reason = "broken"   // an operator ended it
-	ReasonGone     Reason = "gone"     // the store has no such grant
+	ReasonExpired  Reason = "expired"  // the deadline passed without a renewal
+	ReasonTaken    Reason = "taken"    // the lease now has another live grant
+	ReasonReleased Reason = "released" // the owner released the grant
+	ReasonBroken   Reason = "broken"   // an operator ended the grant
+	ReasonGone     Reason = "gone"     // the store has no such grant and does not know how it ended
 	ReasonClosed   Reason = "closed"   // the store was closed
 )
 
-// LostError says that a grant is over. It is ErrLost. Once a grant is lost it
-// stays lost: nothing revives its token.
+// LostError reports that a grant has ended. It matches [ErrLost]. The loss is final: to continue,
+// acquire the lease again, which yields a new token.
 type LostError struct {
 	Name   string
-	Owner  string // of the lost grant
-	Token  uint64 // of the lost grant
+	Owner  string // the owner of the lost grant
+	Token  uint64 // the token of the lost grant
 	Reason Reason
 
-	// NewOwner and NewToken name the live grant where one is known.
+	// NewOwner and NewToken identify the current holder. They are zero if there is none or it is
+	// unknown.
 	NewOwner string
 	NewToken uint64
 }
@@ -106,14 +121,14 @@ func (e *LostError) Error() string {
 // Is reports whether target is ErrLost.
 func (e *LostError) Is(target error) bool { return target == ErrLost }
 
-// HandoverError is the cause of the context of a job that is asked to finish,
-// because an operator wants its lease to go to another owner. The lease is not
-// lost: it is held until the job has returned, and released then.
+// HandoverError is the cause ([context.Cause]) of a job's context that was canceled because the
+// lease should move to another owner, at the request of an operator or of [Spread]. The lease is
+// not lost: it is renewed until the job's function returns, and then released.
 type HandoverError struct {
 	Name  string
-	Owner string // who has the lease
-	Token uint64 // of its grant
-	To    string // the owner who is to have it next
+	Owner string // the current holder
+	Token uint64 // the token of the current grant
+	To    string // the intended next holder
 }
 
 // Error implements error.
@@ -121,15 +136,15 @@ func (e *HandoverError) Error() string {
 	return fmt.Sprintf("lease %q of owner %q with token %d is to be handed over to %q", e.Name, e.Owner, e.Token, e.To)
 }
 
-// Fault is one thing wrong with one field.
+// Fault describes one validation error: a field, its value, and what is allowed instead.
 type Fault struct {
-	Field   string // as the caller knows it: "name", "owner", "ttl", "token", "data", …
-	Value   string // what was given, quoted and shortened
-	Allowed string // what is allowed
+	Field   string // the name of the argument or field, such as "name", "ttl" or "Margin"
+	Value   string // the rejected value; strings are quoted, and truncated if long
+	Allowed string // a description of the accepted values
 }
 
-// InvalidError lists all faults of a call's arguments at once. It is
-// ErrInvalid.
+// InvalidError lists all validation errors in the arguments of a call or in a configuration. It
+// matches [ErrInvalid].
 type InvalidError struct{ Faults []Fault }
 
 // Error implements error.

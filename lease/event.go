@@ -2,40 +2,46 @@ package lease
 
 import "context"
 
-// EventKind says what happened to a lease.
+// EventKind is the type of an [Event].
 type EventKind string
 
-// The kinds of events a Watcher reports. Every ending is reported only once it
-// is committed, so an event never announces what could still be undone.
+// The kinds of event that a [Watcher] reports. The end of a grant is reported only after it is
+// committed, so a reported change is never undone.
 const (
-	// EventState opens a watch, and a watch that fell too far behind: one
-	// event per live record. EventSynced closes that group.
-	EventState  EventKind = "state"
+	// EventState reports one existing record, as part of a snapshot of the current state.
+	// Watcher.Watch describes when a snapshot is sent.
+	EventState EventKind = "state"
+	// EventSynced marks the end of a snapshot. Its Record is empty.
 	EventSynced EventKind = "synced"
 
-	EventGranted  EventKind = "granted"
-	EventExtended EventKind = "extended" // only extensions that the store recorded
-	EventReleased EventKind = "released"
-	EventExpired  EventKind = "expired"
-	EventBroken   EventKind = "broken"
-	EventData     EventKind = "data"
+	EventGranted  EventKind = "granted"  // an owner received a new grant
+	EventExtended EventKind = "extended" // the store recorded an extension; most renewals cause no event
+	EventReleased EventKind = "released" // the owner released its grant
+	EventExpired  EventKind = "expired"  // a grant expired
+	EventBroken   EventKind = "broken"   // an operator ended a grant
+	EventData     EventKind = "data"     // the holder wrote or deleted the data
 )
 
-// Event is one change of one lease.
+// Event is a change to a lease, as reported by a [Watcher]. For the events of a running job, see
+// [HoldEvent].
 type Event struct {
-	Index  uint64 // position of the change; rises, several events may share one
+	Index  uint64 // the position in the store's sequence of changes; events can share an index
 	Kind   EventKind
-	Record Record // after the change; for an ending: the grant that ended
+	Record Record // the lease after the change or, if a grant ended, that grant
 }
 
-// Watcher is a Store that reports changes.
+// Watcher is implemented by stores that can stream changes.
 type Watcher interface {
-	// Watch calls fn for every change of the names that begin with prefix, in
-	// order, from the first change after index on, until ctx ends or fn
-	// returns an error, which it returns. With after 0, or when the store no
-	// longer has the changes after that index, it first reports the present
-	// state (EventState …, EventSynced), with everything acknowledged before
-	// the call in it. To resume, pass the Index of the last
-	// event whose successors have a larger Index.
+	// Watch calls fn, in order, for each change with an index greater than after to a lease whose
+	// name starts with prefix. It blocks until ctx ends, the store closes or fn returns an error,
+	// and returns the corresponding error.
+	//
+	// If after is 0, Watch starts with a snapshot: an EventState for each record, followed by
+	// EventSynced. The snapshot includes every change acknowledged before the call. Watch also
+	// sends a snapshot whenever the store no longer has the changes that the caller needs.
+	//
+	// To resume a watch, pass the highest index whose events have all been processed. Several
+	// events can share an index, so an index is known to be complete only when an event with a
+	// higher one arrives.
 	Watch(ctx context.Context, prefix string, after uint64, fn func(Event) error) error
 }

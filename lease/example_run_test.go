@@ -11,8 +11,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// One job under a lease. The store may be any: a raftlease.Node, a client, a
-// table, or this one in memory.
+// Run a function under a lease. The same code works with a raftlease.Node, a client or a SQL store.
 func ExampleRun() {
 	store := memstore.New()
 	defer store.Close()
@@ -20,7 +19,7 @@ func ExampleRun() {
 	job := lease.Job{Name: "nightly report", TTL: 30 * time.Second, Require: lease.Exclusive}
 	err := lease.Run(context.Background(), store, job, func(ctx context.Context, g lease.Grant) error {
 		for page := 1; page <= 3; page++ {
-			// Right before every act that must not happen twice.
+			// Check immediately before each action that requires the lease.
 			if err := g.Check(); err != nil {
 				return err
 			}
@@ -36,31 +35,31 @@ func ExampleRun() {
 	// <nil>
 }
 
-// The context of a job tells why it ended, and who has the lease now.
+// When the lease is lost, the context's cause gives the reason and the new holder.
 func ExampleRun_lost() {
 	store := memstore.New()
 	defer store.Close()
 
 	job := lease.Job{Name: "migration", Owner: "replica 1", TTL: time.Second}
 	err := lease.Run(context.Background(), store, job, func(ctx context.Context, g lease.Grant) error {
-		store.Break(ctx, "migration") // an operator takes it away
+		store.Break(ctx, "migration") // an operator breaks the lease
 		store.Acquire(ctx, "migration", "replica 2", time.Minute)
 
-		<-ctx.Done() // at the next renewal
+		<-ctx.Done() // the next renewal detects the loss
 		var lost *lease.LostError
 		if errors.As(context.Cause(ctx), &lost) {
-			fmt.Printf("%s: %s has it with token %d\n", lost.Reason, lost.NewOwner, lost.NewToken)
+			fmt.Printf("%s: %s holds the lease with token %d\n", lost.Reason, lost.NewOwner, lost.NewToken)
 		}
 		return ctx.Err()
 	})
 	fmt.Println(errors.Is(err, lease.ErrLost))
 	// Output:
-	// taken: replica 2 has it with token 2
+	// taken: replica 2 holds the lease with token 2
 	// true
 }
 
-// A service that works while it leads, and stops gracefully: the lease is
-// released when the work has stopped, and another replica has it at once.
+// Leader election with a graceful shutdown. The first replica releases the lease after its work has
+// stopped, and the second takes over immediately.
 func ExampleRunLoop() {
 	store := memstore.New()
 	defer store.Close()
@@ -75,7 +74,7 @@ func ExampleRunLoop() {
 				select {
 				case <-ticker.C: // poll
 				case <-ctx.Done():
-					fmt.Println(name, "puts its work aside")
+					fmt.Println(name, "stops working")
 					return nil
 				}
 			}
@@ -97,19 +96,19 @@ func ExampleRunLoop() {
 			fmt.Println(<-leads, "leads")
 		}
 	}
-	stop["replica 1"]() // SIGTERM, say
+	stop["replica 1"]() // as on SIGTERM
 	fmt.Println(<-leads, "leads")
 	stop["replica 2"]()
 	replicas.Wait()
 	// Output:
 	// replica 1 leads
-	// replica 1 puts its work aside
+	// replica 1 stops working
 	// replica 2 leads
-	// replica 2 puts its work aside
+	// replica 2 stops working
 }
 
-// Each replica has a timer, and the timers differ. The slot is the time of the
-// schedule that both mean.
+// The replicas' timers fire at slightly different times. Rounding gives both the same slot, so the
+// job runs once per hour.
 func ExampleOnce() {
 	store := memstore.New()
 	defer store.Close()
@@ -119,7 +118,7 @@ func ExampleOnce() {
 		replica string
 		at      time.Time
 	}{
-		{"replica 1", noon.Add(-2 * time.Second)}, // its clock is slow
+		{"replica 1", noon.Add(-2 * time.Second)}, // this timer fires early
 		{"replica 2", noon.Add(3 * time.Second)},
 		{"replica 2", noon.Add(time.Hour)},
 	} {
@@ -139,7 +138,7 @@ func ExampleOnce() {
 	// true <nil>
 }
 
-// Events are for logs and metrics. They come in order and delay nothing.
+// A job that does not wait for another holder, and that reports its events.
 func ExampleJob() {
 	store := memstore.New()
 	defer store.Close()
@@ -148,8 +147,8 @@ func ExampleJob() {
 		Name:   "cache warmer",
 		Owner:  "replica 1",
 		TTL:    30 * time.Second,
-		Margin: 5 * time.Second, // it needs that long to stop
-		NoWait: true,            // somebody else warms it? good
+		Margin: 5 * time.Second, // the function needs this long to stop
+		NoWait: true,            // return ErrHeld if another replica is running the job
 		Events: func(e lease.HoldEvent) {
 			fmt.Printf("%s with token %d, error %v\n", e.Kind, e.Grant.Token, e.Err)
 		},
@@ -170,7 +169,7 @@ func ExampleJob() {
 	// <nil>
 }
 
-// A single instance needs no lease, and its code stays the same.
+// A service with a single instance can run the same code without a store.
 func ExampleJob_disabled() {
 	job := lease.Job{Name: "queue", Disabled: true}
 	err := lease.Run(context.Background(), nil, job, func(_ context.Context, g lease.Grant) error {
@@ -183,7 +182,7 @@ func ExampleJob_disabled() {
 	// <nil>
 }
 
-// pool is a store that tells jobs to stop before it closes, as a node does.
+// pool is a store that asks its jobs to stop before it closes, as raftlease.Node does.
 type pool struct {
 	*memstore.Store
 	drain context.Context
@@ -202,7 +201,7 @@ func (p *pool) Close() error {
 	return p.Store.Close()
 }
 
-// Jobs return and release before their store is gone.
+// Closing a Drainer cancels its jobs and waits until they have released their leases.
 func ExampleDrainer() {
 	store := &pool{Store: memstore.New()}
 	store.drain, store.close = context.WithCancel(context.Background())
@@ -211,15 +210,15 @@ func ExampleDrainer() {
 		done <- lease.RunLoop(context.Background(), store, lease.Job{Name: "queue"}, func(ctx context.Context, g lease.Grant) error {
 			close(began)
 			<-ctx.Done()
-			fmt.Println("stops, and still holds the lease:", g.Check() == nil)
+			fmt.Println("stopping, lease still held:", g.Check() == nil)
 			return nil
 		})
 	}()
 	<-began
 	fmt.Println("closed:", store.Close())
-	fmt.Println("the loop ended with it:", errors.Is(<-done, lease.ErrClosed))
+	fmt.Println("RunLoop returned ErrClosed:", errors.Is(<-done, lease.ErrClosed))
 	// Output:
-	// stops, and still holds the lease: true
+	// stopping, lease still held: true
 	// closed: <nil>
-	// the loop ended with it: true
+	// RunLoop returned ErrClosed: true
 }

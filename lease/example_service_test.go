@@ -15,9 +15,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// A service with a time.Ticker: a tick does something only at the replica that
-// holds the lease. The ticker is that of the tenure, so none comes late from an
-// earlier one.
+// Periodic work that runs only on the replica that holds the lease. The ticker is created inside
+// the function, so no tick is left over from an earlier grant.
 func Example_ticker() {
 	store := memstore.New()
 	defer store.Close()
@@ -34,7 +33,7 @@ func Example_ticker() {
 					return nil
 				}
 				if err := g.Check(); err != nil {
-					return err // a tick that comes after a freeze
+					return err // the lease expired while the process was paused
 				}
 				select {
 				case work <- fmt.Sprintf("%s, tick %d under token %d", name, n, g.Token):
@@ -62,12 +61,11 @@ func Example_ticker() {
 	// stopped: <nil>
 }
 
-// A service of several parts that live and end together. On SIGTERM, or when one
-// part fails, all stop: the server answers what it has begun, and the job returns
-// before its lease is released.
+// An HTTP server and a job that shut down together, on SIGTERM or when either fails. The server
+// finishes its requests in flight, and the job returns before its lease is released.
 func Example_errgroup() {
 	store := memstore.New() // in a service: a raftlease.Node
-	defer store.Close()     // after all parts have returned
+	defer store.Close()     // runs after the group has stopped
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -91,19 +89,19 @@ func Example_errgroup() {
 	})
 	group.Go(func() error {
 		return lease.RunLoop(ctx, store, lease.Job{Name: "poller"}, func(ctx context.Context, g lease.Grant) error {
-			fmt.Println("polls under token", g.Token)
-			terminate() // SIGTERM, say
+			fmt.Println("polling with token", g.Token)
+			terminate() // as on SIGTERM
 			<-ctx.Done()
-			fmt.Println("finishes what it has begun, still the holder:", g.Check() == nil)
+			fmt.Println("finishing, lease still held:", g.Check() == nil)
 			return nil
 		})
 	})
-	fmt.Println("all parts stopped:", group.Wait())
+	fmt.Println("group stopped:", group.Wait())
 	_, err = store.Get(context.Background(), "poller")
 	fmt.Println("the lease is free:", errors.Is(err, lease.ErrNotFound))
 	// Output:
-	// polls under token 1
-	// finishes what it has begun, still the holder: true
-	// all parts stopped: <nil>
+	// polling with token 1
+	// finishing, lease still held: true
+	// group stopped: <nil>
 	// the lease is free: true
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// Two replicas of a service share the partitions of a queue. When one stops, the other
-// has them all.
+// Two replicas share the partitions of a queue. When one stops, the other takes over its
+// partitions.
 func ExampleSpread() {
 	store := memstore.New()
 	defer store.Close()
@@ -25,7 +25,7 @@ func ExampleSpread() {
 				case began <- partition:
 				case <-ctx.Done():
 				}
-				<-ctx.Done() // consume the partition until then, and send g.Token along
+				<-ctx.Done() // a real job consumes the partition here, and sends g.Token with its writes
 				return nil
 			})
 		if err != nil {
@@ -50,7 +50,7 @@ func ExampleSpread() {
 	// moved: 2
 }
 
-// Every night at three, on one of the replicas.
+// Run a report on one of the replicas every day at 03:00 UTC.
 func ExampleRunSchedule() {
 	store := memstore.New()
 	defer store.Close()
@@ -59,16 +59,16 @@ func ExampleRunSchedule() {
 
 	schedule := lease.Daily(3, 0, time.UTC)
 	fmt.Println(schedule(time.Date(2026, 12, 4, 12, 0, 0, 0, time.UTC)))
-	schedule = lease.Every(10 * time.Millisecond) // so as not to wait for the night
+	schedule = lease.Every(10 * time.Millisecond) // a faster schedule, so that the example finishes
 
 	err := lease.RunSchedule(ctx, store, lease.Job{Name: "report"}, schedule, func(_ context.Context, slot time.Time, _ lease.Grant) error {
-		fmt.Println("the report of a slot that has come:", !slot.After(time.Now()))
+		fmt.Println("running the report, slot is due:", !slot.After(time.Now()))
 		cancel()
 		return nil
 	})
 	fmt.Println(err)
 	// Output:
 	// 2026-12-05 03:00:00 +0000 UTC
-	// the report of a slot that has come: true
+	// running the report, slot is due: true
 	// <nil>
 }

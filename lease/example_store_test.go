@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// The three verbs of an owner. lease.Run does all this for a job.
+// Acquire, renew and release a lease directly. lease.Run performs these steps for a job.
 func ExampleStore() {
 	store := memstore.New()
 	defer store.Close()
@@ -23,7 +23,7 @@ func ExampleStore() {
 	}
 	fmt.Printf("%s holds %q with token %d\n", g.Owner, g.Name, g.Token)
 
-	// Before every act that must not happen twice.
+	// Check immediately before each action that requires the lease.
 	if err := g.Check(); err != nil {
 		fmt.Println("check:", err)
 		return
@@ -43,7 +43,7 @@ func ExampleStore() {
 	// true lease "nightly report" of owner "replica 1" with token 1 is lost: released
 }
 
-// Denied and failed are different answers, and each tells what to do next.
+// Distinguish a lease that is held from a store that is unavailable.
 func ExampleHeldError() {
 	store := memstore.New()
 	defer store.Close()
@@ -57,23 +57,22 @@ func ExampleHeldError() {
 	var held *lease.HeldError
 	switch {
 	case errors.As(err, &held):
-		fmt.Printf("%s has it, ask again within %v\n", held.Owner, held.Remaining.Round(time.Minute))
+		fmt.Printf("%s holds the lease for another %v\n", held.Owner, held.Remaining.Round(time.Minute))
 	case errors.Is(err, lease.ErrUnavailable), errors.Is(err, lease.ErrUnknownOutcome):
-		fmt.Println("repeat the call: that is always safe")
+		fmt.Println("the call is safe to retry")
 	}
 	// Output:
-	// replica 1 has it, ask again within 1m0s
+	// replica 1 holds the lease for another 1m0s
 }
 
-// runOnce is written against the interface. Which store it is decides how
-// exclusive it is, and a job that needs more can refuse.
+// runOnce works with any store, but rejects one that is not strictly exclusive.
 func runOnce(ctx context.Context, store lease.Store, owner string, job func()) error {
 	if store.Guarantee() != lease.Exclusive {
 		return fmt.Errorf("run once: the store is %v, want %v", store.Guarantee(), lease.Exclusive)
 	}
 	g, err := store.Acquire(ctx, "warm the cache", owner, time.Minute)
 	if errors.Is(err, lease.ErrHeld) {
-		return nil // somebody does it
+		return nil // another replica is running the job
 	}
 	if err != nil {
 		return fmt.Errorf("run once: %w", err)
@@ -82,12 +81,12 @@ func runOnce(ctx context.Context, store lease.Store, owner string, job func()) e
 	return store.Release(ctx, g)
 }
 
-// eventual stands for a store with a weaker guarantee, such as an SQL table.
+// eventual simulates a store with a weaker guarantee, such as a SQL table.
 type eventual struct{ lease.Store }
 
 func (eventual) Guarantee() lease.Guarantee { return lease.Eventual }
 
-// The same job on another store: only the value changes.
+// Code that calls a store directly can check its guarantee. Jobs set Job.Require instead.
 func ExampleGuarantee() {
 	memory := memstore.New()
 	defer memory.Close()
@@ -101,7 +100,7 @@ func ExampleGuarantee() {
 	// eventual run once: the store is eventual, want exclusive
 }
 
-// A holder that needs time to stop gives itself a margin.
+// A holder that needs time to stop moves its deadline earlier.
 func ExampleGrant_WithMargin() {
 	store := memstore.New()
 	defer store.Close()
@@ -117,8 +116,8 @@ func ExampleGrant_WithMargin() {
 	// lease "queue" of owner "replica 1" with token 1 is lost: expired
 }
 
-// What a store of your own uses: the checks that all stores make, an anchor for
-// every attempt, and the hint of an operator.
+// A store implementation validates the arguments, creates an Anchor before it sends each request,
+// and builds the Grant from the response.
 func ExampleAnchor_Grant() {
 	acquire := func(name, owner string, ttl time.Duration) (lease.Grant, error) {
 		limits := lease.Limits{MaxTTL: time.Hour}.WithDefaults()
@@ -126,18 +125,18 @@ func ExampleAnchor_Grant() {
 			return lease.Grant{}, err
 		}
 		anchor := lease.NewAnchor() // before the request is sent
-		token := uint64(7)          // what the answer says
-		fmt.Println("answered within a minute:", anchor.Elapsed() < time.Minute)
+		token := uint64(7)          // from the response
+		fmt.Println("response within a minute:", anchor.Elapsed() < time.Minute)
 		return anchor.Grant(name, owner, token, ttl, 0), nil
 	}
 	_, err := acquire("", "me", 2*time.Hour)
 	fmt.Println(err)
 	g, err := acquire("job", "me", time.Minute)
 	fmt.Println(g.Token, err)
-	fmt.Println("over in less than a minute:", time.Until(g.Deadline()) < lease.Shorter(time.Minute))
-	fmt.Println("granted for longer:", lease.Longer(time.Minute))
+	fmt.Println("the holder's deadline is less than a minute away:", time.Until(g.Deadline()) < lease.Shorter(time.Minute))
+	fmt.Println("the store keeps the lease for:", lease.Longer(time.Minute))
 
-	g = g.WithWanted("another") // in the grant that a renewal returns
+	g = g.WithWanted("another") // Renew requests a handover this way
 	fmt.Println("wanted by", g.Wanted())
 	for _, err := range []error{
 		lease.CheckRenew(g, time.Minute, lease.Limits{}.WithDefaults()), lease.CheckGrant(g), lease.CheckPut(g, nil),
@@ -147,15 +146,15 @@ func ExampleAnchor_Grant() {
 	}
 	// Output:
 	// invalid argument: name is "", want 1 to 255 bytes; ttl is 2h0m0s, want 1s to 1h0m0s
-	// answered within a minute: true
+	// response within a minute: true
 	// 7 <nil>
-	// over in less than a minute: true
-	// granted for longer: 1m0.06s
+	// the holder's deadline is less than a minute away: true
+	// the store keeps the lease for: 1m0.06s
 	// wanted by another
 	// <nil> <nil> <nil> <nil> <nil> <nil>
 }
 
-// Everything that is wrong is reported at once, by field.
+// One error reports all invalid fields.
 func ExampleFaults() {
 	var f lease.Faults
 	f.TTL(time.Nanosecond, lease.Limits{}.WithDefaults())
@@ -163,7 +162,7 @@ func ExampleFaults() {
 	f.Data(make([]byte, lease.MaxDataLen+1))
 	f.Add("Retries", -1, "0 or more")
 	var invalid *lease.InvalidError
-	if errors.As(f.Err(), &invalid) { // it is ErrInvalid
+	if errors.As(f.Err(), &invalid) { // the error also matches lease.ErrInvalid
 		for _, fault := range invalid.Faults {
 			fmt.Println(fault.Field)
 		}

@@ -5,26 +5,25 @@ import (
 	"io"
 )
 
-// CommonStore is what every store of this module offers: *raftlease.Node, *client.Client,
-// *memstore.Store and *sqlstore.Store. A service that holds a CommonStore switches between Raft
-// and SQL by changing the call that opens it. The guarantee changes with the store; see
-// Job.Require.
+// CommonStore is the interface that all stores of this module implement: *raftlease.Node,
+// *client.Client, *memstore.Store and *sqlstore.Store. A service that uses it can switch between
+// Raft and SQL by changing only the call that opens the store. The [Guarantee] changes with the
+// store; see [Job.Require].
 type CommonStore interface {
 	Store
 	MultiStore
 	Inspector
 	DataStore
 
-	// Close ends all calls with ErrClosed. It is idempotent.
+	// Close makes pending and later calls return ErrClosed. It is idempotent.
 	io.Closer
 }
 
 var _ CommonStore = FullStore(nil)
 
-// FullStore is a store with everything that the leases of a cluster offer. A service
-// that holds one need not know which it is: *raftlease.Node in a replica that is a
-// member, *client.Client in any other, *memstore.Store in a single instance and in
-// tests.
+// FullStore is a [CommonStore] that can also wait for, watch and break leases. It is implemented by
+// *raftlease.Node for members of a cluster, *client.Client for other processes, and *memstore.Store
+// for single instances and tests. The SQL store does not implement it.
 type FullStore interface {
 	Store
 	MultiStore
@@ -33,12 +32,15 @@ type FullStore interface {
 	DataStore
 	Watcher
 
-	// Break ends the grant of name, whoever has it, and returns at least its Name,
-	// Owner and Token. Its holder may still be at work. ErrNotFound when nobody has
-	// it. After ErrUnknownOutcome look before you repeat it: the name may have
-	// another holder by then.
+	// Break ends the live grant of a lease, regardless of its owner, and returns a record with at
+	// least the Name, Owner and Token of that grant. The error is ErrNotFound if the lease is not
+	// held.
+	//
+	// The former holder keeps working until its next renewal or its deadline, so it can overlap
+	// with the next holder. Break is not safe to retry blindly: after ErrUnknownOutcome, read the
+	// lease first, because it may have a new holder.
 	Break(ctx context.Context, name string) (Record, error)
 
-	// Close ends all calls with ErrClosed. Idempotent.
+	// Close makes pending and later calls return ErrClosed. It is idempotent.
 	io.Closer
 }

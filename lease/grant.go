@@ -8,18 +8,21 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// MaxDrift is the assumed bound on how much the rates of two machines' clocks
-// differ (G3): a holder counts a ttl this much shorter, a granter this much
-// longer.
+// MaxDrift is the assumed maximum difference between the clock rates of two machines: 0.1%. To
+// allow for it, a holder shortens each TTL by this fraction and a store lengthens it.
 const MaxDrift = 0.001
 
-// Shorter returns d as a holder counts it: d·(1-MaxDrift).
+// Shorter returns d·(1-MaxDrift), the time for which a holder may rely on a TTL of d.
+//
+// It is for store authors. [Anchor.Grant] already applies it.
 func Shorter(d time.Duration) time.Duration {
 	return d - time.Duration(float64(d)*MaxDrift)
 }
 
-// Longer returns d as a granter counts it: d·(1+MaxDrift), or the longest
-// Duration where that would be more.
+// Longer returns d·(1+MaxDrift), the time for which a store must keep a lease with a TTL of d. On
+// overflow it returns the maximum Duration.
+//
+// It is for store authors.
 func Longer(d time.Duration) time.Duration {
 	more := time.Duration(float64(d) * MaxDrift)
 	if d > 0 && more > math.MaxInt64-d {
@@ -28,25 +31,34 @@ func Longer(d time.Duration) time.Duration {
 	return d + more
 }
 
-// Anchor is a reading of the holder's clock, taken before a request is sent. The
-// deadline of a grant counts from there, so a slow answer can only make the holder
-// stop earlier (G4). Stores take a new anchor for every attempt; users of a store
-// need none. Safe for concurrent use.
+// Anchor is the send time of a request, read from the holder's clock. A grant's deadline is
+// measured from this time, so a slow response shortens the grant and can never extend it beyond the
+// expiry at the store. An Anchor is safe for concurrent use. The zero value is not usable.
+//
+// It is for store authors: call [NewAnchor] before each attempt to acquire or renew, and build the
+// result with [Anchor.Grant].
 type Anchor struct {
 	clock clock.Holder
 	at    clock.Reading
 }
 
-// NewAnchor reads the machine's holder clock now.
+// NewAnchor returns an Anchor for the current time. Its clock also counts time during which the
+// machine is suspended.
+//
+// It is for store authors.
 func NewAnchor() Anchor { return AnchorOn(clock.System()) }
 
-// AnchorOn reads the given clock now. It lets this module's own stores inject
-// one for tests; elsewhere use NewAnchor.
+// AnchorOn is like [NewAnchor], but reads the clock c.
+//
+// It is plumbing that lets the stores of this module inject a clock in tests. Other code should
+// call NewAnchor.
 func AnchorOn(c clock.Holder) Anchor { return Anchor{clock: c, at: c.Now()} }
 
-// Grant returns the grant that answers a request sent at a. parked is how long
-// the request waited at the store for the name, by the store's clock; that time is
-// not lease time.
+// Grant returns the Grant for a successful request that was sent at a. parked is the time that the
+// request spent in the store's wait queue, measured by the store, or 0 if it did not wait. The
+// deadline is Shorter(parked) + Shorter(ttl) after a.
+//
+// It is for store authors.
 func (a Anchor) Grant(name, owner string, token uint64, ttl, parked time.Duration) Grant {
 	return Grant{
 		Name: name, Owner: owner, Token: token, TTL: ttl,
@@ -54,23 +66,23 @@ func (a Anchor) Grant(name, owner string, token uint64, ttl, parked time.Duratio
 	}
 }
 
-// Elapsed returns how long ago a was taken, by the holder's clock.
+// Elapsed returns the time since a was created, on the holder's clock.
 func (a Anchor) Elapsed() time.Duration { return a.clock.Now().Since(a.at) }
 
-// Grant is what an owner got from a store. It is an immutable value: renewing
-// returns a new one. Copies share nothing that a caller can change. Safe for
-// concurrent use.
+// Grant is an owner's right to a lease until a deadline on the local clock. It is an immutable
+// value that is safe to copy and to use concurrently.
 //
-// A Grant built by hand from Name, Owner and Token can be renewed and released,
-// but has no deadline in this process: its Check fails.
+// A Grant returned by a [Store] has a fixed deadline, and [Store.Renew] returns a new Grant. The
+// Grant that [Run] passes to a job's function tracks the background renewals, so its methods always
+// reflect the current state.
 //
-// The Grant that Run gives to a job follows the renewals: its Check tells whether
-// the job may still act, and why not.
+// A Grant literal with only Name, Owner and Token can be renewed and released, for example by
+// another process. It has no deadline, so its [Grant.Check] always fails.
 type Grant struct {
-	Name  string
-	Owner string
-	Token uint64 // the fencing token, 1 to 2^53-1
-	TTL   time.Duration
+	Name  string        // the name of the lease
+	Owner string        // the holder
+	Token uint64        // the fencing token, from 1 to MaxToken; 0 with Job.Disabled
+	TTL   time.Duration // the TTL of the acquire or renewal that returned the grant
 
 	deadline *deadline // nil in a Grant built by hand
 	tenure   *tenure   // only in the Grant that Run gives to a job
@@ -101,9 +113,9 @@ func (d *deadline) remaining() time.Duration {
 	}
 }
 
-// WithMargin returns g with a deadline that is earlier by margin, for a holder
-// that needs time to stop. A negative margin is taken as zero. A copy of the Grant
-// that Run gives to a job does not follow the renewals.
+// WithMargin returns a copy of g whose deadline is earlier by margin, for a holder that needs time
+// to stop. A negative margin is treated as zero. The copy has a fixed deadline, even if g tracks a
+// job's renewals; for a job, set [Job.Margin] instead.
 func (g Grant) WithMargin(margin time.Duration) Grant {
 	if g.tenure != nil {
 		g = g.tenure.snapshot()
@@ -116,16 +128,17 @@ func (g Grant) WithMargin(margin time.Duration) Grant {
 	return g
 }
 
-// WithWanted returns g saying that the lease is to be handed over to owner. It
-// is for stores, in the grant that a renewal returns.
+// WithWanted returns a copy of g whose [Grant.Wanted] returns owner.
+//
+// It is for store authors, who use it on the result of Renew to request a handover.
 func (g Grant) WithWanted(owner string) Grant {
 	g.wanted = owner
 	return g
 }
 
-// Wanted returns the owner to whom an operator wants the lease handed over, as of
-// the renewal that returned g, or "". The holder is asked to finish its work and
-// to release; Run does so for its job.
+// Wanted returns the owner to which an operator has requested a handover, or "" if there was no
+// request at the last renewal. The holder should then finish its work and release the lease. [Run]
+// does this by canceling the job's context with a [*HandoverError].
 func (g Grant) Wanted() string {
 	if g.tenure != nil {
 		g = g.tenure.latest()
@@ -133,8 +146,8 @@ func (g Grant) Wanted() string {
 	return g.wanted
 }
 
-// Remaining returns how long the holder may still act, by the local clock; zero
-// when the grant is over or has no deadline in this process.
+// Remaining returns the time until the deadline, on the local clock. It returns zero if the
+// deadline has passed, if g has none, or if g tracks a job's lease that has ended.
 func (g Grant) Remaining() time.Duration {
 	if g.tenure != nil {
 		return g.tenure.remaining()
@@ -145,10 +158,11 @@ func (g Grant) Remaining() time.Duration {
 	return max(g.deadline.remaining(), 0)
 }
 
-// Deadline returns the end of the grant as a time.Time with a monotonic
-// reading, for timers and for showing to people. It is derived from Remaining at
-// the moment of the call; after a suspend or a clock step only Remaining and
-// Check are right. Zero when the grant has no deadline in this process.
+// Deadline returns the deadline as a time with a monotonic clock reading, for timers and display.
+// It returns the zero time if g has no deadline.
+//
+// The result is computed from [Grant.Remaining] at each call. A saved result is wrong after a
+// suspend or a clock step, so use [Grant.Check] to decide whether to act.
 func (g Grant) Deadline() time.Time {
 	if g.tenure != nil {
 		g = g.tenure.snapshot()
@@ -159,12 +173,14 @@ func (g Grant) Deadline() time.Time {
 	return time.Now().Add(g.deadline.remaining())
 }
 
-// Check returns nil while the holder may act, and a *LostError with
-// ReasonExpired from the deadline on, without any message from the store (G4).
-// It reads the clock at every call, which takes less than a microsecond, so it
-// is right also after the process was frozen or the machine was suspended. It
-// does not know of a release, a break or a loss that the store has already
-// committed; a renewal tells that.
+// Check returns nil before the deadline, and a [*LostError] with [ReasonExpired] from then on. Call
+// it immediately before each action that requires the lease.
+//
+// Check does not contact the store. It reads the local clock, which takes less than a microsecond,
+// so it is correct even after the process was stopped or the machine suspended. It cannot detect
+// that the store has ended the grant early, as when an operator breaks it; the next renewal does.
+// On the Grant that [Run] passes to a job, Check also fails once a renewal has detected such a
+// loss, or the function has returned.
 func (g Grant) Check() error {
 	if g.tenure != nil {
 		return g.tenure.check()

@@ -6,38 +6,45 @@ import (
 	"time"
 )
 
-// HoldEventKind says what happened while a Job waited for its lease or held it.
+// HoldEventKind is the type of a [HoldEvent].
 type HoldEventKind string
 
-// The kinds of events, in their order: waiting, unless the name was free; acquired;
-// renewed, jeopardy and handover while the job runs; then released, lost or expiring.
-// Expiring may also follow lost. Failed and interrupted come before released, and skipped at any time.
+// The kinds of event that a job reports. Each cycle of acquiring and releasing the lease reports
+// them in this order:
+//
+//   - HoldWaiting, unless the first attempt to acquire succeeds.
+//   - HoldAcquired.
+//   - HoldRenewed, HoldJeopardy, HoldHandover, HoldFailed and HoldInterrupted, as they occur.
+//   - HoldReleased, HoldLost or HoldExpiring. HoldExpiring can also follow HoldLost.
+//
+// HoldSkipped can occur at any time.
 const (
-	// HoldWaiting: the lease could not be acquired yet; Err says why. Reported
-	// when the kind of reason changes.
+	// HoldWaiting reports that the lease cannot be acquired yet. Err is the reason. The event is
+	// repeated only when the kind of error changes.
 	HoldWaiting HoldEventKind = "waiting"
-	// HoldAcquired: the job begins. Err is not nil if its token is smaller than that of
-	// the tenure before: the store was made anew or set back, and resources that
-	// compare tokens (G7) refuse this one.
+	// HoldAcquired reports that the lease was acquired and the function is about to start. Err is
+	// normally nil. It is set if the token is lower than this job's previous one, which means that
+	// the store was recreated or rolled back. Resources that check fencing tokens will reject such
+	// a token.
 	HoldAcquired HoldEventKind = "acquired"
-	// HoldRenewed: the deadline has moved by a renewal.
+	// HoldRenewed reports a successful renewal.
 	HoldRenewed HoldEventKind = "renewed"
-	// HoldJeopardy: a renewal has not worked, and Remaining is the time that is
-	// still safe. Reported for each such renewal; HoldRenewed ends it.
+	// HoldJeopardy reports a renewal that failed or timed out. The lease is still held for
+	// Remaining, and the renewal is retried. Each failed attempt is reported, until HoldRenewed or
+	// HoldLost.
 	HoldJeopardy HoldEventKind = "jeopardy"
-	// HoldHandover: another owner is to have the lease. The job's context has
-	// ended, and the lease is held until the job returns. Err is a
-	// *HandoverError. Reported once.
+	// HoldHandover reports, once, that an operator has requested a handover. The job's context is
+	// canceled, and the lease is held until the function returns. Err is a *HandoverError.
 	HoldHandover HoldEventKind = "handover"
-	// HoldLost: the job's context has ended, perhaps before the job returns; or the
-	// lease was lost while it was kept for Job.AtLeast. Err is or wraps a *LostError.
+	// HoldLost reports that the lease was lost. The job's context is canceled, but the function may
+	// still be running. The event also reports a loss while the lease is kept for Job.AtLeast. Err
+	// is or wraps a *LostError.
 	HoldLost HoldEventKind = "lost"
-	// HoldReleased: the job has returned, and the lease was released. Never reported
-	// after HoldLost.
+	// HoldReleased reports that the function has returned and the lease was released. It never
+	// follows HoldLost.
 	HoldReleased HoldEventKind = "released"
-	// HoldExpiring comes in place of HoldReleased when the name stays taken until
-	// the grant expires, in Remaining at the latest: as Job.AtLeast wants, or because
-	// the release has not worked, and Err says why.
+	// HoldExpiring replaces HoldReleased when the lease is left to expire, which takes at most
+	// Remaining. Either Job.AtLeast requires this, or the release failed and Err is the reason.
 	HoldExpiring HoldEventKind = "expiring"
 	// HoldFailed reports each error that the function returns before its context ends, whether or
 	// not it is retried. Err is that error.
@@ -45,26 +52,29 @@ const (
 	// HoldInterrupted reports that the context of a scheduled run (Once, RunSchedule) ended before
 	// the function returned. Err is the cause.
 	HoldInterrupted HoldEventKind = "interrupted"
-	// HoldSkipped reports a slot that did not run in its turn, or the first of several. Err says why.
+	// HoldSkipped reports a slot that did not run when it was due, or the first of several such
+	// slots. Err is the reason.
 	HoldSkipped HoldEventKind = "skipped"
 )
 
-// HoldEvent is one event of a Job.
+// HoldEvent is an event in the life of a job, such as acquiring, renewing or losing its lease.
+// [Job.Events] receives it.
 type HoldEvent struct {
 	Kind  HoldEventKind
-	Grant Grant // at the moment of the event; without a token while waiting
+	Grant Grant // the grant at the time of the event; Token is 0 if the lease is not held yet
 
-	// Remaining is the time until the job's context ends unless a renewal
-	// works, at the moment of the event.
+	// Remaining is the time from the event until the job's context is canceled, unless a renewal
+	// succeeds first. For HoldExpiring it is the time until the lease expires.
 	Remaining time.Duration
 
-	// Slot is the slot that the event concerns in Once and RunSchedule, and zero elsewhere.
+	// Slot is the scheduled time that the event belongs to. Only Once and RunSchedule set it.
 	Slot time.Time
 
+	// Err is the error or cause, as described for each kind.
 	Err error
 }
 
-// CombineEvents returns a handler for Job.Events that passes each event to all handlers in order.
+// CombineEvents returns a handler for [Job.Events] that passes each event to all handlers in order.
 // It skips nil handlers.
 func CombineEvents(handlers ...func(HoldEvent)) func(HoldEvent) {
 	handlers = slices.DeleteFunc(slices.Clone(handlers), func(h func(HoldEvent)) bool { return h == nil })

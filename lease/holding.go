@@ -2,22 +2,24 @@ package lease
 
 import "time"
 
-// Holding is one grant as the history of a cluster has it: who had a lease from when to when.
+// Holding is an entry in a cluster's history: one grant, with its start and end. The History
+// methods of raftlease.Node and client.Client return it.
 //
-// Since and Until are by the clocks of the nodes that led then, which nothing rests on. Only
-// the order of the tokens is certain: where these clocks differ, a lease may seem to end
-// before it began, or to have two owners.
+// Since and Until are informational. They come from the clock of whichever node was the leader at
+// the time, so with clock skew a grant can appear to end before it starts or to overlap another.
+// Only the tokens give a reliable order.
 type Holding struct {
 	Name   string
 	Owner  string
 	Token  uint64
 	TTL    time.Duration
-	Since  time.Time     // zero when that is not known any more
-	Until  time.Time     // zero while the lease is held
-	End    string        // released, handed over, expired or broken; "" while it is held
-	Waited time.Duration // for which the owner had stood in line; 0 when the lease was free
+	Since  time.Time     // when the grant started; zero if no longer known
+	Until  time.Time     // when the grant ended; zero while it is live
+	End    string        // "released", "handed over", "expired" or "broken"; empty while it is live
+	Waited time.Duration // the time the owner spent in the wait queue; 0 if the lease was free
 
-	// Outcome is what the holder reported with its release. It is empty for a grant that is live,
-	// expired or was broken, and if the holder or a member runs a release without outcomes.
+	// Outcome is the result that the holder reported when it released the lease. It is empty if the
+	// grant is live, expired or was broken, or if the holder or a member runs a version of
+	// raftlease that does not support outcomes.
 	Outcome Outcome
 }

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// DefaultTTL is the ttl of a Job that names none.
+// DefaultTTL is the default of [Job.TTL].
 const DefaultTTL = 15 * time.Second
 
-// DefaultMaxFailures is the default of Job.MaxFailures.
+// DefaultMaxFailures is the default of [Job.MaxFailures], where a limit applies by default.
 const DefaultMaxFailures = 5
 
-// MaxSlots is the largest Job.Slots.
+// MaxSlots is the maximum of [Job.Slots].
 const MaxSlots = 1000
 
 const (
@@ -29,89 +29,97 @@ const (
 	minJobTTL = 10 * time.Millisecond
 )
 
-// Job says under which lease a function runs. Only Name is required.
+// Job configures how [Run] and the other job functions acquire and hold a lease. Only Name is
+// required. Below, "the function" is the function that runs under the lease.
 type Job struct {
-	// Name is the name of the lease.
+	// Name is the name of the lease. Replicas that use the same name exclude each other.
 	Name string
 
-	// Slots is how many replicas may run the job at once. Each holds one of the leases Name/slot/1,
-	// Name/slot/2 and so on. Waiters get a free slot in no particular order. If callers disagree, the
-	// largest number applies. The store must be an Inspector. 0 means one, under Name itself.
+	// Slots is the number of replicas that may run the job at once, up to MaxSlots. Each holds one
+	// of the leases Name/slot/1, Name/slot/2 and so on. Waiting replicas get a free one in no
+	// particular order. If replicas use different values, the largest applies. The store must be an
+	// Inspector. The default, 0, means one holder, of the lease Name itself.
 	Slots int
 
 	// Owner is a human-readable holder name. Each call appends a random suffix, so all replicas may
-	// use the same one. Defaults to the host and the process.
+	// use the same value. Defaults to the host name and process ID.
 	Owner string
 
-	// TTL is how long the lease stays taken if this process dies. The lease is renewed at least three
-	// times per TTL. Defaults to DefaultTTL (15 s).
+	// TTL is how long the lease stays held if this process dies. The lease is renewed at least
+	// three times per TTL. It must be a whole number of milliseconds within the store's Limits.
+	// Defaults to DefaultTTL (15 s).
 	TTL time.Duration
 
-	// Margin is how long before the grant's deadline the job's context ends, for a job that needs time
-	// to stop. 0 to TTL/2.
+	// Margin is how long before the grant's deadline the function's context is canceled when
+	// renewals fail. Set it to the time that the function needs to stop, from 0 to TTL/2.
 	Margin time.Duration
 
-	// NoWait tries to acquire the lease once and returns the error, instead of waiting.
+	// NoWait makes a single attempt to acquire the lease, and returns its error instead of waiting.
 	NoWait bool
 
-	// MaxWait limits the wait for another holder or for an unavailable store. It does not limit the
-	// function. Defaults to no limit, or to 5 s with NoWait. A grant that may have been made to an
-	// abandoned call is released, if the store responds within ReleaseTimeout.
+	// MaxWait limits the time spent waiting for another holder or for an unavailable store. It does
+	// not limit the function's run time. Defaults to no limit, or to 5 s with NoWait. If an
+	// abandoned request may have been granted, the job releases that grant, provided that the store
+	// responds within ReleaseTimeout.
 	MaxWait time.Duration
 
-	// Poll is the longest pause between attempts on a store that is not a Waiter, plus up to a quarter
-	// as jitter. On a Notifier it matters only after a lost notification or the death of a holder.
-	// Defaults to TTL/3, at most 5 s.
+	// Poll is the maximum interval between attempts to acquire the lease from a store that is not a
+	// Waiter. Up to 25% of jitter is added. With a Notifier, it matters only if a notification is
+	// lost or the holder dies. Defaults to TTL/3, at most 5 s.
 	Poll time.Duration
 
-	// Retry returns the pause after which a function that has failed is called again, under the
-	// same grant and, in Once, for the same slot. A failure is an error that the function returns
-	// before its context ends. If Retry is nil or returns 0, the error ends the job.
+	// Retry decides whether to call the function again after a failure, which is an error that the
+	// function returns before its context ends. It returns the delay before the next call. That
+	// call runs under the same grant and, in Once, for the same slot. If Retry is nil or returns 0,
+	// the error ends the job.
 	Retry func(err error) (pause time.Duration)
 
 	// MaxFailures is the number of failures under one grant after which the holder stops retrying
-	// and gives way: it releases the lease so that another replica can try. RunLoop, RunSchedule and
-	// Spread then carry on and compete for the lease again; Run, RunAll and Once return the error.
-	// A negative value means no limit.
+	// and releases the lease, so that another replica can try. RunLoop, RunSchedule and Spread then
+	// compete for the lease again; Run, RunAll and Once return the error. A negative value means no
+	// limit.
 	//
-	// The default is DefaultMaxFailures where another replica can continue the work: in RunLoop,
-	// in Spread, and in RunSchedule with UntilSuccess or once the next slot is due. Elsewhere the
+	// The default is DefaultMaxFailures where another replica can continue the work: in RunLoop, in
+	// Spread, and in RunSchedule with UntilSuccess or once the next slot is due. Elsewhere the
 	// default is no limit.
 	MaxFailures int
 
-	// UntilSuccess makes Once and RunSchedule keep a slot open until one run has succeeded, instead of
-	// running it at most once. The function must be idempotent: a process can die after the work is
-	// done and before that is recorded. The other job functions ignore this field.
+	// UntilSuccess makes Once and RunSchedule repeat a slot until one run succeeds, instead of
+	// running it at most once. The function must be idempotent, because a process can die after
+	// finishing the work but before recording its success. The other job functions ignore this
+	// field.
 	UntilSuccess bool
 
 	// RecordFailuresOnly omits OutcomeSucceeded and OutcomeInterrupted from the history. Set it if the
 	// function only holds the lease for work that happens elsewhere, or always runs until it is stopped.
 	RecordFailuresOnly bool
 
-	// AtLeast is the minimum time to hold the lease. If the function returns earlier, Run extends the
-	// grant to that length, or to the store's longest TTL, and waits before it releases. If ctx ends
-	// during that wait, or after a panic, Run returns at once and leaves the grant to expire.
+	// AtLeast is the minimum time to hold the lease. If the function returns earlier, Run extends
+	// the grant to that duration, or to the store's maximum TTL, and waits before it releases the
+	// lease. If ctx ends during that wait, or the function panics, Run stops waiting and leaves the
+	// grant to expire.
 	AtLeast time.Duration
 
-	// Require is the weakest guarantee that the job accepts: Exclusive rejects an Eventual store. The
-	// zero value accepts any store.
+	// Require is the weakest guarantee that the job accepts. With Exclusive, the job fails with
+	// ErrInvalid on an Eventual store. The zero value accepts any store.
 	Require Guarantee
 
-	// Disabled runs the function without a lease and calls no store, for a
-	// service with a single instance. Its grant has token 0 and is never lost.
+	// Disabled runs the function without a lease, for a service that has a single instance. The
+	// store is not called and may be nil. The grant has token 0 and is never lost.
 	Disabled bool
 
-	// ReleaseTimeout limits the release after the function has returned. The end of the caller's ctx
-	// does not shorten it. Defaults to 5 s.
+	// ReleaseTimeout limits the time spent releasing the lease after the function returns.
+	// Canceling the caller's ctx does not shorten it. Defaults to 5 s.
 	ReleaseTimeout time.Duration
 
 	// Pause is the minimum time that RunLoop waits before it acquires the lease again, so that other
 	// replicas get a turn. Defaults to TTL/10.
 	Pause time.Duration
 
-	// Events is called for every event, in order, one call at a time. A call that
-	// blocks delays no renewal, no deadline and no release, only the return of
-	// Run. CombineEvents joins several handlers.
+	// Events, if not nil, is called for each event of the job, in order and one call at a time, on
+	// a separate goroutine. A slow handler does not delay renewals, the deadline or the release,
+	// but Run does not return until all events are delivered. Use CombineEvents for several
+	// handlers.
 	Events func(HoldEvent)
 
 	// Logger receives failures, lost leases, skipped and interrupted slots, and errors of the store,
@@ -124,8 +132,8 @@ type Job struct {
 	wall     func() time.Time // replaces time.Now for slots, in tests
 }
 
-// Validate reports everything that is wrong with j at once, as an
-// *InvalidError. The store checks TTL against its own limits besides.
+// Validate returns an [*InvalidError] that lists every invalid field of j, or nil. The job
+// functions call it. The store also checks TTL against its own [Limits].
 func (j Job) Validate() error {
 	j = j.withDefaults()
 	var f Faults

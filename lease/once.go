@@ -23,27 +23,30 @@ const (
 // errBegun ends the wait for a slot that another call has marked.
 var errBegun = errors.New("the slot has already run")
 
-// Once runs f under the lease of job, as Run does, unless this slot or a later one has already
-// run. It reports whether it called f. A slot is a time of the schedule, such as the hour of a
-// report, and not a reading of a clock. All replicas must use the same slots.
+// Once runs f for one slot of a schedule, unless that slot or a later one has already run on any
+// replica. It holds the lease as [Run] does, and reports whether it called f. Use it with your own
+// scheduler; [RunSchedule] includes one.
 //
-// By default f is called at most once for a slot, with any number of replicas, wrong clocks and
-// crashes: Once marks the slot in the lease's data before it calls f. The slot does not run again
-// if f fails or is interrupted, if its process dies, or if the lease is lost right after the
-// mark. A concurrent call returns as soon as it sees the mark.
+// slot is the scheduled time, such as the full hour that a report covers, and not the current time.
+// All replicas must compute the same slots. Once records the slots in the lease's data, which
+// persists while the lease is free. The store must therefore be a [DataStore] and an [Inspector],
+// and nothing else may write data to this lease.
 //
-// With Job.UntilSuccess, Once marks the slot only after f has succeeded (OutcomeSucceeded). A
+// By default, f is called at most once per slot, regardless of crashes, wrong clocks and the number
+// of replicas, because Once records the slot before it calls f. The slot does not run again if f
+// fails or is interrupted, if its process dies, or if the lease is lost just before f starts. A
+// concurrent call returns as soon as it sees that the slot is recorded.
+//
+// With [Job.UntilSuccess], Once records the slot only after f has succeeded ([OutcomeSucceeded]). A
 // concurrent call waits for the lease, and runs the slot if the earlier run did not succeed. A call
 // whose own run does not succeed returns, and leaves the slot to the next call.
 //
-// A slot that ran ahead of its time, as on a replica with a wrong clock, does not block the slots
-// before it, and does not run again when its time comes. HoldSkipped reports that, and any other
-// slot that is known not to have run in its turn. A future slot does block earlier ones if an older
-// release marked it, or if the caller's clock is behind. If it is then more than a day ahead, Once
-// returns ErrInvalid. To clear the mark, put empty data.
-//
-// The store must be a DataStore and an Inspector. The lease can have no other data than the mark,
-// which stays when the lease is free.
+// A slot that ran early, for example on a replica whose clock is ahead, does not block the slots
+// before it and does not run again when it is due. [HoldSkipped] reports this, and any other slot
+// that is known to have been missed. A future slot does block earlier ones if an older version of
+// raftlease recorded it, or if the caller's clock is behind. If such a slot is more than a day
+// ahead, Once returns [ErrInvalid]. To forget all recorded slots, write empty data with
+// [DataStore.Put].
 func Once(ctx context.Context, store Store, job Job, slot time.Time, f func(context.Context, Grant) error) (ran bool, err error) {
 	o := &once{slot: slot}
 	e := o.run(ctx, store, job, f)

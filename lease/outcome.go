@@ -1,8 +1,8 @@
 package lease
 
-// Outcome says how the work under a grant ended. A cluster stores it with the release and
-// reports it in its history (Holding.Outcome). Other stores ignore it. The empty Outcome
-// means that none was reported.
+// Outcome is the result of the work done under a grant. A Raft cluster stores it with the release
+// and reports it as [Holding.Outcome]. Other stores ignore it. The empty Outcome means that none
+// was reported.
 type Outcome string
 
 // The outcomes that Run and the other job functions record.
@@ -16,13 +16,15 @@ const (
 	OutcomeInterrupted Outcome = "interrupted"
 )
 
-// WithOutcome returns a copy of g that makes Store.Release record o. Run does this for its job.
+// WithOutcome returns a copy of g that makes [Store.Release] record o. It is for callers that
+// release a lease themselves; the job functions set the outcome automatically.
 func (g Grant) WithOutcome(o Outcome) Grant {
 	g.outcome = o
 	return g
 }
 
-// Outcome returns the value set by WithOutcome. The grant of a HoldReleased event has it.
+// Outcome returns the value set by [Grant.WithOutcome]. It is also set on the grant of a
+// [HoldReleased] event.
 func (g Grant) Outcome() Outcome { return g.outcome }
 
 // outcome checks the outcome of a release.

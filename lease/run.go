@@ -8,30 +8,34 @@ import (
 	"time"
 )
 
-// Run acquires the lease of job, runs f while it is held, and releases it after
-// f has returned. It blocks until then.
+// Run acquires the lease job.Name, calls f, and releases the lease after f returns. It renews the
+// lease in the background while f runs.
 //
-// The context that f gets ends when ctx does, when the lease is lost and, with
-// time to stop, when the store closes (Drainer) or an operator wants the lease
-// handed over. context.Cause tells which: a *LostError says why the lease is over
-// and, where known, who has it now; ErrClosed says that the store closes; a
-// *HandoverError says who is to have the lease next. A lease is lost at its
-// deadline, by this process's own clock and without an answer of the store (G4), or
-// earlier when the store refuses a renewal. The grant that f gets follows the
-// renewals. After a freeze the context may end late; Check, called right before an
-// act, is never late (G4).
+// Run waits while another owner holds the lease, and retries while the store is unavailable.
+// [Job.NoWait] and [Job.MaxWait] limit the wait.
 //
-// f must return soon after its context has ended. Until f returns the lease is
-// renewed and not released, so nobody else begins while f runs, unless the lease is
-// lost. When f has returned its context ends, and then the lease is released, also
-// before a panic of f goes on.
+// The context passed to f is canceled when ctx is, and in the following cases, which
+// [context.Cause] distinguishes:
 //
-// Faults of the store are retried while Run waits for the lease (Job.NoWait,
-// Job.MaxWait). Run returns the error of the acquire, or the error of f; if the
-// lease was lost while f ran the error is ErrLost, also when f returned nil. A
-// release that does not work is no error: the name is free after its ttl, and
-// Job.Events reports it. Failures of f and a lost lease also go to Job.Logger and
-// Job.Events, and the release records the Outcome.
+//   - [*LostError]: the lease is lost, because the store refused a renewal or the deadline passed
+//     on the local clock. Another replica may start at any moment.
+//   - [*HandoverError]: an operator requested a handover. The lease is still held.
+//   - [ErrClosed]: the store is closing and waits for jobs to stop (see [Drainer]). The lease is
+//     still held.
+//
+// f must return promptly once its context is canceled. Run keeps renewing until f returns, so no other
+// replica starts while f runs unless the lease is lost. If the process was paused, the cancellation
+// can be late. [Grant.Check] is never late, so call it immediately before each action that requires
+// the lease. When f returns or panics, Run cancels its context and releases the lease; a panic then
+// continues.
+//
+// Run returns the error that prevented it from acquiring the lease, or else the error of f. If the
+// lease was lost while f ran, the error matches [ErrLost], even if f returned nil. A failed release
+// is not returned as an error, because the lease expires after its TTL. Failures of f, a lost lease
+// and a failed release are reported to [Job.Logger] and [Job.Events]. The release records the
+// [Outcome] of f.
+//
+// Run panics if f is nil, or if store is nil and [Job.Disabled] is not set.
 func Run(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) error {
 	r, err := newRunner(store, job, f)
 	if err != nil {
@@ -41,14 +45,20 @@ func Run(ctx context.Context, store Store, job Job, f func(context.Context, Gran
 	return r.run(ctx).err
 }
 
-// RunLoop calls f again and again, each time as Run does, until ctx ends. Then it
-// returns nil, or the error of f if that is not the error of ctx. After a loss or a
-// handover it ignores the error of f and acquires again, after a handover behind
-// the new holder. A function that keeps failing under Job.Retry gives way to another
-// replica (Job.MaxFailures). Any other error of f ends the loop and is returned, as is the
-// error of an acquire that is given up (Job.NoWait, Job.MaxWait). When the store
-// closes RunLoop returns ErrClosed. Every call of f has a larger token than the
-// call before, unless the store was made anew; HoldAcquired reports that.
+// RunLoop calls f whenever this replica holds the lease, until ctx ends. Use it for leader election
+// and for work that should always be running on one replica. Each iteration acquires the lease,
+// calls f and releases the lease as [Run] does. [Job.Pause] separates the iterations.
+//
+// The loop continues when f returns nil. It also continues, ignoring the error of f, when the lease
+// was lost or handed over, or when f has failed [Job.MaxFailures] times under [Job.Retry]. After a
+// handover, this replica waits for the new holder.
+//
+// When ctx ends, RunLoop returns nil, or the error of f if that is not the context's error. It
+// returns earlier with any other error of f, with the error of an acquire that gave up
+// ([Job.NoWait], [Job.MaxWait]), or with [ErrClosed] when the store closes.
+//
+// Each iteration has a higher token than the previous one, unless the store was recreated or rolled
+// back, which [HoldAcquired] reports.
 func RunLoop(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) error {
 	r, err := newRunner(store, job.resumable(), f)
 	if err != nil {

@@ -7,18 +7,17 @@ import (
 	"time"
 )
 
-// RunAll runs f while it holds the leases of all names, as Run does for one. It acquires all
-// in one step, or none and tries again: it never holds some while it waits for others, so two
-// calls cannot block each other. It has no place in a line: where one of the names always has a
-// holder or somebody who waits in line for it, RunAll waits, and Job.MaxWait bounds that.
+// RunAll is like [Run], but holds all the named leases while f runs. The store must be a
+// [MultiStore]. The settings in job apply to each lease; its Name, Owner and Slots must be unset.
 //
-// The context of f ends when one of the leases is lost or wanted by another owner, and
-// context.Cause says which. f gets a grant for each name, in their order, and each grant
-// speaks for its own name alone: check, and give to a resource, the one that guards what you
-// change. When f has returned the leases are released, the last name first.
+// RunAll acquires all leases atomically and holds none while it waits, so two calls cannot
+// deadlock. It does not join the leases' wait queues, so it can starve if one of them always has a
+// holder or a waiter. [Job.MaxWait] limits the wait.
 //
-// job says how each lease is held; Name, Owner and Slots have to be empty. The store has to be a
-// MultiStore.
+// f receives one grant per name, in the order of names. Each grant covers only its own lease: call
+// [Grant.Check] on, and send the token of, the grant that protects the resource being changed. The
+// context of f is canceled when any of the leases is lost or handed over, and [context.Cause]
+// identifies the lease. After f returns, the leases are released in reverse order.
 func RunAll(ctx context.Context, store Store, job Job, names []string, f func(context.Context, []Grant) error) error {
 	if f == nil {
 		panic("lease: RunAll without a function")

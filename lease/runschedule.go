@@ -10,22 +10,25 @@ import (
 // maxRepeatPause caps the growing pause before a replica repeats a slot (Job.UntilSuccess).
 const maxRepeatPause = 5 * time.Minute
 
-// RunSchedule calls f for each slot of schedule, on one of the replicas that call RunSchedule. It
-// returns nil when ctx or the schedule ends. Each run follows the rules of Once.
+// RunSchedule calls f for each slot of schedule, on one of the replicas that call RunSchedule with
+// the same job name. It blocks until ctx or the schedule ends, and then returns nil. Each run
+// follows the rules of [Once], so the store must be a [DataStore] and an [Inspector].
 //
-// By default a slot runs at most once. An error of f ends RunSchedule on this replica, unless
-// Job.Retry asks for another attempt. With Job.UntilSuccess, a slot whose run failed, was interrupted or
-// crashed is repeated until one run succeeds or the next slot is due. The other replicas try first; the
-// pause of this one doubles with each run, up to 5 minutes. An error then ends RunSchedule only if
-// Job.Retry returns 0 for it.
+// By default, a slot runs at most once. An error from f ends RunSchedule on this replica, unless
+// [Job.Retry] requests another attempt.
 //
-// If slots pass while the store is unavailable, f is running or no replica is up, the latest of them
-// runs as soon as possible, however late that is. This includes a slot that a changed schedule has
-// between the last run and now. HoldSkipped reports the others. A job that has never run begins with
-// its next slot. A replica that cannot get the lease in time (Job.NoWait, Job.MaxWait) leaves the
-// slot out.
+// With [Job.UntilSuccess], a slot whose run failed, was interrupted or crashed is repeated until
+// one run succeeds or the next slot is due. The other replicas try first, while this one backs off
+// exponentially, up to 5 minutes. An error then ends RunSchedule only if Job.Retry returns 0 for
+// it.
 //
-// When the store closes (Drainer), RunSchedule returns ErrClosed at once, even between two slots.
+// If slots are missed because the store is unavailable, f is still running or no replica is up, the
+// latest missed slot runs as soon as possible, however late that is. [HoldSkipped] reports the
+// others. After a change of schedule, slots of the new schedule since the last run count as missed.
+// A job that has never run starts with its next slot. A replica that cannot acquire the lease in
+// time ([Job.NoWait], [Job.MaxWait]) skips the slot.
+//
+// When a [Drainer] closes, RunSchedule returns [ErrClosed] immediately, even between two slots.
 func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f func(ctx context.Context, slot time.Time, g Grant) error) error {
 	if job.UntilSuccess {
 		job = job.resumable()

@@ -5,13 +5,16 @@ import (
 	"time"
 )
 
-// Schedule returns the first slot that is later than the given time, or the zero time if there is
-// none. All replicas must use the same schedule. Every and Daily return one. For a cron
-// expression, pass Next of a github.com/robfig/cron/v3 schedule to InZone.
+// Schedule defines the slots (scheduled times) of a job for [RunSchedule]. It returns the first
+// slot that is later than after, or the zero time if there is none. All replicas must use the same
+// schedule.
+//
+// [Every] and [Daily] return common schedules. For a cron expression, pass the Next method of a
+// github.com/robfig/cron/v3 schedule to [InZone].
 type Schedule func(after time.Time) time.Time
 
-// Every is the schedule of all multiples of d since the first day of year 1, in UTC:
-// Every(time.Hour) is each full hour. It panics when d is not above zero.
+// Every returns a schedule with a slot at each multiple of d since the zero time, in UTC. For
+// example, Every(time.Hour) has a slot at each full hour. It panics if d is not positive.
 func Every(d time.Duration) Schedule {
 	if d <= 0 {
 		panic(fmt.Sprintf("lease: Every with %v", d))
@@ -19,9 +22,9 @@ func Every(d time.Duration) Schedule {
 	return func(after time.Time) time.Time { return after.Truncate(d).Add(d) }
 }
 
-// Daily is the schedule of one time of day in zone. It has one slot on each day, including the
-// days on which daylight saving time begins or ends. A time that the clocks skip comes later by the
-// length of the jump.
+// Daily returns a schedule with one slot per day, at the given time in zone, which must not be nil.
+// Days on which daylight saving time starts or ends also have exactly one slot. If the clocks skip
+// the given time, the slot is delayed by the length of the jump.
 func Daily(hour, minute int, zone *time.Location) Schedule {
 	return func(after time.Time) time.Time {
 		for year, month, day := after.In(zone).Date(); ; day++ {
@@ -32,13 +35,13 @@ func Daily(hour, minute int, zone *time.Location) Schedule {
 	}
 }
 
-// InZone reads a schedule of wall clock times, such as Next of a cron expression, in zone. On its own
-// a cron parser drops a time that daylight saving skips and returns twice a time that it repeats.
-// The result of InZone has each time once, as Daily does. A schedule that fires every hour
-// keeps firing through the repeated hour.
+// InZone returns a schedule that evaluates wall, such as the Next method of a cron schedule, in
+// zone. Cron libraries typically drop a time that daylight saving skips, and return a repeated time
+// twice. The returned schedule has each such time exactly once, like [Daily]. A schedule that fires
+// every hour keeps firing through the repeated hour.
 //
-// wall must use the zone of its argument. InZone returns ErrInvalid for a schedule that has a zone
-// of its own, such as an expression that begins with CRON_TZ.
+// wall must use the time zone of its argument. InZone returns [ErrInvalid] if zone is nil or wall
+// has its own zone, as a cron expression that starts with CRON_TZ does.
 func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 	var f Faults
 	probe := wallClock(time.Now(), time.UTC)

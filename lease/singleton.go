@@ -8,18 +8,18 @@ import (
 )
 
 // SingletonStore is a lease interface without fencing tokens. A lease is identified by its name
-// and owner alone, so a restarted process can renew or release it. NewSingleton implements it
+// and owner alone, so a restarted process can renew or release it. [NewSingleton] implements it
 // on top of any store of this module.
 //
 // Without a token, nothing stops an owner that was paused past its lease from writing after the
-// next owner has started, and two processes with the same owner both hold the lease. Prefer Run
+// next owner has started, and two processes with the same owner both hold the lease. Prefer [Run]
 // where that matters.
 //
-// All methods are safe for concurrent use and safe to repeat. Errors are those of Store, except
-// that ErrHeld and ErrLost are reported as false. The result is false whenever there is an error.
+// All methods are safe for concurrent use and safe to repeat. Errors are those of [Store], except
+// that [ErrHeld] and [ErrLost] are reported as false. The result is false whenever there is an error.
 type SingletonStore interface {
 	// TryAcquire takes the lease for duration, or extends it if owner holds it. It returns false
-	// while another owner holds an unexpired lease. Count duration from before the call.
+	// while another owner holds an unexpired lease. Measure duration from the start of the call.
 	TryAcquire(ctx context.Context, name, owner string, duration time.Duration) (bool, error)
 
 	// Renew extends owner's lease to duration from now; it never shortens a lease. It returns
@@ -34,23 +34,24 @@ type SingletonStore interface {
 	Guarantee() Guarantee
 }
 
-// SingletonConfig configures a SingletonStore. The zero value is useful.
+// SingletonConfig configures a [SingletonStore]. The zero value is the default configuration.
 type SingletonConfig struct {
 	// Disabled makes every valid call succeed without calling the store, which may be nil. It is
 	// for a service that runs as a single instance.
 	Disabled bool
 }
 
-// ReadableStore is a Store whose leases can be read, as those of all stores of this module can.
+// ReadableStore is a [Store] that is also an [Inspector]. All stores of this module implement it.
 type ReadableStore interface {
 	Store
 	Inspector
 }
 
-// NewSingleton returns a SingletonStore that keeps its leases in store. The caller closes store.
+// NewSingleton returns a [SingletonStore] that keeps its leases in store. The caller remains
+// responsible for closing store. NewSingleton panics if store is nil.
 func NewSingleton(store ReadableStore) SingletonStore { return SingletonConfig{}.New(store) }
 
-// New is NewSingleton with this configuration.
+// New is like [NewSingleton], but uses the configuration c.
 func (c SingletonConfig) New(store ReadableStore) SingletonStore {
 	if c.Disabled {
 		return disabledSingleton{}

@@ -10,14 +10,15 @@ import (
 	"unicode/utf8"
 )
 
-// AcquireAny acquires one of names for owner: the one that owner holds already, or else the
-// first that is free. So a call may be repeated after a lost answer, by one caller at a time.
-// The error is that of Acquire; when others hold all names it is the *HeldError of the one that
-// may be free first. It does not wait.
+// AcquireAny acquires one of the named leases for owner, without waiting. It chooses the lease that
+// owner already holds, or else the first free one. A retry is therefore safe, provided that calls
+// with the same owner do not run concurrently. The errors are those of [Store.Acquire]. If other
+// owners hold all the leases, the error is the [*HeldError] of the one that expires first.
 //
-// With n names, n owners at most are at work at the same time, and Job.Slots lets a job run so.
-// s has to be an Inspector, and is asked for all names that begin as these do: give them a
-// beginning of their own, such as gpu/1, gpu/2.
+// A set of n names acts as a semaphore for n owners. To run a job that way, set [Job.Slots].
+//
+// s must be an [Inspector]. AcquireAny lists all leases that share the common prefix of names, so
+// choose a distinctive prefix, as in gpu/1 and gpu/2.
 func AcquireAny(ctx context.Context, s Store, names []string, owner string, ttl time.Duration) (Grant, error) {
 	var f Faults
 	f.Owner(owner)

@@ -9,25 +9,26 @@ import (
 	"time"
 )
 
-// Shards are the parts of a job that Spread shares out among replicas. Only Names is
+// Shards describes the units of work that [Spread] distributes among replicas. Only Names is
 // required.
 type Shards struct {
-	// Names are the shards, the same in all replicas. Choose enough: a list that
-	// changes moves more than a replica that comes or goes.
+	// Names lists the shards. It should be the same on all replicas. Choose enough shards from the
+	// start, because changing the list moves more shards than adding or removing a replica does.
 	Names []string
 
-	// Weight is the share of this replica against the others. Defaults to 1.
+	// Weight is this replica's share of the shards relative to the other replicas, from 1 to 1000.
+	// Defaults to 1.
 	Weight int
 
-	// Settle is how long a new replica is there before others give it what they have,
-	// so that one that crashes again and again moves nothing. What nobody has it gets at
-	// once. Defaults to twice the TTL, at most 30 s. At a store that is not a Watcher, such
-	// as a SQL table, it defaults to 80% of the TTL, at most 12 s.
+	// Settle is how long a new replica must be running before the others hand shards over to it, so
+	// that a replica in a crash loop causes no moves. Unassigned shards go to it immediately.
+	// Defaults to twice the TTL, at most 30 s. On a store that is not a Watcher, such as a SQL
+	// table, it defaults to 80% of the TTL, at most 12 s.
 	Settle time.Duration
 }
 
-// Numbered returns the names of n shards, "0" to "63" for 64. A shard keeps its name, and so
-// its lease, when n changes.
+// Numbered returns n shard names, from "0" to n-1 in decimal. Existing shards keep their names, and
+// therefore their leases, when n changes.
 func Numbered(n int) []string {
 	names := make([]string, n)
 	for i := range names {
@@ -36,7 +37,7 @@ func Numbered(n int) []string {
 	return names
 }
 
-// Validate reports everything that is wrong with s at once, as an *InvalidError.
+// Validate returns an [*InvalidError] that lists every invalid field of s, or nil.
 func (s Shards) Validate() error {
 	var f Faults
 	if len(s.Names) == 0 {
@@ -55,27 +56,32 @@ func (s Shards) Validate() error {
 	return f.Err()
 }
 
-// Spread runs f for every shard that this replica is to have, each under a lease of its
-// own, until ctx ends or the store closes. Each shard is worked on by one replica at a
-// time, and all replicas that call Spread with the same job.Name and shards have as many
-// as their weights say, within one. It returns nil when ctx ends and ErrClosed when the
-// store closes, after all of f have returned.
+// Spread distributes shards among all replicas that call it with the same job.Name, and calls f
+// concurrently for each shard assigned to this replica. Each shard has its own lease, so one
+// replica works on it at a time. Each replica's number of shards is proportional to its weight,
+// within one shard.
 //
-// f is called as by Run, with a context that ends when the shard goes to another replica
-// (*HandoverError, To is what the owners of that one begin with), and job says how each lease is held. The leases are
-// job.Name/shard/… and job.Name/replica/…, whose names nobody else may use. Owner,
-// NoWait and MaxWait have to be empty.
+// Spread blocks until ctx ends or the store closes, and then waits for all calls of f. It returns
+// nil in the first case and [ErrClosed] in the second.
 //
-// f is expected to work until its context ends. When it returns before that, with an
-// error or without, the shard is free and another replica is tried; this one stands back
-// from the shard for some minutes. Job.Retry and Job.MaxFailures apply before that. Spread
-// does not return errors of f; each goes to Job.Logger and, as HoldFailed, to Job.Events.
-// Job.Events is called for several shards at once.
+// The store must be an [Inspector]. The settings in job apply to each shard's lease; its Owner,
+// Slots, NoWait and MaxWait must be unset. Spread reserves the lease names that start with job.Name
+// followed by /shard/ or /replica/.
 //
-// The store has to be an Inspector. At a Watcher that is a Waiter, too, shards move
-// without a gap that matters; at others within a quarter of a ttl. After a crash a shard
-// is free with its ttl, as everywhere. When ctx ends, f goes on under its lease until the
-// other replicas have had time to get in line: 0.15 s at a Watcher, 0.5 s elsewhere.
+// f is called as by [Run]. When its shard moves, its context is canceled with a [*HandoverError],
+// whose To field is the prefix of the receiving replica's owner names.
+//
+// f should run until its context ends. An earlier return counts as a failure, even with a nil
+// error. Unless [Job.Retry] requests another attempt within [Job.MaxFailures], the shard is then
+// released, and other replicas are preferred for it for ten times the TTL (at most 150 s), or
+// longer after repeated failures. Spread does not return the errors of f. It reports them to
+// [Job.Logger], and to [Job.Events] as [HoldFailed]. Job.Events is called concurrently for
+// different shards.
+//
+// On a store that is both a [Watcher] and a [Waiter], a shard moves with almost no interruption. On
+// other stores it moves within a quarter of the TTL. The shards of a crashed replica move when
+// their leases expire. When ctx ends, f keeps running under its lease for a short time, so that the
+// other replicas can start waiting for the shard: 0.15 s on a Watcher, and up to 0.5 s otherwise.
 func Spread(ctx context.Context, store Store, job Job, shards Shards, f func(ctx context.Context, shard string, g Grant) error) error {
 	if f == nil {
 		panic("lease: Spread without a function")

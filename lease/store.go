@@ -5,145 +5,161 @@ import (
 	"time"
 )
 
-// Store grants leases. All methods are safe for concurrent use, and every one is
-// safe to repeat: after a lost answer, repeating a call has the effect of one call
-// (G6). Names and owners are compared byte by byte.
+// Store grants leases. Most applications pass a Store to [Run] or another job function instead of
+// calling its methods.
 //
-// Errors, by errors.Is: ErrInvalid for input that can never succeed, ErrHeld
-// and ErrLost for refusals, ErrUnavailable when the store did not do it,
-// ErrUnknownOutcome when it may have, ErrClosed after the store was closed.
-// When ctx ends first, the error also wraps context.Cause(ctx).
+// All methods are safe for concurrent use and safe to retry: repeating a call whose response was
+// lost has the same effect as one call. Lease names and owners are compared byte by byte. They must
+// be 1 to [MaxNameLen] bytes of UTF-8, without control characters or surrounding spaces. A TTL must
+// be a whole number of milliseconds within the store's [Limits].
+//
+// Errors match one of the following with [errors.Is]:
+//
+//   - [ErrHeld] or [ErrLost] if the store refused the call.
+//   - [ErrUnavailable] if the call was not executed.
+//   - [ErrUnknownOutcome] if the call may have been executed.
+//   - [ErrInvalid] if the arguments can never be accepted.
+//   - [ErrClosed] if the store is closed.
+//
+// If ctx ends before the call completes, the error also wraps context.Cause(ctx).
 type Store interface {
-	// Acquire tries once. A free or expired name is granted to owner with a
-	// token larger than every earlier one of that name. A name that owner
-	// already holds is extended and keeps its token; its deadline never moves
-	// back, also with a shorter ttl. Otherwise the error is a *HeldError with
-	// holder, token and remaining time.
+	// Acquire tries to acquire the lease name for owner, without waiting for another holder.
+	//
+	// If the lease is free or has expired, owner gets a new grant, whose token is higher than all
+	// earlier tokens of that lease. If owner already holds the lease, the grant is extended and
+	// keeps its token; a shorter ttl never moves its expiry earlier. If another owner holds the
+	// lease, the error is a *HeldError.
+	//
+	// The store cannot distinguish callers that use the same owner, so each needs its own.
 	Acquire(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error)
 
-	// Renew extends exactly the grant g (its Name, Owner and Token) by ttl from
-	// now. When g is not the live grant, also when it expired and nobody took
-	// the name since, the error is a *LostError (errors.Is ErrLost). A shorter
-	// ttl than before never shortens a promise already made.
+	// Renew extends g to ttl from now and returns a Grant with the new deadline. It identifies the
+	// grant by Name, Owner and Token. A shorter ttl never moves the expiry earlier.
+	//
+	// If g is not live, the error is a *LostError. An expired grant cannot be renewed, even if no
+	// other owner has acquired the lease since.
 	Renew(ctx context.Context, g Grant, ttl time.Duration) (Grant, error)
 
-	// Release frees the name if g is its live grant. Releasing a grant that is
-	// not live has no effect and is no error. A release of unknown outcome may
-	// still be carried out later, and would then end a grant that the owner has
-	// acquired again with the same token. So the owner has to repeat the release
-	// until it is answered, or to acquire as another owner. Run does so.
+	// Release frees the lease if g is its live grant. Otherwise it does nothing and returns nil.
+	//
+	// After ErrUnknownOutcome, the store may still execute the release later. If the same owner has
+	// acquired the lease again by then and received the same token, the late release ends that
+	// grant. To prevent this, retry Release until it succeeds, or use a new owner for the next
+	// Acquire. Run handles this case.
 	Release(ctx context.Context, g Grant) error
 
-	// Guarantee says how exclusive the grants of this store are.
+	// Guarantee reports whether the store's grants are strictly exclusive.
 	Guarantee() Guarantee
 }
 
-// Waiter is a Store that can wait for a name.
+// Waiter is implemented by stores that can block until a lease is free. Jobs poll other stores.
 type Waiter interface {
-	// AcquireWait is Acquire that blocks while another owner holds the name,
-	// until it is granted or ctx ends. Waiters of one name are served first
-	// come, first served while the store's leader stays. The time spent waiting
-	// is not counted as lease time. A waiter whose ctx ended while it waited is not
-	// granted the name; if the grant was already on its way to it, that ends with
-	// its ttl at the latest.
+	// AcquireWait is like Store.Acquire, but blocks while another owner holds the lease, until the
+	// lease is granted or ctx ends. Waiters for a lease are served in order of arrival, unless the
+	// cluster's leader changes. Time spent waiting does not count against ttl.
+	//
+	// A waiter whose ctx has ended is not granted the lease. If ctx ends while a grant is already
+	// in flight, that grant lasts at most until its ttl expires.
 	AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error)
 }
 
-// MultiStore is a Store that grants several names in one step.
+// MultiStore is implemented by stores that can acquire several leases atomically. See [RunAll].
 type MultiStore interface {
-	// AcquireAll is Acquire for all names at once: either owner gets every one of them, with
-	// a grant and a token for each in the order of names, or nothing changes. What owner
-	// already holds is extended and keeps its token, so a call may be repeated after a lost
-	// answer. The *HeldError of a refusal is about the first name that another owner
-	// holds. At most MaxNames, each once.
+	// AcquireAll acquires all the named leases for owner, or changes nothing. It returns one grant
+	// per name, in the order of names, each with its own token. names must contain 1 to MaxNames
+	// distinct names.
 	//
-	// It does not wait: an owner that holds some names while it waits for others may wait
-	// for one that does the same. RunAll tries again when a name becomes free.
+	// Leases that owner already holds are extended and keep their tokens, so the call is safe to
+	// retry. If other owners hold some of the leases, the error is the *HeldError of the first such
+	// name. AcquireAll does not wait, because callers that hold some leases while waiting for
+	// others can deadlock. RunAll retries when a lease becomes free.
 	AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]Grant, error)
 }
 
-// Waiting is an owner who waits for a lease.
+// Waiting describes an owner in the wait queue of a lease. The Waiters methods of raftlease.Node
+// and client.Client return it.
 type Waiting struct {
 	Owner string
-	// Waited is the time since its call came to the leader. It begins anew when the leader
-	// changes.
+	// Waited is the time since the request reached the cluster's leader. It restarts from zero when
+	// the leader changes.
 	Waited time.Duration
 }
 
-// Notifier is a Store that is no Waiter, but may be notified when a name becomes
-// free. A waiting job polls such a store, and tries again at once after a
-// notification.
+// Notifier is implemented by stores that are not a [Waiter] but can signal that a lease has become
+// free. A waiting job polls such a store, and also retries immediately after each signal.
+//
+// It is for store authors; applications do not call it.
 type Notifier interface {
-	// Released returns a channel that gets a value when name may have become free;
-	// nil when the store is not notified. A value is a hint: it may be wrong, and it
-	// may be missing. The caller has to call stop when it no longer waits.
+	// Released returns a channel that receives a value when the lease may have become free, or nil
+	// if the store has no notifications. The value is only a hint: notifications can be spurious or
+	// lost. The caller must call stop when it is no longer waiting.
 	Released(name string) (hint <-chan struct{}, stop func())
 }
 
-// Record is a lease as the store knows it.
+// Record is the state of a lease in the store. An [Inspector] or a [Watcher] returns it.
 type Record struct {
 	Name  string
-	Owner string // "" for a name that is free but has data
-	Token uint64 // of the live grant; 0 when free
-	TTL   time.Duration
+	Owner string        // the holder; empty if the lease is free but has data
+	Token uint64        // the fencing token of the live grant; 0 if the lease is free
+	TTL   time.Duration // the TTL of the live grant
 
-	// Remaining is the time after which the store may grant the name to
-	// another owner, as measured by the store. Zero when free or when this
-	// reader does not know (a stale local read).
+	// Remaining is the time until the store may grant the lease to another owner, on the store's
+	// clock. It is zero if the lease is free or the time is unknown, as in a local read on a
+	// follower.
 	Remaining time.Duration
 
-	// Data is the last value written with Put. It outlives the grant.
+	// Data is the last value written with DataStore.Put. It is kept after the grant ends.
 	Data []byte
-	// DataToken is the token that wrote Data; 0 when there is none.
+	// DataToken is the token of the grant that wrote Data, or 0 if there is no data.
 	DataToken uint64
 
-	// Index orders the record among the store's changes: the position of the
-	// change that last granted, extended or freed it. Zero when unknown.
+	// Index is the position, in the store's sequence of changes, of the change that last granted,
+	// extended or freed the lease. It is zero if unknown, as in a SQL store.
 	Index uint64
 }
 
-// Held reports whether the record has a live grant.
+// Held reports whether the lease had a live grant when r was read.
 func (r Record) Held() bool { return r.Owner != "" }
 
-// Inspector is a Store that can be read.
+// Inspector is implemented by stores whose leases can be read.
 type Inspector interface {
-	// Get returns the record of name, as it was at some moment during the call
-	// (linearizable on an Exclusive store). ErrNotFound when the name is free
-	// and has no data.
+	// Get returns the record of a lease as it was at some moment during the call. On an Exclusive
+	// store the read is linearizable. The error is ErrNotFound if the lease is free and has no
+	// data.
 	Get(ctx context.Context, name string) (Record, error)
 
-	// List returns the records whose names begin with prefix, in byte order of
-	// their names. "" lists all.
+	// List returns the records of the leases whose names start with prefix, sorted bytewise by
+	// name. An empty prefix matches all names. Free leases without data are omitted.
 	List(ctx context.Context, prefix string) ([]Record, error)
 }
 
-// MaxDataLen is the largest value Put accepts, in bytes.
+// MaxDataLen is the size limit in bytes of a value passed to [DataStore.Put].
 const MaxDataLen = 64 << 10
 
-// DataStore is a Store that keeps a value with each name, such as the
-// checkpoint of a job.
+// DataStore is implemented by stores that keep a value with each lease, such as a job's checkpoint.
 type DataStore interface {
-	// Put replaces the data of g's name if g is its live grant, in one step
-	// with that check: a stale token never writes (G7). The next holder reads
-	// the last value with Get. Empty data removes the value. ErrLost when g is
-	// not the live grant.
+	// Put replaces the lease's data if g is the live grant, and otherwise returns ErrLost. The
+	// check and the write are atomic, so a former holder can never overwrite the data. The data is
+	// kept after the grant ends, and the next holder can read it with Inspector.Get. Empty data
+	// deletes the value. The size limit is MaxDataLen.
 	Put(ctx context.Context, g Grant, data []byte) error
 }
 
-// Guarantee says how exclusive a store's grants are.
+// Guarantee is the level of mutual exclusion that a store provides. A higher value is stronger. See
+// [Job.Require].
 type Guarantee int
 
 const (
-	// Eventual: at most one owner per name once everybody has looked at the
-	// clock and the database; two may overlap for a while in documented
-	// situations (a frozen holder, a clock step, a failover that lost commits).
+	// Eventual means that a lease normally has one holder, but that two can overlap for a limited
+	// time after failures that the store documents, such as a clock step or a database failover
+	// that loses commits.
 	Eventual Guarantee = iota + 1
-	// Exclusive: no two owners hold a name at once under the stated
-	// assumptions (G1, G3).
+	// Exclusive means that a lease never has two holders at once, provided that clock rates differ
+	// by at most MaxDrift and no operator breaks the lease.
 	Exclusive
 )
 
-// String returns "eventual" or "exclusive".
+// String returns "eventual", "exclusive" or, for any other value, "unknown".
 func (g Guarantee) String() string {
 	switch g {
 	case Eventual:

@@ -10,28 +10,30 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of names, tokens and lengths of time. They are the same in every
-// store, so that a store can be swapped for another.
+// Limits on lease names, owners, tokens and TTLs. They are the same in all stores, so that stores
+// are interchangeable.
 const (
-	MaxNameLen  = 255         // bytes, for names and owners
-	MaxToken    = 1<<53 - 1   // the largest integer a JSON number holds exactly (G2)
-	MaxNames    = 64          // of one AcquireAll
-	DefaultMin  = time.Second // default shortest ttl
-	DefaultMax  = 24 * time.Hour
+	MaxNameLen  = 255            // the maximum length in bytes of a lease name or an owner
+	MaxToken    = 1<<53 - 1      // the maximum fencing token; JavaScript numbers are exact up to this value
+	MaxNames    = 64             // the maximum number of names in one AcquireAll or RunAll
+	DefaultMin  = time.Second    // the default of Limits.MinTTL
+	DefaultMax  = 24 * time.Hour // the default of Limits.MaxTTL
 	ttlUnit     = time.Millisecond
 	shortestMin = time.Millisecond
 	longestMax  = 365 * 24 * time.Hour
 	shownLength = 64
 )
 
-// Limits are a store's bounds for ttl. The zero value means the defaults, 1 s
-// to 24 h.
+// Limits is the range of TTLs that a store accepts. It is part of a store's configuration. The zero
+// value allows 1 s to 24 h.
 type Limits struct {
-	MinTTL time.Duration // Defaults to DefaultMin. At least 1 ms.
-	MaxTTL time.Duration // Defaults to DefaultMax. Not below MinTTL, at most a year.
+	MinTTL time.Duration // at least 1 ms; defaults to DefaultMin
+	MaxTTL time.Duration // from MinTTL to 365 days; defaults to DefaultMax
 }
 
-// WithDefaults returns l with zero fields replaced.
+// WithDefaults returns a copy of l with each zero field set to its default.
+//
+// It is for store authors.
 func (l Limits) WithDefaults() Limits {
 	if l.MinTTL == 0 {
 		l.MinTTL = DefaultMin
@@ -42,11 +44,16 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
-// Faults collects what is wrong with a call's arguments. The zero value is
-// ready to use. It is not safe for concurrent use.
+// Faults collects validation errors, so that one [InvalidError] can report all of them. Each method
+// except Err checks a value and records a [Fault] if it is invalid. The zero value is ready to use.
+// Faults is not safe for concurrent use.
+//
+// It is for store authors. [CheckAcquire] and the other Check functions cover the standard
+// operations.
 type Faults struct{ list []Fault }
 
-// Add records one fault. value is quoted and shortened when it is a string.
+// Add records that field has an invalid value. allowed describes the accepted values, such as "0 or
+// more". A string value is quoted, and truncated to 64 bytes.
 func (f *Faults) Add(field string, value any, allowed string) {
 	shown := fmt.Sprint(value)
 	if s, ok := value.(string); ok {
@@ -59,7 +66,7 @@ func (f *Faults) Add(field string, value any, allowed string) {
 	f.list = append(f.list, Fault{Field: field, Value: shown, Allowed: allowed})
 }
 
-// Err returns an *InvalidError with all faults, or nil when there are none.
+// Err returns an [*InvalidError] with all recorded faults, or nil if there are none.
 func (f *Faults) Err() error {
 	if len(f.list) == 0 {
 		return nil
@@ -67,10 +74,11 @@ func (f *Faults) Err() error {
 	return &InvalidError{Faults: f.list}
 }
 
-// Name checks a lease name.
+// Name checks that a lease name is 1 to [MaxNameLen] bytes of UTF-8, without control characters and
+// without leading or trailing white space.
 func (f *Faults) Name(name string) { f.identifier("name", name) }
 
-// Names checks the names of an AcquireAll.
+// Names checks that names contains 1 to [MaxNames] distinct, valid lease names.
 func (f *Faults) Names(names []string) {
 	if len(names) == 0 || len(names) > MaxNames {
 		f.Add("names", len(names), fmt.Sprintf("1 to %d names", MaxNames))
@@ -83,10 +91,10 @@ func (f *Faults) Names(names []string) {
 	}
 }
 
-// Owner checks an owner.
+// Owner checks an owner by the same rules as [Faults.Name].
 func (f *Faults) Owner(owner string) { f.identifier("owner", owner) }
 
-// Prefix checks a prefix of lease names; unlike a name it may be empty.
+// Prefix checks that a name prefix is at most [MaxNameLen] bytes of UTF-8. It may be empty.
 func (f *Faults) Prefix(prefix string) {
 	if len(prefix) > MaxNameLen || !utf8.ValidString(prefix) {
 		f.Add("prefix", prefix, fmt.Sprintf("at most %d bytes of valid UTF-8", MaxNameLen))
@@ -106,7 +114,7 @@ func (f *Faults) identifier(field, s string) {
 	}
 }
 
-// Limits checks the limits that a store was configured with.
+// Limits checks that l, with defaults applied, is a range within 1 ms to 365 days.
 func (f *Faults) Limits(l Limits) {
 	l = l.WithDefaults()
 	if l.MinTTL < shortestMin || l.MinTTL > l.MaxTTL || l.MaxTTL > longestMax {
@@ -115,14 +123,14 @@ func (f *Faults) Limits(l Limits) {
 	}
 }
 
-// NotNegative checks a duration whose zero value is allowed.
+// NotNegative checks that d is zero or positive.
 func (f *Faults) NotNegative(field string, d time.Duration) {
 	if d < 0 {
 		f.Add(field, d, "0 or more")
 	}
 }
 
-// TTL checks a time to live against l.
+// TTL checks that ttl is a whole number of milliseconds within l.
 func (f *Faults) TTL(ttl time.Duration, l Limits) {
 	l = l.WithDefaults()
 	switch {
@@ -133,7 +141,7 @@ func (f *Faults) TTL(ttl time.Duration, l Limits) {
 	}
 }
 
-// Token checks a fencing token.
+// Token checks that a fencing token is between 1 and [MaxToken].
 func (f *Faults) Token(token uint64) {
 	if token == 0 || token > MaxToken {
 		f.Add("token", token, "1 to 2^53-1, as an acquire returned it")
@@ -145,14 +153,15 @@ type size int
 
 func (n size) String() string { return fmt.Sprintf("%d bytes", int(n)) }
 
-// Data checks a value for Put.
+// Data checks that data is at most [MaxDataLen] bytes long.
 func (f *Faults) Data(data []byte) {
 	if len(data) > MaxDataLen {
 		f.Add("data", size(len(data)), fmt.Sprintf("at most %d bytes", MaxDataLen))
 	}
 }
 
-// CheckAcquire checks the arguments of Acquire and AcquireWait.
+// CheckAcquire validates the arguments of [Store.Acquire] and [Waiter.AcquireWait], and returns an
+// [*InvalidError] or nil. It is for store authors.
 func CheckAcquire(name, owner string, ttl time.Duration, l Limits) error {
 	var f Faults
 	f.Name(name)
@@ -161,7 +170,8 @@ func CheckAcquire(name, owner string, ttl time.Duration, l Limits) error {
 	return f.Err()
 }
 
-// CheckAcquireAll checks the arguments of AcquireAll.
+// CheckAcquireAll validates the arguments of [MultiStore.AcquireAll], and returns an
+// [*InvalidError] or nil. It is for store authors.
 func CheckAcquireAll(names []string, owner string, ttl time.Duration, l Limits) error {
 	var f Faults
 	f.Names(names)
@@ -170,7 +180,8 @@ func CheckAcquireAll(names []string, owner string, ttl time.Duration, l Limits) 
 	return f.Err()
 }
 
-// CheckRenew checks the arguments of Renew.
+// CheckRenew validates the arguments of [Store.Renew], and returns an [*InvalidError] or nil. It is
+// for store authors.
 func CheckRenew(g Grant, ttl time.Duration, l Limits) error {
 	var f Faults
 	f.grant(g)
@@ -178,7 +189,9 @@ func CheckRenew(g Grant, ttl time.Duration, l Limits) error {
 	return f.Err()
 }
 
-// CheckGrant checks the identity of a grant, as Release needs it.
+// CheckGrant validates the name, owner, token and outcome of a grant passed to [Store.Release], and
+// returns an [*InvalidError] or nil. It is for store authors. To test whether a grant has expired,
+// use [Grant.Check].
 func CheckGrant(g Grant) error {
 	var f Faults
 	f.grant(g)
@@ -186,7 +199,8 @@ func CheckGrant(g Grant) error {
 	return f.Err()
 }
 
-// CheckPut checks the arguments of Put.
+// CheckPut validates the arguments of [DataStore.Put], and returns an [*InvalidError] or nil. It is
+// for store authors.
 func CheckPut(g Grant, data []byte) error {
 	var f Faults
 	f.grant(g)
@@ -194,7 +208,8 @@ func CheckPut(g Grant, data []byte) error {
 	return f.Err()
 }
 
-// CheckHandover checks a lease name and the owner who is to have it.
+// CheckHandover validates the lease name and the target owner of a handover, and returns an
+// [*InvalidError] or nil. It is for store authors.
 func CheckHandover(name, to string) error {
 	var f Faults
 	f.Name(name)
@@ -202,14 +217,15 @@ func CheckHandover(name, to string) error {
 	return f.Err()
 }
 
-// CheckName checks a lease name alone.
+// CheckName validates a lease name, and returns an [*InvalidError] or nil. It is for store authors.
 func CheckName(name string) error {
 	var f Faults
 	f.Name(name)
 	return f.Err()
 }
 
-// CheckPrefix checks a prefix of lease names.
+// CheckPrefix validates the prefix passed to [Inspector.List] or [Watcher.Watch], and returns an
+// [*InvalidError] or nil. It is for store authors.
 func CheckPrefix(prefix string) error {
 	var f Faults
 	f.Prefix(prefix)
