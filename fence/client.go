@@ -8,16 +8,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Transport is an http.RoundTripper that checks a grant right before each
-// request and sends its name and token along. Give it the grant that lease.Run
-// gives to the job. Safe for concurrent use.
+// Transport is an [http.RoundTripper] for the holder of a lease. It checks the grant immediately
+// before each request, and adds its name and token as headers for [Handler]. It is safe for
+// concurrent use.
 type Transport struct {
+	// Grant should be the grant that lease.Run passes to the job, which tracks renewals.
 	Grant lease.Grant
-	Base  http.RoundTripper // Defaults to http.DefaultTransport.
+	// Base sends the requests. Defaults to http.DefaultTransport.
+	Base http.RoundTripper
 }
 
-// RoundTrip implements http.RoundTripper. When the grant is over it returns the
-// error of its Check, and nothing is sent.
+// RoundTrip implements [http.RoundTripper]. If the grant has ended, it sends nothing and returns
+// the error of [lease.Grant.Check]. A rejection by the server is an ordinary response; use
+// [Refused] to detect it.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := t.Grant.Check(); err != nil {
 		if r.Body != nil {
@@ -34,8 +37,8 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return base.RoundTrip(r)
 }
 
-// Refused returns a *StaleError if r is the answer of a Handler that refused the
-// token of its request, and nil otherwise. It leaves the body alone.
+// Refused returns a [*StaleError] if r is the response of a [Handler] that rejected the request's
+// token as stale, and nil for any other response. It does not read or close the body.
 func Refused(r *http.Response) error {
 	highest, err := strconv.ParseUint(r.Header.Get(HeaderHighest), 10, 64)
 	if r.StatusCode != http.StatusPreconditionFailed || err != nil || r.Request == nil {

@@ -1,25 +1,44 @@
-// Package fence holds the checks for the resource's side of a lease (G7).
+// Package fence checks fencing tokens at the resource that a lease protects, so that a former
+// holder of the lease cannot write to it.
 //
-// No lease can stop a process that is frozen between its check and its act. It
-// wakes, believes that it still holds, and writes. So every grant carries a
-// token that is larger than those of all earlier grants of the name, the holder
-// sends it along, and the resource refuses a token below the highest that it has
-// seen. This package is the resource's half of that, and the transport for both.
+// Create a [Gate] where the resource is, and make every write through [Gate.Do] with the name and
+// token of the writer's grant:
 //
-// # When a lease alone is enough
+//	marks, err := fence.OpenFile("/var/lib/archive/marks")
+//	…
+//	gate := fence.NewGate(marks)
+//	err = gate.Do(ctx, g.Name, g.Token, func(ctx context.Context) error {
+//		return writeArchive(ctx)
+//	})
+//	// errors.Is(err, fence.ErrStale) if a newer holder has used the gate
 //
-// When two holders at once cost only work that is done twice: a cache warmed
-// twice, a queue polled twice whose messages are idempotent. A lease alone is
-// also enough where no act takes effect after the process was frozen, which
-// hardly any program can know. It is not enough where a late write destroys
-// something: a file overwritten, money moved, a migration applied. Then the
-// resource has to compare tokens. If its data fits in the lease, keep it there
-// (lease.DataStore); if it is a database table, compare in the transaction that
-// writes (Table); for everything else there is Gate.
+// # Terms
 //
-// # What is not promised
+// No lease can stop a process that pauses after checking its grant and resumes after the grant has
+// expired. Fencing rejects that process's late write:
 //
-// A Gate protects what is done through it, in the process that has it, and what
-// other processes do through gates on the same marks. A resource that can be
-// reached past the gate is not protected.
+//   - The fencing token ([lease.Grant.Token]) increases with every new grant of a lease. The holder
+//     sends it with each write.
+//   - The mark (high-water mark) is the highest token that the resource has seen for a lease.
+//     [Marks] stores it.
+//   - A token is stale if it is lower than the mark. The resource rejects it with [ErrStale].
+//
+// # Choosing a check
+//
+//   - For a value that fits in the lease, use [lease.DataStore], which checks the token itself.
+//   - For a SQL database, call [Table.Check] in the transaction that writes.
+//   - For an HTTP service, wrap the handler with [Handler] and send requests through a [Transport].
+//     [SetHeader] and [FromHeader] support other frameworks.
+//   - For anything else, use a [Gate], with marks in a [File], in [Memory] or in your own
+//     implementation of [Marks].
+//
+// A lease without fencing is enough if two overlapping holders only repeat harmless work, such as
+// warming a cache or processing idempotent messages. Use fencing if a late write can do damage,
+// such as overwriting a file, moving money or applying a migration.
+//
+// # What is not guaranteed
+//
+// A Gate protects only the operations that go through it or through another Gate with the same
+// marks. It does not protect a resource that can also be reached directly. It rejects an expired
+// grant only after it has seen a newer token.
 package fence

@@ -7,19 +7,18 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// ErrStale is the refusal of a token below the highest seen. Such a refusal is
-// also lease.ErrLost, because somebody else was granted the lease.
+// ErrStale means that a token is lower than the highest that the resource has seen. Such an error
+// also matches [lease.ErrLost], because a newer grant of the lease exists.
 var ErrStale = errors.New("fencing token is stale")
 
-// StaleError says which token was refused and what it was compared with. It is
-// ErrStale and lease.ErrLost.
+// StaleError reports a rejected fencing token. It matches [ErrStale] and [lease.ErrLost].
 //
-// Release the grant before acquiring again. After a database failover that lost commits, a SQL
-// store may still list the stale grant as live, and would return its token to the same owner.
+// Release the grant before acquiring the lease again. After a database failover that lost commits,
+// a SQL store may still list the stale grant as live, and would return its token to the same owner.
 type StaleError struct {
-	Name    string // of the lease
-	Token   uint64 // that was refused
-	Highest uint64 // that was seen
+	Name    string // the name of the lease
+	Token   uint64 // the rejected token
+	Highest uint64 // the highest token that the resource has seen
 }
 
 // Error implements error.

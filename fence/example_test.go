@@ -16,9 +16,9 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// A holder freezes, another takes over, the first one wakes: its write is
-// refused by the resource, whatever it believes.
-func ExampleGate() {
+// A holder pauses, and another replica takes over the lease. When the first holder resumes, the
+// resource rejects its write.
+func Example() {
 	store := memstore.New()
 	defer store.Close()
 	ctx := context.Background()
@@ -35,18 +35,18 @@ func ExampleGate() {
 
 	first, _ := store.Acquire(ctx, "report", "replica 1", time.Minute)
 	write(first, "page 1")
-	store.Break(ctx, "report") // replica 1 is frozen, and its ttl passes
+	store.Break(ctx, "report") // simulates an expiry while replica 1 is paused
 
 	second, _ := store.Acquire(ctx, "report", "replica 2", time.Minute)
 	write(second, "page 1 again")
-	write(first, "page 2") // replica 1 wakes between its check and its act
+	write(first, "page 2") // replica 1 resumes, unaware that it has lost the lease
 	// Output:
 	// written: page 1
 	// written: page 1 again
 	// token 1 of lease "report" is stale: 2 was seen; release the lease and acquire it again
 }
 
-// The headers carry name and token from the job to the resource.
+// Transport sends the job's lease name and token as headers, and Handler checks them at the server.
 func ExampleHandler() {
 	gate := fence.NewGate(fence.NewMemory())
 	resource := httptest.NewServer(fence.Handler(gate, "queue", http.HandlerFunc(
@@ -65,15 +65,15 @@ func ExampleHandler() {
 			if err != nil {
 				return err
 			}
-			answer, err := client.Do(r)
+			resp, err := client.Do(r)
 			if err != nil {
 				return err
 			}
-			answer.Body.Close()
-			if err := fence.Refused(answer); err != nil {
+			resp.Body.Close()
+			if err := fence.Refused(resp); err != nil {
 				return err
 			}
-			// In the meantime the resource hears from a later holder.
+			// Simulate a request from a newer holder.
 			if err := gate.Check(ctx, "queue", 2); err != nil {
 				return err
 			}
@@ -86,8 +86,8 @@ func ExampleHandler() {
 	// true token 1 of lease "queue" is stale: 2 was seen; release the lease and acquire it again
 }
 
-// One handler for resources under different leases. The path decides which
-// lease that is.
+// One handler serves resources that are protected by different leases. The URL path selects the
+// lease.
 func ExampleHandlerFunc() {
 	gate := fence.NewGate(fence.NewMemory())
 	h := fence.HandlerFunc(gate, func(r *http.Request) string { return "shard" + r.URL.Path },
@@ -105,7 +105,7 @@ func ExampleHandlerFunc() {
 	// 412 the request is made under lease "shard/2", want "shard/1"
 }
 
-// A service in another framework reads the headers itself.
+// A service that does not use Handler can read the headers itself.
 func ExampleFromHeader() {
 	h := http.Header{}
 	fence.SetHeader(h, lease.Grant{Name: "nightly report", Token: 42})
@@ -118,7 +118,7 @@ func ExampleFromHeader() {
 	// true
 }
 
-// The marks of a resource that lives on disk have to outlive the process.
+// Marks in a file survive a restart, as they must for a resource that is stored on disk.
 func ExampleOpenFile() {
 	dir, err := os.MkdirTemp("", "fence")
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 )
 
-// File is Marks in one file, for a resource on the same disk. Raise returns when
-// the mark is synced; marks that are seen again cost no write. Several processes may
-// use the file: each locks it while it raises a mark, on Linux, the BSDs and macOS;
-// elsewhere only one process at a time may use it. Safe for concurrent use.
+// File implements [Marks] with a file, for a resource on the same disk. It is safe for concurrent
+// use. On Linux, the BSDs and macOS, several processes may share the file, because each call locks
+// it. On other systems, only one process at a time may use it.
 //
-// The file is a JSON object with a number for each name. It is replaced as a whole
-// when a mark rises, so a crash leaves the old one or the new one.
+// The file is a JSON object that maps each lease name to its mark. It is replaced atomically when a
+// mark increases, so a crash leaves either the old or the new version. The directory must be
+// writable: File also creates path.lock and path.new.
 type File struct {
 	path   string
 	closed atomic.Bool
@@ -26,8 +26,8 @@ type File struct {
 	unsaved bool // marks may be ahead of the disk
 }
 
-// OpenFile opens the marks at path, or makes the file where there is none. Damage is
-// refused. There is nothing to close.
+// OpenFile opens the marks stored at path, and creates the file if it does not exist. It returns an
+// error if the file is corrupt or cannot be written. The File need not be closed.
 func OpenFile(path string) (*File, error) {
 	f := &File{path: path, turn: make(chan struct{}, 1), marks: map[string]uint64{}}
 	unlock, err := lock(context.Background(), path)
@@ -75,9 +75,10 @@ func (f *File) parse(text []byte) error {
 	return nil
 }
 
-// Raise implements Marks. After an error of the disk the mark is raised for this
-// process, and the next call writes it again. A process that is frozen while it has
-// locked the file holds up the call until ctx ends.
+// Raise implements [Marks]. It syncs a higher mark to disk before it returns; an unchanged mark
+// causes no write. If the write fails, the mark stays raised in this process, and the next call
+// retries the write. If another process is paused while it holds the file lock, Raise blocks until
+// ctx ends.
 func (f *File) Raise(ctx context.Context, name string, token uint64) (uint64, error) {
 	if f.closed.Load() {
 		return 0, fmt.Errorf("fencing marks %q: %w", f.path, os.ErrClosed)

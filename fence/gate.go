@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// Gate lets acts at a resource pass by their token. Safe for concurrent use.
+// Gate guards a resource by rejecting operations that carry a stale fencing token. It is safe for
+// concurrent use. Create one with [NewGate].
 type Gate struct {
 	marks Marks
 
@@ -14,9 +15,9 @@ type Gate struct {
 	lanes map[string]*lane // by lease name; only those in use
 }
 
-// NewGate returns a gate on marks. Several gates may share marks, also in
-// different processes; each lets pass what is not below the highest token that
-// any of them has seen.
+// NewGate returns a Gate that keeps its high-water marks in marks. Several gates may share marks,
+// even across processes; each then rejects tokens lower than the highest that any of them has seen.
+// NewGate panics if marks is nil.
 func NewGate(marks Marks) *Gate {
 	if marks == nil {
 		panic("fence: NewGate without marks")
@@ -24,13 +25,13 @@ func NewGate(marks Marks) *Gate {
 	return &Gate{marks: marks, lanes: map[string]*lane{}}
 }
 
-// Check admits token for one act under the lease name, and raises the mark to
-// it. It returns a *StaleError when a larger token was seen, a
-// *lease.InvalidError for what no lease has, and the error of the marks, after
-// which the act must not be done.
+// Check returns nil if token is not stale for the lease name, and raises the mark to token. It
+// returns a [*StaleError] if a higher token has been seen, a [*lease.InvalidError] if the name or
+// token is invalid, or the error of [Marks.Raise]. After any error, the caller must not perform the
+// operation.
 //
-// Between Check and the act one with a larger token can come first. Do rules
-// that out.
+// An operation with a higher token can run between Check and the caller's own operation. Use
+// [Gate.Do] to prevent that.
 func (g *Gate) Check(ctx context.Context, name string, token uint64) error {
 	if err := check(name, token); err != nil {
 		return fmt.Errorf("check fencing token: %w", err)
@@ -45,13 +46,15 @@ func (g *Gate) Check(ctx context.Context, name string, token uint64) error {
 	return nil
 }
 
-// Do runs act if token is not stale, and returns its error. Acts with the same
-// token run side by side. One with a larger token ends the context of those with
-// smaller ones, with a *StaleError as the cause, and begins when they have
-// returned; none with a smaller token begins after it. The order of acts is kept
-// within this gate; gates that share marks share no more than those.
+// Do calls act unless token is stale for the lease name, and returns the error of act.
 //
-// While it waits, the end of ctx ends it. The other errors are those of Check.
+// Operations with the same token run concurrently. When a higher token arrives, Do cancels the
+// contexts of the running operations with a [*StaleError] as the cause, and waits for them to
+// return before it calls act. No operation with a lower token starts after that. This ordering
+// applies within one Gate; gates that share marks do not wait for each other's operations.
+//
+// If ctx ends while Do is waiting, it returns the context's cause. Its other errors are those of
+// [Gate.Check].
 func (g *Gate) Do(ctx context.Context, name string, token uint64, act func(context.Context) error) error {
 	if err := check(name, token); err != nil {
 		return fmt.Errorf("check fencing token: %w", err)

@@ -9,21 +9,29 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Handler returns a handler that calls next under gate.Do, with the token of the
-// request, if the request is made under the lease name. next must return soon
-// after the request's context has ended: a request with a larger token waits for
-// that.
+// Handler returns a handler that serves a request with next only if it carries a current token of
+// the lease name, as sent by [Transport] or [SetHeader]. It calls next within [Gate.Do], so next
+// must return promptly when the request's context is canceled: a request with a higher token waits
+// for it.
 //
-// It answers 428 to a request without a token, 400 to bad headers, 412 to a stale
-// token (with HeaderHighest, see Refused) and to the token of another lease, and
-// 503 when the marks fail or the request ends while it waits.
+// It rejects other requests with these status codes:
+//
+//   - 428 Precondition Required if the name or token header is missing.
+//   - 400 Bad Request if a header is malformed.
+//   - 412 Precondition Failed if the token belongs to another lease or is stale. The response to a
+//     stale token includes [HeaderHighest]; see [Refused].
+//   - 503 Service Unavailable if the marks cannot be updated, or the request is canceled while it
+//     waits.
+//
+// Handler does not authenticate requests. A client that sends a very high token locks out all
+// holders, so authenticate clients first.
 func Handler(gate *Gate, name string, next http.Handler) http.Handler {
 	return HandlerFunc(gate, func(*http.Request) string { return name }, next)
 }
 
-// HandlerFunc is Handler for more than one lease: name returns the lease that
-// guards what the request is about. It must be decided by what is asked for,
-// never by the request's own HeaderName.
+// HandlerFunc is like [Handler], for resources that are protected by different leases. name returns
+// the lease that protects the requested resource. It must derive the lease from the resource, such
+// as the URL path, and never from the request's [HeaderName], which would let the client choose.
 func HandlerFunc(gate *Gate, name func(*http.Request) string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		under, token, err := FromHeader(r.Header)

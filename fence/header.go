@@ -9,22 +9,23 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// The headers that carry a grant in a request, and the mark in a refusal.
+// HTTP headers used for fencing.
 const (
-	HeaderName    = "Raftlease-Name"
-	HeaderToken   = "Raftlease-Token"
-	HeaderHighest = "Raftlease-Highest"
+	HeaderName    = "Raftlease-Name"    // in a request: the percent-encoded lease name
+	HeaderToken   = "Raftlease-Token"   // in a request: the fencing token, in decimal
+	HeaderHighest = "Raftlease-Highest" // in a 412 response: the highest token seen
 )
 
-// SetHeader puts name and token of g into h, in place of what is there. The name is
-// percent-encoded, so that any is fit for a header.
+// SetHeader sets [HeaderName] and [HeaderToken] in h from g, replacing any existing values. It
+// percent-encodes the name, so every lease name is a valid header value.
 func SetHeader(h http.Header, g lease.Grant) {
 	h.Set(HeaderName, url.PathEscape(g.Name))
 	h.Set(HeaderToken, strconv.FormatUint(g.Token, 10))
 }
 
-// FromHeader returns the lease name and the token in h. Without both the error
-// is lease.ErrNotFound, with bad ones lease.ErrInvalid.
+// FromHeader returns the lease name and token that [SetHeader] stored in h. The error matches
+// [lease.ErrNotFound] if either header is missing, and [lease.ErrInvalid] if one is malformed or
+// repeated.
 func FromHeader(h http.Header) (name string, token uint64, err error) {
 	names, tokens := h.Values(HeaderName), h.Values(HeaderToken)
 	if len(names) == 0 || len(tokens) == 0 {

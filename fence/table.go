@@ -9,22 +9,31 @@ import (
 	"math/rand/v2"
 )
 
-// Table is the name of a table of marks in a database that the holders of leases write
-// to. It proves a token within the caller's own transaction, whichever store granted
-// it, on PostgreSQL, MySQL, MariaDB, SQL Server and SQLite. The name becomes part of
-// statements as it is. Safe for concurrent use.
+// Table is the name of a SQL table that stores marks in the database that the lease protects. It
+// checks a token inside the caller's own transaction, and works with tokens from any lease store:
+//
+//	const marks = fence.Table("fence_marks") // created with marks.Create()
+//	…
+//	if err := marks.Check(ctx, tx, g.Name, g.Token); err != nil {
+//		return errors.Join(err, tx.Rollback())
+//	}
+//
+// Its statements are written for PostgreSQL, MySQL, MariaDB, SQL Server and SQLite. The name is
+// inserted into them without quoting, so it must not come from untrusted input. A Table is safe for
+// concurrent use.
 type Table string
 
-// Create returns the statement that makes the table.
+// Create returns the CREATE TABLE statement for t. It does not execute it.
 func (t Table) Create() string {
 	return fmt.Sprintf("CREATE TABLE %s (lease CHAR(64) NOT NULL PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)", t)
 }
 
-// Check refuses a token of the lease name that is below the highest seen, with a
-// *StaleError, and otherwise raises the mark (G7). The mark is locked until tx ends, so a
-// later holder's transaction comes after this one as a whole. Call it before tx reads
-// anything that it relies on. After any error roll back; unless it is ErrStale the
-// transaction may be repeated.
+// Check returns a [*StaleError] if token is lower than the mark of the lease name, and otherwise
+// raises the mark to token. The mark's row stays locked until tx ends, so the transaction of a
+// later holder is ordered entirely after tx.
+//
+// Call Check before tx reads any data that it relies on. After any error, roll back tx. The
+// transaction may be retried unless the error matches [ErrStale].
 func (t Table) Check(ctx context.Context, tx *sql.Tx, name string, token uint64) error {
 	if err := check(name, token); err != nil {
 		return err

@@ -1,14 +1,22 @@
-// Package memstore keeps leases in the memory of one process.
+// Package memstore is a lease store that keeps leases in the memory of one process. Use it in
+// tests, and in a service that runs as a single instance.
 //
-// It is for a service that runs as a single instance but is written against
-// lease.Store, for tests, and as the reference of what a store does: it
-// implements lease.Store, lease.Waiter, lease.Inspector, lease.DataStore and
-// lease.Watcher, and passes leasetest.
+// [New] returns a store that is ready to use:
 //
-// Promised: all of G1 to G4, G6 and G8 within the process (its Guarantee is
-// lease.Exclusive), and G7 for data written with Put.
+//	store := memstore.New()
+//	defer store.Close()
+//	err := lease.Run(ctx, store, lease.Job{Name: "report"}, writeReport)
 //
-// Not promised: anything beyond the process. Nothing is stored, so tokens begin
-// at 1 again in every Store (G2 holds for the life of one Store), and two
-// processes, or two Stores, know nothing of each other.
+// Use [Open] to allow TTLs shorter than a second. Package [lease] defines the terms lease, owner,
+// grant and fencing token. [Store] implements [lease.FullStore], and is the reference
+// implementation of the contract that package leasetest checks.
+//
+// # Guarantees
+//
+// Among the callers of one Store, the guarantee is [lease.Exclusive]: a lease has one holder at a
+// time, tokens increase, and only the current holder can write a lease's data.
+//
+// Nothing is persisted or shared. Two Stores do not exclude each other, even in one process. Tokens
+// restart at 1 in each new Store, so a resource that remembers tokens across restarts will reject
+// them.
 package memstore

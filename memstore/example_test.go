@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// Two parts of one process agree on who does a job.
+// Two workers in one process compete for a lease.
 func ExampleNew() {
 	store := memstore.New()
 	defer store.Close()
@@ -24,7 +24,7 @@ func ExampleNew() {
 	_, err = store.Acquire(ctx, "nightly report", "worker 2", time.Minute)
 	var held *lease.HeldError
 	if errors.As(err, &held) {
-		fmt.Printf("%s has it with token %d\n", held.Owner, held.Token)
+		fmt.Printf("%s holds the lease with token %d\n", held.Owner, held.Token)
 	}
 
 	if err := store.Release(ctx, first); err != nil {
@@ -36,13 +36,13 @@ func ExampleNew() {
 		fmt.Println(err)
 		return
 	}
-	fmt.Printf("%s has it with token %d\n", second.Owner, second.Token)
+	fmt.Printf("%s holds the lease with token %d\n", second.Owner, second.Token)
 	// Output:
-	// worker 1 has it with token 1
-	// worker 2 has it with token 2
+	// worker 1 holds the lease with token 1
+	// worker 2 holds the lease with token 2
 }
 
-// Tests of a service want short leases.
+// Tests can lower the minimum TTL to run faster.
 func ExampleOpen() {
 	store, err := memstore.Open(memstore.Config{Limits: lease.Limits{MinTTL: 10 * time.Millisecond}})
 	if err != nil {
@@ -61,8 +61,8 @@ func ExampleOpen() {
 	// invalid argument: Limits is "1m0s to 1s", want within 1ms to 8760h0m0s, the smaller first
 }
 
-// The next holder goes on where the last one stopped; a stale one can no longer
-// write.
+// The next holder resumes from the previous holder's checkpoint, and the previous holder can no
+// longer write.
 func ExampleStore_Put() {
 	store := memstore.New()
 	defer store.Close()
@@ -70,7 +70,7 @@ func ExampleStore_Put() {
 
 	old, _ := store.Acquire(ctx, "import", "worker 1", time.Minute)
 	fmt.Println(store.Put(ctx, old, []byte("row 4711")))
-	store.Break(ctx, "import") // an operator takes the job away
+	store.Break(ctx, "import") // an operator ends the grant
 
 	next, _ := store.Acquire(ctx, "import", "worker 2", time.Minute)
 	r, err := store.Get(ctx, "import")
@@ -84,7 +84,7 @@ func ExampleStore_Put() {
 	// lease "import" of owner "worker 1" with token 1 is lost: taken, now held by "worker 2" with token 2
 }
 
-// A watch reports the state first and then what changes.
+// A watch reports a snapshot of the current state, and then each change.
 func ExampleStore_Watch() {
 	store := memstore.New()
 	defer store.Close()
@@ -110,7 +110,7 @@ func ExampleStore_Watch() {
 	// seen enough
 }
 
-// One waits in line for the other, which renews and then releases.
+// The second worker blocks until the first releases the lease.
 func ExampleStore_AcquireWait() {
 	store := memstore.New()
 	defer store.Close()
@@ -129,14 +129,9 @@ func ExampleStore_AcquireWait() {
 	fmt.Println(first.Owner, "renews:", err)
 	fmt.Println("released:", store.Release(ctx, first))
 	g := <-next
-	all, err := store.List(ctx, "")
-	fmt.Println(g.Owner, "has", len(all), "lease:", err)
-	fmt.Println("the store is", store.Guarantee())
-	fmt.Println(memstore.Config{Limits: lease.Limits{MaxTTL: -1}}.Validate() != nil)
+	fmt.Println(g.Owner, "holds the lease with token", g.Token)
 	// Output:
 	// worker 1 renews: <nil>
 	// released: <nil>
-	// worker 2 has 1 lease: <nil>
-	// the store is exclusive
-	// true
+	// worker 2 holds the lease with token 2
 }

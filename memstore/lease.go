@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Acquire implements lease.Store.
+// Acquire acquires or extends a lease without waiting. See [lease.Store].
 func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckAcquire(name, owner, ttl, s.limits); err != nil {
 		return lease.Grant{}, err
@@ -26,7 +26,7 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 	return anchor.Grant(name, owner, r.token, ttl, 0), nil
 }
 
-// AcquireAll implements lease.MultiStore.
+// AcquireAll acquires all the named leases or none. See [lease.MultiStore].
 func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	if err := lease.CheckAcquireAll(names, owner, ttl, s.limits); err != nil {
 		return nil, err
@@ -49,8 +49,8 @@ func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, tt
 	return grants, nil
 }
 
-// Renew implements lease.Store. Only an extension to a longer ttl than the
-// recorded one is a recorded change, and an event.
+// Renew extends a live grant. See [lease.Store]. Watchers get an event only if ttl is longer than
+// the lease's current TTL.
 func (s *Store) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckRenew(g, ttl, s.limits); err != nil {
 		return lease.Grant{}, err
@@ -73,8 +73,8 @@ func (s *Store) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (le
 	return anchor.Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
 }
 
-// Release implements lease.Store. The first waiter has the name when Release
-// returns.
+// Release frees the lease if g is its live grant. See [lease.Store]. If owners are waiting, the
+// first of them holds the lease by the time Release returns.
 func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
@@ -90,10 +90,9 @@ func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 	return nil
 }
 
-// Break ends the live grant of name, whoever has it, and returns the record
-// that it ended. It is the operator's verb: the holder goes on believing in its
-// grant until it renews or its deadline passes, so two may act at once.
-// ErrNotFound when the name is free.
+// Break ends the live grant of a lease, regardless of its owner, and returns the record of that
+// grant. The former holder keeps working until its next renewal or its deadline, so it can overlap
+// with the next holder. The error is [lease.ErrNotFound] if the lease is not held.
 func (s *Store) Break(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Get implements lease.Inspector.
+// Get returns the record of a lease. See [lease.Inspector].
 func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
@@ -29,7 +29,7 @@ func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	return outside(r.record(now)), nil
 }
 
-// List implements lease.Inspector.
+// List returns the records of the leases whose names start with prefix. See [lease.Inspector].
 func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error)
 	return s.list(prefix, now), nil
 }
 
-// Put implements lease.DataStore.
+// Put replaces the lease's data if g is its live grant. See [lease.DataStore].
 func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err

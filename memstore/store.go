@@ -10,26 +10,25 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Config says how a Store works. The zero value is useful.
+// Config configures a [Store]. The zero value is the default configuration.
 type Config struct {
-	// Limits bound the ttl. The zero value means 1 s to 24 h.
+	// Limits is the range of allowed TTLs. The zero value allows 1 s to 24 h.
 	Limits lease.Limits
 
-	// Holder is the clock that grants count their deadline on. Defaults to the
-	// machine's holder clock.
+	// Holder is the clock that measures the deadlines of grants. It is plumbing for this module's
+	// tests; leave it nil to use the system clock.
 	Holder clock.Holder
 }
 
-// Validate reports everything that is wrong with c at once, as a
-// *lease.InvalidError with the names of the fields.
+// Validate returns a [*lease.InvalidError] that lists every invalid field of c, or nil.
 func (c Config) Validate() error {
 	var f lease.Faults
 	f.Limits(c.Limits)
 	return f.Err()
 }
 
-// Store grants leases to the callers of one process. Safe for concurrent use.
-// It runs no goroutine; one timer waits for the earliest deadline.
+// Store is an in-memory [lease.FullStore]. It is safe for concurrent use. It runs no background
+// goroutine; a single timer expires leases.
 type Store struct {
 	limits lease.Limits
 	holder clock.Holder
@@ -59,12 +58,12 @@ type record struct {
 	queue     []*waiter // in the order of their calls; empty when free
 }
 
-// New returns a Store with the default limits.
+// New returns an empty Store with the default configuration.
 func New() *Store {
 	return open(Config{}, clock.Monotonic())
 }
 
-// Open returns a Store that works as c says, or a *lease.InvalidError.
+// Open returns an empty Store configured by c. If c is invalid, it returns a [*lease.InvalidError].
 func Open(c Config) (*Store, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -89,9 +88,9 @@ func open(c Config, now clock.Granter) *Store {
 	return s
 }
 
-// Close ends the store: running and later calls return lease.ErrClosed. Grants
-// keep their deadlines, since nobody can be granted anything any more. It is
-// idempotent and always returns nil.
+// Close makes pending and later calls return [lease.ErrClosed]. Existing grants stay valid until
+// their deadlines, which is safe because a closed store grants nothing. Close is idempotent and
+// always returns nil.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +104,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// Guarantee returns lease.Exclusive.
+// Guarantee returns [lease.Exclusive].
 func (s *Store) Guarantee() lease.Guarantee { return lease.Exclusive }
 
 // begin locks s for one call and returns the time at which the call happens.

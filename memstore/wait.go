@@ -22,9 +22,8 @@ type waiter struct {
 	ready   chan struct{} // closed when granted
 }
 
-// AcquireWait implements lease.Waiter. Whether a waiter was granted the name or
-// its ctx ended is decided in one step, so it returns either the grant or an
-// error and never leaves a grant behind.
+// AcquireWait blocks until the lease is granted or ctx ends. See [lease.Waiter]. If it returns an
+// error, the lease was not granted, even when ctx ends just as the lease becomes free.
 func (s *Store) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckAcquire(name, owner, ttl, s.limits); err != nil {
 		return lease.Grant{}, err

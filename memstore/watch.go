@@ -69,8 +69,9 @@ func (s *Store) publish(kind lease.EventKind, r *record, now time.Duration) leas
 	return rec
 }
 
-// Watch implements lease.Watcher. fn runs on the caller's goroutine and may
-// call the store.
+// Watch calls fn for each change to the leases whose names start with prefix. See [lease.Watcher].
+// fn runs on the caller's goroutine and may call the store. The store keeps at least the last 256
+// changes; a watcher that falls further behind may get a new snapshot.
 func (s *Store) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err

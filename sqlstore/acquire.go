@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Acquire implements lease.Store. It reads the row without locking it and, unless another
-// owner holds the name, grants the lease in one write.
+// Acquire acquires or extends a lease without waiting. See [lease.Store]. It reads the row without
+// locking it and, unless another owner holds the lease, grants it in one write.
 func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckAcquire(name, owner, ttl, s.config.Limits); err != nil {
 		return lease.Grant{}, err

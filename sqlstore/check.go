@@ -7,20 +7,20 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Check proves within the caller's transaction that g is the live grant, and
-// keeps it so: the row is locked until the transaction ends, so nobody else can
-// be granted the name before that, also when g's time is up by then. What the
-// transaction writes is then written by the one holder, however long its process
-// was frozen before (G7). tx has to be of the database that has the table.
+// Check verifies inside the caller's transaction that g is the live grant, and locks the lease's
+// row until the transaction ends. No other owner can acquire the lease before then, even if g
+// expires in the meantime. The transaction's writes are therefore strictly exclusive, however long
+// the process pauses. tx must belong to the database that contains the store's table, and must not
+// be nil.
 //
-// Call it first, before the transaction reads anything that it relies on. If the
-// error is ErrLost, g is over: roll back. After ErrUnavailable roll back too;
-// the transaction may be repeated as a whole. Nothing is retried inside, since
-// most databases give a transaction up after an error.
+// Call Check before the transaction reads any data that it relies on. After any error, roll back.
+// [lease.ErrLost] means that the grant has ended. After [lease.ErrUnavailable], the whole
+// transaction may be retried. Check itself does not retry, because most databases abort a
+// transaction after an error.
 //
-// A transaction that stays open keeps the name from everybody else, and on SQL
-// Server, SQLite and MySQL the holder's own renewals waiting too: keep it shorter
-// than a third of the ttl there. Calls on the Store from inside it can wait for it.
+// An open transaction blocks other owners from acquiring the lease. On SQL Server, SQLite and MySQL
+// it also blocks the holder's own renewals, so keep it shorter than a third of the TTL. Calling
+// other methods of the Store during the transaction can block on its lock.
 func (s *Store) Check(ctx context.Context, tx *sql.Tx, g lease.Grant) error {
 	if tx == nil {
 		panic("sqlstore: Store.Check: tx is nil")

@@ -13,27 +13,29 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Cluster is the Raft cluster of that name, whose record is a row of db. Its replicas find
-// each other there, too; its leases are in the cluster, strictly exclusive, and not in db:
+// Cluster returns a value for raftlease.Config.Cluster that uses db as the registry of the named
+// Raft cluster. The nodes discover each other through db and store the cluster record (the
+// cluster's identity and voters) there. The leases are kept in Raft, not in db, and are strictly
+// exclusive:
 //
 //	node, err := raftlease.Open(raftlease.Config{
 //		Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
 //		Cluster: sqlstore.Cluster(db, sqlstore.Postgres, "orders"),
 //	})
 //
-// A name is 1 to 64 letters, digits, dots, underscores and hyphens; the node that gets
-// another one does not open. The table is raftlease_cluster, and made when it is missing.
-// The caller closes db after the node. While db is away leases go on, and only the voters
-// stay as they are.
+// name must be 1 to 64 letters, digits, dots, underscores or hyphens; otherwise raftlease.Open
+// fails. The table is raftlease_cluster, and is created if it is missing. The caller must close db
+// after closing the node. While db is unavailable, leases keep working, but the set of voters
+// cannot change.
 //
-// The database does not know which disks are lost. When a majority of the voters is, a person
-// has to say so: raftlease cluster gone.
+// The database cannot detect that a node's data directory is permanently lost. If a majority of the
+// voters lose theirs, an operator must declare that with the command "raftlease cluster gone".
 func Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	return Config{}.Cluster(db, d, name)
 }
 
-// Cluster is the function Cluster on the table whose name is c's with "_cluster" behind it.
-// Of the rest of c only Timeout counts.
+// Cluster is like the function [Cluster], but uses the table named c.Table with the suffix
+// "_cluster". It ignores all other fields of c except Timeout.
 func (c Config) Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	c = Config{Table: c.withDefaults().Table, Timeout: c.Timeout}
 	r := &registry{name: name}

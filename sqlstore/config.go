@@ -10,13 +10,13 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Defaults of a Config.
+// Defaults of [Config.Table] and [Config.Timeout].
 const (
 	DefaultTable   = "raftlease"
 	DefaultTimeout = 10 * time.Second
 )
 
-// Config says how a Store works. The zero value is useful.
+// Config configures a [Store]. The zero value is the default configuration.
 type Config struct {
 	// Table is the name of the table, as "name" or "schema.name". It is quoted, so it is
 	// case-sensitive on PostgreSQL. Defaults to DefaultTable.
@@ -35,13 +35,12 @@ type Config struct {
 	// connection listens while a job is waiting.
 	Listen Listener
 
-	// Holder is the clock on which grants count their deadlines. Defaults to the machine's holder
-	// clock.
+	// Holder is the clock that measures the deadlines of grants. It is plumbing for this module's
+	// tests; leave it nil to use the system clock.
 	Holder clock.Holder
 }
 
-// Validate reports everything that is wrong with c at once, as a
-// *lease.InvalidError with the names of the fields.
+// Validate returns a [*lease.InvalidError] that lists every invalid field of c, or nil.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var f lease.Faults
@@ -67,8 +66,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Open returns a Store that works as c says, or a *lease.InvalidError. It does
-// not contact the database; see Store.Migrate. The caller closes db after the Store.
+// Open returns a Store on db that is configured by c, or a [*lease.InvalidError] if c is invalid.
+// It does not contact the database; call [Store.Migrate] to create the table. The caller must close
+// db after closing the Store. Open panics if db is nil or d is the zero Dialect.
 func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 	t, err := c.table(d)
 	if err != nil {

@@ -9,18 +9,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Connect returns a Store on the default table of a database. See Config.Connect.
+// Connect opens a database and returns a Store with the default configuration. See
+// [Config.Connect].
 func Connect(ctx context.Context, driver, dsn string) (*Store, error) {
 	return Config{}.Connect(ctx, driver, dsn)
 }
 
-// Connect opens a connection pool with sql.Open, creates the table if it is missing, and returns
+// Connect opens a connection pool with [sql.Open], creates the table if it is missing, and returns
 // a Store that closes the pool when it is closed. It takes the place of raftlease.Open in a
-// service that holds a lease.CommonStore.
+// service that uses a [lease.CommonStore].
 //
 // The caller imports the driver. Its name selects the dialect: "pgx", "pgx/v5" or "postgres";
 // "mysql"; "sqlserver" or "azuresql"; "sqlite" or "sqlite3". For any other driver, or to share a
-// pool with the service, use Open.
+// pool with the service, use [Config.Open].
 func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error) {
 	var d Dialect
 	switch driver {

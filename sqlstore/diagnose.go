@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// Diagnosis is the result of Store.Diagnose.
+// Diagnosis is the result of [Store.Diagnose].
 type Diagnosis struct {
-	Version   string // as the database reports it
-	Isolation string // of this pool's sessions; the store works at every level
+	Version   string // the version that the database reports
+	Isolation string // the isolation level of the pool's sessions; the store works at every level
 
-	// ReadOnly says that the server or the session refuses writes, as a standby does.
+	// ReadOnly is true if the server or the session rejects writes, as a standby does.
 	ReadOnly bool
 
 	// ClockAhead is how far the database's clock is ahead of this machine's, within ClockError.
@@ -26,7 +26,7 @@ type Diagnosis struct {
 	// than a round trip. Above MaxClockStep, two holders can overlap by the difference.
 	ClockStep time.Duration
 
-	Fits bool // the table exists and has all columns
+	Fits bool // true if the table exists and has all required columns
 
 	// Grant and Renewal are the median durations of an acquire and of a renewal.
 	Grant, Renewal time.Duration
@@ -35,8 +35,9 @@ type Diagnosis struct {
 // diagnosed is the lease that Diagnose acquires. Its row stays in the table.
 const diagnosed = "raftlease diagnosis"
 
-// Diagnose inspects the database and measures how fast it grants a lease. On an error it also
-// returns what it has found so far. Two concurrent calls may fail with lease.ErrHeld.
+// Diagnose inspects the database, and measures its latency by acquiring, renewing and releasing a
+// lease named "raftlease diagnosis", whose row stays in the table. With an error, it also returns
+// what it has found so far. Concurrent calls may fail with [lease.ErrHeld].
 func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
 	if err := s.ask(ctx, s.dialect.words.server, &d.Version, &d.Isolation, &d.ReadOnly); err != nil {
 		return d, fmt.Errorf("query the server version: %w", err)

@@ -7,9 +7,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Dialect is what differs between databases: words of their languages and the
-// meaning of a driver's errors. It is one of Postgres, SQLServer, SQLite and MySQL;
-// the zero value is none.
+// Dialect selects the SQL syntax and the interpretation of driver errors for one kind of database.
+// Use [Postgres], [MySQL], [SQLServer] or [SQLite]. The zero value is invalid.
 type Dialect struct {
 	name  string
 	quote func(identifier string) string
@@ -34,11 +33,11 @@ type Dialect struct {
 	local bool
 }
 
-// String returns the name of the database.
+// String returns "postgres", "mysql", "sqlserver" or "sqlite".
 func (d Dialect) String() string { return d.name }
 
-// Schema returns the text that creates the table that a store needs, for people who
-// run it themselves. table is as in Config.Table. It can be run again and again.
+// Schema returns the SQL that creates a store's table, for use in a migration tool. table has the
+// format and default of [Config.Table]. The SQL is idempotent.
 func (d Dialect) Schema(table string) (string, error) {
 	t, err := Config{Table: table}.table(d)
 	if err != nil {
@@ -47,7 +46,8 @@ func (d Dialect) Schema(table string) (string, error) {
 	return d.statements(t).schema + ";\n", nil
 }
 
-// ClusterSchema is Schema for the table that Config.Cluster needs with the same name.
+// ClusterSchema is like [Dialect.Schema], but returns the SQL for the table that [Config.Cluster]
+// uses: table with the suffix "_cluster".
 func (d Dialect) ClusterSchema(table string) (string, error) {
 	c := Config{Table: table}.withDefaults()
 	if _, err := c.table(d); err != nil {
@@ -71,7 +71,7 @@ func between(prefix string) []any {
 	return []any{prefix, prefix + strings.Repeat(string(utf8.MaxRune), lease.MaxNameLen/utf8.UTFMax+1)}
 }
 
-// Dialects returns all dialects.
+// Dialects returns all supported dialects.
 func Dialects() []Dialect { return []Dialect{Postgres, SQLServer, SQLite, MySQL} }
 
 // none reports whether d is the zero value.

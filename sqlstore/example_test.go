@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// The store on a database that the service has. Which driver it uses does not
-// matter.
+// Run a job on the service's existing database, and fence its transaction with Check. The example
+// only declares the function, because this module imports no driver.
 func ExampleOpen() {
 	serve := func(ctx context.Context, db *sql.DB) error {
 		store, err := sqlstore.Open(db, sqlstore.Postgres)
@@ -39,7 +39,7 @@ func ExampleOpen() {
 	_ = serve
 }
 
-// The verbs by hand, with another table and other limits.
+// Call the store directly, with a custom table and TTL limit.
 func ExampleConfig_Open() {
 	work := func(ctx context.Context, db *sql.DB) error {
 		store, err := sqlstore.Config{Table: "jobs.leases", Limits: lease.Limits{MaxTTL: time.Hour}}.Open(db, sqlstore.SQLServer)
@@ -57,7 +57,7 @@ func ExampleConfig_Open() {
 		if err != nil {
 			return err
 		}
-		fmt.Printf("goes on after %s\n", r.Data)
+		fmt.Printf("resuming after %s\n", r.Data)
 		if err := store.Put(ctx, g, []byte("row 1000")); err != nil {
 			return err
 		}
@@ -69,13 +69,17 @@ func ExampleConfig_Open() {
 		return store.Release(ctx, g)
 	}
 	_ = work
+}
+
+// Validate checks a configuration without a database.
+func ExampleConfig_Validate() {
 	err := sqlstore.Config{Table: "a; b"}.Validate()
 	fmt.Println(errors.Is(err, lease.ErrInvalid))
 	// Output:
 	// true
 }
 
-// The statement that creates the table, for every database.
+// Generate the SQL that creates the table, for each supported database.
 func ExampleDialect_Schema() {
 	for _, d := range sqlstore.Dialects() {
 		text, err := d.Schema("jobs")

@@ -33,7 +33,7 @@ func (e *entry) public(name string) (r lease.Record, ok bool) {
 	return r, r.Held() || r.DataToken != 0
 }
 
-// Get implements lease.Inspector. Index is not known.
+// Get returns the record of a lease. See [lease.Inspector]. The record's Index is always 0.
 func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
@@ -54,7 +54,7 @@ func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	return r, nil
 }
 
-// List implements lease.Inspector.
+// List returns the records of the leases whose names start with prefix. See [lease.Inspector].
 func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, err

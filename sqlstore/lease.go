@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Renew implements lease.Store. It is one statement.
+// Renew extends a live grant with one statement. See [lease.Store].
 func (s *Store) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckRenew(g, ttl, s.config.Limits); err != nil {
 		return lease.Grant{}, err
@@ -21,7 +21,8 @@ func (s *Store) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (le
 	return anchor.Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
 }
 
-// Release implements lease.Store. The row stays, since it carries the token.
+// Release frees the lease if g is its live grant. See [lease.Store]. The row is not deleted,
+// because it stores the last token.
 func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
@@ -30,8 +31,8 @@ func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 	return about("release", g.Name, err)
 }
 
-// Put implements lease.DataStore. The token and the time are judged in the
-// statement that writes (G7).
+// Put replaces the lease's data if g is its live grant. See [lease.DataStore]. The statement that
+// writes the data also checks the token and the expiry.
 func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err

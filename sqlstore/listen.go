@@ -12,17 +12,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Listener runs LISTEN on a connection of its own. It calls notify with "" once it is listening,
-// and then with the payload of each notification. It returns when ctx ends or the connection
-// breaks; the store calls it again after a pause. It has to quote the channel's name.
+// Listener is a function that receives PostgreSQL notifications with the application's driver; see
+// [Config.Listen]. It must run LISTEN on a dedicated connection, quoting the channel name. It calls
+// notify with "" once it is listening, and then with the payload of each notification. It returns
+// when ctx ends or the connection fails; after a failure, the store calls it again with a delay.
 //
-// The connection must bypass a transaction pooler such as PgBouncer. Otherwise LISTEN stays
-// active on a server connection that other clients share.
+// The connection must bypass a transaction pooler such as PgBouncer. Otherwise LISTEN stays active
+// on a server connection that other clients share.
 type Listener func(ctx context.Context, channel string, notify func(payload string)) error
 
 var _ lease.Notifier = (*Store)(nil)
 
-// Released implements lease.Notifier. Without Config.Listen, hint is nil.
+// Released implements [lease.Notifier]. It is plumbing that waiting jobs call. Without
+// [Config.Listen], hint is nil.
 func (s *Store) Released(name string) (hint <-chan struct{}, stop func()) {
 	if s.config.Listen == nil {
 		return nil, func() {}

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Postgres is PostgreSQL 12 and later, and what speaks its language and keeps
-// row locks as it does. The database's encoding has to be UTF8. Tested with
-// github.com/jackc/pgx/v5; github.com/lib/pq works too.
+// Postgres is the dialect of PostgreSQL 12 and later, and of compatible databases with the same row
+// locking. The database's encoding must be UTF8. It is tested with github.com/jackc/pgx/v5;
+// github.com/lib/pq also works.
 //
-// Locks: a grant to another owner excludes Store.Check, but a renewal does not,
-// so a transaction that holds its lease by Check keeps no renewal waiting.
+// A transaction that called [Store.Check] blocks grants to other owners, but not the holder's
+// renewals.
 var Postgres = Dialect{
 	name:  "postgres",
 	quote: func(s string) string { return `"` + s + `"` },

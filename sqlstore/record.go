@@ -86,8 +86,8 @@ func (s *Store) readIn(ctx context.Context, in session, name string) (r *record,
 	return &record{owner.String, token.Int64, ttl.Int64, expires.Int64, micro / 1000}, micro, nil
 }
 
-// MaxClockStep is the coarsest step of a database's clock that the store allows for. The system
-// clock of Windows advances every 15.625 ms, and every dialect can run there.
+// MaxClockStep is the coarsest resolution of a database's clock that the store tolerates. It covers
+// the system clock of Windows, which advances every 15.625 ms.
 const MaxClockStep = 16 * time.Millisecond
 
 // length returns for how many milliseconds the database keeps a lease. The clock reading at the

@@ -6,18 +6,16 @@ import (
 	"strings"
 )
 
-// SQLite is SQLite 3.35 and later, for processes of one machine that share a
-// file on a local disk. Tested with modernc.org/sqlite; the statements are the
-// same for github.com/mattn/go-sqlite3. WAL mode is advised, since readers do
-// not wait there.
+// SQLite is the dialect of SQLite 3.35 and later, for processes on one machine that share a file on
+// a local disk. A file on a network file system is not supported. It is tested with
+// modernc.org/sqlite, and uses the same statements with github.com/mattn/go-sqlite3. WAL mode is
+// recommended, because readers then do not wait for writers.
 //
-// There is no server, so the clock is that of the process that asks. All
-// processes of one machine read the same clock; one that is set forward ends
-// leases early, as a step of a server's clock does. A file on a network disk,
-// shared by machines, is not supported.
+// SQLite has no server, so expiry uses the machine's clock, which all of its processes share.
+// Setting that clock forward ends leases early.
 //
-// A write locks the whole database: Store.Check keeps all other writers waiting
-// until the caller's transaction ends, renewals too.
+// A write locks the whole database, so a transaction that called [Store.Check] blocks all other
+// writes, including renewals, until it ends.
 var SQLite = Dialect{
 	name:  "sqlite",
 	quote: func(s string) string { return `"` + s + `"` },

@@ -11,7 +11,7 @@ import (
 // It has not been tested on SQL Server. Its statements follow Microsoft's documentation, and a
 // scripted driver tests the handling of result sets and errors.
 //
-// A transaction that called Store.Check blocks renewals of that lease until it ends.
+// A transaction that called [Store.Check] blocks renewals of that lease until it ends.
 var SQLServer = Dialect{
 	name:  "sqlserver",
 	quote: func(s string) string { return "[" + s + "]" },

@@ -10,9 +10,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Store grants leases that are rows of a table. It is safe for concurrent use, and any number
-// of Stores and processes may share a table. It runs no goroutine, except for Config.Listen
-// while a job waits.
+// Store is a [lease.CommonStore] that keeps each lease in a row of a table. It is safe for
+// concurrent use, and any number of Stores and processes may share a table. It runs no goroutine,
+// except for [Config.Listen] while a job is waiting.
 type Store struct {
 	db      *sql.DB
 	ownsDB  bool // Connect opened db
@@ -27,22 +27,24 @@ type Store struct {
 
 var _ lease.CommonStore = (*Store)(nil)
 
-// Open returns a Store on the default table of db. See Config.Open.
+// Open returns a Store that uses the table [DefaultTable] in db, with the default configuration.
+// See [Config.Open].
 func Open(db *sql.DB, d Dialect) (*Store, error) { return Config{}.Open(db, d) }
 
-// Guarantee returns lease.Eventual. The package comment says what that means.
+// Guarantee returns [lease.Eventual]. The package comment lists the cases in which holders can
+// overlap.
 func (s *Store) Guarantee() lease.Guarantee { return lease.Eventual }
 
-// Dialect returns that of the database.
+// Dialect returns the dialect that the store was opened with.
 func (s *Store) Dialect() Dialect { return s.dialect }
 
-// Schema returns the text that Migrate runs.
+// Schema returns the SQL that [Store.Migrate] runs to create the table, for use in a migration
+// tool.
 func (s *Store) Schema() string { return s.text.schema + ";\n" }
 
-// Migrate creates the table that the store needs unless it is there. It changes
-// nothing that exists, and where the table exists it needs no right but to read.
-// Many processes may call it at once. A table of that name with another shape is an
-// error, which names the columns that are missing.
+// Migrate creates the store's table if it does not exist. It never alters an existing table, and
+// then needs only permission to read it. Several processes may call it concurrently. If a table of
+// that name lacks required columns, the error lists them.
 func (s *Store) Migrate(ctx context.Context) error {
 	if s.probe(ctx) == nil {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// AcquireAll implements lease.MultiStore with one transaction. A refusal locks nothing.
+// AcquireAll acquires all the named leases or none, in one transaction. See [lease.MultiStore]. It
+// locks no row if its initial reads find that another owner holds one of the leases.
 func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	if err := lease.CheckAcquireAll(names, owner, ttl, s.config.Limits); err != nil {
 		return nil, err

@@ -9,11 +9,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// CutOff runs a job with a ttl of 2 s on s and calls cut while it runs, after
-// which no call of s may work until CutOff has returned. It checks that the job
-// is told by its own clock, with the time that is left before and the reason at
-// the end (G4). It is for stores whose network, or whatever they talk to, a test
-// can cut.
+// CutOff tests that a job loses its lease on time when it cannot reach the store, as in a network
+// partition (G4). It runs a job with a TTL of 2 s on s, and calls cut once the job holds the lease.
+// cut must make all calls to s fail or hang until CutOff returns.
+//
+// CutOff checks that the job's context is canceled with [lease.ReasonExpired], and that the
+// remaining time in its [lease.HoldJeopardy] events never increases.
 func CutOff(t testing.TB, s lease.Store, cut func(lease.Grant)) {
 	t.Helper()
 	const ttl, margin = 2 * time.Second, time.Second / 2

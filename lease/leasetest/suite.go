@@ -1,6 +1,7 @@
-// Package leasetest is the contract of a lease store as tests. Every store that
-// claims to be a lease.Store passes them, so that one store can be swapped for
-// another:
+// Package leasetest is a conformance test suite for implementations of [lease.Store]. It is for
+// store authors. To test an application, use package memstore instead.
+//
+// Call [TestStore] from a test, with a function that opens your store:
 //
 //	func TestContract(t *testing.T) {
 //		leasetest.TestStore(t, func(t testing.TB) lease.Store {
@@ -10,22 +11,37 @@
 //		})
 //	}
 //
-// A store that is also a lease.Waiter, lease.MultiStore, lease.Inspector,
-// lease.DataStore or lease.Watcher is tested as such too. Every case carries the number of the
-// promise it is about, G1 to G8.
+// Use [Suite] for more options, and [CutOff] to test a network partition. If the store also
+// implements [lease.Waiter], [lease.MultiStore], [lease.Inspector], [lease.DataStore] or
+// [lease.Watcher], the suite tests those interfaces too; otherwise it skips their cases.
 //
-// # What is promised
+// # Guarantees under test
 //
-// A correct store passes on a machine of any speed: what has to happen is
-// waited for, and that something happened too early is concluded only from
-// readings that cannot be explained in another way. The store may be shared and
-// need not be empty.
+// Case names and failure messages cite these guarantees by number. Package [lease] defines the
+// terms.
 //
-// # What is not promised
+//   - G1, exclusivity: a lease has at most one owner at a time.
+//   - G2, increasing tokens: a new grant has a higher fencing token than all earlier grants of the
+//     lease.
+//   - G3, minimum duration: no other owner is granted the lease until the TTL has passed since the
+//     holder sent its last successful request, unless the holder releases it.
+//   - G4, local expiry: [lease.Grant.Check] fails before another owner can be granted the lease,
+//     without contacting the store.
+//   - G5, durability: acknowledged writes survive a restart.
+//   - G6, unambiguous errors: "refused", "not executed" and "outcome unknown" are distinct errors,
+//     and every call is safe to retry.
+//   - G7, fencing: only the live grant can write a lease's data.
+//   - G8, input validation: invalid input is rejected with the name of the field, and changes
+//     nothing.
 //
-// The suite sees a store from outside while it is healthy. What a store does
-// when its machine, disk or network fails, and when clocks jump, needs tests of
-// its own.
+// # Scope
+//
+// A correct store passes regardless of the machine's speed. The suite polls for expected results,
+// and reports that something happened too early only if no delay can explain the measurement. It
+// uses random lease names, so the store may be shared and need not be empty.
+//
+// The suite is a black-box test of a healthy store. Crashes, disk and network failures, and clock
+// steps need separate tests.
 package leasetest
 
 import (
@@ -39,44 +55,43 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Suite says how to get the store under test. Only Open is needed.
+// Suite configures the conformance tests. Only Open is required.
 type Suite struct {
-	// Open returns a store and arranges with t.Cleanup for its end. It is
-	// called once for all cases, and once more for each case that closes its
-	// store (see Reopen and Closes).
+	// Open returns the store under test, and registers its shutdown with t.Cleanup. It is called
+	// once for the store that the cases share, and once more for each case that closes its store
+	// (see Reopen and Closes).
 	Open func(t testing.TB) lease.Store
 
-	// Others returns more handles of the store that Open returned, such as the
-	// other nodes of its cluster; calls of different owners are spread over all
-	// of them. Nil means that there is one handle.
+	// Others returns additional handles to the store s that Open returned, such as the other nodes
+	// of its cluster. The suite distributes the calls of different owners over all handles. If
+	// Others is nil, it uses only s.
 	Others func(t testing.TB, s lease.Store) []lease.Store
 
-	// Reopen closes a store that Open returned and opens it again with what it
-	// had kept. Nil means that the store keeps nothing, and the cases about
-	// that are skipped.
+	// Reopen closes the store s that Open returned, and opens it again with its persisted state. If
+	// Reopen is nil, the durability cases are skipped.
 	Reopen func(t testing.TB, s lease.Store) lease.Store
 
-	// Closes says that every call of Open returns a store of its own, with a
-	// method Close() error that ends it alone.
+	// Closes enables the case that closes a store. Set it if each call of Open returns a store with
+	// a Close() error method that does not affect the other stores.
 	Closes bool
 
-	// MinTTL is the shortest ttl that the store allows; cases that wait for an
-	// expiry use it. Defaults to lease.DefaultMin.
+	// MinTTL is the shortest TTL that the store accepts. Cases that wait for an expiry use it, so a
+	// lower value makes the suite faster. Defaults to lease.DefaultMin.
 	MinTTL time.Duration
 
-	// Patience bounds the wait for anything that must happen. Defaults to 30 s.
+	// Patience is the timeout for each call and each expected result. Defaults to 30 s.
 	Patience time.Duration
 }
 
-// TestStore runs the suite on the store that open returns.
+// TestStore runs the suite with default options on the store that open returns. See [Suite.Open].
 func TestStore(t *testing.T, open func(t testing.TB) lease.Store) {
 	t.Helper()
 	Suite{Open: open}.Run(t)
 }
 
-// Run runs each case as a parallel subtest of t. All cases are under way at
-// once, however few tests the go command runs in parallel: they spend most of
-// their time waiting for leases to expire.
+// Run runs each case as a parallel subtest of t. All cases run concurrently, regardless of the
+// -parallel flag, because they spend most of their time waiting for leases to expire. Run panics if
+// s.Open is nil.
 func (s Suite) Run(t *testing.T) {
 	t.Helper()
 	if s.Open == nil {
