@@ -1,20 +1,34 @@
-// Package clientgo lets a controller that elects its leader with client-go do so on raftlease,
-// by another lock in its configuration:
+// Package clientgo runs the leader election of k8s.io/client-go on a raftlease store instead of the
+// Kubernetes API server.
+//
+// Call [New], and use the result as the lock in the elector's configuration:
 //
 //	leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{
 //		Lock: clientgo.New(node, "my-controller", identity),
 //		…
 //	})
 //
-// Then the API server is not in the path of the election, and leaders outlive its outages. In place
-// of node, a raftlease.Node, there may be a client.Client or any other store.
+// node can be a raftlease.Node, a client.Client or any other [Store]. The election does not use the
+// API server, so the leader keeps running during an outage of it. Here, "elector" means a client-go
+// LeaderElector, and "leader" the elector that holds the lease. Package [lease] defines the other
+// terms.
 //
-// Promised: while an elector leads, no other one is granted the lease, whatever the machines'
-// clocks say, as long as RenewDeadline and RetryPeriod together are at most nine tenths of
-// LeaseDuration (client-go's 15, 10 and 2 seconds are). LeaseDuration counts in whole seconds.
+// # Guarantees
 //
-// Not promised: client-go notices late what it cannot see, such as a freeze or an operator who
-// breaks the lease; Lock.Grant tells in time. It also releases (ReleaseOnCancel) when its context
-// ends, and not when the work has. lease.RunLoop has neither fault, and needs no client-go.
-// An elector ignores a request for a handover.
+// On a [lease.Exclusive] store, no other elector is granted the lease while one is leading,
+// regardless of clock skew. This requires RenewDeadline + RetryPeriod to be at most 90% of
+// LeaseDuration, which client-go's usual 10 s, 2 s and 15 s satisfy. LeaseDuration is rounded down
+// to whole seconds.
+//
+// # Limitations
+//
+//   - client-go notices a lost lease late, for example after the process was paused or an operator
+//     broke the lease. [Lock.Grant] detects a pause in time, and provides a fencing token for the
+//     other cases.
+//   - With ReleaseOnCancel, client-go releases the lease when its context is canceled, without
+//     waiting for the work to stop.
+//   - An elector ignores handover requests.
+//
+// [lease.RunLoop] waits for the work, honors handovers and does not need client-go. Prefer it in
+// new code.
 package clientgo

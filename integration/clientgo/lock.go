@@ -19,14 +19,15 @@ import (
 // longestGet bounds a read of a candidate, which client-go does not.
 const longestGet = 10 * time.Second
 
-// Store is what a Lock needs: every store of raftlease is one.
+// Store is the part of a lease store that a [Lock] uses. All raftlease stores implement it.
 type Store interface {
 	lease.Store
 	lease.Inspector
 }
 
-// Lock is a lease as client-go's leader election uses it. Give each elector its own. Safe for
-// concurrent use.
+// Lock implements [resourcelock.Interface] with a raftlease lease. Each elector needs its own Lock.
+// It is safe for concurrent use. Applications call only [Lock.Grant]; the other methods are for
+// client-go.
 type Lock struct {
 	store          Store
 	name, identity string
@@ -42,15 +43,16 @@ type Lock struct {
 
 var _ resourcelock.Interface = (*Lock)(nil)
 
-// New returns a lock on the lease of that name. identity has to be unique among all processes, and
-// another one when a process starts again.
+// New returns a Lock on the named lease. identity is the lease's owner. It must be unique among all
+// processes and must change when a process restarts, so include a random part.
 func New(store Store, name, identity string) *Lock {
 	return &Lock{store: store, name: name, identity: identity}
 }
 
-// Grant returns the grant under which this process leads, with the fencing token, or the zero
-// Grant. Its Check fails before another process can lead, also after a freeze, when the elector
-// has not noticed yet: call both right before an act.
+// Grant returns the leader's current grant, which includes the fencing token, or the zero Grant if
+// this process does not hold the lease. Call Grant().Check() immediately before each action that
+// requires leadership. It fails before the lease can expire at the store, even if the process was
+// paused and the elector has not noticed yet.
 func (l *Lock) Grant() lease.Grant {
 	if g, lost := l.current(); lost == nil {
 		return g
@@ -58,9 +60,9 @@ func (l *Lock) Grant() lease.Grant {
 	return lease.Grant{}
 }
 
-// Get implements resourcelock.Interface. Whether a leader is still there is for the store to say:
-// a lease that nobody holds is not found, and every other was renewed in time. LeaderTransitions
-// is the fencing token, which rises with every leader.
+// Get implements [resourcelock.Interface]. The store, not the elector, decides whether the lease
+// has expired: Get returns a NotFound error for a free lease, and reports a held lease as just
+// renewed. LeaderTransitions is the fencing token, which increases with every new leader.
 func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	// An elector that gives up reads once more before it ends the context of its work.
 	patience := longestGet
@@ -92,13 +94,13 @@ func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []b
 	return record, raw, err
 }
 
-// Create implements resourcelock.Interface: it acquires the lease.
+// Create implements [resourcelock.Interface]. It acquires the lease.
 func (l *Lock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
 	return l.Update(ctx, r)
 }
 
-// Update implements resourcelock.Interface: it renews the lease, acquires it, or releases it when r
-// has no holder.
+// Update implements [resourcelock.Interface]. It acquires or renews the lease, or releases it if
+// r.HolderIdentity is empty.
 func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
 	g, lost := l.current()
 	if r.HolderIdentity == "" {
@@ -175,8 +177,8 @@ func (l *Lock) release(ctx context.Context, g lease.Grant) error {
 	return l.store.Release(ctx, g)
 }
 
-// RecordEvent implements resourcelock.Interface. An elector calls it when it begins to lead and when
-// it has stopped.
+// RecordEvent implements [resourcelock.Interface]. The Lock uses it to learn that the elector has
+// stopped leading. It records no Kubernetes event.
 func (l *Lock) RecordEvent(event string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -185,8 +187,8 @@ func (l *Lock) RecordEvent(event string) {
 	}
 }
 
-// Identity implements resourcelock.Interface.
+// Identity implements [resourcelock.Interface]. It returns the identity passed to [New].
 func (l *Lock) Identity() string { return l.identity }
 
-// Describe implements resourcelock.Interface.
+// Describe implements [resourcelock.Interface]. It returns "raftlease/" followed by the lease name.
 func (l *Lock) Describe() string { return "raftlease/" + l.name }

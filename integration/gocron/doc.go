@@ -1,32 +1,36 @@
-// Package gocronlease runs the jobs of github.com/go-co-op/gocron/v2 on one
-// replica at a time, by leases of any lease.Store: a raftlease.Node in each
-// replica, a client, a table.
+// Package gocronlease runs the jobs of github.com/go-co-op/gocron/v2 on one replica at a time,
+// using any [lease.Store].
 //
-// A Locker takes one lease for each run of a job: the replicas share the jobs
-// out among themselves. An Elector takes one lease for good: the replica that
-// has it runs all jobs. gocron asks the Locker for nothing when it has an
-// Elector.
+// Call [NewLocker], and pass the result to gocron:
 //
-// # What is promised
+//	locker, err := gocronlease.NewLocker(store, gocronlease.LockerConfig{})
+//	…
+//	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 //
-// On an Exclusive store no run begins while another replica may still believe
-// in its grant, also when a job takes longer than its ttl: the lease is renewed
-// until the job has returned. A Locker with a Slot begins at most one run for a
-// time of the schedule, however much shorter the job is than the clocks differ
-// and whatever crashes.
+// A [Locker] acquires a lease for each run of a job, so different runs can happen on different
+// replicas. Alternatively, an [Elector] holds one lease continuously, and the replica that holds it
+// runs all jobs. gocron does not use a Locker if it has an Elector.
 //
-// # What is not promised
+// A tick is the moment at which one replica's scheduler starts a job. A slot is the scheduled time
+// that the tick stands for, which is the same on all replicas. Package [lease] defines the other
+// terms.
 //
-// gocron knows nothing of a lease that is lost while a job runs, so it does not
-// stop the job. A job that runs its work through Locker.Do or Elector.Do is
-// told: the context ends in time, and the grant has the token that a resource
-// should compare (G7).
+// # Guarantees
 //
-// Without a Slot the lease alone says whether a tick was run before. A job that
-// has ended leaves it free, so that a replica whose clock is behind runs the
-// same tick again: see LockerConfig.Slot. An Elector has no memory of ticks
-// either: when leadership changes between the tick of one replica and the same
-// tick of another, both or neither may run it.
+// On a [lease.Exclusive] store, no run starts while another replica's grant is still valid. A job
+// may run longer than its TTL, because the lease is renewed until the job returns. With
+// [LockerConfig.Slot], at most one run starts per slot, despite crashes and even if the job is
+// shorter than the clock skew between replicas.
+//
+// # Limitations
+//
+// gocron does not stop a job that loses its lease. Wrap the job's work in [Locker.Do] or
+// [Elector.Do] to get a context that is canceled on a loss, and a grant whose fencing token the
+// protected resource can check.
+//
+// Without LockerConfig.Slot, a finished job leaves its lease free, so a replica whose clock is
+// behind can run the same slot again. An Elector does not record slots either. If leadership
+// changes between two replicas' ticks for the same slot, both or neither may run it.
 package gocronlease
 
 import (

@@ -11,13 +11,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// ErrNotLeader is the answer of an Elector that has no lease, or is about to
-// give it up.
+// ErrNotLeader means that an [Elector] does not hold its lease.
 var ErrNotLeader = errors.New("not the leader")
 
-// Elector is a gocron.Elector: it acquires one lease in the background, again
-// after every loss, and leads while it has it. Safe for concurrent use; one will
-// do for all schedulers of a process.
+// Elector implements [gocron.Elector]. It competes for one lease in the background, and is the
+// leader while it holds that lease. After a loss it competes again. It is safe for concurrent use,
+// and the schedulers of a process can share one.
 type Elector struct {
 	name   string
 	cancel context.CancelFunc
@@ -37,9 +36,9 @@ type tenure struct {
 	work  sync.WaitGroup
 }
 
-// NewElector returns an Elector that stands for the lease of job until Close, or
-// what is wrong with job as a *lease.InvalidError. NoWait and MaxWait have to be
-// empty, since it does not give up.
+// NewElector returns an Elector that competes for the lease of job until [Elector.Close] is called.
+// job.NoWait and job.MaxWait must be unset, because an Elector waits indefinitely. If job is
+// invalid, the error is a [*lease.InvalidError].
 func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	var f lease.Faults
 	if job.NoWait || job.MaxWait != 0 {
@@ -61,10 +60,9 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	return e, nil
 }
 
-// IsLeader returns nil when this process may run a job now. It looks at the
-// local clock (Grant.Check) and asks nobody, so it is right also where the
-// process was frozen and has not been told of its loss yet (G4). Otherwise the
-// error is ErrNotLeader, with the reason where there is one.
+// IsLeader returns nil if this process holds the lease. Otherwise it returns [ErrNotLeader], with
+// the reason if one is known. It checks the deadline on the local clock ([lease.Grant.Check])
+// without contacting the store, so it detects an expiry even right after the process was paused.
 func (e *Elector) IsLeader(context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -72,12 +70,14 @@ func (e *Elector) IsLeader(context.Context) error {
 	return err
 }
 
-// Do runs f within a job that gocron runs. The context ends when ctx does, when
-// the lease is lost, with a *lease.LostError as its cause, and when it has to be
-// given up: at Close, a hand-over, the closing of the store. Until f has returned
-// the lease is kept, so that no other replica begins; work outside Do does not
-// keep it. The grant follows the renewals: its Check belongs right before each
-// act. Do returns the error of f, or ErrNotLeader.
+// Do calls f under the Elector's lease and returns the error of f, or returns [ErrNotLeader]
+// without calling f. Call it from within a gocron job.
+//
+// The context passed to f is canceled when ctx is, when the lease is lost (with a
+// [*lease.LostError] as the cause), on a handover, and when the Elector or the store closes. Unless
+// it is lost, the lease is held until f returns, so no other replica starts in the meantime. Work
+// outside Do does not delay the release. The grant tracks renewals; call its Check method
+// immediately before each action that requires the lease.
 func (e *Elector) Do(ctx context.Context, f func(context.Context, lease.Grant) error) error {
 	e.mu.Lock()
 	t, err := e.leads()
@@ -92,10 +92,9 @@ func (e *Elector) Do(ctx context.Context, f func(context.Context, lease.Grant) e
 	return under(ctx, t.ctx, t.grant, f)
 }
 
-// Close ends the leadership: it asks what runs in Do to stop, waits for it,
-// releases the lease and returns when another replica may lead. Shut the
-// scheduler down before, so that jobs outside Do have returned too. It is
-// idempotent and always returns nil.
+// Close cancels the calls of [Elector.Do], waits for them to return, and releases the lease. Shut
+// down the scheduler first, so that jobs that do not use Do have returned too. Close is idempotent
+// and always returns nil.
 func (e *Elector) Close() error {
 	e.cancel()
 	<-e.done

@@ -15,14 +15,14 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// Every replica has the same job, and each tick is run by one of them. Here are
-// two replicas in one process; the store may as well be a raftlease.Node.
+// All replicas schedule the same job, and one of them runs each slot. The example runs two replicas
+// in one process; a real service would use a raftlease.Node as the store.
 func ExampleLocker() {
 	store := memstore.New()
 	defer store.Close()
 	midnight := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-	replica := func(answered chan<- string) gocron.Scheduler {
+	replica := func(results chan<- string) gocron.Scheduler {
 		locker, err := gocronlease.NewLocker(store, gocronlease.LockerConfig{
 			Job:  lease.Job{Name: "billing", TTL: 30 * time.Second, Require: lease.Exclusive},
 			Slot: gocronlease.Nearest(midnight, 24*time.Hour), // for "0 0 * * *"
@@ -39,14 +39,14 @@ func ExampleLocker() {
 			gocron.NewTask(func(ctx context.Context) error {
 				return locker.Do(ctx, "invoices", func(ctx context.Context, g lease.Grant) error {
 					// ctx ends when the lease is lost; the resource compares g.Token.
-					answered <- fmt.Sprintf("sends the invoices with token %d", g.Token)
+					results <- fmt.Sprintf("sends the invoices with token %d", g.Token)
 					return g.Check()
 				})
 			}),
 			gocron.WithName("invoices"), // the key of the lock
 			gocron.WithDistributedJobLocker(locker),
 			gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) {
-				answered <- fmt.Sprint("another replica has run it: ", errors.Is(err, gocronlease.ErrSlotDone))
+				results <- fmt.Sprint("another replica has run it: ", errors.Is(err, gocronlease.ErrSlotDone))
 			})),
 		)
 		if err != nil {
@@ -59,9 +59,9 @@ func ExampleLocker() {
 		return scheduler
 	}
 	for range 2 {
-		answered := make(chan string)
-		scheduler := replica(answered)
-		fmt.Println(<-answered)
+		results := make(chan string)
+		scheduler := replica(results)
+		fmt.Println(<-results)
 		scheduler.Shutdown() // before the store is closed
 	}
 	// Output:
@@ -97,8 +97,8 @@ func ExampleElector() {
 		}
 		scheduler.Start()
 		return func() {
-			scheduler.Shutdown() // first the jobs return,
-			elector.Close()      // then another replica leads
+			scheduler.Shutdown() // wait for the jobs to return
+			elector.Close()      // release the lease to another replica
 		}
 	}
 	ran1, ran2 := make(chan string), make(chan string)

@@ -12,40 +12,37 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// ErrSlotDone is the refusal of a Locker for a time of the schedule that was run
-// already, here or elsewhere.
+// ErrSlotDone is returned by [Locker.Lock] if this or another replica has already run the slot.
 var ErrSlotDone = errors.New("this time of the schedule has been run")
 
-// LockerConfig says how a Locker takes its leases. The zero value is useful.
+// LockerConfig configures a [Locker]. The zero value is the default configuration.
 type LockerConfig struct {
-	// Job says how a lease is held, in TTL, Margin, AtLeast, Require, Events and Logger;
-	// Disabled runs every job without a lease. Name, unless it is empty, stands
-	// before gocron's key in the name of the lease, so that services that share a
-	// store do not meet. Owner has to be empty, since every run is an owner of
-	// its own. MaxWait is how long a lock may take while the store is away, 5 s
-	// unless it is set; no run waits for another.
+	// Job configures each lease through TTL, Margin, AtLeast, Require, Events and Logger. Disabled
+	// runs every job without a lease. Owner and UntilSuccess must be unset.
 	//
-	// AtLeast keeps a name taken after a short job, so that replicas whose ticks
-	// come later by less than that do not run it again. It and TTL have to be
-	// shorter than the time between two ticks.
+	// If Name is set, each lease is named Name/key, where key is gocron's lock key. This separates
+	// services that share a store. MaxWait limits how long Lock waits for the store to respond, and
+	// defaults to 5 s. Lock never waits for another run to finish.
+	//
+	// AtLeast keeps the lease held after a short job, so that a replica whose tick is late by less
+	// than AtLeast does not run the job again. AtLeast and TTL must be shorter than the interval
+	// between ticks.
 	Job lease.Job
 
-	// Slot returns the time of the schedule that is meant at now, this replica's
-	// time of day; Nearest makes one. With it a run begins only if none has begun
-	// for this slot or a later one (lease.Once). The slot is marked before the
-	// run, in the data of the lease: a run that fails or whose process dies is
-	// not made up for.
+	// Slot maps this replica's current time to the scheduled time that is due; see Nearest. If Slot
+	// is set, a run starts only if no run has started for that slot or a later one (lease.Once).
+	// The slot is recorded in the lease's data before the run, so a run that fails or crashes is
+	// not repeated.
 	//
-	// It belongs to one schedule. Give jobs with other schedules a Locker of
-	// their own, with gocron.WithDistributedJobLocker.
+	// A Slot function matches one schedule. Give jobs with other schedules their own Locker, with
+	// gocron.WithDistributedJobLocker.
 	Slot func(now time.Time) time.Time
 }
 
-// Nearest returns a LockerConfig.Slot: the nearest to now of the times first,
-// first + every, and so on in both directions. Replicas agree on it as long as
-// none ticks early or late by half of every. first is that of
-// gocron.WithStartDateTime, or any time at which a cron schedule ticks. It panics
-// when every is not above zero.
+// Nearest returns a function for [LockerConfig.Slot] that rounds now to the nearest time first +
+// n·every, where n is any integer. Replicas agree on the slot as long as each ticks within every/2
+// of it. For first, use the time passed to gocron.WithStartDateTime, or any time that matches the
+// cron expression. Nearest panics if every is not positive.
 func Nearest(first time.Time, every time.Duration) func(now time.Time) time.Time {
 	if every <= 0 {
 		panic(fmt.Sprintf("gocronlease: Nearest with %v between two times", every))
@@ -54,8 +51,8 @@ func Nearest(first time.Time, every time.Duration) func(now time.Time) time.Time
 	return func(now time.Time) time.Time { return first.Add(now.Sub(first).Round(every)) }
 }
 
-// Locker is a gocron.Locker. Safe for concurrent use; one will do for all
-// schedulers of a process.
+// Locker implements [gocron.Locker] with one lease per job. It is safe for concurrent use, and the
+// schedulers of a process can share one.
 type Locker struct {
 	store lease.Store
 	job   lease.Job
@@ -65,9 +62,9 @@ type Locker struct {
 
 var _ gocron.Locker = (*Locker)(nil)
 
-// NewLocker returns a Locker on store, or what is wrong with c as a
-// *lease.InvalidError. Close the store after the schedulers are shut down; a
-// raftlease.Node lets their jobs return first in either case.
+// NewLocker returns a Locker that uses store, or a [*lease.InvalidError] if c is invalid. Shut down
+// the schedulers before closing the store. A raftlease.Node that is closed first waits for running
+// jobs, up to its DrainTimeout.
 func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 	l := &Locker{store: store, job: c.Job, slot: c.Slot}
 	l.job.NoWait = true
@@ -88,10 +85,12 @@ func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 	return l, nil
 }
 
-// Lock takes the lease of a job for one run, and renews it until Unlock. It
-// tries once, for Job.MaxWait at most, and does not wait for another run: lease.ErrHeld when one goes on,
-// also one of this process that has lost its lease and not returned, ErrSlotDone
-// when the slot was run. gocron passes the error to AfterLockError.
+// Lock acquires the lease for one run of the job key, and renews it until the returned lock is
+// unlocked. gocron calls it, and passes its error to the AfterLockError listener.
+//
+// Lock makes one attempt, limited by Job.MaxWait. It returns [lease.ErrHeld] if another run is in
+// progress, including a run in this process that has lost its lease but not yet returned. It
+// returns [ErrSlotDone] if the slot has already run.
 func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &run{cancel: cancel, got: make(chan struct{}), unlocked: make(chan struct{}), done: make(chan struct{})}
@@ -113,11 +112,13 @@ func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 	}
 }
 
-// Do runs f within a job that gocron runs under a lock of key, which is the
-// job's name. The context ends when ctx does, when the lease is lost, with a
-// *lease.LostError as its cause, and when it has to be given up (see lease.Run).
-// The grant follows the renewals: its Check belongs right before each act. Do
-// returns the error of f, or lease.ErrNotFound when no run has the lock.
+// Do calls f under the lease that gocron has locked for key, and returns the error of f. Call it
+// from within the gocron job, with the job's name as key. It returns [lease.ErrNotFound] if no run
+// in this process holds that lock.
+//
+// The context passed to f is canceled when ctx is, when the lease is lost (with a
+// [*lease.LostError] as the cause), and in the other cases that [lease.Run] lists. The grant tracks
+// renewals; call its Check method immediately before each action that requires the lease.
 func (l *Locker) Do(ctx context.Context, key string, f func(context.Context, lease.Grant) error) error {
 	if r, ok := l.runs.Load(key); ok {
 		r := r.(*run)

@@ -1,8 +1,17 @@
-// Package prometheus hands what raftlease counts to Prometheus: a node by New, and the jobs
-// that run under leases, on any store, by Jobs. It is a module of its own, so that no
-// service gets Prometheus' library by embedding a node.
+// Package prometheus exports raftlease metrics to Prometheus.
+//
+// [New] returns a collector for the metrics of a node, which is one member of a Raft cluster:
 //
 //	registry.MustRegister(prometheus.New(node))
 //
-// deploy/monitoring has a dashboard for Grafana and rules for alerts.
+// [NewJobs] returns a collector for jobs, the functions that [lease.Run] and its variants run under
+// a lease. It works with any store:
+//
+//	jobs := prometheus.NewJobs()
+//	registry.MustRegister(jobs)
+//	job := lease.Job{Name: "orders", Events: jobs.Events("orders")}
+//
+// This package is a separate module, so that embedding a node does not add the Prometheus client
+// library to a service. In the repository, docs/reference/metrics.md lists the metrics, and
+// deploy/monitoring has a Grafana dashboard and alerting rules.
 package prometheus

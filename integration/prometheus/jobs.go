@@ -9,12 +9,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Jobs counts what happens to jobs that run under leases, whatever the store is. It is a
-// prometheus.Collector. Safe for concurrent use.
-//
-//	jobs := prometheus.NewJobs()
-//	registry.MustRegister(jobs)
-//	lease.RunLoop(ctx, store, lease.Job{Name: "orders", Events: jobs.Events("orders")}, f)
+// Jobs is a [prometheus.Collector] for the metrics of jobs on any store: leases held, events,
+// losses, failures and renewal latency. Connect each job to it with [Jobs.Events]. It is safe for
+// concurrent use.
 type Jobs struct {
 	held     *prometheus.GaugeVec
 	events   *prometheus.CounterVec
@@ -34,7 +31,7 @@ type held struct {
 	token      uint64
 }
 
-// NewJobs returns a collector that has counted nothing.
+// NewJobs returns a Jobs collector with no series yet. Register one per registry.
 func NewJobs() *Jobs {
 	j := &Jobs{
 		live: map[held]bool{},
@@ -63,8 +60,9 @@ func NewJobs() *Jobs {
 	return j
 }
 
-// Events returns what Job.Events is set to. Give jobs of one kind one name: each name is a
-// series of its own. Use lease.CombineEvents to add other handlers.
+// Events returns a handler for [lease.Job.Events] that records metrics with job as the value of the
+// label "name". Each value creates its own time series, so use one value for all jobs of the same
+// kind. Use [lease.CombineEvents] to add other handlers.
 func (j *Jobs) Events(job string) func(lease.HoldEvent) {
 	// Counters that alerts use start at 0. A series that first appears with the value 1 has no increase.
 	j.failed.WithLabelValues(job)
@@ -117,14 +115,14 @@ func (j *Jobs) holds(job string, g lease.Grant, begins bool) {
 	}
 }
 
-// Describe implements prometheus.Collector.
+// Describe implements [prometheus.Collector].
 func (j *Jobs) Describe(to chan<- *prometheus.Desc) {
 	for _, c := range j.together {
 		c.Describe(to)
 	}
 }
 
-// Collect implements prometheus.Collector.
+// Collect implements [prometheus.Collector].
 func (j *Jobs) Collect(to chan<- prometheus.Metric) {
 	for _, c := range j.together {
 		c.Collect(to)

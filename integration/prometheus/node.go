@@ -6,10 +6,11 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Source is what counts, such as a *raftlease.Node.
+// Source provides the metrics of a node. *raftlease.Node implements it.
 type Source interface{ Metrics() []cluster.Metric }
 
-// New returns a collector of what n counts. One registry takes one node.
+// New returns a collector that reads the metrics of n at each scrape. The metrics have no label
+// that identifies the node, so a registry can hold only one such collector.
 func New(n Source) prometheus.Collector { return node{n} }
 
 type node struct{ Source }
