@@ -10,28 +10,30 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// SetSecret replaces Config.Secret while the node runs. To change the secret of a cluster
-// without a pause, give all nodes both, the new one first; then clients theirs; then all
-// nodes the new one alone. Connections that rest on a secret that is taken out end at
-// once, and are opened anew.
+// SetSecret replaces Config.Secret while the node runs. To rotate without downtime, first give every
+// node both secrets, the new one first. Then update the clients, and finally give every node only the
+// new secret. Connections that were authenticated with a removed secret are closed at once, and
+// reconnect.
 func (n *Node) SetSecret(secret string) error {
 	if err := secure.Replace(n.proof, secret); err != nil {
 		return fmt.Errorf("set secret of node %q: %w", n.cfg.ID, err)
 	}
-	n.log.Info("secret set")
+	n.log.Info("secret replaced")
 	return nil
 }
 
-// Break ends the grant of name, whoever has it, and returns it as it was. Its
-// holder may still be at work. ErrNotFound when nobody has it. Unlike the other
-// calls it is not repeated after an unknown outcome, because the name may have a
+// Break ends the grant of name, whichever owner holds it, and returns the record as it was. The holder
+// may keep working until its next renewal or its deadline. Break returns [lease.ErrNotFound] if the
+// name is not held.
+//
+// Unlike the other calls, Break is not retried after an unknown outcome, because the name may have a
 // new holder by then.
 func (n *Node) Break(ctx context.Context, name string) (lease.Record, error) {
 	return n.BreakGrant(ctx, name, 0)
 }
 
-// BreakGrant is Break for the grant with this token only: ErrLost when another one is
-// live by now. So the holder is hit that somebody has looked at, and no other.
+// BreakGrant is [Node.Break] for only the grant with this token. It returns [lease.ErrLost] if another
+// grant is live, so it cannot end a grant that the caller has not seen.
 func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease.Record, error) {
 	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Break, Name: name, Token: token})
 	if err != nil {
@@ -40,19 +42,20 @@ func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease
 	return a.Records[0], nil
 }
 
-// Handover asks the holder of name to finish, and gives the lease to the owner
-// to, who has to be waiting for it, in one commit with the release. It returns
-// the token of the new grant, and gives up when ctx ends. A holder learns of it
-// with its next renewal (lease.Grant.Wanted); nothing is taken from one that does
-// not release. If the leader changes just when the holder releases, another waiter may
-// be served first.
+// Handover asks the holder of name to release it, and grants it to the owner to in the same commit.
+// That owner must already be waiting. Handover blocks until then or until ctx ends, and returns the
+// new token.
+//
+// The holder learns of the request at its next renewal ([lease.Grant.Wanted]), and keeps the lease if
+// it does not release. If the leader changes just as the holder releases, another waiter may be served
+// first.
 func (n *Node) Handover(ctx context.Context, name, to string) (token uint64, err error) {
 	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Handover, Name: name, Owner: to})
 	return a.Token, err
 }
 
-// RemoveMember takes a node out of the cluster, which then stops. Leases that it
-// owns run out with their ttl. Removing one that is no member is no error.
+// RemoveMember removes the node with this ID from the cluster. That node stops with [ErrRemoved], and
+// its leases expire after their TTLs. Removing a node that is not a member succeeds.
 func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	if err := checkMember("id", id); err != nil {
 		return err
@@ -69,8 +72,8 @@ func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	return nil
 }
 
-// Transfer hands leadership to the voter with this id, or with "" to the first
-// one that follows the log, and returns who leads then.
+// Transfer moves Raft leadership to the voter whose ID is to, or to an up-to-date voter if to is
+// empty. It returns the ID of the new leader. Leases stay with their holders.
 func (n *Node) Transfer(ctx context.Context, to string) (leader string, err error) {
 	if to != "" {
 		if err := checkMember("to", to); err != nil {

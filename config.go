@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Config says how to open a Node. It may be the same in every replica of a service.
-// Dir, Listen and Cluster are required, everything else has a useful zero value.
+// Config configures a [Node]. It can be the same in every replica of a service. Dir, Listen and
+// Cluster are required; every other field has a useful zero value.
 type Config struct {
 	// ID is the name of the node in output and in its certificate: 1 to 64 letters, digits, dots,
 	// underscores and hyphens. Defaults to the host name.
@@ -85,7 +85,7 @@ type Config struct {
 	DrainTimeout time.Duration
 
 	// Logger is a *slog.Logger or an hclog.Logger. The node logs changes of leader and membership at
-	// Info, and uses Error only when it has to stop or a handler panics. Defaults to slog.Default().
+	// Info, and uses Error only for a fatal error or a panic in a handler. Defaults to slog.Default().
 	Logger Logger
 
 	// Peers maps the IDs of the initial voters to their addresses. It means Founders with these
@@ -106,8 +106,8 @@ type Config struct {
 	Advertise string
 }
 
-// Logger takes the log of a node. A *slog.Logger is one, and so is an hclog.Logger. The
-// arguments are keys and values by turns. One that hangs holds up nobody.
+// Logger receives a node's log. *slog.Logger and hclog.Logger implement it. The arguments alternate
+// between keys and values. A Logger that blocks does not block the node, which drops lines instead.
 type Logger interface {
 	Debug(msg string, args ...any)
 	Info(msg string, args ...any)
@@ -118,19 +118,20 @@ type Logger interface {
 // LogStore is the type of Config.LogStore. Its String method returns "journal" or "boltdb".
 type LogStore = raftstore.LogStore
 
-// Cluster says to which cluster a node belongs.
+// Cluster selects the cluster that a node forms or joins.
 type Cluster = cluster.Cluster
 
-// Founders is the cluster of the nodes at these addresses, host:port each. It is formed
-// when all of them are up and empty, and they vote. See cluster.Founders.
+// Founders returns the cluster whose voters are the nodes at these host:port addresses. It forms when
+// all of them are running with empty data directories. See [cluster.Founders].
 func Founders(addresses ...string) Cluster { return cluster.Founders(addresses...) }
 
-// Alone is a cluster of one process. It must never have a second replica.
+// Alone returns a cluster of one node. Never run a second replica with it: each would grant the same
+// leases.
 func Alone() Cluster { return cluster.Alone() }
 
-// Quota bounds what clients can make every node keep, in memory and on disk. An acquire or a put
-// beyond it is refused with a *lease.FullError. Renewals, releases and puts of no more data
-// than before always work.
+// Quota limits what clients can make each node store, in memory and on disk. An acquire or a put
+// beyond it fails with a [*lease.FullError]. Renewals, releases and puts that do not grow the data
+// always succeed.
 type Quota struct {
 	// Names is the maximum number of names that have a grant or data. Each takes about half a kilobyte
 	// of memory. Defaults to 100,000.
@@ -140,15 +141,14 @@ type Quota struct {
 	Data int
 }
 
-// Timing is a set of raft's timeouts.
+// Timing selects the Raft timeouts, and so how quickly a silent leader is replaced. All timeouts grow
+// under CPU load.
 type Timing int
 
 const (
-	// TimingDefault elects a new leader about 0.7 s after the old one died, and
-	// keeps a leader on a busy host.
+	// TimingDefault suspects a leader after 0.5 s without a heartbeat.
 	TimingDefault Timing = iota
-	// TimingFast elects one after about 0.3 s. For hosts that are never
-	// starved of CPU.
+	// TimingFast suspects it after 0.2 s. Use it on hosts that are never starved of CPU.
 	TimingFast
 )
 
@@ -173,8 +173,8 @@ const (
 	defaultDrainTimeout = 10 * time.Second
 )
 
-// Format implements fmt.Formatter, so that no log shows the Secret. Package fmt does not
-// call it for a Config in an unexported field of something else: keep no Config there.
+// Format implements fmt.Formatter, and hides Secret. Package fmt does not call it for a Config in an
+// unexported field of another struct, so do not print such a struct.
 func (c Config) Format(f fmt.State, verb rune) {
 	type plain Config
 	if c.Secret != "" {

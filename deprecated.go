@@ -82,7 +82,7 @@ func (c Config) checkDeprecated(f *lease.Faults) {
 		checkID(f, "Peers", id)
 		checkAddress(f, "Peers["+id+"]", addr, false)
 		if other, twice := ids[addr]; twice {
-			f.Add("Peers["+id+"]", addr, "an address that "+other+" does not have")
+			f.Add("Peers["+id+"]", addr, "an address other than that of "+other)
 		}
 		ids[addr] = id
 	}

@@ -1,26 +1,46 @@
-// Package raftlease lets the replicas of a Go service agree which one of them
-// may run a job. Each replica embeds a Node; the nodes form a Raft cluster inside
-// the service's own processes, and the replicated state holds leases.
+// Package raftlease lets the replicas of a Go service agree on which of them runs a job. Each
+// replica embeds a [Node]. The nodes form a Raft cluster, whose replicated state holds leases.
 //
-// # What is promised
+// Call [Open] in every replica, and pass the node to [lease.RunLoop]:
 //
-//   - No two owners hold one name, and every grant carries a larger fencing token
-//     than all before it (G1, G2).
-//   - A grant lasts its ttl whatever leaders crash, freeze or are cut off (G3),
-//     and its holder knows first when it is over, by its own clock (G4).
-//   - What was acknowledged survives the crash of any minority and kill -9 of
-//     all nodes (G5).
+//	node, err := raftlease.Open(raftlease.Config{
+//		Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
+//		Cluster: raftlease.Founders("10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"),
+//	})
+//	if err != nil {
+//		return err
+//	}
+//	defer node.Close()
+//	return lease.RunLoop(ctx, node, lease.Job{Name: "orders"}, poll)
 //
-// # What is not promised
+// A lease is the exclusive right to a name. A grant gives it to one owner for a time to live (TTL),
+// and carries a fencing token. "Leader" always means the Raft leader, never the holder of a lease.
 //
-// No lease stops a process that is frozen between its check and its act: the
-// resource has to check the token, or the data has to be kept in the lease with
-// Put (G7). Without a majority of nodes nothing is granted. The clocks of two
-// machines are assumed to run at the same rate within 0.1 %; their times do not
-// matter.
+// # Guarantees
+//
+//   - A name has at most one holder, and each new grant has a larger token than all earlier ones.
+//   - A grant lasts for its TTL even if leaders crash, freeze or are partitioned. The holder learns
+//     from its own clock that the grant has ended, before the cluster grants the name again.
+//   - Acknowledged changes survive the loss of any minority of the voters, and a crash of all nodes.
+//
+// # Limits
+//
+// No lease can stop a process that pauses between its check and its write. The protected resource
+// must check the token (see package fence), or the data must be stored with [Node.Put]. Without a
+// majority of the voters, nothing is granted or renewed. The clocks of all machines must run at the
+// same rate within 0.1 %; they need not show the same time.
+//
+// # Finding your way
+//
+//   - Lifecycle: [Open], [Config], [Node.Ready], [Node.Done], [Node.Close].
+//   - Leases: package lease runs jobs. [Node.Acquire], [Node.Renew] and [Node.Release] are the calls
+//     underneath; [Node.Get], [Node.List], [Node.Watch] and [Node.History] read.
+//   - Monitoring: [Node.Handler], [Node.Status], [Node.Health], [Node.Started], [Node.Metrics].
+//   - Administration: [Node.Break], [Node.Handover], [Node.Transfer], [Node.RemoveMember], [Node.SetSecret].
+//   - Backup and recovery: [Node.SaveSnapshot], [RestoreSnapshot], [Recover].
 package raftlease
 
 import "github.com/raftlease/raftlease/lease"
 
-// LeaseStore is lease.Store under the name that people look for.
+// LeaseStore is an alias for [lease.Store].
 type LeaseStore = lease.Store

@@ -5,30 +5,29 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// Why a node has stopped by itself (Node.Err) or cannot be opened. Test with errors.Is;
-// the text says what to do. The calls of a node that has stopped return the reason too,
-// together with lease.ErrClosed, and so does the cause of the context of a job (lease.Run).
+// These errors say why [Open] failed or why a node stopped ([Node.Err]). Test for them with errors.Is;
+// the full message gives the next step. Calls on a stopped node return the reason together with
+// [lease.ErrClosed], and it is also the cause of a job's context.
 //
-// After ErrRemoved, and after an error that is none of these, start the node again. After
-// the others, and when Open returns lease.ErrInvalid, somebody has to look first: the next
-// start would end in the same way.
+// After ErrRemoved, or an error that is none of these, restart the node. The others, and
+// [lease.ErrInvalid] from Open, need an operator: a restart would fail in the same way.
 var (
-	// ErrRemoved: it was taken out of its cluster, or its cluster was followed by another
-	// one. Started again it joins as a new member.
+	// ErrRemoved means that the node was removed from its cluster, or that its cluster was replaced.
+	// After a restart it joins as a new member.
 	ErrRemoved = membership.ErrRemoved
 
-	// ErrDisk: the disk has hung or failed, is full, damaged or not writable, or the data
-	// directory was removed.
+	// ErrDisk means that a write timed out or failed, that the disk is full, corrupt or read-only, or
+	// that the data directory was deleted.
 	ErrDisk = raftstore.ErrDisk
 
-	// ErrDirectory: the data directory is in use by another process, is a copy or an older
-	// copy, or belongs to another cluster, or to another node than the certificate names.
+	// ErrDirectory means that the data directory is in use by another process, is a copy or was rolled
+	// back, or belongs to another cluster or to a node other than the one in the certificate.
 	ErrDirectory = raftstore.ErrDirectory
 
-	// ErrFounders: the nodes were given different lists of founders.
+	// ErrFounders means that the nodes have different lists of [Founders].
 	ErrFounders = membership.ErrFounders
 
-	// ErrVersion: another version of raftlease wrote the data directory, or the cluster uses
-	// formats of a newer one.
+	// ErrVersion means that this version of raftlease cannot read the data directory, or a format that
+	// the cluster uses.
 	ErrVersion = raftstore.ErrVersion
 )

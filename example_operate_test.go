@@ -29,14 +29,14 @@ func minute() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), time.Minute)
 }
 
-// What a service says of itself when asked whether it is ready.
+// A service reports the state of its node.
 func ExampleNode_Status() {
 	node, end := openOne()
 	defer end()
 	ctx, cancel := minute()
 	defer cancel()
 
-	if err := node.Ready(ctx); err != nil { // in a cluster whose leader it knows
+	if err := node.Ready(ctx); err != nil { // waits for a leader
 		log.Fatal(err)
 	}
 	s := node.Status()
@@ -44,7 +44,7 @@ func ExampleNode_Status() {
 	fmt.Println("its address is the member's:", s.Members[0].Address == node.Addr())
 	fmt.Println("its leases are", node.Guarantee())
 	fmt.Println("closed:", node.Close())
-	<-node.Done() // also closed when a node stops by itself
+	<-node.Done() // also closed after a fatal error
 	fmt.Println("because:", node.Err())
 	// Output:
 	// a knows leader a of 1 member
@@ -61,8 +61,7 @@ func ExampleConfig_Validate() {
 	// invalid argument: ID is "a b", want 1 to 64 letters, digits, dots, underscores or hyphens; Listen is "7400", want host:port
 }
 
-// A second owner waits in line. The first renews, and hands the lease over when
-// an operator asks.
+// A second owner waits for the lease. The holder releases it when an operator requests a handover.
 func ExampleNode_Handover() {
 	node, end := openOne()
 	defer end()
@@ -82,7 +81,7 @@ func ExampleNode_Handover() {
 		next <- g
 	}()
 	told, first := make(chan error), g.Token
-	go func() { // it needs somebody who waits, and waits itself until the lease has gone over
+	go func() { // Handover fails until the second owner is waiting, and then blocks until the release
 		token, err := node.Handover(ctx, "poller", "replica b")
 		for errors.Is(err, lease.ErrInvalid) {
 			token, err = node.Handover(ctx, "poller", "replica b")
@@ -106,7 +105,7 @@ func ExampleNode_Handover() {
 	// replica b has it: <nil>
 }
 
-// A holder is known to be dead, and its ttl is too long to wait for.
+// An operator ends the grant of a dead holder instead of waiting for its TTL.
 func ExampleNode_Break() {
 	node, end := openOne()
 	defer end()
@@ -125,7 +124,7 @@ func ExampleNode_Break() {
 	// a larger token: true <nil>
 }
 
-// What changes, in order, from the state of this node.
+// A watch reports the current state, and then each change in order.
 func ExampleNode_Watch() {
 	node, end := openOne()
 	defer end()
@@ -140,7 +139,7 @@ func ExampleNode_Watch() {
 	err = node.Watch(ctx, "jobs/", 0, func(e lease.Event) error {
 		fmt.Printf("%s %q\n", e.Kind, e.Record.Name)
 		switch e.Kind {
-		case lease.EventSynced: // all of the state was told
+		case lease.EventSynced: // the initial state is complete
 			return node.Release(ctx, g)
 		case lease.EventReleased:
 			return enough
@@ -155,8 +154,7 @@ func ExampleNode_Watch() {
 	// enough
 }
 
-// A linearizable list asks a majority; the stale one asks nobody, and says as of
-// which index it is.
+// List needs a majority. ListStale reads this node's own state, and returns its log index.
 func ExampleNode_ListStale() {
 	node, end := openOne()
 	defer end()
@@ -180,7 +178,7 @@ func ExampleNode_ListStale() {
 	// a <nil>
 }
 
-// Operators move leadership, and take members out and in.
+// An operator moves leadership and removes a member.
 func ExampleNode_Transfer() {
 	nodes, end := openThree()
 	defer end()
@@ -200,12 +198,12 @@ func ExampleNode_Transfer() {
 	// and stops: true
 }
 
-// A store says when it is about to close; what runs then may finish.
+// Close waits for work that has called Hold.
 func ExampleNode_Hold() {
 	node, end := openOne()
 	defer end()
 
-	drain, done := node.Hold() // lease.Run does it
+	drain, done := node.Hold() // lease.Run does this for a job
 	go func() {
 		<-drain.Done()
 		fmt.Println("finishes")

@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// What every replica of a service does.
+// Every replica of a service opens a node with the same configuration, and runs the same job.
 func Example() {
 	replica := func(ctx context.Context) error { // ctx ends with SIGTERM: signal.NotifyContext
 		node, err := raftlease.Open(raftlease.Config{
@@ -42,7 +42,7 @@ func pollOrders(ctx context.Context, node *raftlease.Node, poll func(ctx context
 }
 
 // A service whose replicas share the partitions of a queue. Each partition keeps its offset with
-// its lease, so that the next consumer goes on from there.
+// its lease, so that the next consumer resumes there.
 func Example_partitions() {
 	nodes, end := openThree()
 	defer end()
@@ -84,7 +84,7 @@ func Example_partitions() {
 	// stopped: <nil> <nil> <nil>
 }
 
-// Three replicas, of which one polls. When it stops, another one does.
+// One of three replicas polls. When it stops, another takes over.
 func Example_threeReplicas() {
 	nodes, end := openThree()
 	defer end()
@@ -118,7 +118,7 @@ func Example_threeReplicas() {
 	// all stop: <nil> <nil>
 }
 
-// Three nodes in one process, as a test of your service may want them.
+// A test of your service can run three nodes in one process.
 func Example_threeNodes() {
 	nodes, end := openThree()
 	defer end()
@@ -129,11 +129,11 @@ func Example_threeNodes() {
 		log.Fatal(err)
 	}
 	_, err = nodes["b"].Acquire(ctx, "migration", "deploy-2", 10*time.Second)
-	fmt.Println(g.Owner, "has", g.Name)
-	fmt.Println("the other is told:", err != nil)
+	fmt.Println(g.Owner, "holds", g.Name)
+	fmt.Println("deploy-2 is refused:", errors.Is(err, lease.ErrHeld))
 	// Output:
-	// deploy-1 has migration
-	// the other is told: true
+	// deploy-1 holds migration
+	// deploy-2 is refused: true
 }
 
 // openThree opens a cluster of three nodes.
@@ -156,7 +156,7 @@ func openThree() (nodes map[string]*raftlease.Node, end func()) {
 	}
 }
 
-// Keeping the checkpoint of a job in its lease: a stale token cannot write it.
+// A job keeps its checkpoint with its lease, where a stale holder cannot overwrite it.
 func ExampleNode_Put() {
 	dir, _ := os.MkdirTemp("", "raftlease")
 	defer os.RemoveAll(dir)
@@ -174,11 +174,11 @@ func ExampleNode_Put() {
 
 	second, _ := node.Acquire(ctx, "importer", "b", 10*time.Second)
 	r, _ := node.Get(ctx, "importer")
-	fmt.Printf("goes on after %s, with a larger token: %t\n", r.Data, second.Token > first.Token)
-	fmt.Println("the first one is told:", errors.Is(node.Put(ctx, first, []byte("row 900")), lease.ErrLost))
+	fmt.Printf("resumes after %s, with a larger token: %t\n", r.Data, second.Token > first.Token)
+	fmt.Println("the stale write is rejected:", errors.Is(node.Put(ctx, first, []byte("row 900")), lease.ErrLost))
 	// Output:
-	// goes on after row 1000, with a larger token: true
-	// the first one is told: true
+	// resumes after row 1000, with a larger token: true
+	// the stale write is rejected: true
 }
 
 func freeAddr() string {

@@ -17,12 +17,12 @@ type jobs struct {
 	returned chan struct{} // closed when the last job has returned; nil while nobody waits
 }
 
-// Owner returns an owner name for the service that embeds this node: its id and
-// this run of its process. No other run has it.
+// Owner returns a default owner name for the embedding service. It consists of the node's ID and a
+// suffix that is unique to this call of [Open].
 func (n *Node) Owner() string { return n.jobs.owner }
 
-// Hold implements lease.Drainer: Close ends drain and then waits until release was
-// called, for as long as Config.DrainTimeout. The cause says why the node closes.
+// Hold implements [lease.Drainer]; [lease.Run] calls it for each job. [Node.Close] cancels drain, with
+// the reason as its cause, and then waits until release is called, for at most Config.DrainTimeout.
 func (n *Node) Hold() (drain context.Context, release func()) {
 	j := &n.jobs
 	j.mu.Lock()

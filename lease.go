@@ -11,19 +11,20 @@ import (
 
 var _ lease.FullStore = (*Node)(nil)
 
-// Guarantee implements lease.Store: it is lease.Exclusive.
+// Guarantee returns [lease.Exclusive].
 func (n *Node) Guarantee() lease.Guarantee { return lease.Exclusive }
 
-// Acquire implements lease.Store. It asks the leader, wherever that is, and
-// asks again through elections until ctx ends.
+// Acquire implements [lease.Store]. It returns a grant of name to owner once a majority has stored it,
+// or a [*lease.HeldError] if another owner holds the name. It retries through elections until ctx
+// ends. The caller must renew the grant; [lease.Run] does that.
 func (n *Node) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return n.acquire(ctx, granter.Request{Verb: granter.Acquire, Name: name, Owner: owner, TTL: ttl})
 }
 
-// AcquireWait implements lease.Waiter. Waiters of one name are served in the
-// order in which they came to the present leader; after a change of leader they
-// queue again. If ctx ends while the name is being granted, the grant is ended at
-// once; where the leader cannot be told, it ends with its ttl.
+// AcquireWait implements [lease.Waiter]. It is [Node.Acquire], but waits while another owner holds the
+// name. Waiters are served in the order in which they reached the current leader, and queue again
+// after a leader change. If ctx ends while the name is being granted, the leader ends that grant at
+// once; if the leader is unreachable, the grant expires after its TTL.
 func (n *Node) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return n.acquire(ctx, granter.Request{Verb: granter.Acquire, Name: name, Owner: owner, TTL: ttl, Wait: true})
 }
@@ -36,8 +37,9 @@ func (n *Node) acquire(ctx context.Context, r granter.Request) (lease.Grant, err
 	return sent.Grant(r.Name, r.Owner, a.Token, a.TTL, a.Parked), nil
 }
 
-// AcquireAll implements lease.MultiStore, by one entry of the log. While a member has a version
-// that cannot read such an entry, the error is a *lease.FullError that names the member.
+// AcquireAll implements [lease.MultiStore]. It acquires all names or none, in one log entry. While a
+// member runs a version that cannot read such an entry, it returns a [*lease.FullError] that names the
+// member.
 func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	a, sent, err := n.calls.Do(ctx, granter.Request{Verb: granter.AcquireAll, Names: names, Owner: owner, TTL: ttl})
 	if err != nil {
@@ -50,8 +52,9 @@ func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl
 	return grants, nil
 }
 
-// Renew implements lease.Store. It writes nothing to any disk: the leader moves
-// the deadline and a majority confirms that it still leads.
+// Renew implements [lease.Store]. It returns g with a new deadline, or [lease.ErrLost] if the grant
+// has ended. The leader extends the deadline in memory and confirms its leadership with a majority. A
+// renewal writes to disk only if ttl is longer than any earlier TTL of the grant.
 func (n *Node) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	a, sent, err := n.calls.Do(ctx, granter.Request{Verb: granter.Renew, Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: ttl})
 	if err != nil {
@@ -60,21 +63,22 @@ func (n *Node) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lea
 	return sent.Grant(g.Name, g.Owner, g.Token, ttl, 0).WithWanted(a.WantedBy), nil
 }
 
-// Release implements lease.Store.
+// Release implements [lease.Store]. It ends g, so that the next owner need not wait for the TTL.
 func (n *Node) Release(ctx context.Context, g lease.Grant) error {
 	_, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Release, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: []byte(g.Outcome())})
 	return err
 }
 
-// Put implements lease.DataStore.
+// Put implements [lease.DataStore]. It stores data with the lease if g is still the live grant, and
+// returns [lease.ErrLost] otherwise. The data outlives the grant. Put copies data.
 func (n *Node) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	own := bytes.Clone(data) // an attempt that was given up may still be written
 	_, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: own})
 	return err
 }
 
-// Get implements lease.Inspector. It is linearizable: the leader answers, after
-// a majority confirmed that it still is one.
+// Get implements [lease.Inspector]. It is linearizable: the leader responds after confirming its
+// leadership with a majority. It returns [lease.ErrNotFound] if name has neither a grant nor data.
 func (n *Node) Get(ctx context.Context, name string) (lease.Record, error) {
 	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Get, Name: name})
 	if err != nil {
@@ -83,9 +87,9 @@ func (n *Node) Get(ctx context.Context, name string) (lease.Record, error) {
 	return a.Records[0], nil
 }
 
-// List implements lease.Inspector. It is linearizable like Get as long as the
-// records fit into one page, of 1,024 records and 128 KiB at most; more are read page by page,
-// and each record is as it was at some moment during the call.
+// List implements [lease.Inspector]. It is linearizable like [Node.Get] if the result fits in one
+// page, of at most 1,024 records and 128 KiB. Longer results are read page by page, and each record is
+// then current as of some moment during the call.
 func (n *Node) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	var all []lease.Record
 	for r := (granter.Request{Verb: granter.List, Name: prefix}); ; r.After = all[len(all)-1].Name {
@@ -100,9 +104,9 @@ func (n *Node) List(ctx context.Context, prefix string) ([]lease.Record, error) 
 	}
 }
 
-// Waiters returns who waits for name, in the order in which they came to the present leader:
-// each owner once, the first 4096. The next of them gets the lease, unless a Handover names
-// another. Empty when nobody waits; soon after a change of leader some may be missing.
+// Waiters returns the owners that wait for name, each once, in the order in which they reached the
+// current leader. It returns at most 4,096. The first gets the lease next, unless [Node.Handover]
+// names another. Shortly after a leader change, some may be missing.
 func (n *Node) Waiters(ctx context.Context, name string) ([]lease.Waiting, error) {
 	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Waiters, Name: name})
 	return a.Waiting, err

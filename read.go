@@ -15,9 +15,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// GetStale returns the record of name as this node knows it, without asking
-// anybody, and the index up to which it has applied the log. It may be old.
-// Remaining is unknown here, and zero.
+// GetStale returns the record of name from this node's own state, and the log index that the node has
+// applied. It contacts no other node, so it works without a majority and may be out of date. The
+// record's Remaining is always zero.
 func (n *Node) GetStale(ctx context.Context, name string) (lease.Record, uint64, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, 0, err
@@ -35,7 +35,8 @@ func (n *Node) GetStale(ctx context.Context, name string) (lease.Record, uint64,
 	return granter.Record(l), f.state.Index(), nil
 }
 
-// ListStale is to List what GetStale is to Get.
+// ListStale returns the records whose names begin with prefix from this node's own state, with the
+// limits of [Node.GetStale].
 func (n *Node) ListStale(ctx context.Context, prefix string) ([]lease.Record, uint64, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, 0, err
@@ -82,11 +83,12 @@ func (n *Node) catchUp(ctx context.Context) error {
 	return dispatch.Ended(ctx)
 }
 
-// Watch implements lease.Watcher from the state of this node. What it reports
-// first contains everything that was acknowledged, by whichever node, before the
-// call; later it may be a little behind the leader, and it never goes back. A
-// watch that resumes asks nobody else. fn runs on the caller's goroutine and may
-// call the node.
+// Watch implements [lease.Watcher] from this node's own state. It blocks until ctx ends, the node
+// closes or fn returns an error. fn runs on the caller's goroutine and may call the node.
+//
+// With after 0, the initial state includes everything that any node acknowledged before the call.
+// Later events may lag behind the leader, but never go backward. A watch that resumes at an index that
+// this node has applied contacts no other node.
 func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
@@ -142,13 +144,12 @@ const (
 	historyCatchUp = time.Second // for which a history waits for what was acknowledged before
 )
 
-// History returns who had the lease name, or with "" any lease, in the order in which they
-// got it. The live grants are among them. within leaves out those that ended longer ago, by
-// this node's clock; 0 leaves out none.
+// History returns past and live grants of the lease name, or of all leases if name is empty, oldest
+// first. It omits grants that ended more than within ago by this node's clock; 0 omits none.
 //
-// Remembered are the latest 4096 grants that have ended, and at most 64 of one lease; an
-// answer has at most 4096. Members that start again or are new know them too. This node answers,
-// also without a majority; what was acknowledged before the call is in the answer if the leader can be asked.
+// The cluster keeps the latest 4,096 ended grants, at most 64 per lease, also across restarts. A
+// result has at most 4,096 entries. This node responds even without a majority. If the leader is
+// reachable, the result includes everything that was acknowledged before the call.
 func (n *Node) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
 	return n.historyOf(ctx, name, within, func(string) bool { return true })
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// SaveSnapshot writes a backup to w, with everything that was acknowledged, by whichever
-// node, before the call. The cluster goes on meanwhile. A backup is complete only if the
-// error is nil; what reads it refuses any other.
+// SaveSnapshot writes a backup to w while the cluster keeps serving. The backup includes everything
+// that any node acknowledged before the call. It is complete only if the error is nil;
+// [RestoreSnapshot] rejects an incomplete one.
 func (n *Node) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	ctx, cancel := n.calls.While(ctx)
 	defer cancel()
@@ -50,19 +50,19 @@ func (u writerUntil) Write(p []byte) (int, error) {
 	return u.w.Write(p)
 }
 
-// SnapshotInfo tells what a backup has, or a data directory.
+// SnapshotInfo describes the contents of a backup or a data directory.
 type SnapshotInfo struct {
-	Saved     time.Time     // by the clock of Node; zero for a directory
-	Node      string        // the node that it is from
-	Cluster   string        // its cluster
-	Index     uint64        // of the last log entry in it
-	Names     int           // that have a lease or data
-	WithData  int           // names that have data
-	Data      int           // bytes of it
-	Leases    int           // that were live: no new cluster takes them over
-	Longest   time.Duration // ttl of these leases
-	NextToken uint64
-	Others    []Member // for a directory: the other members of the cluster, as the node knew them
+	Saved     time.Time     // when the backup was taken, by Node's clock; zero for a directory
+	Node      string        // ID of the node that wrote it
+	Cluster   string        // ID of that node's cluster
+	Index     uint64        // index of the last log entry that it includes
+	Names     int           // number of names with a grant or data
+	WithData  int           // number of names with data
+	Data      int           // total size of the data in bytes
+	Leases    int           // number of live grants; a new cluster does not inherit them
+	Longest   time.Duration // longest TTL among those grants
+	NextToken uint64        // the token that the cluster would have issued next
+	Others    []Member      // for a directory, the other members that the node knew
 }
 
 func infoOf(b backup.Backup) SnapshotInfo {
@@ -79,8 +79,8 @@ func infoOf(b backup.Backup) SnapshotInfo {
 	return i
 }
 
-// InspectSnapshot reads a backup to its end, and returns an error for one that
-// RestoreSnapshot would refuse.
+// InspectSnapshot reads a whole backup and describes it. It returns an error for a backup that
+// [RestoreSnapshot] would reject.
 func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 	b, err := backup.Read(r)
 	if err != nil {
@@ -89,18 +89,17 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 	return infoOf(b), nil
 }
 
-// RestoreSnapshot makes dir, which has to be missing or empty, a data directory with which
-// a new cluster begins: that of the node that is opened with it, and of all that join it.
-// Data is there as it was, and no lease. Tokens are larger than any that the last cluster
-// handed out.
+// RestoreSnapshot creates a data directory from a backup. dir must be missing or empty. The node that
+// is opened on dir starts a new cluster, which the other nodes join. The new cluster has the backup's
+// data but none of its grants, and issues larger tokens than the old one did.
 //
-// wait is for how long leases of the last cluster may still be believed in: the longest ttl
-// in use. Nothing is granted before that has passed after the start of the node, and at least
-// 30 s. A wait below the ttl of a lease in the backup is lease.ErrInvalid. If all nodes have
-// been down for long enough, Recover on dir afterwards sets a shorter one.
+// wait is how long holders may still rely on grants of the old cluster: the longest TTL in use. The
+// new cluster grants nothing for that long after the node starts, and for at least 30 s. A wait
+// shorter than a TTL in the backup is [lease.ErrInvalid]. If all old nodes have been down for long
+// enough, call [Recover] on dir afterwards to set a shorter wait.
 //
-// A backup that is cut off, damaged, of something else or of a later format is refused
-// before anything is written.
+// A truncated or corrupt backup, another kind of file, or a newer format is rejected before anything
+// is written.
 func RestoreSnapshot(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) {
 	i, err := restore(dir, r, wait)
 	if err != nil {
@@ -124,12 +123,12 @@ func restore(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) 
 	if backup.Empty(disk) {
 		err = b.Begin(disk, wait)
 	} else {
-		err = raftstore.Mark(ErrDirectory, fmt.Errorf("data directory %s belongs to a node: choose one that is missing or empty", dir))
+		err = raftstore.Mark(ErrDirectory, fmt.Errorf("data directory %s already belongs to a node: choose a missing or empty directory", dir))
 	}
 	return infoOf(b), errors.Join(err, disk.Close())
 }
 
-// InspectDirectory tells what Recover would make of the data directory of a stopped node.
+// InspectDirectory describes what [Recover] would keep from the data directory of a stopped node.
 func InspectDirectory(dir string) (SnapshotInfo, error) {
 	i, err := survivor(dir, func(*raftstore.Store, backup.Backup) error { return nil })
 	if err != nil {
@@ -138,14 +137,12 @@ func InspectDirectory(dir string) (SnapshotInfo, error) {
 	return i, nil
 }
 
-// Recover is for a cluster that has lost the majority of its voters for good. It makes the
-// data directory of a stopped node, which has survived, one with which a new cluster begins,
-// as RestoreSnapshot does with a backup. What others had acknowledged and this node had
-// not heard of is lost.
+// Recover starts a new cluster from one survivor after a majority of the voters is permanently lost.
+// It converts the data directory of that stopped node as [RestoreSnapshot] converts a backup, and wait
+// has the same meaning. Changes that were acknowledged but had not reached this node are lost.
 //
-// The other former members must not run without reaching this node: where they are a
-// majority, the last cluster would go on beside the new one. One that reaches it gives its
-// data up and joins.
+// No other former member may run unless it can reach this node: a majority of them would continue the
+// old cluster beside the new one. A former member that reaches this node discards its data and joins.
 func Recover(dir string, wait time.Duration) (SnapshotInfo, error) {
 	i, err := survivor(dir, func(disk *raftstore.Store, b backup.Backup) error {
 		if err := checkWait(wait, b); err != nil {
@@ -162,7 +159,7 @@ func Recover(dir string, wait time.Duration) (SnapshotInfo, error) {
 // survivor calls f with the disk in dir and what it has.
 func survivor(dir string, f func(*raftstore.Store, backup.Backup) error) (SnapshotInfo, error) {
 	if raftstore.Directory(dir).Missing() {
-		return SnapshotInfo{}, raftstore.Mark(ErrDirectory, fmt.Errorf("%s is no data directory of a node", dir))
+		return SnapshotInfo{}, raftstore.Mark(ErrDirectory, fmt.Errorf("%s is not a raftlease data directory", dir))
 	}
 	disk, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{})
 	if err != nil {
@@ -185,7 +182,7 @@ func survivor(dir string, f func(*raftstore.Store, backup.Backup) error) (Snapsh
 func checkWait(wait time.Duration, b backup.Backup) error {
 	var f lease.Faults
 	if wait <= 0 || wait < b.State.Longest() {
-		f.Add("wait", wait, fmt.Sprintf("the longest ttl in use: a lease may be believed in for so long. The longest known of was %v", b.State.Longest()))
+		f.Add("wait", wait, fmt.Sprintf("the longest TTL in use, so that all old leases expire first (the longest known is %v)", b.State.Longest()))
 	}
 	return f.Err()
 }

@@ -67,12 +67,12 @@ func (n *Node) start() error {
 		return err
 	}
 	if raftstore.OpenToAll(n.cfg.Dir) {
-		n.log.Warn("every user of this machine can replace the files of the node: make the data directory chmod 700, or name one within it", "dir", n.cfg.Dir)
+		n.log.Warn("data directory is writable by all users: run chmod 700 on it, or use a subdirectory", "dir", n.cfg.Dir)
 	}
 	n.warnDeprecated()
 	n.jobs.owner = n.cfg.ID + "/" + n.store.Identity().Session()
 	n.proof, err = secure.Choose(true, n.cfg.Secret, secure.OfNode(n.cfg.ID, n.cfg.TLS), func(err error) {
-		n.log.Warn("certificates stay as they were", "err", err)
+		n.log.Warn("certificate reload failed, keeping the current certificates", "err", err)
 	})
 	n.cfg.Secret = "" // fmt would show it: it calls no method of a field that is not exported
 	if bad, is := errors.AsType[*secure.ConfigError](err); is {
@@ -114,7 +114,7 @@ func (n *Node) start() error {
 			n.fail(err)
 		}
 	})
-	n.log.Info("node listens", "addr", n.addr, "owner", n.Owner(), "log_store", n.cfg.LogStore.String())
+	n.log.Info("node is listening", "addr", n.addr, "owner", n.Owner(), "log_store", n.cfg.LogStore.String())
 	// Most of what is wrong shows when the others are asked for the first time.
 	entered, err := n.enter()
 	if err != nil || entered {
@@ -147,7 +147,7 @@ func (n *Node) openStore(o raftstore.Options) (*raftstore.Store, error) {
 func (n *Node) readable(r io.Reader) error {
 	_, err := state.ReadSnapshot(r)
 	if format := (*state.FormatError)(nil); errors.As(err, &format) && format.Newer {
-		err = raftstore.Mark(ErrVersion, fmt.Errorf("take over the leader's state: %w", err))
+		err = raftstore.Mark(ErrVersion, fmt.Errorf("install the leader's snapshot: %w", err))
 		n.fail(err)
 	}
 	return err
@@ -208,7 +208,7 @@ func (n *Node) enter() (entered bool, err error) {
 	n.replica = r
 	n.peers.Serve(r, n.members)
 	n.calls.Serve(r)
-	n.log.Info("in cluster", "cluster", id.Cluster, "server", id.Disk, "incarnation", id.Incarnation)
+	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.Disk, "incarnation", id.Incarnation)
 	n.background.Go(func() {
 		if n.Ready(n.ctx) == nil {
 			n.started.Store(true)
@@ -234,14 +234,14 @@ func (n *Node) fail(err error) {
 	if !first {
 		return
 	}
-	n.log.Error("node has to stop", "err", err)
+	n.log.Error("stopping after a fatal error", "err", err)
 	// Jobs hear of it before their renewals fail, which would only tell them of a loss.
-	n.jobs.end(fmt.Errorf("node has stopped by itself: %w", err))
+	n.jobs.end(fmt.Errorf("node stopped after a fatal error: %w", err))
 	n.cancel(fmt.Errorf("%w: %w", lease.ErrClosed, err))
 	go func() { // ends with the node: whoever closes it waits for the same
 		<-n.opened
 		if err := n.Close(); err != nil {
-			n.log.Error("stop node", "err", err)
+			n.log.Error("shutdown failed", "err", err)
 		}
 	}()
 }

@@ -14,16 +14,16 @@ import (
 // Version is the version that a build reports when its build information has none. See BuildVersion.
 const Version = "0.1.0-dev"
 
-// Status is what one node knows, without asking the others.
+// Status is one node's view of itself and the cluster.
 type Status = cluster.Status
 
-// Member is a node of the cluster.
+// Member describes one node of the cluster.
 type Member = cluster.Member
 
-// Metric is a number that a node keeps for monitoring.
+// Metric is one measurement of a node.
 type Metric = cluster.Metric
 
-// Status returns what this node knows about itself and the cluster.
+// Status returns this node's view of itself and the cluster. It contacts no other node.
 func (n *Node) Status() Status {
 	s := Status{ID: n.cfg.ID, Address: n.Addr(), State: monitor.StateForming, Owner: n.Owner(), Version: BuildVersion()}
 	if n.calls.Formed() != nil {
@@ -98,16 +98,19 @@ func (n *Node) listed(leader string) []Member {
 	return all
 }
 
-// Handler serves the status page at "/", with what it loads beside it, and for probes
-// "/started" (Started), "/readyz" (Health) and "/livez". It changes nothing, and asks nobody who may look: names of
-// all leases and owners are on it, whatever Config.Rules let clients see. To serve it elsewhere than at the root, use
-// http.StripPrefix with a path that ends before a slash. Open pages do not block http.Server.Shutdown.
+// Handler returns an HTTP handler for the status page at "/", and for the probes "/started"
+// ([Node.Started]), "/readyz" ([Node.Health]) and "/livez".
+//
+// The handler is read-only and does not authenticate: it shows the names of all leases and owners,
+// regardless of Config.Rules. To mount it below a path, use http.StripPrefix with a prefix that has no
+// trailing slash. Open pages do not block http.Server.Shutdown.
 func (n *Node) Handler() http.Handler { return web.Handler(n.monitor) }
 
-// Health returns nil while this node can serve: it knows a leader, or is one, and is up to
-// date. Else it says why not. Kubernetes should restart or replace no replica for that
-// (see Started); it is for monitoring, and for load balancers of a service that needs
-// leases for every request.
+// Health returns nil while this node can serve lease calls: it knows a leader and has caught up with
+// the log. Otherwise it returns the reason. It does not block.
+//
+// Use it for monitoring, and for the load balancer of a service that needs leases for every request.
+// Do not restart or replace a replica because of it; see [Node.Started].
 func (n *Node) Health() error {
 	s, problem := n.Status(), n.members.Problem(n.members.Self())
 	switch lag := s.CommitIndex - min(s.AppliedIndex, s.CommitIndex); {
@@ -116,15 +119,15 @@ func (n *Node) Health() error {
 	case n.jobs.drain.Err() != nil:
 		return fmt.Errorf("node %q is closing", s.ID)
 	case s.Waiting != "" && s.Cluster == "":
-		return fmt.Errorf("node %q is in no cluster yet: %s", s.ID, s.Waiting)
+		return fmt.Errorf("node %q has not joined a cluster yet: %s", s.ID, s.Waiting)
 	case s.Waiting != "" && s.Leader == "":
-		return fmt.Errorf("node %q knows no leader: %s", s.ID, s.Waiting)
+		return fmt.Errorf("node %q has no leader: %s", s.ID, s.Waiting)
 	case s.Waiting != "":
-		return fmt.Errorf("node %q leads and waits: %s", s.ID, s.Waiting)
+		return fmt.Errorf("node %q is the leader but is waiting: %s", s.ID, s.Waiting)
 	case s.Leader == "":
-		return fmt.Errorf("node %q knows no leader", s.ID)
+		return fmt.Errorf("node %q has no leader", s.ID)
 	case s.Leader == s.ID && !n.replica.Serves():
-		return fmt.Errorf("node %q leads and does not serve yet", s.ID)
+		return fmt.Errorf("node %q is the leader but is not serving yet", s.ID)
 	case problem != "":
 		return fmt.Errorf("node %q cannot serve its jobs: %s", s.ID, problem)
 	case lag > maxLag:
@@ -137,7 +140,6 @@ func (n *Node) Health() error {
 // are applied in milliseconds.
 const maxLag = 1000
 
-// Metrics returns what this node has counted since it was opened, for any monitoring;
-// integration/prometheus hands it to Prometheus. What the leader decides is counted by who
-// leads then: add up the nodes.
+// Metrics returns this node's gauges, and its counters since [Open]. Package integration/prometheus
+// exports them. Only the leader counts lease decisions, so sum those over all nodes.
 func (n *Node) Metrics() []Metric { return n.monitor.Metrics() }

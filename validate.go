@@ -12,21 +12,20 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Validate reports everything that is wrong with c at once, as a
-// *lease.InvalidError with the names of the fields.
+// Validate reports all invalid fields of c at once, as a [*lease.InvalidError]. [Open] calls it.
 func (c Config) Validate() error {
 	var f lease.Faults
 	if c.ID != "" {
 		checkID(&f, "ID", c.ID)
 	}
 	if c.Dir == "" {
-		f.Add("Dir", c.Dir, "the path of a directory of this node's own")
+		f.Add("Dir", c.Dir, "the path of a directory that only this node uses")
 	}
 	checkAddress(&f, "Listen", c.Listen, true)
 	open := c.Secret == "" && c.TLS == nil && !c.Insecure
 	if _, _, err := net.SplitHostPort(c.Listen); err == nil && open && !secure.Loopback(c.Listen) {
-		f.Add("Listen", c.Listen, `an address that only this machine can reach, such as 127.0.0.1:7400; or set Secret ("raftlease secret" `+
-			`prints one), or Insecure if everybody is trusted who reaches this one`)
+		f.Add("Listen", c.Listen, `a loopback address such as 127.0.0.1:7400; for any other, set Secret ("raftlease secret" `+
+			`prints one) or TLS, or Insecure if the whole network is trusted`)
 	}
 	c.checkDeprecated(&f)
 	c.checkCluster(&f)
@@ -62,18 +61,17 @@ func (c Config) checkRules(f *lease.Faults) {
 		return
 	}
 	if _, err := access.Open(c.Rules); err != nil {
-		f.Add("Rules", c.Rules, "access rules without a mistake: "+err.Error())
+		f.Add("Rules", c.Rules, "a valid rules file: "+err.Error())
 	}
 	if c.Secret == "" && c.TLS == nil {
-		f.Add("Rules", c.Rules, "Secret or TLS beside it: without them nobody proves who calls")
+		f.Add("Rules", c.Rules, "Secret or TLS as well, because rules need authenticated clients")
 	}
 }
 
 func (c Config) checkCluster(f *lease.Faults) {
 	founders := c.Cluster.Founders()
 	if len(founders) == 0 && !c.Cluster.Alone() && c.Cluster.Registry() == nil && !c.hasDeprecatedCluster() {
-		f.Add("Cluster", "", "kube.Cluster in Kubernetes, Founders with the addresses of all nodes that form it, or Alone for a single process: "+
-			"a replica cannot know by itself whether its service has a cluster")
+		f.Add("Cluster", "", "kube.Cluster in Kubernetes, Founders with the addresses of all voters, or Alone for a single process")
 	}
 	if v, ok := c.Cluster.Registry().(cluster.Validator); ok {
 		if err := v.Validate(); err != nil {
@@ -81,16 +79,16 @@ func (c Config) checkCluster(f *lease.Faults) {
 		}
 	}
 	if c.Voters < 0 || c.Voters > 0 && c.Voters%2 == 0 {
-		f.Add("Voters", c.Voters, "an odd number: one more survives no more failures")
+		f.Add("Voters", c.Voters, "an odd number, because an even one tolerates no additional failure")
 	}
 	for i, addr := range founders {
 		checkAddress(f, "Cluster", addr, false)
 		if i > 0 && addr == founders[i-1] {
-			f.Add("Cluster", addr, "each founder once")
+			f.Add("Cluster", addr, "each founder address only once")
 		}
 	}
 	if !c.Cluster.Alone() && portOf(c.Listen) == "0" {
-		f.Add("Listen", c.Listen, "a fixed port, at which the others find this node")
+		f.Add("Listen", c.Listen, "a fixed port, so that the other nodes can find this one")
 	}
 }
 

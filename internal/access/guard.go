@@ -60,9 +60,9 @@ func (g *Guard) Check(ctx context.Context, right Right, name string) error {
 	}
 	who := rpc.Caller(ctx)
 	if _, logged := g.logged.LoadOrStore(who.Name, true); !logged {
-		g.log.Warn("a client asked for what no access rule allows", "client", who.Name, "right", right, "lease", name)
+		g.log.Warn("request denied by the access rules", "client", who.Name, "right", right, "lease", name)
 	}
-	return &lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: who.Noun(), Allowed: fmt.Sprintf("one that an access rule lets %s %q", right, name)}}
+	return &lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: who.Noun(), Allowed: fmt.Sprintf("a client that the access rules allow to %s %q", right, name)}}
 }
 
 // CheckRequest checks every lease that r names. Operations for operators never get here from a
@@ -114,10 +114,10 @@ func (g *Guard) Run(ctx context.Context) {
 			continue
 		}
 		if err := g.file.Fault(); err != nil {
-			g.log.Warn("access rules stay as they were", "err", err)
+			g.log.Warn("access rules reload failed, keeping the current rules", "err", err)
 			continue
 		}
-		g.log.Info("access rules are in force", "rules", g.file.Rules())
+		g.log.Info("access rules reloaded", "rules", g.file.Rules())
 		g.logged.Clear()
 		g.waiting.Range(func(task, name any) bool {
 			if t := task.(*async.Task); !g.Allows(t.Context(), Hold, name.(string)) {

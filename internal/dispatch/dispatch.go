@@ -90,7 +90,7 @@ func Ended(ctx context.Context) error {
 var attempts = map[granter.Verb]string{
 	granter.Acquire: "acquire lease", granter.Renew: "renew lease", granter.Release: "release lease", granter.Put: "put data of lease",
 	granter.Get: "get lease", granter.List: "list leases with prefix", granter.Break: "break lease", granter.Handover: "hand over lease",
-	granter.Waiters: "list who waits for lease", granter.AcquireAll: "acquire leases",
+	granter.Waiters: "list waiters for lease", granter.AcquireAll: "acquire leases",
 }
 
 // Do executes r for this process and waits for the result. The anchor is the send time of the

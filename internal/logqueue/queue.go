@@ -55,7 +55,7 @@ func (q *Queue) Accept(name string, level hclog.Level, msg string, args ...any) 
 	case q.full && len(q.lines) > maxLines/2:
 		return
 	case len(q.lines) == maxLines-1:
-		name, level, msg, args = "", hclog.Warn, "lines are missing here: the logger did not take them", nil
+		name, level, msg, args = "", hclog.Warn, "log lines dropped: the logger is too slow", nil
 	}
 	q.full = len(q.lines) == maxLines-1
 	q.lines = append(q.lines, func() { q.log(name, level, msg, args...) })

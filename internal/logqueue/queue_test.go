@@ -28,7 +28,7 @@ func TestQueue_SlowLogger(t *testing.T) {
 		missing := 0
 		got := slices.Collect(strings.Lines(log.String()))
 		for _, line := range got {
-			if strings.Contains(line, "lines are missing") {
+			if strings.Contains(line, "log lines dropped") {
 				missing++
 			}
 		}

@@ -173,7 +173,7 @@ func (p *Peers) send(t *async.Task, server string, request []byte, done func([]b
 		l.Start(t, server, request, done)
 		return
 	}
-	done(nil, link.NotSentError{Err: errors.New("this node is in no cluster yet")})
+	done(nil, link.NotSentError{Err: errors.New("this node has not joined a cluster yet")})
 }
 
 // outcome reads what has come of a call. The error is a refusal, granter.ErrNotLeader or

@@ -161,7 +161,7 @@ type operators struct {
 func (s operators) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
 	st := s.n.Node.Status()
 	if st.RulesFault != "" && !rpc.Caller(ctx).Operates() {
-		st.RulesFault = "the access rules have a mistake, which operators are told" // it names leases
+		st.RulesFault = "the access rules file is invalid; only operators can see the details" // it names leases
 	}
 	res := &pb.StatusResponse{
 		Id: st.ID, ClusterId: st.Cluster, Address: st.Address, State: st.State, LeaderId: st.Leader,

@@ -288,7 +288,7 @@ func TestConfig_Rules(t *testing.T) {
 		t.Error(err)
 	}
 	cfg.Secret = ""
-	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "nobody proves who calls") {
+	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "rules need authenticated clients") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -213,7 +213,7 @@ func TestOpen_Refuses(t *testing.T) {
 	t.Run("a founder twice", func(t *testing.T) {
 		cfg := valid(t)
 		cfg.Cluster = raftlease.Founders("a:7400", "b:7400", "a:7400")
-		refused(t, cfg, "Cluster", "a:7400", "each founder once")
+		refused(t, cfg, "Cluster", "a:7400", "each founder address only once")
 	})
 }
 

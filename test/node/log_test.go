@@ -74,7 +74,7 @@ func TestNode_LogsToSlog(t *testing.T) {
 		t.Error(err)
 	}
 	got := log.take()
-	if want := `level=INFO msg="node listens" node=a addr=` + n.Addr() + " owner=" + n.Owner() + " log_store=journal\n"; !strings.HasSuffix(got[0], want) {
+	if want := `level=INFO msg="node is listening" node=a addr=` + n.Addr() + " owner=" + n.Owner() + " log_store=journal\n"; !strings.HasSuffix(got[0], want) {
 		t.Errorf("the log begins %q, want %q", got[0], want)
 	}
 	if len(got) > 5 || strings.Contains(strings.Join(got, ""), "level=ERROR") {
@@ -157,7 +157,7 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		log.expect(t, "a member is closed", silent(lead, id), silent(third, id))
 		c.StartOn(network, id)
 		time.Sleep(20 * time.Second)
-		log.expect(t, "it is back", `\[INFO\]  node listens: .*`, `\[INFO\]  in cluster: .*`, follows, back(lead, id), back(third, id))
+		log.expect(t, "it is back", `\[INFO\]  node is listening: .*`, `\[INFO\]  joined cluster: .*`, follows, back(lead, id), back(third, id))
 
 		cut := func(cut bool) {
 			for _, other := range []string{lead, third} {
