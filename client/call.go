@@ -62,7 +62,7 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 		switch effect {
 		case answered:
 			if unknown && err != nil && (v.leaves || errors.Is(err, lease.ErrUnavailable)) {
-				return v.ended(ctx, true, fmt.Errorf("an earlier attempt may have been carried out, the last was refused: %v", err))
+				return v.ended(ctx, true, fmt.Errorf("an earlier attempt may have taken effect, and the last one was refused: %v", err))
 			}
 			return refusal(v, err)
 		case perhaps:
@@ -73,7 +73,7 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 			return final
 		}
 		if v.acquires && c.outage.replaced() {
-			return fmt.Errorf("%s: %w: the cluster of this client is gone: %v", v, lease.ErrClosed, err)
+			return fmt.Errorf("%s: %w: this client's cluster no longer exists; open a new client: %v", v, lease.ErrClosed, err)
 		}
 		err = fmt.Errorf("member %q: %w", m.addr, err)
 		if v.once && unknown || v.only != nil {
@@ -150,18 +150,19 @@ func (c *Client) unknownTo(ctx context.Context, deny []*member) bool {
 // does not help.
 func (c *Client) strange(v call, m *member, why *secure.DeniedError) error {
 	var f lease.Faults
-	field, want := "Secret", "the one that its nodes have, or that was made from it"
+	field, want := "Secret", "the cluster's node secret or a secret derived from it"
 	if _, ok := c.proof.(*secure.Certificates); ok {
-		field, want = "TLS", "a certificate that its nodes believe, and the authority that has issued theirs"
+		field, want = "TLS", "a certificate that the nodes trust, and the CA that issued their certificates"
 	}
-	is := "not that of the cluster"
+	is, reason := "not accepted", why.Reason
 	switch {
 	case why.Reason == secure.NotEncrypted:
-		is, want = "set here", "the same on the nodes, or none here"
+		is, reason = "set on the client only", "the server does not use TLS, or is not a raftlease node"
+		want = "credentials on both the client and the nodes, or on neither"
 	case c.proof == nil:
-		is, want = "not set", want+"; or a certificate, if they have those"
+		is, want = "not set", want+" (or TLS, if the nodes use certificates)"
 	}
-	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", is, m.addr, why.Reason)), want)
+	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", is, m.addr, reason)), want)
 	return fmt.Errorf("%s: %w", v, f.Err())
 }
 

@@ -66,7 +66,7 @@ func (c Config) Validate() error {
 	var f lease.Faults
 	c.Addrs = input.Addresses(c.Addrs...)
 	if len(c.Addrs) == 0 {
-		f.Add("Addrs", "", "at least one host:port of a member")
+		f.Add("Addrs", "", "the address (host:port) of at least one member")
 	}
 	for i, addr := range c.Addrs {
 		checkAddr(&f, fmt.Sprintf("Addrs[%d]", i), addr)
@@ -80,7 +80,7 @@ func (c Config) Validate() error {
 	}
 	f.Limits(c.Limits)
 	if c.AttemptTimeout < 0 {
-		f.Add("AttemptTimeout", c.AttemptTimeout, "more than 0, or 0 for the default")
+		f.Add("AttemptTimeout", c.AttemptTimeout, "a positive duration, or 0 for the default")
 	}
 	return f.Err()
 }
@@ -118,7 +118,7 @@ func (c Config) Format(f fmt.State, verb rune) {
 }
 
 // openAdvice is what is wanted for an address that others can reach.
-const openAdvice = "that of the cluster for %s, which is not loopback, or Insecure if everybody on the way is trusted"
+const openAdvice = "the cluster's secret for %s, which is not loopback, or Insecure if the network is trusted"
 
 // open reports whether c would believe anybody who answers.
 func (c Config) open() bool { return c.Secret == "" && c.TLS == nil && !c.Insecure && c.Dial == nil }

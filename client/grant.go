@@ -65,7 +65,7 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 			return err
 		}
 		if n := len(resp.GetTokens()); n != len(names) {
-			return fmt.Errorf("answer with %d tokens for %d names", n, len(names))
+			return fmt.Errorf("invalid response: %d tokens for %d names", n, len(names))
 		}
 		for i, token := range resp.Tokens {
 			one := &pb.AcquireResponse{Token: token, Ttl: resp.Ttl}
@@ -86,7 +86,7 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 // make the holder believe for longer (G4).
 func granted(anchor lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireResponse) (lease.Grant, error) {
 	if t := resp.GetToken(); t == 0 || t > lease.MaxToken {
-		return lease.Grant{}, fmt.Errorf("answer with token %d, want 1 to 2^53-1", t) // G2: no grant that others could not tell apart
+		return lease.Grant{}, fmt.Errorf("invalid response: token is %d, want 1 to 2^53-1", t) // G2: no grant that others could not tell apart
 	}
 	ttl := resp.GetTtl().AsDuration()
 	if ttl <= 0 {

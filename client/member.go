@@ -54,6 +54,6 @@ func (m *member) inTurn(ctx context.Context, t turn, send sender) error {
 		defer func() { <-m.turns[t] }()
 		return send(ctx, m)
 	case <-ctx.Done():
-		return rpc.Error(wire.Detail(lease.ErrUnavailable), "waited for answers to earlier calls")
+		return rpc.Error(wire.Detail(lease.ErrUnavailable), "not sent: too many calls to this member are in flight")
 	}
 }

@@ -87,7 +87,7 @@ func (o *outage) failed(all *members, m *member, effect effect, err error) {
 	}
 	if is != o.told {
 		o.told = is
-		o.log.Warn("no member of the cluster answers, trying again", "member", m.addr, "err", err)
+		o.log.Warn("no cluster member is responding, retrying", "member", m.addr, "err", err)
 	}
 }
 
@@ -99,7 +99,7 @@ func (o *outage) over() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.told != none {
-		o.log.Info("the cluster answers again", "after", time.Since(o.begun).Round(time.Millisecond))
+		o.log.Info("cluster is responding again", "after", time.Since(o.begun).Round(time.Millisecond))
 	}
 	o.gone, o.up, o.told = nil, time.Time{}, none
 	o.others, o.lost = nil, time.Time{}

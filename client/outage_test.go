@@ -50,13 +50,13 @@ func TestClient_TellsOfAnOutage(t *testing.T) {
 			t.Errorf("with one member of two: %s", <-log.lines)
 		}
 		ours.close("b")
-		hears("no member of the cluster answers")
+		hears("no cluster member is responding")
 		time.Sleep(5 * time.Minute) // all pauses have long stopped growing
 		ours.open("b")
-		hears("the cluster answers again")
+		hears("cluster is responding again")
 		time.Sleep(time.Minute)
 		ours.close("b")
-		hears("no member of the cluster answers")
+		hears("no cluster member is responding")
 		t.cluster("new", "a", "b")
 		hears("start the caller again")
 		time.Sleep(time.Minute)

@@ -48,7 +48,7 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 		return nil, err
 	}
 	var resp *pb.WaitersResponse
-	v := call{what: "list who waits for lease", name: name, reads: true}
+	v := call{what: "list waiters of lease", name: name, reads: true}
 	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Waiters(ctx, &pb.WaitersRequest{Name: name})
 		return err
@@ -62,12 +62,12 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 // The cluster remembers the last 4096 ended grants, and at most 64 for each lease. The result is
 // limited to the latest 4096 grants. Any member can respond, even without a quorum.
 func (c *Client) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
-	v := call{what: "history of leases", reads: true}
+	v := call{what: "get history of all leases", reads: true}
 	if name != "" {
 		if err := lease.CheckName(name); err != nil {
 			return nil, err
 		}
-		v.what, v.name = "history of lease", name
+		v.what, v.name = "get history of lease", name
 	}
 	req := &pb.HistoryRequest{Name: name}
 	if within > 0 {
@@ -106,7 +106,7 @@ func (c *Client) list(ctx context.Context, prefix string, stale bool) ([]lease.R
 		err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
 			page, err = m.lease.List(ctx, &pb.ListRequest{Prefix: prefix, Stale: stale, After: after})
 			if n := len(page.GetLeases()); err == nil && page.GetMore() && (n == 0 || page.Leases[n-1].GetName() <= after) {
-				err = fmt.Errorf("the page after %q leads no further", after)
+				err = fmt.Errorf("invalid response: pagination does not advance after %q", after)
 			}
 			return err
 		})

@@ -36,7 +36,7 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 			}
 		}
 		if err = stream.Err(); err != nil && begun {
-			broken = fmt.Errorf("%s: %w: member %q has sent a part of it: %v", v, lease.ErrUnavailable, m.addr, err)
+			broken = fmt.Errorf("%s: %w: the transfer from member %q was interrupted; discard the partial backup and retry: %v", v, lease.ErrUnavailable, m.addr, err)
 			return nil
 		}
 		return err

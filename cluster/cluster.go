@@ -149,7 +149,7 @@ type Adviser interface {
 
 // ErrChanged is returned by [Registry.Swap] if the stored record is not the expected one. The swap had
 // no effect.
-var ErrChanged = errors.New("record was changed by another node")
+var ErrChanged = errors.New("cluster record was changed by another node")
 
 // Record is the cluster record: it names the current cluster of a service and that cluster's voters.
 // Nodes write it, and a [Registry] must store all of its fields unchanged. The zero Record means that

@@ -85,7 +85,7 @@ func (a *api) namespace() (string, error) {
 func (a *api) credential(name string) ([]byte, error) {
 	b, err := os.ReadFile(filepath.Join(a.account, name))
 	if err != nil {
-		return nil, fmt.Errorf("credentials of the pod's service account: %w: in the pod's spec, set serviceAccountName, "+
+		return nil, fmt.Errorf("read the credentials of the pod's service account: %w; in the pod's spec, set serviceAccountName "+
 			"and do not set automountServiceAccountToken to false", err)
 	}
 	return b, nil
@@ -110,7 +110,7 @@ func (a *api) get(ctx context.Context, r resource, name string, v any) (found bo
 		err = json.Unmarshal(body, &got)
 	}
 	if err == nil && (got.Kind != r.kind || got.Metadata.Name != name || got.Metadata.UID == "") {
-		err = fmt.Errorf("the answer is a %q named %q", got.Kind, got.Metadata.Name)
+		err = fmt.Errorf("unexpected response: kind %q, name %q", got.Kind, got.Metadata.Name)
 	}
 	if err == nil {
 		err = json.Unmarshal(body, v)

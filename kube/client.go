@@ -171,7 +171,7 @@ func (a *api) httpClient() (*http.Client, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(ca) {
-		return nil, fmt.Errorf("%s has no certificate", filepath.Join(a.account, "ca.crt"))
+		return nil, fmt.Errorf("%s contains no PEM certificate", filepath.Join(a.account, "ca.crt"))
 	}
 	a.ca, a.client = ca, &http.Client{
 		Timeout: a.timeout,

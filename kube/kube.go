@@ -129,7 +129,7 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 			err = json.Unmarshal(body, &page)
 		}
 		if err == nil && page.Kind != "PodList" {
-			err = fmt.Errorf("the answer is a %q", page.Kind)
+			err = fmt.Errorf("unexpected response: kind %q, want PodList", page.Kind)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list pods in namespace %s: %w", namespace, pods.explain(err, r.configMap()))
@@ -162,7 +162,7 @@ func (r *registry) Place(ctx context.Context, self cluster.Replica) (string, err
 	var claim header
 	found, err := r.api.get(ctx, claims, d.volume.Claim.Name, &claim)
 	if err == nil && !found {
-		err = fmt.Errorf("there is no PersistentVolumeClaim %q", d.volume.Claim.Name)
+		err = fmt.Errorf("PersistentVolumeClaim %q not found", d.volume.Claim.Name)
 	}
 	return place(claims.kind, claim.Metadata, d.inside), err
 }
@@ -207,12 +207,12 @@ func (r *registry) own(ctx context.Context, dir string) (*pod, disk, error) {
 func (r *registry) suits(ctx context.Context, p *pod, d disk) error {
 	var faults []error
 	if got := p.Metadata.Labels[label]; got != r.name {
-		faults = append(faults, fmt.Errorf("pod %s has no label %s: %s, so the others cannot find it: write it into the template's metadata.labels",
+		faults = append(faults, fmt.Errorf("pod %s has no label %s: %s, so the other replicas cannot find it: add the label to metadata.labels of the pod template",
 			p.Metadata.Name, label, r.name))
 	}
 	if grace := p.Spec.TerminationGracePeriodSeconds; grace != nil && *grace == 0 {
-		faults = append(faults, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can pass on its vote: "+
-			"leave the line out, or write as many seconds as its jobs need to end, plus 20", p.Metadata.Name))
+		faults = append(faults, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can hand over its vote: "+
+			"remove the field, or set it to the seconds that its jobs need to stop plus 20", p.Metadata.Name))
 	}
 	return errors.Join(append(faults, r.lacksRights(ctx, p, d))...)
 }
@@ -230,7 +230,7 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 		found, err := r.api.get(ctx, claims, name, &claim)
 		return err == nil && (!found || claim.Metadata.UID != uid), err
 	}
-	return false, fmt.Errorf("%q is no place in Kubernetes", place)
+	return false, fmt.Errorf("invalid place %q, want pod/NAME/UID or persistentvolumeclaim/NAME/UID", place)
 }
 
 // Leaving implements cluster.Registry.

@@ -46,10 +46,10 @@ func TestPlace_OfADirectory(t *testing.T) {
 		"an ephemeral volume":                    {mounts([]object{{"name": "v", "ephemeral": object{}}}, []object{at("v", dir)}), "pod/a/UID/v"},
 
 		"both have another one": {mounts(both, []object{at("v", dir)}, []object{at("w", dir)}), "different volumes at " + dir},
-		"none":                  {mounts(both, []object{at("v", "/x")}), "no volume at " + dir + ", and would lose its vote"},
+		"none":                  {mounts(both, []object{at("v", "/x")}), "no volume at " + dir + ", so it would lose its data and its vote"},
 		"a volume whose path only begins like it": {mounts(both, []object{at("v", "/var/lib/raft")}), "no volume at " + dir},
-		"a volume in memory":                      {mounts([]object{{"name": "v", "emptyDir": object{"medium": "Memory"}}}, []object{at("v", dir)}), "leave out medium: Memory"},
-		"a path of the host":                      {mounts([]object{{"name": "v", "hostPath": object{"path": "/x"}}}, []object{at("v", dir)}), "mount an emptyDir there, or a persistentVolumeClaim"},
+		"a volume in memory":                      {mounts([]object{{"name": "v", "emptyDir": object{"medium": "Memory"}}}, []object{at("v", dir)}), "remove medium: Memory"},
+		"a path of the host":                      {mounts([]object{{"name": "v", "hostPath": object{"path": "/x"}}}, []object{at("v", dir)}), "mount an emptyDir or a persistentVolumeClaim there"},
 		"a path that depends on the environment":  {mounts(both, []object{at("w", dir, "subPathExpr", "$(POD_NAME)")}), "subPathExpr"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -74,8 +74,8 @@ func TestPlace_SaysWhatThePodLacks(t *testing.T) {
 	s.Allow(apitest.Right{Resource: "pods", Verb: "get"}, apitest.Right{Resource: "configmaps", Verb: "get"}, apitest.Right{Resource: "configmaps", Verb: "create"})
 	_, err := in(t, s, "a").Place(bg, self(dir))
 	for _, want := range []string{
-		"label raftlease: orders", "template's metadata.labels",
-		"terminationGracePeriodSeconds: 0", "killed before it can pass on its vote",
+		"label raftlease: orders", "metadata.labels of the pod template",
+		"terminationGracePeriodSeconds: 0", "killed before it can hand over its vote",
 		`service account "orders"`, "serviceAccountName",
 		`- {apiGroups: [""], resources: [pods], verbs: [get, list]}`,
 		`- {apiGroups: [""], resources: [configmaps], resourceNames: [raftlease-orders], verbs: [get, update]}`,
@@ -117,7 +117,7 @@ func TestPlace_FindsItsPod(t *testing.T) {
 			t.Errorf("got %s, error %v, want pod %s", place, err, want)
 		}
 	}
-	if _, err := env(in(t, s, ""), "elsewhere").Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), "set POD_NAME") {
+	if _, err := env(in(t, s, ""), "elsewhere").Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), "set the environment variable POD_NAME") {
 		t.Errorf("error %v, want one that says how to name the pod", err)
 	}
 }

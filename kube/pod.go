@@ -106,17 +106,17 @@ func (p *pod) disk(dir string) (disk, error) {
 		}
 		found = append(found, disk{p.Spec.Volumes[i], inside})
 	}
-	const advice = "mount an emptyDir there, or a persistentVolumeClaim"
+	const advice = "mount an emptyDir or a persistentVolumeClaim there"
 	switch {
 	case len(found) == 0:
-		return disk{}, fmt.Errorf("pod %s has no volume at %s, and would lose its vote with every restart of the container: %s", p.Metadata.Name, dir, advice)
+		return disk{}, fmt.Errorf("pod %s has no volume at %s, so it would lose its data and its vote at every container restart: %s", p.Metadata.Name, dir, advice)
 	case slices.ContainsFunc(found, func(d disk) bool { return d.volume.Name != found[0].volume.Name || d.inside != found[0].inside }):
 		return disk{}, fmt.Errorf("containers of pod %s have different volumes at %s: mount them at different paths", p.Metadata.Name, dir)
 	case found[0].volume.EmptyDir != nil && found[0].volume.EmptyDir.Medium == "Memory":
-		return disk{}, fmt.Errorf("volume %s of pod %s is empty after a restart of the machine, which the pod outlives: leave out medium: Memory",
+		return disk{}, fmt.Errorf("volume %s of pod %s is in memory, so a reboot would erase it while the pod still exists: remove medium: Memory",
 			found[0].volume.Name, p.Metadata.Name)
 	case !found[0].diesWithPod() && found[0].volume.Claim == nil:
-		return disk{}, fmt.Errorf("volume %s of pod %s, which has %s, is of a kind whose end Kubernetes does not know: %s",
+		return disk{}, fmt.Errorf("volume %s of pod %s, which contains %s, has an unsupported type (Kubernetes cannot report when its data is lost): %s",
 			found[0].volume.Name, p.Metadata.Name, dir, advice)
 	}
 	return found[0], nil
@@ -155,9 +155,9 @@ func (r *registry) self(ctx context.Context) (*pod, error) {
 	case err != nil:
 		return nil, err
 	case !found:
-		return nil, fmt.Errorf("there is no pod %q: if this process runs in another, set POD_NAME in its environment to the field metadata.name", name)
+		return nil, fmt.Errorf("pod %q not found: if this process runs in a pod with another name, set the environment variable POD_NAME from the field metadata.name", name)
 	case bound.UID != "" && bound.UID != p.Metadata.UID:
-		return nil, errors.New("pod " + name + " was deleted, and another has its name")
+		return nil, errors.New("pod " + name + " was deleted and replaced by a new pod with the same name")
 	}
 	return p, nil
 }

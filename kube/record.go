@@ -35,7 +35,7 @@ func (r *registry) Load(ctx context.Context) (cluster.Record, error) {
 func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	text, err := json.Marshal(to)
 	if err != nil {
-		return fmt.Errorf("record: %w", err)
+		return fmt.Errorf("encode the cluster record: %w", err)
 	}
 	const attempts = 5 // others may change the labels, not the record
 	for attempt := range attempts {
@@ -57,7 +57,7 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 			return err
 		}
 	}
-	return fmt.Errorf("ConfigMap %s was changed by others %d times in a row", r.configMap(), attempts)
+	return fmt.Errorf("ConfigMap %s was modified concurrently in each of %d attempts to update it", r.configMap(), attempts)
 }
 
 // read returns the ConfigMap and the record in it. Where there is none, the ConfigMap
@@ -81,8 +81,8 @@ func (r *registry) read(ctx context.Context) (*configMap, cluster.Record, error)
 		return m, record, nil // made by a person, for us to fill
 	}
 	if err := json.Unmarshal([]byte(text), &record); err != nil {
-		return nil, cluster.Record{}, fmt.Errorf("ConfigMap %s: data.%s is damaged: %w; restore it, or delete the ConfigMap while a replica "+
-			"that still leads the cluster runs: it writes it again", r.configMap(), recordKey, err)
+		return nil, cluster.Record{}, fmt.Errorf("ConfigMap %s: data.%s is corrupt: %w; restore it, or delete the ConfigMap while the cluster "+
+			"still has a running leader, which will recreate it", r.configMap(), recordKey, err)
 	}
 	return m, record, nil
 }
@@ -106,7 +106,7 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 		err = json.Unmarshal(body, &written)
 	}
 	if err == nil && written.Data[recordKey] != m.Data[recordKey] {
-		err = errors.New("the answer does not have the record")
+		err = errors.New("the response does not contain the written record")
 	}
 	if err != nil {
 		return fmt.Errorf("write ConfigMap %s/%s: %w", namespace, r.configMap(), configMaps.explain(err, r.configMap()))

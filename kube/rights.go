@@ -35,7 +35,7 @@ func (r *registry) lacksRights(ctx context.Context, p *pod, d disk) error {
 	if rules == nil {
 		return nil
 	}
-	return fmt.Errorf("service account %q of pod %s lacks rights: set serviceAccountName to one of the service's own, and bind that to a Role with\n%s",
+	return fmt.Errorf("service account %q of pod %s lacks permissions: set serviceAccountName to a dedicated service account, and bind it to a Role with these rules:\n%s",
 		p.Spec.ServiceAccountName, p.Metadata.Name, strings.Join(rules, "\n"))
 }
 
@@ -64,10 +64,10 @@ func (r *registry) may(ctx context.Context, verb string, on resource) (bool, err
 	case refused(err, http.StatusForbidden):
 		return true, nil // nobody may ask here; the request itself will tell
 	case err == nil && review.Status.Allowed == nil:
-		err = fmt.Errorf("the answer says neither yes nor no")
+		err = fmt.Errorf("the response has no status.allowed field")
 	}
 	if err != nil {
-		return false, fmt.Errorf("ask for the rights of the pod's service account: %w", err)
+		return false, fmt.Errorf("check the permissions of the pod's service account: %w", err)
 	}
 	return *review.Status.Allowed, nil
 }

@@ -63,7 +63,7 @@ func (c Config) Validate() error {
 		errs = append(errs, insecureError(c.Addr))
 	}
 	if c.HelloTimeout < 0 {
-		errs = append(errs, fmt.Errorf("transport HelloTimeout is %v, want more than 0, or 0 for the default", c.HelloTimeout))
+		errs = append(errs, fmt.Errorf("transport HelloTimeout is %v, want a positive duration, or 0 for the default", c.HelloTimeout))
 	}
 	if c.MaxUnknown < 0 {
 		errs = append(errs, fmt.Errorf("transport MaxUnknown is %d, want 1 or more, or 0 for the default", c.MaxUnknown))
@@ -85,7 +85,7 @@ func insecureError(addr string) error {
 func bind(c Config) (net.Listener, error) {
 	ln, err := c.Network.Listen(c.Addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("listen on %q: %w: stop the process that has it, or listen on another one", c.Addr, err)
+		return nil, fmt.Errorf("listen on %q: %w: stop the process that uses this address, or listen on another one", c.Addr, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen on %q: %w", c.Addr, err)
@@ -97,7 +97,7 @@ func bind(c Config) (net.Listener, error) {
 			return nil, insecureError(a.String())
 		}
 		// A secret may have been meant, and come from a variable that is not set.
-		c.Logger.Warn("there is no secret: whoever reaches this address can do everything, and read and change what is sent", "addr", a)
+		c.Logger.Warn("there is no secret: connections are not authenticated or encrypted, and anyone who can reach this address has full access", "addr", a)
 	}
 	return ln, nil
 }

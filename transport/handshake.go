@@ -84,7 +84,7 @@ func appendHello(b []byte, h hello) []byte {
 	return b
 }
 
-var errVersion = errors.New("unknown version")
+var errVersion = errors.New("unknown handshake version")
 
 // readHello reads what follows the first byte: at most 769 bytes. It is
 // errVersion after a version byte that it does not know.
@@ -126,7 +126,7 @@ func (n Nodes) check(p secure.Peer, server string) error {
 		return nil
 	}
 	if node := n(server); node != "" && node != p.Node {
-		return fmt.Errorf("server %q belongs to node %q, but the certificate is that of node %q", server, node, p.Node)
+		return fmt.Errorf("server %q belongs to node %q, but the certificate was issued for node %q", server, node, p.Node)
 	}
 	return nil
 }
@@ -198,7 +198,7 @@ func readReply(r io.Reader) (Refusal, string, error) {
 		return 0, "", err
 	}
 	if head[0] != raftMagic {
-		return RefusedNotSpoken, "what answers there is no raftlease node", nil
+		return RefusedNotSpoken, "the server is not a raftlease node", nil
 	}
 	if _, err := io.ReadFull(r, head[1:]); err != nil {
 		return 0, "", err

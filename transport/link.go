@@ -139,7 +139,7 @@ func NotSent(err error) bool { return link.NotSent(err) }
 func (l *Link) connect(to string) (*linkDial, error) {
 	addr, ok := l.cfg.Address(to)
 	if !ok {
-		return nil, errors.New("its address is not known yet")
+		return nil, errors.New("the member's address is not known yet")
 	}
 	p := linkPeer{to, addr}
 	l.mu.Lock()
@@ -204,7 +204,7 @@ func (l *Link) run(c *link.Conn, conn net.Conn, peer string, ended func()) {
 	if errors.Is(err, link.ErrFrame) {
 		l.mux.refused(conn, peer, err)
 	}
-	l.cfg.Logger.Debug("link ended", "node", peer, "addr", conn.RemoteAddr(), "err", err)
+	l.cfg.Logger.Debug("member connection closed", "node", peer, "addr", conn.RemoteAddr(), "err", err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.conns, c)
@@ -222,7 +222,7 @@ func (l *Link) endOlder(from string) {
 	}
 }
 
-var errReplaced = errors.New("the member has opened another connection")
+var errReplaced = errors.New("replaced by a newer connection from the same member")
 
 // add notes a connection, whose run has to follow; false after Close.
 func (l *Link) add(c *link.Conn, opener string) bool {

@@ -333,7 +333,7 @@ func TestLink_Limit(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		<-left.done
-		if _, err := a.Call(t.Context(), "b", nil); !transport.NotSent(err) || !strings.Contains(err.Error(), "2 calls are unanswered") {
+		if _, err := a.Call(t.Context(), "b", nil); !transport.NotSent(err) || !strings.Contains(err.Error(), "too many calls in flight: the limit is 2") {
 			t.Errorf("got %v, want not sent and why", err)
 		}
 		close(release)

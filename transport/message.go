@@ -49,7 +49,7 @@ type appended struct {
 	LeaderCommitIndex uint64
 }
 
-var errTooLong = errors.New("the message is longer than its kind can be")
+var errTooLong = errors.New("message exceeds the size limit for its type")
 
 // bounded reads one message, which may still have left bytes.
 type bounded struct {
@@ -120,7 +120,7 @@ func (d *decoder) message(kind byte) (raft.WithRPCHeader, error) {
 	case requestPreVote:
 		into = &raft.RequestPreVoteRequest{}
 	default:
-		return nil, fmt.Errorf("raft has no message of kind %d", kind)
+		return nil, fmt.Errorf("unknown Raft message type %d", kind)
 	}
 	if err := d.Decode(into); err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func check(command raft.WithRPCHeader) error {
 					return fmt.Errorf("entry %d: %w", e.Index, err)
 				}
 			default:
-				return fmt.Errorf("entry %d is of kind %d, which no leader writes", e.Index, e.Type)
+				return fmt.Errorf("entry %d has unsupported type %d", e.Index, e.Type)
 			}
 		}
 	case *raft.InstallSnapshotRequest:
@@ -176,7 +176,7 @@ func check(command raft.WithRPCHeader) error {
 		case q.Size < 0 || q.Size > maxSnapshot:
 			return fmt.Errorf("snapshot of %d bytes, want at most %d", q.Size, int64(maxSnapshot))
 		case q.LastLogTerm > q.Term || q.ConfigurationIndex > q.LastLogIndex || q.LastLogIndex > math.MaxInt64:
-			return fmt.Errorf("snapshot up to entry %d of term %d with the configuration of entry %d, in a message of term %d, cannot be",
+			return fmt.Errorf("inconsistent snapshot: last entry %d of term %d, configuration from entry %d, message of term %d",
 				q.LastLogIndex, q.LastLogTerm, q.ConfigurationIndex, q.Term)
 		}
 		return checkConfiguration(q.Configuration)
@@ -188,20 +188,20 @@ func check(command raft.WithRPCHeader) error {
 func checkConfiguration(b []byte) (err error) {
 	defer func() {
 		if why := recover(); why != nil {
-			err = fmt.Errorf("configuration: %v", why)
+			err = fmt.Errorf("decode configuration: %v", why)
 		}
 	}()
 	voters := 0
 	for _, s := range raft.DecodeConfiguration(b).Servers {
 		if s.ID == "" || s.Address == "" {
-			return errors.New("configuration: a server without an id or address")
+			return errors.New("configuration has a server without an ID or address")
 		}
 		if s.Suffrage == raft.Voter {
 			voters++
 		}
 	}
 	if voters == 0 {
-		return errors.New("configuration: nobody has a vote")
+		return errors.New("configuration has no voters")
 	}
 	return nil
 }

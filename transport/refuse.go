@@ -43,11 +43,11 @@ func (m *Mux) turnAway(conn net.Conn, err error) {
 		default:
 			last = []byte(httpRefusal(secure.PlainRefusal))
 		}
-		err = errors.New("it does not encrypt")
+		err = errors.New("the caller does not use TLS")
 	}
 	// Else it was a look whether the port is open, or this side has closed it.
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusals.News(conn.RemoteAddr()) {
-		m.cfg.Logger.Warn("turned a connection away", "addr", conn.RemoteAddr(), "err", err)
+		m.cfg.Logger.Warn("rejected connection: TLS handshake failed", "addr", conn.RemoteAddr(), "err", err)
 	}
 	m.part(conn, last)
 }

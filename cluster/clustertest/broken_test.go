@@ -100,7 +100,7 @@ var mutants = []struct {
 	})},
 	{"keeps the ttl in seconds", "a record is read as it was written", changed(func(r *cluster.Record) { r.TTL = r.TTL.Truncate(time.Second) })},
 	{"keeps numbers as JavaScript does", "a record is read as it was written", changed(func(r *cluster.Record) { r.Term = min(r.Term, 1<<53) })},
-	{"compares less than the record", "a swap from another record changes nothing", func(b *broken) {
+	{"compares less than the record", "a swap from a stale record changes nothing", func(b *broken) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			latest, _ := b.Registry.Load(ctx)
 			if latest.Cluster == from.Cluster && latest.Generation == from.Generation && latest.Term == from.Term {
@@ -109,9 +109,9 @@ var mutants = []struct {
 			return b.Registry.Swap(ctx, from, to)
 		}
 	}},
-	{"looks and then writes", "of many replicas that form a cluster one does", lookThenWrite},
-	{"looks and then writes, later", "no swap is lost and none is done after ErrChanged", lookThenWrite},
-	{"repeats by itself what may have been done", "a swap whose outcome is unknown may be repeated", func(b *broken) {
+	{"looks and then writes", "exactly one of several concurrent first swaps succeeds", lookThenWrite},
+	{"looks and then writes, later", "no swap is lost and ErrChanged means no effect", lookThenWrite},
+	{"repeats by itself what may have been done", "a swap with an unknown outcome is safe to retry", func(b *broken) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			err := b.Registry.Swap(ctx, from, to)
 			if err != nil && !errors.Is(err, cluster.ErrChanged) {
@@ -122,7 +122,7 @@ var mutants = []struct {
 			return err
 		}
 	}},
-	{"does a swap and says ErrChanged", "no swap is lost and none is done after ErrChanged", func(b *broken) {
+	{"does a swap and says ErrChanged", "no swap is lost and ErrChanged means no effect", func(b *broken) {
 		var n atomic.Int64
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			err := b.Registry.Swap(ctx, from, to)
@@ -135,19 +135,19 @@ var mutants = []struct {
 	{"is deaf to contexts", "calls end with their context", func(b *broken) {
 		b.load = func(context.Context) (cluster.Record, error) { return b.Registry.Load(bg) }
 	}},
-	{"is at another place each time", "every replica has a place of its own and keeps it", func(b *broken) {
+	{"is at another place each time", "every replica has a unique and stable place", func(b *broken) {
 		n := 0
 		b.place = func() string { n++; return fmt.Sprint(n) }
 	}},
-	{"is at the place of the others", "every replica has a place of its own and keeps it", func(b *broken) {
+	{"is at the place of the others", "every replica has a unique and stable place", func(b *broken) {
 		b.place = func() string { return "here" }
 	}},
 	{"takes the living for gone", "a running replica is neither gone nor leaving", func(b *broken) { b.gone = true }},
 	{"is always leaving", "a running replica is neither gone nor leaving", func(b *broken) { b.leaving = true }},
-	{"finds only itself", "all replicas are found, at the port that is asked for", func(b *broken) {
+	{"finds only itself", "Find returns all replicas with the port of the caller", func(b *broken) {
 		b.find = func(port string) []string { return []string{"10.0.0.1:" + port} }
 	}},
-	{"has a port of its own", "all replicas are found, at the port that is asked for", func(b *broken) {
+	{"has a port of its own", "Find returns all replicas with the port of the caller", func(b *broken) {
 		b.find = func(string) []string { return []string{"10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"} }
 	}},
 }

@@ -60,14 +60,14 @@ var cases = []one{
 	{"there is no record before the first swap", noRecordAtFirst},
 	{"every replica sees a swap at once", swapIsSeenAtOnce},
 	{"a record is read as it was written", recordIsReadAsWritten},
-	{"a swap from another record changes nothing", staleSwapChangesNothing},
-	{"of many replicas that form a cluster one does", oneFormsTheCluster},
-	{"no swap is lost and none is done after ErrChanged", noSwapIsLost},
-	{"a swap whose outcome is unknown may be repeated", unknownSwapIsRepeated},
+	{"a swap from a stale record changes nothing", staleSwapChangesNothing},
+	{"exactly one of several concurrent first swaps succeeds", oneFormsTheCluster},
+	{"no swap is lost and ErrChanged means no effect", noSwapIsLost},
+	{"a swap with an unknown outcome is safe to retry", unknownSwapIsRepeated},
 	{"calls end with their context", callsEndWithTheirContext},
-	{"every replica has a place of its own and keeps it", placesAreKept},
+	{"every replica has a unique and stable place", placesAreKept},
 	{"a running replica is neither gone nor leaving", runningReplicaStays},
-	{"all replicas are found, at the port that is asked for", replicasAreFound},
+	{"Find returns all replicas with the port of the caller", replicasAreFound},
 }
 
 // env is what one case works with.
@@ -108,7 +108,7 @@ func call[T any](e *env, what string, do func(ctx context.Context) (T, error)) T
 		case err == nil:
 			return v
 		case time.Now().After(end):
-			e.Fatalf("%s: not within %v: %v", what, patience, err)
+			e.Fatalf("%s: still failing after %v: %v", what, patience, err)
 		}
 	}
 }
@@ -140,6 +140,6 @@ func (e *env) swap(r cluster.Registry, from, to cluster.Record, mine func(cluste
 func (e *env) write(r cluster.Registry, from, to cluster.Record) {
 	e.Helper()
 	if !e.swap(r, from, to, to.Equal) {
-		e.Fatalf("swap from the latest record %+v: refused, and the record is %+v", from, e.load(r))
+		e.Fatalf("Swap from the latest record %+v returned ErrChanged, want success; Load returns %+v", from, e.load(r))
 	}
 }

@@ -140,16 +140,16 @@ func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
 
 // Place implements [cluster.Registry]. It returns the identifier of p, whichever replica is passed.
 func (p *Place) Place(ctx context.Context, _ cluster.Replica) (string, error) {
-	return ask(ctx, p, "name the place", func() (string, error) { return p.name, nil })
+	return ask(ctx, p, "get the place", func() (string, error) { return p.name, nil })
 }
 
 // Gone implements [cluster.Registry]. It reports whether [Place.End] was called for place, and returns
 // an error for an unknown place.
 func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
-	return ask(ctx, p, "ask for place "+place, func() (bool, error) {
+	return ask(ctx, p, "check place "+place, func() (bool, error) {
 		i := slices.IndexFunc(p.memory.places, func(other *Place) bool { return other.name == place })
 		if i < 0 {
-			return false, fmt.Errorf("%q is no place", place)
+			return false, fmt.Errorf("unknown place %q", place)
 		}
 		return p.memory.places[i].ended, nil
 	})
@@ -157,7 +157,7 @@ func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
 
 // Leaving implements [cluster.Registry]. See [Place.SetLeaving].
 func (p *Place) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
-	return ask(ctx, p, "ask whether the replica is leaving", func() (bool, error) { return p.leaving, nil })
+	return ask(ctx, p, "check whether the replica is leaving", func() (bool, error) { return p.leaving, nil })
 }
 
 // answer is what a request came to.

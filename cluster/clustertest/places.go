@@ -15,7 +15,7 @@ func callsEndWithTheirContext(e *env) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	r := e.replica(0)
-	self, place := e.self(0, "7400"), call(e, "name the place", e.place(0))
+	self, place := e.self(0, "7400"), call(e, "get the place", e.place(0))
 	for name, do := range map[string]func(ctx context.Context) error{
 		"Find":    func(ctx context.Context) error { _, err := r.Find(ctx, self); return err },
 		"Load":    func(ctx context.Context) error { _, err := r.Load(ctx); return err },
@@ -26,10 +26,10 @@ func callsEndWithTheirContext(e *env) {
 	} {
 		begun := time.Now()
 		if err := do(ended); !errors.Is(err, context.Canceled) {
-			e.Errorf("%s with a context that was cancelled: error %v, want context.Canceled", name, err)
+			e.Errorf("%s with a cancelled context returned %v, want context.Canceled", name, err)
 		}
 		if took := time.Since(begun); took > patience/2 {
-			e.Errorf("%s with a context that was cancelled took %v", name, took)
+			e.Errorf("%s with a cancelled context took %v, want a prompt return", name, took)
 		}
 	}
 }
@@ -46,29 +46,29 @@ func (e *env) place(i int) func(ctx context.Context) (string, error) {
 func placesAreKept(e *env) {
 	var places []string
 	for i := range e.replicas {
-		place := call(e, "name the place", e.place(i))
+		place := call(e, "get the place", e.place(i))
 		if place == "" || slices.Contains(places, place) {
-			e.Errorf("replica %d is at place %q, want one of its own; others are at %q", i, place, places)
+			e.Errorf("Place of replica %d returned %q, want a non-empty value that differs from the other replicas' %q", i, place, places)
 		}
 		places = append(places, place)
 	}
 	for i := range e.replicas {
-		if again := call(e, "name the place", e.place(i)); again != places[i] {
-			e.Errorf("replica %d is at place %q, and was at %q", i, again, places[i])
+		if again := call(e, "get the place", e.place(i)); again != places[i] {
+			e.Errorf("Place of replica %d returned %q, want its earlier result %q", i, again, places[i])
 		}
 	}
 }
 
 func runningReplicaStays(e *env) {
 	for i, r := range e.replicas {
-		place := call(e, "name the place", e.place(i))
+		place := call(e, "get the place", e.place(i))
 		for j, other := range e.replicas {
-			if call(e, "ask for a place", func(ctx context.Context) (bool, error) { return other.Gone(ctx, place) }) {
-				e.Errorf("replica %d runs at place %q, and replica %d is told that it is gone", i, place, j)
+			if call(e, "check whether a place is gone", func(ctx context.Context) (bool, error) { return other.Gone(ctx, place) }) {
+				e.Errorf("replica %d is running at place %q, but Gone returned true for it on replica %d", i, place, j)
 			}
 		}
-		if call(e, "ask whether it is leaving", func(ctx context.Context) (bool, error) { return r.Leaving(ctx, e.self(i, "7400")) }) {
-			e.Errorf("replica %d is told that it is leaving", i)
+		if call(e, "check whether the replica is leaving", func(ctx context.Context) (bool, error) { return r.Leaving(ctx, e.self(i, "7400")) }) {
+			e.Errorf("Leaving returned true for running replica %d, want false", i)
 		}
 	}
 }
@@ -84,11 +84,11 @@ func replicasAreFound(e *env) {
 	for i := range e.replicas {
 		found := find(i)
 		if len(found) < len(e.replicas) {
-			e.Errorf("replica %d finds %q, want all %d replicas", i, found, len(e.replicas))
+			e.Errorf("Find on replica %d returned %q, want all %d replicas", i, found, len(e.replicas))
 		}
 		for _, address := range found {
 			if host, p, err := net.SplitHostPort(address); err != nil || host == "" || p != port {
-				e.Errorf("replica %d finds %q, want host:%s", i, address, port)
+				e.Errorf("Find on replica %d returned %q, want host:%s", i, address, port)
 			}
 		}
 	}

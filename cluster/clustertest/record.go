@@ -20,7 +20,7 @@ func formed(server string) cluster.Record {
 func noRecordAtFirst(e *env) {
 	for _, r := range e.replicas {
 		if got := e.load(r); !got.Equal(cluster.Record{}) {
-			e.Errorf("got %+v, want the zero Record", got)
+			e.Errorf("Load before the first Swap returned %+v, want the zero Record", got)
 		}
 	}
 }
@@ -33,7 +33,7 @@ func swapIsSeenAtOnce(e *env) {
 		e.write(e.replica(i), record, next)
 		for j := range e.replicas {
 			if got := e.load(e.replica(i + j + 1)); !got.Equal(next) {
-				e.Fatalf("got %+v, want the latest record %+v", got, next)
+				e.Fatalf("Load after a Swap returned %+v, want the latest record %+v", got, next)
 			}
 		}
 		record = next
@@ -60,7 +60,7 @@ func recordIsReadAsWritten(e *env) {
 	} {
 		e.write(e.replica(0), record, next)
 		if got := e.load(e.replica(1)); !got.Equal(next) {
-			e.Errorf("got %.300q, want %.300q", fmt.Sprint(got), fmt.Sprint(next))
+			e.Errorf("Load returned %.300q, want the record as written, %.300q", fmt.Sprint(got), fmt.Sprint(next))
 		}
 		record = next
 	}
@@ -72,14 +72,14 @@ func staleSwapChangesNothing(e *env) {
 	e.write(e.replica(0), cluster.Record{}, first)
 	e.write(e.replica(0), first, second)
 
-	stale := map[string]cluster.Record{"no record": {}, "the record before": first}
+	stale := map[string]cluster.Record{"the zero Record": {}, "the previous record": first}
 	for name, change := range map[string]func(r *cluster.Record){
-		"another cluster":    func(r *cluster.Record) { r.Cluster = "b" },
-		"another generation": func(r *cluster.Record) { r.Generation++ },
-		"another term":       func(r *cluster.Record) { r.Term++ },
-		"another ttl":        func(r *cluster.Record) { r.TTL++ },
-		"another place":      func(r *cluster.Record) { r.Voters[0][0].Place = "b" },
-		"another set more":   func(r *cluster.Record) { r.Voters = append(r.Voters, r.Voters[0]) },
+		"a record with a different Cluster":    func(r *cluster.Record) { r.Cluster = "b" },
+		"a record with a different Generation": func(r *cluster.Record) { r.Generation++ },
+		"a record with a different Term":       func(r *cluster.Record) { r.Term++ },
+		"a record with a different TTL":        func(r *cluster.Record) { r.TTL++ },
+		"a record with a different Place":      func(r *cluster.Record) { r.Voters[0][0].Place = "b" },
+		"a record with an extra set of voters": func(r *cluster.Record) { r.Voters = append(r.Voters, r.Voters[0]) },
 	} {
 		r := clone(second)
 		change(&r)
@@ -87,10 +87,10 @@ func staleSwapChangesNothing(e *env) {
 	}
 	for name, from := range stale {
 		if e.swap(e.replica(1), from, formed("c"), formed("c").Equal) {
-			e.Errorf("a swap from %s was done", name)
+			e.Errorf("Swap from %s succeeded, want ErrChanged", name)
 		}
 		if got := e.load(e.replica(0)); !got.Equal(second) {
-			e.Fatalf("after a swap from %s: got %+v, want %+v", name, got, second)
+			e.Fatalf("Load after a Swap from %s returned %+v, want the unchanged record %+v", name, got, second)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func oneFormsTheCluster(e *env) {
 	latest := e.load(e.replica(0))
 	for i, won := range won {
 		if is := latest.Equal(formed(fmt.Sprint(i))); won != is {
-			e.Errorf("replica %d was told %v, and the record is %+v", i, won, latest)
+			e.Errorf("Swap of contender %d reported success=%v, which contradicts the stored record %+v", i, won, latest)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func appendAtOnce(e *env, allowed func(attempt int) time.Duration) {
 	latest := e.load(e.replica(0))
 	for mark, did := range told {
 		if n := marked(latest, mark); n > 1 || (n == 1) != did {
-			e.Errorf("swap %s: done %d times, and the writer was told %v", mark, n, did)
+			e.Errorf("swap %s took effect %d times, but reported success=%v", mark, n, did)
 		}
 	}
 }

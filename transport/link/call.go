@@ -79,7 +79,7 @@ func (c *Conn) send(t *async.Task, request []byte, done func([]byte, error)) err
 	case cancelled != nil:
 		return cancelled
 	case len(c.calls) >= c.cfg.MaxCalls:
-		return fmt.Errorf("%d calls are unanswered, which is the most", c.cfg.MaxCalls)
+		return fmt.Errorf("too many calls in flight: the limit is %d", c.cfg.MaxCalls)
 	case c.full():
 		return errFull
 	}

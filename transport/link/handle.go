@@ -24,9 +24,9 @@ func (c *Conn) begin(id uint64, request []byte) error {
 	case c.closing:
 		return nil // the last frame tells that it was not handled
 	case len(c.running) >= c.cfg.MaxCalls:
-		return fmt.Errorf("more than %d calls at a time", c.cfg.MaxCalls)
+		return fmt.Errorf("the peer has more than %d calls in flight", c.cfg.MaxCalls)
 	case c.running[id] != nil: // it would not count
-		return fmt.Errorf("%w: call %d is under way already", ErrFrame, id)
+		return fmt.Errorf("%w: call %d is already in flight", ErrFrame, id)
 	}
 	if c.cfg.AtOnce != nil && len(c.running) == 0 && !c.full() {
 		if answer := c.cfg.AtOnce(request); answer != nil {
@@ -65,7 +65,7 @@ func (c *Conn) finish(id uint64, answer []byte) {
 	switch {
 	case c.err != nil:
 	case len(answer) > MaxAnswer:
-		c.put(frameFailed, id, fmt.Appendf(nil, "answer of %d bytes, want at most %d", len(answer), MaxAnswer))
+		c.put(frameFailed, id, fmt.Appendf(nil, "response of %d bytes, want at most %d", len(answer), MaxAnswer))
 	default:
 		c.put(frameAnswer, id, answer)
 	}

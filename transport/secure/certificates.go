@@ -59,7 +59,7 @@ func NewCertificates(config func() (*tls.Config, error), warn func(error)) (*Cer
 func (c *Certificates) current() (*tls.Config, error) {
 	given, err := c.config()
 	if given == nil {
-		return nil, cmp.Or(err, errors.New("there is no TLS configuration"))
+		return nil, cmp.Or(err, errors.New("the TLS function returned no configuration"))
 	}
 	c.report(err)
 	return complete(given)
@@ -69,7 +69,7 @@ func (c *Certificates) current() (*tls.Config, error) {
 func (c *Certificates) mayDial() error {
 	cfg, err := c.current()
 	if err == nil && len(cfg.Certificates) == 0 && cfg.GetClientCertificate == nil {
-		return errors.New("GetCertificate is for servers: set Certificates or GetClientCertificate")
+		return errors.New("GetCertificate is used only by servers: set Certificates or GetClientCertificate")
 	}
 	return err
 }
@@ -87,11 +87,11 @@ func complete(given *tls.Config) (*tls.Config, error) {
 	case cfg.ServerName == "":
 		return nil, errors.New("ServerName is empty: want the DNS name in the certificates of all nodes, such as leases.example")
 	case cfg.RootCAs == nil:
-		return nil, errors.New("RootCAs is empty: want the authority that issues the certificates of this cluster")
+		return nil, errors.New("RootCAs is empty: want the CA that issues the certificates of this cluster")
 	case cfg.InsecureSkipVerify:
-		return nil, errors.New("InsecureSkipVerify is set: then anybody could play a node")
+		return nil, errors.New("InsecureSkipVerify is set, which would let any server impersonate a node: unset it")
 	case len(cfg.Certificates) == 0 && cfg.GetCertificate == nil && cfg.GetClientCertificate == nil:
-		return nil, errors.New("there is no certificate: set Certificates")
+		return nil, errors.New("no certificate is configured: set Certificates")
 	}
 	cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS13, 0
 	cfg.SessionTicketsDisabled, cfg.ClientSessionCache = true, nil
@@ -127,13 +127,13 @@ func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error
 	if err := raw.finish(t.HandshakeContext(ctx)); err != nil {
 		conn.Close()
 		if bad := (*tls.CertificateVerificationError)(nil); errors.As(err, &bad) {
-			err = &DeniedError{"its certificate proves nothing: " + reason(bad.Err)}
+			err = &DeniedError{"cannot verify the server's certificate: " + reason(bad.Err)}
 		}
 		return nil, err
 	}
 	if !named(shown(t.ConnectionState()), cfg.ServerName) {
 		conn.Close()
-		return nil, &DeniedError{"its certificate has the name " + cfg.ServerName + " by a wildcard only"}
+		return nil, &DeniedError{"the server's certificate matches " + cfg.ServerName + " only through a wildcard, want that exact DNS name"}
 	}
 	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member, Node: nodeIn(shown(t.ConnectionState()), cfg.ServerName)}}, nil
 }
@@ -161,7 +161,7 @@ func (c *Certificates) Accept(conn net.Conn) (*Conn, error) {
 // that it is logged once: x509 names the time of day.
 func reason(err error) string {
 	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
-		return fmt.Sprintf("by the clock here it is not valid now, but from %s to %s",
+		return fmt.Sprintf("the certificate is not valid now by this machine's clock (expired or not yet valid): it is valid from %s to %s",
 			bad.Cert.NotBefore.Format(time.RFC3339), bad.Cert.NotAfter.Format(time.RFC3339))
 	}
 	return err.Error()
@@ -205,7 +205,7 @@ func verify(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate,
 // peer returns who has shown these certificates, its own first.
 func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) Peer {
 	if len(chain) == 0 {
-		return Peer{Doubt: "it has shown no certificate"}
+		return Peer{Doubt: "it presented no certificate"}
 	}
 	own := chain[0]
 	if err := verify(cfg, believed, chain, x509.ExtKeyUsageAny); err != nil {
@@ -226,5 +226,5 @@ func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) P
 	if named(own, "client."+cfg.ServerName) {
 		return Peer{Role: Client}
 	}
-	return Peer{Doubt: "its certificate has none of the names " + cfg.ServerName + ", operator." + cfg.ServerName + ", client." + cfg.ServerName}
+	return Peer{Doubt: "its certificate has none of the DNS names " + cfg.ServerName + ", operator." + cfg.ServerName + ", client." + cfg.ServerName}
 }

@@ -27,7 +27,7 @@ func (e *ConfigError) Error() string { return fmt.Sprintf("%s is %s, want %s", e
 func Choose(node bool, secret string, config func() (*tls.Config, error), warn func(error)) (Credentials, error) {
 	switch {
 	case secret != "" && config != nil:
-		return nil, &ConfigError{"TLS", "set beside Secret", "one of them"}
+		return nil, &ConfigError{"TLS", "set together with Secret", "only one of them"}
 	case secret != "":
 		s, err := newSecrets(secret, node)
 		if err != nil {
@@ -40,7 +40,7 @@ func Choose(node bool, secret string, config func() (*tls.Config, error), warn f
 			err = c.mayDial()
 		}
 		if err != nil {
-			return nil, &ConfigError{"TLS", "not usable", "certificates of this cluster: " + err.Error()}
+			return nil, &ConfigError{"TLS", "not usable", "a valid configuration for this cluster: " + err.Error()}
 		}
 		return c, nil
 	}
@@ -49,7 +49,7 @@ func Choose(node bool, secret string, config func() (*tls.Config, error), warn f
 
 // ErrNoSecret is returned by an attempt to replace the secret of a process that was started without
 // one.
-var ErrNoSecret = errors.New("this process was started without a secret: start it anew with one")
+var ErrNoSecret = errors.New("cannot replace the secret of a process that was started without one: restart it with a secret")
 
 // Replace calls [Secrets.Set] if c is a [*Secrets], and returns [ErrNoSecret] otherwise. It is plumbing
 // for the SetSecret methods of nodes and clients.

@@ -33,7 +33,7 @@ func (c *Conn) Close() error {
 // Go takes a certificate of 256 KiB, which costs milliseconds to parse.
 const maxHandshake = 16 << 10
 
-var errHandshakeSize error = &DeniedError{"its handshake is longer than 16 KiB: its certificate has too long a chain"}
+var errHandshakeSize error = &DeniedError{"the peer's TLS handshake exceeds 16 KiB: shorten its certificate chain"}
 
 // bounded is a connection during its handshake.
 type bounded struct {
@@ -67,7 +67,7 @@ func (b *bounded) finish(err error) error {
 	case errors.As(err, &plain):
 		return &DeniedError{NotEncrypted}
 	case strings.Contains(err.Error(), "remote error: tls"): // Go has no type for it
-		return &DeniedError{"it has another secret, or none that this process knows (" + err.Error() + ")"}
+		return &DeniedError{"the server rejected the TLS handshake, probably because it has another secret (" + err.Error() + ")"}
 	}
 	return err
 }

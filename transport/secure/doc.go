@@ -114,7 +114,7 @@ func (p Peer) Operates() bool { return p.Role >= Operator }
 func (p Peer) Noun() string {
 	switch {
 	case p.Role == Stranger:
-		return "nobody known (" + p.Doubt + ")"
+		return "an unauthenticated peer (" + p.Doubt + ")"
 	case p.Name != "":
 		return fmt.Sprintf("%s %q", p.Role, p.Name)
 	}
@@ -136,7 +136,7 @@ func PeerOf(c net.Conn) Peer {
 	if known, ok := c.(interface{ Peer() Peer }); ok {
 		return known.Peer()
 	}
-	return Peer{Doubt: "nobody has asked who calls"}
+	return Peer{Doubt: "the connection has no authentication"}
 }
 
 // Credentials authenticate this process to its peers, and its peers to this process. [Secrets] and

@@ -68,30 +68,30 @@ func (f *files) config() (*tls.Config, error) {
 
 func (f *files) read() (*tls.Config, error) {
 	if i := slices.Index(f.paths[:], ""); i >= 0 {
-		return nil, fmt.Errorf("no file is named for the %s: it takes a certificate, its key and the authorities", []string{"certificate", "key", "authorities"}[i])
+		return nil, fmt.Errorf("the path of the %s file is empty: TLS needs a certificate, its key and the trusted CA certificates", []string{"certificate", "key", "CA"}[i])
 	}
 	cert, err := os.ReadFile(f.paths[0])
 	if err != nil {
-		return nil, fmt.Errorf("certificate: %w", err)
+		return nil, fmt.Errorf("read certificate file: %w", err)
 	}
 	key, err := ReadPrivate(f.paths[1])
 	if err != nil {
-		return nil, fmt.Errorf("key: %w", err)
+		return nil, fmt.Errorf("read key file: %w", err)
 	}
 	pair, err := tls.X509KeyPair(cleanPEM(cert), cleanPEM(key))
 	if err != nil {
-		return nil, fmt.Errorf("certificate %s with key %s: %w", f.paths[0], f.paths[1], err)
+		return nil, fmt.Errorf("load certificate %s with key %s: %w", f.paths[0], f.paths[1], err)
 	}
 	if s, err := os.Stat(f.paths[2]); err == nil && s.Mode().Perm()&0o002 != 0 && runtime.GOOS != "windows" {
-		return nil, fmt.Errorf("authorities: every user of this machine can change %s (mode %04o): make it chmod 644", f.paths[2], s.Mode().Perm())
+		return nil, fmt.Errorf("CA file %s is writable by all users (mode %04o): run chmod 644 on it", f.paths[2], s.Mode().Perm())
 	}
 	ca, err := os.ReadFile(f.paths[2])
 	if err != nil {
-		return nil, fmt.Errorf("authorities: %w", err)
+		return nil, fmt.Errorf("read CA file: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(cleanPEM(ca)) {
-		return nil, fmt.Errorf("authorities: %s has no certificate in PEM", f.paths[2])
+		return nil, fmt.Errorf("CA file %s contains no PEM certificate", f.paths[2])
 	}
 	return &tls.Config{ServerName: f.name, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
 }
@@ -129,7 +129,7 @@ func Hide(text string) string {
 func ReadPrivate(path string) ([]byte, error) {
 	s, err := os.Stat(path)
 	if err != nil && Hide(path) != path { // and err would show it
-		return nil, errors.New("got what belongs into a file, want the path of that file")
+		return nil, errors.New("got a secret or key, want the path of a file that contains it")
 	}
 	if err != nil {
 		return nil, err
@@ -138,7 +138,7 @@ func ReadPrivate(path string) ([]byte, error) {
 		return nil, errors.New(path + " is a directory, want a file")
 	}
 	if mode := s.Mode().Perm(); mode&0o007 != 0 && runtime.GOOS != "windows" {
-		return nil, fmt.Errorf("every user of this machine can get at %s (mode %04o): make it chmod 600", path, mode)
+		return nil, fmt.Errorf("%s is accessible to all users (mode %04o): run chmod 600 on it", path, mode)
 	}
 	b, err := os.ReadFile(path)
 	if err == nil && len(b) == 0 {

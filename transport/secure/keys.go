@@ -96,7 +96,7 @@ func newKeys(s secret) *keys {
 // peer returns who has shown the certificate c, which may be nil.
 func (k *keys) peer(c *x509.Certificate) Peer {
 	if c == nil {
-		return Peer{Doubt: "it has shown no certificate"}
+		return Peer{Doubt: "it presented no certificate"}
 	}
 	shown := pin(sha256.Sum256(c.RawSubjectPublicKeyInfo))
 	if r := k.callers[shown]; r != Stranger {
@@ -108,7 +108,7 @@ func (k *keys) peer(c *x509.Certificate) Peer {
 	if named && IsName(name) && pinOf(&k.seed.derived(Client, name).callerKey().PublicKey) == shown {
 		return Peer{Role: Client, Name: name}
 	}
-	return Peer{Doubt: "its certificate does not follow from the secret"}
+	return Peer{Doubt: "its certificate is not derived from the cluster's secret"}
 }
 
 // certificate returns key in a certificate that it has signed itself. Only other

@@ -46,7 +46,7 @@ func fitsNode(given *tls.Config, id string) error {
 	case err != nil:
 		return err
 	case len(cfg.Certificates) == 0 && (cfg.GetCertificate == nil || cfg.GetClientCertificate == nil):
-		return errors.New("a node dials and is dialled: set Certificates, or both GetCertificate and GetClientCertificate")
+		return errors.New("a node is both a TLS client and a TLS server: set Certificates, or both GetCertificate and GetClientCertificate")
 	case len(cfg.Certificates) == 0:
 		return nil
 	}
@@ -69,26 +69,26 @@ func fitsNode(given *tls.Config, id string) error {
 func provesNode(cfg *tls.Config, c tls.Certificate, believed *x509.CertPool, use x509.ExtKeyUsage, id string) error {
 	chain, err := chainOf(c)
 	if err != nil {
-		return fmt.Errorf("the certificate or one behind it cannot be read: %w", err)
+		return fmt.Errorf("parse the certificate chain: %w", err)
 	}
 	if n := len(slices.Concat(c.Certificate...)); n > maxChain {
-		return fmt.Errorf("the certificate and those behind it have %d bytes, want at most %d", n, maxChain)
+		return fmt.Errorf("the certificate chain has %d bytes, want at most %d", n, maxChain)
 	}
 	key, signs := c.PrivateKey.(crypto.Signer)
 	if own, is := chain[0].PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !signs || is && !own.Equal(key.Public()) {
-		return errors.New("the private key is not that of the certificate")
+		return errors.New("the private key does not match the certificate")
 	}
 	if !named(chain[0], cfg.ServerName) {
-		return fmt.Errorf("the certificate has the DNS names %q, and that of a node needs %q", chain[0].DNSNames, cfg.ServerName)
+		return fmt.Errorf("the certificate has the DNS names %q, but a node's certificate needs %q", chain[0].DNSNames, cfg.ServerName)
 	}
 	err = verify(cfg, believed, chain, use)
 	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.IncompatibleUsage {
-		return errors.New("the certificate lacks the extended key usage serverAuth, which that of a node needs")
+		return errors.New("the certificate lacks the extended key usage serverAuth, which a node's certificate needs")
 	} else if err != nil {
-		return fmt.Errorf("the certificate proves nothing to who believes the authorities of this node: %s", reason(err))
+		return fmt.Errorf("cannot verify the certificate with this node's trusted CAs: %s", reason(err))
 	}
 	if node := nodeIn(chain[0], cfg.ServerName); node != "" && node != id {
-		return fmt.Errorf("the certificate is that of node %q, and this is %q: take that id, or a certificate with the URI raftlease://%s/node/%s",
+		return fmt.Errorf("the certificate was issued for node %q, but this node's ID is %q: use that ID, or a certificate with the URI raftlease://%s/node/%s",
 			node, id, cfg.ServerName, id)
 	}
 	return nil
@@ -117,7 +117,7 @@ func NodeOf(c Credentials) string {
 func chainOf(c tls.Certificate) ([]*x509.Certificate, error) {
 	chain, err := x509.ParseCertificates(slices.Concat(c.Certificate...))
 	if err == nil && len(chain) == 0 {
-		err = errors.New("it is empty")
+		err = errors.New("the chain is empty")
 	}
 	return chain, err
 }

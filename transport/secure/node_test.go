@@ -26,10 +26,10 @@ func TestOfNode(t *testing.T) {
 		{shows(&x509.Certificate{URIs: []*url.URL{{Scheme: "raftlease", Host: name, Path: "/node/b"}}}), `node "b"`},
 		{func(cfg *tls.Config) {
 			cfg.Certificates[0].Certificate = append(cfg.Certificates[0].Certificate, []byte("x"))
-		}, "cannot be read"},
-		{func(cfg *tls.Config) { cfg.Certificates[0].Certificate = nil }, "cannot be read"},
-		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = other.config().RootCAs, good.RootCAs }, "proves nothing"},
-		{func(cfg *tls.Config) { cfg.ClientCAs = other.config().RootCAs }, "proves nothing"},
+		}, "parse the certificate chain"},
+		{func(cfg *tls.Config) { cfg.Certificates[0].Certificate = nil }, "parse the certificate chain"},
+		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = other.config().RootCAs, good.RootCAs }, "cannot verify the certificate"},
+		{func(cfg *tls.Config) { cfg.ClientCAs = other.config().RootCAs }, "cannot verify the certificate"},
 		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = nil, nil }, "RootCAs is empty"},
 		{func(cfg *tls.Config) { cfg.Certificates[0].PrivateKey = good.Certificates[0].PrivateKey }, "private key"},
 		{shows(&x509.Certificate{EmailAddresses: []string{strings.Repeat("x", maxChain) + "@example"}}), "bytes"},

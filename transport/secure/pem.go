@@ -28,7 +28,7 @@ func PEM(p Peer, text string) (name string, file []byte, err error) {
 	}
 	key, err := x509.MarshalPKCS8PrivateKey(caller.callerKey())
 	if err != nil {
-		return "", nil, fmt.Errorf("key of %s: %w", p.Noun(), err)
+		return "", nil, fmt.Errorf("encode the key of %s: %w", p.Noun(), err)
 	}
 	all := newKeys(nodes)
 	var b bytes.Buffer

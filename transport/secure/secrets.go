@@ -50,10 +50,10 @@ func (s *Secrets) Set(text string) error {
 		return &ConfigError{"Secret", "empty", wantSecret}
 	}
 	if strings.Contains(text, "-----BEGIN ") {
-		return &ConfigError{"Secret", "in PEM, which is for curl and other programs", wantSecret}
+		return &ConfigError{"Secret", "in PEM format (meant for curl and other TLS clients)", wantSecret}
 	}
 	if len(fields) > maxInChange {
-		return &ConfigError{"Secret", Description(fmt.Sprintf("%d secrets", len(fields))), "one, or two while one replaces the other"}
+		return &ConfigError{"Secret", Description(fmt.Sprintf("%d secrets", len(fields))), "one, or two during a rotation"}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,7 @@ func (s *Secrets) Set(text string) error {
 	for _, field := range fields {
 		one, err := parse(field)
 		if err == nil && s.nodes && one.role != Member {
-			err = &ConfigError{"Secret", Description("that of " + one.role.Noun()), "that of the nodes, from which it was made"}
+			err = &ConfigError{"Secret", Description(one.role.Noun() + " secret"), "the node secret from which it was derived"}
 		}
 		if err != nil {
 			return err
@@ -105,7 +105,7 @@ func (s *Secrets) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
 		node := pin(sha256.Sum256(shown(state).RawSubjectPublicKeyInfo))
 		i := slices.IndexFunc(all, func(k *keys) bool { return k.node == node })
 		if i < 0 {
-			return &DeniedError{"what answers there does not know the secret, and is no node of this cluster"}
+			return &DeniedError{"the server's key does not match the secret, so it is not a node of this cluster"}
 		}
 		on = all[i]
 		return nil
@@ -120,7 +120,7 @@ func (s *Secrets) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
 	return s.add(&Conn{Conn: c, raw: conn, peer: Peer{Role: Member}}, on)
 }
 
-var errUnknownSecret = errors.New("the caller does not know the secret of this node")
+var errUnknownSecret = errors.New("the caller does not have this node's secret")
 
 // Accept implements [Credentials], for credentials from [ForNode]. If the server name in the
 // ClientHello identifies none of the node's secrets, Accept returns an error before doing any
