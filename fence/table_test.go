@@ -13,7 +13,7 @@ import (
 
 // oneMark is a scripted database with at most one mark. It reports a fixed row count, as
 // go-mssqldb does under NOCOUNT (0) or with an audit trigger (never 0). Real databases are in
-// sqlstore/sqltest.
+// test/external/sql.
 type oneMark struct {
 	token, uses int64 // token is 0 without a row
 	count       int64

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// The contract on every store is TestSingleton_Contract in sqlstore/sqltest.
+// The contract on every store is TestSingleton_Contract in test/external/sql.
 
 func TestSingleton_DisabledCallsNoStore(t *testing.T) {
 	ctx := t.Context()

@@ -120,7 +120,7 @@ func alikeInTurn(e *env) {
 }
 
 // The vectors of clients in other languages are the cases of today whose calls come one after
-// the other. test/clients runs them.
+// the other. test/external/clients runs them.
 func TestVectors(t *testing.T) {
 	var all []vector
 	names := []one{{"G8 names and owners are compared byte by byte", 0, alikeInTurn}}
