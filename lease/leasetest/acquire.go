@@ -17,7 +17,7 @@ func freeNameIsGranted(e *env) {
 		name := e.name("free")
 		g := e.acquire(s, name, "a", e.long)
 		if err := g.Check(); err != nil {
-			e.Errorf("a new grant of %v: %v", e.long, err)
+			e.Errorf("Check of a new grant with a TTL of %v: %v", e.long, err)
 		}
 		e.release(s, g.Grant)
 	}
@@ -31,7 +31,7 @@ func secondOwnerIsRefused(e *env) {
 		}
 	}
 	if err := g.Check(); err != nil {
-		e.Errorf("the first owner, after the second was refused: %v", err)
+		e.Errorf("Check of the holder's grant after another owner was refused: %v", err)
 	}
 	e.renew(e.store(0), g.Grant, e.long)
 }
@@ -53,7 +53,7 @@ func ownerAcquiresAgain(e *env) {
 	for _, s := range e.stores {
 		again := e.acquire(s, name, "a", e.long)
 		if again.Token != first.Token {
-			e.Errorf("the owner acquired again: token %d, want the live one, %d", again.Token, first.Token)
+			e.Errorf("repeated acquire by the holder: token %d, want the live token %d", again.Token, first.Token)
 		}
 	}
 	e.renew(e.store(0), first.Grant, e.long) // both values are the one grant
@@ -79,7 +79,7 @@ func guaranteeIsKnown(e *env) {
 			e.Errorf("guarantee %d, want lease.Exclusive or lease.Eventual", g)
 		}
 		if s.Guarantee() != e.store(0).Guarantee() {
-			e.Errorf("handles of one store with different guarantees")
+			e.Errorf("handles of the same store report different guarantees")
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 func (e *env) larger(g, earlier lease.Grant) {
 	e.Helper()
 	if g.Token <= earlier.Token {
-		e.Errorf("%q: token %d granted after %d, want a larger one (G2)", g.Name, g.Token, earlier.Token)
+		e.Errorf("%q: token %d granted after %d, want a higher token (G2)", g.Name, g.Token, earlier.Token)
 	}
 }
 
@@ -20,14 +20,14 @@ func (e *env) refused(s lease.Store, g held) *lease.HeldError {
 	e.Helper()
 	_, err := e.tryAcquire(s, g.Name, "stranger", e.short)
 	if err == nil {
-		e.Fatalf("%q was granted to a stranger while %q holds it with token %d (G1)", g.Name, g.Owner, g.Token)
+		e.Fatalf("%q was granted to another owner while %q holds it with token %d (G1)", g.Name, g.Owner, g.Token)
 	}
 	var h *lease.HeldError
 	if !errors.As(err, &h) || !errors.Is(err, lease.ErrHeld) {
 		e.Fatalf("acquire %q held by %q: error %v (%T), want a *lease.HeldError", g.Name, g.Owner, err, err)
 	}
 	if h.Name != g.Name || h.Owner != g.Owner || h.Token != g.Token {
-		e.Fatalf("refused with name %q, owner %q, token %d, want %q, %q, %d (G6)",
+		e.Fatalf("HeldError has name %q, owner %q, token %d, want %q, %q, %d (G6)",
 			h.Name, h.Owner, h.Token, g.Name, g.Owner, g.Token)
 	}
 	return h
@@ -39,11 +39,11 @@ func (e *env) promised(s lease.Store, g held, until time.Time, most time.Duratio
 	e.Helper()
 	h := e.refused(s, g)
 	if now := time.Now(); now.Add(h.Remaining).Before(until) {
-		e.Errorf("%q may be granted to another in %v, %v before the promise to %q ends (G3)",
+		e.Errorf("%q: HeldError.Remaining is %v, which ends %v before the TTL granted to %q (G3)",
 			g.Name, h.Remaining, until.Sub(now)-h.Remaining, g.Owner)
 	}
 	if h.Remaining <= 0 || h.Remaining > lease.Longer(most)+time.Millisecond {
-		e.Errorf("%q: %v remain, want more than 0 and at most the ttl %v and drift", g.Name, h.Remaining, most)
+		e.Errorf("%q: HeldError.Remaining is %v, want more than 0 and at most the TTL %v plus drift", g.Name, h.Remaining, most)
 	}
 }
 
@@ -55,7 +55,7 @@ func (e *env) lost(what string, err error, g lease.Grant) *lease.LostError {
 		e.Fatalf("%s: error %v (%T), want a *lease.LostError", what, err, err)
 	}
 	if l.Name != g.Name || l.Owner != g.Owner || l.Token != g.Token || l.Reason == "" {
-		e.Errorf("%s: lost with name %q, owner %q, token %d, reason %q, want %q, %q, %d and a reason (G6)",
+		e.Errorf("%s: LostError has name %q, owner %q, token %d, reason %q, want %q, %q, %d and a reason (G6)",
 			what, l.Name, l.Owner, l.Token, l.Reason, g.Name, g.Owner, g.Token)
 	}
 	return l
@@ -71,10 +71,10 @@ func (e *env) notRenewed(s lease.Store, g lease.Grant, live *held) {
 	switch {
 	case live == nil:
 		if l.NewOwner != "" || l.NewToken != 0 {
-			e.Errorf("%s: now held by %q with token %d, want nobody", what, l.NewOwner, l.NewToken)
+			e.Errorf("%s: LostError has NewOwner %q and NewToken %d, want none", what, l.NewOwner, l.NewToken)
 		}
 	case l.NewOwner != "" && (l.NewOwner != live.Owner || l.NewToken != live.Token):
-		e.Errorf("%s: now held by %q with token %d, want %q with %d", what, l.NewOwner, l.NewToken, live.Owner, live.Token)
+		e.Errorf("%s: LostError has NewOwner %q and NewToken %d, want %q and %d", what, l.NewOwner, l.NewToken, live.Owner, live.Token)
 	}
 	if live != nil {
 		e.refused(s, *live)

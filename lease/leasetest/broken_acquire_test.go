@@ -190,17 +190,17 @@ var acquireMutants = []mutant{
 	{"has no guarantee", "the guarantee is exclusive or eventual", func(*memstore.Store) hooks {
 		return hooks{guarantee: func() lease.Guarantee { return 0 }}
 	}},
-	{"ends grants early", "G3 nobody else is granted a name before its ttl has passed", shortened},
+	{"ends grants early", "G3 no other owner is granted a lease before its TTL has passed", shortened},
 	{"ends grants early for waiters", "G3 a waiter is granted the name after expiry and not before", shortened},
 	{"counts the holder's ttl in full", "G1 a free name is granted", granted(func(g lease.Grant) lease.Grant {
 		return lease.AnchorOn(bubbleClock{}).Grant(g.Name, g.Owner, g.Token, g.TTL, g.TTL-lease.Shorter(g.TTL))
 	})},
-	{"lets the holder believe for longer", "G4 the holder knows before anybody else is granted the name", believes},
-	{"lets the holder believe without end", "G4 a grant runs out by the local clock alone", believes},
-	{"anchors at the answer", "G4 a deadline is anchored before the request is sent", anchorLate},
-	{"anchors a renewal at the answer", "G4 a renewal's deadline is anchored before the request is sent", anchorLate},
+	{"lets the holder believe for longer", "G4 the holder's Check fails before another owner is granted the lease", believes},
+	{"lets the holder believe without end", "G4 a grant expires on the local clock", believes},
+	{"anchors at the answer", "G4 a deadline is measured from before the request is sent", anchorLate},
+	{"anchors a renewal at the answer", "G4 a renewal's deadline is measured from before the request is sent", anchorLate},
 	{"has two winners", "G1 of 64 contenders one wins", checkThenAct},
-	{"lets contenders meet", "G1 contenders that take turns never meet", checkThenAct},
+	{"lets contenders meet", "G1 contenders that take turns never overlap", checkThenAct},
 	{"forgets names when it has many", "G1 many names are held at once", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			if all, err := s.List(ctx, ""); err == nil && len(all) > 100 {
@@ -209,7 +209,7 @@ var acquireMutants = []mutant{
 			return s.Acquire(ctx, name, owner, ttl)
 		}}
 	}},
-	{"leaves a name to nobody when a context ends midway", "G6 contexts that end during calls leave a state that retries mend", func(s *memstore.Store) hooks {
+	{"leaves a name to nobody when a context ends midway", "G6 a call that is canceled in flight can be retried", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			synctest.Wait() // the context has ended, if it does
 			if ctx.Err() != nil {

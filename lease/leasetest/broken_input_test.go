@@ -39,8 +39,8 @@ func endsWith(answer func(ctx context.Context) error) func(s *memstore.Store) ho
 
 var contextMutants = []mutant{
 	{"is deaf to contexts in acquire", "G6 an acquire whose context has ended grants nothing", deaf},
-	{"is deaf to contexts in release", "G6 a renewal or release whose context has ended ends nothing", deaf},
-	{"is deaf to contexts in get", "G6 reads and writes whose context has ended say so", deaf},
+	{"is deaf to contexts in release", "G6 a canceled renewal or release leaves the grant live", deaf},
+	{"is deaf to contexts in get", "G6 reads and writes report a canceled context", deaf},
 	{"grants and says unavailable", "G6 an acquire whose context has ended grants nothing", ghostly},
 	{"does not name the cause", "G6 an acquire whose context has ended grants nothing", endsWith(func(context.Context) error { return lease.ErrUnavailable })},
 	{"names the cause alone", "G6 an acquire whose context has ended grants nothing", endsWith(context.Cause)},
@@ -50,7 +50,7 @@ var contextMutants = []mutant{
 	{"refuses and gives up at once", "G6 an acquire whose context has ended grants nothing", endsWith(func(ctx context.Context) error {
 		return fmt.Errorf("%w: %w: %w", lease.ErrHeld, lease.ErrUnavailable, context.Cause(ctx))
 	})},
-	{"releases and says unavailable", "G6 a renewal or release whose context has ended ends nothing", func(s *memstore.Store) hooks {
+	{"releases and says unavailable", "G6 a canceled renewal or release leaves the grant live", func(s *memstore.Store) hooks {
 		return hooks{release: func(ctx context.Context, g lease.Grant) error {
 			if ctx.Err() != nil {
 				s.Release(bg, g)
@@ -58,7 +58,7 @@ var contextMutants = []mutant{
 			return s.Release(ctx, g)
 		}}
 	}},
-	{"fails after it was closed, but not as closed", "a closed store says that it is closed", func(s *memstore.Store) hooks {
+	{"fails after it was closed, but not as closed", "a closed store returns ErrClosed", func(s *memstore.Store) hooks {
 		return hooks{renew: func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 			got, err := s.Renew(ctx, g, ttl)
 			if errors.Is(err, lease.ErrClosed) {
@@ -67,7 +67,7 @@ var contextMutants = []mutant{
 			return got, err
 		}}
 	}},
-	{"closes once only", "a closed store says that it is closed", func(s *memstore.Store) hooks {
+	{"closes once only", "a closed store returns ErrClosed", func(s *memstore.Store) hooks {
 		closed := false
 		return hooks{close: func() error {
 			if closed {

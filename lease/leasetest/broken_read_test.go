@@ -86,19 +86,19 @@ var readMutants = []mutant{
 			return len(r.Name) <= len(prefix) || !strings.HasPrefix(r.Name, prefix)
 		})
 	})},
-	{"takes % for a wildcard", "list takes the prefix by the byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
+	{"takes % for a wildcard", "list compares the prefix byte by byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
 		if before, ok := strings.CutSuffix(prefix, "%"); ok {
 			rs, _ = s.List(bg, before)
 		}
 		return rs
 	})},
-	{"takes _ for any character", "list takes the prefix by the byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
+	{"takes _ for any character", "list compares the prefix byte by byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
 		if before, ok := strings.CutSuffix(prefix, "_"); ok {
 			rs, _ = s.List(bg, before)
 		}
 		return rs
 	})},
-	{"folds the case of prefixes", "list takes the prefix by the byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
+	{"folds the case of prefixes", "list compares the prefix byte by byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
 		return slices.DeleteFunc(every(s), func(r lease.Record) bool {
 			return !strings.HasPrefix(strings.ToLower(r.Name), strings.ToLower(prefix))
 		})

@@ -45,7 +45,7 @@ var severalMutants = []mutant{
 		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			return s.AcquireAll(ctx, slices.Sorted(slices.Values(names)), owner, ttl)
 		})},
-	{"gives new tokens for several names", "G6 acquiring several names again is one call",
+	{"gives new tokens for several names", "G6 acquiring several names is idempotent",
 		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			for _, name := range names {
 				if r, err := s.Get(ctx, name); err == nil && r.Owner == owner {
@@ -54,7 +54,7 @@ var severalMutants = []mutant{
 			}
 			return s.AcquireAll(ctx, names, owner, ttl)
 		})},
-	{"looks at several names before it takes them", "G1 owners who want some of the same names never meet",
+	{"looks at several names before it takes them", "G1 owners of intersecting sets of names never overlap",
 		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			for _, name := range names {
 				if r, err := s.Get(ctx, name); err == nil && r.Owner != owner {
@@ -71,7 +71,7 @@ var severalMutants = []mutant{
 		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			return s.AcquireAll(ctx, slices.Compact(slices.Sorted(slices.Values(names))), owner, ttl)
 		})},
-	{"lists nothing and grants to all", "G1 any of three names has three owners at most", func(s *memstore.Store) hooks {
+	{"lists nothing and grants to all", "G1 AcquireAny of three names admits at most three owners", func(s *memstore.Store) hooks {
 		h := grantToAll(s)
 		h.list = func(context.Context, string) ([]lease.Record, error) { return nil, nil }
 		return h

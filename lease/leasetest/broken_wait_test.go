@@ -84,7 +84,7 @@ var waitMutants = []mutant{
 	})},
 	{"serves waiters before expiry", "G3 a waiter is granted the name after expiry and not before", waits(impatient)},
 	{"serves the last waiter first", "waiters are served first come first served", waits(lastFirst)},
-	{"lets waiters meet", "G1 every waiter has its turn and none meets another", waits(func(s *memstore.Store) acquireFunc {
+	{"lets waiters meet", "G1 every waiter is served and none overlap", waits(func(s *memstore.Store) acquireFunc {
 		return checkThenAct(s).acquire
 	})},
 	{"keeps the grant of a waiter that left", "a waiter whose context ended is never left with a grant", waits(func(s *memstore.Store) acquireFunc {

@@ -107,7 +107,7 @@ const (
 
 var watchMutants = []mutant{
 	{"does not say that the state is complete", inStory, without(lease.EventSynced)},
-	{"does not let replicas know that they know all", "G1 shards are shared out among replicas, each to one", without(lease.EventSynced)},
+	{"does not let replicas know that they know all", "G1 each shard is assigned to one replica", without(lease.EventSynced)},
 	{"does not report the state", inStory, without(lease.EventState)},
 	{"does not report grants", inStory, without(lease.EventGranted)},
 	{"does not report releases", inStory, without(lease.EventReleased)},
@@ -126,7 +126,7 @@ var watchMutants = []mutant{
 	{"reports a grant without its ttl", inStory, changed(func(v *lease.Event) { v.Record.TTL = 0 })},
 	{"has one index for all", inStory, changed(func(v *lease.Event) { v.Index = 1 })},
 	{"counts down", inStory, changed(func(v *lease.Event) { v.Index = 1000 - v.Index })},
-	{"announces an expiry that is not done", "an ending is reported once it cannot be undone", watches(announces)},
+	{"announces an expiry that is not done", "the end of a grant is reported only when it is final", watches(announces)},
 	{"repeats the last event at a resume", resumes, watches(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			return s.Watch(ctx, prefix, max(after, 1)-1, fn)
@@ -190,5 +190,5 @@ var watchMutants = []mutant{
 			return errors.Join(first, err)
 		}
 	})},
-	{"waits for its watchers", "G6 a watcher that does not come back stops nobody", locks},
+	{"waits for its watchers", "G6 a blocked watcher does not block other calls", locks},
 }

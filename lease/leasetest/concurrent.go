@@ -11,7 +11,7 @@ import (
 
 var concurrentCases = []one{
 	{"G1 of 64 contenders one wins", 0, oneWinner},
-	{"G1 contenders that take turns never meet", 0, turnsNeverMeet},
+	{"G1 contenders that take turns never overlap", 0, turnsNeverMeet},
 }
 
 func oneWinner(e *env) {
@@ -31,17 +31,17 @@ func oneWinner(e *env) {
 		switch {
 		case g.Token == 0:
 		case winner.Token != 0:
-			e.Errorf("%q won with token %d and %q with %d (G1)", winner.Owner, winner.Token, g.Owner, won[i].Token)
+			e.Errorf("two owners acquired the lease: %q with token %d and %q with token %d (G1)", winner.Owner, winner.Token, g.Owner, won[i].Token)
 		default:
 			winner = g
 		}
 	}
 	if winner.Token == 0 {
-		e.Fatalf("nobody won")
+		e.Fatalf("no contender acquired the free lease")
 	}
 	for i, h := range refusals {
 		if h != nil && (h.Owner != winner.Owner || h.Token != winner.Token) {
-			e.Errorf("contender %d was refused for %q with token %d, want %q with %d (G6)",
+			e.Errorf("contender %d: HeldError has owner %q with token %d, want %q with %d (G6)",
 				i, h.Owner, h.Token, winner.Owner, winner.Token)
 		}
 	}
@@ -61,7 +61,7 @@ func (t *turns) take(e *env, g held) {
 		e.Errorf("%d owners hold %q at once (G1)", n, g.Name)
 	}
 	if before := t.token.Swap(g.Token); g.Token <= before {
-		e.Errorf("%q: token %d granted after %d, want a larger one (G2)", g.Name, g.Token, before)
+		e.Errorf("%q: token %d granted after %d, want a higher token (G2)", g.Name, g.Token, before)
 	}
 	e.passed(time.Now(), time.Millisecond) // long enough to be met
 	t.inside.Add(-1)
@@ -74,7 +74,7 @@ func turnsNeverMeet(e *env) {
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)
 		for range rounds {
-			e.poll("a turn", func() bool {
+			e.poll("acquire a contended lease", func() bool {
 				g, err := e.tryAcquire(e.store(i), name, owner, e.long)
 				if err != nil {
 					if !errors.Is(err, lease.ErrHeld) {

@@ -10,9 +10,9 @@ import (
 
 var contextCases = []one{
 	{"G6 an acquire whose context has ended grants nothing", 0, endedAcquire},
-	{"G6 a renewal or release whose context has ended ends nothing", 0, endedRenewAndRelease},
-	{"G6 reads and writes whose context has ended say so", 0, endedOthers},
-	{"G6 contexts that end during calls leave a state that retries mend", 0, endedMidway},
+	{"G6 a canceled renewal or release leaves the grant live", 0, endedRenewAndRelease},
+	{"G6 reads and writes report a canceled context", 0, endedOthers},
+	{"G6 a call that is canceled in flight can be retried", 0, endedMidway},
 }
 
 // ended returns a context that has ended with errStopped as the cause.
@@ -32,7 +32,7 @@ func (e *env) stopped(what string, err error) {
 		e.Errorf("%s: error %v, want ErrUnavailable or ErrUnknownOutcome (G6)", what, err)
 	}
 	if errors.Is(err, lease.ErrHeld) || errors.Is(err, lease.ErrLost) || errors.Is(err, lease.ErrInvalid) {
-		e.Errorf("%s: error %v is a refusal as well (G6)", what, err)
+		e.Errorf("%s: error %v must not also match ErrHeld, ErrLost or ErrInvalid (G6)", what, err)
 	}
 }
 
@@ -41,7 +41,7 @@ func endedAcquire(e *env) {
 	g, err := e.store(0).Acquire(ended(), name, "a", e.long)
 	e.stopped("acquire", err)
 	if g != (lease.Grant{}) {
-		e.Errorf("acquire: grant %+v together with an error", g)
+		e.Errorf("acquire: got grant %+v with an error, want the zero Grant", g)
 	}
 	if errors.Is(err, lease.ErrUnknownOutcome) {
 		e.release(e.store(0), e.acquire(e.store(0), name, "a", e.long).Grant)
@@ -95,7 +95,7 @@ func endedMidway(e *env) {
 		}
 		again := e.acquire(e.store(i), name, "a", e.long)
 		if err == nil && again.Token != g.Token {
-			e.Errorf("%q: token %d, want that of the call before, %d", name, again.Token, g.Token)
+			e.Errorf("%q: token %d, want the previous call's token %d", name, again.Token, g.Token)
 		}
 		e.refused(e.store(i+1), again)
 

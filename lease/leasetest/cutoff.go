@@ -35,7 +35,7 @@ func CutOff(t testing.TB, s lease.Store, cut func(lease.Grant)) {
 	for what, err := range map[string]error{"context's cause": cause, "error": err} {
 		var lost *lease.LostError
 		if !errors.As(err, &lost) || lost.Reason != lease.ReasonExpired {
-			t.Errorf("the %s is %v, want that the lease has expired", what, err)
+			t.Errorf("the %s is %v, want a *lease.LostError with ReasonExpired", what, err)
 		}
 	}
 	var last lease.Grant
@@ -46,12 +46,12 @@ func CutOff(t testing.TB, s lease.Store, cut func(lease.Grant)) {
 			last, left = e.Grant, ttl-margin
 		case lease.HoldJeopardy:
 			if e.Remaining <= 0 || e.Remaining > left {
-				t.Errorf("in jeopardy with %v left, want less than %v: the deadline stands", e.Remaining, left)
+				t.Errorf("HoldJeopardy has Remaining %v, want more than 0 and at most %v: a failed renewal must not move the deadline", e.Remaining, left)
 			}
 			left = e.Remaining
 		}
 	}
 	if last.Remaining() > 0 {
-		t.Errorf("lost with %v left", last.Remaining())
+		t.Errorf("the job lost its lease %v before the deadline", last.Remaining())
 	}
 }

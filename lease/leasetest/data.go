@@ -40,7 +40,7 @@ func (e *env) hasData(s lease.Store, name, data string, token uint64) lease.Reco
 		e.Fatalf("get %q: %v", name, err)
 	}
 	if string(r.Data) != data || r.DataToken != token {
-		e.Errorf("%q: data %s of token %d, want %s of %d", name, shown(string(r.Data)), r.DataToken, shown(data), token)
+		e.Errorf("%q: Data is %s with DataToken %d, want %s with %d", name, shown(string(r.Data)), r.DataToken, shown(data), token)
 	}
 	return r
 }
@@ -98,7 +98,7 @@ func emptyDataRemoves(e *env) {
 	}
 	e.release(e.store(0), g.Grant)
 	if r, err := e.get(e.inspector(0), g.Name); !errors.Is(err, lease.ErrNotFound) {
-		e.Errorf("free and without data: %+v, error %v, want lease.ErrNotFound", r, err)
+		e.Errorf("get of a free lease without data: %+v, error %v, want lease.ErrNotFound", r, err)
 	}
 }
 
@@ -125,7 +125,7 @@ func dataOutlives(e *env) {
 func (e *env) shortWithData(s lease.Store, name, owner, data string) held {
 	e.Helper()
 	var g held
-	e.inTime("a put in time", func(int) bool {
+	e.inTime("put before the grant expires", func(int) bool {
 		g = e.acquire(s, name, owner, e.short)
 		err := e.tryPut(s, g.Grant, []byte(data))
 		if err != nil {
@@ -139,7 +139,7 @@ func (e *env) shortWithData(s lease.Store, name, owner, data string) held {
 func (e *env) isFreeWithData(r lease.Record) {
 	e.Helper()
 	if r.Held() || r.Owner != "" || r.Token != 0 || r.Remaining != 0 {
-		e.Errorf("free with data: %+v, want no owner, token and remaining time", r)
+		e.Errorf("get of a free lease with data: %+v, want zero Owner, Token and Remaining", r)
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 )
 
 var deadlineCases = []one{
-	{"G4 a deadline is anchored before the request is sent", 0, anchoredBeforeSending},
-	{"G4 a renewal's deadline is anchored before the request is sent", 0, renewalAnchored},
-	{"G4 a grant runs out by the local clock alone", 0, runsOutAlone},
+	{"G4 a deadline is measured from before the request is sent", 0, anchoredBeforeSending},
+	{"G4 a renewal's deadline is measured from before the request is sent", 0, renewalAnchored},
+	{"G4 a grant expires on the local clock", 0, runsOutAlone},
 }
 
 const (
@@ -50,7 +50,7 @@ func (e *env) anchored(call func(i int) held) {
 		}
 		latest = max(latest, anchor.Sub(h.sent))
 	}
-	e.Errorf("in each of at least %d calls the deadline was anchored late, up to %v after the call began (G4)", anchorTries, latest)
+	e.Errorf("in each of at least %d calls, the deadline was measured from up to %v after the call began; call lease.NewAnchor before sending the request (G4)", anchorTries, latest)
 }
 
 func runsOutAlone(e *env) {
@@ -60,7 +60,7 @@ func runsOutAlone(e *env) {
 		// The anchor is later than sent by what the call took to begin.
 		e.passed(g.got, e.short)
 		if err = g.Check(); err == nil {
-			e.Errorf("a grant is good %v after the answer, its ttl being %v (G4)", time.Since(g.got), e.short)
+			e.Errorf("Check succeeds %v after the response, although the TTL is %v (G4)", time.Since(g.got), e.short)
 		}
 	}
 	e.release(e.store(0), g.Grant)
@@ -68,6 +68,6 @@ func runsOutAlone(e *env) {
 		e.Errorf("a released grant was renewed")
 	}
 	if g.Check() == nil {
-		e.Errorf("a grant that was over is good again")
+		e.Errorf("Check succeeds again on an expired grant")
 	}
 }

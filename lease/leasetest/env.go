@@ -47,7 +47,7 @@ func (e *env) pollFor(patience time.Duration, what string, done func() bool) {
 	defer tick.Stop()
 	for !done() {
 		if time.Now().After(end) {
-			e.Fatalf("%s: not within %v", what, patience)
+			e.Fatalf("%s: timed out after %v", what, patience)
 		}
 		<-tick.C
 	}
@@ -71,7 +71,7 @@ func (e *env) call(what string, do func(ctx context.Context) error) error {
 		err = do(ctx)
 		again := transient(err) && ctx.Err() == nil
 		if again {
-			e.Logf("%s: %v; again", what, err)
+			e.Logf("%s: %v; retrying", what, err)
 		}
 		return !again
 	})
@@ -98,7 +98,7 @@ func (e *env) grant(what, name, owner string, ttl time.Duration, from grantFrom)
 	})
 	if err != nil {
 		if h.Grant != (lease.Grant{}) {
-			e.Errorf("%s: grant %+v together with error %v", what, h.Grant, err)
+			e.Errorf("%s: got grant %+v with error %v, want the zero Grant", what, h.Grant, err)
 		}
 		return held{}, err
 	}
@@ -119,7 +119,7 @@ func (e *env) checkDeadline(what string, h held) {
 	now := time.Now()
 	remaining := h.Remaining()
 	if most := lease.Shorter(h.TTL) - now.Sub(h.got); remaining > max(most, 0) {
-		e.Errorf("%s: %v remain of ttl %v, %v after the answer; want at most %v (G4)",
+		e.Errorf("%s: Remaining is %v for a TTL of %v, %v after the response; want at most %v (G4)",
 			what, remaining, h.TTL, now.Sub(h.got), most)
 	}
 }
@@ -147,7 +147,7 @@ func (e *env) tryRenew(s lease.Store, g lease.Grant, ttl time.Duration) (held, e
 		return s.Renew(ctx, g, ttl)
 	})
 	if err == nil && h.Token != g.Token {
-		e.Errorf("renew %q: token %d, want the old one, %d", g.Name, h.Token, g.Token)
+		e.Errorf("renew %q: token %d, want the unchanged token %d", g.Name, h.Token, g.Token)
 	}
 	return h, err
 }
@@ -175,7 +175,7 @@ func (e *env) release(s lease.Store, g lease.Grant) {
 func (e *env) takeOver(s lease.Store, old held, owner string, ttl time.Duration) held {
 	e.Helper()
 	var h held
-	e.poll("take "+old.Name+" over", func() bool {
+	e.poll("acquire "+old.Name+" after its expiry", func() bool {
 		var err error
 		h, err = e.tryAcquire(s, old.Name, owner, ttl)
 		if err != nil && !errors.Is(err, lease.ErrHeld) {
@@ -184,11 +184,11 @@ func (e *env) takeOver(s lease.Store, old held, owner string, ttl time.Duration)
 		return err == nil
 	})
 	if lasted := h.got.Sub(old.sent); lasted < old.TTL {
-		e.Errorf("%q was granted to %q %v after it had been requested by %q for %v (G3)",
+		e.Errorf("%q was granted to %q only %v after %q had requested it with a TTL of %v (G3)",
 			old.Name, owner, lasted, old.Owner, old.TTL)
 	}
 	if err := old.Check(); err == nil {
-		e.Errorf("%q was granted to %q while %q still believes in its grant (G4)", old.Name, owner, old.Owner)
+		e.Errorf("%q was granted to %q while the grant of %q still passes Check (G4)", old.Name, owner, old.Owner)
 	}
 	e.larger(h.Grant, old.Grant)
 	return h

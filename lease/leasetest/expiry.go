@@ -7,11 +7,11 @@ import (
 )
 
 var expiryCases = []one{
-	{"G3 nobody else is granted a name before its ttl has passed", 0, grantLasts},
+	{"G3 no other owner is granted a lease before its TTL has passed", 0, grantLasts},
 	{"G2 a take-over after expiry gets a larger token", 0, takeOverAfterExpiry},
 	{"G2 the same owner gets a larger token after expiry", 0, sameOwnerAfterExpiry},
 	{"G3 a renewed lease outlives its first ttl", 0, renewedLeaseLasts},
-	{"G4 the holder knows before anybody else is granted the name", 0, holderKnowsFirst},
+	{"G4 the holder's Check fails before another owner is granted the lease", 0, holderKnowsFirst},
 }
 
 func grantLasts(e *env) {
@@ -44,7 +44,7 @@ func (e *env) expire(g held) {
 	e.Helper()
 	e.poll("expiry of "+g.Name, func() bool { return e.free(e.store(0), g) })
 	if lasted := time.Since(g.sent); lasted < g.TTL {
-		e.Errorf("%q expired %v after it had been requested for %v (G3)", g.Name, lasted, g.TTL)
+		e.Errorf("%q expired only %v after it was requested with a TTL of %v (G3)", g.Name, lasted, g.TTL)
 	}
 }
 
@@ -70,7 +70,7 @@ func renewedLeaseLasts(e *env) {
 		name := e.name(fmt.Sprint("kept ", try))
 		first := e.acquire(e.store(0), name, "a", e.short)
 		last, kept := first, true
-		e.poll("two ttls", func() bool {
+		e.poll("keep renewing for two TTLs", func() bool {
 			if time.Since(last.sent) >= e.short/3 {
 				next, err := e.tryRenew(e.store(0), last.Grant, e.short)
 				if err != nil {
@@ -83,7 +83,7 @@ func renewedLeaseLasts(e *env) {
 			if g, err := e.tryAcquire(e.store(1), name, "b", e.short); err == nil {
 				kept = false
 				e.larger(g.Grant, last.Grant)
-				e.tooSlow(last, "the name was granted to another")
+				e.tooSlow(last, "the lease was granted to another owner")
 				return true
 			}
 			return time.Since(first.sent) > 2*e.short
@@ -111,14 +111,14 @@ func (e *env) inTime(what string, try func(n int) (ok bool)) {
 func (e *env) tooSlow(g held, what string) {
 	e.Helper()
 	if lasted := time.Since(g.sent); lasted < g.TTL {
-		e.Fatalf("%q, %v after the last renewal for %v: %s (G3)", g.Name, lasted, g.TTL, what)
+		e.Fatalf("%q, only %v after the last request with a TTL of %v: %s (G3)", g.Name, lasted, g.TTL, what)
 	}
 }
 
 // holderKnowsFirst looks at a grant and at its renewal when a rival has the
 // name.
 func holderKnowsFirst(e *env) {
-	e.inTime("a renewal in time", func(n int) bool {
+	e.inTime("renew before the grant expires", func(n int) bool {
 		g := e.acquire(e.store(0), e.name(fmt.Sprint("known ", n)), "a", e.short)
 		renewed, err := e.tryRenew(e.store(0), g.Grant, e.short)
 		if err != nil {
@@ -128,12 +128,12 @@ func holderKnowsFirst(e *env) {
 		next := e.takeOver(e.store(1), renewed, "b", e.short)
 		for _, old := range []held{g, renewed} {
 			if err := old.Check(); err == nil {
-				e.Errorf("the grant of %q is good while %q has the name (G4)", old.Owner, next.Owner)
+				e.Errorf("the grant of %q passes Check while %q holds the lease (G4)", old.Owner, next.Owner)
 			} else {
 				e.lost("check "+old.Name, err, old.Grant)
 			}
 			if r := old.Remaining(); r != 0 {
-				e.Errorf("%v remain of a grant that is over, want 0", r)
+				e.Errorf("Remaining of an expired grant is %v, want 0", r)
 			}
 		}
 		return true

@@ -14,7 +14,7 @@ var inspectCases = []one{
 	{"get returns the live grant", inspector, getLive},
 	{"get of a free name is not found", inspector, getFree},
 	{"list returns a prefix in byte order", inspector, listPrefix},
-	{"list takes the prefix by the byte", inspector, listLiteral},
+	{"list compares the prefix byte by byte", inspector, listLiteral},
 }
 
 func (e *env) inspector(i int) lease.Inspector { return e.store(i).(lease.Inspector) }
@@ -43,11 +43,11 @@ func (e *env) isRecord(i int, g held, until time.Time) {
 	case r.Name != g.Name || r.Owner != g.Owner || r.Token != g.Token || r.TTL != g.TTL || !r.Held():
 		e.Errorf("get %q: %+v, want owner %q, token %d, ttl %v", g.Name, r, g.Owner, g.Token, g.TTL)
 	case len(r.Data) != 0 || r.DataToken != 0:
-		e.Errorf("get %q: data %q of token %d, want none", g.Name, r.Data, r.DataToken)
+		e.Errorf("get %q: Data is %q with DataToken %d, want none", g.Name, r.Data, r.DataToken)
 	case r.Remaining < 0 || r.Remaining > lease.Longer(g.TTL)+time.Millisecond:
-		e.Errorf("get %q: %v remain of ttl %v", g.Name, r.Remaining, g.TTL)
+		e.Errorf("get %q: Remaining is %v, which is out of range for a TTL of %v", g.Name, r.Remaining, g.TTL)
 	case r.Remaining != 0 && now.Add(r.Remaining).Before(until): // 0: not known
-		e.Errorf("get %q: %v remain, %v less than promised (G3)", g.Name, r.Remaining, until.Sub(now)-r.Remaining)
+		e.Errorf("get %q: Remaining is %v, which ends %v before the granted TTL (G3)", g.Name, r.Remaining, until.Sub(now)-r.Remaining)
 	}
 }
 
@@ -117,11 +117,11 @@ func listPrefix(e *env) {
 	}
 	every := e.list(e.inspector(0), "")
 	if !slices.IsSorted(every) {
-		e.Errorf("list of everything is not in byte order")
+		e.Errorf("List with an empty prefix is not sorted bytewise by name")
 	}
 	for _, name := range append(names, other.Name) {
 		if _, found := slices.BinarySearch(every, name); !found {
-			e.Errorf("list of everything lacks %q", name)
+			e.Errorf("List with an empty prefix omits %q", name)
 		}
 	}
 	g := e.acquire(e.store(0), names[0], "a", e.long)

@@ -57,13 +57,13 @@ func (e *env) refusesInput(what string, do func(ctx context.Context) error, fiel
 	for _, f := range bad.Faults {
 		named = append(named, f.Field)
 		if f.Value == "" || f.Allowed == "" {
-			e.Errorf("%s: fault %+v lacks the value or what is allowed (G8)", what, f)
+			e.Errorf("%s: Fault %+v has an empty Value or Allowed (G8)", what, f)
 		}
 	}
 	slices.Sort(named)
 	slices.Sort(fields)
 	if named = slices.Compact(named); !slices.Equal(named, fields) {
-		e.Errorf("%s: faults in %q, want %q (G8)", what, named, fields)
+		e.Errorf("%s: InvalidError lists the fields %q, want %q (G8)", what, named, fields)
 	}
 }
 
@@ -86,7 +86,7 @@ func (e *env) badAcquires(f func(ctx context.Context, name, owner string, ttl ti
 			return err
 		}, fields...)
 		if g != (lease.Grant{}) {
-			e.Errorf("%s: grant %+v together with an error", what, g)
+			e.Errorf("%s: got grant %+v with an error, want the zero Grant", what, g)
 		}
 	}
 	for _, bad := range badNames() {

@@ -75,7 +75,7 @@ func ownersByByte(e *env) {
 		}
 		other := owners[(i+1)%len(owners)]
 		if _, err := e.tryAcquire(e.store(i), name, other, e.long); err == nil {
-			e.Errorf("held by %q, granted to %q (G1)", owners[i], other)
+			e.Errorf("a lease held by %q was granted to %q; owners must be compared byte by byte (G1)", owners[i], other)
 		}
 		e.notRenewed(e.store(i), lease.Grant{Name: name, Owner: other, Token: g.Token}, &g)
 		e.refusedAsync(i, g)

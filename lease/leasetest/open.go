@@ -11,7 +11,7 @@ import (
 var openCases = []one{
 	{"G2 tokens rise across re-opening", reopen, tokensRiseAcrossReopen},
 	{"G5 data is kept across re-opening", reopen | dataStore | inspector, dataKeptAcrossReopen},
-	{"a closed store says that it is closed", closes, closedSaysSo},
+	{"a closed store returns ErrClosed", closes, closedSaysSo},
 }
 
 func tokensRiseAcrossReopen(e *env) {
@@ -65,7 +65,7 @@ func closedSaysSo(e *env) {
 		}
 	}
 	if err := <-waiting; !errors.Is(err, lease.ErrClosed) {
-		e.Errorf("a waiter of a store that was closed: error %v, want lease.ErrClosed", err)
+		e.Errorf("AcquireWait while the store closes: error %v, want lease.ErrClosed", err)
 	}
 	_, acquire := s.Acquire(context.Background(), g.Name, "a", e.long)
 	_, renew := s.Renew(context.Background(), g.Grant, e.long)

@@ -61,7 +61,7 @@ func acquireTwice(e *env) {
 	first := e.acquire(e.store(0), name, "a", e.long)
 	second := e.acquire(e.store(1), name, "a", e.long)
 	if first.Token != second.Token {
-		e.Errorf("tokens %d and %d, want one", first.Token, second.Token)
+		e.Errorf("a repeated acquire returned tokens %d and %d, want the same token", first.Token, second.Token)
 	}
 	e.release(e.store(0), first.Grant)
 	e.acquire(e.store(0), name, "b", e.long) // one release ends it

@@ -31,7 +31,7 @@ func shorterRenewShortensNothing(e *env) {
 	again := e.renew(e.store(0), first.Grant, e.short)
 	e.promised(e.store(1), again, first.sent.Add(e.long), e.long)
 	if err := first.Check(); err != nil {
-		e.Errorf("the first grant value, after a shorter renewal: %v", err)
+		e.Errorf("Check of the original grant after a renewal with a shorter TTL: %v", err)
 	}
 }
 
@@ -58,7 +58,7 @@ func renewAfterRelease(e *env) {
 func renewAfterExpiry(e *env) {
 	_, canLook := e.store(0).(lease.Inspector)
 	g := e.acquire(e.store(0), e.name("expired"), "a", e.short)
-	e.poll("a renewal that is lost", func() bool {
+	e.poll("ErrLost from renewing an expired grant", func() bool {
 		e.expire(g)
 		next, err := e.tryRenew(e.store(0), g.Grant, e.short)
 		if err != nil {
@@ -66,7 +66,7 @@ func renewAfterExpiry(e *env) {
 			return true
 		}
 		if canLook {
-			e.Fatalf("a grant of %q that had expired was renewed (G6)", g.Name)
+			e.Fatalf("an expired grant of %q was renewed (G6)", g.Name)
 		}
 		g = next
 		return false
@@ -105,7 +105,7 @@ func grantByHand(e *env) {
 	byHand := lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token}
 	renewed := e.renew(e.store(1), byHand, e.long)
 	if err := renewed.Check(); err != nil {
-		e.Errorf("renewed: %v", err)
+		e.Errorf("Check of the renewed grant: %v", err)
 	}
 	e.release(e.store(1), byHand)
 	e.acquire(e.store(0), g.Name, "b", e.long)

@@ -13,10 +13,10 @@ import (
 
 var severalCases = []one{
 	{"G1 several names are acquired together or not at all", multiStore, allOrNone},
-	{"G6 acquiring several names again is one call", multiStore, severalAgain},
-	{"G1 owners who want some of the same names never meet", multiStore, overlappingNamesNeverMeet},
+	{"G6 acquiring several names is idempotent", multiStore, severalAgain},
+	{"G1 owners of intersecting sets of names never overlap", multiStore, overlappingNamesNeverMeet},
 	{"G8 an acquire of several names with bad input names the fields", multiStore, invalidAcquireAll},
-	{"G1 any of three names has three owners at most", inspector, anyOfThree},
+	{"G1 AcquireAny of three names admits at most three owners", inspector, anyOfThree},
 }
 
 // tryAll is AcquireAll with the checks of every grant.
@@ -33,12 +33,12 @@ func (e *env) tryAll(s lease.Store, names []string, owner string, ttl time.Durat
 	})
 	if err != nil {
 		if got != nil {
-			e.Errorf("%s: grants %+v together with error %v", what, got, err)
+			e.Errorf("%s: got grants %+v with error %v, want none", what, got, err)
 		}
 		return nil, err
 	}
 	if len(got) != len(names) {
-		e.Fatalf("%s: %d grants", what, len(got))
+		e.Fatalf("%s: got %d grants, want one per name", what, len(got))
 	}
 	all := make([]held, len(names))
 	for i, g := range got {
@@ -67,7 +67,7 @@ func allOrNone(e *env) {
 		_, err := e.tryAll(s, names, "me", e.long)
 		var h *lease.HeldError
 		if !errors.As(err, &h) || h.Name != first.Name || h.Owner != "other" || h.Token != first.Token {
-			e.Fatalf("acquire %q: error %v, want that %q is held by %q with token %d", names, err, first.Name, first.Owner, first.Token)
+			e.Fatalf("acquire %q: error %v, want a *lease.HeldError for %q, held by %q with token %d", names, err, first.Name, first.Owner, first.Token)
 		}
 		for _, name := range []string{names[0], names[2]} {
 			e.release(s, e.acquire(s, name, "somebody", e.long).Grant)
@@ -91,13 +91,13 @@ func severalAgain(e *env) {
 	own := e.acquire(e.store(0), names[1], "me", e.long)
 	first := e.acquireAll(e.store(1), names, "me", e.long)
 	if first[1].Token != own.Token {
-		e.Errorf("%q: token %d, want the live one, %d", names[1], first[1].Token, own.Token)
+		e.Errorf("%q: token %d, want the live token %d", names[1], first[1].Token, own.Token)
 	}
 	slices.Reverse(names)
 	again := e.acquireAll(e.store(0), names, "me", 2*e.long)
 	for i, g := range again {
 		if before := first[len(first)-1-i]; g.Token != before.Token {
-			e.Errorf("%q acquired again: token %d, want the live one, %d", g.Name, g.Token, before.Token)
+			e.Errorf("%q acquired again: token %d, want the live token %d", g.Name, g.Token, before.Token)
 		}
 		e.promised(e.store(i), g, g.sent.Add(2*e.long), 2*e.long)
 	}
@@ -111,7 +111,7 @@ func overlappingNamesNeverMeet(e *env) {
 		owner := fmt.Sprint("owner ", i)
 		one, two := i%3, (i+1+i/3)%3 // each pair in both orders
 		for range rounds {
-			e.poll("a turn", func() bool {
+			e.poll("acquire contended leases", func() bool {
 				all, err := e.tryAll(e.store(i), []string{names[one], names[two]}, owner, e.long)
 				if err != nil {
 					if !errors.Is(err, lease.ErrHeld) {
@@ -163,7 +163,7 @@ func anyOfThree(e *env) {
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)
 		for range rounds {
-			e.poll("one of three", func() bool {
+			e.poll("acquire any of three leases", func() bool {
 				var g lease.Grant
 				err := e.call("acquire any for "+owner, func(ctx context.Context) (err error) {
 					g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.long)
@@ -176,7 +176,7 @@ func anyOfThree(e *env) {
 					return !errors.Is(err, lease.ErrHeld)
 				}
 				if n := working.Add(1); int(n) > len(names) {
-					e.Errorf("%d owners at once", n)
+					e.Errorf("%d owners hold one of three leases at once (G1)", n)
 				}
 				sections[slices.Index(names, g.Name)].take(e, held{Grant: g})
 				working.Add(-1)

@@ -10,7 +10,7 @@ import (
 )
 
 var spreadCases = []one{
-	{"G1 shards are shared out among replicas, each to one", inspector, sharedOut},
+	{"G1 each shard is assigned to one replica", inspector, sharedOut},
 }
 
 // sharing is what the replicas of a Spread do.
@@ -26,7 +26,7 @@ func (s *sharing) job(e *env, i int) func(context.Context, string, lease.Grant) 
 		s.mu.Lock()
 		for other, o := range s.work[shard] {
 			if o.Check() == nil && g.Check() == nil {
-				e.Errorf("replicas %d and %d have shard %s at once, with tokens %d and %d (G1, G4)", other, i, shard, o.Token, g.Token)
+				e.Errorf("replicas %d and %d hold shard %s at once, with tokens %d and %d (G1, G4)", other, i, shard, o.Token, g.Token)
 			}
 		}
 		if s.work[shard] == nil {
@@ -84,5 +84,5 @@ func sharedOut(e *env) {
 	patience := 4 * e.suite.Patience
 	e.pollFor(patience, fmt.Sprintf("%d shards for each of %d replicas", shards/replicas, replicas), func() bool { return s.each(replicas, shards/replicas) })
 	leave[0]()
-	e.pollFor(patience, "the shards of a replica that left are shared out", func() bool { return s.each(replicas-1, shards/(replicas-1)) })
+	e.pollFor(patience, "redistribution of a stopped replica's shards", func() bool { return s.each(replicas-1, shards/(replicas-1)) })
 }

@@ -143,11 +143,11 @@ func (n needs) missing(s Suite, st lease.Store) string {
 		have bool
 		text string
 	}{
-		{waiter, waits, "the store is no lease.Waiter"},
-		{inspector, inspects, "the store is no lease.Inspector"},
-		{dataStore, puts, "the store is no lease.DataStore"},
-		{watcher, watches, "the store is no lease.Watcher"},
-		{multiStore, multi, "the store is no lease.MultiStore"},
+		{waiter, waits, "the store does not implement lease.Waiter"},
+		{inspector, inspects, "the store does not implement lease.Inspector"},
+		{dataStore, puts, "the store does not implement lease.DataStore"},
+		{watcher, watches, "the store does not implement lease.Watcher"},
+		{multiStore, multi, "the store does not implement lease.MultiStore"},
 		{reopen, s.Reopen != nil, "Suite.Reopen is nil"},
 		{closes, s.Closes, "Suite.Closes is false"},
 	} {
@@ -185,7 +185,7 @@ func (f *fixture) handles(t testing.TB) []lease.Store {
 	t.Helper()
 	st := f.suite.Open(t)
 	if st == nil {
-		t.Fatal("Open returned no store")
+		t.Fatal("Suite.Open returned nil")
 	}
 	stores := []lease.Store{st}
 	if f.suite.Others != nil {
@@ -204,4 +204,4 @@ func (f *fixture) env(t testing.TB, i int) *env {
 }
 
 // errStopped is the cause with which the suite ends contexts.
-var errStopped = errors.New("the test ended this call")
+var errStopped = errors.New("the test canceled this call")

@@ -17,7 +17,7 @@ var waitCases = []one{
 	{"a waiter is granted the name when it is released", waiter, waitForRelease},
 	{"G3 a waiter is granted the name after expiry and not before", waiter, waitForExpiry},
 	{"waiters are served first come first served", waiter, waitInOrder},
-	{"G1 every waiter has its turn and none meets another", waiter, waitTurns},
+	{"G1 every waiter is served and none overlap", waiter, waitTurns},
 	{"a waiter whose context ended is never left with a grant", waiter, waitEnded},
 	{"G4 time spent waiting is not lease time", waiter, waitIsNotLeaseTime},
 }
@@ -102,7 +102,7 @@ func waitForFree(e *env) {
 	name := e.name("free")
 	g := e.wait(context.Background(), e.store(0), name, "a", e.long).granted(e, name, "a", e.long)
 	if err := g.Check(); err != nil {
-		e.Errorf("a new grant: %v", err)
+		e.Errorf("Check of a new grant: %v", err)
 	}
 	e.promised(e.store(1), g, g.sent.Add(e.long), e.long)
 }
@@ -111,7 +111,7 @@ func waitForOwn(e *env) {
 	g := e.acquire(e.store(0), e.name("own"), "a", e.long)
 	again := e.wait(context.Background(), e.store(1), g.Name, "a", 2*e.long).granted(e, g.Name, "a", 2*e.long)
 	if again.Token != g.Token {
-		e.Errorf("token %d, want the live one, %d", again.Token, g.Token)
+		e.Errorf("token %d, want the live token %d", again.Token, g.Token)
 	}
 	e.promised(e.store(0), again, again.sent.Add(2*e.long), 2*e.long)
 }
@@ -122,7 +122,7 @@ func waitForRelease(e *env) {
 	w.isParked(e, e.store(1), g.Name)
 	select {
 	case <-w.done:
-		e.Fatalf("the wait ended while the name was held: grant %+v, error %v (G1)", w.held.Grant, w.err)
+		e.Fatalf("AcquireWait returned while another owner held the lease: grant %+v, error %v (G1)", w.held.Grant, w.err)
 	default:
 	}
 	e.release(e.store(0), g.Grant)
@@ -136,10 +136,10 @@ func waitForExpiry(e *env) {
 	w := e.wait(context.Background(), e.store(1), g.Name, "b", e.long)
 	next := w.granted(e, g.Name, "b", e.long)
 	if lasted := next.got.Sub(g.sent); lasted < e.short {
-		e.Errorf("granted to a waiter %v after it had been requested for %v (G3)", lasted, e.short)
+		e.Errorf("granted to a waiter only %v after the holder had requested it with a TTL of %v (G3)", lasted, e.short)
 	}
 	if g.Check() == nil {
-		e.Errorf("granted to a waiter while the holder before believes in its grant (G4)")
+		e.Errorf("granted to a waiter while the previous holder's grant still passes Check (G4)")
 	}
 	e.larger(next.Grant, g.Grant)
 	e.refused(e.store(0), next)
@@ -149,7 +149,7 @@ func waitForExpiry(e *env) {
 // sure that they arrived in that order, so one round of three in order will do.
 func waitInOrder(e *env) {
 	if e.store(0).Guarantee() != lease.Exclusive {
-		e.Skip("only an exclusive store promises an order")
+		e.Skip("only an Exclusive store guarantees the order of waiters")
 	}
 	const waiters = 5
 	for round := range 3 {
@@ -176,7 +176,7 @@ func waitInOrder(e *env) {
 		}
 		e.Logf("round %d: waiters were served in the order %v", round, order)
 	}
-	e.Errorf("waiters were not served in the order in which they came")
+	e.Errorf("waiters were not served in order of arrival")
 }
 
 func waitTurns(e *env) {
@@ -207,12 +207,12 @@ func waitEnded(e *env) {
 	<-w.done
 	e.stopped("wait", w.err)
 	if w.held.Grant != (lease.Grant{}) {
-		e.Errorf("wait: grant %+v together with error %v", w.held.Grant, w.err)
+		e.Errorf("wait: got grant %+v with error %v, want the zero Grant", w.held.Grant, w.err)
 	}
 	e.refused(e.store(1), g) // on the way on which the store hears that the waiter has left
 	e.release(e.store(0), g.Grant)
 	// If the store grants first and looks then, the grant must go at once.
-	e.poll("the name is free of the waiter that left", func() bool {
+	e.poll("acquire the lease after a waiter was canceled", func() bool {
 		_, err := e.tryAcquire(e.store(0), g.Name, "c", e.long)
 		return err == nil
 	})
@@ -242,11 +242,11 @@ func waitIsNotLeaseTime(e *env) {
 		case early < e.short/4 && late < e.short/4:
 			low++
 		}
-		e.Logf("%v remain of ttl %v after a wait of %v, %v after the release", remaining, e.short, freed.Sub(began), late)
+		e.Logf("Remaining is %v for a TTL of %v after a wait of %v, %v after the release", remaining, e.short, freed.Sub(began), late)
 	}
 	if low == tries {
-		e.Errorf("in each of %d waits little remained of the ttl, want nearly all", tries)
+		e.Errorf("in each of %d waits the grant had little of its TTL left; time in the wait queue must not count against the TTL", tries)
 		return
 	}
-	e.Skip("this machine is too slow to see a grant before it ends")
+	e.Skip("this machine is too slow to inspect a grant before it expires")
 }

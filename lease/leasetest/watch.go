@@ -13,11 +13,11 @@ import (
 
 var watchCases = []one{
 	{"a watch opens with the state and then reports changes in order", watcher, watchStory},
-	{"an ending is reported once it cannot be undone", watcher, endingIsFinal},
+	{"the end of a grant is reported only when it is final", watcher, endingIsFinal},
 	{"a watch resumes by index without loss or repetition", watcher, watchResumes},
 	{"a watch reports its prefix alone", watcher, watchPrefix},
 	{"a watch ends with its context or with the error of its function", watcher, watchEnds},
-	{"G6 a watcher that does not come back stops nobody", watcher, slowWatcher},
+	{"G6 a blocked watcher does not block other calls", watcher, slowWatcher},
 }
 
 // expects checks what events say, but for their index. Extensions may be
@@ -54,7 +54,7 @@ func (e *env) rises(events []lease.Event) {
 		before, v := events[i-1], events[i]
 		opening := v.Kind == lease.EventState || v.Kind == lease.EventSynced
 		if v.Index < before.Index || v.Index == before.Index && !opening {
-			e.Errorf("event %q after %q, want a larger index", line(v), line(before))
+			e.Errorf("event %q after %q, want a higher index", line(v), line(before))
 		}
 	}
 }
@@ -127,10 +127,10 @@ func endingIsFinal(e *env) {
 				return false
 			}
 			if last := ending[len(ending)-1].Record; last.Owner != g.Owner {
-				e.Errorf("expired: owner %q, want %q", last.Owner, g.Owner)
+				e.Errorf("EventExpired has owner %q, want %q", last.Owner, g.Owner)
 			}
 			if g.Check() == nil {
-				e.Errorf("the expiry of %q is reported while its holder believes in it (G4)", g.Name)
+				e.Errorf("the expiry of %q was reported while the holder's grant still passes Check (G4)", g.Name)
 			}
 			e.notRenewed(e.store(i+1), g.Grant, nil)
 			e.larger(e.acquire(e.store(i+1), g.Name, "b", e.long).Grant, g.Grant)
@@ -239,7 +239,7 @@ func watchEnds(e *env) {
 		return enough
 	})
 	if err != enough || calls != 1 {
-		e.Errorf("watch returned %v after %d calls of its function, want its own error after 1", err, calls)
+		e.Errorf("watch returned %v after %d calls of fn, want the error of fn after 1 call", err, calls)
 	}
 }
 

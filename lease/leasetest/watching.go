@@ -70,7 +70,7 @@ func (w *watch) until(e *env, what string, is func(v lease.Event) bool) (upTo []
 	defer func() {
 		if !found && !behind {
 			for _, v := range w.seen() {
-				e.Logf("seen: %s", line(v))
+				e.Logf("received: %s", line(v))
 			}
 		}
 	}()
@@ -110,7 +110,7 @@ func (e *env) inStep(try func(n int) (ok bool)) {
 // line shows what matters of an event.
 func line(v lease.Event) string {
 	r := v.Record
-	return fmt.Sprintf("%d %s %q owner %q token %d data %q of %d", v.Index, v.Kind, r.Name, r.Owner, r.Token, shown(string(r.Data)), r.DataToken)
+	return fmt.Sprintf("%d %s %q owner %q token %d data %q written by token %d", v.Index, v.Kind, r.Name, r.Owner, r.Token, shown(string(r.Data)), r.DataToken)
 }
 
 // is returns a condition for until.
