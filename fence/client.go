@@ -46,7 +46,7 @@ func Refused(r *http.Response) error {
 	}
 	name, token, err := FromHeader(r.Request.Header)
 	if err != nil {
-		return fmt.Errorf("%w: by the answer to a request without a token", ErrStale)
+		return fmt.Errorf("%w: the server rejected the request, whose fencing headers are missing or invalid", ErrStale)
 	}
 	return &StaleError{Name: name, Token: token, Highest: highest}
 }

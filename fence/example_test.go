@@ -102,7 +102,7 @@ func ExampleHandlerFunc() {
 	}
 	// Output:
 	// 200 done
-	// 412 the request is made under lease "shard/2", want "shard/1"
+	// 412 the request's token is for lease "shard/2", want "shard/1"
 }
 
 // A service that does not use Handler can read the headers itself.

@@ -61,10 +61,10 @@ func (f *File) parse(text []byte) error {
 		err = json.Unmarshal(text, &marks)
 	}
 	if err == nil && marks == nil {
-		err = errors.New("null is no JSON object")
+		err = errors.New("the file contains null, want a JSON object")
 	}
 	if err != nil {
-		return fmt.Errorf("%w; restore the file, or raise every mark above all tokens in use", err)
+		return fmt.Errorf("%w; restore the file, or rewrite it with the token of each lease's latest grant", err)
 	}
 	for name, token := range marks {
 		if err := check(name, token); err != nil {

@@ -20,7 +20,7 @@ type Gate struct {
 // NewGate panics if marks is nil.
 func NewGate(marks Marks) *Gate {
 	if marks == nil {
-		panic("fence: NewGate without marks")
+		panic("fence: NewGate: marks is nil")
 	}
 	return &Gate{marks: marks, lanes: map[string]*lane{}}
 }

@@ -44,7 +44,7 @@ func HandlerFunc(gate *Gate, name func(*http.Request) string, next http.Handler)
 			return
 		}
 		if want := name(r); under != want {
-			http.Error(w, "the request is made under lease "+strconv.Quote(under)+", want "+strconv.Quote(want),
+			http.Error(w, "the request's token is for lease "+strconv.Quote(under)+", want "+strconv.Quote(want),
 				http.StatusPreconditionFailed)
 			return
 		}

@@ -29,7 +29,7 @@ func SetHeader(h http.Header, g lease.Grant) {
 func FromHeader(h http.Header) (name string, token uint64, err error) {
 	names, tokens := h.Values(HeaderName), h.Values(HeaderToken)
 	if len(names) == 0 || len(tokens) == 0 {
-		return "", 0, fmt.Errorf("headers %s and %s: %w", HeaderName, HeaderToken, lease.ErrNotFound)
+		return "", 0, fmt.Errorf("missing header %s or %s: %w", HeaderName, HeaderToken, lease.ErrNotFound)
 	}
 	var f lease.Faults
 	name, err = url.PathUnescape(names[0])
@@ -45,7 +45,7 @@ func FromHeader(h http.Header) (name string, token uint64, err error) {
 		f.Token(token)
 	}
 	if err := f.Err(); err != nil {
-		return "", 0, fmt.Errorf("headers: %w", err)
+		return "", 0, fmt.Errorf("parse fencing headers: %w", err)
 	}
 	return name, token, nil
 }

@@ -47,7 +47,7 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 			l.stop[ctx] = func() { cancel(stale()) }
 			return nil
 		case ctx.Err() != nil:
-			return fmt.Errorf("wait for acts with smaller tokens of lease %q: %w", name, context.Cause(ctx))
+			return fmt.Errorf("wait for operations with lower tokens of lease %q: %w", name, context.Cause(ctx))
 		}
 		l.changed.Wait()
 	}

@@ -33,7 +33,7 @@ func (a *acquisition) acquire(ctx context.Context) (Grant, error) {
 	}
 	if ctx.Err() != nil {
 		if cause := context.Cause(ctx); !errors.Is(err, cause) || errors.Is(err, ErrHeld) {
-			err = fmt.Errorf("%w; last answer: %v", cause, err)
+			err = fmt.Errorf("%w; last error: %v", cause, err)
 		}
 	} else if wait.Err() != nil {
 		err = fmt.Errorf("waited %v: %w", a.job.MaxWait, err)
@@ -91,10 +91,10 @@ func (a *acquisition) try(ctx context.Context, acquire func(context.Context, str
 	case err == nil && g.Token == a.last:
 		a.unused = true
 		_ = a.job.call(ctx, func(ctx context.Context) error { return a.store.Release(ctx, g) })
-		err = fmt.Errorf("token %d is of an earlier tenure: %w", g.Token, ErrUnavailable)
+		err = fmt.Errorf("token %d belongs to a grant that this job has already given up: %w", g.Token, ErrUnavailable)
 	case err == nil && mine.Remaining() <= 0:
 		a.unused = true
-		err = fmt.Errorf("the answer took longer than the grant: %w",
+		err = fmt.Errorf("the grant expired before the response arrived: %w",
 			&LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: ReasonExpired})
 	case err == nil:
 		return mine, nil

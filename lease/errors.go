@@ -54,12 +54,12 @@ func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 // no effect and may succeed later. A holder never gets it from a renewal, a release, or a Put that
 // does not increase the size of the data.
 //
-// Field names the resource, Value is its current usage, and Allowed is the limit.
+// Field names what is limited, Value is its current state, and Allowed is the limit.
 type FullError struct{ Fault }
 
 // Error implements error.
 func (e *FullError) Error() string {
-	return fmt.Sprintf("lease store refuses for now: %s: %s, want %s", e.Field, e.Value, e.Allowed)
+	return fmt.Sprintf("lease store cannot accept the request now: %s: %s, want %s", e.Field, e.Value, e.Allowed)
 }
 
 // Is reports whether target is ErrUnavailable.

@@ -132,5 +132,5 @@ func (r *runner) behind(ctx context.Context, returnBy time.Time, limit time.Dura
 	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), errBegun) {
 		return <-done
 	}
-	return fmt.Errorf("release lease %q: no answer within Job.MaxWait: %w", r.job.Name, ErrUnknownOutcome)
+	return fmt.Errorf("release lease %q: no response within Job.MaxWait: %w", r.job.Name, ErrUnknownOutcome)
 }

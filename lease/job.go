@@ -145,7 +145,7 @@ func (j Job) Validate() error {
 	case j.TTL%ttlUnit != 0:
 		f.Add("TTL", j.TTL, "whole milliseconds")
 	case j.Margin < 0 || j.Margin > j.TTL/2:
-		f.Add("Margin", j.Margin, fmt.Sprintf("0 to %v, half of TTL", j.TTL/2))
+		f.Add("Margin", j.Margin, fmt.Sprintf("0 to %v (half of TTL)", j.TTL/2))
 	}
 	if j.Slots < 0 || j.Slots > MaxSlots {
 		f.Add("Slots", j.Slots, fmt.Sprintf("0 to %d", MaxSlots))
@@ -156,7 +156,7 @@ func (j Job) Validate() error {
 	f.NotNegative("ReleaseTimeout", j.ReleaseTimeout)
 	f.NotNegative("Pause", j.Pause)
 	if j.Require < 0 || j.Require > Exclusive {
-		f.Add("Require", int(j.Require), "none, Eventual or Exclusive")
+		f.Add("Require", int(j.Require), "0 (any store), Eventual or Exclusive")
 	}
 	return f.Err()
 }

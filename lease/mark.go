@@ -44,7 +44,7 @@ func parseMark(data []byte) (m mark, err error) {
 	text, ok := strings.CutPrefix(string(data), markPrefix)
 	if m.latest, err = time.Parse(time.RFC3339Nano, text); !ok || err != nil {
 		var f Faults
-		f.Add("data", string(data), "a mark of lease.Once; keep other data under another name")
+		f.Add("data", string(data), "data written by lease.Once or lease.RunSchedule; store other data under a different lease name")
 		return mark{}, f.Err()
 	}
 	bound := func(digits string) time.Time { // time.Parse has checked that these are digits
@@ -121,12 +121,12 @@ func (m mark) skipped(slot, now time.Time) error {
 		return fmt.Errorf("slot %s never ran: the later slot %s ran first", stamp(slot), stamp(m.gaps[i].to))
 	}
 	if n := len(m.gaps); n > 0 && m.gaps[n-1].to.Before(slot) {
-		return fmt.Errorf("slot %s was used ahead of its time and does not run again; check the clocks of all replicas", stamp(slot))
+		return fmt.Errorf("slot %s ran ahead of its time and does not run again; check the clocks of all replicas", stamp(slot))
 	}
 	ran := slot.Equal(m.latest) || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.from.Equal(slot) || g.to.Equal(slot) })
 	if !ran && m.latest.After(now) {
 		return fmt.Errorf("slot %s does not run because the future slot %s has run; check the clocks of all replicas, "+
-			"and if this one is right, put empty data with the lease", stamp(slot), stamp(m.latest))
+			"and if this replica's clock is correct, clear the lease's data", stamp(slot), stamp(m.latest))
 	}
 	return nil
 }

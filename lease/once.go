@@ -121,13 +121,13 @@ func (o *once) on(s Store) error {
 	o.data, canPut = s.(DataStore)
 	o.read, canGet = s.(Inspector)
 	if !canPut || !canGet {
-		f.Add("store", fmt.Sprintf("a %T", s), "a store that is a lease.DataStore and a lease.Inspector")
+		f.Add("store", fmt.Sprintf("a %T", s), "a store that implements lease.DataStore and lease.Inspector")
 	}
 	if o.job.Slots != 0 {
-		f.Add("Slots", o.job.Slots, "0: one holder runs a slot of the schedule")
+		f.Add("Slots", o.job.Slots, "0, because a scheduled run has one holder")
 	}
 	if !o.slot.After(time.Time{}) || o.slot.UTC().Year() > 9999 {
-		f.Add("slot", o.slot, "a time of the schedule, before the year 10000")
+		f.Add("slot", o.slot, "a non-zero scheduled time before the year 10000")
 	}
 	return f.Err()
 }
@@ -244,7 +244,7 @@ func (o *once) begin(ctx context.Context, g Grant) (m mark, err error) {
 		return m, g.Check() // the answer may have arrived after the end of the grant
 	}
 	if ctx.Err() != nil && err != nil {
-		err = fmt.Errorf("mark the slot: %w; last answer: %w", context.Cause(ctx), err)
+		err = fmt.Errorf("record the slot: %w; last error: %w", context.Cause(ctx), err)
 	}
 	return m, err
 }
@@ -259,7 +259,7 @@ func (o *once) put(ctx context.Context, g Grant, m mark, slot time.Time) error {
 	err := o.job.retry(ctx, func(ctx context.Context) error { return o.data.Put(ctx, g, data) })
 	if previous := m.before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
 		if missed := o.schedule(previous.Local()); !missed.IsZero() && missed.Before(slot) {
-			o.skip(missed, fmt.Errorf("the slots from %s until before %s were missed; only the latest slot is caught up", stamp(missed), stamp(slot)))
+			o.skip(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", stamp(missed), stamp(slot)))
 		}
 	}
 	return err

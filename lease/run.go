@@ -129,10 +129,10 @@ func (e end) last(ctx context.Context) (over bool, err error) {
 
 func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, error) {
 	if f == nil {
-		panic("lease: Run without a function")
+		panic("lease: Run: the function is nil")
 	}
 	if s == nil && !j.Disabled {
-		panic("lease: Run without a store")
+		panic("lease: Run: the store is nil")
 	}
 	if j.Slots > 0 {
 		s = slots{s, j.Slots}
@@ -153,7 +153,7 @@ func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, e
 func guarantees(s Store, required Guarantee) error {
 	var f Faults
 	if has := s.Guarantee(); has < required {
-		f.Add("Require", required, fmt.Sprintf("at most what the store guarantees, which is %v; use a store that is %v", has, required))
+		f.Add("Require", required, fmt.Sprintf("at most the store's guarantee (%v); use a store that is %v", has, required))
 	}
 	return f.Err()
 }
@@ -233,7 +233,7 @@ func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) end
 // smaller than the one before, which no store gives that has its memory (G2).
 func (r *runner) follows(token uint64) (err error) {
 	if token < r.last {
-		err = fmt.Errorf("lease %q has token %d after %d: the store was made anew or set back to an older copy, and resources that compare tokens refuse this one until they forget the old one",
+		err = fmt.Errorf("lease %q has token %d after %d: the store was recreated or rolled back; resources that check fencing tokens will reject this token until their highest seen token is reset",
 			r.job.Name, token, r.last)
 	}
 	r.last = token

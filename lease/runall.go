@@ -20,7 +20,7 @@ import (
 // identifies the lease. After f returns, the leases are released in reverse order.
 func RunAll(ctx context.Context, store Store, job Job, names []string, f func(context.Context, []Grant) error) error {
 	if f == nil {
-		panic("lease: RunAll without a function")
+		panic("lease: RunAll: the function is nil")
 	}
 	if err := validateAll(store, job, names); err != nil {
 		return fmt.Errorf("run under leases %q: %w", names, err)
@@ -66,16 +66,16 @@ func validateAll(store Store, job Job, names []string) error {
 	var f Faults
 	f.Names(names)
 	if job.Name != "" {
-		f.Add("Name", job.Name, "none: names are an argument of their own")
+		f.Add("Name", job.Name, "an empty string, because RunAll takes the names as an argument")
 	}
 	if job.Owner != "" {
-		f.Add("Owner", job.Owner, "none: each call of RunAll is an owner of its own")
+		f.Add("Owner", job.Owner, "an empty string, because RunAll generates its own owner")
 	}
 	if job.Slots != 0 {
-		f.Add("Slots", job.Slots, "0")
+		f.Add("Slots", job.Slots, "0, because RunAll does not support slots")
 	}
 	if _, ok := store.(MultiStore); !ok && !job.Disabled {
-		f.Add("store", fmt.Sprintf("a %T", store), "a store that is a lease.MultiStore")
+		f.Add("store", fmt.Sprintf("a %T", store), "a store that implements lease.MultiStore")
 	}
 	return f.Err()
 }

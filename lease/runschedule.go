@@ -64,7 +64,7 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 			continue
 		}
 		if !o.ran && !o.settled && e.err != nil && ctx.Err() == nil && !errors.Is(e.err, ErrHeld) {
-			o.skip(slot, fmt.Errorf("this replica leaves out slot %s: %w", stamp(slot), e.err))
+			o.skip(slot, fmt.Errorf("this replica skips slot %s: %w", stamp(slot), e.err))
 			o.close()
 		}
 		next := schedule.due(slot, job.now())

@@ -129,7 +129,7 @@ func TestOnce_FutureMarkOfAnOlderRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		ran, err := lease.Once(bg, s, lease.Job{Name: "x"}, time.Now(), notCalled(t))
-		if ran || !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), "put empty data") {
+		if ran || !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), "clear the lease's data") {
 			t.Errorf("%v, %v; want ErrInvalid with advice", ran, err)
 		}
 		h := newHourly(t, s)

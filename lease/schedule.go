@@ -17,7 +17,7 @@ type Schedule func(after time.Time) time.Time
 // example, Every(time.Hour) has a slot at each full hour. It panics if d is not positive.
 func Every(d time.Duration) Schedule {
 	if d <= 0 {
-		panic(fmt.Sprintf("lease: Every with %v", d))
+		panic(fmt.Sprintf("lease: Every: interval is %v, want more than 0", d))
 	}
 	return func(after time.Time) time.Time { return after.Truncate(d).Add(d) }
 }

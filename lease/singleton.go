@@ -57,7 +57,7 @@ func (c SingletonConfig) New(store ReadableStore) SingletonStore {
 		return disabledSingleton{}
 	}
 	if store == nil {
-		panic("lease: NewSingleton without a store")
+		panic("lease: NewSingleton: the store is nil")
 	}
 	return &singleton{store: store}
 }

@@ -23,11 +23,11 @@ func AcquireAny(ctx context.Context, s Store, names []string, owner string, ttl 
 	var f Faults
 	f.Owner(owner)
 	if len(names) == 0 {
-		f.Add("names", "none", "one name or more")
+		f.Add("names", "empty", "at least one name")
 	}
 	from, ok := s.(Inspector)
 	if !ok {
-		f.Add("store", fmt.Sprintf("a %T", s), "a store that is a lease.Inspector")
+		f.Add("store", fmt.Sprintf("a %T", s), "a store that implements lease.Inspector")
 	}
 	if f.Err() != nil {
 		return Grant{}, f.Err()

@@ -41,16 +41,16 @@ func Numbered(n int) []string {
 func (s Shards) Validate() error {
 	var f Faults
 	if len(s.Names) == 0 {
-		f.Add("Names", "none", "one shard or more")
+		f.Add("Names", "empty", "at least one shard")
 	}
 	names := slices.Sorted(slices.Values(s.Names))
 	for i, name := range names {
 		if f.identifier("Names", name); i > 0 && name == names[i-1] {
-			f.Add("Names", name, "each shard once")
+			f.Add("Names", name, "no duplicate shards")
 		}
 	}
 	if s.Weight < 0 || s.Weight > 1000 {
-		f.Add("Weight", s.Weight, "1 to 1000, or 0 for 1")
+		f.Add("Weight", s.Weight, "1 to 1000, or 0 for the default of 1")
 	}
 	f.NotNegative("Settle", s.Settle)
 	return f.Err()
@@ -84,7 +84,7 @@ func (s Shards) Validate() error {
 // other replicas can start waiting for the shard: 0.15 s on a Watcher, and up to 0.5 s otherwise.
 func Spread(ctx context.Context, store Store, job Job, shards Shards, f func(ctx context.Context, shard string, g Grant) error) error {
 	if f == nil {
-		panic("lease: Spread without a function")
+		panic("lease: Spread: the function is nil")
 	}
 	err := validateSpread(store, job, shards)
 	if err == nil {
@@ -99,16 +99,16 @@ func Spread(ctx context.Context, store Store, job Job, shards Shards, f func(ctx
 func validateSpread(store Store, job Job, shards Shards) error {
 	var f Faults
 	if job.Owner != "" {
-		f.Add("Owner", job.Owner, "none: each call of Spread is an owner of its own")
+		f.Add("Owner", job.Owner, "an empty string, because Spread generates its own owner")
 	}
 	if job.NoWait || job.MaxWait != 0 {
-		f.Add("MaxWait", job.MaxWait, "0, without NoWait: a replica waits for its shards")
+		f.Add("MaxWait", job.MaxWait, "0 and NoWait unset, because a replica always waits for its shards")
 	}
 	if job.Slots != 0 {
-		f.Add("Slots", job.Slots, "0: a shard has one holder")
+		f.Add("Slots", job.Slots, "0, because a shard has one holder")
 	}
 	if _, ok := store.(Inspector); !ok && !job.Disabled {
-		f.Add("store", fmt.Sprintf("a %T", store), "a store that is a lease.Inspector")
+		f.Add("store", fmt.Sprintf("a %T", store), "a store that implements lease.Inspector")
 	}
 	for _, shard := range shards.Names {
 		f.Name(shardPrefix(job.Name) + shard)

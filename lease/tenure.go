@@ -110,10 +110,10 @@ func (t *tenure) renewed(g Grant) (time.Duration, error) {
 	case over != nil:
 		return 0, over
 	case g.Name != t.grant.Name || g.Owner != t.grant.Owner || g.Token != t.grant.Token:
-		return 0, fmt.Errorf("renew lease %q with token %d: the store answered with lease %q of %q with token %d",
+		return 0, fmt.Errorf("renew lease %q with token %d: the store returned a different grant (lease %q, owner %q, token %d)",
 			t.grant.Name, t.grant.Token, g.Name, g.Owner, g.Token)
 	case longer < left:
-		return 0, fmt.Errorf("renew lease %q: the answer came too late: %w", g.Name, ErrUnknownOutcome)
+		return 0, fmt.Errorf("renew lease %q: the response arrived too late to extend the deadline: %w", g.Name, ErrUnknownOutcome)
 	}
 	t.grant = g
 	return longer, nil

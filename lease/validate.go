@@ -86,7 +86,7 @@ func (f *Faults) Names(names []string) {
 	}
 	for i, name := range names {
 		if f.identifier("names", name); slices.Contains(names[:i], name) {
-			f.Add("names", name, "each name once")
+			f.Add("names", name, "no duplicate names")
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (f *Faults) Limits(l Limits) {
 	l = l.WithDefaults()
 	if l.MinTTL < shortestMin || l.MinTTL > l.MaxTTL || l.MaxTTL > longestMax {
 		f.Add("Limits", fmt.Sprintf("%v to %v", l.MinTTL, l.MaxTTL),
-			fmt.Sprintf("within %v to %v, the smaller first", shortestMin, longestMax))
+			fmt.Sprintf("a range within %v to %v, with MinTTL at most MaxTTL", shortestMin, longestMax))
 	}
 }
 
@@ -144,7 +144,7 @@ func (f *Faults) TTL(ttl time.Duration, l Limits) {
 // Token checks that a fencing token is between 1 and [MaxToken].
 func (f *Faults) Token(token uint64) {
 	if token == 0 || token > MaxToken {
-		f.Add("token", token, "1 to 2^53-1, as an acquire returned it")
+		f.Add("token", token, "1 to 2^53-1, as returned by an acquire")
 	}
 }
 

@@ -134,7 +134,7 @@ func TestCheck_ReportsAllFaultsAtOnce(t *testing.T) {
 		name  = "name: " + length
 		owner = "owner: " + length
 		ttl   = "ttl: 1s to 24h0m0s"
-		token = "token: 1 to 2^53-1, as an acquire returned it"
+		token = "token: 1 to 2^53-1, as returned by an acquire"
 		data  = "data: at most 65536 bytes"
 	)
 	tooMuch := make([]byte, MaxDataLen+1)

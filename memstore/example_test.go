@@ -58,7 +58,7 @@ func ExampleOpen() {
 	fmt.Println(err)
 	// Output:
 	// job 20ms <nil>
-	// invalid argument: Limits is "1m0s to 1s", want within 1ms to 8760h0m0s, the smaller first
+	// invalid argument: Limits is "1m0s to 1s", want a range within 1ms to 8760h0m0s, with MinTTL at most MaxTTL
 }
 
 // The next holder resumes from the previous holder's checkpoint, and the previous holder can no

@@ -87,7 +87,7 @@ func (r *registry) Load(ctx context.Context) (cluster.Record, error) {
 func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	text, err := json.Marshal(to)
 	if err != nil {
-		return fmt.Errorf("record: %w", err)
+		return fmt.Errorf("encode the cluster record: %w", err)
 	}
 	latest, seen, err := r.record(ctx)
 	switch {
@@ -105,8 +105,8 @@ func (r *registry) record(ctx context.Context) (record cluster.Record, seen vers
 		return record, seen, err
 	}
 	if err := json.Unmarshal([]byte(value), &record); err != nil {
-		return cluster.Record{}, seen, fmt.Errorf("the record of cluster %q is damaged: %w; restore its row, or delete it while a replica "+
-			"that still leads the cluster runs: it writes it again", r.name, err)
+		return cluster.Record{}, seen, fmt.Errorf("the record of cluster %q is corrupt: %w; restore its row, or delete the row while the cluster "+
+			"still has a running leader, which then rewrites it", r.name, err)
 	}
 	return record, seen, nil
 }
@@ -166,10 +166,10 @@ func (r *registry) prepare(ctx context.Context) error {
 			return err // the database is away
 		}
 		if err := r.store.create(ctx, r.text.schema); err != nil {
-			return fmt.Errorf("create the table of clusters: %w; where this user may not, run\n%s;", err, r.text.schema)
+			return fmt.Errorf("create the cluster table: %w; if this database user cannot create tables, have an administrator run:\n%s;", err, r.text.schema)
 		}
 		if err := r.store.readable(ctx, r.text.probe); err != nil {
-			return fmt.Errorf("read the table of clusters: %w; grant this user access to it, or bring it to this shape:\n%s;", err, r.text.schema)
+			return fmt.Errorf("read the cluster table: %w; grant this database user access to it, or alter it to match this schema:\n%s;", err, r.text.schema)
 		}
 	}
 	r.ready.Store(true)

@@ -79,7 +79,7 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 	}
 	if c.Listen != nil && d.notifies == "" {
 		var f lease.Faults
-		f.Add("Listen", "set", "nil on "+d.name+": only PostgreSQL notifies")
+		f.Add("Listen", "set", "nil on "+d.name+", because only PostgreSQL supports LISTEN")
 		return nil, f.Err()
 	}
 	c = c.withDefaults()
@@ -95,7 +95,7 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 // table returns the quoted name of c's table.
 func (c Config) table(d Dialect) (string, error) {
 	if d.none() {
-		panic("sqlstore: the Dialect is the zero value; give Postgres, SQLServer, SQLite or MySQL")
+		panic("sqlstore: the Dialect is the zero value; use Postgres, SQLServer, SQLite or MySQL")
 	}
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {

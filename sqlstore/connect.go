@@ -35,7 +35,7 @@ func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error)
 		d = SQLite
 	default:
 		var f lease.Faults
-		f.Add("driver", driver, `"pgx", "pgx/v5", "postgres", "mysql", "sqlserver", "azuresql", "sqlite" or "sqlite3"; use Open with any other`)
+		f.Add("driver", driver, `"pgx", "pgx/v5", "postgres", "mysql", "sqlserver", "azuresql", "sqlite" or "sqlite3"; use Open for other drivers`)
 		return nil, f.Err()
 	}
 	db, err := sql.Open(driver, dsn)

@@ -89,7 +89,7 @@ func checkTable(f *lease.Faults, name string) {
 		ok = ok && isIdentifier(p)
 	}
 	if !ok {
-		f.Add("Table", name, "a name or schema.name, of 1 to 48 letters, digits and underscores each (ASCII), no digit first")
+		f.Add("Table", name, "name or schema.name, where each part is 1 to 48 ASCII letters, digits and underscores and does not start with a digit")
 	}
 }
 

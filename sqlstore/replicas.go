@@ -65,7 +65,7 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 		err = r.tell(ctx, row, self.Address, seen)
 	}
 	if err != nil {
-		return addresses, fmt.Errorf("tell where this replica is: %w", err)
+		return addresses, fmt.Errorf("register this replica's address: %w", err)
 	}
 	return addresses, nil
 }
@@ -104,7 +104,7 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 func (r *registry) rowAt(place string) (string, error) {
 	i := strings.LastIndexByte(place, '/')
 	if i < 0 || i == len(place)-1 {
-		return "", fmt.Errorf("%q is no place: want NODE/DISK", place)
+		return "", fmt.Errorf("invalid place %q: want NODE/DISK (the node ID and its server ID)", place)
 	}
 	return r.replicaRow(place[i+1:]), nil
 }
@@ -121,7 +121,7 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 	}
 	slices.Sort(voters)
 	if !slices.Contains(voters, place) {
-		return fmt.Errorf("no voter of cluster %q is at %q; they are at %s", r.name, place, strings.Join(slices.Compact(voters), ", "))
+		return fmt.Errorf("cluster %q has no voter at %q; its voters are at %s", r.name, place, strings.Join(slices.Compact(voters), ", "))
 	}
 	row, err := r.rowAt(place)
 	if err != nil {
@@ -132,11 +132,11 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 		return err
 	}
 	if seen != 0 && age >= 0 && age < lately {
-		return fmt.Errorf("the replica at %q was here %v ago, from %s: its disk is not lost. If it is about to be, stop the replica first, and wait %v",
+		return fmt.Errorf("the replica at %q was active %v ago at address %s, so its disk is not lost; to discard the disk, stop the replica and wait %v first",
 			place, age, address, lately)
 	}
 	if err = r.swap(ctx, row, lost, seen); errors.Is(err, cluster.ErrChanged) {
-		return fmt.Errorf("the replica at %q has just come back: its disk is not lost", place)
+		return fmt.Errorf("the replica at %q has just become active again, so its disk is not lost", place)
 	}
 	return err
 }

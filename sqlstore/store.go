@@ -50,14 +50,14 @@ func (s *Store) Migrate(ctx context.Context) error {
 		return nil
 	}
 	if err := s.create(ctx, s.text.schema); err != nil {
-		return fmt.Errorf("create the table of leases: %w", err)
+		return fmt.Errorf("create the lease table: %w", err)
 	}
 	err := s.probe(ctx)
 	if err == nil {
 		return nil
 	}
 	if lacking := s.lacking(ctx); lacking != "" {
-		return fmt.Errorf("table %q has other columns than this store needs%s; rename it, set Config.Table to another name, "+
+		return fmt.Errorf("table %q does not have the columns that the store needs%s; rename it, set Config.Table to another name, "+
 			"or alter it to match Store.Schema: %w", s.config.Table, lacking, err)
 	}
 	return fmt.Errorf("read table %q: %w", s.config.Table, err)

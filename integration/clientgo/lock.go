@@ -135,7 +135,7 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 		return err
 	case next.Token == l.spent:
 		// The release may still be carried out, and would end this leadership without a word.
-		return errors.Join(fmt.Errorf("token %d of lease %q was given back", next.Token, l.name), l.store.Release(ctx, next))
+		return errors.Join(fmt.Errorf("token %d of lease %q was already released; retry to get a new token", next.Token, l.name), l.store.Release(ctx, next))
 	}
 	if g.Token == 0 {
 		l.acquired = r.AcquireTime
@@ -143,7 +143,7 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 	l.grant = next
 	// The elector counts from the answer, and the lease from before the request.
 	if late := ttl - next.Remaining(); late > ttl/10 {
-		return fmt.Errorf("the answer about lease %q took %v: ask again", l.name, late)
+		return fmt.Errorf("the response for lease %q took %v, more than a tenth of LeaseDuration; retry", l.name, late)
 	}
 	l.leading, l.failing = true, false
 	return nil

@@ -42,13 +42,13 @@ type tenure struct {
 func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	var f lease.Faults
 	if job.NoWait || job.MaxWait != 0 {
-		f.Add("job", fmt.Sprintf("NoWait %v, MaxWait %v", job.NoWait, job.MaxWait), "neither: an elector waits until it is closed")
+		f.Add("job", fmt.Sprintf("NoWait %v, MaxWait %v", job.NoWait, job.MaxWait), "both unset, because an elector waits until it is closed")
 	}
 	err := validated(f, func(ctx context.Context) error {
 		return lease.Run(ctx, store, job, func(context.Context, lease.Grant) error { return nil })
 	})
 	if err != nil {
-		return nil, fmt.Errorf("make an elector: %w", err)
+		return nil, fmt.Errorf("create elector: %w", err)
 	}
 	job.RecordFailuresOnly = true // a tenure is not a run of a job
 	ctx, cancel := context.WithCancel(context.Background())

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrSlotDone is returned by [Locker.Lock] if this or another replica has already run the slot.
-var ErrSlotDone = errors.New("this time of the schedule has been run")
+var ErrSlotDone = errors.New("the scheduled slot has already run")
 
 // LockerConfig configures a [Locker]. The zero value is the default configuration.
 type LockerConfig struct {
@@ -45,7 +45,7 @@ type LockerConfig struct {
 // cron expression. Nearest panics if every is not positive.
 func Nearest(first time.Time, every time.Duration) func(now time.Time) time.Time {
 	if every <= 0 {
-		panic(fmt.Sprintf("gocronlease: Nearest with %v between two times", every))
+		panic(fmt.Sprintf("gocronlease: Nearest: interval is %v, want more than 0", every))
 	}
 	first = first.Round(0) // a time of the schedule has no monotonic reading
 	return func(now time.Time) time.Time { return first.Add(now.Sub(first).Round(every)) }
@@ -71,16 +71,16 @@ func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 	l.job.RecordFailuresOnly = true // gocron does not tell a lock how its job ended
 	var f lease.Faults
 	if c.Job.Owner != "" {
-		f.Add("Job.Owner", c.Job.Owner, "none: every run is an owner of its own")
+		f.Add("Job.Owner", c.Job.Owner, "an empty string, because each run generates its own owner")
 	}
 	if c.Job.UntilSuccess {
-		f.Add("Job.UntilSuccess", true, "false: gocron does not tell a lock whether its job succeeded; use lease.RunSchedule")
+		f.Add("Job.UntilSuccess", true, "false, because gocron does not report to a lock whether its job succeeded; use lease.RunSchedule")
 	}
 	err := validated(f, func(ctx context.Context) error {
 		return l.hold(ctx, "key", func(context.Context, lease.Grant) error { return nil })
 	})
 	if err != nil {
-		return nil, fmt.Errorf("make a locker: %w", err)
+		return nil, fmt.Errorf("create locker: %w", err)
 	}
 	return l, nil
 }
@@ -96,7 +96,7 @@ func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 	r := &run{cancel: cancel, got: make(chan struct{}), unlocked: make(chan struct{}), done: make(chan struct{})}
 	if _, goesOn := l.runs.LoadOrStore(key, r); goesOn {
 		cancel()
-		return nil, fmt.Errorf("lock %q: its last run in this process has not returned: %w", key, lease.ErrHeld)
+		return nil, fmt.Errorf("lock %q: the previous run in this process has not returned: %w", key, lease.ErrHeld)
 	}
 	go func() {
 		defer close(r.done)
@@ -128,7 +128,7 @@ func (l *Locker) Do(ctx context.Context, key string, f func(context.Context, lea
 		default:
 		}
 	}
-	return fmt.Errorf("run under the lock of %q: no run of this job has it: %w", key, lease.ErrNotFound)
+	return fmt.Errorf("run under the lock of %q: no run in this process holds the lock; check that the key is the job's name: %w", key, lease.ErrNotFound)
 }
 
 // hold runs f under the lease of key.
