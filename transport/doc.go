@@ -1,7 +1,7 @@
 // Package transport carries all network traffic of a raftlease node on a single port.
 //
-// Applications do not need to call this package: raftlease.Open sets it up from raftlease.Config. To
-// run a transport of your own, call [Listen], and then [NewRaft] and [NewLink] on the result.
+// Applications do not need to call this package: raftlease.Open sets it up from raftlease.Config. A
+// node first calls [Listen], and then passes the result to [NewRaft] and [NewLink].
 //
 // # The shared port
 //

@@ -25,6 +25,11 @@
 // With an existing public key infrastructure, use certificates instead of a secret. [Files] loads and
 // reloads them, and [Certificates] describes the names that they must contain.
 //
+// # Errors
+//
+// A [ConfigError] reports an invalid secret or TLS configuration, and a [DeniedError] a rejected
+// handshake. [ErrNoSecret] reports an attempt to rotate a secret that was never set.
+//
 // # Guarantees
 //
 //   - An attacker cannot intercept a connection, even by replaying recorded traffic. Every connection

@@ -1,7 +1,7 @@
 package secure
 
 // PlainRefusal is the message that a node with credentials sends to a caller that does not use TLS. It
-// is plumbing.
+// is plumbing, and part of the wire format: clients compare [PlainHTTP2] byte for byte.
 const PlainRefusal = "This node talks only to those who have its secret, and encrypts: give it to this one, too."
 
 // NotEncrypted is the [DeniedError.Reason] when a process with credentials dials a server that does not
