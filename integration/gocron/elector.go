@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// ErrNotLeader means that an [Elector] does not hold its lease.
+// ErrNotLeader means that an [Elector] does not hold its lease, or is about to release it.
 var ErrNotLeader = errors.New("not the leader")
 
 // Elector implements [gocron.Elector]. It competes for one lease in the background, and is the
