@@ -81,7 +81,7 @@ func ExampleOpen() {
 	})
 	fmt.Println(err)
 	// Output:
-	// invalid argument: Addrs[1] is "10.0.0.2", want host:port with a port of 1 to 65535; Limits is "1m0s to 1s", want within 1ms to 8760h0m0s, the smaller first
+	// invalid argument: Addrs[1] is "10.0.0.2", want host:port with a port of 1 to 65535; Limits is "1m0s to 1s", want a range within 1ms to 8760h0m0s, with MinTTL at most MaxTTL
 }
 
 // A client can wait for a lease, renew it, store data with it, and read and watch leases.
