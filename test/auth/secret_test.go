@@ -70,7 +70,7 @@ func TestSecret_WrongOrMissing(t *testing.T) {
 	}{
 		"another secret":             {secretFor(t, secure.Client, secure.New()), locked, "another secret"},
 		"none":                       {"", locked, "this client has none"},
-		"one, and the node has none": {secure.New(), open, "Secret is set here (member"},
+		"one, and the node has none": {secure.New(), open, "Secret is set on the client only (member"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			cl := c.to.ClientWith(c.secret, c.to.Nodes["a"].Addr())

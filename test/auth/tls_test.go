@@ -262,7 +262,7 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		expect("c", diskOfB, false)
-		if _, err := nodetest.Parts(a).Peers.Confirm(nodetest.Context(t), diskOfB); err == nil || !strings.Contains(err.Error(), `certificate is that of node "c"`) {
+		if _, err := nodetest.Parts(a).Peers.Confirm(nodetest.Context(t), diskOfB); err == nil || !strings.Contains(err.Error(), `certificate was issued for node "c"`) {
 			t.Errorf("a call to b got %v, want that the certificate is another node's", err)
 		}
 		if leader := n.Status().Leader; leader != "" {
