@@ -36,7 +36,7 @@ func HandlerFunc(gate *Gate, name func(*http.Request) string, next http.Handler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		under, token, err := FromHeader(r.Header)
 		if errors.Is(err, lease.ErrNotFound) {
-			http.Error(w, err.Error(), http.StatusPreconditionRequired)
+			http.Error(w, "missing header "+HeaderName+" or "+HeaderToken, http.StatusPreconditionRequired)
 			return
 		}
 		if err != nil {

@@ -101,8 +101,11 @@ func validateSpread(store Store, job Job, shards Shards) error {
 	if job.Owner != "" {
 		f.Add("Owner", job.Owner, "an empty string, because Spread generates its own owner")
 	}
-	if job.NoWait || job.MaxWait != 0 {
-		f.Add("MaxWait", job.MaxWait, "0 and NoWait unset, because a replica always waits for its shards")
+	if job.NoWait {
+		f.Add("NoWait", job.NoWait, "false, because a replica always waits for its shards")
+	}
+	if job.MaxWait != 0 {
+		f.Add("MaxWait", job.MaxWait, "0, because a replica always waits for its shards")
 	}
 	if job.Slots != 0 {
 		f.Add("Slots", job.Slots, "0, because a shard has one holder")

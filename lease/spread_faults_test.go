@@ -128,7 +128,8 @@ func TestSpread_BadInput(t *testing.T) {
 			shards lease.Shards
 		}{
 			{"Owner", s, lease.Job{Name: "x", Owner: "a"}, lease.Shards{Names: []string{"a"}}},
-			{"MaxWait", s, lease.Job{Name: "x", NoWait: true}, lease.Shards{Names: []string{"a"}}},
+			{"NoWait", s, lease.Job{Name: "x", NoWait: true}, lease.Shards{Names: []string{"a"}}},
+			{"MaxWait", s, lease.Job{Name: "x", MaxWait: time.Second}, lease.Shards{Names: []string{"a"}}},
 			{"store", polled{s}, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}}},
 			{"name", s, lease.Job{}, lease.Shards{Names: []string{"a"}}},
 			{"name", s, lease.Job{Name: strings.Repeat("x", 250)}, lease.Shards{Names: []string{"a"}}},
