@@ -33,7 +33,7 @@ func TestCompare(t *testing.T) {
 		}
 	})
 	text := table(slices.Concat(rows...))
-	t.Log("with a ttl of", ttl, "\n"+text)
+	t.Log("with a TTL of", ttl, "\n"+text)
 	if *write && ok {
 		doc := document(t)
 		must(t, os.WriteFile(documentPath, []byte(strings.Replace(doc, measured(t, doc), text, 1)), 0o644))

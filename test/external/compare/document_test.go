@@ -16,11 +16,10 @@ func document(t testing.TB) string {
 	return string(b)
 }
 
-// header is that of the table.
-var header = []string{"what happens", "store", "two holders", "the token saved the resource", "nobody held", "nothing granted"}
+// header has the column labels of the table.
+var header = []string{"fault", "store", "two holders", "stale writes", "no holder", "no grants"}
 
-// table prints rows as the table of the document. What happens stands in the first
-// of its rows.
+// table prints rows as the table of the document. A fault is named only in its first row.
 func table(rows [][]string) string {
 	text := line(header) + strings.Repeat("|---", len(header)) + "|\n"
 	last := ""
@@ -58,7 +57,7 @@ func measured(t testing.TB, doc string) string {
 // tests demand of each.
 func TestDocument_TableIsThatOfTheCode(t *testing.T) {
 	doc := document(t)
-	if text := fmt.Sprintf("ttl of %g s", ttl.Seconds()); !strings.Contains(strings.Join(strings.Fields(doc), " "), text) {
+	if text := fmt.Sprintf("TTL of %g s", ttl.Seconds()); !strings.Contains(strings.Join(strings.Fields(doc), " "), text) {
 		t.Errorf("%s does not say: %s", documentPath, text)
 	}
 	lines := strings.Split(strings.TrimSpace(measured(t, doc)), "\n")[2:]

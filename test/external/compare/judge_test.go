@@ -46,7 +46,7 @@ func TestOutcome(t *testing.T) {
 			o := s.outcome()
 			got := []int{int(o.overlap.Milliseconds()), int(o.idle.Milliseconds()), o.refused, o.admitted, len(o.faults), int(o.mute.Milliseconds())}
 			if want := []int{c.overlap, c.idle, c.refused, c.done, c.faults, 280}; !slices.Equal(got, want) {
-				t.Errorf("two holders, nobody held, refused, done late, faults, nothing granted: %v, want %v", got, want)
+				t.Errorf("two holders, no holder, rejected, accepted, faults, no grants: %v, want %v", got, want)
 			}
 		})
 	}

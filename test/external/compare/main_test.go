@@ -42,7 +42,7 @@ type report struct {
 
 // Situations mostly wait, so more of them are played at a time than there are
 // cores. One at a time gives quieter numbers.
-var abreast = flag.Int("abreast", 4, "how many situations are played at a time")
+var abreast = flag.Int("abreast", 4, "number of scenarios that run in parallel")
 
 func TestMain(m *testing.M) {
 	if spec := os.Getenv(childEnv); spec != "" {

@@ -103,9 +103,9 @@ func (o outcome) row() []string {
 	}
 	switch o.late() {
 	case passed:
-		saved += fmt.Sprintf(", %d done late", o.admitted)
+		saved += fmt.Sprintf(" (%d)", o.admitted)
 	case refused:
-		saved += fmt.Sprintf(", %d refused", o.refused)
+		saved += fmt.Sprintf(" (%d)", o.refused)
 	}
 	return []string{both, saved, seconds(o.idle), seconds(o.mute)}
 }

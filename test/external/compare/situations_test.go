@@ -18,24 +18,24 @@ type script struct {
 	late    late
 }
 
-// late is what becomes of acts that come to the resource after one under a
-// younger grant, as the table says whether the token saved it.
+// late is the table's entry for stale writes: those that reach the resource after a write under a
+// newer grant.
 type late string
 
 const (
-	none    late = "not needed" // there are none
-	refused late = "yes"
-	passed  late = "**no**"
+	none    late = "none"
+	refused late = "rejected"
+	passed  late = "**accepted**"
 )
 
 var situations = []situation{
 	{
-		name: "owner frozen past its ttl and resumed",
+		name: "holder paused past its TTL",
 		sql:  script{play: freeze, late: refused},
 		raft: script{play: freeze, late: refused},
 	},
 	{
-		name: "database clock stepped forward an hour",
+		name: "store's clock set forward",
 		sql: script{overlap: true, late: refused, play: func(s *stage) {
 			s.hold()
 			s.do("UPDATE clock.step SET by = '1 hour'")
@@ -48,12 +48,12 @@ var situations = []situation{
 		}},
 	},
 	{
-		name: "application clock off by an hour",
+		name: "workers' clocks wrong",
 		sql:  script{late: none, play: wrongClocks},
 		raft: script{late: none, play: wrongClocks},
 	},
 	{
-		name: "database restarted",
+		name: "store restarted",
 		sql: script{late: none, play: func(s *stage) {
 			s.hold()
 			must(s.t, s.Stop())
@@ -66,7 +66,7 @@ var situations = []situation{
 		}},
 	},
 	{
-		name: "database restored from a backup taken before the last grants",
+		name: "old backup restored",
 		sql:  script{overlap: true, late: refused, play: restored},
 		raft: script{late: none, play: func(s *stage) {
 			s.n3.kill()
@@ -83,7 +83,7 @@ var situations = []situation{
 		}},
 	},
 	{
-		name:     "all disks lost; the database is back from last night's backup",
+		name:     "all disks lost",
 		sql:      script{overlap: true, late: refused, play: restored},
 		recorded: true,
 		raft: script{late: none, play: func(s *stage) {
@@ -92,7 +92,7 @@ var situations = []situation{
 		}},
 	},
 	{
-		name: "database failed over to a replica that lost commits",
+		name: "failover with a lagging replica",
 		sql: script{overlap: true, late: refused, play: func(s *stage) {
 			standby := s.backup("standby", true)
 			must(s.t, standby.Start())
@@ -109,7 +109,7 @@ var situations = []situation{
 		}},
 	},
 	{
-		name: "cluster leader killed",
+		name: "primary or leader killed",
 		sql: script{late: none, play: func(s *stage) {
 			s.hold()
 			must(s.t, s.Crash())
@@ -121,7 +121,7 @@ var situations = []situation{
 		}},
 	},
 	{
-		name: "minority cut off",
+		name: "holder partitioned",
 		sql: script{late: none, play: func(s *stage) {
 			s.hold()
 			taken := s.b.next("act")
@@ -143,7 +143,7 @@ var situations = []situation{
 		}},
 	},
 	{
-		name: "majority lost",
+		name: "primary or majority down",
 		sql: script{late: none, play: func(s *stage) {
 			s.hold()
 			lost := s.a.next("lost")
