@@ -98,6 +98,8 @@ var mutants = []struct {
 	{"keeps one set of voters", "a record is read as it was written", changed(func(r *cluster.Record) {
 		r.Voters = r.Voters[:min(1, len(r.Voters))]
 	})},
+	{"drops Origin", "a record is read as it was written", changed(func(r *cluster.Record) { r.Origin = "" })},
+	{"drops Change", "a record is read as it was written", changed(func(r *cluster.Record) { r.Change = 0 })},
 	{"keeps the ttl in seconds", "a record is read as it was written", changed(func(r *cluster.Record) { r.TTL = r.TTL.Truncate(time.Second) })},
 	{"keeps numbers as JavaScript does", "a record is read as it was written", changed(func(r *cluster.Record) { r.Term = min(r.Term, 1<<53) })},
 	{"compares less than the record", "a swap from a stale record changes nothing", func(b *broken) {

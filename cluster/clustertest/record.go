@@ -50,7 +50,7 @@ func recordIsReadAsWritten(e *env) {
 	record := cluster.Record{}
 	for _, next := range []cluster.Record{
 		formed("a"),
-		{Cluster: "limits", Generation: math.MaxUint64, Term: math.MaxUint64, TTL: math.MaxInt64, Voters: [][]cluster.Voter{set(1, 1)}},
+		{Cluster: "limits", Origin: "first", Generation: math.MaxUint64, Change: math.MaxUint64, Term: math.MaxUint64, TTL: math.MaxInt64, Voters: [][]cluster.Voter{set(1, 1)}},
 		{Cluster: "two sets", Generation: 1, Term: 1 << 53, TTL: time.Nanosecond, Voters: [][]cluster.Voter{set(3, 10), set(4, 10)}},
 		{Cluster: "an empty set", Voters: [][]cluster.Voter{set(1, 1), {}}},
 		{Cluster: "'\"\\<&>\n\t é \u2028 😀", Voters: [][]cluster.Voter{{{Server: " a ", Place: "b/c:d"}}}},
@@ -76,6 +76,8 @@ func staleSwapChangesNothing(e *env) {
 	for name, change := range map[string]func(r *cluster.Record){
 		"a record with a different Cluster":    func(r *cluster.Record) { r.Cluster = "b" },
 		"a record with a different Generation": func(r *cluster.Record) { r.Generation++ },
+		"a record with a different Origin":     func(r *cluster.Record) { r.Origin = "b" },
+		"a record with a different Change":     func(r *cluster.Record) { r.Change++ },
 		"a record with a different Term":       func(r *cluster.Record) { r.Term++ },
 		"a record with a different TTL":        func(r *cluster.Record) { r.TTL++ },
 		"a record with a different Place":      func(r *cluster.Record) { r.Voters[0][0].Place = "b" },
