@@ -12,7 +12,7 @@ import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "clients" / "python"))
+sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "clients" / "python"))
 from raftlease import Client, NotDoneError, PerhapsDoneError, RefusedError  # noqa: E402
 
 TTL, PATIENCE = 3_600_000, 30

@@ -13,7 +13,7 @@ import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "clients" / "python"))
+sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "clients" / "python"))
 from raftlease import Client, RefusedError  # noqa: E402
 
 _, vectors_file, pem, server_name, *addresses = sys.argv
