@@ -1,6 +1,6 @@
-// Package web is the status page of a node, and its answers to probes.
+// Package web serves a node's read-only status page and its health probes.
 //
-// The page is one file that loads nothing from elsewhere. It opens a stream, which begins
-// with the present and goes on with what happens, and resumes where it was cut off. It
-// changes nothing. page.go puts the file together, stream.go speaks with it.
+// The page is one self-contained HTML file, which page.go assembles. It subscribes to the server-sent
+// events of stream.go: first a snapshot of the current state, then updates. After a disconnect, the
+// stream resumes from the last message that the page received.
 package web

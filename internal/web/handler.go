@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -13,25 +14,25 @@ import (
 	"github.com/raftlease/raftlease/internal/history"
 )
 
-// Node is what the page is about. Safe for concurrent use.
+// Node is the source of the page's data. Implementations must be safe for concurrent use.
 type Node interface {
-	// Status is what the node knows of the cluster. Members are missing as events say.
+	// Status returns the node's view of the cluster. The members that it reports as down agree with the events.
 	Status() cluster.Status
-	// Health returns why the node does not serve; nil when it does.
+	// Health returns nil if the node can serve requests, and otherwise the reason.
 	Health() error
-	// Started returns why the node has not come into its cluster yet.
+	// Started returns nil once the node has joined its cluster, and until then the reason.
 	Started() error
-	// Done is closed when the node has stopped; Err says why it stopped by itself.
+	// Done is closed when the node has stopped. Err returns the failure that stopped it, or nil after Close.
 	Done() <-chan struct{}
 	Err() error
 
-	// Since returns the events after a number and a channel that is closed with the
-	// next one; ok is false when some are gone.
+	// Since returns the events with a number greater than after, and a channel that is closed at
+	// the next event. ok is false if some of those events have been discarded.
 	Since(after uint64) (events []history.Event, changed <-chan struct{}, ok bool)
-	// Present returns what is, and all that is remembered.
+	// Present returns the current leases and all retained events.
 	Present() history.Present
-	// Look asks the leader what only that one knows, which becomes events, and returns
-	// how much time the leases with these names have left, if they are held.
+	// Look queries the leader for state that is not replicated, such as waiters, and records changes
+	// as events. It returns the remaining time of each named lease that is held.
 	Look(ctx context.Context, names []string) (left map[string]time.Duration, err error)
 }
 
@@ -48,7 +49,7 @@ type handler struct {
 	shutdowns shutdowns
 }
 
-// Handler serves the page at "/", what it asks for beside it, and the answers to probes.
+// Handler serves the page at "/", its data at /stream and /left, and the probes /livez, /started and /readyz.
 func Handler(n Node) http.Handler {
 	h := &handler{node: n, process: fmt.Sprintf("%08x", rand.Uint32())}
 	h.shutdowns.byServer = map[*http.Server]context.Context{}
@@ -66,7 +67,10 @@ func Handler(n Node) http.Handler {
 func stopped(n Node) error {
 	select {
 	case <-n.Done():
-		return fmt.Errorf("the node has stopped: %w", n.Err())
+		if err := n.Err(); err != nil {
+			return fmt.Errorf("the node has stopped: %w", err)
+		}
+		return errors.New("the node is closed")
 	default:
 		return nil
 	}
@@ -96,7 +100,7 @@ func (h *handler) page(w http.ResponseWriter, _ *http.Request) {
 func (h *handler) left(w http.ResponseWriter, r *http.Request) {
 	var asked struct{ Names []string }
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&asked); err != nil || len(asked.Names) > maxNames {
-		http.Error(w, fmt.Sprintf(`want {"names": […]} with at most %d names`, maxNames), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf(`invalid request body: want {"names": […]} with at most %d names and %d bytes`, maxNames, maxBody), http.StatusBadRequest)
 		return
 	}
 	left, err := h.node.Look(r.Context(), asked.Names)

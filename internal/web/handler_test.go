@@ -103,6 +103,21 @@ func TestHandler_Probes(t *testing.T) {
 	expect("/elsewhere", 404, "")
 }
 
+// closedNode was stopped by Close, so it has no error.
+type closedNode struct{ *node }
+
+func (closedNode) Err() error { return nil }
+
+func TestHandler_LivezAfterClose(t *testing.T) {
+	n := closedNode{newNode()}
+	close(n.done)
+	w := httptest.NewRecorder()
+	Handler(n).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/livez", nil))
+	if want := "the node is closed\n"; w.Code != http.StatusServiceUnavailable || w.Body.String() != want {
+		t.Errorf("got %d %q, want 503 %q", w.Code, w.Body, want)
+	}
+}
+
 func TestHandler_Left(t *testing.T) {
 	s := httptest.NewServer(Handler(newNode()))
 	t.Cleanup(s.Close)

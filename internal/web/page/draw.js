@@ -42,7 +42,7 @@ function draw() {
   put($('#why'), why)
   attribute($('#mark'), 'class', sign)
   attribute($('#mark').firstChild, 'href', '#i-' + sign)
-  put($('#conn'), `<span>${S.live ? 'Live, from ' + esc(S.self) : 'Not live'}</span><span>Read only</span>`)
+  put($('#conn'), `<span>${S.live ? 'Connected to ' + esc(S.self) : 'Not connected'}</span><span>Read-only</span>`)
   put($('#ticks'), ticks())
   shards(t)
   members()

@@ -118,7 +118,7 @@ function story(t, i, l) {
   const h = !i || !l ? null : i < 0 ? l : l.past?.[i]
   if (!h) return clock(t) + (l && t < S.full ? ', not recorded' : '')
   return `${clock(t)}<br><b>${esc(holder(h.owner))}</b>, token ${h.token}<br>${clock(h.a)} to ${h.b ? clock(h.b) + ', ' + h.kind : 'now'}` +
-    (h.kind === 'expired' ? `<br>silent for its last ${span(h.ttl)}` : '')
+    (h.kind === 'expired' ? `<br>not renewed for the last ${span(h.ttl)}` : '')
 }
 
 table.onpointermove = point

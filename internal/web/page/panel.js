@@ -4,7 +4,7 @@ const SIGN = { // icon, colour
   'handed over': ['over', 'none'], broken: ['broken', 'bad'], released: ['plain', 'none'], granted: ['plain', 'none'],
   succeeded: ['done', 'ok'], failed: ['lost', 'bad'], interrupted: ['paused', 'warn'],
 }
-const DOES = { leader: 'leads', lost: 'is lost', back: 'is back' }
+const DOES = { leader: 'became leader', lost: 'went down', back: 'is back up' }
 let routine = false // routine is shown, too
 
 function happened(e) {
@@ -14,7 +14,7 @@ function happened(e) {
     return `<li class=ev>${sign}<span><b>${esc(e.id)}</b> ${DOES[e.kind]}</span>${time}${more && `<p>${more}</p>`}</li>`
   }
   const name = e.from && e.to && holder(e.from) === holder(e.to) ? esc : owner => esc(holder(owner))
-  const who = !e.from ? 'to ' + name(e.to) : name(e.from) + (e.to ? ' → ' + name(e.to) : e.outcome ? '' : ' → nobody')
+  const who = !e.from ? 'to ' + name(e.to) : name(e.from) + (e.to ? ' → ' + name(e.to) : e.outcome ? '' : ' → no holder')
   return `<li class=ev data-n="${esc(e.name)}">${sign}<b>${esc(e.name)}</b>${time}<p>${e.kind}, ${who}</p></li>`
 }
 
@@ -28,28 +28,28 @@ function panel() {
   if (l) return countdown(l)
   const last = byTime(false)[0]
   put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${esc(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +
-    `<time>${span(now() - last.at)} ago</time>` : 'What happened')
+    `<time>${span(now() - last.at)} ago</time>` : 'Events')
 }
 
 function events(close) {
   const some = byTime(routine).slice(0, 80).map(happened)
-  return `<div class=top><h2>What happened</h2><label class=m><input type=checkbox id=rt ${routine ? 'checked' : ''}> Routine too</label>${close}</div>` +
-    `<ol>${some.join('') || (S.heard ? `<li class=m>Nothing since ${clock(S.began)}.</li>` : '')}</ol>`
+  return `<div class=top><h2>Events</h2><label class=m><input type=checkbox id=rt ${routine ? 'checked' : ''}> Show routine events</label>${close}</div>` +
+    `<ol>${some.join('') || (S.heard ? `<li class=m>No ${routine ? '' : 'notable '}events since ${clock(S.began)}.</li>` : '')}</ol>`
 }
 
 function oneLease(l, close) {
-  const wanted = l.want ? `<dt>Asked<dd>to finish for ${esc(holder(l.want))}` : ''
-  const held = `<p class=big id=cd></p><dl><dt>Held by<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}` +
-    `<dt>Since<dd>${l.since ? clock(l.a) : clock(S.began) + ' at least'}<dt>ttl<dd>${span(l.ttl)}${wanted}</dl>`
+  const wanted = l.want ? `<dt>Handover<dd>requested to ${esc(holder(l.want))}` : ''
+  const held = `<p class=big id=cd></p><dl><dt>Holder<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}` +
+    `<dt>Since<dd>${l.since ? clock(l.a) : clock(S.began) + ' or earlier'}<dt>TTL<dd>${span(l.ttl)}${wanted}</dl>`
   const line = l.line.map((w, i) => `<li class=wl><span class=m>${i + 1}</span><span class=ow>${ownerText(w)}</span>`).join('')
   const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${esc(holder(h.owner))}</b>` +
     `<time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`).join('')
   const command = `raftlease handover ${l.name} --to ${l.line[0] || 'OWNER'}`
   return `<div class=top><h2>${esc(l.name)}</h2>${close}</div>` +
-    (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'Nobody holds it' : 'Free'}</p>`) +
-    `<h3>Next in line</h3><ol>${line || '<li class=m>Nobody waits.'}</ol>` +
-    `<h3>Before</h3><ol>${before || `<li class=m>The same holder since ${clock(max(l.a, S.began))} at least.`}</ol>` +
-    (l.owner ? `<h3>To change it</h3><p class=m>This page only looks. On a member:</p><p><code>${esc(command)}</code></p>` : '')
+    (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
+    `<h3>Waiters</h3><ol>${line || '<li class=m>No waiters.'}</ol>` +
+    `<h3>Previous holders</h3><ol>${before || `<li class=m>No change of holder since ${clock(max(l.a, S.began))}.`}</ol>` +
+    (l.owner ? `<h3>Hand over this lease</h3><p class=m>This page is read-only. Run this on a member:</p><p><code>${esc(command)}</code></p>` : '')
 }
 
 // countdown writes what changes each second by itself, so that text in the panel can be
@@ -57,6 +57,6 @@ function oneLease(l, close) {
 function countdown(l) {
   const e = $('#cd'), t = left(l)
   if (!e) return
-  put(e, t === undefined ? 'Not known' : span(max(0, t)) + ' left')
+  put(e, t === undefined ? 'Time left unknown' : span(max(0, t)) + ' left')
   e.className = 'big' + (S.silent.has(l.name) ? ' warn' : '')
 }

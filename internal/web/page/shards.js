@@ -23,7 +23,7 @@ function shards(t) {
   const jobs = [...spreads()].filter(([name]) => name.toLowerCase().includes(query.toLowerCase()))
   put($('#shards'), jobs.slice(0, MOST_JOBS).map(([name, held]) => {
     const all = [...held.values()].reduce((a, b) => a + b)
-    const each = [...held].sort().map(([replica, n]) => `${esc(holder(replica))} ${bold(count(n))}`).join(', ')
+    const each = [...held].sort().map(([replica, n]) => `${esc(holder(replica))} (${bold(count(n))})`).join(', ')
     return `<p>${bold(esc(name))} <span class=m>${count(all)} ${all === 1 ? 'shard' : 'shards'} held:</span> ${each}</p>`
-  }).join('') + (jobs.length > MOST_JOBS ? `<p class=m>and ${count(jobs.length - MOST_JOBS)} more: search by name</p>` : ''))
+  }).join('') + (jobs.length > MOST_JOBS ? `<p class=m>and ${count(jobs.length - MOST_JOBS)} more; search by job name to see them</p>` : ''))
 }

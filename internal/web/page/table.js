@@ -1,5 +1,5 @@
 // ---- rows ----
-const SETS = [['', 'All'], ['failed', 'Failed'], ['silent', 'Silent'], ['orphan', 'Abandoned'], ['waited', 'Waited for'], ['internal', 'Internal']]
+const SETS = [['', 'All'], ['failed', 'Failed'], ['silent', 'Overdue'], ['orphan', 'Abandoned'], ['waited', 'With waiters'], ['internal', 'Internal']]
 const ZOOM = [[6e4, '1 min'], [3e5, '5 min'], [9e5, '15 min'], [36e5, '1 h']]
 const list = $('#rows')
 let rowHeight = 36
@@ -18,8 +18,8 @@ function refilter(narrower) {
   attribute(list, 'aria-rowcount', shown.length)
   const e = $('#empty')
   e.hidden = !!shown.length || !S.heard
-  put(e, S.order.length ? query ? `No lease matches <b>${esc(query)}</b>.` : 'None.'
-    : 'No lease yet. The first one appears here when a job asks for it, for example with<br><code>raftlease run nightly-report --ttl 30s -- /usr/local/bin/report</code>')
+  put(e, S.order.length ? query ? `No lease matches <b>${esc(query)}</b>.` : 'No lease matches this filter.'
+    : 'No leases yet. A lease appears here when a job acquires it. For example:<br><code>raftlease run nightly-report --ttl 30s -- /usr/local/bin/report</code>')
 }
 
 function newRow() {
@@ -66,9 +66,9 @@ function row(e, number) {
     if (say) e.setAttribute('aria-label', sentence(l, quiet)); else e.removeAttribute('aria-label')
   }
   put(name, nameText(l.name))
-  put(owner, l.owner ? ownerText(holder(l.owner)) : S.orphan.has(l.name) ? '<span class=warn>nobody</span>' : freeText(l))
+  put(owner, l.owner ? ownerText(holder(l.owner)) : S.orphan.has(l.name) ? '<span class=warn>no holder</span>' : freeText(l))
   put(token, l.owner ? '' + l.token : '')
-  put(time, !l.owner ? '' : !S.live ? '?' : t === undefined ? '' : t > 0 ? span(t) : '<span class=warn>over</span>')
+  put(time, !l.owner ? '' : !S.live ? '?' : t === undefined ? '' : t > 0 ? span(t) : '<span class=warn>0 s</span>')
   put(next, l.want ? '<i>→&nbsp;</i>' + ownerText(holder(l.want))
     : l.line.length ? ownerText(holder(l.line[0])) + (l.line.length > 1 ? `<i>&nbsp;+${l.line.length - 1}</i>` : '') : '')
   put(bars, lane(l))
@@ -82,7 +82,7 @@ function freeText(l) {
 }
 
 const sentence = (l, quiet) => !l.owner ? l.name + ', free'
-  : `${l.name}, held by ${holder(l.owner)}, token ${l.token}, ${quiet ? 'holder silent, ' : ''}${l.line.length ? 'next ' + l.line.map(holder).join(', ') : 'nobody waits'}`
+  : `${l.name}, held by ${holder(l.owner)}, token ${l.token}, ${quiet ? 'renewal overdue, ' : ''}${l.line.length ? 'waiters: ' + l.line.map(holder).join(', ') : 'no waiters'}`
 
 function members() {
   const all = $('#members')
@@ -105,9 +105,9 @@ function members() {
 
 function role(m) {
   const lost = S.down[m.id]?.at(-1)
-  if (!m.up) return S.state === 'forming' ? 'awaited' : `<span class=bad>lost${lost && !lost.b ? ' for ' + span(now() - lost.a) : ''}</span>`
-  if (m.id === S.leader) return '<b>leads</b>'
-  return `<span class=m>${!m.voter ? 'stands by, without a vote' : S.leader ? 'follows' : 'seeks a leader'}</span>`
+  if (!m.up) return S.state === 'forming' ? 'not joined yet' : `<span class=bad>down${lost && !lost.b ? ' for ' + span(now() - lost.a) : ''}</span>`
+  if (m.id === S.leader) return '<b>leader</b>'
+  return `<span class=m>${!m.voter ? 'standby (non-voter)' : S.leader ? 'follower' : 'waiting for a leader'}</span>`
 }
 
 function filters() {

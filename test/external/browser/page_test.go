@@ -21,7 +21,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-var picture = flag.String("picture", "", "write the picture of README.md to this file")
+var picture = flag.String("picture", "", "write the screenshot for README.md to this file")
 
 // The page tells a failover as it happens, also when it comes from a node that neither led
 // nor held anything.
@@ -40,21 +40,21 @@ func TestPage_TellsAFailover(t *testing.T) {
 		}
 	}
 	b := open(t, "http://"+c.pages[others[0]], 1440, 900)
-	b.until("h1", "All is well")
-	b.until("#why", leader+" leads. 3 of 3 voters answer, one more may fail.")
-	b.until("#members .row", leader+" leads", others[0]+" follows")
+	b.until("h1", "Healthy")
+	b.until("#why", leader+" is the leader. 3 of 3 voters are up. The cluster can tolerate 1 failure.")
+	b.until("#members .row", leader+" leader", others[0]+" follower")
 	b.until("#rows .row", "billing/payouts "+others[0]+"/7-55jx9s", "catalog/reindex batch-x8f2r")
 	b.until("#rows .row .lf", " s")
 	b.until("#rows .row .wt", "batch-q2vrz", " +1")
 	b.keys("+++") // shows the last 37 s
 
-	// A holder dies: it is silent first, and then somebody else has the lease.
-	c.awaitRenewal("mail/digest") // a holder that never renewed is not called silent
+	// A holder crashes: its renewal becomes overdue, and then a waiter takes over.
+	c.awaitRenewal("mail/digest") // only a lease that has been renewed can be overdue
 	c.crash("mailer-7qceh")
-	b.until("h1", "The holder of mail/digest is silent")
-	b.until("#why", "If it stays so, mailer-4no4t/7-55jx9s takes over in")
+	b.until("h1", "Renewal of mail/digest is overdue")
+	b.until("#why", "Without a renewal, mailer-4no4t/7-55jx9s takes over in")
 	b.until("#side .ev", "mail/digest", "expired, mailer-7qceh/7-55jx9s → mailer-4no4t/7-55jx9s")
-	b.until("h1", "All is well")
+	b.until("h1", "Healthy")
 
 	c.handsOver("billing/payouts", others[1])
 	b.until("#side .ev", fmt.Sprintf("handed over, %s/7-55jx9s → %s", others[0], others[1]))
@@ -62,13 +62,13 @@ func TestPage_TellsAFailover(t *testing.T) {
 	// The leader dies, and all that it held.
 	c.crash(leader)
 	c.kill(leader)
-	b.until("#side .ev", leader+" is lost", "without a leader")
-	b.until("h1", "Works, but no more may fail")
-	b.until("#members .row", leader+" lost for")
+	b.until("#side .ev", leader+" went down", "without a leader")
+	b.until("h1", "Degraded: cannot tolerate another failure")
+	b.until("#members .row", leader+" down for")
 	b.until("#side .ev", "expired, "+leader+"/7-55jx9s → "+others[0], "expired, "+leader+"/7-55jx9s → "+others[1])
 	c.start(leader)
-	b.until("#side .ev", leader+" is back")
-	b.until("h1", "All is well")
+	b.until("#side .ev", leader+" is back up")
+	b.until("h1", "Healthy")
 	// A lost member is reported after the election that its loss has caused.
 	times := strings.Fields(b.text("#side .ev time"))
 	if !slices.IsSortedFunc(times, func(a, b string) int { return strings.Compare(b, a) }) && times[0] >= times[len(times)-1] { // unless midnight has passed
@@ -80,9 +80,9 @@ func TestPage_TellsAFailover(t *testing.T) {
 
 	// The node that the page comes from dies: nothing is live any more, and it says so.
 	c.kill(others[0])
-	b.until("h1", others[0]+" does not answer")
+	b.until("h1", others[0]+" is not responding")
 	c.start(others[0])
-	b.until("#conn", "Live, from "+others[0])
+	b.until("#conn", "Connected to "+others[0])
 }
 
 // alone is the page of a node that is a cluster by itself.
@@ -115,9 +115,9 @@ func acquire(t testing.TB, n *raftlease.Node, name, owner string) {
 func TestPage_Keys(t *testing.T) {
 	n, url := alone(t)
 	b := open(t, url, 1440, 900)
-	b.until("#empty", "No lease yet")
+	b.until("#empty", "No leases yet")
 	for _, name := range []string{"a/one", "a/two", "b/three", `<img src=x onerror="document.title='run'">`} {
-		acquire(t, n, name, "somebody/1")
+		acquire(t, n, name, "worker/1")
 	}
 	b.until("#sets", "All 4")
 	b.until("#rows .row", `<img src=x`)
@@ -125,12 +125,12 @@ func TestPage_Keys(t *testing.T) {
 	b.until("#sets", "2 of 4")
 	b.keys(kb.ArrowDown + kb.ArrowDown + kb.Enter)
 	b.until("#side h2", "a/two")
-	b.until("#side", "Held by somebody/1", "Nobody waits.")
+	b.until("#side", "Holder worker/1", "No waiters.")
 	if got := b.js("document.activeElement.id + ' ' + document.activeElement.getAttribute('aria-activedescendant')"); got != "rows r1" {
 		t.Errorf("the keys are on %q, want %q", got, "rows r1")
 	}
 	b.keys(kb.Escape)
-	b.until("#side h2", "What happened")
+	b.until("#side h2", "Events")
 	b.keys("/" + kb.Escape)
 	b.until("#sets", "All 4")
 	b.keys(kb.ArrowLeft)
@@ -159,7 +159,7 @@ func TestPage_Shards(t *testing.T) {
 		}
 	})
 	b := open(t, url, 1440, 900)
-	b.until("#shards", "<orders> 5 shards held:", " 4", "other/1 1")
+	b.until("#shards", "<orders> 5 shards held:", " (4)", "other/1 (1)")
 }
 
 // frames are measured at a time.
