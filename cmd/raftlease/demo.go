@@ -17,15 +17,15 @@ func (c *cli) demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Watch a job survive a crash, a freeze and a network partition",
-		Long: `Starts three node processes on loopback, each with a worker, and one job that runs while
-its lease is held. The demo kills the leader, which holds the lease. It freezes the next
-holder for longer than its TTL, and then cuts the third off from the network. For
-comparison, two more workers share a lease in a SQL table, and their holder is frozen
-too. The demo prints times and tokens, and checks every guarantee. Open the address that
-it prints first to follow it on the status page.
+		Long: `Starts three node processes on loopback. Each has a worker that competes for one lease and
+runs a job while it holds the lease. The demo kills the first holder, freezes the second for
+longer than the TTL, and partitions the third from the network. For comparison, two more
+workers compete for a lease in a SQL table, and their holder is frozen too. The demo prints
+times and fencing tokens, and then checks the guarantees. To follow it on the status page,
+open the URL that it prints at the start.
 
-With --once it ends after about half a minute, and exits with 0 only if every guarantee
-held. Otherwise it runs until Ctrl-C. It removes its files and processes.`,
+With --once it exits after about half a minute, with code 0 only if every check passed.
+Otherwise it runs until Ctrl-C. On exit it stops its processes and deletes its files.`,
 		Example: `  raftlease demo
   raftlease demo --once --json | jq -r 'select(.event == "verdict").text'`,
 		Args: cobra.NoArgs,

@@ -36,7 +36,7 @@ func (d *director) prologue(ctx context.Context) error {
 
 // settled waits until all nodes follow one leader and the holder of the lease ticks.
 func (d *director) settled(ctx context.Context) error {
-	return d.until(ctx, "all nodes follow one leader, and a worker holds the lease", func() bool {
+	return d.until(ctx, "all nodes agree on a leader and a worker holds the lease", func() bool {
 		_, ready := d.ready()
 		_, held := d.holder()
 		return ready && held
@@ -45,8 +45,8 @@ func (d *director) settled(ctx context.Context) error {
 
 // crash: the leader, which holds the lease, is killed.
 func (d *director) crash(ctx context.Context) error {
-	d.say.heading(1, "The leader, which holds the lease, is killed",
-		"kill -9 takes node, leadership and worker at once. Nobody says goodbye.")
+	d.say.heading(1, "Crash: the leader is killed while it holds the lease",
+		"SIGKILL ends the node and its worker. The lease is not released, so it has to expire.")
 	before, err := d.disturb(ctx, true)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (d *director) crash(ctx context.Context) error {
 	victim.killed = true
 	d.pages.leaves(before.node)
 	victim.kill()
-	d.say.say("killed", before.node, before.token, "is killed, right after a renewal")
+	d.say.say("killed", before.node, before.token, "killed just after a renewal")
 	if err := d.takeover(ctx, d.cluster, "crash", "the lease", before); err != nil {
 		return err
 	}
@@ -65,29 +65,29 @@ func (d *director) crash(ctx context.Context) error {
 	if err := d.startNode(before.node); err != nil {
 		return err
 	}
-	d.say.say("started", before.node, 0, "is started again, on the data directory that the crash left")
+	d.say.say("started", before.node, 0, "restarted with its existing data directory")
 	again := d.cluster.members[before.node]
-	if err := d.until(ctx, "the killed node knows again what the others know", func() bool {
+	if err := d.until(ctx, "the restarted node has caught up", func() bool {
 		_, ok := d.ready()
 		return ok && again.state.NextToken > ledger.known
 	}); err != nil {
 		return err
 	}
 	ledger.restored = again.state.NextToken
-	d.say.say("back", before.node, 0, "is back, and knows that token %d is the next", ledger.restored)
+	d.say.say("back", before.node, 0, "caught up; the next token is %d", ledger.restored)
 	return d.let(ctx, breath)
 }
 
 // freeze: the process of the holder is stopped for longer than its lease, and that
 // of the holder on the table too.
 func (d *director) freeze(ctx context.Context) error {
-	d.say.heading(2, "The holder is frozen for longer than its lease",
-		"SIGSTOP, as a debugger, a full memory or a paused machine would. When it wakes up it has noticed nothing.")
+	d.say.heading(2, "Freeze: the holder is paused for longer than the TTL",
+		"SIGSTOP pauses it, as a debugger or heavy swapping could. For comparison, workers x and y use a SQL table.")
 	before, err := d.disturb(ctx, false)
 	if err != nil {
 		return err
 	}
-	if err := d.stop(d.cluster, before, "is frozen, right after a renewal"); err != nil {
+	if err := d.stop(d.cluster, before, "frozen just after a renewal"); err != nil {
 		return err
 	}
 	d.table.told = true
@@ -95,35 +95,35 @@ func (d *director) freeze(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.stop(d.table, onTable, "is frozen as well: it holds a lease on a SQL table, which it shares with another worker"); err != nil {
+	if err := d.stop(d.table, onTable, "frozen too, while it holds the SQL lease"); err != nil {
 		return err
 	}
 	if err := d.takeover(ctx, d.cluster, "freeze", "the lease", before); err != nil {
 		return err
 	}
-	if err := d.takeover(ctx, d.table, "freeze", "the lease on the table", onTable); err != nil {
+	if err := d.takeover(ctx, d.table, "freeze", "the SQL lease", onTable); err != nil {
 		return err
 	}
 	if err := d.let(ctx, breath); err != nil {
 		return err
 	}
 
-	d.say.say("thawed", before.node, before.token, "is thawed, in the middle of its work")
+	d.say.say("thawed", before.node, before.token, "resumed in the middle of its job")
 	if err := d.resume(ctx, d.cluster, before); err != nil {
 		return err
 	}
 	if err := d.resume(ctx, d.table, onTable); err != nil {
 		return err
 	}
-	d.say.say("same", onTable.node, onTable.token, "it went the same way: no store stops a frozen process, and the token saves the resource")
+	d.say.say("same", onTable.node, onTable.token, "same result with SQL: with any store, only the fencing token stops a stale write")
 	d.table.told = false
 	return d.let(ctx, breath)
 }
 
 // isolate: the leader, which holds the lease, is cut off the network.
 func (d *director) isolate(ctx context.Context) error {
-	d.say.heading(3, "The leader, which holds the lease, is cut off",
-		"No byte passes in either direction. It leads, and must not grant itself what it can no longer promise.")
+	d.say.heading(3, "Network partition: the leader is isolated while it holds the lease",
+		"All of its traffic is blocked. Without a majority, it must not renew its own lease.")
 	before, err := d.disturb(ctx, true)
 	if err != nil {
 		return err
@@ -131,8 +131,8 @@ func (d *director) isolate(ctx context.Context) error {
 	cutOff := d.cluster.members[before.node]
 	d.pages.leaves(before.node)
 	cutOff.order(order{Do: orderCut})
-	d.say.say("cut", before.node, before.token, "is cut off, right after a renewal")
-	if err := d.takeover(ctx, d.cluster, "cut", "the lease", before); err != nil {
+	d.say.say("cut", before.node, before.token, "partitioned from the other nodes just after a renewal")
+	if err := d.takeover(ctx, d.cluster, "partition", "the lease", before); err != nil {
 		return err
 	}
 	if err := d.ended(ctx, d.cluster, before); err != nil {
@@ -143,11 +143,11 @@ func (d *director) isolate(ctx context.Context) error {
 	}
 	cutOff.order(order{Do: orderHeal})
 	d.pages.returns(before.node)
-	d.say.say("healed", before.node, 0, "is connected again")
+	d.say.say("healed", before.node, 0, "reconnected")
 	if err := d.settled(ctx); err != nil {
 		return err
 	}
-	d.say.say("back", before.node, 0, "follows node %s", cutOff.state.Leader)
+	d.say.say("back", before.node, 0, "rejoined the cluster; the leader is node %s", cutOff.state.Leader)
 	return d.let(ctx, breath)
 }
 
@@ -163,7 +163,7 @@ func (d *director) disturb(ctx context.Context, leads bool) (tenure, error) {
 		if !leads {
 			to = nodes[(slices.Index(nodes, t.node)+1)%len(nodes)]
 		}
-		d.say.say("transfer", leader, 0, "leadership is handed to node %s, which the holder does not notice", to)
+		d.say.say("transfer", leader, 0, "transferring leadership to node %s for this scenario; the lease is not affected", to)
 		if err := d.transfer(ctx, to); err != nil {
 			return t, err
 		}
@@ -185,7 +185,7 @@ func (d *director) transfer(ctx context.Context, to string) error {
 	if _, err := c.Transfer(ctx, to); err != nil {
 		return err
 	}
-	return d.until(ctx, "all follow node "+to, func() bool {
+	return d.until(ctx, "all nodes follow node "+to, func() bool {
 		leader, ok := d.ready()
 		return ok && leader == to
 	})
@@ -208,7 +208,7 @@ func (d *director) renewal(ctx context.Context, g *group) (tenure, error) {
 // long that took.
 func (d *director) takeover(ctx context.Context, g *group, act, lease string, before tenure) error {
 	var after tenure
-	err := d.until(ctx, "another worker is granted "+lease, func() bool {
+	err := d.until(ctx, "another worker acquires "+lease, func() bool {
 		after, _ = g.ledger.last()
 		return after.token != before.token
 	})
@@ -217,7 +217,7 @@ func (d *director) takeover(ctx context.Context, g *group, act, lease string, be
 	}
 	took := after.from - g.ledger.find(before.node, before.token).renewed()
 	g.ledger.takeovers = append(g.ledger.takeovers, takeover{act, took})
-	d.say.say("takeover", after.node, after.token, "has %s %v after the last renewal of token %d", lease, ms(took), before.token)
+	d.say.say("takeover", after.node, after.token, "took over %s %v after the last renewal of token %d", lease, ms(took), before.token)
 	return nil
 }
 
@@ -236,20 +236,20 @@ func (d *director) stop(g *group, t tenure, text string) error {
 func (d *director) resume(ctx context.Context, g *group, t tenure) error {
 	holder, thawed := g.members[t.node], now()
 	if err := holder.cmd.Process.Signal(thaw); err != nil {
-		return fmt.Errorf("thaw node %s: %w", t.node, err)
+		return fmt.Errorf("resume node %s: %w", t.node, err)
 	}
 	d.pages.returns(t.node)
 	if err := d.ended(ctx, g, t); err != nil {
 		return err
 	}
 	g.ledger.noticed, g.ledger.thawed = g.ledger.find(t.node, t.token).ended-thawed, true
-	d.say.say("noticed", t.node, t.token, "noticed it %v after it was thawed, by its own clock", ms(g.ledger.noticed))
+	d.say.say("noticed", t.node, t.token, "detected the expiry on its own clock %v after resuming; now tries a stale write", ms(g.ledger.noticed))
 	holder.order(order{Do: orderLate, Token: t.token})
-	return d.until(ctx, "the late write is answered", func() bool {
+	return d.until(ctx, "the resource responds to the stale write", func() bool {
 		return slices.ContainsFunc(g.ledger.writes, func(w written) bool { return w.late && w.token == t.token })
 	})
 }
 
 func (d *director) ended(ctx context.Context, g *group, t tenure) error {
-	return d.until(ctx, "the former holder stops by itself", func() bool { return g.ledger.find(t.node, t.token).ended != 0 })
+	return d.until(ctx, "the former holder stops its job", func() bool { return g.ledger.find(t.node, t.token).ended != 0 })
 }

@@ -35,14 +35,14 @@ type child struct {
 // look is how often a child looks at the state of its node.
 const look = 50 * time.Millisecond
 
-// Child is the process that the demo starts. It returns when its store has closed,
-// and when in ends, which is how a child notices that the demo is gone. Usually it
-// is killed before.
+// Child runs one child process of the demo. It reads its configuration and commands from in,
+// writes reports to out, and writes its node's warnings to log. It blocks until ctx ends, its store
+// closes, or in reaches EOF because the parent has exited. Usually [Run] kills it first.
 func Child(ctx context.Context, in io.Reader, out, log io.Writer) error {
 	c := &child{orders: json.NewDecoder(in), out: json.NewEncoder(out)}
 	var p part
 	if err := c.orders.Decode(&p); err != nil {
-		return fmt.Errorf("stdin does not begin with a part to play (%w): this command is for the demo alone", err)
+		return fmt.Errorf("read the configuration from stdin: %w; this command is internal, run \"raftlease demo\" instead", err)
 	}
 	if p.Table != "" {
 		return c.workOnTable(ctx, p)
@@ -115,7 +115,7 @@ func (c *child) work(ctx context.Context, store lease.Store, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { // ends with the orders, at the latest with the process
-		cancel(fmt.Errorf("orders ended: %w", c.obey()))
+		cancel(fmt.Errorf("read commands from the parent process: %w", c.obey()))
 	}()
 	job := lease.Job{Name: leaseName, Owner: fmt.Sprintf("%s/%d", id, os.Getpid()), TTL: ttl, Events: c.event}
 	return errors.Join(lease.RunLoop(ctx, store, job, c.hold), context.Cause(ctx))
@@ -159,7 +159,7 @@ func (c *child) hold(ctx context.Context, g lease.Grant) error {
 		}
 		why := err.Error()
 		if lost := (*lease.LostError)(nil); errors.As(err, &lost) {
-			why = "its grant is over, " + string(lost.Reason)
+			why = "lease lost (" + string(lost.Reason) + ")"
 		}
 		c.report(report{Kind: reportEnded, At: now(), Token: g.Token, Why: why})
 		return nil

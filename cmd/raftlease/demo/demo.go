@@ -16,25 +16,28 @@ import (
 // idleTell is how often the ticks are told when nothing else happens.
 const idleTell = 5 * time.Second
 
-// Config says how the demo is shown.
+// Config configures [Run]. Out is required.
 type Config struct {
-	Once  bool // end after the verdict, instead of ticking until ctx ends
-	JSON  bool // JSON lines instead of text
-	Color bool // colours, for a terminal
-	Out   io.Writer
-	Page  net.Listener // on which the status page is shown; nil for none
+	Once  bool         // return after the checks, instead of running the job until ctx ends
+	JSON  bool         // write JSON lines instead of text
+	Color bool         // use ANSI colours
+	Out   io.Writer    // receives the narration
+	Page  net.Listener // serves the status page; nil disables it
 
-	Attributes *syscall.SysProcAttr // of the children, so that they die with this process
+	Attributes *syscall.SysProcAttr // applied to the child processes, so that they exit with this one
 }
 
-// ErrBroken is the error of Run when a guarantee did not hold.
-var ErrBroken = errors.New("a promise was broken")
+// ErrBroken is wrapped by the error that [Run] returns when a check fails.
+var ErrBroken = errors.New("a guarantee was violated")
 
-// Run plays the demo. It returns ErrBroken when a promise did not hold, the cause of
-// ctx when that ended before the verdict, and nil when ctx ended after it.
+// Run runs the scenarios and prints the results of the checks. Unless cfg.Once is set, it then
+// blocks until ctx ends. It returns an error that wraps [ErrBroken] if a check failed, and the
+// cause of ctx if ctx ended before the checks.
+//
+// Run starts the current executable with the argument [Command], which must call [Child].
 func Run(ctx context.Context, cfg Config) (err error) {
 	if freeze == nil {
-		return fmt.Errorf("the demo freezes processes with SIGSTOP, which %s does not have: run it on Linux or another Unix", runtime.GOOS)
+		return fmt.Errorf("the demo freezes processes with SIGSTOP, which %s does not support; run it on Linux or another Unix system", runtime.GOOS)
 	}
 	dir, err := os.MkdirTemp("", "raftlease-demo-")
 	if err != nil {
@@ -78,7 +81,7 @@ func (d *director) verdict() []check {
 
 // idle lets the job tick until ctx ends.
 func (d *director) idle(ctx context.Context) error {
-	d.say.say("idle", "", 0, "The job goes on until Ctrl-C.")
+	d.say.say("idle", "", 0, "The job keeps running. Press Ctrl-C to stop the demo.")
 	for ctx.Err() == nil {
 		err := d.let(ctx, idleTell)
 		d.say.flush()

@@ -81,7 +81,7 @@ func (d *director) startNode(id string) error {
 
 // until takes what is said until ok, which has to happen in time.
 func (d *director) until(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("waited %v and it did not happen: %s", patience, what))
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("timed out after %v waiting until %s", patience, what))
 	defer cancel()
 	again := time.NewTicker(look)
 	defer again.Stop()
@@ -103,7 +103,7 @@ func (d *director) until(ctx context.Context, what string, ok func() bool) error
 // let goes on for a while.
 func (d *director) let(ctx context.Context, pass time.Duration) error {
 	over := now() + pass
-	return d.until(ctx, "time passes", func() bool { return now() >= over })
+	return d.until(ctx, "the pause ends", func() bool { return now() >= over })
 }
 
 // take takes in a report.
@@ -120,7 +120,7 @@ func (d *director) take(ctx context.Context, s spoken) {
 	switch s.Kind {
 	case reportHeld:
 		g.ledger.tenures = append(g.ledger.tenures, tenure{node: p.node, token: s.Token, from: s.At, until: s.Until})
-		say("held", "is granted the lease")
+		say("held", "acquired the lease")
 	case reportRenewed:
 		if t := g.ledger.find(p.node, s.Token); t != nil {
 			t.until = max(t.until, s.Until)
@@ -128,13 +128,13 @@ func (d *director) take(ctx context.Context, s spoken) {
 	case reportJeopardy:
 		if g.told && d.jeopardy != s.Token {
 			d.jeopardy = s.Token
-			say("jeopardy", "a renewal did not work, %v are left", ms(s.Left))
+			say("jeopardy", "could not renew the lease; it expires in %v", ms(s.Left))
 		}
 	case reportEnded:
 		if t := g.ledger.find(p.node, s.Token); t != nil {
 			t.ended = s.At
 		}
-		say("ended", "stops: %s", s.Why)
+		say("ended", "stopped the job: %s", s.Why)
 	case reportWrite:
 		d.write(ctx, s)
 	case reportPage:
@@ -143,13 +143,13 @@ func (d *director) take(ctx context.Context, s spoken) {
 		led, leads := p.state.State == "leader", s.State == "leader"
 		p.state = s.report
 		if leads && !led {
-			say("state", "leads, in term %d", s.Term)
+			say("state", "became the leader in term %d", s.Term)
 		} else if led && !leads {
-			say("state", "no longer leads")
+			say("state", "is no longer the leader")
 		}
 	case reportExited:
 		if !p.killed {
-			d.fault = fmt.Errorf("node %s exited: %s\n%s", p.node, s.Why, p.log.String())
+			d.fault = fmt.Errorf("node %s exited unexpectedly: %s\n%s", p.node, s.Why, p.log.String())
 		}
 	}
 }
@@ -166,9 +166,9 @@ func (d *director) write(ctx context.Context, s spoken) {
 	switch {
 	case !g.told:
 	case err != nil:
-		d.say.say("refused", id, s.Token, "the resource refuses its write: %v", err)
+		d.say.say("refused", id, s.Token, "write rejected by the resource: %v", err)
 	case s.Late:
-		d.say.say("accepted", id, s.Token, "the resource accepts its late write")
+		d.say.say("accepted", id, s.Token, "stale write accepted by the resource")
 	case g == d.cluster: // two jobs that tick are more than anybody reads
 		d.say.ticked(id, s.Token)
 	}

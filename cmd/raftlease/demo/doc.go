@@ -1,13 +1,11 @@
-// Package demo shows a cluster of three nodes keep its promises while it is
-// crashed, frozen and cut off, and checks them. Beside it two workers share a lease
-// on a SQL table, whose holder is frozen at the same time.
+// Package demo implements "raftlease demo". It takes a three-node cluster through a crash, a
+// freeze and a network partition, and checks that the guarantees hold. For comparison, two more
+// workers compete for a lease in a SQL table, and their holder is frozen too.
 //
-// Each node is a process of its own with a real data directory and real sockets,
-// and beside each runs a worker that wants the same job. Nothing is simulated: a
-// crash is SIGKILL, a freeze is SIGSTOP, and a node that is cut off lets no byte
-// pass between itself and the network, which takes no rights over the machine.
+// Each node is a separate process with its own data directory and sockets, and with a worker that
+// competes for the lease. A crash is SIGKILL and a freeze is SIGSTOP. A partitioned node blocks
+// its own connections in both directions, so the demo needs no privileges.
 //
-// What is promised of the show: it ends without an error only if every act took
-// place and every check held; nothing is left behind, no process and no file,
-// also when it is interrupted. It needs a Unix.
+// The demo succeeds only if every scenario ran and every check passed. It leaves no process or
+// file behind, even when it is interrupted. It requires a Unix system.
 package demo

@@ -78,13 +78,14 @@ func (n *narrator) tell(l line, text string) {
 func (n *narrator) opening(dir, page string) {
 	see := ""
 	if page != "" {
-		see = "See it live: " + n.paint(page, bold) + "\n"
+		see = "Status page: " + n.paint(page, bold) + "\n"
 	}
-	n.tell(line{Event: "opening", Page: page, Text: fmt.Sprintf("three nodes on loopback, ttl %v, data in %s", ttl, dir)},
+	n.tell(line{Event: "opening", Page: page, Text: fmt.Sprintf("three nodes on loopback, TTL %v, data in %s", ttl, dir)},
 		n.paint("raftlease demo", bold)+
-			fmt.Sprintf("\nThree nodes, each a process with a worker beside it. One job, one lease of %v: whoever holds it ticks.\n", ttl)+see+
-			n.paint("Data in "+dir+", removed at the end. Ctrl-C ends it.", dim)+"\n\n"+
-			n.paint("    time  node             token  what happens", dim))
+			fmt.Sprintf("\nNodes a, b and c are separate processes that compete for one lease with a TTL of %v.\n", ttl)+
+			fmt.Sprintf("The holder runs a job that writes to a shared resource every %v, with its fencing token.\n", tick)+see+
+			n.paint("Data is in "+dir+" and is deleted on exit. Press Ctrl-C to stop.", dim)+"\n\n"+
+			n.paint("    time  node             token  event", dim))
 }
 
 // heading begins an act.
@@ -92,7 +93,7 @@ func (n *narrator) heading(act int, title, why string) {
 	n.flush()
 	n.act = act
 	n.tell(line{Event: "act", Text: title},
-		n.paint(fmt.Sprintf("\nAct %d. %s", act, title), bold)+"\n"+n.paint("       "+why, dim))
+		n.paint(fmt.Sprintf("\n%d. %s", act, title), bold)+"\n"+n.paint("   "+why, dim))
 }
 
 // say tells one thing. node and token may be missing.
@@ -126,9 +127,9 @@ func (n *narrator) flush() {
 	case 0:
 		return
 	case 1:
-		l.Text = "the job ticks, once"
+		l.Text = "wrote to the resource once"
 	default:
-		l.Text = fmt.Sprintf("the job ticks, %d times", l.Ticks)
+		l.Text = fmt.Sprintf("wrote to the resource %d times", l.Ticks)
 	}
 	n.happened(l)
 }
@@ -137,20 +138,20 @@ func (n *narrator) flush() {
 func (n *narrator) verdict(checks []check) {
 	n.flush()
 	held := len(broken(checks)) == 0
-	text, color := "Every promise held.", green
+	text, color := "All checks passed.", green
 	if !held {
-		text, color = "A PROMISE WAS BROKEN.", red
+		text, color = "A GUARANTEE WAS VIOLATED.", red
 	}
 	width := 0
 	for _, c := range checks {
 		width = max(width, len(c.What))
 	}
 	var all strings.Builder
-	all.WriteString(n.paint("\nVerdict\n", bold))
+	all.WriteString(n.paint("\nChecks", bold) + n.paint(" (docs/DESIGN.md defines the numbered guarantees)", dim) + "\n")
 	for _, c := range checks {
-		mark := n.paint("held  ", "1;"+green)
+		mark := n.paint("PASS", "1;"+green)
 		if !c.Held {
-			mark = n.paint("BROKEN", "1;"+red)
+			mark = n.paint("FAIL", "1;"+red)
 		}
 		fmt.Fprintf(&all, "  %s  %-3s  %-*s  %s\n", mark, c.Promise, width, c.What, n.paint(c.Evidence, dim))
 	}

@@ -40,7 +40,7 @@ func (p *pages) serve(ln net.Listener) (stop func()) {
 	s := &http.Server{ErrorLog: proxy.ErrorLog, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		addr, disturbed := p.choose()
 		if addr == "" {
-			http.Error(w, "no node is up yet: try again", http.StatusServiceUnavailable)
+			http.Error(w, "no node has started yet; reload this page in a moment", http.StatusServiceUnavailable)
 			return
 		}
 		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), target{}, addr))

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Command is the command of this program that calls Child.
+// Command is the name of the hidden subcommand that calls [Child].
 const Command = "demo-node"
 
 // process is a child.

@@ -43,7 +43,7 @@ func (l *ledger) exclusive() check {
 	for i, t := range ts {
 		for _, earlier := range ts[:i] {
 			if earlier.end() > t.from {
-				c.Evidence = fmt.Sprintf("%s believed in token %d for another %v when %s began with token %d",
+				c.Evidence = fmt.Sprintf("%s still held token %d for another %v when %s started with token %d",
 					earlier.node, earlier.token, ms(earlier.end()-t.from), t.node, t.token)
 				return c
 			}
@@ -61,14 +61,14 @@ func (l *ledger) exclusive() check {
 		}
 	}
 	c.Held = len(ts) > 0 && ticks > 0
-	c.Evidence = fmt.Sprintf("%d holders in turn, %d ticks, no overlap", len(ts), ticks)
+	c.Evidence = fmt.Sprintf("%d grants, %d writes, no overlap", len(ts), ticks)
 	return c
 }
 
 // rising: every grant has a larger token than all before, and the resource
 // accepted none that went back.
 func (l *ledger) rising() check {
-	c := check{Promise: "G2", What: "every grant has a larger token"}
+	c := check{Promise: "G2", What: "every grant has a higher token"}
 	var highest uint64
 	var seen []string
 	for _, t := range l.inOrder() {
@@ -96,7 +96,7 @@ func (l *ledger) rising() check {
 
 // lasting: a grant lasts its ttl, and not much longer.
 func (l *ledger) lasting() check {
-	c := check{Promise: "G3", What: fmt.Sprintf("taken over %v to %v after the last renewal", ttl, ttl+slack)}
+	c := check{Promise: "G3", What: fmt.Sprintf("takeover %v to %v after the last renewal", ttl, ttl+slack)}
 	c.Held = len(l.takeovers) > 0
 	var seen []string
 	for _, t := range l.takeovers {
@@ -109,10 +109,10 @@ func (l *ledger) lasting() check {
 
 // knowing: a holder that was frozen notices by itself that its grant is over.
 func (l *ledger) knowing() check {
-	c := check{Promise: "G4", What: "the holder knows by its own clock", Evidence: "no holder was thawed"}
+	c := check{Promise: "G4", What: "the holder detects expiry by itself", Evidence: "no frozen holder was resumed"}
 	if l.thawed {
 		c.Held = l.noticed <= noticeLimit
-		c.Evidence = fmt.Sprintf("%v after it was thawed", ms(l.noticed))
+		c.Evidence = fmt.Sprintf("%v after resuming", ms(l.noticed))
 	}
 	return c
 }
@@ -120,18 +120,18 @@ func (l *ledger) knowing() check {
 // durable: a node that was killed comes back with what was acknowledged.
 func (l *ledger) durable() check {
 	return check{
-		Promise: "G5", What: "a killed node comes back with all it knew", Held: l.known > 0 && l.restored > l.known,
-		Evidence: fmt.Sprintf("token %d is known, %d is next", l.known, l.restored),
+		Promise: "G5", What: "a killed node recovers its state", Held: l.known > 0 && l.restored > l.known,
+		Evidence: fmt.Sprintf("last token %d, next token %d", l.known, l.restored),
 	}
 }
 
 // fenced: what was written under an old token was refused.
 func (l *ledger) fenced() check {
-	c := check{Promise: "G7", What: "the resource refuses an old token"}
+	c := check{Promise: "G7", What: "the resource rejects a stale token"}
 	late := 0
 	for _, w := range l.writes {
 		if w.late && w.good {
-			c.Evidence = fmt.Sprintf("a late write with token %d was accepted", w.token)
+			c.Evidence = fmt.Sprintf("a stale write with token %d was accepted", w.token)
 			return c
 		}
 		if w.late {
@@ -139,19 +139,19 @@ func (l *ledger) fenced() check {
 		}
 	}
 	c.Held = late > 0
-	c.Evidence = fmt.Sprintf("%d late write refused", late)
+	c.Evidence = fmt.Sprintf("%d stale write rejected", late)
 	return c
 }
 
 // onTable is what came of the same freeze on the table.
 func (l *ledger) onTable() check {
-	c := check{Promise: "SQL", What: "the same freeze on a table", Evidence: "nobody was frozen"}
+	c := check{Promise: "SQL", What: "the same freeze with a SQL table", Evidence: "no holder was frozen"}
 	if len(l.takeovers) == 0 || !l.thawed {
 		return c
 	}
 	late := l.fenced()
 	c.Held = l.exclusive().Held && l.lasting().Held && l.knowing().Held && late.Held
-	c.Evidence = fmt.Sprintf("taken over after %v, noticed %v after, %s", ms(l.takeovers[0].took), ms(l.noticed), late.Evidence)
+	c.Evidence = fmt.Sprintf("takeover in %v, expiry detected in %v, %s", ms(l.takeovers[0].took), ms(l.noticed), late.Evidence)
 	return c
 }
 
