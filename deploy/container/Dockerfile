@@ -1,4 +1,4 @@
-# A node, the verbs and "run" in an image without a shell. From the root of the repository:
+# The raftlease command in an image without a shell. It runs a node by default. Build it from the root of the repository:
 #   docker build -f deploy/container/Dockerfile -t raftlease .
 FROM golang:1.26 AS build
 WORKDIR /src

@@ -1,9 +1,9 @@
-# Three nodes on one machine, to try what a cluster does:
+# A three-node cluster on one machine, for evaluation:
 #   docker build -f deploy/container/Dockerfile -t raftlease .
 #   export RAFTLEASE_SECRET="$(docker run --rm raftlease secret)"
 #   docker compose -f deploy/container/compose.yaml up
-# The status page of the first is at http://localhost:7480. In production each node has a
-# machine of its own.
+# The status page of node a is at http://localhost:7480. In production, run each node on a
+# separate machine.
 name: raftlease
 
 x-node: &node
@@ -15,7 +15,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   environment: &environment
     RAFTLEASE_CLUSTER: founders:a:7400,b:7400,c:7400
-    RAFTLEASE_SECRET: # from your shell
+    RAFTLEASE_SECRET: # taken from the environment of your shell
 
 services:
   a:

@@ -1,4 +1,4 @@
-# Rules for Prometheus. The label job is that of the scrape: one cluster for each.
+# Prometheus alerting rules. They group by the "job" label, so use one scrape job per cluster.
 groups:
 - name: raftlease
   rules:
@@ -17,10 +17,11 @@ groups:
     for: 15s
     labels: {severity: critical}
     annotations:
-      summary: "{{ $labels.job }}: no lease is granted or renewed"
+      summary: "{{ $labels.job }}: the cluster has no leader"
       description: >-
-        No node has led for 15 s; an election takes 1 s. Jobs stop when the ttl of their lease is over. See which
-        members are missing, with "raftlease cluster status", and start them. Delete no data directory.
+        There has been no leader for 15 s; an election usually takes 1 s. No lease is granted or renewed, and jobs stop when
+        their leases expire. Find the members that are down with "raftlease cluster status" and start them. Do not delete any
+        data directory.
   - alert: RaftleaseNoMoreMayFail
     expr: >-
       max by (job) (raftlease_voters_up and raftlease_leader == 1) - floor(max by (job) (raftlease_voters) / 2) - 1 < 1
@@ -28,30 +29,34 @@ groups:
     for: 2m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.job }}: leases work, but no more voter may fail"
-      description: Start the member that "raftlease cluster status" calls missing. Remove it only if it never comes back.
+      summary: "{{ $labels.job }}: the cluster cannot tolerate another voter failure"
+      description: >-
+        Leases are still granted. Find the voter that is down with "raftlease cluster status" and start or repair it. Remove it
+        only if it is permanently gone.
   - alert: RaftleaseNodeUnhealthy
     expr: raftlease_healthy < 1
     for: 1m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.instance }} knows no leader or lags behind"
-      description: Its answer at /readyz says why. If the others are healthy, look at its network and at its disk.
+      summary: "{{ $labels.instance }} has no reachable leader or is lagging"
+      description: The response of /readyz gives the reason. If the other nodes are healthy, check this node's network and disk.
   - alert: RaftleaseElections
     expr: max by (job) (delta(raftlease_term[15m])) > 3
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.job }}: the leader changes again and again"
+      summary: "{{ $labels.job }}: frequent leader elections"
       description: >-
-        Nobody loses a lease by that, but a dead holder keeps its name for longer. Look for nodes without CPU, for slow
-        disks and for a network that loses packets.
+        Every leader change restarts all TTLs, which delays the takeover from a crashed holder. Check the nodes for CPU
+        starvation, slow disks and packet loss.
   - alert: RaftleaseSlowDisk
     expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftlease_write_seconds_bucket[5m]))) > 0.25
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.instance }}: writes take more than 0.25 s"
-      description: Above 0.5 s a leader hands over, above 4 s the node stops. Give its directory a disk of its own.
+      summary: "{{ $labels.instance }}: p99 disk write latency is above 0.25 s"
+      description: >-
+        Above 0.5 s a leader tries to transfer leadership, and above DiskTimeout (4 s by default) the node stops. Move the data
+        directory to a dedicated disk.
   - alert: RaftleaseLateRenewals
     expr: >-
       sum by (job) (rate(raftlease_renewal_left_ratio_bucket{le="0.3"}[5m]))
@@ -60,20 +65,24 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.job }}: holders renew late and may lose their leases"
-      description: They should renew when two thirds of the ttl are left. Look for holders without CPU, or take a longer ttl.
+      description: >-
+        More than 5% of renewals arrive with at most 30% of the TTL left; two thirds is normal. Check the holders for CPU
+        starvation, or increase the TTL.
   - alert: RaftleaseNearLimit
     expr: raftlease_limit_used / raftlease_limit_most > 0.8
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.instance }}: {{ $labels.of }} are near their limit"
-      description: Beyond it callers are refused. "raftlease cluster status --limits" shows all limits; names and data have a quota.
+      summary: "{{ $labels.instance }}: more than 80% of the limit on {{ $labels.of }} is used"
+      description: >-
+        At the limit, the node rejects requests or connections. "raftlease cluster status --limits" shows all limits. The limits
+        on names and data are configurable quotas.
   - alert: RaftleaseJobLostItsLease
     expr: sum by (job, name, reason) (increase(raftlease_job_losses_total[10m])) > 0
     labels: {severity: info}
     annotations:
-      summary: "{{ $labels.name }} lost its lease while it ran: {{ $labels.reason }}"
-      description: Another replica took over. The log of the one that lost it says what it was doing.
+      summary: "{{ $labels.name }} lost its lease while running: {{ $labels.reason }}"
+      description: Another replica may have taken over. Check the log of the replica that lost the lease for the cause.
   - alert: RaftleaseJobFailing
     expr: sum by (job, name) (increase(raftlease_job_failures_total[15m])) > 0
     labels: {severity: warning}

@@ -21,7 +21,7 @@ func routes(node *raftlease.Node, jobs *jobs) http.Handler {
 	mux.Handle("/leases/", http.StripPrefix("/leases", node.Handler()))
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(node.Status()) // fails only if the client has gone
+		_ = json.NewEncoder(w).Encode(node.Status()) // fails only if the client has disconnected
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")

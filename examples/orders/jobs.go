@@ -12,13 +12,13 @@ import (
 )
 
 // jobs is the background work of the service. Every replica starts all of it, and the leases decide
-// which replica does what.
+// which replica runs each job.
 type jobs struct {
 	store         lease.Store
 	log           *slog.Logger
 	ttl, interval time.Duration
 
-	batches atomic.Int64 // processed by this replica
+	batches atomic.Int64 // number of batches that this replica has processed
 }
 
 // run blocks until ctx ends or a job fails, and returns when all leases are released.
@@ -26,7 +26,7 @@ func (j *jobs) run(ctx context.Context) error {
 	job := func(name string) lease.Job { return lease.Job{Name: name, TTL: j.ttl, Require: lease.Exclusive} }
 	group, ctx := errgroup.WithContext(ctx)
 
-	// One replica polls for new orders. The others wait in line.
+	// One replica polls for new orders. The others wait to take over.
 	group.Go(func() error { return lease.RunLoop(ctx, j.store, job("poller"), j.poll) })
 
 	// The four partitions of the shipping queue are spread evenly over the replicas.
@@ -54,7 +54,7 @@ func (j *jobs) poll(ctx context.Context, g lease.Grant) error {
 	ticker := time.NewTicker(j.interval)
 	defer ticker.Stop()
 	for {
-		// After a pause of the process, the context can end late. The grant's own clock is never late.
+		// After the process has been paused, ctx may be cancelled late. Remaining reads the clock, so check it first.
 		now := time.Now()
 		left := g.Remaining()
 		if left == 0 {

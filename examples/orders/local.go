@@ -15,7 +15,7 @@ import (
 )
 
 // runLocal starts the replicas as child processes, with free loopback ports and temporary data
-// directories. It returns when all have exited. One that is killed stays down, to show the failover.
+// directories. It returns when all have exited. A killed replica is not restarted, so that the failover is visible.
 func runLocal(ctx context.Context) error {
 	program, err := os.Executable()
 	if err != nil {
@@ -48,7 +48,7 @@ func runLocal(ctx context.Context) error {
 		}
 		slog.Info("replica started", "replica", name, "pid", cmd.Process.Pid, "url", "http://"+web[i]+"/")
 		replicas.Go(func() {
-			_ = cmd.Wait() // the state below says the same
+			_ = cmd.Wait() // the exit status is logged below
 			slog.Info("replica exited", "replica", name, "state", cmd.ProcessState.String())
 		})
 	}

@@ -35,9 +35,9 @@ var (
 	dir         = flag.String("dir", "/var/lib/raftlease", "data directory of the node")
 	listen      = flag.String("listen", ":7400", "address for traffic between the replicas")
 	httpAddr    = flag.String("http", ":8080", "address of the HTTP server")
-	founders    = flag.String("founders", "", "comma-separated -listen addresses of all replicas (default: find them in Kubernetes)")
-	ttl         = flag.Duration("ttl", lease.DefaultTTL, "how long a crashed replica blocks its jobs")
-	interval    = flag.Duration("interval", 5*time.Second, "time between two polls")
+	founders    = flag.String("founders", "", "comma-separated -listen addresses of all replicas (default: discover them through Kubernetes)")
+	ttl         = flag.Duration("ttl", lease.DefaultTTL, "lease TTL: how long the jobs of a crashed replica wait before another takes over")
+	interval    = flag.Duration("interval", 5*time.Second, "time between polls")
 	keepServing = flag.Bool("keep-serving", false, "keep serving HTTP if the node stops, and leave the restart to a liveness probe")
 )
 

@@ -28,7 +28,7 @@ spec:
         whenUnsatisfiable: DoNotSchedule
         nodeTaintsPolicy: Honor            # cordoned and unreachable machines do not count
         labelSelector: {matchLabels: {app: orders}}
-        matchLabelKeys: [pod-template-hash]  # nor do the pods that a rollout is about to delete
+        matchLabelKeys: [pod-template-hash]  # pods that a rollout is about to delete do not count
       - topologyKey: topology.kubernetes.io/zone
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway
@@ -51,7 +51,7 @@ spec:
           capabilities: {drop: [ALL]}
         # The service mounts Node.Handler at /leases. A rollout continues when the replica has joined and caught up.
         startupProbe: {httpGet: {path: /leases/started, port: http}, periodSeconds: 1, failureThreshold: 300}
-        # /livez fails only when the node has stopped for good. Never probe /readyz: it depends on the other replicas.
+        # /livez fails only when the node has stopped permanently. Never probe /readyz: it depends on the other replicas.
         livenessProbe: {httpGet: {path: /leases/livez, port: http}, periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 3}
         readinessProbe: {httpGet: {path: /leases/livez, port: http}, periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 2}
         volumeMounts:

@@ -2,10 +2,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: orders-volumes}
 rules:
-# Check whether a voter's volume still exists. There is one claim per replica, so the names are open-ended.
+# Check whether a voter's volume still exists. There is one claim per replica, so the names are not known in advance.
 - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get]}
-# Tell a scale-down from a restart. This reveals no more than reading the pods does. It has no resourceNames
-# because earlier releases check this right without a name, and would not start after a rollback.
+# Distinguish a scale-down from a restart. This reveals no more than reading the pods does. It has no resourceNames
+# because earlier releases check this permission without a name, and would not start after a rollback.
 - {apiGroups: [apps], resources: [statefulsets], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

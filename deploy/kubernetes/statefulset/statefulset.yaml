@@ -1,12 +1,12 @@
 # Replicas with persistent volumes: leases survive the deletion of all pods.
-# ../deployment/deployment.yaml explains the fields that both have.
+# ../deployment/deployment.yaml explains the fields that the two manifests share.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: orders}
 spec:
   replicas: 3
   serviceName: orders                      # the Service does not have to exist
-  podManagementPolicy: Parallel            # after a power cut, the first replica needs the others to start
+  podManagementPolicy: Parallel            # after a full outage, no replica becomes ready until a majority is running
   selector: {matchLabels: {app: orders}}
   template:
     metadata:
