@@ -133,10 +133,10 @@ export class Client {
   constructor(addresses: string[], options: Options = {}) {
     this.#addresses = Array.isArray(addresses) ? addresses.map((address) => address.trim()).filter(Boolean) : [];
     if (this.#addresses.length === 0 || !this.#addresses.every((address) => /^[^/]+:\d+$/.test(address) && URL.canParse(`http://${address}`))) {
-      throw new TypeError(`addresses ${JSON.stringify(addresses)}: want one or more, such as ["10.0.0.1:7400"]`);
+      throw new TypeError(`invalid addresses ${JSON.stringify(addresses)}: expected a non-empty array of "host:port" strings, such as ["10.0.0.1:7400"]`);
     }
     const { tls, tlsFile } = options;
-    if (tls && tlsFile !== undefined) throw new TypeError("tlsFile is set beside tls: want one of them");
+    if (tls && tlsFile !== undefined) throw new TypeError("tlsFile cannot be combined with tls");
     this.#timeoutMs = options.timeoutMs ?? 10_000;
     this.#logger = options.logger ?? console;
     this.#tls = tlsFile === undefined ? () => tls : followTLSFile(tlsFile, this.#logger);
@@ -183,7 +183,7 @@ export class Client {
    */
   async run<T>(name: string, job: (signal: AbortSignal, grant: Grant) => T | Promise<T>, options: RunOptions = {}): Promise<T> {
     const { ttlMs = 15_000, marginMs = 0, wait = true, signal } = options;
-    if (!(marginMs >= 0 && marginMs <= ttlMs / 2)) throw new RangeError(`marginMs ${marginMs}: want 0 to half of ttlMs, which is ${ttlMs}`);
+    if (!(marginMs >= 0 && marginMs <= ttlMs / 2)) throw new RangeError(`invalid marginMs ${marginMs}: must be between 0 and half of ttlMs (ttlMs is ${ttlMs})`);
     const owner = `${hostname().slice(0, 60)}/${process.pid}/${randomUUID()}`; // never used again, so no late message can meet a later grant
     const grant = await this.#wait(name, owner, ttlMs, marginMs, wait, signal);
     const stop = new AbortController();
@@ -224,7 +224,7 @@ export class Client {
     let outcome = "failed";
     try {
       const result = await job(stop.signal, grant);
-      if (types.isGeneratorObject(result)) throw new TypeError("job returned a generator, which would run after the lease is released");
+      if (types.isGeneratorObject(result)) throw new TypeError("job returned a generator, which would run after the lease is released; pass a regular or async function");
       outcome = "succeeded";
       return result;
     } catch (error) {
@@ -243,7 +243,7 @@ export class Client {
       grant.end();
       if (lost) throw lost;
       await this.#call("Release", { name, owner, token: grant.token, outcome }, { timeoutMs: this.#timeoutMs }).catch((error) => {
-        this.#logger.warn(`raftlease: lease "${name}" was not released and stays taken until its TTL ends: ${error.message}`);
+        this.#logger.warn(`raftlease: lease "${name}" was not released and stays held until it expires: ${error.message}`);
       });
     }
   }
@@ -257,7 +257,7 @@ export class Client {
         const grant = await this.#acquire(name, owner, ttlMs, held, patience);
         grant.marginMs = marginMs;
         if (grant.remaining() > 0) return grant;
-        throw new PerhapsDoneError(`acquire "${name}": the grant was over when it arrived`, {});
+        throw new PerhapsDoneError(`acquire "${name}": the grant expired before the response arrived`, {});
       } catch (error) {
         signal?.throwIfAborted();
         if (!wait || !(error instanceof LeaseError)) throw error;
@@ -305,13 +305,13 @@ export class Client {
   #accept({ address, status, cluster, text }: Reply): any {
     const body = parse(status, text, address);
     this.#cluster ||= cluster;
-    if (!cluster || cluster !== this.#cluster) throw new PerhapsDoneError(`${address}: the answer is not from a member of this client's cluster`, {});
+    if (!cluster || cluster !== this.#cluster) throw new PerhapsDoneError(`${address}: the response is not from a member of this client's cluster`, {});
     return body;
   }
 
   async #acquire(name: string, owner: string, ttl: number, wait: boolean, patience: Patience): Promise<Grant> {
     const { body, clock } = await this.#call("Acquire", { name, owner, ttl, wait }, patience);
-    if (!Number.isSafeInteger(body.token) || body.token < 1) throw new PerhapsDoneError(`acquire "${name}": an answer without a token`, {});
+    if (!Number.isSafeInteger(body.token) || body.token < 1) throw new PerhapsDoneError(`acquire "${name}": the response has no valid fencing token`, {});
     return new Grant(name, owner, body.token, body.ttl, clock, body.parked);
   }
 
@@ -354,7 +354,7 @@ export class Client {
       if (this.#cluster) headers["Raftlease-Cluster"] = this.#cluster;
       const url = `${tls ? "https" : "http"}://${address}/raftlease.v1.LeaseService/${verb}`;
       const call = (tls ? https : http).request(url, { ...tls, method: "POST", agent: this.#agents[tls ? "https" : "http"], headers, signal });
-      const timer = setTimeout(() => call.destroy(new Error(`no answer within ${Math.round(timeoutMs)} ms`)), timeoutMs);
+      const timer = setTimeout(() => call.destroy(new Error(`no response within ${Math.round(timeoutMs)} ms`)), timeoutMs);
       call.on("error", fail);
       call.on("socket", (socket) => {
         if (!socket.connecting) sent = true;
@@ -382,7 +382,7 @@ export class Client {
 /** Extends grant by the response to a renewal, and stops the job if a handover is requested. */
 function applyRenewal(grant: Grant, { body, clock }: Answer, stop: AbortController): void {
   grant.renewed(clock);
-  if (body.wantedBy) stop.abort(new Error(`lease "${grant.name}" is to be handed over to "${body.wantedBy}"`));
+  if (body.wantedBy) stop.abort(new Error(`handover of lease "${grant.name}" to "${body.wantedBy}" was requested`));
 }
 
 /** An HTTP response. Its status is 0 if there was none. */
@@ -535,7 +535,7 @@ function followTLSFile(file: string, logger: Logger): () => https.RequestOptions
       if (pem !== tls?.cert) tls = parseTLSFile(pem);
       reported = "";
     } catch (error) {
-      const problem = `tlsFile ${path}: ${(error as Error).message}; want the output of "raftlease secret --curl"`;
+      const problem = `tlsFile ${path}: ${(error as Error).message}; the file must contain the output of "raftlease secret --curl"`;
       if (!tls) throw new TypeError(problem, { cause: error });
       if (problem !== reported) logger.warn(`raftlease: ${problem}; the previous credentials stay in use`);
       reported = problem;
@@ -553,7 +553,7 @@ function parseTLSFile(pem: string): https.RequestOptions {
     createSecureContext({ ca, cert: pem, key: pem }); // throws unless the key matches the certificate
     return { ca, cert: pem, key: pem, servername };
   }
-  throw new Error("it has no certificate of the nodes");
+  throw new Error("no raftlease node certificate found");
 }
 
 /** Calls look whenever signal is asked whether it has aborted: no timer runs while a job keeps the event loop busy. */

@@ -172,9 +172,9 @@ class Client:
         # the first is asked, and goes to the end when it does not answer
         self._addresses = [address.strip() for address in addresses if address.strip()]
         if not self._addresses or not all(map(_is_address, self._addresses)):
-            raise ValueError(f'addresses {addresses!r}: want a list of one or more, such as ["10.0.0.1:7400"]')
+            raise ValueError(f'invalid addresses {addresses!r}: expected a non-empty list of "host:port" strings, such as ["10.0.0.1:7400"]')
         if tls_file is not None and (tls is not None or server_name):
-            raise ValueError("tls_file is set beside tls or server_name: want one of them")
+            raise ValueError("tls_file cannot be combined with tls or server_name")
         self._timeout_ms, self._tls = timeout_ms, (tls, server_name)
         self._tls_file = None if tls_file is None else _TLSFile(tls_file)
         self._cluster = ""  # the one that answered first; others would grant the same lease again
@@ -200,7 +200,7 @@ class Client:
         In a forked child it raises a RefusedError for a grant that the parent acquired.
         """
         if self._inherited(key, owner, token):
-            raise RefusedError(f'renew "{key}": this process is a fork of the one that acquired the lease; renew it there', {"code": "invalid"})
+            raise RefusedError(f'renew "{key}": a forked child cannot renew its parent\'s lease; renew it in the parent process', {"code": "invalid"})
         try:
             self._call("Renew", {"name": key, "owner": owner, "token": token, "ttl": ttl_ms}, self._timeout_ms)
             self._note_acquirer(key, owner, token, ttl_ms)
@@ -213,7 +213,7 @@ class Client:
     def release(self, key: str, owner: str, token: int) -> None:
         """Frees the name. It does nothing when the grant is no longer the live one, or in a forked child when the parent acquired it."""
         if self._inherited(key, owner, token):
-            _log.warning('lease "%s" is not released: this process is a fork of the one that acquired it', key)
+            _log.warning('lease "%s" was not released: a forked child cannot release its parent\'s lease', key)
             return
         self._release(key, owner, token)
 
@@ -240,7 +240,7 @@ class Client:
         A child that job forks sees the signal and the deadline of its parent, and never renews or releases the lease.
         """
         if not 0 <= margin_ms <= ttl_ms / 2:
-            raise ValueError(f"margin_ms {margin_ms}: want 0 to half of ttl_ms, which is {ttl_ms}")
+            raise ValueError(f"invalid margin_ms {margin_ms}: must be between 0 and half of ttl_ms (ttl_ms is {ttl_ms})")
         owner = f"{socket.gethostname()[:60]}/{os.getpid()}/{uuid.uuid4()}"  # never used again, so no late message can meet a later grant
         grant = self._wait(name, owner, ttl_ms, margin_ms, wait, stop)
         signal, done, lock = Signal(lambda: check()), threading.Event(), threading.RLock()
@@ -265,7 +265,7 @@ class Client:
             if left <= 0:
                 lose(*expired)
             if stop is not None and stop.is_set():
-                signal.abort(NotDoneError("stopped", {}))
+                signal.abort(NotDoneError("the stop event was set", {}))
             return left
 
         def check() -> None:
@@ -300,10 +300,10 @@ class Client:
         exits, outcome = False, "failed"
         try:
             if stop is not None and stop.is_set():
-                raise NotDoneError(f'run "{name}": stopped before it began', {})
+                raise NotDoneError(f'run "{name}": the stop event was set before the job started', {})
             result = job(signal, grant)
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-                raise TypeError(f"job returned {result!r}, which would run after the lease is released")
+                raise TypeError(f"job returned {result!r}, which would run after the lease is released; pass a synchronous function that is not a generator")
             outcome = "succeeded"
             return result
         except (KeyboardInterrupt, SystemExit):
@@ -324,7 +324,7 @@ class Client:
                     try:
                         self._release(name, owner, grant.token, outcome=outcome)
                     except LeaseError as error:
-                        _log.warning('lease "%s" was not released and stays taken until its TTL ends: %s', name, error)
+                        _log.warning('lease "%s" was not released and stays held until it expires: %s', name, error)
                 elif not exits:
                     raise lost[0]
 
@@ -353,7 +353,7 @@ class Client:
                 grant._margin_ms = margin_ms
                 if grant.remaining() > 0:
                     return grant
-                raise PerhapsDoneError(f'acquire "{name}": the grant was over when it arrived', {})
+                raise PerhapsDoneError(f'acquire "{name}": the grant expired before the response arrived', {})
             except LeaseError as error:
                 held = error.code == "held"
                 if not wait or isinstance(error, RefusedError) and not held:
@@ -363,7 +363,7 @@ class Client:
                     _log.log(logging.INFO if held else logging.WARNING, 'waiting for lease "%s": %s', name, error)
                 if "faults" in error.detail:
                     stop.wait(1)  # a limit or a rule of the cluster, which says so at once
-        raise NotDoneError(f'run "{name}": stopped before it began', {})
+        raise NotDoneError(f'run "{name}": the stop event was set before the job started', {})
 
     def _keep(self, grant: Grant, signal: Signal, done: threading.Event) -> None:
         """Renews when a third of the grant is used up, or up to a fifth of that sooner, so that holders do not go in step."""
@@ -377,7 +377,7 @@ class Client:
                 self._note_acquirer(grant.name, grant.owner, grant.token, grant.ttl_ms)
                 failing = False
                 if wanted := body.get("wantedBy"):
-                    signal.abort(NotDoneError(f'lease "{grant.name}" is to be handed over to "{wanted}"', {}))
+                    signal.abort(NotDoneError(f'handover of lease "{grant.name}" to "{wanted}" was requested', {}))
             except LeaseError as error:
                 if error.code == "lost":  # nothing else ends a lease before its deadline
                     raise
@@ -390,7 +390,7 @@ class Client:
         body, clock = self._call("Acquire", request, timeout, timeout if wait else 5_000, stop)
         token = body.get("token")
         if not isinstance(token, int) or not 0 < token < 2**53:
-            raise PerhapsDoneError(f'acquire "{name}": an answer without a token', {})
+            raise PerhapsDoneError(f'acquire "{name}": the response has no valid fencing token', {})
         self._note_acquirer(name, owner, token, body["ttl"])
         return Grant(name, owner, token, body["ttl"], clock, body.get("parked", 0))
 
@@ -438,14 +438,14 @@ class Client:
                 answer.register(connection.sock, selectors.EVENT_READ)
                 while not answer.select(0.1):
                     if clock.elapsed() > timeout or (stop is not None and stop.is_set()):
-                        raise TimeoutError(f"no answer within {clock.elapsed():.0f} ms")
+                        raise TimeoutError(f"no response within {clock.elapsed():.0f} ms")
             response = connection.getresponse()
             body = _parse(response.status, response.read(), address)
             cluster = response.getheader("Raftlease-Cluster", "")
             with _lock:
                 self._cluster = self._cluster or cluster
             if not cluster or cluster != self._cluster:
-                raise PerhapsDoneError(f"{address}: the answer is not from a member of this client's cluster", {})
+                raise PerhapsDoneError(f"{address}: the response is not from a member of this client's cluster", {})
             return body, clock
         except (OSError, http.client.HTTPException) as error:
             raise (PerhapsDoneError if sent else NotDoneError)(f"{address}: {error}", {}) from error
@@ -471,7 +471,7 @@ class _TLSFile:
                 loaded = self._loaded = (text, *self._parse(text))
             self._problem = ""
         except (OSError, ValueError) as error:
-            problem = f'tls_file {self._path}: {error}; want the output of "raftlease secret --curl"'
+            problem = f'tls_file {self._path}: {error}; the file must contain the output of "raftlease secret --curl"'
             if loaded is None:
                 raise ValueError(problem) from error
             if problem != self._problem:
@@ -487,7 +487,7 @@ class _TLSFile:
                 tls.load_verify_locations(cadata=certificate)
                 tls.load_cert_chain(self._path)
                 return tls, name[0].decode()
-        raise ValueError("it has no certificate of the nodes")
+        raise ValueError("no raftlease node certificate found")
 
 
 def _is_address(address: str) -> bool:
