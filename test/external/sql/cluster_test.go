@@ -61,7 +61,7 @@ func TestCluster_OnlyAPersonSaysThatADiskIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	declare(place, "stop the replica first")
-	declare("b/2", "they are at a/1")
+	declare("b/2", "its voters are at a/1")
 	finds("a:7400", "b:7400")
 	passes(time.Hour)
 	is(false, "after an hour of silence")
@@ -180,7 +180,7 @@ func TestCluster_Refuses(t *testing.T) {
 	if _, err := db.Exec("INSERT INTO raftlease_cluster VALUES ('orders', '{', 1)"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "delete it while a replica") {
+	if _, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "delete the row while") {
 		t.Errorf("a damaged record: %v", err)
 	}
 	if err := r.Swap(bg, cluster.Record{}, cluster.Record{Cluster: "x"}); err == nil || errors.Is(err, cluster.ErrChanged) {
@@ -189,7 +189,7 @@ func TestCluster_Refuses(t *testing.T) {
 	if _, err := db.Exec("DROP TABLE raftlease_cluster; CREATE TABLE raftlease_cluster (name text)"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := registry(db).Load(bg); err == nil || !strings.Contains(err.Error(), "bring it to this shape") {
+	if _, err := registry(db).Load(bg); err == nil || !strings.Contains(err.Error(), "match this schema") {
 		t.Errorf("a table of another shape: %v", err)
 	}
 }
