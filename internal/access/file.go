@@ -71,7 +71,7 @@ func read(path string) (string, error) {
 		return "", err
 	}
 	if !s.Mode().IsRegular() { // to open a pipe can take for ever
-		return "", fmt.Errorf("%s is no regular file, and rules are read again and again", path)
+		return "", fmt.Errorf("%s is not a regular file, so the rules cannot be reloaded from it", path)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -79,7 +79,7 @@ func read(path string) (string, error) {
 	}
 	defer file.Close()
 	if mode := s.Mode().Perm(); mode&0o002 != 0 && runtime.GOOS != "windows" {
-		return "", fmt.Errorf("every user of this machine can change %s (mode %04o): make it chmod o-w", path, mode)
+		return "", fmt.Errorf("%s is writable by all users (mode %04o): run chmod o-w on it", path, mode)
 	}
 	text, err := io.ReadAll(io.LimitReader(file, maxFile+1))
 	if len(text) > maxFile {

@@ -1,9 +1,10 @@
-// Package access decides which clients may do what with which leases, by rules that people
-// write. It knows nothing of connections: who a client is has to be proved before.
+// Package access authorizes clients to read or hold leases, according to a file of rules. The
+// caller must have authenticated the client. rules.go parses and evaluates the rules, and file.go
+// reloads them.
 //
-// A rule is a line with a client, a right and names of leases. A name covers the lease that has it
-// and all below it, by whole path elements: billing covers billing/eu and not billings. What no
-// line allows is denied.
+// A rule is a line with a client, a right and lease names. A name covers that lease and everything
+// below it, by whole path elements: billing covers billing/eu but not billings. Whatever no rule
+// allows is denied.
 //
 //	# client  may   leases
 //	billing   hold  billing invoices
@@ -74,10 +75,10 @@ func Parse(text string) (*Rules, error) {
 		}
 	}
 	if len(r.of) == 0 && faults == nil { // such as a file that is being written
-		faults = []string{"there is no rule, want at least one"}
+		faults = []string{"no rules found, want at least one"}
 	}
 	if more := len(faults) - mostFaults; more > 0 { // it may be another file altogether
-		faults = append(faults[:mostFaults], fmt.Sprintf("and %d lines more", more))
+		faults = append(faults[:mostFaults], fmt.Sprintf("and %d more lines", more))
 	}
 	if faults != nil {
 		return nil, errors.New(strings.Join(faults, "; "))
@@ -93,7 +94,7 @@ func parse(n int, line string) ([]rule, error) {
 		return nil, err
 	}
 	if len(words) < 3 {
-		return nil, errors.New(`want a client, "read" or "hold", and names of leases`)
+		return nil, errors.New(`want a client, "read" or "hold", and lease names`)
 	}
 	client, right, names := words[0], words[1], words[2:]
 	if client != everything && !secure.IsName(client) {
@@ -114,7 +115,7 @@ func parse(n int, line string) ([]rule, error) {
 		case err != nil:
 			return nil, err
 		case name != everything && stem != name:
-			return nil, fmt.Errorf("name is %.80q, want %.80q, which covers all below it, or %s for all leases", name, stem, everything)
+			return nil, fmt.Errorf("name is %.80q, want %.80q, which covers everything below it, or %s for all leases", name, stem, everything)
 		}
 		rules = append(rules, one)
 	}
@@ -130,7 +131,7 @@ func split(line string) (words []string, err error) {
 		case line[0] == '"':
 			literal, err := strconv.QuotedPrefix(line)
 			if err != nil {
-				return nil, errors.New("a quote does not end")
+				return nil, errors.New("unterminated quote")
 			}
 			word, _ = strconv.Unquote(literal) // QuotedPrefix has checked it
 			rest = line[len(literal):]
@@ -145,7 +146,7 @@ func split(line string) (words []string, err error) {
 			}
 		}
 		if line = strings.TrimLeftFunc(rest, input.IsSpace); line == rest && rest != "" { // as in "billing/eu"*
-			return nil, fmt.Errorf("a quote ends within a word, at %.80q: quote all of it", rest)
+			return nil, fmt.Errorf("unexpected %.80q after a closing quote: quote the whole name", rest)
 		}
 		words = append(words, word)
 	}
@@ -199,7 +200,7 @@ func (r *Rules) Explain(client string, right Right, name string) string {
 		if by.client == everything {
 			whom = "all clients"
 		}
-		leases := fmt.Sprintf("%q and all below it", by.under)
+		leases := fmt.Sprintf("%q and everything below it", by.under)
 		if by.under == everything {
 			leases = "all leases"
 		}
@@ -207,16 +208,16 @@ func (r *Rules) Explain(client string, right Right, name string) string {
 	}
 	text := fmt.Sprintf("%s may not %s %q: ", who, right, name)
 	if by, ok := r.find(client, Read, name); ok {
-		return text + fmt.Sprintf("line %d lets it read that, and no line lets it do more", by.line)
+		return text + fmt.Sprintf("line %d allows only read access", by.line)
 	}
 	if len(r.of[client]) == 0 {
-		return text + "no line is for it, and none for all clients covers this name"
+		return text + "it has no rules of its own, and no rule for all clients covers this name"
 	}
 	var lines []string
 	for _, one := range r.of[client] {
 		lines = append(lines, strconv.Itoa(one.line))
 	}
-	return text + "no line covers this name; for this client there is line " + strings.Join(slices.Compact(lines), ", ")
+	return text + "no rule covers this name; lines for this client: " + strings.Join(slices.Compact(lines), ", ")
 }
 
 // String stands for r in a few letters, which differ from those of other rules.

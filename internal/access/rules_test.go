@@ -105,12 +105,12 @@ func TestRules_Explain(t *testing.T) {
 		name   string
 		want   string
 	}{
-		{"billing", Hold, "invoices/7", `client "billing" may hold "invoices/7": line 3 lets it hold "invoices" and all below it`},
-		{"", Read, "public", `a client without a name may read "public": line 6 lets all clients read "public" and all below it`},
+		{"billing", Hold, "invoices/7", `client "billing" may hold "invoices/7": line 3 lets it hold "invoices" and everything below it`},
+		{"", Read, "public", `a client without a name may read "public": line 6 lets all clients read "public" and everything below it`},
 		{"auditor", Read, "x", `client "auditor" may read "x": line 7 lets it read all leases`},
-		{"reports", Hold, "billing", `client "reports" may not hold "billing": line 4 lets it read that, and no line lets it do more`},
-		{"billing", Hold, "billings", `client "billing" may not hold "billings": no line covers this name; for this client there is line 3`},
-		{"other", Hold, "billing", `client "other" may not hold "billing": no line is for it, and none for all clients covers this name`},
+		{"reports", Hold, "billing", `client "reports" may not hold "billing": line 4 allows only read access`},
+		{"billing", Hold, "billings", `client "billing" may not hold "billings": no rule covers this name; lines for this client: 3`},
+		{"other", Hold, "billing", `client "other" may not hold "billing": it has no rules of its own, and no rule for all clients covers this name`},
 	} {
 		if got := r.Explain(c.client, c.right, c.name); got != c.want {
 			t.Errorf("got  %s\nwant %s", got, c.want)
@@ -120,19 +120,19 @@ func TestRules_Explain(t *testing.T) {
 
 func TestParse_Refuses(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                   "there is no rule",
-		"# none\n\n":                         "there is no rule",
+		"":                                   "no rules found",
+		"# none\n\n":                         "no rules found",
 		"billing hold":                       "line 1: want a client",
 		"billing raed x":                     `line 1: right is "raed", want read or hold`,
 		"Billing hold x":                     `line 1: client is "Billing", want 1 to 40 lower-case`,
-		"billing hold billing/*":             `name is "billing/*", want "billing", which covers all below it`,
+		"billing hold billing/*":             `name is "billing/*", want "billing", which covers everything below it`,
 		"billing hold billing/":              `want "billing"`,
 		`billing hold billing, invoices`:     `"billing," has a comma`,
-		`billing hold "x`:                    "a quote does not end",
+		`billing hold "x`:                    "unterminated quote",
 		`billing hold ""`:                    "1 to 255 bytes",
-		`billing hold "billing/eu"*`:         "line 1: a quote ends within a word", // and not all leases
-		`billing hold "billing"/eu`:          "quote all of it",
-		strings.Repeat("x\n", 1000):          "line 10: want a client, \"read\" or \"hold\", and names of leases; and 990 lines more",
+		`billing hold "billing/eu"*`:         "line 1: unexpected \"*\" after a closing quote", // and not all leases
+		`billing hold "billing"/eu`:          "quote the whole name",
+		strings.Repeat("x\n", 1000):          "line 10: want a client, \"read\" or \"hold\", and lease names; and 990 more lines",
 		"a hold x\nb hold\nc holds x\n":      "line 3: right is",
 		"a hold x\nb hold\n":                 "line 2: want a client",
 		"a hold " + strings.Repeat("x", 256): "1 to 255 bytes",
@@ -214,5 +214,5 @@ func TestFile_Look(t *testing.T) {
 	if err := os.Mkdir(path, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	look("a folder", true, "y", "no regular file")
+	look("a folder", true, "y", "not a regular file")
 }

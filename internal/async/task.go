@@ -1,15 +1,16 @@
-// Package async lets a call wait without a goroutine. A member passes on a hundred thousand calls a second
-// and keeps tens of thousands that wait for a lease: a stack and a few contexts for each would cost more
-// than all the rest.
+// Package async lets a call wait without a goroutine. A member forwards about a hundred thousand
+// calls per second, and tens of thousands more may be waiting for a lease. A stack and a few contexts
+// for each would cost more than the calls themselves.
 //
-// A function whose name begins with Start takes a Task and a function done, and keeps these rules:
+// An asynchronous function has a name that begins with Start, and takes a [Task] and a callback named
+// done. It follows these rules:
 //
 //   - It does not block.
-//   - It calls done exactly once, before or after it returns, on any goroutine, and holds no lock then.
-//   - It calls done soon after the task was cancelled.
+//   - It calls done exactly once, before or after it returns, on any goroutine, with no lock held.
+//   - It calls done soon after the task is canceled.
 //
-// done must not block either: its goroutine serves other calls too. Wait and Go translate between such
-// functions and those that block.
+// done must not block either, because its goroutine also serves other calls. [Wait] calls an
+// asynchronous function from blocking code, and [Task.Go] runs blocking code as a step of a task.
 package async
 
 import (

@@ -44,7 +44,7 @@ func Of(disk *raftstore.Store) (b Backup, err error) {
 	b = Backup{Node: id.Node, Past: membership.PastOf(id)}
 	m := state.New(id.Cluster)
 	if !id.Member {
-		return b, errors.New("it is of no member of a cluster")
+		return b, errors.New("the directory does not belong to a cluster member")
 	}
 	snapshots, err := disk.Snapshots.List()
 	if err != nil {

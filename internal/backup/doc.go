@@ -1,6 +1,9 @@
-// Package backup keeps the state of a cluster in a file, and begins a new cluster with
-// one: with that of such a file, or with that of a disk which survived its cluster.
+// Package backup reads and writes backup files, and prepares a data directory to start a new cluster
+// from a saved state. That state comes from a backup file ([Read]) or from the data directory of a
+// node that has survived its cluster ([Of]).
 //
-// Both are one operation, and the only one: a state never gets into a cluster that exists.
-// So nobody has to say what happens to the leases that are granted there.
+// Both cases end in [Backup.Begin]. A state is never loaded into an existing cluster, so it cannot
+// conflict with the leases that such a cluster has granted.
+//
+// file.go has the file format, and begin.go works on data directories.
 package backup

@@ -53,11 +53,11 @@ func Read(r io.Reader) (b Backup, err error) {
 	head := make([]byte, len(mark)+5)
 	switch n, err := io.ReadFull(r, head); {
 	case !bytes.HasPrefix([]byte(mark), head[:min(n, len(mark))]) || n == 0:
-		return b, errors.New("this is no backup of raftlease")
+		return b, errors.New("not a raftlease backup file")
 	case err != nil:
 		return b, cut(err)
 	case head[len(mark)] != format:
-		return b, fmt.Errorf("it has format %d, and this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(mark)], format)
+		return b, fmt.Errorf("the backup has format %d, but this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(mark)], format)
 	}
 	n := binary.BigEndian.Uint32(head[len(mark)+1:])
 	if n > maxHead {
@@ -77,11 +77,11 @@ func Read(r io.Reader) (b Backup, err error) {
 	return b, err
 }
 
-var errDamaged = errors.New("the backup is damaged")
+var errDamaged = errors.New("the backup is corrupt")
 
 func cut(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errors.New("the backup is cut off")
+		return errors.New("the backup is truncated")
 	}
 	return fmt.Errorf("read backup: %w", err)
 }

@@ -1,13 +1,15 @@
-// Package clock holds the two clocks of a lease.
+// Package clock provides the two clocks that time a lease. The leader's clock must never run fast,
+// and the holder's must never run slow, so that the holder's deadline always comes first.
 //
-// The granter of a lease must use a clock that can only be slow, the holder a
-// clock that can only be fast. The granter's clock is Go's
-// monotonic one (CLOCK_MONOTONIC on Linux), which stops while the machine is
-// suspended: leases only get longer. The holder's clock is the larger elapsed
-// time of CLOCK_BOOTTIME, which counts a suspend, and the wall clock: a jump
-// forward only costs a lease, a jump back is caught by CLOCK_BOOTTIME.
+// [Granter] is the leader's clock. It is Go's monotonic clock (CLOCK_MONOTONIC on Linux), which
+// stops while the machine is suspended. That only makes leases longer.
 //
-// Not promised: a pause of a whole virtual machine can stop every clock in it.
+// [Holder] is the holder's clock. It measures elapsed time on both CLOCK_BOOTTIME, which includes a
+// suspend, and the wall clock, and uses the larger result. A forward jump of the wall clock can
+// therefore cost a lease, and a backward jump has no effect. Systems other than Linux use Go's
+// monotonic clock in place of CLOCK_BOOTTIME.
+//
+// Neither clock detects the pause of a whole virtual machine, which can stop all its clocks.
 package clock
 
 import "time"

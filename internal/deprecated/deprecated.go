@@ -1,7 +1,7 @@
-// Package deprecated gives AddMember and Promote their meaning, for the node, the client and the
-// RPC service alike. Neither changes the cluster: a node adds itself when it starts, and the leader
-// assigns votes from the cluster setting. A vote assigned by hand could defeat the rule that
-// prevents a second cluster.
+// Package deprecated implements the deprecated calls AddMember and Promote for the node, the client
+// and the RPC service. Both only check their arguments against the current members. A node adds
+// itself when it starts, and the leader assigns votes from the cluster setting, because a vote that
+// was assigned manually could defeat the rule that prevents a second cluster.
 package deprecated
 
 import (
@@ -51,7 +51,7 @@ func Promote(id string, members Members) error {
 		if m.ID == id && m.Voter {
 			return nil
 		} else if m.ID == id {
-			want = "a voter: add " + m.Address + " to the founders of every node, or raise Voters in a cluster with a record; " +
+			want = "a voter: add " + m.Address + " to the founders of every node, or raise Voters in a cluster with a registry; " +
 				"the leader promotes the member when it has caught up"
 		}
 	}

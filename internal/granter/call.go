@@ -75,7 +75,7 @@ func (g *Granter) begin(c *call) {
 		g.read(c, g.waiting)
 	default:
 		var f lease.Faults
-		f.Add("verb", c.Verb, "one that the leader's version knows: upgrade the leader first")
+		f.Add("verb", c.Verb, "an operation that the leader's version supports: upgrade the leader first")
 		c.fail(f.Err())
 	}
 }

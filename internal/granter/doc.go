@@ -1,23 +1,29 @@
-// Package granter is the half of a node that runs only while it leads: it
-// decides grants, renewals and expiries for one term.
+// Package granter is the part of the leader that decides grants, renewals and expiries. A [Granter]
+// serves exactly one Raft term. After that it rejects every request with [ErrNotLeader].
 //
-// Deadlines live here, in memory, on a clock that can only be slow. The
-// replicated state has no times; it is changed only through the log. What is
-// promised (docs/DESIGN.md has the argument):
+// Deadlines exist only here, in memory, on a clock that never runs fast. The replicated state
+// contains no times, and changes only through the log.
 //
-//   - A grant lasts at least its ttl from every moment at which it was granted or
-//     renewed (G3). After a change of leader every grant gets a fresh full ttl.
-//   - A renewal writes nothing to the log. It moves the deadline first and is
-//     answered only after a majority confirmed that no later term has begun.
-//   - A refusal is confirmed in the same way, so it was true when it was given.
-//   - Only a committed Expire frees a name, and only in the term that decided it.
+// # Guarantees
 //
-// A Granter serves exactly one term. When that term is over every request is
-// answered with ErrNotLeader, and a new leader has a new Granter.
+// docs/DESIGN.md has the proofs.
 //
-// To read: request.go says what can be asked, and call.go how a request waits for its answer.
-// acquire.go, together.go, renew.go, write.go, read.go and handover.go have a method for each verb, which
-// is called with the granter's lock held. slot.go and queue.go hold what is known about
-// a name, and expire.go ends grants. There are two ways to be certain of an answer:
-// confirm.go asks the voters, proposer.go writes to the log.
+//   - A grant lasts at least its TTL from each acquire or renewal (G3). After a leader change, every
+//     grant gets its full TTL again.
+//   - A renewal writes to the log only if it raises the TTL. Otherwise it moves the deadline, and
+//     succeeds after a quorum check has shown that no later term has begun. The code calls that check
+//     a confirm round.
+//   - A refusal also waits for a quorum check or a commit, so it never rests on stale state.
+//   - A grant expires only when an Expire command is committed, in the term that decided it.
+//
+// # Files
+//
+//   - Life cycle: granter.go, and takeover.go for the grants of earlier terms.
+//   - Requests: request.go defines them, and call.go tracks one until it has a result.
+//   - Operations: acquire.go, together.go (AcquireAll), renew.go, write.go, read.go and handover.go
+//     have one method per verb, which is called with the granter's lock held.
+//   - State per name: slot.go has the deadline, and queue.go the wait queue. expire.go ends grants.
+//   - Making a result safe to return: confirm.go batches quorum checks, and proposer.go batches
+//     commands into log entries.
+//   - Limits and reporting: quota.go, metrics.go and picture.go (the leader's view for the status page).
 package granter

@@ -85,7 +85,7 @@ func (g *Granter) end(slots []*slot) {
 	}
 	_ = g.proposer.propose(g.proposal([]state.Command{cmd}, next, func(_ []state.Result, err error) {
 		if err != nil {
-			g.log.Debug("expire again", "term", g.cfg.Term, "leases", len(cmd.Ends), "err", err)
+			g.log.Debug("retrying lease expiry", "term", g.cfg.Term, "leases", len(cmd.Ends), "err", err)
 			g.endAgain(cmd.Ends)
 		}
 	}))

@@ -43,7 +43,7 @@ func (g *Granter) noHandover(c *call) {
 
 func notWaiting(to string) error {
 	var f lease.Faults
-	f.Add("to", to, "the owner of an acquire that waits for this name")
+	f.Add("to", to, "an owner that is waiting for this lease")
 	return f.Err()
 }
 

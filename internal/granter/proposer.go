@@ -27,7 +27,7 @@ var (
 	ErrNotAppended = errors.New("the entry is not in the log")
 	// ErrTermOver means that this node no longer leads in the granter's term. It
 	// may lead again, in a later one.
-	ErrTermOver = errors.New("this node no longer leads in this term")
+	ErrTermOver = errors.New("this node is no longer the leader of this term")
 )
 
 // Bounds of one log entry and of the entries under way. One commit costs a
@@ -110,7 +110,7 @@ func (p *proposer) propose(q *proposal) error {
 	case p.closed:
 		return ErrNotLeader
 	case q.extra && p.size >= maxBacklog:
-		return full("commands that wait for the log", p.size, maxBacklog, "bytes: try again, or look at the leader's disk")
+		return full("commands that wait for the log", p.size, maxBacklog, "bytes: retry, or check the leader's disk")
 	}
 	q.queued = true
 	p.queue = appendPruned(p.queue, q, func(q *proposal) bool { return !q.queued })
@@ -270,7 +270,7 @@ func (e entry) outcome() ([]state.Result, error) {
 	case err != nil:
 		return nil, err
 	case len(results) != e.size:
-		return nil, fmt.Errorf("the log answered with %d results for %d commands", len(results), e.size)
+		return nil, fmt.Errorf("the log returned %d results for %d commands", len(results), e.size)
 	case results[0].Code == state.Stale:
 		return nil, fmt.Errorf("%w in its own term: %w", ErrNotAppended, ErrTermOver)
 	}

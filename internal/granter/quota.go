@@ -46,7 +46,7 @@ func (g *Granter) room(r Request) error {
 	case r.Verb == Acquire && !exists && names >= g.cfg.Quota.Names:
 		return full("names", names, g.cfg.Quota.Names, "with a grant or data")
 	case r.Verb == Put && more > 0 && data+more > g.cfg.Quota.Data:
-		return full("data", data, g.cfg.Quota.Data, fmt.Sprintf("bytes of all names together, and this put adds %d: an empty put removes what a name keeps", more))
+		return full("data", data, g.cfg.Quota.Data, fmt.Sprintf("bytes in total, and this put adds %d: put empty data to delete the data of a lease", more))
 	}
 	return nil
 }

@@ -1,7 +1,8 @@
-// Package input reads text as people type it and as their editors and shells save it.
+// Package input parses text as users type it and as their editors and shells save it. text.go
+// handles encodings, quotes and lists, and duration.go parses durations.
 //
-// Flags, environment variables, files and JSON requests all use it, so that a spelling means the
-// same everywhere.
+// Flags, environment variables, files and JSON requests all use it, so that a spelling has the same
+// meaning everywhere.
 package input
 
 import (

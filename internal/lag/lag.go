@@ -1,6 +1,8 @@
-// Package lag measures how slow this process and its peers are, so that timeouts can adapt.
+// Package lag measures the scheduling delay of this process and the response times of its peers, so
+// that timeouts can adapt to load. [Meter.Run] and [Meter.Observe] collect the samples, and
+// [Meter.Extra] returns how much to add to a timeout.
 //
-// An embedded node shares Go's scheduler with its service. A goroutine that the network or a disk
+// An embedded node shares the Go scheduler with its service. A goroutine that the network or a disk
 // wakes waits behind every runnable goroutine, about 10 ms each, so a busy service delays each step
 // of a request. A fixed timeout would either expire then or make every failover slow. No guarantee
 // depends on any timeout that this package extends.

@@ -8,6 +8,9 @@
 // Raft requires that entries with the same index and term are equal on all members. So the
 // translation of an entry depends only on the entry and the log before it, and a server ID only on
 // the cluster and node IDs.
+//
+// legacy.go translates the identity and the log, entry.go the commands, and snapshot.go the
+// snapshot. decode.go reads the old encoding. Package raftstore replaces the files atomically.
 package legacy
 
 import (
@@ -116,7 +119,7 @@ func (m *migration) translateLog(log []*raft.Log) error {
 		case e.Term < base.Term: // uncommitted entries of a former leader, which the snapshot has replaced
 			return nil
 		case e.Index != want:
-			return fmt.Errorf("log entry %d is missing, and no snapshot has it", want)
+			return fmt.Errorf("log entry %d is in neither the log nor a snapshot", want)
 		}
 		if err := m.translate(e); err != nil {
 			return fmt.Errorf("log entry %d: %w", e.Index, err)

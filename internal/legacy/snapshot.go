@@ -70,7 +70,7 @@ func (m *migration) decodeSnapshot(b []byte) (*state.Snapshot, error) {
 		return nil, errMalformed
 	}
 	if sha256.Sum256(b[:end]) != [sha256.Size]byte(b[end:]) {
-		return nil, errors.New("the checksum does not match")
+		return nil, errors.New("checksum mismatch")
 	}
 	parts := &decoder{b: b[len(snapshotHeader):end]}
 	header := &decoder{b: parts.bytes()}

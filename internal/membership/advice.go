@@ -47,7 +47,7 @@ func (m *Membership) noMajority(ctx context.Context, absent []Member) string {
 	for _, s := range absent {
 		places = append(places, s.Place)
 	}
-	return "the node continues when a majority of the voters is up, waiting for " + names(absent) + ": " + m.advice(ctx, places)
+	return "no majority of the voters is reachable, waiting for " + names(absent) + ": " + m.advice(ctx, places)
 }
 
 // advice says what to do about the voters at places, which do not answer. It is called by Enter

@@ -22,7 +22,7 @@ func (m *Membership) join(ctx context.Context, id raftstore.Identity) (raftstore
 	case g.Cluster == "" || g.Joins:
 		m.waitFor(fmt.Sprintf("node %q at the join address %s is not a cluster member yet", g.From.Node, addr))
 	case g.From.Place != "":
-		return id, false, fmt.Errorf("%w: node %q at the join address %s belongs to a cluster with a record: "+
+		return id, false, fmt.Errorf("%w: node %q at the join address %s belongs to a cluster that uses a registry: "+
 			"give this node the same Cluster (--cluster) instead of Join", ErrFounders, g.From.Node, addr)
 	default:
 		return adopt(id, g), true, nil

@@ -26,7 +26,7 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 	record, err := registry.Load(load)
 	cancel()
 	if err != nil {
-		m.waitFor(fmt.Sprintf("the record of the cluster cannot be read: %v", err))
+		m.waitFor(fmt.Sprintf("cannot read the cluster record: %v", err))
 		return id, false, nil
 	}
 	answers := m.round(ctx)
@@ -34,7 +34,7 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 	defer cancel()
 	place, err := m.place(ctx)
 	if err != nil {
-		m.waitFor(fmt.Sprintf("the place of this node is not known: %v", err))
+		m.waitFor(fmt.Sprintf("cannot get this node's volume identity (place) from the registry: %v", err))
 		return id, false, nil
 	}
 	alone := [][]cluster.Voter{{{Server: id.Disk, Place: place}}}
@@ -64,24 +64,24 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 			missing += ": " + m.advice(ctx, absent)
 		}
 		if id.Restored && missing != "" {
-			m.waitFor("this data directory starts a new cluster when the previous one is lost (to join that one, start with an empty directory): " + missing)
+			m.waitFor("this restored data directory starts a new cluster only when the previous one is lost (to join the previous one, start with an empty directory): " + missing)
 			return id, false, nil
 		}
 		for addr, g := range answers {
 			if missing == "" && g.Cluster != "" && g.Cluster == record.Cluster && m.mayElect(ctx, g.Members, answers) {
-				missing = fmt.Sprintf("the record says that cluster %s is lost, and the node at %s knows voters who can come back: "+
-					"waiting for a leader of theirs, which repairs the record", record.Cluster, addr)
+				missing = fmt.Sprintf("the cluster record lists only lost voters for cluster %s, but the node at %s knows a majority that can return: "+
+					"waiting for it to elect a leader, which repairs the record", record.Cluster, addr)
 			}
 		}
 		m.mu.Lock()
 		unfound := m.unfound
 		m.mu.Unlock()
 		if unfound != nil { // somebody may lead a cluster whose record was deleted a moment ago
-			missing = fmt.Sprintf("%s; it is not known where they are: %v", cmp.Or(missing, "others may be in a cluster"), unfound)
+			missing = fmt.Sprintf("%s; cannot look up the other replicas: %v", cmp.Or(missing, "a cluster may already exist"), unfound)
 		}
 		if silent := m.unheard(answers); missing == "" && len(silent) > 0 {
 			if m.vacant = cmp.Or(vacant, time.Now()); time.Since(m.vacant) < mendTime {
-				missing = "before it forms a cluster, the node looks for a moment whether others start who have one, at " + strings.Join(silent, ", ")
+				missing = "checking for an existing cluster before forming a new one, no response yet from " + strings.Join(silent, ", ")
 			}
 		}
 		if missing != "" {
@@ -89,7 +89,7 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 			return id, false, nil
 		}
 		if err := registry.Swap(ctx, record, mine); err != nil {
-			m.waitFor(fmt.Sprintf("the record of the cluster cannot be changed: %v", err))
+			m.waitFor(fmt.Sprintf("cannot write the cluster record: %v", err))
 			return id, false, nil // it may have been: then the next look finds it
 		}
 		record = mine

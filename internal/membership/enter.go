@@ -97,8 +97,8 @@ func (m *Membership) checkAlone(answers map[string]Greeting) error {
 	}
 	for _, addr := range m.cfg.Cluster.Founders() {
 		if g := answers[addr]; g.Cluster != "" && g.Cluster != id.Cluster && !slices.Contains(id.Follows, g.Cluster) {
-			return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("founder %q at %q is in cluster %q, and this data directory is a cluster of its own: "+
-				"start this node with an empty one to join the other", g.From.Node, addr, g.Cluster))
+			return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("founder %q at %q is in cluster %q, but this data directory holds a separate single-node cluster: "+
+				"start this node with an empty directory to join the founder's cluster", g.From.Node, addr, g.Cluster))
 		}
 	}
 	return nil
@@ -121,15 +121,15 @@ func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting)
 				continue
 			}
 			if s.Incarnation >= id.Incarnation || s.Committed > last { // nobody was told of this start
-				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is an older copy of the one that node %q had, "+
-					"by what node %q knows: start this node with an empty one", id.Node, g.From.Node))
+				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is an outdated copy of the directory of node %q, "+
+					"according to node %q: start this node with an empty directory", id.Node, g.From.Node))
 			}
 			if g, runs := m.greet(ctx, []string{s.Address})[s.Address]; runs && g.From.Disk == id.Disk {
 				return runsTwice(s.Address)
 			}
 			if known := s.Node != s.Disk; known && s.Node != id.Node && m.certified() {
-				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is that of node %q, by what node %q knows, "+
-					"and the certificate is that of node %q: start this node with its own directory, or with an empty one", s.Node, g.From.Node, id.Node))
+				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory belongs to node %q, according to node %q, "+
+					"but the certificate names node %q: start this node with its own directory or an empty one", s.Node, g.From.Node, id.Node))
 			}
 		}
 	}
@@ -154,8 +154,8 @@ func (m *Membership) checkSuccessor(answers map[string]Greeting) error {
 }
 
 func runsTwice(addr string) error {
-	return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("a node at %q runs on this data directory, or on a copy: "+
-		"give each node a directory of its own, which is empty when it starts for the first time", addr))
+	return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("the node at %q uses this data directory or a copy of it: "+
+		"give each node its own directory, which must be empty at the first start", addr))
 }
 
 var (
@@ -177,7 +177,7 @@ func (m *Membership) checkMember(answers map[string]Greeting) error {
 			slices.ContainsFunc(g.Members, func(s Member) bool { return s.Disk == id.Disk }) {
 			continue
 		}
-		return m.giveUp(fmt.Errorf("node %q says so, which leads it", g.From.Node))
+		return m.giveUp(fmt.Errorf("the leader, node %q, does not list it as a member", g.From.Node))
 	}
 	return nil
 }

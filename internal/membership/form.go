@@ -39,7 +39,7 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 			silent++
 			continue
 		case g.Joins: // it has waited in vain for a member, if nobody else has found one
-			missing = append(missing, fmt.Sprintf("the one at %s to join cluster %s or to give it up", addr, g.Cluster))
+			missing = append(missing, fmt.Sprintf("the node at %s to finish joining cluster %s or to abandon it", addr, g.Cluster))
 			continue
 		case g.Cluster != "":
 			// Who is no founder believes a majority: one address may lead to another cluster.
@@ -48,7 +48,7 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 				return adopt(id, g), true, nil
 			}
 			last = g
-			missing = append(missing, fmt.Sprintf("more founders than the one at %s to be in cluster %s", addr, g.Cluster))
+			missing = append(missing, fmt.Sprintf("more founders besides the node at %s to be in cluster %s", addr, g.Cluster))
 			continue
 		case !slices.Equal(g.Addresses, list):
 			return id, false, fmt.Errorf("%w: node %q at %q has %s, this node has %s: give all nodes the same list",
@@ -56,7 +56,7 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 		}
 		s := g.From
 		if twin, twice := known[s.Disk]; twice {
-			missing = append(missing, fmt.Sprintf("another node at %s or at %s, which both lead to node %q", twin.Address, addr, s.Node))
+			missing = append(missing, fmt.Sprintf("a different node at %s or at %s, which both reach node %q", twin.Address, addr, s.Node))
 		}
 		s.Address = addr
 		known[s.Disk], disks = s, append(disks, s.Disk)
@@ -65,7 +65,7 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 		return adopt(id, last), true, nil // none of them knows another cluster
 	}
 	if len(missing) == 0 && me.Address != list[0] {
-		missing = []string{list[0] + " to form it"}
+		missing = []string{list[0] + " to bootstrap it"}
 	}
 	if len(missing) > 0 {
 		m.waitFor("the cluster forms when all its founders are up, waiting for " + strings.Join(missing, ", "))
@@ -88,8 +88,8 @@ func (m *Membership) checkShared(ctx context.Context) error {
 		servers := m.cfg.Calls.Survey(ctx, addr)
 		cancel()
 		if i := slices.IndexFunc(servers, func(s Server) bool { return s.Disk != servers[0].Disk }); i >= 0 {
-			return fmt.Errorf("%w: the address %q leads to more than one node (%q and %q): list each founder by an address of its own, "+
-				"or use a cluster with a record (kube.Cluster or sqlstore.Cluster)", ErrFounders, addr, servers[0].Node, servers[i].Node)
+			return fmt.Errorf("%w: the address %q reaches more than one node (%q and %q): give each founder its own address, "+
+				"or use a registry (kube.Cluster or sqlstore.Cluster)", ErrFounders, addr, servers[0].Node, servers[i].Node)
 		}
 	}
 	return nil
@@ -107,7 +107,7 @@ func (m *Membership) checkFounders(answers map[string]Greeting) error {
 			return nil
 		}
 	}
-	return m.giveUp(errors.New("no founder has ever been a member"))
+	return m.giveUp(errors.New("the cluster that it was joining is lost: no node at a founder's address is a member"))
 }
 
 // founded returns id as that of a founder of the cluster that these disks form.

@@ -163,7 +163,7 @@ func (m *Membership) learn(servers ...report) {
 		}
 	}
 	m.mu.Unlock()
-	m.try("learn addresses", m.book.learn(servers...))
+	m.try("store member addresses", m.book.learn(servers...))
 }
 
 // greet says hello at all these addresses, and returns the answers by
@@ -182,7 +182,7 @@ func (m *Membership) greet(ctx context.Context, addresses []string) map[string]G
 			g, err := m.cfg.Calls.Hello(ctx, addr, me, cluster)
 			m.isDenied(addr, err)
 			if err != nil {
-				m.log.Debug("say hello", "addr", addr, "err", err)
+				m.log.Debug("send discovery probe", "addr", addr, "err", err)
 				return
 			}
 			if g.Process == m.process {

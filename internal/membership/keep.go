@@ -45,7 +45,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 			r.LowerCeiling()
 			lowered = time.Now()
 		}
-		m.try("remember the members", m.remember(r))
+		m.try("store the member list", m.remember(r))
 		if m.busy(r) || time.Since(greeted) >= greetPause {
 			more, err := m.step(ctx, r)
 			if err != nil {
@@ -84,7 +84,7 @@ func (m *Membership) busy(r *replica.Replica) bool {
 func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, err error) {
 	asked, _ := r.Settled()
 	answers := m.round(ctx)
-	m.try("note the format level", m.raise(m.usedBy(m.Cluster())))
+	m.try("store the format level", m.raise(m.usedBy(m.Cluster())))
 	ctx, cancel := context.WithTimeout(ctx, m.stretch(stepTimeout))
 	defer cancel()
 	if err := cmp.Or(m.checkAlone(answers), m.checkFollowed(answers)); err != nil {

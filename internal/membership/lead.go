@@ -190,7 +190,7 @@ func (m *Membership) change(ctx context.Context, r *replica.Replica, s votes.Ste
 // changed logs what a server is from now on, if no error came of it.
 func (m *Membership) changed(s Server, now votes.Role, err error) {
 	if err != nil {
-		m.try("change the members", err)
+		m.try("change membership", err)
 		return
 	}
 	m.log.Info("member changed", "id", s.Node, "addr", s.Address, "now", now)
@@ -210,7 +210,7 @@ func (m *Membership) majority(voters []Member, answers map[string]Greeting) erro
 	if len(voters)-len(missing) > len(voters)/2 {
 		return nil
 	}
-	return invalid("members", names(missing), fmt.Sprintf("a majority of the %d voters that there would be then: "+
+	return invalid("members", names(missing), fmt.Sprintf("a running majority of the %d voters after the change: "+
 		"start these nodes, or remove them first", len(voters)))
 }
 
@@ -259,7 +259,7 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 			continue
 		}
 		if s.Voter && len(m.voters()) == 1 {
-			return invalid("id", node, "not the last voter: close the node instead")
+			return invalid("id", node, "a node other than the last voter: stop that node instead")
 		}
 		for _, g := range answers {
 			if g.From.Disk == s.Disk && g.Joins { // it has still to learn that it is a member, and would join again

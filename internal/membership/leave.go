@@ -35,7 +35,7 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, patience tim
 	_, voter := r.Members().Has(m.Self())
 	m.setLeaving(!voter, false)
 	final, err := registry.Leaving(ctx, m.self())
-	m.try("ask whether this node will come back", err)
+	m.try("ask the registry whether this node will return", err)
 	if voter && !final && !m.replaceable(ctx, r) {
 		return
 	}

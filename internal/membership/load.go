@@ -40,8 +40,8 @@ func (m *Membership) shedLeadership(ctx context.Context, r *replica.Replica, ans
 	}
 	if m.outclassed.note(errStarved); m.outclassed.length() >= 2*greetPause {
 		m.outclassed.note(nil)
-		m.log.Info("handing leadership to a less loaded voter", "to", best.Node, "scheduling_delay", own.Round(time.Millisecond))
-		m.try("hand leadership over", r.Yield(ctx, r.Stats().Term, best.Disk))
+		m.log.Info("transferring leadership to a less loaded voter", "to", best.Node, "scheduling_delay", own.Round(time.Millisecond))
+		m.try("transfer leadership", r.Yield(ctx, r.Stats().Term, best.Disk))
 	}
 }
 
@@ -49,7 +49,7 @@ func (m *Membership) shedLeadership(ctx context.Context, r *replica.Replica, ans
 func (s *silences) warnOfStarvation(delay time.Duration) {
 	if delay >= starved && (s.starved.IsZero() || time.Since(s.starved) >= remindAfter) {
 		s.starved = time.Now()
-		s.log.Warn("CPU starvation: goroutines wait long for a processor, so timeouts are extended and leases may be lost; "+
+		s.log.Warn("CPU starvation: the scheduling delay is high, so timeouts are extended and leases may be lost; "+
 			"run fewer compute-bound goroutines, raise the CPU limit or use a longer TTL", "scheduling_delay", delay.Round(time.Millisecond))
 	}
 }

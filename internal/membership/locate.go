@@ -45,11 +45,11 @@ func (m *Membership) find(ctx context.Context) whereabouts {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if _, err := m.place(ctx); err != nil {
-		m.try("ask for the place of this node", err)
+		m.try("get the volume identity from the registry", err)
 	}
 	m.findLocation(ctx)
 	found, err := m.cfg.Cluster.Registry().Find(ctx, m.self())
-	m.try("look for others", err)
+	m.try("look up the other replicas", err)
 	return whereabouts{found, err}
 }
 
@@ -92,7 +92,7 @@ func (m *Membership) findLocation(ctx context.Context) {
 		return
 	}
 	location, err := locator.Locate(ctx, m.self())
-	if m.try("ask for the location of this node", err); err == nil {
+	if m.try("get the machine and zone from the registry", err); err == nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.location = &location

@@ -269,14 +269,14 @@ func (m *Membership) waitFor(what string) {
 	m.mu.Lock()
 	for _, addr := range slices.Sorted(maps.Keys(m.denied)) {
 		if what != "" {
-			what += fmt.Sprintf("; the node at %s does not talk to this one: %s", addr, m.denied[addr])
+			what += fmt.Sprintf("; authentication with the node at %s failed: %s", addr, m.denied[addr])
 		}
 	}
 	news := m.waiting != what && what != ""
 	m.waiting = what
 	m.mu.Unlock()
 	if news {
-		m.log.Info("waiting for others", "why", what)
+		m.log.Info("waiting for the cluster", "why", what)
 	}
 }
 

@@ -26,7 +26,7 @@ func (m *Membership) checkOver(ctx context.Context, answers map[string]Greeting)
 	defer cancel()
 	record, err := registry.Load(ctx)
 	if err != nil || record.Cluster == "" {
-		m.try("read the record of the cluster", err)
+		m.try("read the cluster record", err)
 		return nil
 	}
 	if record.Cluster != id.Cluster {
@@ -38,7 +38,7 @@ func (m *Membership) checkOver(ctx context.Context, answers map[string]Greeting)
 	if why, _ := m.missing(ctx, record, answers); why != "" && !m.stranded(ctx, record, answers) {
 		return nil
 	}
-	return m.giveUp(errors.New("no majority of its voters can come back"))
+	return m.giveUp(errors.New("the cluster has permanently lost its majority of voters"))
 }
 
 // mayElect reports whether a majority of the voters among these members can come back, as far as their
@@ -84,10 +84,10 @@ func (m *Membership) checkRecord(record cluster.Record) error {
 	case m.isSetBack(record): // the leader writes the right one again
 		return nil
 	case m.followed(record):
-		return m.giveUp(fmt.Errorf("the service has cluster %s now", record.Cluster))
+		return m.giveUp(fmt.Errorf("the cluster was replaced by cluster %s", record.Cluster))
 	case led && m.isForeign(record):
-		return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is of cluster %s, and the record names cluster %s, which runs and does not come from it: "+
-			"correct the setting of the record if it is another service's; else start this node with an empty directory, "+
+		return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory belongs to cluster %s, but the cluster record names the unrelated running cluster %s: "+
+			"if that record is another service's, correct the Cluster setting (--cluster); otherwise start this node with an empty directory, "+
 			"or stop the nodes of the other cluster and delete the record", m.Cluster(), record.Cluster))
 	}
 	return nil
@@ -112,7 +112,7 @@ func (m *Membership) checkService(ctx context.Context) error {
 	defer cancel()
 	record, err := registry.Load(ctx)
 	if err != nil {
-		m.try("read the record of the cluster", err)
+		m.try("read the cluster record", err)
 		return nil
 	}
 	return m.checkRecord(record)
@@ -156,8 +156,8 @@ func (m *Membership) stranded(ctx context.Context, record cluster.Record, answer
 func (m *Membership) missing(ctx context.Context, record cluster.Record, answers map[string]Greeting) (why string, absent []string) {
 	for addr, g := range answers {
 		if g.Cluster != "" && g.Cluster != record.Cluster && (g.Leads || record.Cluster == "") {
-			return fmt.Sprintf("the node at %s is in cluster %s, and the record does not name it: its leader writes that within seconds, "+
-				"unless it is another service's, which needs a secret of its own", addr, g.Cluster), nil
+			return fmt.Sprintf("the node at %s is in cluster %s, which the cluster record does not name: its leader updates the record within seconds, "+
+				"unless the node belongs to another service, which must then use a different secret", addr, g.Cluster), nil
 		}
 	}
 	for _, set := range record.Voters {
@@ -208,6 +208,6 @@ func (m *Membership) gone(ctx context.Context, v cluster.Voter, answers map[stri
 		return m.Self() != v.Server
 	}
 	gone, err := m.cfg.Cluster.Registry().Gone(ctx, v.Place)
-	m.try("ask whether a place is gone", err)
+	m.try("ask the registry whether a volume is gone", err)
 	return gone && err == nil
 }

@@ -54,7 +54,8 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 	m.mu.Unlock()
 	switch {
 	case m.isForeign(record) && !m.isSetBack(record):
-		return fmt.Errorf("it is that of cluster %s, and this is %s: correct the setting if that one is another service's, delete the record if it is no more",
+		return fmt.Errorf("the record names cluster %s, but this node is in cluster %s: "+
+			"correct the Cluster setting (--cluster) if the record is another service's, or delete the record if its cluster no longer exists",
 			record.Cluster, id.Cluster)
 	case record.Cluster == id.Cluster && record.Term > term:
 		return errors.New("a later leader has written the record")
@@ -118,14 +119,14 @@ func (m *Membership) Covering() replica.Covering {
 func (m *Membership) cover(ctx context.Context, term uint64, ttl time.Duration) error {
 	record, swap, err := m.load(ctx)
 	if err == nil && record.Cluster != m.Cluster() {
-		err = fmt.Errorf("it names cluster %q, and this is %s", record.Cluster, m.Cluster())
+		err = fmt.Errorf("the cluster record names cluster %q, but this node is in cluster %s", record.Cluster, m.Cluster())
 	}
 	if err == nil {
 		record.TTL, record.Term, record.Change = max(record.TTL, ttl), max(record.Term, term), record.Change+1
 		err = swap(ctx, record)
 	}
 	if err != nil {
-		m.try("record a longer ttl", err)
+		m.try("raise the TTL in the cluster record", err)
 		return fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
 	}
 	return nil

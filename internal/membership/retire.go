@@ -70,7 +70,7 @@ func (m *Membership) reopen(ctx context.Context) (bool, error) {
 		err = registry.Swap(ctx, record, open)
 	}
 	if err != nil {
-		m.waitFor(fmt.Sprintf("the cluster record says that this cluster has stopped, and it cannot be updated: %v", err))
+		m.waitFor(fmt.Sprintf("the cluster record marks this cluster as stopped and cannot be updated: %v", err))
 		return false, nil
 	}
 	return true, m.book.update(func(id *raftstore.Identity) bool {

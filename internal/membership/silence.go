@@ -55,16 +55,16 @@ func (s *silences) tell(m *Membership) {
 	m.mu.Lock()
 	unkept, unequal, unlinked := m.unkept, m.unequal, m.unlinked
 	m.mu.Unlock()
-	s.look("record", unkept.length(), "the record of the cluster cannot be written, so the voters stay who they are", "the record of the cluster is written again", "err", unkept.why)
-	s.look("founders", unequal.length(), "members have different founders, and the leader's count: give all the same list", "all members have the same founders", "err", unequal.why)
-	s.look("link", unlinked.length(), "this node cannot reach its leader, so its jobs get no lease: check the network path", "this node reaches its leader again", "err", unlinked.why)
+	s.look("record", unkept.length(), "cannot write the cluster record, so the set of voters cannot change", "the cluster record is writable again", "err", unkept.why)
+	s.look("founders", unequal.length(), "members have different founders, and the leader's list applies: give all nodes the same list", "all members have the same founders", "err", unequal.why)
+	s.look("link", unlinked.length(), "this node cannot reach its leader, so its jobs get no lease: check the network path", "this node can reach its leader again", "err", unlinked.why)
 	for _, other := range m.Members() {
 		if other.Disk != m.Self() {
 			who := []any{"id", other.Node, "addr", other.Address}
 			if other.Place != "" { // by which somebody can say that it is gone
 				who = append(who, "place", other.Place)
 			}
-			s.look(other.Disk, m.Silent(other.Disk), "member is silent", "member is back", who...)
+			s.look(other.Disk, m.Silent(other.Disk), "member is not responding", "member is responding again", who...)
 		}
 	}
 }

@@ -17,7 +17,9 @@ func TestSilences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		s, heard := newSilences(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true})), time.Now()
-		look := func() { s.look("disk", time.Since(heard), "member is silent", "member is back", "id", "a") }
+		look := func() {
+			s.look("disk", time.Since(heard), "member is not responding", "member is responding again", "id", "a")
+		}
 		for range 3 * 60 * 12 {
 			look()
 			time.Sleep(5 * time.Second)
@@ -29,10 +31,10 @@ func TestSilences(t *testing.T) {
 		look()
 		heard = time.Now()
 		look()
-		want := "[WARN]  member is silent: id=a for=10s\n" +
-			"[WARN]  member is silent: id=a for=1h0m10s\n" +
-			"[WARN]  member is silent: id=a for=2h0m10s\n" +
-			"[INFO]  member is back: id=a after=3h0m0s\n"
+		want := "[WARN]  member is not responding: id=a for=10s\n" +
+			"[WARN]  member is not responding: id=a for=1h0m10s\n" +
+			"[WARN]  member is not responding: id=a for=2h0m10s\n" +
+			"[INFO]  member is responding again: id=a after=3h0m0s\n"
 		if got := log.String(); got != want {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}

@@ -47,8 +47,8 @@ func Successor(of Past, index uint64, wait time.Duration) raftstore.Identity {
 func (m *Membership) succeed(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	recorded := m.cfg.Cluster.Registry() != nil
 	if !recorded && id.Generation > 0 {
-		return id, false, raftstore.Mark(raftstore.ErrDirectory, errors.New("its state is that of a cluster with a record, and this node is configured for one without: "+
-			"tokens would be repeated"))
+		return id, false, raftstore.Mark(raftstore.ErrDirectory, errors.New("the restored state comes from a cluster with a registry, but this node has none, so tokens could repeat: "+
+			"set Cluster (--cluster) to a registry"))
 	}
 	found := true
 	if recorded {
@@ -61,13 +61,13 @@ func (m *Membership) succeed(ctx context.Context, id raftstore.Identity) (raftst
 		for _, addr := range slices.Sorted(maps.Keys(answers)) {
 			g := answers[addr]
 			if other := g.Cluster != "" && g.Cluster != id.Cluster; other && (g.Led || !slices.Contains(id.Follows, g.Cluster)) {
-				m.waitFor(fmt.Sprintf("this data directory begins a new cluster, and node %q at %s is in cluster %s, which goes on: start this node with an empty "+
-					"directory to join it; or stop that cluster, and remove its directories", g.From.Node, addr, g.Cluster))
+				m.waitFor(fmt.Sprintf("this restored data directory starts a new cluster, but node %q at %s is still in cluster %s: start this node with an empty "+
+					"directory to join it, or stop that cluster and remove its data directories", g.From.Node, addr, g.Cluster))
 				return id, false, nil
 			}
 		}
 		if time.Since(m.began) < settleTime {
-			m.waitFor("looking whether the last cluster goes on, before a new one begins")
+			m.waitFor("checking whether the previous cluster is still running before starting a new one")
 			return id, false, nil
 		}
 	}
@@ -95,7 +95,7 @@ func (m *Membership) checkFollowed(answers map[string]Greeting) error {
 	for _, g := range answers {
 		begun := g.From.Incarnation > 0
 		if m.cfg.Cluster.Registry() == nil && begun && slices.Contains(g.Follows, id.Cluster) {
-			return m.giveUp(fmt.Errorf("node %q is in cluster %s, which was begun in its place", g.From.Node, g.Cluster))
+			return m.giveUp(fmt.Errorf("node %q is in cluster %s, which has replaced this one", g.From.Node, g.Cluster))
 		}
 	}
 	return nil

@@ -190,7 +190,7 @@ func (b *boltVolume) calls(changes Records) (calls []func() error, err error) {
 		index, err := strconv.ParseUint(strings.TrimPrefix(key, entryKey), 10, 64)
 		switch {
 		case err != nil:
-			return nil, damage("record %q", key)
+			return nil, damage("invalid key %q", key)
 		case value != nil:
 			e, err := withChecksum(index, value)
 			if err != nil {

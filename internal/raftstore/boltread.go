@@ -33,7 +33,7 @@ func readBoltStore(f *os.File, entry func(*raft.Log) error) (conf Records, err e
 		logsBucket: func(key, value []byte) error {
 			var e raft.Log
 			if len(key) != 8 || codec.NewDecoderBytes(value, &codec.MsgpackHandle{}).Decode(&e) != nil || e.Index != binary.BigEndian.Uint64(key) {
-				return damage("log entry %x", key)
+				return damage("cannot decode log entry %x", key)
 			}
 			return entry(&e)
 		},
@@ -60,7 +60,7 @@ func withChecksum(index uint64, stored []byte) (*raft.Log, error) {
 func addBoltFile(records Records, path string, id []byte) error {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return damage("it is missing")
+		return damage("the file is missing")
 	} else if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func addBoltFile(records Records, path string, id []byte) error {
 		key, sum := keyOf(e.Index), binary.BigEndian.Uint32(e.Extensions)
 		e.Extensions = e.Extensions[4:]
 		if records[key] = encode(e); checksum(key, records[key]) != sum {
-			return damage("log entry %d", e.Index)
+			return damage("checksum mismatch in log entry %d", e.Index)
 		}
 		return nil
 	})
@@ -80,9 +80,9 @@ func addBoltFile(records Records, path string, id []byte) error {
 	case err != nil:
 		return err
 	case string(conf[boltKey]) != string(id):
-		return damage("it does not belong to this %s", dbFile)
+		return damage("the file does not belong to this %s", dbFile)
 	case len(vote) < 4 || checksum(raftKey, vote[4:]) != binary.BigEndian.Uint32(vote):
-		return damage("the vote")
+		return damage("checksum mismatch in the vote")
 	case len(vote) > 4:
 		records[raftKey] = vote[4:]
 	}

@@ -86,8 +86,8 @@ func (v claimedVolume) Write(r Records) error {
 // That ends ten seconds after Open.
 func (s *Store) Claimable() error {
 	if time.Now().Before(s.claim.from) {
-		return fmt.Errorf("the data directory was not closed by its last process, which may still run on another host: "+
-			"the node goes on %v after its start", claimWait)
+		return fmt.Errorf("the data directory was not closed by its last process, which may still be running on another host: "+
+			"the node continues %v after its start", claimWait)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (s *Store) Claim() error {
 	if err := s.Claimable(); err != nil {
 		return err
 	}
-	if err := s.guard.write("claim the disk", s.writeClaim); err != nil {
+	if err := s.guard.write("claim the data directory", s.writeClaim); err != nil {
 		return err
 	}
 	s.claim.set(true)
@@ -114,7 +114,7 @@ func (s *Store) writeClaim() error { return s.vol.Write(Records{claimKey: []byte
 // keepClaim extends the claim while nothing else is written. Nobody waits for this write, so it may take
 // longer than others: a short stall of storage that all nodes share is not to stop them.
 func (s *Store) keepClaim() {
-	const what = "keep the claim on the disk"
+	const what = "renew the claim on the data directory"
 	if !s.claim.idle() {
 		return
 	}
@@ -129,6 +129,6 @@ func (s *Store) keepClaim() {
 // release ends the claim. If that cannot be written, the next process may have to wait.
 func (s *Store) release() {
 	if s.claim.set(false) {
-		_ = s.guard.write("release the disk", func() error { return s.vol.Write(Records{claimKey: nil}) })
+		_ = s.guard.write("release the data directory", func() error { return s.vol.Write(Records{claimKey: nil}) })
 	}
 }

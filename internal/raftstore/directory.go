@@ -33,8 +33,8 @@ func (d Directory) Missing() bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-var errInUse = Mark(ErrDirectory, errors.New("it is in use by another process, or by another node of this one: "+
-	"stop that one, or give this node a directory of its own"))
+var errInUse = Mark(ErrDirectory, errors.New("in use by another process, or by another node in this process: "+
+	"stop it, or give this node its own directory"))
 
 // Open implements Disk. It reads a directory of either log store, and writes through the journal.
 func (d Directory) Open(fresh Records) (Volume, Records, error) {
@@ -119,9 +119,9 @@ func advise(err error) error {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		advice = "make it writable for this process, or choose another directory"
 	case errors.Is(err, syscall.ENOTDIR):
-		advice = "choose a path where a directory is or can be made"
+		advice = "choose a path that is a directory or can be created as one"
 	case errors.Is(err, syscall.ENOSPC):
-		advice = "make room on this file system"
+		advice = "free up space on this file system"
 	case errors.Is(err, errDamaged):
 		return damaged(err)
 	default:

@@ -30,7 +30,7 @@ func TestDirectory_Advice(t *testing.T) {
 		syscall.EROFS:  "writable",
 		syscall.EACCES: "writable",
 		syscall.EPERM:  "writable",
-		syscall.ENOSPC: "make room",
+		syscall.ENOSPC: "free up space",
 	} {
 		err := fmt.Errorf("file %s: %w", dbFile, &fs.PathError{Op: "open", Path: dbFile, Err: errno})
 		if got := advise(err).Error(); !strings.Contains(got, want) {
@@ -43,7 +43,7 @@ func TestDirectory_Advice(t *testing.T) {
 func TestDirectory_InUseIsRefused(t *testing.T) {
 	dir := Directory(t.TempDir())
 	s := mustOpen(t, dir, Options{})
-	refused(t, dir, "in use by another process", "stop that one")
+	refused(t, dir, "in use by another process", "stop it")
 	mustClose(t, s)
 	mustOpen(t, dir, Options{})
 }
@@ -90,26 +90,26 @@ func TestDirectory_DamageIsRefused(t *testing.T) {
 		damage func(dir string) error
 		says   string
 	}{
-		"the table is gone":  {func(dir string) error { return os.Remove(filepath.Join(dir, dbFile)) }, "it is missing, and there are snapshots"},
-		"the table is empty": {cut(0), "it is empty"},
+		"the table is gone":  {func(dir string) error { return os.Remove(filepath.Join(dir, dbFile)) }, "the file is missing, but snapshots exist"},
+		"the table is empty": {cut(0), "the file is empty"},
 		"cut off early":      {cut(5000), dbFile},
 		"cut off late":       {cut(40_000), dbFile},
 		"none of ours": {func(dir string) error {
 			return os.WriteFile(filepath.Join(dir, dbFile), []byte(strings.Repeat("not a database ", 5000)), 0o600)
 		}, dbFile},
-		"the journal is gone":    {func(dir string) error { return os.Remove(filepath.Join(dir, journalFile)) }, "file journal: it is damaged: it is missing"},
-		"the journal is cut off": {func(dir string) error { return os.Truncate(filepath.Join(dir, journalFile), journalSize) }, "it has 524288 bytes"},
+		"the journal is gone":    {func(dir string) error { return os.Remove(filepath.Join(dir, journalFile)) }, "file journal: corruption detected: the file is missing"},
+		"the journal is cut off": {func(dir string) error { return os.Truncate(filepath.Join(dir, journalFile), journalSize) }, "the file has 524288 bytes"},
 		"the journal of another directory": {func(dir string) error {
 			other, _ := filled(t)
 			return os.Rename(filepath.Join(other, journalFile), filepath.Join(dir, journalFile))
-		}, "not that of this raft.db"},
+		}, "does not belong to this raft.db"},
 		"an old table beside its journal": {func(dir string) error {
 			old, err := os.ReadFile(filepath.Join(dir, dbFile))
 			s := mustOpen(t, Directory(dir), Options{})
 			must(t, err, s.Logs.StoreLogs(entries(600, 601)), s.Logs.StoreLogs(entries(602, 603)))
 			mustClose(t, s)
 			return os.WriteFile(filepath.Join(dir, dbFile), old, 0o600)
-		}, "it is newer than raft.db"},
+		}, "the file is newer than raft.db"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, _ := filled(t)

@@ -1,13 +1,31 @@
-// Package raftstore is what a node keeps on disk: raft's log, its vote, its
-// snapshots, and who the node is.
+// Package raftstore stores a node's Raft log, vote, snapshots and identity in its data directory.
+// docs/design/storage.md describes the design.
 //
-// It promises that what is read is what was written, or that Open says which
-// file is damaged and what to do; that a vote is stored as one value, and the
-// highest term ever promised is known without a further write; that a disk which
-// hangs or fails is reported once and then never written again; that the log is
-// bounded in bytes; and that one process at a time has a directory, also when it
-// moves to another host (see Store.Claim).
+// # Guarantees
 //
-// It repairs one thing only: a damaged newest snapshot, when the log still tells
-// the same.
+//   - [Open] returns the data that was written, or an error that names the corrupt file and the
+//     next step. Its only repair is to fall back from a corrupt snapshot to the previous one, if the
+//     log covers the difference.
+//   - The term and the candidate of a vote are stored atomically, and [Stable.Promised] returns the
+//     highest term without a write.
+//   - A write that fails or times out is reported once, and the store never writes again.
+//   - The store requests a snapshot when the log has reached a size in bytes.
+//   - One process at a time uses a directory, even if its volume moves to another host. See
+//     [Store.Claim].
+//
+// # Layers
+//
+// [Store] implements the storage interfaces of hashicorp/raft on a [Volume], which is a key-value
+// table with atomic writes plus files for snapshots. A record is an entry of that table. [Directory]
+// is the real implementation, and the simulation has its own.
+//
+//   - The store: store.go, log.go, stable.go (the vote), identity.go, snapshots.go, sink.go (writes a
+//     snapshot) and reset.go (replaces the state for a restore). guard.go serializes the writes and
+//     gives each a timeout, claim.go keeps the claim, and level.go numbers the format levels.
+//   - The interfaces between the layers: disk.go.
+//   - The directory: directory.go, volume.go, table.go (bbolt), journal.go (the write-ahead file in
+//     front of bbolt), pages.go (verifies a bbolt file before bbolt reads it) and private.go (file
+//     permissions).
+//   - The raft-boltdb log store: logstore.go, bolt.go and boltread.go.
+//   - Migration from the first release: legacy.go, together with package legacy.
 package raftstore

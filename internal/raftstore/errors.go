@@ -8,9 +8,9 @@ var (
 	// write returns from then on.
 	ErrDisk = errors.New("disk failed")
 	// ErrDirectory says that another process has the directory, or that it is a copy.
-	ErrDirectory = errors.New("data directory is not this node's own")
+	ErrDirectory = errors.New("data directory does not belong to this node")
 	// ErrVersion says that another version of raftlease has written what is to be read.
-	ErrVersion = errors.New("this version of raftlease does not read it")
+	ErrVersion = errors.New("format not supported by this version of raftlease")
 )
 
 // Mark returns err as an error that is kind, too. Its text stays: it says more.

@@ -29,7 +29,7 @@ func TestDirectory_FirstStartWithoutRoom(t *testing.T) {
 		if _, err := Open(dir, Options{Node: "n1"}); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("got %v, want %v", err, syscall.ENOSPC)
 		}
-		refused(t, dir, "make room")
+		refused(t, dir, "free up space")
 	}
 	if out, err := exec.Command("mount", "-o", "remount,size=4m", volume).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -98,7 +98,7 @@ func (g *guard) tryFor(limits int, what string, f func() error) error {
 		<-g.turn
 		return err
 	}
-	err = g.fail(fmt.Errorf("%s: no answer within %v", what, g.limit))
+	err = g.fail(fmt.Errorf("%s: timed out after %v", what, g.limit))
 	go func() {
 		<-g.done
 		<-g.turn
@@ -111,7 +111,7 @@ func (g *guard) tryFor(limits int, what string, f func() error) error {
 func (g *guard) last(f func() error) error {
 	g.turn <- struct{}{}
 	defer func() { <-g.turn }()
-	_ = g.fail(errors.New("it is closed"))
+	_ = g.fail(errors.New("the store is closed"))
 	return f()
 }
 
@@ -144,7 +144,7 @@ func (g *guard) wasSlow() bool {
 	return true
 }
 
-var errLate = errors.New("no answer")
+var errLate = errors.New("timed out")
 
 // await waits for done, at most for limit.
 func await(done <-chan error, limit time.Duration) error {

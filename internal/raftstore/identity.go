@@ -107,7 +107,7 @@ func identityIn(records Records) (Identity, error) {
 		return id, fmt.Errorf("stored identity: %w", err)
 	}
 	if id.Format < oldest || id.Format > format {
-		return id, Mark(ErrVersion, fmt.Errorf("it has format %d, this version of raftlease reads formats %d to %d: run the version that wrote it", id.Format, oldest, format))
+		return id, Mark(ErrVersion, fmt.Errorf("unsupported format %d, this version of raftlease reads formats %d to %d: run the version that wrote it", id.Format, oldest, format))
 	}
 	return id, nil
 }

@@ -52,12 +52,12 @@ func openJournal(path string, records Records) (*journal, error) {
 		return j, j.make(path)
 	}
 	if len(known) != len(j.id)+8 {
-		return nil, damage("the record about it has %d bytes", len(known))
+		return nil, damage("the journal position in the database has an invalid length of %d bytes", len(known))
 	}
 	j.next = binary.BigEndian.Uint64(known[copy(j.id[:], known):])
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, damage("it is missing")
+		return nil, damage("the file is missing")
 	}
 	if err != nil {
 		return nil, err
@@ -106,14 +106,14 @@ func (j *journal) read(f io.Reader) error {
 		return err
 	}
 	if len(b) != 2*journalSize {
-		return damage("it has %d bytes, want %d", len(b), 2*journalSize)
+		return damage("the file has %d bytes, want %d", len(b), 2*journalSize)
 	}
 	if string(b[:8]) != string(j.id[:]) && string(b[journalSize:][:8]) != string(j.id[:]) {
-		return damage("it is not that of this %s", dbFile)
+		return damage("the file does not belong to this %s", dbFile)
 	}
 	for _, c := range [][]byte{b[:journalSize], b[journalSize:]} {
 		if first, payload, _ := j.frameIn(c[len(j.id):]); payload != nil && first > j.next {
-			return damage("it is newer than %s", dbFile)
+			return damage("the file is newer than %s", dbFile)
 		}
 	}
 	for at := len(j.id); ; {
@@ -122,7 +122,7 @@ func (j *journal) read(f io.Reader) error {
 		j.next++ // also that of a frame that was cut off: a part of it may be on the disk
 		if payload == nil {
 			if later, _ := j.find(b, at); later != nil {
-				return damage("frame %d", j.next-1)
+				return damage("both copies of frame %d are invalid", j.next-1)
 			}
 			return nil
 		}
@@ -208,13 +208,13 @@ func appendChanges(b []byte, changes Records) []byte {
 func addChanges(changes Records, b []byte) error {
 	for len(b) > 0 {
 		if len(b) < changeHead {
-			return errors.New("it ends within a change")
+			return errors.New("truncated change")
 		}
 		key, length := uint64(binary.BigEndian.Uint32(b)), uint64(binary.BigEndian.Uint32(b[4:]))
 		b = b[changeHead:]
 		end := key + max(length, 1) - 1
 		if end > uint64(len(b)) {
-			return errors.New("it ends within a change")
+			return errors.New("truncated change")
 		}
 		if changes[string(b[:key])] = nil; length > 0 {
 			changes[string(b[:key])] = b[key:end:end]

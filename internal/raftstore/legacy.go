@@ -15,7 +15,7 @@ import (
 
 // ErrLegacy is the error of Open for a directory of the first release, in which raft.db is a
 // raft-boltdb file. Directory.Migrate converts it. It is an ErrVersion.
-var ErrLegacy = Mark(ErrVersion, errors.New("it has the format of the first release: start a node on it once, which migrates it"))
+var ErrLegacy = Mark(ErrVersion, errors.New("the directory has the format of the first release: start a node on it once to migrate it"))
 
 // Legacy is the content of a directory of the first release.
 type Legacy struct {

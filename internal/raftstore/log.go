@@ -78,7 +78,7 @@ func encode(e *raft.Log) []byte {
 
 func decode(b []byte, e *raft.Log) error {
 	if len(b) < 21 || uint64(len(b)-21) < uint64(binary.BigEndian.Uint32(b[17:])) {
-		return fmt.Errorf("it has %d bytes, which is too few", len(b))
+		return fmt.Errorf("truncated to %d bytes", len(b))
 	}
 	e.Term = binary.BigEndian.Uint64(b)
 	e.AppendedAt = time.Unix(0, int64(binary.BigEndian.Uint64(b[8:])))
@@ -177,7 +177,7 @@ func (l *log) StoreLogs(entries []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore. raft removes entries at either end.
 func (l *log) DeleteRange(from, to uint64) error {
-	return l.guard.write("shorten the log", func() error {
+	return l.guard.write("truncate the log", func() error {
 		l.mu.RLock()
 		first, end := l.first, l.end()
 		l.mu.RUnlock()

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-var errDamaged = errors.New("it is damaged")
+var errDamaged = errors.New("corruption detected")
 
 // pages reads a bbolt file as the pages it consists of. bbolt itself checks only
 // how a file begins; on damage further on it panics or faults, partly on goroutines
@@ -64,7 +64,7 @@ func (p *pages) meta(id uint64) (meta, error) {
 	sum.Write(b[:metaSize-8])
 	if native.Uint64(head) != id || native.Uint16(head[8:]) != kindMeta || native.Uint32(b) != metaMagic ||
 		native.Uint32(b[4:]) != metaVersion || native.Uint64(b[metaSize-8:]) != sum.Sum64() {
-		return meta{}, damage("page %d", id)
+		return meta{}, damage("invalid page %d", id)
 	}
 	return meta{uint64(native.Uint32(b[8:])), native.Uint64(b[16:]), native.Uint64(b[32:]), native.Uint64(b[40:]), native.Uint64(b[48:])}, nil
 }
@@ -90,7 +90,7 @@ func readBuckets(file io.ReaderAt, length int64, want buckets) (tx uint64, err e
 		newest, older = second, first
 	}
 	if newest.tx != older.tx+1 || newest.size != older.size || newest.end > uint64(length)/p.size {
-		return 0, damage("it has %d bytes, and its first pages do not match", length)
+		return 0, damage("the meta pages do not match each other or the file size of %d bytes", length)
 	}
 	p.end, p.kind = newest.end, 1
 	found := Records{}
@@ -106,14 +106,14 @@ func readBuckets(file io.ReaderAt, length int64, want buckets) (tx uint64, err e
 	}
 	for name := range found {
 		if want[name] == nil {
-			return 0, damage("it has a table %q", name)
+			return 0, damage("unexpected bucket %q", name)
 		}
 	}
 	for name, f := range want {
 		p.last, p.kind, p.leaf = nil, 0, f
 		switch b := found[name]; {
 		case len(b) < bucketHead:
-			err = damage("it has no table %q", name)
+			err = damage("missing bucket %q", name)
 		case native.Uint64(b) != 0:
 			_, err = p.read(native.Uint64(b))
 		case len(b) != bucketHead+pageHead || native.Uint16(b[bucketHead+8:]) != kindLeaf || native.Uint16(b[bucketHead+10:]) != 0: // not empty
@@ -142,7 +142,7 @@ func (p *pages) checkFreelist(id uint64) error {
 		count, ids = native.Uint64(ids), ids[8:]
 	}
 	if native.Uint16(b[8:]) != kindFreelist || count > uint64(len(ids)/8) {
-		return damage("page %d", id)
+		return damage("invalid page %d", id)
 	}
 	for i := range count {
 		free := native.Uint64(ids[8*i:])
@@ -166,7 +166,7 @@ func (p *pages) read(id uint64) ([]byte, error) {
 // page returns the bytes of a page with its overflow pages, and marks them as in use.
 func (p *pages) page(id uint64) ([]byte, error) {
 	if id < 2 || id >= p.end {
-		return nil, damage("there is no page %d", id)
+		return nil, damage("page %d is out of range", id)
 	}
 	head := make([]byte, pageHead)
 	if _, err := p.file.ReadAt(head, int64(id*p.size)); err != nil {
@@ -174,11 +174,11 @@ func (p *pages) page(id uint64) ([]byte, error) {
 	}
 	more := uint64(native.Uint32(head[12:]))
 	if native.Uint64(head) != id || id+more >= p.end {
-		return nil, damage("page %d", id)
+		return nil, damage("invalid page %d", id)
 	}
 	for i := id; i <= id+more; i++ {
 		if p.seen[i] {
-			return nil, damage("page %d has two places", i)
+			return nil, damage("page %d is referenced twice", i)
 		}
 		p.seen[i] = true
 	}
@@ -192,11 +192,11 @@ func (p *pages) page(id uint64) ([]byte, error) {
 // elements reads what is on a page.
 func (p *pages) elements(id uint64, b []byte) (first []byte, err error) {
 	if len(b) < pageHead {
-		return nil, damage("page %d", id)
+		return nil, damage("invalid page %d", id)
 	}
 	kind, count := native.Uint16(b[8:]), int(native.Uint16(b[10:]))
 	if kind != kindBranch && kind != kindLeaf || count == 0 || pageHead+count*elemHead > len(b) {
-		return nil, damage("page %d", id)
+		return nil, damage("invalid page %d", id)
 	}
 	for i := range count {
 		e := b[pageHead+i*elemHead:]
@@ -207,7 +207,7 @@ func (p *pages) elements(id uint64, b []byte) (first []byte, err error) {
 		begin := uint64(native.Uint32(at))
 		// The first key follows the last element, which exposes a damaged count.
 		if key == 0 || begin < elemHead || i == 0 && begin != uint64(count*elemHead) || begin+key+value > uint64(len(e)) {
-			return nil, damage("page %d, element %d", id, i)
+			return nil, damage("page %d, invalid element %d", id, i)
 		}
 		k, v := e[begin:begin+key:begin+key], e[begin+key:begin+key+value:begin+key+value]
 		if i == 0 {
@@ -216,7 +216,7 @@ func (p *pages) elements(id uint64, b []byte) (first []byte, err error) {
 		if kind == kindBranch {
 			below, err := p.read(native.Uint64(e[8:]))
 			if err == nil && !slices.Equal(below, k) {
-				err = damage("page %d, element %d has another key than its page", id, i)
+				err = damage("page %d, the key of element %d does not match its child page", id, i)
 			}
 			if err != nil {
 				return nil, err
@@ -224,7 +224,7 @@ func (p *pages) elements(id uint64, b []byte) (first []byte, err error) {
 			continue
 		}
 		if native.Uint32(e) != p.kind || bytes.Compare(k, p.last) <= 0 {
-			return nil, damage("page %d, element %d", id, i)
+			return nil, damage("page %d, invalid element %d", id, i)
 		}
 		p.last = k
 		if err := p.leaf(k, v); err != nil {

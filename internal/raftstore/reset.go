@@ -15,7 +15,7 @@ import (
 // nothing but Close may follow.
 func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, state func(io.Writer) error) error {
 	if _, last := s.Last(); index <= last {
-		return errors.New("the state is older than that on the disk")
+		return errors.New("the state is not newer than the one in the data directory")
 	}
 	created, err := s.Snapshots.Create(1, index, 1, members, index, nil)
 	if err != nil {
@@ -36,7 +36,7 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 	if err != nil {
 		return errors.Join(err, k.Cancel())
 	}
-	return s.guard.write("begin with another state", func() error {
+	return s.guard.write("replace the state", func() error {
 		entries, _ := s.log.follow(k.snapshot) // all that are older give way
 		for key, value := range entries {
 			changes[key] = value

@@ -94,7 +94,7 @@ func (k *sink) Close() error {
 	}
 	k.over = true
 	var old []snapshot
-	k.err = k.s.guard.write("list snapshot", func() error {
+	k.err = k.s.guard.write("commit snapshot", func() error {
 		old = k.s.list()
 		kept := slices.DeleteFunc(slices.Clone(old), func(o snapshot) bool { return o.damaged && o.Index <= k.Index })
 		kept = append([]snapshot{k.snapshot}, kept...)
@@ -118,7 +118,7 @@ func (k *sink) Close() error {
 		}
 	}
 	if newest := k.s.newest(); newest.Index > k.Index {
-		k.err = fmt.Errorf("snapshot %s: the one at index %d has overtaken it", k.ID(), newest.Index)
+		k.err = fmt.Errorf("snapshot %s: superseded by the snapshot at index %d", k.ID(), newest.Index)
 	}
 	return k.err
 }

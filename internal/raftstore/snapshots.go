@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	errGone  = errors.New("its file is gone")
-	errEnded = errors.New("the node stops")
+	errGone  = errors.New("the file is missing")
+	errEnded = errors.New("the node is stopping")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -68,9 +68,9 @@ func (s *snapshots) load(records Records) error {
 	if errors.Is(err, errDamaged) {
 		older := s.kept[1:]
 		if len(older) == 0 || !s.entries.has(older[0]) || !s.entries.has(s.kept[0]) {
-			return damaged(fmt.Errorf("%w, and the log does not reach back to an older one", err))
+			return damaged(fmt.Errorf("%w, and the log does not reach back to an older snapshot", err))
 		}
-		s.log.Warn("snapshot is damaged, going on from an older one and the log", "err", err)
+		s.log.Warn("snapshot is corrupt, recovering from the previous snapshot and the log", "err", err)
 		if err = s.check(older[0]); err == nil {
 			err = s.keep(older, nil)
 		}
@@ -94,7 +94,7 @@ func (s *snapshots) check(of snapshot) error {
 // look notices that somebody deleted the newest snapshot: the node could not start
 // any more.
 func (s *snapshots) look() {
-	_ = s.guard.try("look for the newest snapshot", func() error {
+	_ = s.guard.try("check the newest snapshot", func() error {
 		newest := s.newest()
 		files, err := s.vol.Files()
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(files, newest.ID) {
@@ -120,7 +120,7 @@ func (s *snapshots) clean() error {
 // remove removes a file. One that stays goes at the next start.
 func (s *snapshots) remove(file string) {
 	if err := s.guard.try("remove snapshot", func() error { return s.vol.Remove(file) }); err != nil {
-		s.log.Warn("remove snapshot", "err", err)
+		s.log.Warn("cannot remove snapshot", "err", err)
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return &k.SnapshotMeta, r, err
 		}
 	}
-	return nil, nil, fmt.Errorf("snapshot %s is gone", id)
+	return nil, nil, fmt.Errorf("snapshot %s no longer exists", id)
 }
 
 func (s *snapshots) open(of snapshot) (io.ReadCloser, error) {
@@ -225,7 +225,7 @@ func (c *checked) Read(p []byte) (int, error) {
 	case err != nil && err != io.EOF:
 		return 0, c.s.damage(c.of, err)
 	case c.left < 0, c.left > 0 && err == io.EOF, c.left == 0 && c.sum != c.of.Sum:
-		return 0, c.s.damage(c.of, errors.New("it is not what was written"))
+		return 0, c.s.damage(c.of, errors.New("size or checksum mismatch"))
 	}
 	return n, err
 }

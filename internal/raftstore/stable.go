@@ -152,4 +152,4 @@ func (s *Stable) Get(key []byte) ([]byte, error) {
 	return s.kept.Candidate, nil
 }
 
-func unknown(key []byte) error { return fmt.Errorf("raft has no value named %q", key) }
+func unknown(key []byte) error { return fmt.Errorf("unknown stable store key %q", key) }

@@ -107,7 +107,7 @@ func Open(disk Disk, o Options) (*Store, error) {
 		err = await(done, limit)
 	}
 	if err == errLate {
-		err = s.guard.fail(fmt.Errorf("no answer within %v: look whether the disk hangs", limit))
+		err = s.guard.fail(fmt.Errorf("timed out after %v: check whether the disk is hung", limit))
 		go func() {
 			if <-done == nil {
 				_ = s.vol.Close()
@@ -171,7 +171,7 @@ func (s *Store) load(records Records, o Options) error {
 
 // damaged says what to do about a disk that is damaged.
 func damaged(err error) error {
-	return Mark(ErrDisk, fmt.Errorf("%w; start this node with an empty directory, and it joins the others again", err))
+	return Mark(ErrDisk, fmt.Errorf("%w; start this node with an empty directory to rejoin the cluster", err))
 }
 
 // start begins to watch the disk.
@@ -186,7 +186,7 @@ func (s *Store) start(o Options) {
 		}
 	})
 	s.repeat(nil, func() {
-		if err := s.guard.try("look for the disk", s.vol.Check); err != nil {
+		if err := s.guard.try("check the data directory", s.vol.Check); err != nil {
 			_ = s.guard.fail(err)
 		}
 		s.keepClaim()
@@ -329,7 +329,7 @@ func (s *Store) Close() error {
 	if err != errLate {
 		return err
 	}
-	return fmt.Errorf("close %s: %w: no answer within %v", s.disk, ErrDisk, s.guard.limit)
+	return fmt.Errorf("close %s: %w: timed out after %v", s.disk, ErrDisk, s.guard.limit)
 }
 
 func randomID() string {

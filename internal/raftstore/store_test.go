@@ -46,7 +46,7 @@ func TestStore_RefusedDisks(t *testing.T) {
 		change Records
 		says   []string
 	}{
-		"of a newer format": {Records{identityKey: []byte(`{"Format":5,"Node":"n1"}`)}, []string{"has format 5", "reads formats 3 to 4", "run the version"}},
+		"of a newer format": {Records{identityKey: []byte(`{"Format":5,"Node":"n1"}`)}, []string{"unsupported format 5", "reads formats 3 to 4", "run the version"}},
 		"without identity":  {Records{identityKey: nil}, []string{"identity"}},
 		"vote is no vote":   {Records{raftKey: []byte("{")}, []string{"vote", "with an empty directory"}},
 		"log has a gap":     {Records{keyOf(2): nil}, []string{"log entry 2", "with an empty directory"}},

@@ -57,7 +57,7 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	case err != nil:
 		return nil, nil, err
 	case s.Size() == 0: // bbolt would take it for a new one
-		return nil, nil, damage("it is empty")
+		return nil, nil, damage("the file is empty")
 	}
 	// Reading needs the lock, and bbolt to read no more than the first pages.
 	t := &table{path: path}
@@ -76,7 +76,7 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	}
 	var now int
 	if err := t.db.View(func(x *bbolt.Tx) error { now = x.ID(); return nil }); err != nil || uint64(now) != tx {
-		return nil, nil, errors.Join(Mark(ErrDirectory, errors.New("another process has written to it")), err, t.db.Close())
+		return nil, nil, errors.Join(Mark(ErrDirectory, errors.New("another process wrote to the file while it was being opened")), err, t.db.Close())
 	}
 	leftovers, _ := filepath.Glob(path + newSuffix)
 	for _, l := range leftovers {
@@ -107,7 +107,7 @@ func (t *table) open(readOnly bool) error {
 // is interrupted, also when two processes do it at once.
 func makeTable(path string, fresh Records) error {
 	if others, err := os.ReadDir(filepath.Join(filepath.Dir(path), snapshotDir)); err != nil || len(others) > 0 {
-		return errors.Join(damage("it is missing, and there are snapshots"), err)
+		return errors.Join(damage("the file is missing, but snapshots exist"), err)
 	}
 	next, err := writeTable(filepath.Dir(path), fresh)
 	if err != nil {
@@ -175,7 +175,7 @@ func (t *table) read() (Records, uint64, error) {
 	tx, err := readBuckets(t.file, info.Size(), buckets{bucket: func(key, b []byte) error {
 		k := string(key)
 		if len(b) < 4 || checksum(k, b[4:]) != binary.BigEndian.Uint32(b) {
-			return damage("%s", k)
+			return damage("checksum mismatch in %s", k)
 		}
 		records[k] = b[4:]
 		if k != sealKey {
@@ -187,7 +187,7 @@ func (t *table) read() (Records, uint64, error) {
 		return nil, 0, err
 	}
 	if seal := records[sealKey]; !slices.Equal(seal, t.seal(tx)) {
-		return nil, 0, damage("the last write is missing, or part of it")
+		return nil, 0, damage("the last write is missing or incomplete")
 	}
 	delete(records, sealKey)
 	return records, tx, nil
@@ -277,7 +277,7 @@ func sameFile(f *os.File) error {
 	opened, err := f.Stat()
 	info, err2 := os.Stat(f.Name())
 	if err = errors.Join(err, err2); err == nil && !os.SameFile(info, opened) {
-		err = errors.New("another file is in its place")
+		err = errors.New("the path now names a different file")
 	}
 	return err
 }

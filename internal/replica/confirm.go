@@ -128,7 +128,7 @@ func (q *round) askAll(ctx context.Context, term uint64, voters []string, missin
 		}
 	}
 	if missing > 0 {
-		return fmt.Errorf("%w %d: %d more had to, the last that did not: %v", errNoMajority, term, missing, refusal)
+		return fmt.Errorf("%w %d: %d more needed, last error: %v", errNoMajority, term, missing, refusal)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (q *round) question(ctx context.Context, id string, term uint64) error {
 		case err == nil && promised == term:
 			return nil
 		case err == nil:
-			return fmt.Errorf("server %q has promised term %d", id, promised)
+			return fmt.Errorf("server %q reports term %d", id, promised)
 		}
 		pause := time.NewTimer(confirmPause)
 		select {

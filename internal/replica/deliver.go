@@ -49,7 +49,7 @@ func (t *raftTransport) deliver() {
 			// The log stands on that snapshot, and the machine does not. A start restores it.
 			if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() {
 				if t.r.ctx.Err() == nil { // else Close has ended the restore
-					t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored and not restored: %w: start this node again", a.Error))
+					t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", a.Error))
 				}
 				return
 			}

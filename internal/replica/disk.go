@@ -30,7 +30,7 @@ func (r *Replica) DiskIsSlow() {
 	}
 	r.mu.Unlock()
 	if !soon {
-		r.log.Warn("disk is slow, handing leadership over")
+		r.log.Warn("disk is slow, transferring leadership")
 		r.handOver(quick)
 	}
 }
@@ -40,6 +40,6 @@ func (r *Replica) DiskIsSlow() {
 func (r *Replica) Snapshot(trailing uint64) {
 	r.configure(func(c *raft.Config) { c.TrailingLogs = trailing })
 	if err := r.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		r.log.Warn("take snapshot", "err", err)
+		r.log.Warn("cannot take snapshot", "err", err)
 	}
 }

@@ -1,16 +1,26 @@
-// Package replica is a node's part in raft: who leads, and how an operation gets
-// to the leader and is carried out there.
+// Package replica runs hashicorp/raft for one node. It tracks the leader, routes each lease
+// operation to it, and runs a granter for every term in which this node is the leader. Package
+// membership decides which servers are members and knows their addresses.
 //
-// While its server leads, a Replica has a granter for the term, which decides
-// every grant. What rests on it here:
+// The safety of leases depends on three properties of this package. docs/DESIGN.md has the numbered
+// rules and the proofs.
 //
-//   - A granter serves only after an entry of its own term was applied (rule 3),
-//     and only as long as raft leads in that term.
-//   - A confirm round counts the voters of one configuration, each by an answer
-//     that was asked for after the round began (rules 1 and 14).
-//   - An operation is repeated until there is an answer; a holder's time counts
-//     from before the attempt that was answered (rule 6).
+//   - A granter serves only after an entry of its own term has been applied (rule 3), and only while
+//     this node is the Raft leader of that term.
+//   - A quorum check, which the code calls a confirm round, counts the voters of one configuration,
+//     and only their responses to requests that were sent after the check began (rules 1 and 14).
+//   - An operation is retried until it has a result. The holder's lease time starts before the
+//     attempt that produced the result (rule 6).
 //
-// docs/DESIGN.md has the arguments. Which servers there are, and where they are
-// reached, is the business of internal/membership.
+// # Files
+//
+//   - Life cycle and state: replica.go, leader.go, members.go and log.go (Raft's logger).
+//   - Operations: operation.go retries one, here.go executes one attempt, waiters.go paces blocking
+//     acquires, and repeat.go retries other calls to the leader.
+//   - Leading: term.go starts and stops granters, confirm.go is the quorum check, ceiling.go keeps
+//     TTLs within the bound in the cluster record, and transfer.go and disk.go transfer leadership.
+//   - The wrapper around Raft's transport, see docs/design/raft-workarounds.md: transport.go and
+//     deliver.go handle incoming messages, and append.go outgoing ones. early.go replicates an entry
+//     while the leader still writes it, crash.go starts an election when the leader has crashed, and
+//     timeouts.go extends Raft's timeouts under load.
 package replica

@@ -195,7 +195,7 @@ func (r *Replica) change(ctx context.Context, propose func() raft.IndexFuture) e
 	select {
 	case err := <-done:
 		if err != nil {
-			r.log.Debug("change members", "err", err)
+			r.log.Debug("change membership", "err", err)
 			return fmt.Errorf("%w: %w", lease.ErrUnknownOutcome, err)
 		}
 		return nil

@@ -107,7 +107,7 @@ func (o *operation) tried(a granter.Answer, err error) {
 		o.repeat()
 	case err != nil && o.unknown && (verb == granter.Put || verb == granter.Handover || !verb.Reads() && errors.Is(err, lease.ErrUnavailable)):
 		// An earlier attempt may have written, handed over what was released since, or found room (G6).
-		o.finish(Result{}, fmt.Errorf("%w: an earlier attempt may have been carried out, the last was refused: %v", lease.ErrUnknownOutcome, err))
+		o.finish(Result{}, fmt.Errorf("%w: an earlier attempt may have taken effect, and the last one was refused: %v", lease.ErrUnknownOutcome, err))
 	default:
 		// A client counts from the moment it sent its request, and the leader reports the queue time of the
 		// last attempt only. The time before that attempt is no lease time either: the attempt starts or

@@ -79,8 +79,8 @@ func (r *Replica) trouble() string {
 	case "":
 		return "no leader is known"
 	case r.cfg.Self:
-		return "this node leads and has no confirmed majority, or the call had no time"
+		return "this node is the leader, but it has no confirmed majority or the call's deadline was too short"
 	default:
-		return "the leader did not answer in time"
+		return "the leader did not respond in time"
 	}
 }

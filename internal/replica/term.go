@@ -48,7 +48,7 @@ func (r *Replica) serveTerms() {
 		}
 		var err error
 		if g, err = r.takeOver(); err != nil {
-			r.log.Debug("take over", "err", err)
+			r.log.Debug("start serving as leader", "err", err)
 			retry.Reset(takeOverPause)
 			if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 				r.startProbe()
@@ -88,7 +88,7 @@ func (r *Replica) takeOver() (*granter.Granter, error) {
 func (r *Replica) epoch() (term uint64, err error) {
 	c := state.Command{Kind: state.KindEpoch}
 	if left := r.Waits(); left > 0 {
-		return 0, fmt.Errorf("grants of the last cluster may be believed for %v", left)
+		return 0, fmt.Errorf("leases of the previous cluster may be valid for another %v", left)
 	}
 	if !r.begun() { // after a restart, the first Epoch may be in the log and not applied yet
 		if err := r.raft.Barrier(epochTimeout).Error(); err != nil {
@@ -106,7 +106,7 @@ func (r *Replica) epoch() (term uint64, err error) {
 	}
 	results, ok := f.Response().([]state.Result)
 	if !ok || len(results) != 1 {
-		return 0, fmt.Errorf("state machine answered %v", f.Response())
+		return 0, fmt.Errorf("unexpected state machine response %v", f.Response())
 	}
 	return results[0].Term, nil
 }
@@ -186,7 +186,7 @@ func (l raftLog) Append(entry []byte) (wait func() ([]state.Result, error)) {
 		case error:
 			return nil, answer
 		default:
-			return nil, fmt.Errorf("state machine answered %T", answer)
+			return nil, fmt.Errorf("unexpected state machine response of type %T", answer)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (r *Replica) Transfer(ctx context.Context, to string) (leads string, err er
 		return errors.Is(err, lease.ErrInvalid), err
 	})
 	if gaveUp != nil {
-		return "", fmt.Errorf("%w; who is to lead may be down or have to catch up", gaveUp)
+		return "", fmt.Errorf("%w; the transfer target may be down or lagging", gaveUp)
 	}
 	return leads, err
 }
@@ -57,7 +57,7 @@ func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	voters := r.Members().others(r.cfg.Self)
 	switch {
 	case to == "" && len(voters) == 0:
-		return invalid("to", to, "another voter, and there is none")
+		return invalid("to", to, "another voter, but the cluster has only one")
 	case to != "" && !slices.Contains(voters, to):
 		return invalid("to", to, "a voter")
 	case to != "":
@@ -83,7 +83,7 @@ func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error
 		return nil
 	}
 	if ctx.Err() == nil {
-		r.log.Warn("leadership was not transferred", "to", r.cfg.Server(to).Node, "waited", transferLimit)
+		r.log.Warn("leadership transfer timed out", "to", r.cfg.Server(to).Node, "waited", transferLimit)
 		r.startProbe()
 	}
 	return lease.ErrUnknownOutcome
@@ -139,7 +139,7 @@ func (r *Replica) stepsDown(ctx context.Context, term uint64) bool {
 // leads.
 func (r *Replica) handOver(voters []string) {
 	if err := r.yield(context.Background(), r.raft.CurrentTerm(), voters); r.raft.State() == raft.Leader {
-		r.log.Warn("leadership was not handed over", "err", err)
+		r.log.Warn("cannot transfer leadership", "err", err)
 	}
 }
 
@@ -169,5 +169,5 @@ func (r *Replica) probe() {
 			return
 		}
 	}
-	r.cfg.Failed(fmt.Errorf("raft has not ended a failed leadership transfer within %v: %w: start this node again", stuckTransfer, err))
+	r.cfg.Failed(fmt.Errorf("raft is still stuck in a failed leadership transfer after %v: %w: restart this node", stuckTransfer, err))
 }

@@ -90,7 +90,7 @@ func (m *Machine) acquire(index uint64, c Command) Result {
 	old := m.get(c.Name)
 	if !old.held() && m.next > maxToken {
 		var f Faults
-		f.add("next token", "used up", "at most 2^53-1: free names can no longer be granted, held ones can be renewed")
+		f.add("next token", "exhausted", "at most 2^53-1: no new lease can be granted, but held leases can be renewed")
 		return Result{Code: Rejected, Faults: f}
 	}
 	switch {

@@ -71,7 +71,7 @@ func TestPut_TakesAsMuchAsIsAllowed(t *testing.T) {
 	same(t, "bytes of data", len(l.Data), 64<<10)
 	more := state.Command{Kind: state.KindPut, Name: "job", Token: l.Token, Data: append(full, 1)}
 	r := do(t, m, more)
-	if r.Code != state.Rejected || r.Faults.String() != "data is longer, want at most 65536 bytes" {
+	if r.Code != state.Rejected || r.Faults.String() != "data is too long, want at most 65536 bytes" {
 		t.Fatalf("put of one byte more: got %+v, want Rejected", r)
 	}
 	holds(t, m, l)

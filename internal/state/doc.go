@@ -1,43 +1,45 @@
-// Package state is the replicated state of raftlease and the commands that
-// change it: a pure machine. What it does follows from the entries it applied,
-// their indexes and their terms alone; it has no clock, no randomness, no
-// configuration and no order of a map in it, so that replicas stay alike to the
-// byte.
+// Package state is the replicated state machine: the lease records and the commands that change them.
 //
-// # What is promised
+// It is deterministic. The state depends only on the applied entries and their indexes and terms,
+// never on a clock, randomness, configuration or map order. Replicas at the same index therefore
+// have byte-identical states.
 //
-//   - At every index one owner at most has a name (G1).
-//   - Every new grant takes a token larger than all before it, of any name (G2).
-//     The counter is in the snapshot, so nothing needs a tombstone.
-//   - Data is written by the live token only (G7).
-//   - A command counts only in the term that decided it (rule 13); Epoch, which
-//     tells the term, counts in any.
-//   - Every command has an outcome. What breaks the limits is Rejected without
-//     effect; an entry or a snapshot that is not understood is a *FormatError,
-//     and nothing of it is applied (G8).
+// # Guarantees
 //
-// # What is not promised
+//   - At every index, a name has at most one owner (G1).
+//   - Each new grant has a larger token than every earlier grant of any name (G2). The counter is
+//     part of the snapshot, so a released name needs no tombstone.
+//   - Only the token of the live grant can write a lease's data (G7).
+//   - A command takes effect only in the term that decided it (rule 13). The exception is Epoch,
+//     which reports the term.
+//   - Every command has a result. One that exceeds the limits is [Rejected] and has no effect. An
+//     entry or snapshot that cannot be decoded is a [*FormatError], and none of it is applied (G8).
 //
-// There are no times here. How long a grant lasts (G3) is decided by whoever
-// proposes an Expire.
+// The state contains no times. Package granter decides how long a grant lasts, by proposing Expire.
+//
+// # Files
+//
+// machine.go holds the state. command.go defines the commands, apply.go executes them, and limits.go
+// validates them. entry.go encodes and decodes log entries, snapshot.go writes snapshots, restore.go
+// reads them, and format.go has the shared decoder. legacy.go serves the migration from the first release.
 //
 // # Formats
 //
-// Both are made of the same primitives: u is an unsigned varint in its shortest
-// form, s is a u with the length and then the bytes.
+// Both formats use two primitives: u is an unsigned varint in its shortest form, and s is a length
+// as u followed by that many bytes.
 //
 //	entry    = version(1 byte, 3) u(term) u(commands) command…
 //	command  = u(kind) s(name) s(owner) u(token) u(ttl in nanoseconds) u u(order)
 //	           s(data) u(ends) and for each s(name) u(token) u(revision)
 //	snapshot = "RLSTATE" version(1 byte, 3)
 //	           s(cluster id) u(index) u(next token) u(records) record… sum
-//	           and perhaps notes = "RLNOTES" s(notes) SHA-256 of the notes
+//	           optionally followed by "RLNOTES" s(notes) SHA-256 of the notes
 //	record   = s(name) u(flags) u(revision)
 //	           held: s(owner) u(token) u(ttl in milliseconds) u u(order of the last put)
 //	           data: s(data) u(data token)
 //	flags    = 1 held, 2 data or both; never 0
 //	sum      = SHA-256 of everything before it, 32 bytes
 //
-// Records come in byte order of their names. There is exactly one encoding of
-// an entry's commands and of a state; any other is refused.
+// Records are sorted by name in byte order. An entry and a state each have exactly one encoding, and
+// the decoder rejects any other.
 package state

@@ -132,7 +132,7 @@ func TestEntry_MalformedIsRefusedWithNothingApplied(t *testing.T) { // G8
 		{"kind 0", append(entry(2, good[3:]...), 0), int64(len(good)), "kind is 0", false},
 		{"kind of the future", append(entry(2, good[3:]...), 9), int64(len(good)), "kind is 9", true},
 		{"more commands than bytes", entry(3, slices.Repeat(epoch, 2)...), 21, "kind is missing", false},
-		{"fewer commands than there are", entry(1, slices.Repeat(epoch, 2)...), 12, "there are more bytes", false},
+		{"fewer commands than there are", entry(1, slices.Repeat(epoch, 2)...), 12, "trailing bytes", false},
 		{"too many commands", append(binary.AppendUvarint([]byte{3, term}, 1<<14+1), bytes.Repeat(epoch, 1<<14+1)...), 2, "at most 16384", false},
 		{"too many ends", append(append(entry(1, 4, 0, 0, 0, 0, 0, 0, 0), 0x81, 0x80, 1), make([]byte, 3*(1<<14+1))...), 11, "at most 16384", false},
 		{"more ends than bytes", entry(1, 4, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0), 15, "name is missing", false},

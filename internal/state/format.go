@@ -50,7 +50,7 @@ func (d *decoder) refuse(e *FormatError) {
 func (d *decoder) failed(at int64, field string, err error) {
 	switch {
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		d.fail(at, field+" is missing: the end is cut off")
+		d.fail(at, field+" is missing: the data is truncated")
 	case d.err == nil:
 		d.err = fmt.Errorf("read %s: %w", d.what, err)
 	}
@@ -135,7 +135,7 @@ func (d *decoder) format(want byte) {
 func (d *decoder) end() error {
 	if d.err == nil {
 		if _, err := d.r.ReadByte(); err == nil {
-			d.fail(d.off, "there are more bytes, want the end")
+			d.fail(d.off, "unexpected trailing bytes")
 		} else if err != io.EOF {
 			d.failed(d.off, "end", err)
 		}

@@ -44,7 +44,7 @@ func (f *Faults) identifier(field, s string) {
 	case s == "":
 		f.add(field, "empty", "1 to 255 bytes")
 	case len(s) > maxName:
-		f.add(field, "longer", "1 to 255 bytes")
+		f.add(field, "too long", "1 to 255 bytes")
 	case !utf8.ValidString(s):
 		f.add(field, strconv.QuoteToASCII(s), "valid UTF-8")
 	case strings.ContainsFunc(s, isControl):
@@ -74,6 +74,6 @@ func (f *Faults) token(t uint64) {
 
 func (f *Faults) data(b []byte) {
 	if len(b) > maxData {
-		f.add("data", "longer", "at most 65536 bytes")
+		f.add("data", "too long", "at most 65536 bytes")
 	}
 }

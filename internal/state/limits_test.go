@@ -20,7 +20,7 @@ func TestCommands_BeyondTheLimitsAreRejectedWithoutEffect(t *testing.T) { // G8
 		cmd state.Command
 	}{
 		{"name is empty", acquire("", "a", time.Second)},
-		{"name is longer", acquire(long, "a", time.Second)},
+		{"name is too long", acquire(long, "a", time.Second)},
 		{"valid UTF-8", acquire("a\xff", "a", time.Second)},
 		{"no control", acquire("a\x00b", "a", time.Second)},
 		{"no control", acquire("a\x1fb", "a", time.Second)},
@@ -30,7 +30,7 @@ func TestCommands_BeyondTheLimitsAreRejectedWithoutEffect(t *testing.T) { // G8
 		{"no leading", acquire(" a", "a", time.Second)},
 		{"no leading", acquire("a ", "a", time.Second)},
 		{"owner is empty", acquire("job", "", time.Second)},
-		{"owner is longer", acquire("job", long, time.Second)},
+		{"owner is too long", acquire("job", long, time.Second)},
 		{"ttl is 0s", acquire("job", "a", 0)},
 		{"ttl is -1s", acquire("job", "a", -time.Second)},
 		{"ttl is 999", acquire("job", "a", time.Millisecond-1)},
@@ -47,7 +47,7 @@ func TestCommands_BeyondTheLimitsAreRejectedWithoutEffect(t *testing.T) { // G8
 		{"token is 0", release(token(0))},
 		{"name is empty", put(named(""), "x")},
 		{"token is 0", put(token(0), "x")},
-		{"data is longer", put(ok, strings.Repeat("x", 64<<10+1))},
+		{"data is too long", put(ok, strings.Repeat("x", 64<<10+1))},
 		{"name is empty", breakLease("")},
 	} {
 		t.Run(c.why, func(t *testing.T) {

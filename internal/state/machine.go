@@ -147,7 +147,7 @@ func (m *Machine) Replace(s *Snapshot) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.clusterID != "" && m.clusterID != s.clusterID {
-		return fmt.Errorf("cluster id of the snapshot is %q, want %q: take a snapshot of this cluster",
+		return fmt.Errorf("cluster ID of the snapshot is %q, want %q: use a snapshot of this cluster",
 			s.clusterID, m.clusterID)
 	}
 	m.contents = s.view()

@@ -19,8 +19,8 @@ const readAhead = 64 << 10
 func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	b := bufio.NewReaderSize(r, readAhead)
 	d := &decoder{what: "snapshot", r: b}
-	if magic := d.take("mark", len(snapshotMagic)); d.err == nil && string(magic) != snapshotMagic {
-		d.fail(0, "this is no snapshot of raftlease's state")
+	if magic := d.take("header", len(snapshotMagic)); d.err == nil && string(magic) != snapshotMagic {
+		d.fail(0, "not a raftlease snapshot")
 	}
 	d.format(snapshotFormat)
 	s := &Snapshot{contents: newContents(d.string("cluster id", maxName))}
@@ -37,7 +37,7 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 		at = d.off
 		l := d.record(s.index, s.next)
 		if i > 0 && l.Name <= last {
-			d.fail(at, "name is not after the one before it in byte order")
+			d.fail(at, "names are not in ascending byte order")
 		}
 		last = l.Name
 		s.keep(l)
@@ -48,12 +48,12 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	}
 	slices.Sort(tokens)
 	if len(slices.Compact(tokens)) < s.live {
-		d.fail(d.off, "a token is there twice, want each at most once")
+		d.fail(d.off, "duplicate token")
 	}
 	at = d.off
 	// A state has one encoding, so what was read has the hash of what it became.
 	if sum := d.take("checksum", sha256.Size); d.err == nil && s.Hash() != [sha256.Size]byte(sum) {
-		d.fail(at, "the checksum does not match: the snapshot is damaged")
+		d.fail(at, "checksum mismatch: the snapshot is corrupt")
 	}
 	if next, _ := b.Peek(len(notesMagic)); string(next) == notesMagic {
 		s.Notes = d.notes()
@@ -66,14 +66,14 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 
 // notes reads what stands behind a state.
 func (d *decoder) notes() (notes []byte) {
-	d.take("mark of the notes", len(notesMagic))
+	d.take("header of the notes", len(notesMagic))
 	for left := d.uvarint("size of the notes"); left > 0 && d.err == nil; {
 		part := d.take("notes", int(min(left, readAhead)))
 		notes, left = append(notes, part...), left-uint64(len(part))
 	}
 	at := d.off
 	if sum := d.take("checksum of the notes", sha256.Size); d.err == nil && sha256.Sum256(notes) != [sha256.Size]byte(sum) {
-		d.fail(at, "the checksum does not match: the notes are damaged")
+		d.fail(at, "checksum mismatch: the notes are corrupt")
 	}
 	return notes
 }
@@ -109,7 +109,7 @@ func (d *decoder) record(index, next uint64) *Lease {
 		l.DataToken = d.uvarint("data token")
 		f.usedToken("data token", l.DataToken, next)
 		if len(l.Data) == 0 || l.held() && l.DataToken > l.Token {
-			f.add("data", fmt.Sprintf("%d bytes of token %d", len(l.Data), l.DataToken), "some, of no token after the live one")
+			f.add("data", fmt.Sprintf("%d bytes of token %d", len(l.Data), l.DataToken), "at least 1 byte, written with a token no higher than the live one")
 		}
 	}
 	if f != nil {
@@ -120,6 +120,6 @@ func (d *decoder) record(index, next uint64) *Lease {
 
 func (f *Faults) usedToken(field string, token, next uint64) {
 	if token == 0 || token >= next {
-		f.add(field, fmt.Sprint(token), fmt.Sprintf("1 to below the next token %d", next))
+		f.add(field, fmt.Sprint(token), fmt.Sprintf("at least 1 and less than the next token %d", next))
 	}
 }

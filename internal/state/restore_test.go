@@ -84,13 +84,13 @@ func TestRestore_RefusesWhatNoStateWrites(t *testing.T) { // case 25, G2, G8
 		b   []byte
 		at  int64 // -1: not looked at
 	}{
-		{"no snapshot of raftlease", sealed([]byte("NOTHING\x01"), nil), 0},
+		{"not a raftlease snapshot", sealed([]byte("NOTHING\x01"), nil), 0},
 		{"a newer version", sealed([]byte("RLSTATE\x04"), nil), 7},
 		{"start with an empty data directory", sealed([]byte("RLSTATE\x01"), nil), 7},
-		{"end is cut off", header(0), 14},
-		{"end is cut off", slices.Concat(header(2), held), 29},
-		{"more bytes", append(sealed(header(1), held), 'x'), -1},
-		{"checksum does not match", sealed(header(0), held), 14},
+		{"data is truncated", header(0), 14},
+		{"data is truncated", slices.Concat(header(2), held), 29},
+		{"trailing bytes", append(sealed(header(1), held), 'x'), -1},
+		{"checksum mismatch", sealed(header(0), held), 14},
 		{"name has 1099511627776 bytes", sealed(header(1), num(1<<40)), 14},
 		{"name is padded", sealed(header(1), []byte{0x81, 0}), 14},
 		{"name is larger than 64", sealed(header(1), bytes.Repeat([]byte{0xff}, 11)), 14},
@@ -99,7 +99,7 @@ func TestRestore_RefusesWhatNoStateWrites(t *testing.T) { // case 25, G2, G8
 		{"next token is 9007199254740993", sealed(head(slices.Concat(str("c"), num(1), num(1<<53+1), num(0)))), 11},
 		{"byte order", sealed(header(2), heldRecord("b", 1), heldRecord("a", 2)), -1},
 		{"byte order", sealed(header(2), heldRecord("a", 1), heldRecord("a", 2)), -1},
-		{"token is there twice", sealed(header(3), heldRecord("a", 7), heldRecord("b", 3), heldRecord("c", 7)), -1},
+		{"duplicate token", sealed(header(3), heldRecord("a", 7), heldRecord("b", 3), heldRecord("c", 7)), -1},
 		{"name is empty", sealed(header(1), heldRecord("", 1)), -1},
 		{"name has 256 bytes", sealed(header(1), heldRecord(long, 1)), -1},
 		{"no control", sealed(header(1), heldRecord("a\n", 1)), -1},
@@ -120,7 +120,7 @@ func TestRestore_RefusesWhatNoStateWrites(t *testing.T) { // case 25, G2, G8
 		{"data token is 50", sealed(header(1), record("a", 2, 9, str("x"), num(50))), 14},
 		{"data is 1 bytes of token 5", sealed(header(1), record("a", 3, 9, str("o"), num(4), num(1), unwritten, str("x"), num(5))), 14},
 		{"data has 65537 bytes", sealed(header(1), record("a", 2, 9, str(strings.Repeat("x", 1<<16+1)), num(1))), -1},
-		{"checksum does not match", sealed(header(1), record("a", 2, 9, str("x"), num(1), []byte{0})), -1},
+		{"checksum mismatch", sealed(header(1), record("a", 2, 9, str("x"), num(1), []byte{0})), -1},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			fe := refused(t, goldenMachine(t), c.b)

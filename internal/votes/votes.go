@@ -1,8 +1,10 @@
-// Package votes decides who of the members of a cluster votes. Its functions are pure: they
-// return the changes that bring a cluster nearer to the voters that it should have, in the
-// order in which they are to be tried. The first one counts after which a majority of the
-// voters is there. The models in spec/membership are about these rules, and try them with
-// every mix of members.
+// Package votes decides which members of a cluster should vote. [ByAddress] does so for a list of
+// founders, and [ByNumber] for a cluster with a registry. spread.go spreads the votes over machines
+// and zones.
+//
+// The functions are pure. They return candidate changes in order of preference, and the leader makes
+// the first one that leaves a running majority of voters. The models in spec/membership check these
+// rules.
 package votes
 
 import "slices"
@@ -25,8 +27,8 @@ type Member struct {
 type Role string
 
 const (
-	Outside Role = "no member"
-	Standby Role = "member without a vote"
+	Outside Role = "removed"
+	Standby Role = "standby"
 	Voter   Role = "voter"
 )
 

@@ -1,7 +1,6 @@
-// Package wire translates between the vocabulary of package lease and the
-// protobuf messages that travel between processes.
+// Package wire converts between the types of package lease and their protobuf messages. It has no
+// state. errors.go converts errors, and record.go converts lease records, waiters, history and events.
 //
-// What it promises: an error of package lease that goes over the wire and back
-// is the same kind of error with the same data, and one that it does not know
-// never turns into a refusal. It decides nothing and keeps nothing.
+// An error of package lease keeps its kind and its fields across a round trip. An unrecognized error
+// or error code becomes lease.ErrUnknownOutcome, never a refusal.
 package wire

@@ -107,5 +107,5 @@ func Err(d *pb.ErrorDetail) error {
 			return s.err
 		}
 	}
-	return fmt.Errorf("%w: error code %d of a later version", lease.ErrUnknownOutcome, d.Code)
+	return fmt.Errorf("%w: unknown error code %d from a newer version", lease.ErrUnknownOutcome, d.Code)
 }

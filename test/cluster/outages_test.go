@@ -90,7 +90,9 @@ func (s *service) withoutRegistry() {
 	id := s.ids[0]
 	s.lose(id)
 	s.run[id] = s.start(id)
-	s.until(id, "waits for the record", func(status client.Status) bool { return strings.Contains(status.Waiting, "cannot be read") })
+	s.until(id, "waits for the record", func(status client.Status) bool {
+		return strings.Contains(status.Waiting, "cannot read the cluster record")
+	})
 	s.serves()
 }
 
