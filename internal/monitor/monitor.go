@@ -3,6 +3,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -83,6 +84,7 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 	defer tick.Stop()
 	var leader, last string
 	gone := time.Now()
+	led := map[string]time.Time{} // until when each former leader was heard, by server ID
 	for ctx.Err() == nil {
 		change := r.Change()
 		if id := r.Leader(); id != leader {
@@ -100,10 +102,13 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 				}
 				last = id
 			}
+			if leader != "" {
+				led[leader] = cmp.Or(e.At, time.Now())
+			}
 			leader = id
 			o.cfg.History.Add(e)
 		}
-		o.checkMembers()
+		o.checkMembers(led)
 		select {
 		case <-change:
 		case <-tick.C:
@@ -112,8 +117,9 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 	}
 }
 
-// checkMembers records which members are missing, and which have returned.
-func (o *Monitor) checkMembers() {
+// checkMembers records which members are missing, and which have returned. Followers probe each other
+// only every few seconds, so the end of its leadership dates the loss of a leader more exactly.
+func (o *Monitor) checkMembers(led map[string]time.Time) {
 	members, now := o.cfg.Members.Members(), time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -127,14 +133,20 @@ func (o *Monitor) checkMembers() {
 		_, lost := o.lost[m.Disk]
 		switch {
 		case silent >= missingLeast && !lost:
-			o.lost[m.Disk] = now.Add(-silent)
-			o.cfg.History.Add(history.Event{Kind: history.Lost, At: now.Add(-silent), Node: m.Node})
+			since := now.Add(-silent)
+			if led[m.Disk].After(since) {
+				since = led[m.Disk]
+			}
+			o.lost[m.Disk] = since
+			o.cfg.History.Add(history.Event{Kind: history.Lost, At: since, Node: m.Node})
 		case silent == 0 && lost:
 			delete(o.lost, m.Disk)
 			o.cfg.History.Add(history.Event{Kind: history.Back, Node: m.Node})
 		}
 	}
-	maps.DeleteFunc(o.lost, func(disk string, _ time.Time) bool { return !there[disk] })
+	removed := func(disk string, _ time.Time) bool { return !there[disk] }
+	maps.DeleteFunc(o.lost, removed)
+	maps.DeleteFunc(led, removed)
 }
 
 // Status implements web.Node. It marks members as silent exactly when the events do.

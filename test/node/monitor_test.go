@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/history"
@@ -70,6 +71,22 @@ func TestNode_TellsPeopleWhatHappens(t *testing.T) {
 		c.Start(id)
 		happens(t, n, "it is back", func(e history.Event) bool { return e.Kind == history.Back && e.Node == id })
 	})
+}
+
+// The loss of a leader is not dated before changes that it still made.
+func TestNode_DatesTheLossOfALeader(t *testing.T) {
+	for _, uptime := range []time.Duration{11 * time.Second, 13 * time.Second, 14 * time.Second} { // between two discovery probes
+		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+			time.Sleep(uptime)
+			lead, n := c.Leader(), c.Follower()
+			crashed := time.Now()
+			c.Lose(c.Network, lead)
+			e := happens(t, n, "the leader is missing", func(e history.Event) bool { return e.Kind == history.Lost })
+			if off := e.At.Sub(crashed); off.Abs() > time.Second {
+				t.Errorf("the loss is dated %v after the crash", off)
+			}
+		})
+	}
 }
 
 func TestNode_Health(t *testing.T) {

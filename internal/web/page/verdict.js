@@ -11,9 +11,10 @@ function verdict() {
   if (!S.leader) return noLeader(up.length, need, votes, lost && `${lost} ${are} down.`)
   if (S.waiting) return ['warn', 'Not granting leases yet', esc(S.waiting)]
   const leads = `${bold(esc(S.leader))} is the leader`, spare = up.length - need
-  if (spare < 1 && voters.length > 2) return ['warn', 'Degraded: cannot tolerate another failure', `${leads}. ${votes}; ${lost} ${are} down.`]
+  const state = `${leads}. ${votes}${lost && `; ${lost} ${are} down`}.`
+  if (spare < 1 && voters.length > 1) return ['warn', `Degraded: cannot tolerate ${lost ? 'another' : 'a'} failure`, state]
   const more = spare > 0 ? 'can tolerate ' + bold(spare === 1 ? '1 failure' : spare + ' failures') : 'has ' + bold('no fault tolerance')
-  return troubled(`${leads}. ${votes}. The cluster ${more}.`)
+  return troubled(`${state} The cluster ${more}.`)
 }
 
 function noLeader(up, need, votes, lost) {
