@@ -86,7 +86,7 @@ func TestRecord_RollingUpdateWithTheWrongOne(t *testing.T) {
 		if err == nil {
 			wrong.Close()
 		}
-		nodetest.Says(t, err, raftlease.ErrDirectory, s.Nodes["b"].Status().Cluster, s.Nodes[staging].Status().Cluster, "correct the setting")
+		nodetest.Says(t, err, raftlease.ErrDirectory, s.Nodes["b"].Status().Cluster, s.Nodes[staging].Status().Cluster, "correct the Cluster setting")
 		if got := nodetest.Parts(s.Begin("a")).Members.Self(); got != disk {
 			t.Errorf("with the right record it is server %s, and was %s", got, disk)
 		}

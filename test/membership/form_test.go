@@ -237,7 +237,7 @@ func TestNode_FoundersThatDoNotAgree(t *testing.T) {
 			}
 		}
 		c.Start("a")
-		refused(t, c.Config("b"), raftlease.ErrDirectory, c.Peers["a"], "or on a copy")
+		refused(t, c.Config("b"), raftlease.ErrDirectory, c.Peers["a"], "or a copy of it")
 	})
 }
 
@@ -348,7 +348,7 @@ func TestNode_OneFounderTwice(t *testing.T) {
 	}
 	c.Eventually("the first founder says what is wrong", func() bool {
 		return slices.ContainsFunc(slices.Collect(maps.Values(c.Nodes)), func(n *raftlease.Node) bool {
-			return strings.Contains(nodetest.Parts(n).Members.Waiting(), "both lead to")
+			return strings.Contains(nodetest.Parts(n).Members.Waiting(), "both reach")
 		})
 	})
 	for _, n := range maps.Clone(c.Nodes) {

@@ -299,7 +299,7 @@ func TestNode_SetBackToAnOldCopy(t *testing.T) {
 		n = c.Start(n.ID())
 		c.Eventually("it waits for a majority", func() bool { return strings.Contains(nodetest.Parts(n).Members.Waiting(), "majority") })
 		c.Start(lead.ID())
-		nodetest.Stopped(t, n, raftlease.ErrDirectory, "older copy", "empty")
+		nodetest.Stopped(t, n, raftlease.ErrDirectory, "outdated copy", "empty")
 	})
 }
 
@@ -321,7 +321,7 @@ func TestNode_AloneAndThenAmongFounders(t *testing.T) {
 			defer n.Close()
 		}
 	}
-	refused(t, c.Config("c"), raftlease.ErrDirectory, `founder "a"`, "a cluster of its own")
+	refused(t, c.Config("c"), raftlease.ErrDirectory, `founder "a"`, "a separate single-node cluster")
 }
 
 // Two operators want a voter to lead that does not answer: leaders go on to lead.
@@ -336,7 +336,7 @@ func TestNode_TransferToOneThatIsDown(t *testing.T) {
 		for range 3 {
 			callers.Go(func() {
 				leader, err := c.Follower().Transfer(ctx, down.ID())
-				if err == nil || !strings.Contains(err.Error(), "who is to lead may be down") {
+				if err == nil || !strings.Contains(err.Error(), "the transfer target may be down") {
 					t.Errorf("%q leads, which is down: %v", leader, err)
 				}
 			})

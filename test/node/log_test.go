@@ -95,7 +95,7 @@ func TestNode_LogOfTroubles(t *testing.T) {
 		log.take()
 		s.Places["a"].SetLink(clustertest.Link{Cut: true})
 		time.Sleep(5 * time.Minute)
-		log.expect(t, "the record is away", `\[WARN\]  the record of the cluster cannot be written, .*: node=a err=".*" for=1\ds`)
+		log.expect(t, "the record is away", `\[WARN\]  cannot write the cluster record, .*: node=a err=".*" for=1\ds`)
 		s.Places["a"].SetLink(clustertest.Link{})
 		time.Sleep(time.Minute)
 		s.Close(s.Nodes["a"])
@@ -140,10 +140,10 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		n, lead := c.Follower(), c.Leader().ID()
 		id, third := n.ID(), strings.Trim("abc", n.ID()+lead)
 		silent := func(node, id string) string {
-			return fmt.Sprintf(`\[WARN\]  member is silent: node=%s id=%s addr=%[2]s:7400 for=1\ds`, node, id)
+			return fmt.Sprintf(`\[WARN\]  member is not responding: node=%s id=%s addr=%[2]s:7400 for=1\ds`, node, id)
 		}
 		back := func(node, id string) string {
-			return fmt.Sprintf(`\[INFO\]  member is back: node=%s id=%s addr=%[2]s:7400 after=\S+`, node, id)
+			return fmt.Sprintf(`\[INFO\]  member is responding again: node=%s id=%s addr=%[2]s:7400 after=\S+`, node, id)
 		}
 		follows := fmt.Sprintf(`\[INFO\]  leader changed: node=%s leader=%s addr=%[2]s:7400 term=\d+`, id, lead)
 
@@ -168,7 +168,7 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		cut(true)
 		time.Sleep(time.Minute)
 		log.expect(t, "a member is cut off", silent(lead, id), silent(third, id), silent(id, lead), silent(id, third),
-			`\[WARN\]  no leader is known, .*: node=`+id+` for=1\ds`, `\[INFO\]  waiting for others: node=`+id+` why=".*restore the network path.*`)
+			`\[WARN\]  no leader is known, .*: node=`+id+` for=1\ds`, `\[INFO\]  waiting for the cluster: node=`+id+` why=".*restore the network path.*`)
 		cut(false)
 		time.Sleep(20 * time.Second)
 		log.expect(t, "it is reached again", back(lead, id), back(third, id), back(id, lead), back(id, third), follows,

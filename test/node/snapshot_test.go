@@ -227,7 +227,7 @@ func majorityIsBack(t *testing.T, order string) {
 			c.StartOn(network, string(id))
 		}
 		time.Sleep(time.Minute)
-		if s := c.Nodes["a"].Status(); s.State != "waiting" || !strings.Contains(s.Waiting, "is in cluster "+old) {
+		if s := c.Nodes["a"].Status(); s.State != "waiting" || !strings.Contains(s.Waiting, "is still in cluster "+old) {
 			t.Errorf("a is %+v", s)
 		}
 		if got := nodetest.Acquire(t, c.Nodes["b"], "job", "owner"); got.Check() != nil || c.Nodes["b"].Status().Cluster != old {
@@ -365,11 +365,11 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 	}
 	newer := bytes.Clone(whole)
 	newer[8]++
-	refuses("nothing", nil, "no backup of raftlease")
-	refuses("something else", []byte("PK\x03\x04 is a zip file"), "no backup of raftlease")
+	refuses("nothing", nil, "not a raftlease backup file")
+	refuses("something else", []byte("PK\x03\x04 is a zip file"), "not a raftlease backup file")
 	refuses("one of a later version", newer, "use the version that wrote it")
-	refuses("half of one", whole[:len(whole)/2], "cut off")
-	refuses("two", append(bytes.Clone(whole), whole...), "there are more bytes")
+	refuses("half of one", whole[:len(whole)/2], "truncated")
+	refuses("two", append(bytes.Clone(whole), whole...), "trailing bytes")
 
 	if _, err := raftlease.RestoreSnapshot(dir, bytes.NewReader(whole), 0); !errors.Is(err, lease.ErrInvalid) {
 		t.Errorf("restore without a wait: %v, want %v", err, lease.ErrInvalid)

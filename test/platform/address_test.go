@@ -115,7 +115,7 @@ func TestFounders_SharedAddress(t *testing.T) {
 					time.Sleep(10 * time.Second)
 					err = n.Err()
 				}
-				if !errors.Is(err, raftlease.ErrFounders) || !strings.Contains(err.Error(), `"orders:7400" leads to more than one node`) {
+				if !errors.Is(err, raftlease.ErrFounders) || !strings.Contains(err.Error(), `"orders:7400" reaches more than one node`) {
 					t.Errorf("second replica: %v", err)
 				}
 			})
