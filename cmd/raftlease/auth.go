@@ -67,7 +67,7 @@ The exit code is 0 if the call is allowed, and 77 if it is denied.`,
 				return err
 			}
 			if path == "" {
-				return usageError{errors.New("--rules: want the file with the rules, as the nodes have it")}
+				return usageError{errors.New("--rules is required: pass the access rules file that the nodes use")}
 			}
 			file, err := access.Open(path)
 			if err != nil {

@@ -58,7 +58,7 @@ func TestCommand_Rules(t *testing.T) {
 	}
 	defer func() {
 		_ = cmd.Process.Signal(os.Interrupt)
-		if err := cmd.Wait(); err != nil || !strings.Contains(logs.String(), "access rules stay as they were") || t.Failed() {
+		if err := cmd.Wait(); err != nil || !strings.Contains(logs.String(), "access rules reload failed, keeping the current rules") || t.Failed() {
 			t.Errorf("node: %v\n%s", err, logs.String())
 		}
 	}()
@@ -69,7 +69,7 @@ func TestCommand_Rules(t *testing.T) {
 	billing, reports, operator := as("--client", "billing"), as("--client", "reports"), as("--operator")
 	token := command(t, billing, "--timeout", "30s", "acquire", "billing/eu", "--owner", "x", "-o", "json").want(t, exitDone).json(t)["token"]
 	command(t, billing, "acquire", "reports", "--owner", "x").want(t, exitDenied,
-		`not allowed: caller is client "billing", want one that an access rule lets hold "reports"`, "auth check")
+		`not allowed: caller is client "billing", want a client that the access rules allow to hold "reports"`, "auth check")
 	command(t, operator, "acquire", "reports", "--owner", "x").want(t, exitDone)
 	command(t, reports, "release", "billing/eu", "--owner", "x", "--token", fmt.Sprintf("%.0f", token)).want(t, exitDenied)
 	if out := command(t, reports, "ls").want(t, exitDone).out; !strings.Contains(out, "billing/eu") || strings.Contains(out, "reports") {
@@ -88,7 +88,7 @@ func TestCommand_Rules(t *testing.T) {
 	if err := os.WriteFile(rules, []byte("reports holds reports"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	status("a keeps its earlier access rules: " + rules + ": line 1: right is")
+	status("a could not reload its access rules and uses the previous ones: " + rules + ": line 1: right is")
 	command(t, billing, "get", "billing/eu").want(t, exitDone)
 	if err := os.WriteFile(rules, []byte("reports hold reports"), 0o600); err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestStatus_DifferentRules(t *testing.T) {
 	if got := rulesOf([]seen{member("a", "1f"), member("b", "1f"), {Member: client.Member{ID: "c"}}}); got != "" {
 		t.Errorf("the same rules: %s", got)
 	}
-	want := "the members have different access rules, give all the same file (c: none; a, b: 1f)\n"
+	want := "warning: the members have different access rules; use the same file on all of them (c: none; a, b: 1f)\n"
 	if got := rulesOf([]seen{member("a", "1f"), member("b", "1f"), member("c", "")}); got != want {
 		t.Errorf("got %s", got)
 	}

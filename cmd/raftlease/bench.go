@@ -25,7 +25,7 @@ func (c *cli) benchCommand() *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure the latency and throughput of a cluster or a table",
+		Short: "Measure the latency and throughput of a cluster or a SQL store",
 		Long: `Each worker repeatedly acquires a lease, renews it three times and releases it, as fast
 as the store responds. All names begin with --prefix. Times are in milliseconds.
 
@@ -50,7 +50,7 @@ far. A lease that cannot be released expires after --ttl.`,
 			}
 			r, err := c.bench(ctx, config, holders)
 			if errors.Is(err, lease.ErrHeld) {
-				err = plainError{fmt.Errorf("%w; runs at the same time need a --prefix each", err)}
+				err = plainError{fmt.Errorf("%w; concurrent benchmarks each need their own --prefix", err)}
 			}
 			if r.Calls() == 0 {
 				return err
@@ -102,6 +102,6 @@ func (c *cli) showBench(r load.Result) error {
 		kind("acquire", r.Acquire)
 		kind("renew", r.Renew)
 		kind("release", r.Release)
-		fmt.Fprintf(w, "\n%.0f calls a second, %d at a time, for %.1fs\n", r.PerSecond, r.Workers, r.Elapsed/1000)
+		fmt.Fprintf(w, "\n%.0f calls/s over %.1fs at concurrency %d\n", r.PerSecond, r.Elapsed/1000, r.Workers)
 	})
 }

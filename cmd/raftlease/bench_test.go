@@ -52,7 +52,7 @@ func TestCommand_Bench(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := cmd.Wait()
-		if left := holds(); left || cmd.ProcessState.ExitCode() != exitFailed || !strings.Contains(out.String(), "calls a second") {
+		if left := holds(); left || cmd.ProcessState.ExitCode() != exitFailed || !strings.Contains(out.String(), "calls/s over") {
 			t.Errorf("leases left: %v, %v, stdout:\n%s\nwant none left, exit code 1 and the result", left, err, &out)
 		}
 	})

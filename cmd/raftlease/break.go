@@ -29,14 +29,14 @@ ended.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
 			if !yes {
-				return usageError{errors.New("two holders may be at work after a break; say --yes if the present one is known to be dead")}
+				return usageError{errors.New("--yes is required: breaking a lease can leave two holders running at once, so first check that the current holder has stopped")}
 			}
 			was, err := to.BreakGrant(ctx, args[0], token)
 			if err != nil {
 				return err
 			}
 			return c.show(viewGrant(lease.Grant{Name: was.Name, Owner: was.Owner, Token: was.Token}), func(w io.Writer) {
-				fmt.Fprintf(w, "The grant of %q to %q with token %d was ended.\n", was.Name, was.Owner, was.Token)
+				fmt.Fprintf(w, "Broke lease %q, which was held by %q with token %d.\n", was.Name, was.Owner, was.Token)
 			})
 		}),
 	}

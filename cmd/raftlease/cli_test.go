@@ -8,19 +8,24 @@ import (
 // What is mistyped is named as it was typed, with what may have been meant.
 func TestCommand_Typos(t *testing.T) {
 	for want, args := range map[string][]string{
-		`"relese"; did you mean release?`:           {"relese", "x"},
-		`"statsu"; did you mean status?`:            {"cluster", "statsu"},
-		`"statsu"; did you mean status?; there are`: {"help", "cluster", "statsu"},
-		`"bahs"; did you mean bash?`:                {"completion", "bahs"},
-		"--onwer; did you mean --owner?":            {"acquire", "x", "--onwer", "y"},
-		"--wait and --no-wait: want one of":         {"run", "x", "--wait", "1s", "--no-wait", "--", "true"},
-		"--data and --file: want one of":            {"put", "x", "--data", "y", "--file", "z"},
-		"--owner is \"\"":                           {"release", "x", "--token", "1"},
-		"--token is 0":                              {"release", "x", "--owner", "a"},
-		"--ttl is 0s":                               {"acquire", "x", "--owner", "a", "--ttl", "0s"},
-		"--conflict-exit-code is 256, want 0 to":    {"run", "x", "--conflict-exit-code", "256", "--", "true"},
-		"--slots and --once: want one of":           {"run", "x", "--slots", "2", "--once", "1h", "--", "true"},
-		"--slots is -1, want 0 to 1000":             {"run", "x", "--slots", "-1", "--", "true"},
+		`"relese"; did you mean release?`:        {"relese", "x"},
+		`"statsu"; did you mean status?`:         {"cluster", "statsu"},
+		"status?\nAvailable commands: break":     {"help", "cluster", "statsu"},
+		`"bahs"; did you mean bash?`:             {"completion", "bahs"},
+		"--onwer; did you mean --owner?":         {"acquire", "x", "--onwer", "y"},
+		"--wait and --no-wait cannot be used":    {"run", "x", "--wait", "1s", "--no-wait", "--", "true"},
+		"--data and --file cannot be used":       {"put", "x", "--data", "y", "--file", "z"},
+		"--owner is \"\"":                        {"release", "x", "--token", "1"},
+		"usage: raftlease acquire NAME":          {"acquire"},
+		"(got 1); usage: raftlease version":      {"version", "x"},
+		"\n--owner and --token are required.":    {"release", "x"},
+		"\nSee ":                                 {"release", "x", "--owner", "", "--token", "1"},
+		"want DATABASE#NAME":                     {"cluster", "gone", "a/1"},
+		"--token is 0":                           {"release", "x", "--owner", "a"},
+		"--ttl is 0s":                            {"acquire", "x", "--owner", "a", "--ttl", "0s"},
+		"--conflict-exit-code is 256, want 0 to": {"run", "x", "--conflict-exit-code", "256", "--", "true"},
+		"--slots and --once cannot be used":      {"run", "x", "--slots", "2", "--once", "1h", "--", "true"},
+		"--slots is -1, want 0 to 1000":          {"run", "x", "--slots", "-1", "--", "true"},
 	} {
 		command(t, nil, args...).want(t, exitUsage, want)
 	}
@@ -37,7 +42,7 @@ func TestCommand_Typos(t *testing.T) {
 func TestCommand_RemoveAStranger(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	command(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is no member`, "cluster status")
+	command(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is not a member`, "cluster status")
 	command(t, env, "cluster", "remove", "a").want(t, exitUsage, "not the last voter")
 }
 

@@ -30,8 +30,8 @@ func (c *cli) removeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove ID",
 		Short: "Remove a member from the cluster",
-		Long: `Removes the node ID from the cluster. If the node is running, it stops. Its leases stay
-taken until they expire.`,
+		Long: `Removes the node ID from the cluster. If the node is running, it stops. Its leases remain
+held until they expire.`,
 		Example: "  raftlease cluster remove d",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
@@ -44,13 +44,13 @@ taken until they expire.`,
 				ids = append(ids, m.ID, m.Server)
 			}
 			if !slices.Contains(ids, args[0]) {
-				return plainError{fmt.Errorf("%q is no member of the cluster; see who is: raftlease cluster status", args[0])}
+				return plainError{fmt.Errorf("%q is not a member of the cluster; list the members with: raftlease cluster status", args[0])}
 			}
 			if err := to.RemoveMember(ctx, args[0]); err != nil {
 				return err
 			}
 			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is no member of the cluster any more.\n", line(args[0]))
+				fmt.Fprintf(w, "Removed %s from the cluster.\n", line(args[0]))
 			})
 		}),
 	}
@@ -70,7 +70,7 @@ their leases.`,
 				return err
 			}
 			return c.show(map[string]string{"leaderId": leader}, func(w io.Writer) {
-				fmt.Fprintf(w, "Member %s leads.\n", line(leader))
+				fmt.Fprintf(w, "Member %s is now the leader.\n", line(leader))
 			})
 		}),
 	}

@@ -80,12 +80,12 @@ func (c *cli) addCommand() *cobra.Command {
 		Hidden:  true,
 		Args:    cobra.ExactArgs(2),
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
-			fmt.Fprintln(c.err, `raftlease: "cluster add" is deprecated: a node joins when it starts, and votes if --cluster gives it a vote`)
+			fmt.Fprintln(c.err, `raftlease: "cluster add" is deprecated: a node joins when it starts, and --cluster determines whether it becomes a voter`)
 			if err := to.AddMember(ctx, args[0], args[1]); err != nil {
 				return err
 			}
 			return c.show(map[string]string{"id": args[0], "address": args[1]}, func(w io.Writer) {
-				fmt.Fprintf(w, "Node %s at %s joins the cluster when it starts.\n", line(args[0]), line(args[1]))
+				fmt.Fprintf(w, "Node %s at %s will join the cluster when it starts.\n", line(args[0]), line(args[1]))
 			})
 		}),
 	}
@@ -94,13 +94,13 @@ func (c *cli) addCommand() *cobra.Command {
 func (c *cli) promoteCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "promote ID",
-		Short:   "Deprecated: check that a member votes",
-		Long:    "Succeeds if the member ID is a voter. It changes nothing: the leader assigns votes\naccording to --cluster.",
+		Short:   "Deprecated: check that a member is a voter",
+		Long:    "Succeeds if the member ID is a voter. It changes nothing: the leader promotes members\naccording to --cluster.",
 		Example: "  raftlease cluster promote d",
 		Hidden:  true,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
-			fmt.Fprintln(c.err, `raftlease: "cluster promote" is deprecated: the leader assigns votes according to --cluster`)
+			fmt.Fprintln(c.err, `raftlease: "cluster promote" is deprecated: the leader promotes members according to --cluster`)
 			if err := to.Promote(ctx, args[0]); err != nil {
 				return err
 			}

@@ -65,7 +65,7 @@ func (c *cli) inWordsOfFlags(cmd *cobra.Command, err error) error {
 	return told
 }
 
-var fieldsAsFlags = strings.NewReplacer("set Secret ", "give --secret-file a secret ", "or Insecure ", "or --insecure ")
+var fieldsAsFlags = strings.NewReplacer("set Secret ", "use --secret-file with a secret ", "or Insecure ", "or --insecure ")
 
 func (c *cli) inWords(cmd *cobra.Command, field string) string {
 	name, part, _ := strings.Cut(field, "[")

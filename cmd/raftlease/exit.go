@@ -146,6 +146,10 @@ func errorJSON(err error) map[string]any {
 	return v
 }
 
+// notExecuted begins the advice for an error after which the request certainly had no effect.
+const notExecuted = "The request was not executed. "
+
+// advice returns the next step after err, or "" if there is none to suggest.
 func (c *cli) advice(cmd *cobra.Command, err error) string {
 	where := " --addr " + strings.Join(c.addrs, ",")
 	if c.store != "" {
@@ -153,39 +157,49 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 	}
 	switch exitCode(err) {
 	case exitUsage:
-		return fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")
+		return missingFlags(cmd, err) + fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")
 	case exitDenied:
 		if !strings.Contains(err.Error(), "access rule") {
-			return "Nothing was done. Take another secret or certificate."
+			return notExecuted + "Use a secret or certificate that has the required permission."
 		}
-		return "Nothing was done. Take another secret or certificate, or let the rules allow it: raftlease auth check --help"
+		return notExecuted + "Use other credentials, or add an access rule; see: raftlease auth check --help"
 	case exitHeld:
-		return "Wait for it with --wait 1m, or try again later."
+		return "Try again later, or use --wait to set how long to wait for the lease, such as --wait 5m."
 	case exitLost:
-		return "Stop what was done under this grant. Acquire again for a new one."
+		if cmd.Name() == "break" {
+			return "The lease does not have this token now. Check the current holder with: raftlease get NAME" + where
+		}
+		return "Stop any work that depends on this lease. To continue, acquire it again and use the new token."
 	case exitUnknown:
 		if cmd.Name() == "break" {
-			return fmt.Sprintf("It may have been done. Look who holds the lease (raftlease get NAME%s) before it is repeated.", where)
+			return fmt.Sprintf("The break may have taken effect. Before you retry, check the current holder with: raftlease get NAME%s", where)
 		}
-		return "It may have been done. To repeat the same command is safe."
+		if cmd.Name() == "handover" {
+			return "The handover may still happen, when the holder releases the lease. It is safe to retry the same command."
+		}
+		return "The request may have taken effect. It is safe to retry the same command."
 	case exitUnavailable:
 		if c.store != "" {
-			return "Nothing was done. " + databaseAdvice(err)
+			return notExecuted + databaseAdvice(err)
 		}
 		if _, full := errors.AsType[*lease.FullError](err); full {
-			return "Nothing was done. See the limits and their use: raftlease cluster status" + where
+			return notExecuted + "Check the limits and their usage with: raftlease cluster status" + where
 		}
 		if errors.Is(err, errNotYet) {
-			return "It begins by itself."
+			return "After a restore or a recovery, the cluster resumes automatically when the earlier leases have expired."
 		}
 		if cmd.Name() == "status" {
-			return "It takes a majority of the nodes, and a moment after their start. If it stays so, start those that are down; " +
-				"their logs say what they wait for."
+			return "The cluster needs a majority of its voters, and takes a moment to elect a leader after they start. " +
+				"If this persists, check --addr, start the nodes that are down, and read their logs."
 		}
-		return "Nothing was done. It takes a majority of the nodes; see which are up: raftlease cluster status" + where
+		const majority = "The cluster needs a majority of its voters. Check which are up with: raftlease cluster status"
+		if slices.Contains([]string{"health", "top", "why"}, cmd.Name()) { // these only report
+			return majority + where
+		}
+		return notExecuted + majority + where
 	}
 	if errors.Is(err, lease.ErrNotFound) {
-		return "See what leases there are: raftlease ls" + where
+		return "List the existing leases with: raftlease ls" + where
 	}
 	return ""
 }

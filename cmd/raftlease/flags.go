@@ -51,7 +51,7 @@ var (
 	errOutOfRange = errors.New("want a whole number from 0 to 9223372036854775807")
 	errInteger    = errors.New("want a whole number without a unit, such as 100000")
 	errSize       = errors.New("want a size, such as 16MiB, 1.5GB or 16777216")
-	errBool       = errors.New("want no value, or true or false")
+	errBool       = errors.New("want true, false or no value")
 )
 
 // normalizeFlags gives every flag of cmd and its subcommands a normalizer.

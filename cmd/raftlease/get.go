@@ -74,7 +74,7 @@ func staleFlag(cmd *cobra.Command, stale *bool) {
 func member(to store) (*client.Client, error) {
 	at, ok := to.(*client.Client)
 	if !ok {
-		return nil, usageError{errors.New("--stale is for a cluster, at --addr: a table at --store has one state only")}
+		return nil, usageError{errors.New("--stale requires a cluster (--addr) and is not supported by a SQL store (--store)")}
 	}
 	return at, nil
 }

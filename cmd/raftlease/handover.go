@@ -20,9 +20,9 @@ func (c *cli) handoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "handover NAME --to OWNER",
 		Short: "Ask the holder to stop, and grant the lease to a waiter",
-		Long: `Asks the holder of the lease NAME to stop. When it releases the lease, the owner --to
-gets it in the same step. That owner must already be waiting. The holder learns of the
-request at its next renewal; a program under "raftlease run" then gets SIGTERM.
+		Long: `Asks the holder of the lease NAME to stop. When it releases the lease, the owner named
+by --to acquires it atomically. That owner must already be waiting. The holder learns of
+the request at its next renewal; a program under "raftlease run" then gets SIGTERM.
 
 The lease is never taken by force. Exit code 70 means that the holder did not release it
 within --wait, but still may.
@@ -34,7 +34,7 @@ the host name, is enough for --to.`,
 		RunE: asks(c, c.connect, &wait, func(ctx context.Context, cluster *client.Client, args []string) error {
 			if wait <= 0 {
 				var f lease.Faults
-				f.Add("wait", wait, "more than 0, such as 1m")
+				f.Add("wait", wait, "a positive duration, such as 1m")
 				return f.Err()
 			}
 			to, err := fullOwner(ctx, cluster, args[0], to)
@@ -46,7 +46,7 @@ the host name, is enough for --to.`,
 				return err
 			}
 			return c.show(viewGrant(lease.Grant{Name: args[0], Owner: to, Token: token}), func(w io.Writer) {
-				fmt.Fprintf(w, "The lease %q went to %q with token %d.\n", args[0], to, token)
+				fmt.Fprintf(w, "Handed over lease %q to %q with token %d.\n", args[0], to, token)
 			})
 		}),
 	}

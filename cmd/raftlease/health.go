@@ -28,24 +28,25 @@ type health struct {
 }
 
 // errNotYet is that of a cluster which follows one that was lost.
-var errNotYet = fmt.Errorf("%w: nothing can be granted yet", lease.ErrUnavailable)
+var errNotYet = fmt.Errorf("%w: the cluster cannot grant leases yet", lease.ErrUnavailable)
 
 func (c *cli) healthCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "health",
 		Short: "Report the cluster's health in the exit code",
-		Long: `Asks the members as "cluster status" does, and prints one line. Exit code 0 means that
-leases are granted and at least one more voter may fail, 1 that none may, and 69 that
-nothing can be granted. A cluster of one voter is healthy while that voter serves.
+		Long: `Queries the members as "cluster status" does, and prints one line. Exit code 0 means that
+the cluster grants leases and can tolerate a voter failure, 1 that it grants leases but
+cannot tolerate a failure, and 69 that it cannot grant leases. A single-voter cluster is
+healthy while that voter is up.
 
 A voter counts as up if it responds and can serve its own jobs. The line also warns when
-one machine holds a majority of the voters; that does not change the exit code.`,
+one machine hosts a majority of the voters; that does not change the exit code.`,
 		Example: "  raftlease cluster health || notify-oncall",
 		Args:    cobra.NoArgs,
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, _ []string) error {
 			s := askAll(ctx, to, c.addrs)
 			if len(s.status) == 0 {
-				return fmt.Errorf("%w: no member answers: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(s.errs))...))
+				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(s.errs))...))
 			}
 			best := s.best()
 			h := healthOf(best)
@@ -56,9 +57,9 @@ one machine holds a majority of the voters; that does not change the exit code.`
 			case best.Leader != "" && best.Waiting != "":
 				return errNotYet
 			case best.Leader == "" || h.MustStart > 0:
-				return fmt.Errorf("%w: nothing can be granted", lease.ErrUnavailable)
+				return fmt.Errorf("%w: the cluster cannot grant leases", lease.ErrUnavailable)
 			case h.MayFail == 0 && h.Voters > 1:
-				return plainError{errors.New("no more voter may fail")}
+				return plainError{errors.New("the cluster would lose quorum if one more voter failed")}
 			}
 			return nil
 		}),
@@ -87,29 +88,29 @@ func healthOf(s client.Status) health {
 	return h
 }
 
-// headline is the health of the cluster of s for a person in a hurry.
+// headline summarizes the health of the cluster in one line.
 func headline(s client.Status) string {
 	h := healthOf(s)
 	if h.Voters == 0 {
-		return fmt.Sprintf("%s is in no cluster yet: %s", line(s.ID), line(s.Waiting))
+		return fmt.Sprintf("%s has not joined a cluster yet: %s", line(s.ID), line(s.Waiting))
 	}
 	text := fmt.Sprintf("%d of %d voters %s up: ", h.VotersUp, h.Voters, isOrAre(h.VotersUp))
 	switch {
 	case h.MustStart > 0:
-		text += fmt.Sprintf("no lease is granted or renewed until %s more %s", number(h.MustStart), isOrAre(h.MustStart))
+		text += fmt.Sprintf("no quorum, so leases cannot be granted or renewed until %s %s up", plural(h.MustStart, "more voter"), isOrAre(h.MustStart))
 	case s.Leader == "":
-		text += "they have no leader yet"
+		text += "the cluster has no leader yet"
 	case s.Waiting != "":
 		text += line(s.Waiting)
 	case h.MayFail == 0:
-		text += "none may fail"
+		text += "cannot tolerate a failure"
 	default:
-		text += number(h.MayFail) + " more may fail"
+		text += "can tolerate " + plural(h.MayFail, "failure")
 	}
 	separator := "; "
 	for _, m := range s.Members {
 		if m.Silent > 0 {
-			text += fmt.Sprintf("%s%s is missing for %s", separator, line(m.ID), age(m.Silent))
+			text += fmt.Sprintf("%s%s has been unreachable for %s", separator, line(m.ID), age(m.Silent))
 			separator = ", "
 		} else if m.Problem != "" {
 			text += fmt.Sprintf("%s%s cannot serve its jobs (%s)", separator, line(m.ID), line(m.Problem))
@@ -120,12 +121,12 @@ func headline(s client.Status) string {
 		text += "; " + line(s.Waiting)
 	}
 	if h.CriticalMachine != "" {
-		text += fmt.Sprintf("; warning: machine %s holds a majority of the voters, so run replicas on more machines", line(h.CriticalMachine))
+		text += fmt.Sprintf("; warning: machine %s hosts a majority of the voters, so spread the replicas over more machines", line(h.CriticalMachine))
 	}
 	return text
 }
 
-// roles says who leads, who votes and who stands by.
+// roles lists the voters, the standbys and the leader.
 func roles(s client.Status) string {
 	var vote, standBy []string
 	for _, m := range s.Members {
@@ -137,7 +138,7 @@ func roles(s client.Status) string {
 	}
 	text := "voters: " + strings.Join(vote, ", ")
 	if len(standBy) > 0 {
-		text += "; standing by: " + strings.Join(standBy, ", ")
+		text += "; standbys: " + strings.Join(standBy, ", ")
 	}
 	if s.Leader != "" {
 		text += "; leader: " + line(s.Leader)
@@ -150,14 +151,6 @@ func isOrAre(n int) string {
 		return "is"
 	}
 	return "are"
-}
-
-// number is n as a sentence has it.
-func number(n int) string {
-	if n == 1 {
-		return "one"
-	}
-	return fmt.Sprint(n)
 }
 
 // age is d in the largest unit of which it has at least two, or in seconds.

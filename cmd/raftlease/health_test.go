@@ -31,22 +31,22 @@ func TestHealth(t *testing.T) {
 		want health
 		says string
 	}{
-		{members(1, 0), health{1, 1, 0, 0, ""}, "1 of 1 voters is up: none may fail"},
-		{members(2, 0, 0), health{2, 2, 0, 0, ""}, "2 of 2 voters are up: none may fail"},
-		{members(3, 0, 0, 0), health{3, 3, 1, 0, ""}, "3 of 3 voters are up: one more may fail"},
-		{members(3, 0, 0, 4), health{3, 2, 0, 0, ""}, "2 of 3 voters are up: none may fail; c is missing for 4m"},
-		{members(3, 0, 0, 0, 300), health{3, 3, 1, 0, ""}, "3 of 3 voters are up: one more may fail; d is missing for 5h"},
-		{members(3, 0, 1, 4), health{3, 1, 0, 1, ""}, "1 of 3 voters is up: no lease is granted or renewed until one more is; b is missing for 60s, c is missing for 4m"},
-		{members(5, 0, 0, 0, 0, 0), health{5, 5, 2, 0, ""}, "5 of 5 voters are up: 2 more may fail"},
+		{members(1, 0), health{1, 1, 0, 0, ""}, "1 of 1 voters is up: cannot tolerate a failure"},
+		{members(2, 0, 0), health{2, 2, 0, 0, ""}, "2 of 2 voters are up: cannot tolerate a failure"},
+		{members(3, 0, 0, 0), health{3, 3, 1, 0, ""}, "3 of 3 voters are up: can tolerate 1 failure"},
+		{members(3, 0, 0, 4), health{3, 2, 0, 0, ""}, "2 of 3 voters are up: cannot tolerate a failure; c has been unreachable for 4m"},
+		{members(3, 0, 0, 0, 300), health{3, 3, 1, 0, ""}, "3 of 3 voters are up: can tolerate 1 failure; d has been unreachable for 5h"},
+		{members(3, 0, 1, 4), health{3, 1, 0, 1, ""}, "1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; b has been unreachable for 60s, c has been unreachable for 4m"},
+		{members(5, 0, 0, 0, 0, 0), health{5, 5, 2, 0, ""}, "5 of 5 voters are up: can tolerate 2 failures"},
 		{members(5, 0, 9, 9, 9, 9), health{5, 1, 0, 2, ""},
-			"1 of 5 voters is up: no lease is granted or renewed until 2 more are; b is missing for 9m, c is missing for 9m, d is missing for 9m, e is missing for 9m"},
-		{cutOff, health{3, 2, 0, 0, ""}, "2 of 3 voters are up: none may fail; b cannot serve its jobs (it cannot reach its leader)"},
+			"1 of 5 voters is up: no quorum, so leases cannot be granted or renewed until 2 more voters are up; b has been unreachable for 9m, c has been unreachable for 9m, d has been unreachable for 9m, e has been unreachable for 9m"},
+		{cutOff, health{3, 2, 0, 0, ""}, "2 of 3 voters are up: cannot tolerate a failure; b cannot serve its jobs (it cannot reach its leader)"},
 		{crowded, health{3, 3, 1, 0, "m1"},
-			"3 of 3 voters are up: one more may fail; warning: machine m1 holds a majority of the voters, so run replicas on more machines"},
-		{stalled, health{1, 0, 0, 1, ""}, "0 of 1 voters are up: no lease is granted or renewed until one more is; a is missing for 60s; run kubectl"},
-		{leaderless, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: they have no leader yet"},
+			"3 of 3 voters are up: can tolerate 1 failure; warning: machine m1 hosts a majority of the voters, so spread the replicas over more machines"},
+		{stalled, health{1, 0, 0, 1, ""}, "0 of 1 voters are up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; a has been unreachable for 60s; run kubectl"},
+		{leaderless, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: the cluster has no leader yet"},
 		{after, health{1, 1, 0, 0, ""}, "1 of 1 voters is up: nothing is granted for another 30s"},
-		{client.Status{ID: "a", Waiting: "waiting for b"}, health{}, "a is in no cluster yet: waiting for b"},
+		{client.Status{ID: "a", Waiting: "waiting for b"}, health{}, "a has not joined a cluster yet: waiting for b"},
 	} {
 		if got := healthOf(c.of); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.says, got, c.want)

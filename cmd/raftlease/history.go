@@ -26,8 +26,8 @@ token, when it began and ended, why it ended, and how long the owner waited.
 OUTCOME is how the job ended: succeeded, failed, or interrupted, as by a deployment. It
 is "-" if the holder reported none: it crashed, ran no job, or was a shard that moved.
 
-The cluster keeps the last 4096 ended grants, and at most 64 per lease. Every member has
-them, and responds even without a majority.
+The cluster keeps the last 4096 ended grants, and at most 64 per lease. Every member stores
+the history, and can return it even without a majority.
 
 The order is exact. The times come from the clock of the leader at the time, so after a
 leader change a lease may seem to end before it began. JSON has them in milliseconds
@@ -39,7 +39,7 @@ since 1970.`,
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
 			if since < 0 {
 				var f lease.Faults
-				f.Add("since", since, "a time that is not negative, such as 1h")
+				f.Add("since", since, "a non-negative duration, such as 1h")
 				return f.Err()
 			}
 			hs, err := to.History(ctx, optional(args), since)
@@ -48,7 +48,7 @@ since 1970.`,
 			}
 			return c.show(&pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, func(w io.Writer) {
 				if len(hs) == 0 {
-					fmt.Fprintln(w, "No such grant is remembered.")
+					fmt.Fprintln(w, "The history has no matching grants.")
 					return
 				}
 				row(w, "NAME", "OWNER", "TOKEN", "SINCE", "UNTIL", "HELD", "END", "WAITED", "OUTCOME")

@@ -14,7 +14,7 @@ import (
 func TestCommand_History(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	if got := command(t, env, "history", "job").want(t, exitDone).out; got != "No such grant is remembered.\n" {
+	if got := command(t, env, "history", "job").want(t, exitDone).out; got != "The history has no matching grants.\n" {
 		t.Errorf("history of nothing: %q", got)
 	}
 	first := acquire(t, env, "job", "x")
@@ -38,10 +38,10 @@ func TestCommand_History(t *testing.T) {
 	command(t, env, "history", "--since", "-1s").want(t, exitUsage, "since")
 
 	got := command(t, env, "why", "job").want(t, exitDone).out
-	if !regexp.MustCompile(`^y has "job" since 2.*, for \d+s \(token \d+\). It got it after .*s in line, when an operator took it from x. Nobody waits for it.\n$`).MatchString(got) {
+	if !regexp.MustCompile(`^Lease "job" is held by y with token \d+. It was acquired at 2.* \(\d+s ago\). The holder waited .*s for it, until an operator broke the grant of x. There are no waiters.\n$`).MatchString(got) {
 		t.Errorf("why: %q", got)
 	}
-	if v := command(t, env, "why", "nothing", "-o", "json").want(t, exitDone).json(t); v["owner"] != "" || v["why"] != `Nobody has "nothing": nobody asks for it, and no grant of it is remembered.` {
+	if v := command(t, env, "why", "nothing", "-o", "json").want(t, exitDone).json(t); v["owner"] != "" || v["why"] != `Lease "nothing" is free: it has no waiters and does not appear in the history.` {
 		t.Errorf("why as JSON: %v", v)
 	}
 }
@@ -60,7 +60,7 @@ func TestKnown_Why(t *testing.T) {
 	cut := voters(0, time.Minute, time.Minute)
 	cut.Leader = ""
 	young := voters(0)
-	young.Waiting = "nothing is granted for another 30s, while leases of the cluster that was lost may be believed"
+	young.Waiting = "nothing is granted for another 30s, until the leases of the previous cluster have expired"
 	full := voters(0)
 	full.Limits = []cluster.Limit{{Of: "names", Used: 10, Most: 10}}
 	x := lease.Holding{Name: "job", Owner: "x", Token: 1, TTL: 15 * time.Second, Since: ago(time.Hour), Until: ago(10 * time.Minute), End: "released"}
@@ -76,20 +76,20 @@ func TestKnown_Why(t *testing.T) {
 		want string
 	}{
 		"held": {known{cluster: well, live: live, past: []lease.Holding{x, y}},
-			`y has "job" since 2026-01-02 11:50:00, for 10m (token 2). It was free then, because x released it. Nobody waits for it.`},
+			`Lease "job" is held by y with token 2. It was acquired at 2026-01-02 11:50:00 (10m ago). Before that, x released it. There are no waiters.`},
 		"silent": {known{cluster: well, live: quiet, past: []lease.Holding{y}, waiting: z},
-			`y has "job" since 2026-01-02 11:50:00, for 10m (token 2). It has not renewed for 11s: if it does not, the lease is free in 4s. 2 wait for it, z is next.`},
+			`Lease "job" is held by y with token 2. It was acquired at 2026-01-02 11:50:00 (10m ago). It has not been renewed for 11s, and expires in 4s unless it is renewed. There are 2 waiters, and z is next.`},
 		"held, and the history does not know": {known{cluster: well, live: live, waiting: z[:1]},
-			`y has "job" (token 2). z waits for it.`},
+			`Lease "job" is held by y with token 2. z is waiting for it.`},
 		"expired": {known{cluster: well, past: []lease.Holding{dead}},
-			`Nobody has "job": x stopped renewing it and it expired at 2026-01-02 11:50:00, and nobody has asked for it since.`},
+			`Lease "job" is free: x let it expire at 2026-01-02 11:50:00, and it has not been acquired since.`},
 		"no majority": {known{cluster: cut, past: []lease.Holding{x, y}},
-			`Nobody can get "job" now: 1 of 3 voters is up: no lease is granted or renewed until one more is; b is missing for 60s, c is missing for 60s. ` +
-				`y got it last at 2026-01-02 11:50:00. It cannot renew it, and stops within the ttl of 15s.`},
+			`Lease "job" cannot be acquired now. 1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; b has been unreachable for 60s, c has been unreachable for 60s. ` +
+				`The last holder, y, acquired it at 2026-01-02 11:50:00. That holder cannot renew it and must stop within the TTL of 15s.`},
 		"a new cluster": {known{cluster: young},
-			`Nobody can get "job" now: 1 of 1 voters is up: nothing is granted for another 30s, while leases of the cluster that was lost may be believed.`},
+			`Lease "job" cannot be acquired now. 1 of 1 voters is up: nothing is granted for another 30s, until the leases of the previous cluster have expired.`},
 		"full": {known{cluster: full},
-			`Nobody has "job": the cluster has 10 names, which is the most it may have, and refuses new ones.`},
+			`Lease "job" is free: it cannot be acquired because the cluster has reached its limit of 10 names.`},
 	} {
 		c.name, c.now = "job", now
 		if got := c.why(); got != c.want {

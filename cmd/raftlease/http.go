@@ -34,7 +34,7 @@ func listenHTTP(addr string) (net.Listener, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		var f lease.Faults
-		f.Add("http", addr, "host:port, such as 127.0.0.1:7480, or 0.0.0.0:7480 where everybody in the network may look")
+		f.Add("http", addr, "host:port, such as 127.0.0.1:7480, or 0.0.0.0:7480 to expose the unauthenticated status page to the network")
 		return nil, f.Err()
 	}
 	if host == "" {
@@ -42,7 +42,7 @@ func listenHTTP(addr string) (net.Listener, error) {
 	}
 	ln, err := net.Listen("tcp", net.JoinHostPort(host, port))
 	if err != nil {
-		return nil, plainError{fmt.Errorf("open the port of the status page: %w", err)}
+		return nil, plainError{fmt.Errorf("serve the status page (--http): %w", err)}
 	}
 	return ln, nil
 }
@@ -78,8 +78,8 @@ func monitored(n *raftlease.Node, profiles, private bool) http.Handler {
 func hereOnly(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !secure.Loopback(r.RemoteAddr) || !secure.Loopback(r.Host) && !secure.Loopback(r.Host+":80") {
-			http.Error(w, "This node has access rules, so its page is shown to its own host only. "+
-				"Come through it: ssh -L 7480:127.0.0.1:7480 HOST, or kubectl port-forward POD 7480.", http.StatusForbidden)
+			http.Error(w, "This node has access rules, so its status page is served only to localhost. "+
+				"Use port forwarding: ssh -L 7480:127.0.0.1:7480 HOST, or kubectl port-forward POD 7480.", http.StatusForbidden)
 			return
 		}
 		h.ServeHTTP(w, r)

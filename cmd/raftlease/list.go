@@ -57,9 +57,9 @@ func tableOfRecords(w io.Writer, rs []lease.Record, prefix string) {
 			rowOfRecord(w, r)
 		}
 	case prefix != "":
-		fmt.Fprintf(w, "There is no lease whose name begins with %q.\n", prefix)
+		fmt.Fprintf(w, "No leases found with the prefix %q.\n", prefix)
 	default:
-		fmt.Fprintln(w, "There is no lease.")
+		fmt.Fprintln(w, "No leases found.")
 	}
 }
 

@@ -1,20 +1,22 @@
-// Command raftlease runs a node of a cluster that grants leases, and asks a
-// running cluster from the shell.
+// Command raftlease runs a node of a Raft cluster that grants leases, and is the command-line
+// client for such a cluster or for a SQL store. Run "raftlease --help" for the subcommands.
 //
-// What is promised: results go to stdout and everything else to stderr, with
-// -o json stdout is JSON and nothing but that, and the exit code tells a refusal
-// (75 held by another, 74 lost, 77 not allowed) from a cluster that does not answer (69) and from
-// an outcome that nobody knows (70), as the errors of package lease do (G6).
+// Results go to stdout, and everything else goes to stderr. With -o json, stdout contains only JSON.
+// Like the errors of package lease, the exit code distinguishes three kinds of failure:
 //
-// The command run keeps a lease while a program runs, and ends the program before
-// anybody else may have it.
+//   - refused: another owner holds the lease (75), the lease was lost (74), or permission was
+//     denied (77);
+//   - not executed: the store is unavailable, and the request had no effect (69);
+//   - outcome unknown: the request may have taken effect (70).
 //
-// What is not: the command acquire does not keep what it acquires. The grant ends
-// with its ttl unless somebody renews it. And what run can end is said by package
-// supervise: give the token to whatever the program changes (G7).
+// "raftlease acquire" does not renew the lease, which expires after its TTL unless "raftlease renew"
+// extends it. "raftlease run" renews a lease while a program runs, and stops the program before the
+// cluster can grant the lease to another owner. It cannot stop every process (see package
+// supervise), so pass the fencing token to any storage that the program writes to.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +37,12 @@ func main() {
 // errInterrupted is the cause of a context that a signal ended.
 var errInterrupted = errors.New("interrupted")
 
+// interruptedBy returns errInterrupted with the conventional name of s. A closed channel yields a nil s.
+func interruptedBy(s os.Signal) error {
+	names := map[os.Signal]string{os.Interrupt: "SIGINT", syscall.SIGTERM: "SIGTERM", syscall.SIGHUP: "SIGHUP", syscall.SIGQUIT: "SIGQUIT"}
+	return fmt.Errorf("%w by %s", errInterrupted, cmp.Or(names[s], fmt.Sprint(s)))
+}
+
 // repeated is the time in which two signals count as one: timeout sends its signal to
 // the process and to its group.
 const repeated = 500 * time.Millisecond
@@ -52,7 +60,7 @@ func interruptible(ctx context.Context) (_ context.Context, stop func()) {
 	watch.Go(func() {
 		select {
 		case s := <-signals:
-			cancel(fmt.Errorf("%w by signal %v", errInterrupted, s))
+			cancel(interruptedBy(s))
 		case <-ctx.Done():
 		}
 		for first := time.Now(); ; {
@@ -61,7 +69,7 @@ func interruptible(ctx context.Context) (_ context.Context, stop func()) {
 				return
 			}
 			if time.Since(first) > repeated {
-				fmt.Fprintln(os.Stderr, "raftlease: second signal, exiting at once")
+				fmt.Fprintln(os.Stderr, "raftlease: received a second signal, exiting immediately")
 				os.Exit(exitFailed)
 			}
 		}

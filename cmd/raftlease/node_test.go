@@ -25,8 +25,8 @@ func TestNode_Refuses(t *testing.T) {
 		{[]string{"--cluster", "orders"}, "founders:host:port,…"},
 		{[]string{"--cluster", "kube:Orders"}, `--cluster is "kube:Orders", want 1 to 63 lower-case letters`},
 		{[]string{"--cluster", "kube:orders"}, `--cluster is "kube:orders", want to run in a pod`},
-		{[]string{"--cluster", "oracle://x@y#orders"}, `--cluster: "oracle" is no kind of database`},
-		{[]string{"--cluster", "sqlite:x.db#"}, "--cluster: behind the last # want a name"},
+		{[]string{"--cluster", "oracle://x@y#orders"}, `--cluster: unsupported database type "oracle"`},
+		{[]string{"--cluster", "sqlite:x.db#"}, "--cluster: invalid name after the last #, want a name"},
 		{[]string{"--cluster", "postgres://x@y/z"}, "DATABASE#NAME"},
 		{[]string{"--cluster", "alone", "--voters", "2"}, "--voters is 2, want an odd number"},
 		{[]string{"--cluster", "alone", "--http", "7480"}, "--http is \"7480\", want host:port"},
@@ -46,7 +46,7 @@ func TestNode_TellsThatItsQuotaIsFull(t *testing.T) {
 	defer func() { _, _ = node.Process.Kill(), node.Wait() }()
 	env := map[string]string{"RAFTLEASE_ADDR": addr, "RAFTLEASE_TIMEOUT": "30s"}
 	command(t, env, "acquire", "a", "--owner", "x", "--ttl", "1h").want(t, exitDone)
-	command(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "See the limits")
+	command(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "Check the limits")
 }
 
 // While nobody takes its log, a node serves, and closes when it is told to.

@@ -107,11 +107,14 @@ func short(d time.Duration) string {
 	return d.String()
 }
 
-func size(n int) string {
+func size(n int) string { return plural(n, "byte") }
+
+// plural returns n with a regular noun, such as "1 lease" or "2 leases".
+func plural(n int, noun string) string {
 	if n == 1 {
-		return "1 byte"
+		return "1 " + noun
 	}
-	return strconv.Itoa(n) + " bytes"
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // line is untrusted text on one line, without the characters that control a

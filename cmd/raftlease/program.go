@@ -20,7 +20,7 @@ import (
 // exitStatus is the exit code of a program, if it is not 0.
 type exitStatus struct{ code int }
 
-func (e exitStatus) Error() string { return fmt.Sprintf("the program ended with exit code %d", e.code) }
+func (e exitStatus) Error() string { return fmt.Sprintf("the program exited with code %d", e.code) }
 
 // checkPause is the time between two checks of the grant while a program is being
 // stopped.
@@ -157,7 +157,7 @@ func (p *program) attend(ctx context.Context, g lease.Grant, job *supervise.Job,
 		case <-ctx.Done():
 			return p.stop(g, job, ended), nil
 		case <-late:
-			return p.stop(g, job, ended), codedError{fmt.Errorf("the program was stopped after %v (--max)", p.longest), exitTooLong}
+			return p.stop(g, job, ended), codedError{fmt.Errorf("the program was stopped because it exceeded --max %v", p.longest), exitTooLong}
 		case <-look.C:
 		}
 	}
@@ -221,10 +221,10 @@ func (p *program) left(g lease.Grant, err error) time.Duration {
 func (p *program) forward(signals <-chan os.Signal) {
 	for s := range signals {
 		if !p.pass(s) && (s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT) {
-			p.interrupt(fmt.Errorf("%w by signal %v", errInterrupted, s))
+			p.interrupt(interruptedBy(s))
 		}
 	}
-	p.interrupt(fmt.Errorf("%w: the command is gone", errInterrupted))
+	p.interrupt(fmt.Errorf("%w: the parent raftlease process has exited", errInterrupted))
 	p.kill()
 }
 
@@ -251,13 +251,13 @@ func (p *program) runOnLost(argv []string) error {
 	defer runtime.UnlockOSThread()
 	job, err := p.keeper.Start(p.command(argv))
 	if err != nil {
-		return fmt.Errorf("run %q after the loss: %w", argv[0], err)
+		return fmt.Errorf("run --on-lost command %q: %w", argv[0], err)
 	}
 	defer job.Close()
 	late := time.AfterFunc(onLostLimit, func() { p.send(job, syscall.SIGKILL) })
 	defer late.Stop()
 	if code := job.Wait(p.complain); code != 0 {
-		return fmt.Errorf("run %q after the loss: exit code %d", argv[0], code)
+		return fmt.Errorf("run --on-lost command %q: exit code %d", argv[0], code)
 	}
 	return nil
 }

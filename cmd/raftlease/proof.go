@@ -45,7 +45,7 @@ func (p *proof) tls() func() (*tls.Config, error) {
 	}
 	if p.name == "" {
 		return func() (*tls.Config, error) {
-			return nil, errors.New("--tls-name is missing: want the DNS name in the certificates of all nodes, such as leases.example")
+			return nil, errors.New("--tls-name is required with --tls-cert, --tls-key and --tls-ca: pass the DNS name that is in every node's certificate, such as leases.example")
 		}
 	}
 	return secure.Files(p.name, p.cert, p.key, p.ca)
@@ -62,8 +62,8 @@ func (c *cli) readSecret() (string, error) {
 		text, set := c.env(secretVariable)
 		text = cmp.Or(secretsIn(text), input.Value(text)) // a value without a secret in it must not mean plain text
 		if set && text == "" && c.insecure && c.tls() == nil {
-			return "", usageError{errors.New("variable " + secretVariable + " is empty, and --insecure would go on in plain text: " +
-				"give it the secret, or unset it if there is to be none")}
+			return "", usageError{errors.New("variable " + secretVariable + " is set but empty, so --insecure would allow unencrypted connections: " +
+				"set it to the secret, or unset it to run without one")}
 		}
 		return text, nil
 	}
@@ -72,7 +72,7 @@ func (c *cli) readSecret() (string, error) {
 		return "", usageError{fmt.Errorf("--secret-file: %w", err)}
 	}
 	if secretsIn(string(text)) == "" { // which must not count as none
-		return "", usageError{errors.New("--secret-file: " + c.secretFile + " has no secret")}
+		return "", usageError{errors.New("--secret-file: " + c.secretFile + ` contains no secret; generate one with "raftlease secret"`)}
 	}
 	return secretsIn(string(text)), nil
 }
@@ -108,7 +108,7 @@ func (c *cli) follow(ctx context.Context, last string, set func(string) error) {
 			told = ""
 		} else if err.Error() != told {
 			told = err.Error()
-			fmt.Fprintln(c.err, "raftlease: the secret stays as it was:", err)
+			fmt.Fprintln(c.err, "raftlease: cannot reload the secret, keeping the previous one:", err)
 		}
 	}
 }

@@ -52,7 +52,7 @@ means that the grant has ended and nothing was written.`,
 			return err
 		}
 		return c.show(viewGrant(g), func(w io.Writer) {
-			fmt.Fprintf(w, "%s kept with %q by token %d.\n", size(len(data)), g.Name, g.Token)
+			fmt.Fprintf(w, "Stored %s in lease %q with token %d.\n", size(len(data)), g.Name, g.Token)
 		})
 	})
 	grantFlags(cmd.Flags(), &g)
@@ -72,20 +72,20 @@ func (v value) read(stdin io.Reader, given bool) ([]byte, error) {
 	if v.file != "" && v.file != "-" {
 		f, err := os.Open(v.file)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("--file: %w", err)
 		}
 		defer f.Close()
 		from, name = f, v.file
 	}
 	data, err := io.ReadAll(io.LimitReader(from, lease.MaxDataLen+1))
 	if err == nil && len(data) == 0 {
-		err = errors.New(`there is nothing; give --data, or --data "" to remove what is kept`)
+		err = errors.New(`the input is empty; pass the data with --data, or use --data "" to delete the stored data`)
 	}
 	if err != nil {
 		return nil, usageError{fmt.Errorf("read data from %s: %w", name, err)}
 	}
 	if len(data) > lease.MaxDataLen {
-		return nil, usageError{fmt.Errorf("read data from %s: it is longer than %d bytes, the most that is kept with a lease", name, lease.MaxDataLen)}
+		return nil, usageError{fmt.Errorf("read data from %s: the input exceeds the limit of %d bytes per lease", name, lease.MaxDataLen)}
 	}
 	return data, nil
 }

@@ -42,7 +42,7 @@ the token is wrong.`,
 				return err
 			}
 			return c.show(viewGrant(g), func(w io.Writer) {
-				fmt.Fprintf(w, "The grant of %q to %q with token %d is over.\n", g.Name, g.Owner, g.Token)
+				fmt.Fprintf(w, "Released lease %q, which was held by %q with token %d.\n", g.Name, g.Owner, g.Token)
 			})
 		}),
 	}

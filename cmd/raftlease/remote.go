@@ -51,11 +51,11 @@ func asks[S io.Closer](c *cli, open func() (S, error), limit *time.Duration,
 // connect returns a client of the cluster at --addr.
 func (c *cli) connect() (*client.Client, error) {
 	if c.store != "" {
-		return nil, usageError{errors.New("this is for a cluster, at --addr: a table at --store has no such thing")}
+		return nil, usageError{errors.New("this command requires a cluster (--addr) and is not supported by a SQL store (--store)")}
 	}
 	// Splitting the list may have cut a password into pieces, which errors about addresses would show.
 	if all := strings.Join(c.addrs, ","); databaseURL.MatchString(all) || strings.ContainsAny(all, "@=") {
-		return nil, usageError{errors.New("--addr or RAFTLEASE_ADDR has the URL of a database, want host:port,…: set RAFTLEASE_STORE instead")}
+		return nil, usageError{errors.New("--addr or RAFTLEASE_ADDR looks like a database URL, want a list of host:port; for a SQL store, set RAFTLEASE_STORE instead")}
 	}
 	if err := c.checkTimeout(); err != nil {
 		return nil, err
@@ -74,14 +74,14 @@ func (c *cli) connect() (*client.Client, error) {
 func (c *cli) checkTimeout() error {
 	var f lease.Faults
 	if c.timeout <= 0 {
-		f.Add("timeout", c.timeout, "more than 0, such as 10s")
+		f.Add("timeout", c.timeout, "a positive duration, such as 10s")
 	}
 	return f.Err()
 }
 
 // timed bounds ctx, and says so in errors.
 func (c *cli) timed(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %v", limit))
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %v", limit))
 }
 
 // teller says on stderr what a client has to tell: a command may wait for long, and a holder would

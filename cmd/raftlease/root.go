@@ -103,6 +103,7 @@ permission denied.`,
 		c.authCommand(), c.benchCommand(),
 	)
 	root.SetFlagErrorFunc(wrongFlag)
+	explainArgs(root)
 	normalizeFlags(root)
 	c.complete(root)
 	c.refuseTypos(root)
@@ -135,7 +136,7 @@ func (c *cli) onlyCommands(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cmd.Help()
 	}
-	return usageError{fmt.Errorf("there is no command %q%s; there are:%s", args[0], didYouMean(args[0], cmd), commandNames(cmd))}
+	return usageError{fmt.Errorf("unknown command %q%s\nAvailable commands:%s", args[0], didYouMean(args[0], cmd), commandNames(cmd))}
 }
 
 func commandNames(cmd *cobra.Command) string {

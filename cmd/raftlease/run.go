@@ -55,7 +55,7 @@ After SIGTERM, the processes that the program leaves behind get SIGTERM when it 
 SIGKILL follows SIGTERM and SIGINT after --grace. The lease is kept while the program is
 stopped.
 
-When the lease is lost or handed over ("raftlease handover"), and when --max is over,
+When the lease is lost or handed over ("raftlease handover"), and when --max is exceeded,
 the program and all its descendants get SIGTERM, and SIGKILL after --grace; after a
 loss, never later than the deadline of the grant. Whatever is left when the program
 exits by itself is killed before the lease is released, including background processes.
@@ -128,9 +128,9 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	flags.IntVar(&o.job.Slots, "slots", 0, "how many hosts may run the program at once; 0 means one, under NAME itself")
 	flags.StringVar(&o.job.Name, "shards", "", "run the program for each of this host's shards of the job `NAME`")
 	flags.IntVar(&o.shards, "count", 0, "number of shards; the same on all hosts")
-	flags.DurationVar(&o.job.TTL, "ttl", lease.DefaultTTL, "how long the lease stays taken if this machine dies")
+	flags.DurationVar(&o.job.TTL, "ttl", lease.DefaultTTL, "how long the lease remains held if this machine fails")
 	flags.DurationVar(&o.job.MaxWait, "wait", 0, "how long to wait for the lease or the store; 0 means no limit")
-	flags.BoolVar(&o.job.NoWait, "no-wait", false, "do not wait while another owner has it; the store has 5s to answer, or --timeout")
+	flags.BoolVar(&o.job.NoWait, "no-wait", false, "exit at once if another owner holds the lease; the store must respond within 5s, or within --timeout if given")
 	flags.Var(&o.once, "once", "run only if no host has started this `slot`: a time or a period")
 	flags.BoolVar(&o.job.UntilSuccess, "until-success", false, "with --once: keep the slot open until a run exits with 0 without being interrupted")
 	flags.DurationVar(&o.job.AtLeast, "at-least", 0, "minimum time to hold the lease")
@@ -147,10 +147,10 @@ func (o *runOptions) name(cmd *cobra.Command, args []string) (argv []string, err
 		return args, o.checkShards(cmd, args)
 	}
 	if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-		return nil, usageError{errors.New("want one NAME, then --, then the program: raftlease run NAME -- CMD [ARG…]")}
+		return nil, usageError{errors.New("expected one lease name, then --, then the program: raftlease run NAME -- CMD [ARG…]")}
 	}
 	if o.job.UntilSuccess && !o.once.given() {
-		return nil, usageError{errors.New("--until-success needs a slot, such as --once 24h")}
+		return nil, usageError{errors.New("--until-success requires --once, such as --once 24h")}
 	}
 	o.job.Name = args[0]
 	return args[1:], cmp.Or(oneOf(cmd, "wait", "no-wait"), oneOf(cmd, "slots", "once"))
@@ -271,7 +271,7 @@ func (c *cli) keeperKilled(onLost []string, note []byte) {
 		return
 	}
 	if err := supervise.RunFor(p.command(onLost), onLostLimit); err != nil {
-		p.complain(fmt.Errorf("run %q after the loss: %w", onLost[0], err))
+		p.complain(fmt.Errorf("run --on-lost command %q: %w", onLost[0], err))
 	}
 }
 
@@ -309,7 +309,7 @@ func (c *cli) hold(ctx context.Context, to store, o runOptions, p *program) erro
 	at := o.once.at(time.Now())
 	ran, err := lease.Once(ctx, to, o.job, at, p.run)
 	if !ran && err == nil && isTerminal(c.err) { // cron would send a mail
-		fmt.Fprintf(c.err, "raftlease: the slot %s of %s has already run\n", at.Format(time.RFC3339), o.job.Name)
+		fmt.Fprintf(c.err, "raftlease: skipping %s: it has already run for the slot %s\n", o.job.Name, at.Format(time.RFC3339))
 	}
 	return err
 }
@@ -319,14 +319,14 @@ func (c *cli) showHoldEvent(e lease.HoldEvent) {
 	var held *lease.HeldError
 	switch {
 	case e.Kind == lease.HoldWaiting && errors.As(e.Err, &held):
-		fmt.Fprintf(c.err, "raftlease: waiting for %s, held by %s for %v or longer\n", held.Name, held.Owner, short(held.Remaining))
+		fmt.Fprintf(c.err, "raftlease: waiting for %s, held by %s (expires in %v unless renewed)\n", held.Name, held.Owner, short(held.Remaining))
 	case e.Kind == lease.HoldWaiting:
 		fmt.Fprintf(c.err, "raftlease: waiting for %s: %v\n", e.Grant.Name, e.Err)
 		if c.store != "" {
 			fmt.Fprintln(c.err, databaseAdvice(e.Err))
 		}
 	case e.Kind == lease.HoldJeopardy:
-		fmt.Fprintf(c.err, "raftlease: the lease is in jeopardy, %v are left: %v\n", short(e.Remaining), e.Err)
+		fmt.Fprintf(c.err, "raftlease: cannot renew the lease, which is in jeopardy with %v remaining: %v\n", short(e.Remaining), e.Err)
 	case e.Kind == lease.HoldSkipped:
 		fmt.Fprintf(c.err, "raftlease: %s: %v\n", e.Grant.Name, e.Err)
 	case e.Kind == lease.HoldHandover:

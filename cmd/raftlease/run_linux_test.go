@@ -136,7 +136,7 @@ func TestRun_PassesTheCodeThrough(t *testing.T) {
 	r := background(t, "run", "job", "--addr", addr, "--owner", "me", "--", "sh", "-c",
 		`echo $RAFTLEASE_NAME ${RAFTLEASE_OWNER%/*} $RAFTLEASE_TOKEN; `+os.Args[0]+` put job --addr `+addr+` --data checkpoint`)
 	token := strings.TrimPrefix(r.line(), "job me ")
-	r.says(`10 bytes kept with "job" by token ` + token + ".")
+	r.says(`Stored 10 bytes in lease "job" with token ` + token + ".")
 	r.ends(0)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	command(t, env, "acquire", "job", "--owner", "another", "--ttl", "1h").want(t, exitDone) // it was released

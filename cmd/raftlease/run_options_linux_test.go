@@ -79,7 +79,7 @@ func TestRun_SaysForWhomItWaits(t *testing.T) {
 	command(t, nil, "sql", "create", "--store", store).want(t, exitDone)
 	command(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "1h").want(t, exitDone)
 	background(t, "run", "job", "--store", store, "--wait", "300ms", "--", "true").
-		ends(exitHeld, "waiting for job, held by host-2 for 1h")
+		ends(exitHeld, "waiting for job, held by host-2 (expires in 1h")
 }
 
 func TestRun_Slots(t *testing.T) { // G1

@@ -42,7 +42,7 @@ func TestRun_RecordsTheOutcome(t *testing.T) {
 		t.Errorf("outcomes %q, want %q", got, want)
 	}
 	for view, want := range map[string]string{
-		"history": `(?m)released +- +failed$`, "why": `The last run was interrupted at 2.*, on `, "top": `(?m)^interrupted .* job `,
+		"history": `(?m)released +- +failed$`, "why": `The last run, by .*, was interrupted at 2`, "top": `(?m)^interrupted .* job `,
 	} {
 		if got := command(t, nil, view, "job", "--addr", addr).want(t, exitDone).out; !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("%s:\n%swant %s", view, got, want)

@@ -60,6 +60,6 @@ func TestRun_InScripts(t *testing.T) {
 		background(t, "run", "job", "--addr", addr, "--conflict-exit-code", "0", "--", "sh", "-c", "exit 75").ends(75)
 	})
 	t.Run("a longer --timeout does not lengthen --wait", func(t *testing.T) {
-		background(t, "run", "job", "--addr", "127.0.0.1:1", "--wait", "100ms", "--timeout", "3s", "--", "true").ends(exitUnavailable, "within 100ms")
+		background(t, "run", "job", "--addr", "127.0.0.1:1", "--wait", "100ms", "--timeout", "3s", "--", "true").ends(exitUnavailable, "timed out after 100ms")
 	})
 }

@@ -44,7 +44,7 @@ secret first, because credentials are derived from the first one.`,
 		RunE: c.does(func(_ context.Context, cmd *cobra.Command, args []string) error {
 			who := secure.Peer{Role: secure.Client, Name: optional(args)}
 			if len(args) > 0 && (operator || !client && !curl) {
-				return usageError{fmt.Errorf("only a client has a name: want raftlease secret --client %s", args[0])}
+				return usageError{fmt.Errorf("only client credentials can have a name; use: raftlease secret --client %s", args[0])}
 			}
 			if len(args) > 0 && !secure.IsName(who.Name) {
 				var f lease.Faults
@@ -55,7 +55,7 @@ secret first, because credentials are derived from the first one.`,
 				return c.showSecret(secure.New())
 			}
 			if client && operator {
-				return usageError{errors.New("--client and --operator: want one of them")}
+				return usageError{errors.New("--client and --operator cannot be used together")}
 			}
 			text, err := c.secret()
 			if err != nil {
@@ -63,10 +63,10 @@ secret first, because credentials are derived from the first one.`,
 			}
 			nodes, old, _ := strings.Cut(strings.Join(strings.Fields(text), " "), " ") // the new one of two
 			if old != "" {
-				fmt.Fprintln(c.err, "raftlease: made from the first of the secrets, which has to be the new one")
+				fmt.Fprintln(c.err, "raftlease: found more than one secret; deriving credentials from the first, which must be the new one")
 			}
 			if nodes == "" {
-				return usageError{errors.New("it is made from the secret of the nodes: name its file with --secret-file, or set " + secretVariable)}
+				return usageError{errors.New("deriving credentials requires the node secret: use --secret-file or set " + secretVariable)}
 			}
 			if operator {
 				who.Role = secure.Operator
@@ -99,7 +99,7 @@ func (c *cli) showPEM(p secure.Peer, nodes string) error {
 		return usageError{err}
 	}
 	return c.show(map[string]string{"name": name, "pem": string(pem)}, func(w io.Writer) {
-		fmt.Fprintf(w, `With this file as client.pem, and any node at 127.0.0.1:7400:
+		fmt.Fprintf(w, `Example, with this file saved as client.pem and a node listening on 127.0.0.1:7400:
 curl --cacert client.pem --cert client.pem --connect-to ::127.0.0.1:7400 \
   -H 'Content-Type: application/json' -d '{}' https://%s/raftlease.v1.LeaseService/List
 %s`, name, pem)

@@ -36,7 +36,7 @@ var ofOneProgram = []string{"owner", "wait", "no-wait", "slots", "once", "until-
 // checkShards finds what is wrong with a command line that has --shards or --count.
 func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 	if cmd.ArgsLenAtDash() != 0 || len(args) == 0 || o.job.Name == "" {
-		return usageError{errors.New("want --shards NAME --count N, then --, then the program: raftlease run --shards NAME --count N -- CMD [ARG…]")}
+		return usageError{errors.New("expected --shards NAME --count N, then --, then the program: raftlease run --shards NAME --count N -- CMD [ARG…]")}
 	}
 	for _, flag := range ofOneProgram {
 		if err := oneOf(cmd, "shards", flag); err != nil {
@@ -61,7 +61,7 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 			hangup := s == syscall.SIGHUP && onTerminal // otherwise SIGHUP asks for a reload
 			switch {
 			case hangup || s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGQUIT:
-				interrupt(fmt.Errorf("%w by signal %v", errInterrupted, s))
+				interrupt(interruptedBy(s))
 			case supervise.IsReload(s):
 				for _, p := range running.Range {
 					p.(*program).pass(s)
@@ -80,7 +80,7 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 		say := func(format string, args ...any) {
 			fmt.Fprintf(c.err, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
 		}
-		say("begins with token %d", g.Token)
+		say("started with token %d", g.Token)
 		err := again(ctx, func() error {
 			p := &program{
 				argv: ofShard(argv, shard), shard: shard, streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper,
@@ -93,7 +93,7 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 			return err
 		})
 		if ctx.Err() != nil {
-			say("ended: %s", sayOnce(context.Cause(ctx).Error()))
+			say("stopped: %s", sayOnce(context.Cause(ctx).Error()))
 		}
 		return err
 	})

@@ -107,7 +107,7 @@ func TestRun_Shards(t *testing.T) {
 	a.ends(exitDone)
 	become(6)
 	e.signal(syscall.SIGTERM)
-	e.ends(exitDone, "begins with token", "interrupted")
+	e.ends(exitDone, "started with token", "interrupted")
 	if got := workers(t, dir, shards); got != nil {
 		t.Errorf("%v shards are worked on by nobody", got)
 	}
@@ -123,7 +123,7 @@ func TestRun_ShardsBeginAgain(t *testing.T) {
 	r.says("shard=0")
 	r.says("shard=0")
 	r.signal(syscall.SIGTERM)
-	r.ends(exitDone, "shard 0: the program ended with exit code 3")
+	r.ends(exitDone, "shard 0: the program exited with code 3")
 
 	synctest.Test(t, func(t *testing.T) {
 		began, runs := time.Now(), 0

@@ -37,7 +37,7 @@ func (s *slot) Set(text string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("want a time of the schedule, such as %s or %s, or a period, such as 24h", "2026-12-24", "2026-12-24T18:00Z")
+	return fmt.Errorf("want a scheduled time, such as %s or %s, or a period, such as 24h", "2026-12-24", "2026-12-24T18:00Z")
 }
 
 func (s *slot) given() bool { return s.text != "" }

@@ -45,8 +45,8 @@ func (c *cli) inspectCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Verify and summarize a backup",
-		Long: `Reads all of FILE, and reports its contents or its defect. FILE may be - for standard
-input.`,
+		Long: `Reads all of FILE, and summarizes its contents or reports why it is invalid. FILE may
+be - for standard input.`,
 		Example: `  raftlease snapshot inspect orders.backup`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
@@ -85,7 +85,7 @@ afterwards.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
 			if dir == "" {
-				return usageError{errors.New("--dir is missing: want the data directory of the node with which the new cluster begins")}
+				return usageError{errors.New("--dir is required: pass the data directory to create for the first node of the new cluster")}
 			}
 			f, err := c.openBackup(args[0])
 			if err != nil {
@@ -138,10 +138,10 @@ Do not use it if a majority can still be started, because that loses nothing.
 			}
 			if !yes {
 				c.tellLoss(info)
-				fmt.Fprint(c.err, "\nGo on? [y/N] ")
+				fmt.Fprint(c.err, "\nContinue? [y/N] ")
 				answer := ""
 				if _, err := fmt.Fscanln(c.in, &answer); err != nil || !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
-					return plainError{errors.New("nothing was changed: answer y, or say --yes")}
+					return plainError{errors.New("recovery canceled, nothing was changed; to confirm, answer y or pass --yes")}
 				}
 			}
 			if info, err = raftlease.Recover(args[0], wait); err != nil {
@@ -155,23 +155,16 @@ Do not use it if a majority can still be started, because that loses nothing.
 	return cmd
 }
 
-// tellLoss says what becomes of a cluster of which only one disk is used any more.
+// tellLoss explains what a recovery from this one data directory keeps and loses.
 func (c *cli) tellLoss(i raftlease.SnapshotInfo) {
-	fmt.Fprintf(c.err, "This is node %s, up to index %d of its cluster.\n", line(i.Node), i.Index)
-	fmt.Fprintf(c.err, "Kept: the data of %s. Tokens go on rising.\n", names(i.WithData))
-	fmt.Fprintf(c.err, "Lost: all leases, %d as this node knew; each holder has its own until its time is over.\n", i.Leases)
+	fmt.Fprintf(c.err, "This directory belongs to node %s and has the cluster's state up to log index %d.\n", line(i.Node), i.Index)
+	fmt.Fprintf(c.err, "Kept: the data stored under %s. Fencing tokens continue to increase.\n", plural(i.WithData, "name"))
+	fmt.Fprintf(c.err, "Lost: all leases (%d known to this node). Their holders may keep working until their TTLs expire.\n", i.Leases)
 	for _, m := range i.Others {
-		fmt.Fprintf(c.err, "Lost: what %s at %s had acknowledged and this node had not heard of.\n", line(m.ID), line(m.Address))
+		fmt.Fprintf(c.err, "Lost: any writes that %s at %s acknowledged but this node did not receive.\n", line(m.ID), line(m.Address))
 	}
-	fmt.Fprintln(c.err, "Never start the others with their old directories where they do not reach this node:")
-	fmt.Fprintln(c.err, "a majority of them would go on as the last cluster, beside the new one.")
-}
-
-func names(n int) string {
-	if n == 1 {
-		return "1 name"
-	}
-	return fmt.Sprintf("%d names", n)
+	fmt.Fprintln(c.err, "Warning: never start the other nodes with their old data directories while they cannot reach this node.")
+	fmt.Fprintln(c.err, "A majority of them would resume the old cluster, and two clusters would grant the same leases.")
 }
 
 // snapshotView is what is shown of a backup, with durations in milliseconds.
@@ -195,15 +188,15 @@ func viewSnapshot(i raftlease.SnapshotInfo) snapshotView {
 func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 	return c.show(viewSnapshot(i), func(w io.Writer) {
 		row(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+line(i.Node))
-		row(w, "cluster", i.Cluster, fmt.Sprintf("up to index %d", i.Index))
-		row(w, "data", fmt.Sprintf("of %s, %s", names(i.WithData), size(i.Data)))
-		row(w, "leases", fmt.Sprintf("%d, of at most %v; a new cluster has none of them", i.Leases, i.Longest))
+		row(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
+		row(w, "data", fmt.Sprintf("%s under %s", size(i.Data), plural(i.WithData, "name")))
+		row(w, "leases", fmt.Sprintf("%d, longest TTL %v (leases are not restored)", i.Leases, i.Longest))
 	})
 }
 
 func (c *cli) showBegun(i raftlease.SnapshotInfo, dir string) error {
 	return c.show(viewSnapshot(i), func(w io.Writer) {
-		fmt.Fprintf(w, "A new cluster begins with the data of %s when a node is started with %s.\n", names(i.WithData), line(dir))
-		fmt.Fprintln(w, "Start the others with empty directories.")
+		fmt.Fprintf(w, "Data directory %q is ready for a new cluster. It contains the data stored under %s.\n", dir, plural(i.WithData, "name"))
+		fmt.Fprintln(w, "Start one node with this data directory, and the other nodes with empty ones.")
 	})
 }

@@ -48,7 +48,7 @@ func (c *cli) save(ctx context.Context, path string) (info raftlease.SnapshotInf
 	case path == "-" || err == nil && isFile(c.out, target):
 		out := c.out
 		if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-			return info, usageError{errors.New("standard output is a terminal, want a file or a pipe for the backup")}
+			return info, usageError{errors.New("cannot write a backup to a terminal: redirect standard output, or pass a file name")}
 		}
 		c.out = c.err // a summary or an error in JSON would corrupt the backup
 		return saveStream(ctx, download, func(backup []byte) error {
@@ -102,7 +102,7 @@ func (c *cli) download(ctx context.Context, w io.Writer) error {
 	defer to.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("no data arrived for %v", c.timeout)) })
+	late := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("timed out: no data received for %v", c.timeout)) })
 	defer late.Stop()
 	return to.SaveSnapshot(ctx, writerFunc(func(p []byte) (int, error) {
 		late.Reset(c.timeout)
@@ -143,7 +143,7 @@ func saveFile(path string, download func(io.Writer) error) (info raftlease.Snaps
 	dir, name := filepath.Split(path)
 	f, err := os.CreateTemp(dir+".", name+".new-*")
 	if err != nil {
-		return info, plainError{err}
+		return info, plainError{fmt.Errorf("create a temporary file next to %s: %w", path, err)}
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()

@@ -43,7 +43,7 @@ func TestCommand_Snapshot(t *testing.T) {
 	}
 	command(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "cut off")
 	command(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "cut off")
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "known of was 10s")
+	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "longest known is 10s")
 	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "in use by another process")
 	if err := node.Close(); err != nil {
 		t.Fatal(err)
@@ -54,8 +54,8 @@ func TestCommand_Snapshot(t *testing.T) {
 	if now, err := os.ReadFile(at("file")); err != nil || string(now) != string(whole) {
 		t.Errorf("a backup that failed has changed the last one: %v", err)
 	}
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data of 1 name", "nothing was changed")
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "known of was 10s")
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data stored under 1 name", "nothing was changed")
+	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "longest known is 10s")
 	command(t, env, "cluster", "recover", at("a"), "--wait", "10s", "--yes").want(t, exitDone)
 	command(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "10s").want(t, exitFailed, "belongs to a node")
 	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "10s").want(t, exitDone)

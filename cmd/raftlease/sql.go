@@ -46,7 +46,7 @@ every replica may run this at every start.`,
 				return err
 			}
 			return c.show(map[string]string{"table": c.table}, func(w io.Writer) {
-				fmt.Fprintf(w, "The table %s is there.\n", c.table)
+				fmt.Fprintf(w, "Table %s is ready.\n", c.table)
 			})
 		}),
 	}
@@ -55,7 +55,7 @@ every replica may run this at every start.`,
 func (c *cli) checkCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check [STORE]",
-		Short: "Inspect a database and its table, and measure how fast it grants",
+		Short: "Inspect a database and its table, and measure its latency",
 		Long: `Connects to the database at STORE, or at --store, and reports its version and
 isolation level, whether it accepts writes, the offset and step of its clock, a
 pooler in front of PostgreSQL, the table and its triggers, and how long an acquire
@@ -122,7 +122,7 @@ func dialectOf(name string) (sqlstore.Dialect, error) {
 			return d, nil
 		}
 	}
-	return sqlstore.Dialect{}, usageError{fmt.Errorf("--dialect %q: want one of %s", name, dialectNames())}
+	return sqlstore.Dialect{}, usageError{fmt.Errorf("--dialect is %q, want one of %s", name, dialectNames())}
 }
 
 func dialectNames() string {

@@ -65,19 +65,19 @@ func (v diagnosis) print(w io.Writer) {
 	if v.Pooler != nil {
 		row(w, "pooler", either(*v.Pooler, "yes: waiting commands poll instead of using LISTEN", "none detected"))
 	}
-	clock := either(max(v.ClockAhead, -v.ClockAhead) > v.ClockError, fmt.Sprintf("%+.1f ms from this machine's", v.ClockAhead), "as this machine's")
-	row(w, "clock", fmt.Sprintf("%s, give or take %.1f ms", clock, v.ClockError))
+	clock := either(max(v.ClockAhead, -v.ClockAhead) > v.ClockError, fmt.Sprintf("%+.1f ms relative to this machine", v.ClockAhead), "in sync with this machine")
+	row(w, "clock", fmt.Sprintf("%s (±%.1f ms)", clock, v.ClockError))
 	step := either(v.ClockStep == 0, "shorter than a round trip", fmt.Sprintf("%.1f ms", v.ClockStep))
 	if v.ClockStep > ms(sqlstore.MaxClockStep) {
-		step += fmt.Sprintf(", more than the %v that leases allow for: holders can overlap", sqlstore.MaxClockStep)
+		step += fmt.Sprintf(", which exceeds the supported maximum of %v: two holders can overlap", sqlstore.MaxClockStep)
 	}
 	row(w, "clock step", step)
-	row(w, "table", v.Table+either(v.Fits, " fits", " does not fit or cannot be read"))
+	row(w, "table", v.Table+either(v.Fits, " has the expected schema", " is missing, unreadable or has an unexpected schema"))
 	if v.Triggers != nil {
 		row(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
 	}
 	if v.Renewal != 0 {
-		row(w, "a grant takes", fmt.Sprintf("%.2f ms", v.Grant))
-		row(w, "a renewal takes", fmt.Sprintf("%.2f ms", v.Renewal))
+		row(w, "acquire latency", fmt.Sprintf("%.2f ms", v.Grant))
+		row(w, "renew latency", fmt.Sprintf("%.2f ms", v.Renewal))
 	}
 }

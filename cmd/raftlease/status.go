@@ -26,18 +26,18 @@ func (c *cli) statusCommand() *cobra.Command {
 	var allLimits bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the members, and how many more voters may fail",
+		Short: "Show the members, and how many voter failures the cluster can tolerate",
 		Long: `Queries the members at --addr and all other members that they know. It needs neither a
-leader nor a majority. The first line says how many more voters may fail, and which
-members are missing. The leader notices a missing member within 2 seconds. A limit is
-listed when a member has used 80% of it; --limits lists all.
+leader nor a majority. The first line shows how many voter failures the cluster can
+tolerate, and which members are unreachable. The leader detects an unreachable member
+within 2 seconds. A limit is listed when a member has used 80% of it; --limits lists all.
 
-Exit code 69 means that nothing can be granted: no member responded, there is no leader,
-or the cluster is waiting for the leases of a lost cluster to expire.
+Exit code 69 means that the cluster cannot grant leases: no member responded, there is no
+leader, or the cluster is waiting for the leases of a lost cluster to expire.
 
 The JSON output is the status of the best-informed member, plus voters, votersUp, and
 mayFail or mustStart. Each entry in members has that member's own status or an error.
-Its field silent is how many milliseconds the member has been missing.`,
+Its field silent is how many milliseconds the member has been unreachable.`,
 		Example: `  raftlease cluster status --addr 10.0.0.1:7400,10.0.0.2:7400
   raftlease cluster status -o json | jq .mayFail
   raftlease cluster status -o json | jq -r '.members[] | select(.silent) | .id'`,
@@ -60,7 +60,7 @@ Its field silent is how many milliseconds the member has been missing.`,
 				return err
 			}
 			if best.Leader == "" {
-				return fmt.Errorf("%w: no member that answered knows a leader", lease.ErrUnavailable)
+				return fmt.Errorf("%w: no reachable member knows of a leader", lease.ErrUnavailable)
 			}
 			if best.Waiting != "" {
 				return errNotYet
@@ -68,7 +68,7 @@ Its field silent is how many milliseconds the member has been missing.`,
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVar(&allLimits, "limits", false, "list all limits and their use")
+	cmd.Flags().BoolVar(&allLimits, "limits", false, "list all limits and their usage")
 	return cmd
 }
 
@@ -97,7 +97,7 @@ func askAll(ctx context.Context, to *client.Client, addrs []string) survey {
 }
 
 func (s *survey) ask(ctx context.Context, to *client.Client, addrs []string) {
-	ctx, cancel := context.WithTimeoutCause(ctx, statusLimit, fmt.Errorf("no answer within %v", statusLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, statusLimit, fmt.Errorf("timed out after %v", statusLimit))
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -165,7 +165,7 @@ func (s survey) members(best client.Status) []seen {
 		if st, ok := s.status[m.Address]; ok && st.ID == m.ID {
 			one.Status = &st
 		} else if ok {
-			one.Error = fmt.Sprintf("node %q answers at its address", st.ID)
+			one.Error = fmt.Sprintf("a different node, %q, responds at its address", st.ID)
 		} else {
 			one.Error = shortError(s.errs[m.Address])
 		}
@@ -228,7 +228,7 @@ func rulesOf(members []seen) (text string) {
 		}
 		with[m.Status.Rules] = append(with[m.Status.Rules], line(m.ID))
 		if why := m.Status.RulesFault; why != "" {
-			text += fmt.Sprintf("%s keeps its earlier access rules: %s\n", line(m.ID), line(why))
+			text += fmt.Sprintf("%s could not reload its access rules and uses the previous ones: %s\n", line(m.ID), line(why))
 		}
 	}
 	if len(with) < 2 {
@@ -238,7 +238,7 @@ func rulesOf(members []seen) (text string) {
 	for _, rules := range slices.Sorted(maps.Keys(with)) {
 		all = append(all, fmt.Sprintf("%s: %s", strings.Join(with[rules], ", "), cmp.Or(line(rules), "none")))
 	}
-	return text + "the members have different access rules, give all the same file (" + strings.Join(all, "; ") + ")\n"
+	return text + "warning: the members have different access rules; use the same file on all of them (" + strings.Join(all, "; ") + ")\n"
 }
 
 // merged is one JSON object with the fields of all these; of two with one name the later.
@@ -263,7 +263,7 @@ func (s survey) table(w io.Writer, best client.Status, allLimits bool) {
 	}
 	fmt.Fprintln(w)
 	members := s.members(best)
-	row(w, "ID", "ADDRESS", "VOTES", "STATE", "LEADER", "TERM", "APPLIED", "BEHIND", "CONTACT", "VERSION")
+	row(w, "ID", "ADDRESS", "VOTER", "STATE", "LEADER", "TERM", "APPLIED", "LAG", "CONTACT", "VERSION")
 	for _, m := range members {
 		votes := "no"
 		if m.Voter {
@@ -283,14 +283,14 @@ func (s survey) table(w io.Writer, best client.Status, allLimits bool) {
 	fmt.Fprintln(w)
 	for _, m := range members {
 		if m.Status == nil {
-			fmt.Fprintf(w, "%s does not answer: %s\n", line(m.ID), line(m.Error))
+			fmt.Fprintf(w, "%s did not respond: %s\n", line(m.ID), line(m.Error))
 		} else if m.Status.Waiting != "" {
-			fmt.Fprintf(w, "%s waits: %s\n", line(m.ID), line(m.Status.Waiting))
+			fmt.Fprintf(w, "%s is waiting: %s\n", line(m.ID), line(m.Status.Waiting))
 		}
 	}
 	fmt.Fprint(w, rulesOf(members))
 	if best.Cluster != "" {
-		fmt.Fprintf(w, "cluster %s, %d leases, next token %d\n", best.Cluster, best.Leases, best.NextToken)
+		fmt.Fprintf(w, "cluster %s, %s, next token %d\n", best.Cluster, plural(best.Leases, "lease"), best.NextToken)
 	}
 	writeLimits(w, members, allLimits)
 }

@@ -26,7 +26,7 @@ func (t table) Close() error { return errors.Join(t.Store.Close(), t.db.Close())
 // cluster at --addr.
 func (c *cli) open() (store, error) {
 	if c.variables["addr"] != "" && c.variables["store"] != "" { // a lease in one is none in the other
-		return nil, usageError{errors.New("the variables RAFTLEASE_ADDR and RAFTLEASE_STORE are both set: unset one, or give --addr or --store")}
+		return nil, usageError{errors.New("the variables RAFTLEASE_ADDR and RAFTLEASE_STORE are both set: unset one, or choose with --addr or --store")}
 	}
 	if c.store == "" {
 		return c.connect()
@@ -65,6 +65,6 @@ func (c *cli) checkPassword(flag, value string) error {
 	if c.variables[flag] != "" || !hasPassword(value) {
 		return nil
 	}
-	return usageError{fmt.Errorf("--%s has a password, which all users of this machine see in the list of processes: "+
+	return usageError{fmt.Errorf("--%s contains a password, which other users of this machine can see in the process list: "+
 		"set the variable RAFTLEASE_%s instead", flag, strings.ToUpper(flag))}
 }

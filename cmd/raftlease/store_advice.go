@@ -20,7 +20,7 @@ var remedies = []struct {
 	{[]string{"postgres 42P01", "mysql 1146", "sqlserver 208", "sqlite no such table"},
 		"The table is missing. Check --table, or create it: raftlease sql create --store …"},
 	{[]string{"postgres 42703", "mysql 1054", "sqlserver 207", "sqlite no such column"},
-		"The table has other columns. Choose another --table, or compare it with: raftlease sql schema --dialect …"},
+		"The table does not have the expected columns. Choose another --table, or compare it with: raftlease sql schema --dialect …"},
 	{[]string{"postgres 28P01", "postgres 28000", "mysql 1045", "mysql 1698", "mysql 1130", "sqlserver 18456"},
 		"The database rejected the login. Check the user, the password, and that the server accepts this host."},
 	{[]string{"postgres 42501", "mysql 1044", "mysql 1142", "mysql 1143", "sqlserver 229", "sqlserver 262"},
@@ -32,7 +32,7 @@ var remedies = []struct {
 	{[]string{"postgres 42P05", "postgres 26000"},
 		"A pooler does not support named prepared statements. Remove default_query_exec_mode from the URL, or set it to exec."},
 	{[]string{"sqlite 8", "sqlite 14"},
-		"SQLite cannot write the file. Its directory has to exist, and this user needs write access to both."},
+		"SQLite cannot write the file. Its directory must exist, and this user needs write access to both."},
 	{[]string{"sqlite 26"}, "The file is not a SQLite database. Check its name."},
 }
 

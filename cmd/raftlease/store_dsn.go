@@ -16,8 +16,8 @@ import (
 // storeForms are the forms of --store.
 const storeForms = "sqlite:FILE, postgres://…, mysql://…, mariadb://… or sqlserver://…"
 
-var errNotURL = errors.New("not a URL such as postgres://user:password@host:5432/database: " +
-	"in a password or a parameter write / as %2F, ? as %3F, # as %23, @ as %40, = as %3D, % as %25 and a space as %20")
+var errNotURL = errors.New("not a valid URL such as postgres://user:password@host:5432/database; " +
+	"in a password or a parameter, encode / as %2F, ? as %3F, # as %23, @ as %40, = as %3D, % as %25 and a space as %20")
 
 // The forms that drivers use besides URLs.
 var (
@@ -61,7 +61,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 		dsn, err = mysqlNativeDSN(native[1] + native[2])
 		return sqlstore.MySQL, "mysql", dsn, err
 	case scheme == "":
-		return d, "", "", fmt.Errorf("want %s", storeForms)
+		return d, "", "", fmt.Errorf("want a database URL: %s", storeForms)
 	}
 	return databaseAtURL(scheme, scheme+":"+rest)
 }
@@ -74,7 +74,7 @@ func databaseAtURL(scheme, text string) (d sqlstore.Dialect, driver, dsn string,
 	u, err := url.Parse(text)
 	switch postgres := scheme == "postgres" || scheme == "postgresql"; {
 	case !postgres && scheme != "sqlserver" && scheme != "mysql" && scheme != "mariadb":
-		return d, "", "", fmt.Errorf("%q is no kind of database: want %s", scheme, storeForms)
+		return d, "", "", fmt.Errorf("unsupported database type %q, want %s", scheme, storeForms)
 	case strayPassword.MatchString(text), !strings.HasPrefix(text, scheme+"://"):
 		return d, "", "", errNotURL
 	case postgres: // its URLs allow lists of hosts and socket directories, which url.Parse rejects

@@ -41,7 +41,7 @@ func mysqlNativeDSN(text string) (string, error) {
 // it does not know to the server, as SET statements.
 func finishMySQL(c *mysql.Config) (string, error) {
 	if c.DBName == "" {
-		return "", errors.New("want a database, as in mysql://user@host/database")
+		return "", errors.New("want a database name, as in mysql://user@host/database")
 	}
 	ssl := map[string]string{}
 	for name, value := range c.Params {

@@ -29,10 +29,10 @@ func sqliteDSN(text string) (string, error) {
 	}
 	parameters, err := url.ParseQuery(query)
 	if err != nil {
-		return "", fmt.Errorf("the parameters after ?: %w", err)
+		return "", fmt.Errorf("parse the parameters after the file name: %w", err)
 	}
 	if path == ":memory:" || parameters.Get("mode") == "memory" || parameters.Get("vfs") == "memdb" {
-		return "", errors.New("an in-memory database is private to one process, so its leases exclude nothing: want a file, as in sqlite:leases.db")
+		return "", errors.New("an in-memory database is private to one process, so it cannot provide mutual exclusion: want a file, as in sqlite:leases.db")
 	}
 	if parameters.Has("nolock") || parameters.Has("immutable") || strings.HasSuffix(parameters.Get("vfs"), "-none") {
 		return "", errors.New("leases need SQLite's file locks: remove the parameter nolock, immutable or vfs")
@@ -43,7 +43,7 @@ func sqliteDSN(text string) (string, error) {
 		case err != nil:
 			path = text
 		case !os.SameFile(literal, meant):
-			return "", fmt.Errorf("both %q and %q exist, and each grants its own leases: stop the users of the first and delete it", text, path)
+			return "", fmt.Errorf("both %q and %q exist, and each grants its own leases: stop the processes that use the first file, and delete it", text, path)
 		}
 	}
 	for _, p := range []struct{ pragma, value, shorthand, alias string }{
@@ -76,7 +76,7 @@ func sqlitePath(path string) (_ string, err error) {
 	case path == "":
 		return "", errors.New("want a file, as in sqlite:leases.db")
 	case strings.Trim(path, `"'`) != path:
-		return "", fmt.Errorf("the file name %s has a quote without a partner: want sqlite:leases.db", path)
+		return "", fmt.Errorf("the file name %s has an unmatched quote: want a file, as in sqlite:leases.db", path)
 	case inHome && strings.HasPrefix(name, "~"): // a shell does not expand it after "sqlite:"
 		home, err := homeOf(name[1:])
 		if err != nil {

@@ -28,7 +28,7 @@ func TestCommand_Store(t *testing.T) {
 			env := map[string]string{"RAFTLEASE_STORE": where(t), "RAFTLEASE_TABLE": "jobs"}
 			command(t, env, "acquire", "job", "--owner", "x").want(t, exitUnavailable, "jobs", "sql create")
 			r := command(t, env, "sql", "check").want(t, exitUnavailable, "jobs", "missing", "sql create")
-			if !strings.Contains(r.out, name) || !strings.Contains(r.out, "jobs does not fit") {
+			if !strings.Contains(r.out, name) || !strings.Contains(r.out, "jobs is missing") {
 				t.Errorf("of a database without the table it says only\n%s", r.out)
 			}
 			command(t, env, "sql", "create").want(t, exitDone)
@@ -53,7 +53,7 @@ func checked(t *testing.T, env map[string]string, dialect string) {
 			t.Errorf("JSON %v lacks %s", got, what)
 		}
 	}
-	if r := command(t, env, args...).want(t, exitDone); !strings.Contains(r.out, "a grant takes") {
+	if r := command(t, env, args...).want(t, exitDone); !strings.Contains(r.out, "acquire latency") {
 		t.Errorf("it does not say how fast a grant is:\n%s", r.out)
 	}
 }
@@ -145,11 +145,11 @@ func TestCommand_StoreRefuses(t *testing.T) {
 		{"watch"}, {"handover", "job", "--to", "x"}, {"cluster", "status"}, {"cluster", "break", "job", "--yes"},
 		{"get", "job", "--stale"}, {"ls", "--stale"},
 	} {
-		on("sqlite:"+filepath.Join(t.TempDir(), "x"), args...).want(t, exitUsage, "for a cluster", "--store")
+		on("sqlite:"+filepath.Join(t.TempDir(), "x"), args...).want(t, exitUsage, "requires a cluster", "--store")
 	}
 	for store, says := range map[string]string{
 		"leases.db": "sqlite:FILE", "sqlite:": "want a file", "oracle://x:secret@y/z": `"oracle"`,
-		"mysql://x:secret@y": "want a database", "mysql://x:sec ret@y/z": "not a URL", "postgres://x:secret@y:port/z": "not a URL",
+		"mysql://x:secret@y": "want a database", "mysql://x:sec ret@y/z": "not a valid URL", "postgres://x:secret@y:port/z": "not a valid URL",
 		"mysql://x:secret@y/z?timeout=soon": "soon",
 	} {
 		on(store, "ls").want(t, exitUsage, "--store", says)
@@ -160,7 +160,7 @@ func TestCommand_StoreRefuses(t *testing.T) {
 	} {
 		on(store, "acquire", "job", "--owner", "x").want(t, exitUnavailable, "127.0.0.1")
 	}
-	command(t, nil, "ls", "--store", "sqlite:x", "--addr", "127.0.0.1:1").want(t, exitUsage, "one of them")
+	command(t, nil, "ls", "--store", "sqlite:x", "--addr", "127.0.0.1:1").want(t, exitUsage, "cannot be used together")
 	command(t, nil, "ls", "--store", "sqlite:x", "--table", "a b").want(t, exitUsage, "--table")
 	command(t, nil, "sql", "create").want(t, exitUsage, "--store")
 }

@@ -44,6 +44,42 @@ func wrongFlag(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w%s", err, didYouMean("--"+unknown.GetSpecifiedName(), flags))
 }
 
+// explainArgs makes cmd and its subcommands report a wrong number of arguments with their usage
+// line. Cobra's own errors do not say which arguments a command takes.
+func explainArgs(cmd *cobra.Command) {
+	if check := cmd.Args; check != nil {
+		cmd.Args = func(cmd *cobra.Command, args []string) error {
+			if check(cmd, args) != nil {
+				return fmt.Errorf("wrong number of arguments (got %d); usage: %s", len(args), cmd.UseLine())
+			}
+			return nil
+		}
+	}
+	for _, sub := range cmd.Commands() {
+		explainArgs(sub)
+	}
+}
+
+// missingFlags returns a sentence, with a trailing space, that names the flags which err rejects
+// because they were not set. It returns "" if there are none.
+func missingFlags(cmd *cobra.Command, err error) string {
+	invalid, ok := errors.AsType[*lease.InvalidError](err)
+	if !ok {
+		return ""
+	}
+	var missing []string
+	for _, f := range invalid.Faults {
+		name, isFlag := strings.CutPrefix(f.Field, "--")
+		if isFlag && !cmd.Flags().Changed(name) && slices.Contains([]string{`""`, "0", "0s"}, f.Value) {
+			missing = append(missing, f.Field)
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s %s required. ", strings.Join(missing, " and "), isOrAre(len(missing)))
+}
+
 // oneOf refuses a command line that sets more than one of these flags.
 func oneOf(cmd *cobra.Command, names ...string) error {
 	var set []string
@@ -53,7 +89,7 @@ func oneOf(cmd *cobra.Command, names ...string) error {
 		}
 	}
 	if len(set) > 1 {
-		return usageError{fmt.Errorf("%s: want one of them", strings.Join(set, " and "))}
+		return usageError{fmt.Errorf("%s cannot be used together", strings.Join(set, " and "))}
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it prin
 			if !ok || c.output == "json" || !term.IsTerminal(int(screen.Fd())) {
 				p := c.look(ctx, to, scope, everything)
 				if len(p.members.status) == 0 {
-					return fmt.Errorf("%w: no member answers", lease.ErrUnavailable)
+					return fmt.Errorf("%w: no member responded", lease.ErrUnavailable)
 				}
 				v, err := p.document()
 				if err != nil {
@@ -86,7 +86,7 @@ func (c *cli) top(ctx context.Context, to *client.Client, scope scope, screen *o
 	if keys, ok := c.in.(*os.File); ok && term.IsTerminal(int(keys.Fd())) {
 		before, err := term.MakeRaw(int(keys.Fd()))
 		if err != nil {
-			return fmt.Errorf("read keys: %w", err)
+			return fmt.Errorf("put the terminal into raw mode: %w", err)
 		}
 		defer func() { _ = term.Restore(int(keys.Fd()), before) }()
 		go func() { // until the process ends: nothing interrupts a read from a terminal
@@ -219,7 +219,7 @@ func (p picture) screen(width, height int) string {
 // write writes p in so many lines at most, if that is possible.
 func (p picture) write(w io.Writer, height int) {
 	if len(p.members.status) == 0 {
-		fmt.Fprintln(w, "No member answers.")
+		fmt.Fprintln(w, "No member is responding.")
 		return
 	}
 	best := p.members.best()
@@ -234,9 +234,9 @@ func (p picture) write(w io.Writer, height int) {
 		shown = shown[:max(room, 1)]
 	}
 	if len(p.leases) == 0 {
-		fmt.Fprintln(w, "Nobody has a lease.")
+		fmt.Fprintln(w, "No leases are held.")
 	} else {
-		row(w, "NAME", "OWNER", "TOKEN", "SINCE", "LEFT", "NEXT")
+		row(w, "NAME", "OWNER", "TOKEN", "SINCE", "REMAINING", "NEXT")
 	}
 	when := moment
 	if height != everything {

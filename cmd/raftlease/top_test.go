@@ -27,10 +27,10 @@ func TestCommand_TopOnce(t *testing.T) {
 	if len(v["leases"].([]any)) != 1 || len(v["holdings"].([]any)) != 1 || v["leaderId"] != "a" || v["votersUp"] != 1.0 {
 		t.Errorf("as JSON: %v", v)
 	}
-	if out := command(t, env, "top", "nothing").want(t, exitDone).out; !strings.Contains(out, "Nobody has a lease") || strings.Contains(out, "gone") {
+	if out := command(t, env, "top", "nothing").want(t, exitDone).out; !strings.Contains(out, "No leases are held") || strings.Contains(out, "gone") {
 		t.Errorf("top of another prefix:\n%s", out)
 	}
-	command(t, map[string]string{"RAFTLEASE_ADDR": "127.0.0.1:1"}, "top", "--timeout", "1s").want(t, exitUnavailable, "no member answers")
+	command(t, map[string]string{"RAFTLEASE_ADDR": "127.0.0.1:1"}, "top", "--timeout", "1s").want(t, exitUnavailable, "no member responded")
 }
 
 // A picture fits its screen, and what has no room is counted.

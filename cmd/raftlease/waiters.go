@@ -16,7 +16,7 @@ func (c *cli) waitersCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "waiters NAME",
 		Short: "Show a lease's wait queue",
-		Long: `Lists the owners that are waiting for the lease NAME, starting with the next in turn.
+		Long: `Lists the owners that are waiting for the lease NAME, in queue order.
 The waiting times restart when the leader changes. "raftlease handover" lets a waiter go
 first.`,
 		Example: `  raftlease waiters nightly-report
@@ -29,7 +29,7 @@ first.`,
 			}
 			return c.show(&pb.WaitersResponse{Waiting: wire.WaitingMessages(waiting)}, func(w io.Writer) {
 				if len(waiting) == 0 {
-					fmt.Fprintf(w, "Nobody waits for %q.\n", args[0])
+					fmt.Fprintf(w, "Lease %q has no waiters.\n", args[0])
 					return
 				}
 				row(w, "OWNER", "WAITED")

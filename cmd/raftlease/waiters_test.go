@@ -34,7 +34,7 @@ func inLine(t testing.TB, env map[string]string, name, owner string) {
 func TestCommand_Waiters(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	if got := command(t, env, "waiters", "job").want(t, exitDone).out; got != "Nobody waits for \"job\".\n" {
+	if got := command(t, env, "waiters", "job").want(t, exitDone).out; got != "Lease \"job\" has no waiters.\n" {
 		t.Errorf("waiters: %q", got)
 	}
 	command(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h").want(t, exitDone)
@@ -48,5 +48,5 @@ func TestCommand_Waiters(t *testing.T) {
 	if first, _ := all[0].(map[string]any); len(all) != 2 || first["owner"] != "y" || first["waited"].(float64) <= 0 {
 		t.Errorf("waiters as JSON: %v, want y and z with how long", all)
 	}
-	command(t, map[string]string{"RAFTLEASE_STORE": "sqlite:x"}, "waiters", "job").want(t, exitUsage, "for a cluster")
+	command(t, map[string]string{"RAFTLEASE_STORE": "sqlite:x"}, "waiters", "job").want(t, exitUsage, "requires a cluster")
 }

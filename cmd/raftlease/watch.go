@@ -72,13 +72,13 @@ func (c *cli) showEvent(e lease.Event) error {
 	text := fmt.Sprintf("%s  %8d  %-8s", time.Now().Format(time.DateTime), e.Index, e.Kind)
 	switch {
 	case e.Kind == lease.EventSynced:
-		text += "  that is the present state; changes follow"
+		text += "  end of the current state; watching for changes"
 	case e.Kind == lease.EventData:
 		text += fmt.Sprintf("  %s  %s, written with token %d", name, size(len(r.Data)), r.DataToken)
 	case r.Held():
 		text += fmt.Sprintf("  %s  owner %s  token %d  ttl %v", name, r.Owner, r.Token, r.TTL)
 	default:
-		text += fmt.Sprintf("  %s  held by nobody, %s", name, size(len(r.Data)))
+		text += fmt.Sprintf("  %s  not held, %s of data", name, size(len(r.Data)))
 	}
 	_, err := fmt.Fprintln(c.out, text)
 	return err

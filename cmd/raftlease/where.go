@@ -16,9 +16,9 @@ import (
 
 // wantCluster says how to write a cluster. A node cannot know by itself whether there is
 // one already.
-const wantCluster = `founders:host:port,… with the addresses of all nodes that form the cluster, ` +
-	`kube:NAME in Kubernetes, DATABASE#NAME with a record in a database such as postgres://app@db/app#orders, ` +
-	`or alone for a single process; the same on all nodes`
+const wantCluster = `founders:host:port,… (the addresses of all voters), kube:NAME (in Kubernetes), ` +
+	`DATABASE#NAME (a cluster record in a database, such as postgres://app@db/app#orders) ` +
+	`or alone (a single process); use the same value on all nodes`
 
 // clusterAt returns the cluster that --cluster names, and what has to be closed after its
 // last use. Errors do not show text, which may have a password.
@@ -54,7 +54,7 @@ func clusterIn(url, name string) (in raftlease.Cluster, db *sql.DB, err error) {
 	in = sqlstore.Cluster(db, dialect, name)
 	if err := in.Registry().(cluster.Validator).Validate(); err != nil {
 		db.Close()
-		return in, nil, usageError{fmt.Errorf("--cluster: behind the last # want %w", err)}
+		return in, nil, usageError{fmt.Errorf("--cluster: invalid name after the last #, want %w", err)}
 	}
 	return in, db, nil
 }

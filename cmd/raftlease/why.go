@@ -34,7 +34,7 @@ See also "raftlease history NAME" and "raftlease cluster status".`,
 			}
 			all := askAll(ctx, to, c.addrs)
 			if len(all.status) == 0 {
-				return fmt.Errorf("%w: no member answers: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(all.errs))...))
+				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(all.errs))...))
 			}
 			k := known{name: args[0], cluster: all.best(), now: time.Now()}
 			if err := k.ask(ctx, to); err != nil {
@@ -102,9 +102,9 @@ func lastRun(past []lease.Holding) string {
 		case h.End == "expired" || h.End == "broken":
 			return ""
 		case h.Outcome == lease.OutcomeInterrupted:
-			return fmt.Sprintf(" The last run was interrupted%s, on %s.", at("at", h.Until), line(h.Owner))
+			return fmt.Sprintf(" The last run, by %s, was interrupted%s.", line(h.Owner), at("at", h.Until))
 		case h.Outcome != "":
-			return fmt.Sprintf(" The last run %s%s, on %s.", line(string(h.Outcome)), at("at", h.Until), line(h.Owner))
+			return fmt.Sprintf(" The last run, by %s, %s%s.", line(h.Owner), line(string(h.Outcome)), at("at", h.Until))
 		}
 	}
 	return ""
@@ -112,62 +112,61 @@ func lastRun(past []lease.Holding) string {
 
 // outage says why nothing is granted, and who had the lease when that began.
 func (k known) outage() string {
-	text := fmt.Sprintf("Nobody can get %q now: %s.", k.name, headline(k.cluster))
+	text := fmt.Sprintf("Lease %q cannot be acquired now. %s.", k.name, headline(k.cluster))
 	if n := len(k.past); n > 0 && k.past[n-1].End == "" {
 		h := k.past[n-1]
-		text += fmt.Sprintf(" %s got it last%s. It cannot renew it, and stops within the ttl of %v.", line(h.Owner), at("at", h.Since), h.TTL)
+		text += fmt.Sprintf(" The last holder, %s, acquired it%s. That holder cannot renew it and must stop within the TTL of %v.", line(h.Owner), at("at", h.Since), h.TTL)
 	}
 	if n := len(k.parts.shards) + len(k.parts.slots); n > 0 {
-		text += fmt.Sprintf(" %d of its shards or slots were held. Their holders cannot renew them and stop within their TTL.", n)
+		text += fmt.Sprintf(" %d of its shards or slots were held. Their holders cannot renew them and must stop within their TTL.", n)
 	}
 	return text
 }
 
 func (k known) held() string {
 	h, before := k.latest()
-	text := fmt.Sprintf("%s has %q", line(k.live.Owner), k.name)
+	text := fmt.Sprintf("Lease %q is held by %s with token %d.", k.name, line(k.live.Owner), k.live.Token)
 	if !h.Since.IsZero() {
-		text += fmt.Sprintf("%s, for %s", at("since", h.Since), age(max(k.now.Sub(h.Since), 0)))
+		text += fmt.Sprintf(" It was acquired%s (%s ago).", at("at", h.Since), age(max(k.now.Sub(h.Since), 0)))
 	}
-	text += fmt.Sprintf(" (token %d).", k.live.Token)
 	switch {
 	case h.Waited > 0 && before != nil:
-		text += fmt.Sprintf(" It got it after %s in line, when %s.", short(h.Waited), ending(*before))
+		text += fmt.Sprintf(" The holder waited %s for it, until %s.", short(h.Waited), ending(*before))
 	case before != nil:
-		text += fmt.Sprintf(" It was free then, because %s.", ending(*before))
+		text += fmt.Sprintf(" Before that, %s.", ending(*before))
 	}
 	if quiet := k.live.TTL - k.live.Remaining; k.live.Remaining > 0 && quiet > k.live.TTL/2 {
-		text += fmt.Sprintf(" It has not renewed for %s: if it does not, the lease is free in %s.", age(quiet), age(k.live.Remaining))
+		text += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", age(quiet), age(k.live.Remaining))
 	}
 	return text + " " + k.queue()
 }
 
-// queue says who waits.
+// queue describes the wait queue.
 func (k known) queue() string {
 	switch len(k.waiting) {
 	case 0:
-		return "Nobody waits for it."
+		return "There are no waiters."
 	case 1:
-		return fmt.Sprintf("%s waits for it.", line(k.waiting[0].Owner))
+		return fmt.Sprintf("%s is waiting for it.", line(k.waiting[0].Owner))
 	}
-	return fmt.Sprintf("%d wait for it, %s is next.", len(k.waiting), line(k.waiting[0].Owner))
+	return fmt.Sprintf("There are %d waiters, and %s is next.", len(k.waiting), line(k.waiting[0].Owner))
 }
 
 func (k known) free() string {
-	text := fmt.Sprintf("Nobody has %q: ", k.name)
+	text := fmt.Sprintf("Lease %q is free: ", k.name)
 	for _, l := range k.cluster.Limits {
 		if l.Of == "names" && l.Used >= l.Most && len(k.live.Data) == 0 {
-			return text + fmt.Sprintf("the cluster has %d names, which is the most it may have, and refuses new ones.", l.Used)
+			return text + fmt.Sprintf("it cannot be acquired because the cluster has reached its limit of %s.", plural(l.Most, "name"))
 		}
 	}
 	if len(k.waiting) > 0 {
-		return text + fmt.Sprintf("%s is about to get it.", line(k.waiting[0].Owner))
+		return text + fmt.Sprintf("%s is about to acquire it.", line(k.waiting[0].Owner))
 	}
 	_, last := k.latest()
 	if last == nil {
-		return text + "nobody asks for it, and no grant of it is remembered."
+		return text + "it has no waiters and does not appear in the history."
 	}
-	return text + fmt.Sprintf("%s%s, and nobody has asked for it since.", ending(*last), at("at", last.Until))
+	return text + fmt.Sprintf("%s%s, and it has not been acquired since.", ending(*last), at("at", last.Until))
 }
 
 // latest returns the live grant, without times if it is not in the history, and the one before.
@@ -187,11 +186,11 @@ func ending(h lease.Holding) string {
 	owner := line(h.Owner)
 	switch h.End {
 	case "expired":
-		return owner + " stopped renewing it and it expired"
+		return owner + " let it expire"
 	case "broken":
-		return "an operator took it from " + owner
+		return "an operator broke the grant of " + owner
 	case "handed over":
-		return owner + " handed it over, as somebody had asked"
+		return owner + " handed it over on request"
 	}
 	return owner + " released it"
 }

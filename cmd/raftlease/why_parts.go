@@ -81,7 +81,7 @@ func (p parts) why(name string) string {
 	}
 	for _, h := range slices.Backward(p.past) {
 		if !p.active() {
-			return fmt.Sprintf("No shard or slot of %q is held. The last was %q: %s%s.%s", name, h.Name, ending(h), at("at", h.Until), lastRun(p.past))
+			return fmt.Sprintf("No shard or slot of %q is held. The last one held was %q: %s%s.%s", name, h.Name, ending(h), at("at", h.Until), lastRun(p.past))
 		}
 		if h.Outcome == lease.OutcomeFailed {
 			text = append(text, fmt.Sprintf("The last failure was %q on %s%s.", h.Name, line(h.Owner), at("at", h.Until)))

@@ -28,7 +28,7 @@ func TestCommand_ShardsAndSlots(t *testing.T) {
 	why("orders", `"orders" is split into shards: 3 held (2 by a/1, 1 by a/2, 0 by b/1).`)
 	why("import", `"import" runs in slots: 1 held (1 by c/1).`)
 	command(t, env, "cluster", "break", "import/slot/2", "--yes").want(t, exitDone)
-	why("import", `No shard or slot of "import" is held. The last was "import/slot/2": an operator took it`)
+	why("import", `No shard or slot of "import" is held. The last one held was "import/slot/2": an operator broke the grant`)
 
 	if out := command(t, env, "top").want(t, exitDone).out; strings.Contains(out, "/replica/") || !strings.Contains(out, "/shard/") {
 		t.Errorf("top:\n%swant shards and no internal lease", out)

@@ -170,23 +170,23 @@ func ordinaryLife(t *testing.T, b *binaries) {
 
 	// Started in any order.
 	b.run["c"] = b.start("c")
-	b.says("c is in no cluster yet", "waiting for", b.peers["a"], b.peers["b"])
+	b.says("c has not joined a cluster yet", "waiting for", b.peers["a"], b.peers["b"])
 	b.run["a"] = b.start("a")
-	b.says("is in no cluster yet", "waiting for "+b.peers["b"])
+	b.says("has not joined a cluster yet", "waiting for "+b.peers["b"])
 	b.run["b"] = b.start("b")
-	b.says("3 of 3 voters are up: one more may fail\n", "voters: ", "; leader: ")
+	b.says("3 of 3 voters are up: can tolerate 1 failure\n", "voters: ", "; leader: ")
 	if _, err := b.cl.Acquire(testContext(t), "kept", "the test", time.Hour); err != nil {
 		t.Fatal(err)
 	}
 
 	// A lost data directory.
 	b.kill("c")
-	b.says("2 of 3 voters are up: none may fail; c is missing for ")
+	b.says("2 of 3 voters are up: cannot tolerate a failure; c has been unreachable for ")
 	if err := os.RemoveAll(b.dirOf("c")); err != nil {
 		t.Fatal(err)
 	}
 	b.run["c"] = b.start("c")
-	b.says("3 of 3 voters are up: one more may fail\n")
+	b.says("3 of 3 voters are up: can tolerate 1 failure\n")
 
 	// It is lost again, and the node comes back to a member that lacks a grant. The two elect nobody.
 	b.settled("a", "b", "c")
@@ -204,9 +204,9 @@ func ordinaryLife(t *testing.T, b *binaries) {
 		s, err := b.cl.Status(testContext(t), b.peers["c"])
 		return err == nil && s.Cluster != ""
 	})
-	b.says("b waits: ")
+	b.says("b is waiting: ")
 	b.run["a"] = b.start("a")
-	b.says("3 of 3 voters are up: one more may fail\n")
+	b.says("3 of 3 voters are up: can tolerate 1 failure\n")
 	if r, err := b.cl.Get(testContext(t), "missed"); err != nil || r.Token != missed.Token {
 		t.Errorf("the lease is %+v, %v; want token %d", r, err, missed.Token)
 	}
@@ -215,7 +215,7 @@ func ordinaryLife(t *testing.T, b *binaries) {
 	// starts it again gets another server.
 	b.peers["d"] = loopback.Addr(t)
 	b.run["d"] = b.start("d")
-	b.says("3 of 3 voters are up: one more may fail\n", "; standing by: d;")
+	b.says("3 of 3 voters are up: can tolerate 1 failure\n", "; standbys: d;")
 	eventually(t, "the node is removed", func() bool { // one that has not learned yet that it is a member joins again
 		if err := b.cl.RemoveMember(testContext(t), "d"); err != nil {
 			t.Fatal(err)
@@ -227,18 +227,18 @@ func ordinaryLife(t *testing.T, b *binaries) {
 			return false
 		}
 	})
-	b.ends(b.run["d"], 67, "Start it again")
+	b.ends(b.run["d"], 67, "If you restart this node")
 	b.run["d"] = b.start("d")
-	b.says("3 of 3 voters are up: one more may fail\n", "; standing by: d;")
+	b.says("3 of 3 voters are up: can tolerate 1 failure\n", "; standbys: d;")
 
 	// A restart of all at once, of which one is early.
 	b.kill("a", "b", "c", "d")
 	b.run["b"] = b.start("b")
-	b.says("1 of 3 voters is up: no lease is granted or renewed until one more is; ", "a is missing for ", "b waits: ")
+	b.says("1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; ", "a has been unreachable for ", "b is waiting: ")
 	for _, id := range []string{"d", "c", "a"} {
 		b.run[id] = b.start(id)
 	}
-	b.says("3 of 3 voters are up: one more may fail\n", "; standing by: d;")
+	b.says("3 of 3 voters are up: can tolerate 1 failure\n", "; standbys: d;")
 	if r, err := b.cl.Get(testContext(t), "kept"); err != nil || r.Owner != "the test" {
 		t.Errorf("the lease is %+v, %v; want the one of before", r, err)
 	}

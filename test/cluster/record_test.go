@@ -34,7 +34,7 @@ func withARecord(t *testing.T, b *binaries) {
 		t.Fatal(err)
 	}
 	b.join("b", "c")
-	b.says("3 of 3 voters are up: one more may fail", "voters: a, b, c")
+	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: a, b, c")
 	lost := runJobs(t, b.peers["a"], 100)
 
 	// A rolling update to new nodes with empty disks, until nobody of before is left.
@@ -42,12 +42,12 @@ func withARecord(t *testing.T, b *binaries) {
 	for _, id := range []string{"a", "b", "c"} {
 		b.stop(id)
 	}
-	b.says("3 of 3 voters are up: one more may fail", "voters: d, e, f")
+	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: d, e, f")
 
 	// From five to three: two voters stop at once.
 	b.join("g", "h")
 	b.stop("d", "e")
-	b.says("3 of 3 voters are up: one more may fail", "voters: f, g, h")
+	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 
 	// It grows again on a volume that was kept, and shrinks.
 	b.join("d")
@@ -56,7 +56,7 @@ func withARecord(t *testing.T, b *binaries) {
 	// A disk is lost, and the node comes back without it. Nobody takes its vote from the
 	// living meanwhile.
 	b.kill("f")
-	b.says("2 of 3 voters are up: none may fail", "f is missing for ")
+	b.says("2 of 3 voters are up: cannot tolerate a failure", "f has been unreachable for ")
 	if err := b.cl.RemoveMember(testContext(t), "g"); err == nil || !strings.Contains(err.Error(), "f at ") {
 		t.Errorf("remove a living voter while another is dead: %v, want a refusal that names f", err)
 	}
@@ -64,7 +64,7 @@ func withARecord(t *testing.T, b *binaries) {
 		t.Fatal(err)
 	}
 	b.join("f")
-	b.says("3 of 3 voters are up: one more may fail", "voters: f, g, h")
+	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 	if n := lost(); n > 0 {
 		t.Errorf("%d of 100 holders lost their leases", n)
 	}
@@ -113,7 +113,7 @@ func losesAll(t *testing.T, b *binaries) {
 		}
 	}
 	b.run["a"] = b.start("a")
-	b.says("1 of 3 voters is up: no lease is granted or renewed until one more is", "a waits: ")
+	b.says("1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up", "a is waiting: ")
 	s, err := b.cl.Status(testContext(t), b.peers["a"])
 	if err != nil {
 		t.Fatal(err)

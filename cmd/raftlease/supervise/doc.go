@@ -1,32 +1,43 @@
-// Package supervise runs a program so that nothing of it works on when the process
-// that may stop it is gone, and so that it can use the terminal as under env or nice.
+// Package supervise runs a program so that neither it nor its descendants outlive the supervisor.
+// The program can use the terminal, as it can under env or nice.
 //
-// On Linux there are two processes. The front is the one that the user started: it
-// stays in the process group that the shell gave it, and stops, continues and ends as
-// the program does. The keeper is its child in a group of its own, which the
-// terminal's signals do not reach; it decides when the program may run, and is the
-// parent of the program, which shares the group of the front. So Ctrl-Z stops the
-// program and the front, and the keeper goes on.
+// # Processes on Linux
 //
-// Where one keeper has several programs, each has a guard, a process between the keeper
-// and the program that adopts its orphans, and ends it when the keeper says so or is gone.
+// The front is the process that the user started. It stays in the process group that the shell
+// assigned, and it stops, continues and exits when the program does.
 //
-// What is promised on Linux: when the front is gone, the keeper kills the program and
-// everything that it started, also what has left its group or its session. When the
-// keeper is gone, the front does. A keeper that is stopped or frozen past the time
-// given to Job.KillIn is killed by the kernel.
+// The keeper is a child of the front. It has its own process group, so signals from the terminal do
+// not reach it. It decides when the program may run, and is the program's parent. If there is a
+// terminal, the program joins the front's process group. Ctrl-Z therefore stops the program and the
+// front, while the keeper continues to run.
 //
-// What is not: when both are killed at the same moment, only the program itself dies.
-// A process of another user (sudo) cannot be killed, and one that another service
-// starts (systemd-run, docker run) is none of the program's. A signal that reaches the
-// program past the keeper, as that of "kill %1" does, may end it before a grace has begun.
+// When a keeper runs several programs, each has a guard: a process between the keeper and the
+// program. The guard adopts the program's orphans, relays the keeper's signals, and kills the
+// program if the keeper exits.
 //
-// Elsewhere there is one process. The program has a group of its own, so it cannot
-// read from a terminal; it ends as a group, and outlives a supervisor that is killed.
+// # Guarantees on Linux
+//
+// If the front dies, the keeper kills the program and all its descendants, including those that have
+// left its process group or session. If the keeper dies, the front kills them. The kernel kills a
+// keeper that is stopped or frozen past the timeout set with [Job.KillIn].
+//
+// These cases are not covered:
+//
+//   - If the front and the keeper are killed at the same moment, the program dies but its
+//     descendants survive.
+//   - A process of another user, such as one started by sudo, cannot be killed.
+//   - A process that another service starts, as for systemd-run or docker run, is not a descendant.
+//   - A signal that bypasses the keeper, such as that of "kill %1", may terminate the program before
+//     a grace period has begun.
+//
+// # Other systems
+//
+// A single process acts as the keeper. The program has its own process group, so it cannot read from
+// a terminal. It is stopped as a group, and keeps running if the supervisor is killed.
 package supervise
 
 import "os"
 
-// Signals returns the signals that are for the program. It is closed when the front
-// is gone: the program has to be killed then.
+// Signals returns the channel of signals that are meant for the program. On Linux it is closed when
+// the front exits, and the caller must then kill the program.
 func (k *Keeper) Signals() <-chan os.Signal { return k.signals }

@@ -30,10 +30,13 @@ var passed = []os.Signal{
 	unix.SIGTERM, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2, unix.SIGCONT,
 }
 
-// SplitWithNote starts the same command line again as the keeper, in which SplitWithNote returns. The
-// process that the user has started becomes the front and ends as the program does, or
-// with the code killed if the keeper was killed. If that happened while the program ran, the front
-// first calls orphaned with the note of Keeper.BeginWithNote, once nothing is left of the program.
+// SplitWithNote re-executes the current command line as the keeper process, and returns the Keeper
+// there. Everything before the call therefore runs twice.
+//
+// The original process becomes the front, in which SplitWithNote returns only if the keeper cannot
+// be started. The front exits as the keeper does, or with the exit code killed if a signal killed
+// the keeper. If the program was running at that time, the front first waits until all its processes
+// are dead, and calls orphaned with the note that was passed to [Keeper.BeginWithNote].
 func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	if fd, err := strconv.Atoi(os.Getenv(keeperVariable)); err == nil {
 		return newKeeper(fd)
@@ -54,7 +57,7 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	}
 	keeper, err := f.startKeeper()
 	if err != nil {
-		return nil, fmt.Errorf("start the process that keeps the lease: %w", err)
+		return nil, fmt.Errorf("start the lease-keeper process: %w", err)
 	}
 	end := f.run(signals, keeper)
 	if end.Signaled() || end.ExitStatus() == killed || end.ExitStatus() > 128 {
@@ -62,7 +65,7 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	}
 	switch {
 	case end.Signaled():
-		fmt.Fprintf(os.Stderr, "raftlease: the process that kept the lease ended by signal %v, and the program with it\n", end.Signal())
+		fmt.Fprintf(os.Stderr, "raftlease: the lease-keeper process, which renews the lease, was terminated by a signal (%v); the program is not running\n", end.Signal())
 		if f.began && !f.over {
 			orphaned(f.note)
 		}

@@ -10,7 +10,7 @@ import (
 // passed are the signals that are for the program.
 var passed = []os.Signal{os.Interrupt, syscall.SIGTERM}
 
-// Attributes are none: there are no groups here.
+// Attributes returns nil: this system has no process groups.
 func Attributes() *syscall.SysProcAttr { return nil }
 
 // signalGroup ends p: there are no signals here.

@@ -12,7 +12,7 @@ var passed = []os.Signal{
 	syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
 }
 
-// Attributes give a child a group of its own.
+// Attributes returns process attributes that start a child in its own process group.
 func Attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func signalGroup(p *os.Process, s os.Signal) error {

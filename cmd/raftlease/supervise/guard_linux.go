@@ -17,9 +17,9 @@ const guardVariable = "RAFTLEASE_GUARD_LINK"
 
 const guardName = "lease-guard"
 
-// StartApart is Start for one of several programs. A process of its own, the guard, is
-// between this one and the program, and the parent of all orphans there: so what each
-// program has started is known, and ends with it. These programs have no terminal.
+// StartApart starts cmd as one of several concurrent programs. The program runs under its own guard
+// process, which adopts its orphans, so that its descendants can be killed without affecting the
+// other programs. It cannot use the terminal. The executable's main function must call [Guard].
 func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -55,7 +55,8 @@ func (j *Job) waitGuard() int {
 	select {}
 }
 
-// Guard returns, unless this process was started as a guard.
+// Guard runs the guard and exits if [Keeper.StartApart] started this process. Otherwise it returns
+// immediately. Call it at the start of main.
 func Guard() {
 	fd, err := strconv.Atoi(os.Getenv(guardVariable))
 	if err != nil {

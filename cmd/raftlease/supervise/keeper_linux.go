@@ -15,7 +15,8 @@ import (
 
 const keeperName = "lease-keeper"
 
-// Keeper is the process that decides when the program may run.
+// Keeper represents the keeper process, which starts and stops the program. [SplitWithNote]
+// returns it.
 type Keeper struct {
 	link    *os.File // to the front
 	signals chan os.Signal
@@ -65,11 +66,12 @@ func (k *Keeper) listen() {
 	close(k.signals)
 }
 
-// BeginWithNote waits until the program may begin: not while the user has stopped the
-// command. The front keeps note, which must be UTF-8 without NUL, in case this process is killed.
+// BeginWithNote blocks until the program may start, which it may not while the user has suspended
+// the front. It returns an error if ctx ends first or the front has already exited. The front stores
+// note, which must be UTF-8 without NUL, for the callback of [SplitWithNote].
 func (k *Keeper) BeginWithNote(ctx context.Context, note []byte) error {
 	if _, err := k.link.Write(slices.Concat([]byte{noteFollows}, note, []byte{begin})); err != nil {
-		return fmt.Errorf("the command has ended: %w", err)
+		return fmt.Errorf("the parent raftlease process has exited: %w", err)
 	}
 	select {
 	case <-k.agreed:
@@ -79,11 +81,12 @@ func (k *Keeper) BeginWithNote(ctx context.Context, note []byte) error {
 	}
 }
 
-// End says that the program has ended. From then on Signals has Ctrl-C too, and once more
-// the signal by which the user has asked for the end, if there was one.
+// End reports to the front that the program has exited. From then on [Keeper.Signals] also delivers
+// the terminal's signals, such as Ctrl-C. If the user has already asked the program to stop, with
+// Ctrl-C or SIGTERM, that signal is delivered now, even if it was delivered before.
 func (k *Keeper) End() { _, _ = k.link.Write([]byte{over}) } // the front is gone otherwise
 
-// Job is a running program with everything that it has started.
+// Job is a running program and all its descendants.
 type Job struct {
 	keeper *Keeper
 	cmd    *exec.Cmd
@@ -92,8 +95,8 @@ type Job struct {
 	guard  *os.File // takes the orders for the program, if that is apart; else nil
 }
 
-// Start starts cmd, whose streams have to be files. The thread of the caller has to
-// live as long as the program.
+// Start starts cmd, whose standard streams must be files. Linux kills the program when the calling
+// OS thread exits, so call [runtime.LockOSThread] first and keep the thread until the program exits.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: k.group, Pdeathsig: syscall.SIGKILL}
 	caught := make(chan os.Signal, 1)
@@ -115,7 +118,9 @@ func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
 }
 
 // Forward sends s to the program alone, as kill would without a supervisor. After SIGTERM, the
-// program's descendants get SIGTERM when it exits, and SIGKILL has to follow as for Signal.
+// program's descendants get SIGTERM when it exits, and the caller must follow up with SIGKILL as for
+// [Job.Signal]. Forward is the same as Signal for SIGKILL and SIGCONT, and for a job from
+// [Keeper.StartApart].
 func (j *Job) Forward(s os.Signal) error {
 	if j.guard != nil || s != unix.SIGTERM {
 		return j.Signal(s)
@@ -125,8 +130,9 @@ func (j *Job) Forward(s os.Signal) error {
 	return j.tree.signalAll(unix.SIGCONT)
 }
 
-// Signal sends s to the program. SIGTERM, SIGKILL and SIGCONT also go to everything
-// that it has started. SIGKILL has to follow SIGTERM, unless Wait returns before.
+// Signal sends s to the program. SIGTERM, SIGKILL and SIGCONT also go to all its descendants. After
+// SIGTERM the caller must send SIGKILL unless [Job.Wait] returns first, because Wait then waits for
+// the descendants without a time limit.
 func (j *Job) Signal(s os.Signal) error {
 	if j.guard == nil {
 		return j.tree.deliver(j.cmd.Process, s.(syscall.Signal))
@@ -150,11 +156,13 @@ func (t *tree) deliver(p *os.Process, s unix.Signal) error {
 	return err
 }
 
-// KillIn lets the kernel kill this process after d, also when it is stopped, unless it
-// is called again before; the program and the front end with it. 0 is never.
+// KillIn sets a kernel timer that kills the keeper after d, even if the keeper is stopped or frozen.
+// The front then kills the program and exits. Each call replaces the previous timeout, and a d of
+// zero disarms the timer.
 func (j *Job) KillIn(d time.Duration) { j.timer.set(d) }
 
-// Close has to be called after the last use of j, which has ended.
+// Close releases the job's resources and cancels [Job.KillIn]. Call it once, after [Job.Wait] has
+// returned, and do not use j afterwards.
 func (j *Job) Close() {
 	j.timer.remove()
 	if j.guard != nil {
@@ -162,9 +170,10 @@ func (j *Job) Close() {
 	}
 }
 
-// Wait waits until the program has ended and nothing is left of what it has started,
-// which is killed unless it has got SIGTERM. It returns the exit code, or 128 and the number
-// of the signal that ended the program. complain is told what cannot be killed.
+// Wait blocks until the program and all its descendants have exited. Descendants that outlive the
+// program are killed, unless the job was sent SIGTERM: then they may run until SIGKILL is sent.
+// Wait returns the program's exit code, or 128 plus the number of the signal that terminated it.
+// It calls complain when a process cannot be signaled.
 func (j *Job) Wait(complain func(error)) int {
 	if j.guard != nil {
 		return j.waitGuard()

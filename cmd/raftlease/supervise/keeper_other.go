@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// Keeper is this process, which also is the one that the user has started.
+// Keeper starts and stops the program. On this system it is the process that the user started.
 type Keeper struct{ signals chan os.Signal }
 
-// SplitWithNote returns the keeper, which this process is from now on.
+// SplitWithNote makes this process the keeper and starts to catch signals. On this system it starts
+// no second process, ignores its arguments and never fails.
 func SplitWithNote(int, func([]byte)) (*Keeper, error) {
 	k := &Keeper{signals: make(chan os.Signal, 16)}
 	signal.Notify(k.signals, passed...)
@@ -22,16 +23,16 @@ func SplitWithNote(int, func([]byte)) (*Keeper, error) {
 	return k, nil
 }
 
-// BeginWithNote allows the program to begin.
+// BeginWithNote returns nil immediately: on this system the program may always start.
 func (k *Keeper) BeginWithNote(context.Context, []byte) error { return nil }
 
-// End does nothing: Signals has all signals here, once.
+// End does nothing: on this system [Keeper.Signals] delivers every signal once.
 func (k *Keeper) End() {}
 
 // Job is a running program with its process group.
 type Job struct{ cmd *exec.Cmd }
 
-// Start starts cmd.
+// Start starts cmd, in its own process group if the system has process groups.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	cmd.SysProcAttr = Attributes()
 	cmd, err := start(cmd)
@@ -41,10 +42,11 @@ func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	return &Job{cmd}, nil
 }
 
-// StartApart is Start for one of several programs.
+// StartApart starts cmd as one of several concurrent programs. On this system it is the same as
+// [Keeper.Start].
 func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) { return k.Start(cmd) }
 
-// Guard returns: there are no guards here.
+// Guard does nothing: guard processes exist only on Linux.
 func Guard() {}
 
 // Forward sends a reload signal to the program alone. Other signals go to its group, because the
@@ -57,17 +59,17 @@ func (j *Job) Forward(s os.Signal) error {
 	return nil
 }
 
-// Signal sends s to the group of the program.
+// Signal sends s to the program's process group. On a system without signals it kills the program.
 func (j *Job) Signal(s os.Signal) error { return signalGroup(j.cmd.Process, s) }
 
-// KillIn does nothing: there is no such timer.
+// KillIn does nothing: the kernel timer exists only on Linux.
 func (j *Job) KillIn(time.Duration) {}
 
-// Close has to be called after the last use of j, which has ended.
+// Close does nothing on this system. Portable code calls it after [Job.Wait] has returned.
 func (j *Job) Close() {}
 
-// Wait waits for the end of the program, kills what is left of its group, and returns
-// the exit code, or 128 and the number of the signal that ended the program.
+// Wait blocks until the program exits, and then kills the rest of its process group. It returns the
+// program's exit code, or 128 plus the number of the signal that terminated it.
 func (j *Job) Wait(complain func(error)) int {
 	_ = j.cmd.Wait() // the state tells
 	_ = j.Signal(os.Kill)

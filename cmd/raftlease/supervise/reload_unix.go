@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// IsReload reports whether s is one of the signals by which daemons are told to reload.
+// IsReload reports whether s is SIGHUP, SIGUSR1 or SIGUSR2, the signals that conventionally make a
+// daemon reload.
 func IsReload(s os.Signal) bool {
 	return s == syscall.SIGHUP || s == syscall.SIGUSR1 || s == syscall.SIGUSR2
 }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// RunFor runs cmd without supervision and kills it after limit.
+// RunFor runs cmd without supervision and waits for it to exit. After limit it kills the process,
+// but not its descendants. The error is that of [exec.Cmd.Run].
 func RunFor(cmd *exec.Cmd, limit time.Duration) error {
 	cmd, err := start(cmd)
 	if err != nil {

@@ -25,7 +25,7 @@ func newKillTimer() (*killTimer, error) {
 	t, e := &killTimer{}, event{signal: int32(unix.SIGKILL)}
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&e)), uintptr(unsafe.Pointer(&t.id)))
 	if errno != 0 {
-		return nil, fmt.Errorf("create a timer: %w", errno)
+		return nil, fmt.Errorf("create the kill timer: %w", errno)
 	}
 	return t, nil
 }

@@ -82,10 +82,10 @@ func (t *tree) descendants() ([]int, error) {
 // none gets away.
 func adopt() error {
 	if _, err := readProcess(strconv.Itoa(os.Getpid())); err != nil {
-		return fmt.Errorf("find the processes of a program: %w", err)
+		return fmt.Errorf("read /proc, which is needed to track the program's processes: %w", err)
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return fmt.Errorf("become the parent of orphans: %w", err)
+		return fmt.Errorf("become a child subreaper (PR_SET_CHILD_SUBREAPER): %w", err)
 	}
 	return nil
 }
@@ -155,7 +155,8 @@ func (t *tree) reap(pid int, changed func(unix.Signal), complain func(error)) un
 	}
 }
 
-// Attributes give a child a group of its own. It dies with the thread that starts it.
+// Attributes returns process attributes that start a child in its own process group. The kernel
+// kills the child when the OS thread that started it exits.
 func Attributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
