@@ -73,6 +73,9 @@ func Read(r io.Reader) (b Backup, err error) {
 	if err := json.Unmarshal(rest[:n], &b); err != nil {
 		return b, fmt.Errorf("%w: %w", errDamaged, err)
 	}
+	if len(b.Clusters) == 0 {
+		return b, fmt.Errorf("%w: its header names no cluster", errDamaged)
+	}
 	b.State, err = state.ReadSnapshot(r)
 	return b, err
 }
