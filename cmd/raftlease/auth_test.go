@@ -23,9 +23,9 @@ func TestCommand_AuthCheck(t *testing.T) {
 		code int
 		says string
 	}{
-		{"billing/eu --as billing", exitDone, `client "billing" may hold "billing/eu": line 2 lets it hold "billing" and all below it`},
-		{"billings --as billing", exitDenied, "no line covers this name"},
-		{"billing --as reports", exitDenied, "line 3 lets it read that, and no line lets it do more"},
+		{"billing/eu --as billing", exitDone, `client "billing" may hold "billing/eu": line 2 lets it hold "billing" and everything below it`},
+		{"billings --as billing", exitDenied, "no rule covers this name"},
+		{"billing --as reports", exitDenied, "line 3 allows only read access"},
 		{"billing --as reports --to read", exitDone, "line 3"},
 		{"billing", exitDenied, "a client without a name may not hold"},
 	} {

@@ -43,7 +43,7 @@ func TestCommand_RemoveAStranger(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
 	command(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is not a member`, "cluster status")
-	command(t, env, "cluster", "remove", "a").want(t, exitUsage, "not the last voter")
+	command(t, env, "cluster", "remove", "a").want(t, exitUsage, "other than the last voter")
 }
 
 func TestCommand_Completion(t *testing.T) {

@@ -317,7 +317,7 @@ func TestRun_HandsOver(t *testing.T) {
 	}
 	a := job("a", `trap 'echo asked; exit 4' TERM; echo begins; while :; do sleep 0.02; done`)
 	a.says("begins")
-	command(t, env, "handover", "job", "--to", "b").want(t, exitUsage, "waits for this name")
+	command(t, env, "handover", "job", "--to", "b").want(t, exitUsage, "waiting for this lease")
 	b := job("b", "echo $RAFTLEASE_TOKEN; "+stubborn)
 	var done result
 	for done = command(t, env, "handover", "job", "--to", "b", "-o", "json"); done.code == exitUsage; {

@@ -41,8 +41,8 @@ func TestCommand_Snapshot(t *testing.T) {
 	if err := os.WriteFile(at("cut"), whole[:len(whole)-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	command(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "cut off")
-	command(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "cut off")
+	command(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "truncated")
+	command(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "truncated")
 	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "longest known is 10s")
 	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "in use by another process")
 	if err := node.Close(); err != nil {

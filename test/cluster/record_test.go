@@ -125,7 +125,7 @@ func losesAll(t *testing.T, b *binaries) {
 		}
 	}
 	eventually(t, "the command believes that the disks are lost", func() bool { return exec.Command(b.path, gone...).Run() == nil })
-	b.ends(b.run["a"], 67, "no majority of its voters can come back")
+	b.ends(b.run["a"], 67, "permanently lost its majority")
 	b.run["a"], b.run["b"] = b.start("a"), b.start("b") // as a supervisor does
 	b.says("1 of 1 voters is up: nothing is granted for another ")
 	after, err := b.cl.AcquireWait(testContext(t), "job", "after", time.Minute)
