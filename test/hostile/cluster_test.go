@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -160,6 +161,29 @@ func (c *cluster) memory() map[string]int {
 		m[id] = n.memory()
 	}
 	return m
+}
+
+// watchMemory samples the memory of all members. peak ends that, and returns the highest value in MiB.
+func (c *cluster) watchMemory() (peak func() int) {
+	stop, result := make(chan struct{}), make(chan int)
+	go func() {
+		highest := 0
+		for tick := time.Tick(50 * time.Millisecond); ; {
+			for _, n := range c.nodes {
+				highest = max(highest, n.memory())
+			}
+			select {
+			case <-tick:
+			case <-stop:
+				result <- highest
+				return
+			}
+		}
+	}()
+	return sync.OnceValue(func() int {
+		close(stop)
+		return <-result
+	})
 }
 
 func (c *cluster) eventually(what string, ok func() bool) {

@@ -6,14 +6,22 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 )
 
-var full = flag.Bool("hostile.full", false, "attack with full force, and hold renewals to their quiet pace")
+var full = flag.Bool("hostile.full", false, "run every load at full size, and check the latency of renewals")
 
-var bystander = flag.Bool("hostile.bystander", false, "attack a second cluster instead: what renewals lose then is due to the shared machine")
+var bystander = flag.Bool("hostile.bystander", false, "load a second cluster instead, to measure the effect of the shared machine alone")
+
+var prebuilt = flag.String("hostile.program", "", "path of a raftlease binary to test instead of building one")
+
+// The bounds that hold under every load, besides no lost lease, no election and no crash.
+const (
+	maxP99    = 500 * time.Millisecond // of renewals
+	maxMemory = 1024                   // MiB of one node, at any time
+	maxKept   = 50                     // MiB that a node has not returned after the loads
+)
 
 // samples is the least number of renewals from which a 99th percentile is taken.
 const samples = 1000
@@ -33,6 +41,9 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if testing.Short() { // every test here needs the command, which is slow to build
 		return
+	}
+	if program = *prebuilt; program != "" {
+		os.Exit(m.Run())
 	}
 	dir, err := os.MkdirTemp("", "hostile")
 	if err != nil {
@@ -91,8 +102,7 @@ var attacks = []attack{
 // in the leases, in the log and for watchers.
 var storing = map[string]bool{"long lists": true, "data": true}
 
-// Nobody who may only connect can take a lease from its holder, stop a node or change the
-// leader, or fill its memory (G8).
+// No load costs a holder its lease, causes an election, stops a node or fills its memory.
 func TestAttacks(t *testing.T) { besiege(t, keys{}, attacks) }
 
 // besiege does the attacks, one after the other, to a cluster with these keys.
@@ -111,39 +121,22 @@ func besiege(t *testing.T, k keys, attacks []attack) {
 		target.hold(jobs)
 	}
 	target.keys = k
-	var quiet time.Duration
-	if *full {
-		quiet = c.quiet()
-	}
 	before := c.memory()
 	for _, a := range attacks {
 		if storing[a.name] {
 			before = c.recovers(before)
 		}
-		t.Run(a.name, func(t *testing.T) { c.in(t).withstands(a, target.in(t), quiet) })
+		t.Run(a.name, func(t *testing.T) { c.in(t).withstands(a, target.in(t)) })
 	}
 	c.recovers(before)
 }
 
-// quiet returns the 99th percentile of renewals while nobody attacks: the median of three, because the
-// first one includes the opening of connections, and an outlier would let every attack pass.
-func (c *cluster) quiet() time.Duration {
-	p99 := make([]time.Duration, 3)
-	c.holders.look()
-	for i := range p99 {
-		c.eventually("there are renewals to compare with", func() bool { return c.holders.seen() >= samples })
-		p99[i], _, _, _ = c.holders.look()
-	}
-	slices.Sort(p99)
-	return p99[1]
-}
-
-// recovers waits until no member has 50 MiB more than before, and returns what they have then.
+// recovers waits until no member has maxKept more than before, and returns what they have then.
 func (c *cluster) recovers(before map[string]int) map[string]int {
 	defer func() { c.t.Logf("memory was %v, and is %v MiB", before, c.memory()) }()
 	c.eventually(fmt.Sprintf("memory of %v MiB comes back from %v", before, c.memory()), func() bool {
 		for id, n := range c.nodes {
-			if n.memory() > before[id]+50 {
+			if n.memory() > before[id]+maxKept {
 				return false
 			}
 		}
@@ -160,7 +153,7 @@ func (c cluster) in(t testing.TB) *cluster {
 
 // withstands lets a be done to the leader of target, and then to a follower. With full force it is
 // repeated until enough renewals were timed.
-func (c *cluster) withstands(a attack, target *cluster, quiet time.Duration) {
+func (c *cluster) withstands(a attack, target *cluster) {
 	t, size := c.t, a.short
 	if *full {
 		size = a.full
@@ -168,6 +161,8 @@ func (c *cluster) withstands(a attack, target *cluster, quiet time.Duration) {
 	_, _, term := c.roles()
 	leader, follower, _ := target.roles()
 	c.holders.look()
+	peak := target.watchMemory()
+	defer peak()
 	began, rounds := time.Now(), 0
 	for ; rounds == 0 || *full && c.holders.seen() < samples && time.Since(began) < patience; rounds++ {
 		a.run(t, target, leader, size)
@@ -175,7 +170,8 @@ func (c *cluster) withstands(a attack, target *cluster, quiet time.Duration) {
 	}
 	c.renew(t)
 	p99, worst, n, lost := c.holders.look()
-	t.Logf("%d rounds in %v; memory %v MiB; %d renewals, p99 %v, quiet %v, longest %v", rounds, time.Since(began).Round(time.Millisecond), c.memory(), n, p99, quiet, worst)
+	t.Logf("%d rounds in %v; peak memory %d MiB; %d renewals, p99 %v, longest %v",
+		rounds, time.Since(began).Round(time.Millisecond), peak(), n, p99.Round(time.Millisecond), worst.Round(time.Millisecond))
 	if len(lost) > 0 {
 		t.Fatalf("%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
@@ -187,7 +183,10 @@ func (c *cluster) withstands(a attack, target *cluster, quiet time.Duration) {
 	if _, _, now := c.roles(); now != term {
 		t.Errorf("the term is %d, and was %d", now, term)
 	}
-	if *full && p99 > 10*max(quiet, 2*time.Millisecond) {
-		t.Errorf("renewals took up to %v (p99), and %v before", p99, quiet)
+	if peak() > maxMemory {
+		t.Errorf("a node used %d MiB, want at most %d", peak(), maxMemory)
+	}
+	if *full && p99 >= maxP99 {
+		t.Errorf("the 99th percentile of renewals is %v, want less than %v", p99, maxP99)
 	}
 }
