@@ -55,25 +55,3 @@ func TestMux_LogsWhomALimitCloses(t *testing.T) {
 		})
 	}
 }
-
-// G8: whoever serves a client's connection can tell its peer of the limit, before that closes it.
-func TestMux_LetsItsServerTellOfTheLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := &Mux{cfg: Config{MaxUnknown: 2, Logger: hclog.NewNullLogger()}, http: newQueue(nil), clients: admission.NewConns(1)}
-		defer m.http.Close()
-		var told []int
-		for range 2 {
-			c := &connFrom{addr: net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, says: strings.NewReader("GET")}
-			m.enter(c)
-			go m.sort(c)
-			conn, err := m.HTTP().Accept()
-			if err != nil {
-				t.Fatal(err)
-			}
-			conn.(interface{ OnDisplace(func(int)) }).OnDisplace(func(most int) { told = append(told, most) })
-		}
-		if len(told) != 1 || told[0] != 1 {
-			t.Errorf("told of the limits %v, want once of 1", told)
-		}
-	})
-}

@@ -330,7 +330,7 @@ func (m *Mux) count(all *admission.Conns, limit string, conn net.Conn, from stri
 	return c
 }
 
-// displaced logs that a limit has closed conn. Only the protocol above can tell the peer; see admission.Paced.OnDisplace.
+// displaced logs that a limit has closed conn.
 func (m *Mux) displaced(conn net.Conn, limit string, most int) {
 	if m.crowded.News(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("too many connections: closed one to make room", "addr", conn.RemoteAddr(), "limit", limit, "most", most)

@@ -204,21 +204,3 @@ func TestPaced_Earn(t *testing.T) {
 		})
 	}
 }
-
-// G8: a newcomer that comes while another connection is told of the limit makes room of its own.
-func TestConns_KeepTheirLimitWhileOneIsTold(t *testing.T) {
-	var closed []string
-	s := NewConns(1)
-	first, _ := s.Add(ends{name: "a", closed: &closed}, "x")
-	told := false
-	(*Line)(nil).Pace(first, nil).OnDisplace(func(int) {
-		if !told {
-			told = true
-			s.Add(ends{name: "c", closed: &closed}, "x")
-		}
-	})
-	s.Add(ends{name: "b", closed: &closed}, "x")
-	if want := []string{"b", "a"}; !slices.Equal(closed, want) || s.Len() != 1 {
-		t.Errorf("closed %v with %d left, want %v with 1", closed, s.Len(), want)
-	}
-}

@@ -46,8 +46,6 @@ type Conn struct {
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
 	holds atomic.Bool  // see Paced.Prefer
 
-	displaced atomic.Pointer[func(most int)] // see Paced.OnDisplace
-
 	excused chan struct{} // capacity 1; see excuse
 	origin  *origin
 
@@ -78,9 +76,6 @@ func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
 	s.from[from] = append(s.from[from], c)
 	s.mu.Unlock()
 	if closed != nil {
-		if tell := closed.displaced.Load(); tell != nil {
-			(*tell)(s.max)
-		}
 		closed.Close()
 	}
 	return c, closed

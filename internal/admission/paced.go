@@ -115,14 +115,6 @@ func (c *Paced) wait(n int) {
 	}
 }
 
-// OnDisplace has tell called before the Conns of c close it to make room, with how many connections they may have.
-// The newcomer waits for tell.
-func (c *Paced) OnDisplace(tell func(most int)) {
-	if c.counted != nil {
-		c.counted.displaced.Store(&tell)
-	}
-}
-
 // Seat reports whether c, a holder's connection, is among the first mostSeats of its origin that asked and
 // are still open. Only those are to be preferred: one call on each of thousands would be a flood too (G8).
 func (c *Paced) Seat() bool { return c.counted == nil || c.counted.seat() }

@@ -93,7 +93,7 @@ func stalls(t testing.TB, c *cluster, to *node, size int) {
 	c.outlast(t)
 }
 
-// Connections that ask once and stay. With full force a waiter from before them has to make room, and is told why.
+// Connections that send one request and stay. At full size they evict a waiter that came before them.
 func idlers(t testing.TB, c *cluster, to *node, size int) {
 	const acquire = `{"name": "idlers/%s", "owner": %q, "ttl": "600s", "wait": true}`
 	post(to, "LeaseService/Acquire", nil, strings.NewReader(fmt.Sprintf(acquire, to.addr, "first")))
@@ -108,9 +108,7 @@ func idlers(t testing.TB, c *cluster, to *node, size int) {
 	}
 	if *full {
 		_ = waiter.SetDeadline(time.Now().Add(patience))
-		if told, err := io.ReadAll(waiter); !bytes.Contains(told, []byte("too many connections")) {
-			t.Errorf("the waiter got %q, %v, want the limit", told, err)
-		}
+		hangsUp(t, waiter, io.Discard)
 	}
 	c.outlast(t)
 }

@@ -20,15 +20,14 @@ const (
 
 // caller is the other side of a connection.
 type caller struct {
-	conn         net.Conn
-	displaceable *displaceable // around conn; may be nil
-	unhandled    *unhandled    // around that
-	rash         atomic.Int32  // requests that were given up at once, less those that were not
-	urgent       atomic.Int32  // calls of that kind that are under way
-	preferred    atomic.Bool   // it has had the priority of holders
+	conn      net.Conn
+	unhandled *unhandled   // around conn; may be nil
+	rash      atomic.Int32 // requests that were given up at once, less those that were not
+	urgent    atomic.Int32 // calls of that kind that are under way
+	preferred atomic.Bool  // it has had the priority of holders
 }
 
-// callers returns each connection as an unhandled around a displaceable.
+// callers returns each connection as an unhandled.
 type callers struct {
 	net.Listener
 	unhandled *admission.Bytes
@@ -40,11 +39,7 @@ func (l callers) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &displaceable{Conn: conn}
-	if counted, is := conn.(interface{ OnDisplace(func(most int)) }); is {
-		counted.OnDisplace(c.displace)
-	}
-	return &unhandled{Conn: c, all: l.unhandled}, nil
+	return &unhandled{Conn: conn, all: l.unhandled}, nil
 }
 
 type callerKey struct{}
@@ -52,8 +47,7 @@ type callerKey struct{}
 func withCaller(ctx context.Context, conn net.Conn) context.Context {
 	c := &caller{conn: conn}
 	if counts, is := conn.(*unhandled); is {
-		c.unhandled, c.displaceable = counts, counts.Conn.(*displaceable)
-		c.conn = c.displaceable.Conn
+		c.unhandled, c.conn = counts, counts.Conn
 	}
 	return context.WithValue(ctx, callerKey{}, c)
 }
@@ -65,9 +59,7 @@ func begun(r *http.Request) (over func()) {
 	if c == nil {
 		return func() {}
 	}
-	if c.unhandled.handled(); r.ProtoMajor == 1 {
-		c.displaceable.asked()
-	}
+	c.unhandled.handled()
 	if p, is := c.conn.(paced); is {
 		p.Call(r.ProtoMajor == 1)
 	}

@@ -5,7 +5,6 @@ const (
 	h2Preface   = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	h2FrameHead = 9 // length of the payload (3 bytes), type (1), flags (1), stream (4)
 	h2Headers   = 1
-	h2GoAway    = 7
 )
 
 // frames follows the frames of HTTP/2 through one direction of a connection. The zero value stands before a frame.
