@@ -76,7 +76,7 @@ func Listen(cfg Config) (*Mux, error) {
 	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
 		lobby: admission.NewLobby(maxWaiting), clients: admission.NewConns(maxClients), members: admission.NewConns(maxMembers)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		m.arrivals, m.requests, m.holders = admission.OpenLines()
+		m.arrivals, m.requests, m.holders = admission.OpenLine(), admission.OpenLine(), admission.OpenLine()
 	}
 	m.wg.Go(m.accept)
 	m.wg.Go(m.admit)

@@ -46,31 +46,20 @@ type Conn struct {
 	heard atomic.Int64 // when something last came, in Unix nanoseconds
 	holds atomic.Bool  // see Paced.Prefer
 
-	excused chan struct{} // capacity 1; see excuse
-	origin  *origin
-
 	// Guarded by all.mu.
 	seated, gone bool
 	earned       time.Time // up to when its allowance is used
 }
 
-// origin has the locks by which the connections from one place pay one at a time; see Line.pay.
-type origin struct{ holders, others chan struct{} }
-
 // Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
 // for it, or nil.
 func (s *Conns) Add(conn net.Conn, from string) (c, closed *Conn) {
-	c = &Conn{Conn: conn, all: s, from: from, excused: make(chan struct{}, 1)}
+	c = &Conn{Conn: conn, all: s, from: from}
 	c.heard.Store(time.Now().UnixNano())
 	s.mu.Lock()
 	if s.open >= s.max {
 		closed = s.quietest()
 		s.remove(closed) // now, or the next newcomer would count on it too
-	}
-	if others := s.from[from]; len(others) > 0 {
-		c.origin = others[0].origin
-	} else {
-		c.origin = &origin{make(chan struct{}, 1), make(chan struct{}, 1)}
 	}
 	s.open++
 	s.from[from] = append(s.from[from], c)
@@ -176,14 +165,6 @@ func (c *Conn) earn() bool {
 	return left >= 0
 }
 
-// excuse ends a wait of c for the rate of a line, or else the next one.
-func (c *Conn) excuse() {
-	select {
-	case c.excused <- struct{}{}:
-	default:
-	}
-}
-
 // Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
@@ -198,6 +179,5 @@ func (c *Conn) Close() error {
 	c.all.mu.Lock()
 	c.all.remove(c)
 	c.all.mu.Unlock()
-	c.excuse() // it counts no more, so it must not stay in memory
 	return c.Conn.Close()
 }

@@ -16,7 +16,7 @@ import (
 // What comes from outside overtakes those who wait in line, however many they are.
 func TestLine_IsOvertaken(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := openLine(nil)
+	l := OpenLine()
 	defer l.Close()
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -42,7 +42,7 @@ func TestLine_IsOvertaken(t *testing.T) {
 // A line moves in a process that is never idle, and when it is closed.
 func TestLine_Moves(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := openLine(nil)
+	l := OpenLine()
 	var passed atomic.Int32
 	for range 100 {
 		go func() {
@@ -91,7 +91,7 @@ func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
 // work had the processor, so the speed of the machine does not matter.
 func TestLine_OpensInABusyProcess(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := openLine(nil)
+	l := OpenLine()
 	defer l.Close()
 	var passed atomic.Int32
 	go func() {
@@ -204,4 +204,21 @@ func TestBacklog(t *testing.T) {
 			t.Fatal("a backlog while nothing runs")
 		}
 	}
+}
+
+// A link asks Waits before it takes a reader that is held up for a silent peer.
+func TestPaced_Waits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &Line{first: make(chan struct{}, 1), passes: 500}
+		l.first <- struct{}{}
+		c := l.Pace(ends{}, l)
+		go c.Wait()
+		if synctest.Wait(); !c.Waits() {
+			t.Error("Waits is false while the connection is queued")
+		}
+		<-l.first
+		if synctest.Wait(); c.Waits() {
+			t.Error("Waits is true after its turn")
+		}
+	})
 }

@@ -21,15 +21,6 @@ const (
 	credit     = 1 << 10
 	mostCredit = 16 << 10
 	leastRead  = 128
-	// A connection waits for the throttle once it owes leastOwed, so its first call over HTTP never does. More
-	// than mostOwed is forgotten: it may have added up for days, on a connection that never had to wait.
-	callCost  = 250 * time.Microsecond
-	leastOwed = 2 * callCost
-	mostOwed  = 8 * time.Millisecond
-	// So is what it has not paid after mostPause: its share beside thousands is next to nothing, and the
-	// line bounds those. The next call of a holder may be a renewal.
-	mostPause      = 2 * time.Second
-	mostHoldsPause = 200 * time.Millisecond
 )
 
 // Paced is a connection that waits in a Line with what it has read. Meanwhile nothing more is
@@ -41,7 +32,6 @@ type Paced struct {
 	counted *Conn        // Conn, if it is one
 	free    atomic.Int64 // bytes that need not wait
 	calls   atomic.Int32 // the same in calls over HTTP
-	owed    atomic.Int64 // the cost of work that the throttle has not counted, in nanoseconds
 	waits   atomic.Bool
 
 	mu    sync.Mutex // held while it waits: a connection has one place in line
@@ -62,9 +52,6 @@ func (c *Paced) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
 		c.free.Store(0)
-		if err != nil {
-			c.owed.Store(0)
-		}
 		c.wait(1 + n/stepBytes)
 	}
 	return n, err
@@ -78,15 +65,8 @@ func (c *Paced) Call(pipelined bool) {
 	}
 	c.calls.Add(1)
 	c.free.Store(0)
-	if c.Spend(callCost); pipelined {
+	if pipelined {
 		c.Wait()
-	}
-}
-
-// Spend counts work for c, of a cost as for a Throttle. The next read or Wait waits for that.
-func (c *Paced) Spend(cost time.Duration) {
-	if c.owed.Load() < int64(mostOwed) {
-		c.owed.Add(int64(cost))
 	}
 }
 
@@ -103,13 +83,6 @@ func (c *Paced) wait(n int) {
 	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
 		c.waits.Store(true)
 		defer c.waits.Store(false)
-		if c.counted != nil && c.owed.Load() >= int64(leastOwed) {
-			most, origin := mostPause, c.counted.origin.others
-			if c.line.Load() == c.holders {
-				most, origin = mostHoldsPause, c.counted.origin.holders
-			}
-			c.line.Load().pay(time.Duration(c.owed.Swap(0)), most, origin, c.counted.excused)
-		}
 		c.line.Load().Wait()
 		c.began, c.steps = time.Now(), 0
 	}
@@ -136,11 +109,8 @@ func (c *Paced) Prefer() {
 	if c.free.Load() < mostCredit {
 		c.free.Add(credit)
 	}
-	was := c.line.Swap(c.holders)
-	if c.counted == nil {
-		return
-	}
-	if c.counted.holds.Store(true); was != c.holders {
-		c.counted.excuse()
+	c.line.Store(c.holders)
+	if c.counted != nil {
+		c.counted.holds.Store(true)
 	}
 }

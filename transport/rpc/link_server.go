@@ -52,7 +52,6 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	k := urgentOnLinks
 	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
 		k = waiters
-		pace.waits()
 	} else if is {
 		k = acquiresOnLinks
 	}

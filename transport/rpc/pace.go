@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -18,7 +17,6 @@ type paced interface {
 	Wait()
 	Waits() bool
 	Call(pipelined bool)
-	Spend(cost time.Duration)
 	Seat() bool
 	Earn()
 	Prefer()
@@ -43,7 +41,6 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if p == nil {
 			return next(ctx, r)
 		}
-		p.Spend(surcharge(r.Any()))
 		res, err := next(ctx, r)
 		switch {
 		case ctx.Err() != nil && kindOf(r.Spec().Procedure) != urgent:
@@ -55,24 +52,6 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		return res, err
 	}
-}
-
-// What work costs beyond a call over HTTP; see admission.Throttle.
-const (
-	renewalCost = 30 * time.Microsecond // in a batch
-	waiterCost  = 60 * time.Microsecond // on a link
-	putByteCost = 120 * time.Nanosecond // every member writes it to its log, its table and its snapshots
-)
-
-// surcharge returns that for a request, whether it is carried out or refused.
-func surcharge(request any) time.Duration {
-	switch r := request.(type) {
-	case *pb.RenewManyRequest:
-		return time.Duration(len(r.Renewals)) * renewalCost
-	case *pb.PutRequest:
-		return time.Duration(len(r.Data)) * putByteCost
-	}
-	return 0
 }
 
 // holds reports whether res, the answer to a call of procedure, has granted or renewed a lease.
@@ -103,8 +82,7 @@ func (pacing) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.St
 	}
 }
 
-// pacedStream waits before it encodes a message: one event wakes all watchers. It spends nothing: what others
-// write would hold up the renewals on this connection.
+// pacedStream waits before it encodes a message: one event wakes all watchers.
 type pacedStream struct {
 	connect.StreamingHandlerConn
 	conn paced
@@ -138,13 +116,6 @@ func (p *linkPacing) wait() {
 
 // heldUp reports whether the reader of the link waits.
 func (p *linkPacing) heldUp() bool { return p.conn != nil && p.conn.Waits() }
-
-// waits counts an acquire that waits: it keeps memory, and is not yet known to be in vain.
-func (p *linkPacing) waits() {
-	if p.conn != nil {
-		p.conn.Spend(waiterCost)
-	}
-}
 
 // answered notes the end of a call.
 func (p *linkPacing) answered(response proto.Message, err error) {

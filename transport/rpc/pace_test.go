@@ -31,16 +31,14 @@ type noting struct {
 	told   string
 	noSeat bool
 	waits  atomic.Bool
-	spent  time.Duration
 }
 
-func (c *noting) Wait()                 { c.told += "wait" }
-func (c *noting) Waits() bool           { return c.waits.Load() }
-func (c *noting) Call(pipelined bool)   { c.told += fmt.Sprint("call ", pipelined) }
-func (c *noting) Spend(n time.Duration) { c.spent += n }
-func (c *noting) Seat() bool            { return !c.noSeat }
-func (c *noting) Earn()                 { c.told += "earn" }
-func (c *noting) Prefer()               { c.told += "prefer" }
+func (c *noting) Wait()               { c.told += "wait" }
+func (c *noting) Waits() bool         { return c.waits.Load() }
+func (c *noting) Call(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
+func (c *noting) Seat() bool          { return !c.noSeat }
+func (c *noting) Earn()               { c.told += "earn" }
+func (c *noting) Prefer()             { c.told += "prefer" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -137,38 +135,15 @@ func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
 	admits(false, "prefer")
 }
 
-// G8: what costs a node more than a call counts for more. Only a call of HTTP/1.1 waits itself.
-func TestPacing_Surcharges(t *testing.T) {
-	call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
-		return nil, errors.New("refused")
-	})
-	for r, want := range map[connect.AnyRequest]time.Duration{
-		connect.NewRequest(&pb.GetRequest{}):                                             0,
-		connect.NewRequest(&pb.PutRequest{Data: make([]byte, 100)}):                      100 * putByteCost,
-		connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 10)}): 10 * renewalCost,
-	} {
-		conn := &noting{}
-		if _, _ = call(withCaller(t.Context(), conn), r); conn.spent != want {
-			t.Errorf("%T: spent %v, want %v", r.Any(), conn.spent, want)
-		}
-	}
-	for version, want := range map[int]string{1: "call true", 2: "call false"} {
-		conn := &noting{}
-		if begun((&http.Request{ProtoMajor: version}).WithContext(withCaller(t.Context(), conn)))(); conn.told != want {
-			t.Errorf("HTTP/%d: got %q, want %q", version, conn.told, want)
-		}
-	}
-}
-
 type discarding struct{ connect.StreamingHandlerConn }
 
 func (discarding) Send(any) error { return nil }
 
-// G8: an event waits in line, but costs its connection nothing: others could hold up its renewals by writing.
-func TestPacing_EventsCostNothing(t *testing.T) {
+// One write wakes all watchers, so each event waits for idle time.
+func TestPacing_EventsWait(t *testing.T) {
 	conn := &noting{}
-	if err := (pacedStream{discarding{}, conn}).Send(&pb.Lease{Data: make([]byte, 64<<10)}); err != nil || conn.told != "wait" || conn.spent != 0 {
-		t.Errorf("got %v, %q, and spent %v", err, conn.told, conn.spent)
+	if err := (pacedStream{discarding{}, conn}).Send(&pb.Lease{Data: make([]byte, 64<<10)}); err != nil || conn.told != "wait" {
+		t.Errorf("got %v, %q", err, conn.told)
 	}
 }
 
@@ -203,8 +178,8 @@ func TestPacing_OfALinkThatIsServed(t *testing.T) {
 		r := httptest.NewRequestWithContext(withCaller(t.Context(), conn), http.MethodGet, linkPath, nil)
 		r.Header.Set("Upgrade", linkProtocol)
 		s.serveLink(hijackable{conn: member}, r, admission.NewBytes(maxUnread))
-		if want := strings.Repeat("wait", calls-mostInVain-1); conn.told != want || conn.spent != calls*waiterCost {
-			t.Errorf("got %q and spent %v, want %q and %v", conn.told, conn.spent, want, calls*waiterCost)
+		if want := strings.Repeat("wait", calls-mostInVain-1); conn.told != want {
+			t.Errorf("got %q, want %q", conn.told, want)
 		}
 	})
 }
