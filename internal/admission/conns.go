@@ -11,13 +11,6 @@ import (
 const (
 	// mostSeats is how many connections from one origin may have the priority of holders; see Paced.Seat.
 	mostSeats = 64
-	// A connection earns the priority once in earnPause, and less often when all seats together would exceed
-	// earnRate a second. It can save up earnSaved times, and fewer when all together would exceed allSaved.
-	// See Paced.Earn.
-	earnPause = time.Second / 8
-	earnRate  = 1000
-	earnSaved = 16
-	allSaved  = 128
 )
 
 // Conns are the open connections of one kind. One more than there may be closes another:
@@ -26,11 +19,10 @@ const (
 type Conns struct {
 	max int
 
-	mu     sync.Mutex
-	open   int
-	from   map[string][]*Conn
-	seats  map[string]int // how many of these are seated
-	seated int            // the sum of seats
+	mu    sync.Mutex
+	open  int
+	from  map[string][]*Conn
+	seats map[string]int // how many of these are seated
 }
 
 // NewConns returns the place for up to max connections.
@@ -48,7 +40,6 @@ type Conn struct {
 
 	// Guarded by all.mu.
 	seated, gone bool
-	earned       time.Time // up to when its allowance is used
 }
 
 // Add takes a connection in, which comes from there. Use c instead. closed is the one that had to go
@@ -78,7 +69,6 @@ func (s *Conns) remove(c *Conn) {
 	s.open--
 	if c.gone = true; c.seated {
 		s.seats[c.from]--
-		s.seated--
 	}
 	if s.from[c.from] = slices.DeleteFunc(s.from[c.from], func(o *Conn) bool { return o == c }); len(s.from[c.from]) == 0 {
 		delete(s.from, c.from)
@@ -147,22 +137,8 @@ func (c *Conn) seat() bool {
 	if !c.seated && !c.gone && c.all.seats[c.from] < mostSeats {
 		c.seated = true
 		c.all.seats[c.from]++
-		c.all.seated++
 	}
 	return c.seated
-}
-
-// earn takes one from the allowance of c, and reports whether there was one.
-func (c *Conn) earn() bool {
-	c.all.mu.Lock()
-	defer c.all.mu.Unlock()
-	now, pause := time.Now(), max(earnPause, time.Duration(c.all.seated)*time.Second/earnRate)
-	saved := min(max(allSaved/max(c.all.seated, 1), 2), earnSaved)
-	left := min(now.Sub(c.earned), time.Duration(saved)*pause) - pause
-	if left >= 0 {
-		c.earned = now.Add(-left)
-	}
-	return left >= 0
 }
 
 // Read implements net.Conn.

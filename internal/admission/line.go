@@ -3,7 +3,6 @@ package admission
 import (
 	"os"
 	"runtime"
-	"runtime/metrics"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -15,13 +14,6 @@ const (
 	prompt     = 2 * time.Millisecond
 	mostBehind = 200 * time.Millisecond
 	openTime   = 2 * time.Second
-	// One processor may poll while another has a backlog. The line waits for that too, and looks again after
-	// each backlogPause. It goes on after mostBacklog: the work may not be its own.
-	backlogPause = 100 * time.Microsecond
-	mostBacklog  = 10 * time.Millisecond
-	// A line that does not get empty moves for rest, and then stands for as long. The system lets the
-	// threads of a process that never sleeps wait for whole time slices, also those that serve holders.
-	rest = time.Millisecond
 )
 
 // Line gives work a lower priority than whatever else comes from the network.
@@ -34,13 +26,11 @@ const (
 //
 // In a nil Line nobody waits. Safe for concurrent use.
 type Line struct {
-	r, w    *os.File
-	poller  syscall.RawConn // of r
-	backlog func() bool     // may be nil
+	r, w   *os.File
+	poller syscall.RawConn // of r
 
 	first  chan struct{} // a lock that keeps the order of arrival
 	passes int           // how many may go before the next poll
-	rested time.Time     // when it was last empty, or ended a rest
 
 	opened atomic.Pointer[time.Time] // when the last openTime began
 }
@@ -51,7 +41,7 @@ func OpenLine() *Line {
 	if err != nil {
 		return nil
 	}
-	l := &Line{r: r, w: w, backlog: backlog, first: make(chan struct{}, 1)}
+	l := &Line{r: r, w: w, first: make(chan struct{}, 1)}
 	if l.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
 		l.Close()
 		return nil
@@ -64,12 +54,7 @@ func (l *Line) Wait() {
 	if l == nil || l.open() {
 		return
 	}
-	select {
-	case l.first <- struct{}{}:
-		l.rested = time.Now()
-	default:
-		l.first <- struct{}{}
-	}
+	l.first <- struct{}{}
 	if l.passes == 0 && !l.open() {
 		l.awaitProcessor()
 		l.passes = (runtime.GOMAXPROCS(0) + 1) / 2
@@ -86,30 +71,16 @@ func within(since *time.Time, d time.Duration) bool { return since != nil && tim
 // awaitProcessor sleeps until a processor is free, and opens l if none becomes free. Nobody passes
 // after a late poll: else a flood of costly calls would keep polls late, and so open l. l.first is held.
 func (l *Line) awaitProcessor() {
-	if time.Since(l.rested) > rest {
-		time.Sleep(rest)
-		l.rested = time.Now()
-	}
 	for behind := time.Duration(0); behind < mostBehind; {
 		began := time.Now()
 		l.poll()
 		took := time.Since(began)
 		if took <= prompt {
-			for time.Since(began) < mostBacklog && l.backlog != nil && l.backlog() {
-				time.Sleep(backlogPause)
-			}
 			return
 		}
 		behind += min(took, mostBehind/2) // one pause of the process proves nothing
 	}
 	l.opened.Store(new(time.Now()))
-}
-
-// backlog reports whether more goroutines wait for a processor than there are processors.
-func backlog() bool {
-	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	metrics.Read(runnable)
-	return runnable[0].Value.Uint64() > uint64(runtime.GOMAXPROCS(0))
 }
 
 // poll sleeps until Go has polled the network. Errors mean that l is closed.

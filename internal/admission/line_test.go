@@ -170,42 +170,6 @@ func TestPaced_Turns(t *testing.T) {
 	}
 }
 
-// G8: a prompt poll is not enough while goroutines wait for another processor, but those cannot stop the line.
-func TestLine_WaitsForABacklog(t *testing.T) {
-	for lasts, want := range map[time.Duration]time.Duration{0: 0, 3 * time.Millisecond: 3 * time.Millisecond, time.Hour: mostBacklog} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			l := &Line{first: make(chan struct{}, 1), poller: &working{}, backlog: func() bool { return time.Since(began) < lasts }}
-			if l.Wait(); time.Since(began) != want || l.open() {
-				t.Errorf("backlog for %v: passed after %v, want %v; open: %v", lasts, time.Since(began), want, l.open())
-			}
-		})
-	}
-}
-
-func TestBacklog(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	var stop atomic.Bool
-	var busy sync.WaitGroup
-	for range 8 {
-		busy.Go(func() {
-			for !stop.Load() {
-				runtime.Gosched()
-			}
-		})
-	}
-	if !backlog() {
-		t.Error("no backlog while eight goroutines wait for one processor")
-	}
-	stop.Store(true)
-	busy.Wait()
-	for tries := 0; backlog(); tries++ { // the collector may be at work
-		if runtime.Gosched(); tries == 100_000 {
-			t.Fatal("a backlog while nothing runs")
-		}
-	}
-}
-
 // A link asks Waits before it takes a reader that is held up for a silent peer.
 func TestPaced_Waits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

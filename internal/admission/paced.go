@@ -57,15 +57,14 @@ func (c *Paced) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Call counts a call over HTTP, unless c has earned it. The next read
-// waits for that. With pipelined the call itself does: one read may have brought dozens.
+// Call counts a call over HTTP. Unless c has earned it, the next read waits. With pipelined the call
+// itself does: one read may have brought dozens.
 func (c *Paced) Call(pipelined bool) {
 	if c.calls.Add(-1) >= 0 {
 		return
 	}
 	c.calls.Add(1)
-	c.free.Store(0)
-	if pipelined {
+	if c.free.Store(0); pipelined {
 		c.Wait()
 	}
 }
@@ -92,22 +91,14 @@ func (c *Paced) wait(n int) {
 // are still open. Only those are to be preferred: one call on each of thousands would be a flood too (G8).
 func (c *Paced) Seat() bool { return c.counted == nil || c.counted.seat() }
 
-// Earn is Prefer at a limited rate, for calls that cost the node much and their sender nothing. A holder can
-// renew or acquire its own lease as often as it likes, and each of these calls would pay for the next (G8).
-func (c *Paced) Earn() {
-	if c.counted == nil || c.counted.earn() {
-		if c.calls.Load() < earnSaved {
-			c.calls.Add(1)
-		}
-		c.Prefer()
-	}
-}
-
 // Prefer takes c for a holder's: its next call is read at once, further ones wait only behind
 // other holders, and its Conns spare it.
 func (c *Paced) Prefer() {
 	if c.free.Load() < mostCredit {
 		c.free.Add(credit)
+	}
+	if c.calls.Load() < mostCredit/credit {
+		c.calls.Add(1)
 	}
 	c.line.Store(c.holders)
 	if c.counted != nil {

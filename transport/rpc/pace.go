@@ -18,7 +18,6 @@ type paced interface {
 	Waits() bool
 	Call(pipelined bool)
 	Seat() bool
-	Earn()
 	Prefer()
 }
 
@@ -48,7 +47,7 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		case err != nil:
 		case r.Spec().Procedure == raftleasev1connect.PeerServiceHelloProcedure, holds(r.Spec().Procedure, res) && p.Seat():
 			ctx.Value(callerKey{}).(*caller).preferred.Store(true)
-			p.Earn()
+			p.Prefer()
 		}
 		return res, err
 	}

@@ -33,11 +33,10 @@ type noting struct {
 	waits  atomic.Bool
 }
 
+func (c *noting) Call(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
 func (c *noting) Wait()               { c.told += "wait" }
 func (c *noting) Waits() bool         { return c.waits.Load() }
-func (c *noting) Call(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
 func (c *noting) Seat() bool          { return !c.noSeat }
-func (c *noting) Earn()               { c.told += "earn" }
 func (c *noting) Prefer()             { c.told += "prefer" }
 
 type requestFor struct {
@@ -55,8 +54,8 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		err       error
 		want      string
 	}{
-		{raftleasev1connect.LeaseServiceRenewProcedure, nil, "earn"},
-		{raftleasev1connect.LeaseServiceAcquireProcedure, nil, "earn"},
+		{raftleasev1connect.LeaseServiceRenewProcedure, nil, "prefer"},
+		{raftleasev1connect.LeaseServiceAcquireProcedure, nil, "prefer"},
 		{raftleasev1connect.LeaseServiceRenewProcedure, errors.New("lost"), ""},
 		{raftleasev1connect.ClusterServiceStatusProcedure, nil, ""},
 	} {
@@ -87,7 +86,7 @@ func TestPacing_CallsThatHaveEnded(t *testing.T) {
 
 func TestPacing_OnlyMembersNeedNoSeat(t *testing.T) {
 	var _ paced = (*admission.Paced)(nil)
-	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "earn"} {
+	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "prefer"} {
 		conn := &noting{noSeat: true}
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 		if _, err := call(withCaller(t.Context(), conn), requestFor{procedure: procedure}); err != nil || conn.told != want {
@@ -102,7 +101,7 @@ func TestPacing_RenewManyHasToRenew(t *testing.T) {
 	for _, c := range []struct {
 		results []*pb.RenewResult
 		want    string
-	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "earn"}} {
+	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "prefer"}} {
 		conn := &noting{}
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
 			return connect.NewResponse(&pb.RenewManyResponse{Results: c.results}), nil
