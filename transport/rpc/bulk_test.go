@@ -71,9 +71,6 @@ func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (
 		}()
 		synctest.Wait()
 	}
-	if _, batch := any(request).(*pb.RenewManyRequest); batch { // they keep their distance
-		time.Sleep(mostBatched * batchPause)
-	}
 	if got := int(n.begun.Load()); got != want {
 		t.Errorf("%d of %d %T have begun, want %d", got, sent, request, want)
 	}
@@ -137,55 +134,4 @@ func refusedBatchesTakeNoRoom(t *testing.T) {
 		})
 	}
 	callers.Wait()
-}
-
-// G8: batches begin one after the other, so that a renewal of another holder waits behind one at most.
-func TestBulk_BatchesKeepTheirDistance(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		began, at := time.Now(), make(chan time.Duration)
-		call := newBulk().limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
-			at <- time.Since(began)
-			return nil, nil
-		})
-		for range 3 {
-			go func() {
-				_, _ = call(t.Context(), connect.NewRequest(&pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 500)}))
-			}()
-		}
-		for i := range time.Duration(3) {
-			if got, want := <-at, i*500*batchPause; got != want {
-				t.Errorf("batch %d began after %v, want %v", i, got, want)
-			}
-		}
-	})
-}
-
-// G8: large answers that are asked for by the hundred come at a bounded rate, and one at a time without a pause.
-func TestBulk_QueuedReadsHaveARate(t *testing.T) {
-	const names, reads = 200, 400
-	const size = 50<<10 + names*elementBytes
-	page := connect.NewResponse(&pb.ListResponse{Leases: append(make([]*pb.Lease, names-1), &pb.Lease{Data: make([]byte, 50<<10)})})
-	atRate := time.Duration(reads*size) * time.Second / queuedRate
-	for callers, want := range map[int]time.Duration{1: 0, reads: atRate} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			call := newBulk().limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
-				time.Sleep(time.Microsecond)
-				return page, nil
-			})
-			var all sync.WaitGroup
-			for range callers {
-				all.Go(func() {
-					for range reads / callers {
-						if _, err := call(t.Context(), connect.NewRequest(&pb.ListRequest{})); err != nil {
-							t.Error(err)
-						}
-					}
-				})
-			}
-			if all.Wait(); (time.Since(began) - want).Abs() > atRate/20 {
-				t.Errorf("%d callers took %v, want about %v", callers, time.Since(began), want)
-			}
-		})
-	}
 }

@@ -4,27 +4,14 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"sync/atomic"
-	"time"
 
 	"github.com/raftlease/raftlease/internal/admission"
-)
-
-const (
-	// rash is how soon after its request a caller has to leave to have wanted no answer.
-	rash = 10 * time.Millisecond
-	// mostRash is how many more such requests than others may come on a connection. Each costs
-	// a handler, and its sender nothing (CVE-2023-44487).
-	mostRash = 200
 )
 
 // caller is the other side of a connection.
 type caller struct {
 	conn      net.Conn
-	unhandled *unhandled   // around conn; may be nil
-	rash      atomic.Int32 // requests that were given up at once, less those that were not
-	urgent    atomic.Int32 // calls of that kind that are under way
-	preferred atomic.Bool  // it has had the priority of holders
+	unhandled *unhandled // around conn; may be nil
 }
 
 // callers returns each connection as an unhandled.
@@ -52,28 +39,12 @@ func withCaller(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// begun notes that a request begins. Call what it returns when it is over: who gives up one
-// request after the other as soon as it is sent loses the connection.
-func begun(r *http.Request) (over func()) {
-	c, _ := r.Context().Value(callerKey{}).(*caller)
-	if c == nil {
-		return func() {}
-	}
-	c.unhandled.handled()
-	if p, is := c.conn.(paced); is {
-		p.Call(r.ProtoMajor == 1)
-	}
-	began := time.Now()
-	return func() {
-		switch {
-		case r.Context().Err() == nil:
-			if c.rash.Load() > 0 {
-				c.rash.Add(-1)
-			}
-		case time.Since(began) < rash:
-			if c.rash.Add(1) == mostRash {
-				c.conn.Close()
-			}
+// begun notes that a request has reached the handler.
+func begun(r *http.Request) {
+	if c, known := r.Context().Value(callerKey{}).(*caller); known {
+		c.unhandled.handled()
+		if p, is := c.conn.(paced); is {
+			p.Call(r.ProtoMajor == 1)
 		}
 	}
 }

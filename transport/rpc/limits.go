@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -26,7 +25,7 @@ const (
 
 	// maxArriving is what may have come of requests that have not begun to be carried out.
 	maxArriving = 32 << 20
-	// mostStalled is how many of them may be urgent calls. With mostStuck they leave places that are not spare.
+	// mostStalled is how many of them may be urgent calls. With mostStuck they leave places for others.
 	mostStalled = 1024
 	// maxUnread is what there may be of answers that their callers have not read, and mostUnread how
 	// many: fewer than calls of any kind that matters, so that they leave room for others. Smaller ones than
@@ -74,23 +73,6 @@ const (
 // while it comes over HTTP, and 2 kB on a link.
 var mostCalls = [kinds]int{
 	others: 4096, urgent: 4096, watchers: 512, followers: 1024, links: 512, urgentOnLinks: 512, acquiresOnLinks: 512, waiters: 1 << 15,
-}
-
-// One spareShare of the urgent places is spare: only a connection that has the priority of holders gets one,
-// while it has at most mostSpare urgent calls. So all seats of one address cannot take them all, in
-// whatever way a flood manages to keep its places (G8).
-const (
-	spareShare = 4
-	mostSpare  = 12
-)
-
-// mayTakeSpare counts a call of kind k until over is called, and reports whether it may have a spare place.
-func mayTakeSpare(ctx context.Context, k kind) (may bool, over func()) {
-	c, known := ctx.Value(callerKey{}).(*caller)
-	if !known || k != urgent {
-		return false, func() {}
-	}
-	return c.urgent.Add(1) <= mostSpare && c.preferred.Load(), func() { c.urgent.Add(-1) }
 }
 
 func kindOf(path string) kind {

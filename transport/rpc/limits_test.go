@@ -114,31 +114,8 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 func TestServer_StalledRenewalsLeaveRoom(t *testing.T) {
 	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostStalled+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
-	if left := mostCalls[urgent] - mostCalls[urgent]/spareShare - mostStalled - mostStuck; left < 512 {
+	if left := mostCalls[urgent] - mostStalled - mostStuck; left < 512 {
 		t.Errorf("with unread answers they leave %d places to a holder's new connection, want 512", left)
-	}
-}
-
-// G8: however a flood keeps its urgent places, holders have some, and no few of them can take all of those.
-func TestServer_HoldersHaveSparePlaces(t *testing.T) {
-	s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
-	takes := func(preferred bool) (n int) {
-		ctx := withCaller(t.Context(), nil)
-		ctx.Value(callerKey{}).(*caller).preferred.Store(preferred)
-		for ; ; n++ {
-			spare, _ := mayTakeSpare(ctx, urgent)
-			if refusal, _ := s.begin(urgent, spare); refusal != nil {
-				return n
-			}
-		}
-	}
-	if got, want := takes(false), mostCalls[urgent]*3/4; got != want || takes(false) != 0 {
-		t.Errorf("a flood has %d places, want %d and none for the next", got, want)
-	}
-	for i := range 64 + 1 { // the seats of one address, and a holder
-		if got := takes(true); got != mostSpare {
-			t.Fatalf("holder %d has %d places, want %d", i, got, mostSpare)
-		}
 	}
 }
 

@@ -34,11 +34,10 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *admis
 	}
 	conn.SetDeadline(time.Time{})
 	cluster, pace := r.Header.Get(clusterHeader), &linkPacing{conn: pacedOf(r.Context())}
-	cfg := link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout, Pace: pace.wait, HeldUp: pace.heldUp}
+	cfg := link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout, HeldUp: pace.heldUp}
 	c := link.Serving(r.Context(), conn, cfg,
 		func(t *async.Task, request []byte, answer func([]byte)) {
 			if !s.startOnLink(t, cluster, pace, request, answer) {
-				pace.answered(nil, errDeclined)
 				answer(encodeAnswer(nil, errDeclined)) // over HTTP the caller is told what is wrong
 			}
 		})
@@ -55,7 +54,7 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	} else if is {
 		k = acquiresOnLinks
 	}
-	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k, pace.floods()) {
+	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k) {
 		return false
 	}
 	var answered atomic.Bool
@@ -76,13 +75,9 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	return true
 }
 
-// beginOnLink is begin for a call on a link. These cost their sender next to nothing, so a flood gets only half
-// of the places, and leaves room for the links of holders.
-func (s *Server) beginOnLink(k kind, flood bool) bool {
+// beginOnLink is begin for a call on a link.
+func (s *Server) beginOnLink(k kind) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if flood && k != waiters {
-		return s.take(k, s.most[k]/2)
-	}
 	return s.take(k, s.most[k])
 }

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -42,11 +41,8 @@ func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		res, err := next(ctx, r)
 		switch {
-		case ctx.Err() != nil && kindOf(r.Spec().Procedure) != urgent:
-			p.Wait() // thousands of waiters end with one connection; an urgent call would wait with its place
 		case err != nil:
 		case r.Spec().Procedure == raftleasev1connect.PeerServiceHelloProcedure, holds(r.Spec().Procedure, res) && p.Seat():
-			ctx.Value(callerKey{}).(*caller).preferred.Store(true)
 			p.Prefer()
 		}
 		return res, err
@@ -93,24 +89,9 @@ func (s pacedStream) Send(m any) error {
 	return s.StreamingHandlerConn.Send(m)
 }
 
-// mostInVain is how many calls in a row may end without a grant or a renewal before their link is taken
-// for a flood.
-const mostInVain = 64
-
-// linkPacing is pacing for a link. One read brings hundreds of calls there, so the calls wait too.
+// linkPacing is pacing for a link.
 type linkPacing struct {
-	conn   paced        // may be nil
-	inVain atomic.Int64 // calls that have ended since the last grant or renewal
-}
-
-// floods reports whether the calls of the link are a flood.
-func (p *linkPacing) floods() bool { return p.inVain.Load() > mostInVain }
-
-// wait returns when the next call may start, or be cancelled.
-func (p *linkPacing) wait() {
-	if p.conn != nil && p.floods() {
-		p.conn.Wait()
-	}
+	conn paced // may be nil
 }
 
 // heldUp reports whether the reader of the link waits.
@@ -118,12 +99,7 @@ func (p *linkPacing) heldUp() bool { return p.conn != nil && p.conn.Waits() }
 
 // answered notes the end of a call.
 func (p *linkPacing) answered(response proto.Message, err error) {
-	if _, released := response.(*pb.ReleaseResponse); err != nil || released {
-		p.inVain.Add(1)
-		return
-	}
-	p.inVain.Store(0)
-	if p.conn != nil {
+	if _, released := response.(*pb.ReleaseResponse); p.conn != nil && err == nil && !released {
 		p.conn.Prefer()
 	}
 }

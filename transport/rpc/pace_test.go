@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -65,22 +64,6 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		if _, err := call(ctx, requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
 			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
 		}
-		if spare, _ := mayTakeSpare(ctx, urgent); spare != (c.want != "") {
-			t.Errorf("%s, %v: may have a spare place: %v", c.procedure, c.err, spare)
-		}
-	}
-}
-
-// G8: a call that has ended waits in line, but not with an urgent place: its caller can have it end at once.
-func TestPacing_CallsThatHaveEnded(t *testing.T) {
-	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.LeaseServiceAcquireProcedure: "wait"} {
-		conn := &noting{}
-		ctx, cancel := context.WithCancel(withCaller(t.Context(), conn))
-		cancel()
-		call := pacing{}.WrapUnary(func(ctx context.Context, _ connect.AnyRequest) (connect.AnyResponse, error) { return nil, ctx.Err() })
-		if _, _ = call(ctx, requestFor{procedure: procedure}); conn.told != want {
-			t.Errorf("%s: got %q, want %q", procedure, conn.told, want)
-		}
 	}
 }
 
@@ -113,27 +96,6 @@ func TestPacing_RenewManyHasToRenew(t *testing.T) {
 	}
 }
 
-func TestPacing_LinksWaitUntilTheyHold(t *testing.T) {
-	conn := &noting{}
-	p := &linkPacing{conn: conn}
-	for range mostInVain {
-		p.answered(&pb.RenewResponse{}, errors.New("lost"))
-	}
-	admits := func(flood bool, told string) {
-		t.Helper()
-		p.wait()
-		if got := p.floods(); got != flood || conn.told != told {
-			t.Errorf("got %v, %q, want %v, %q", got, conn.told, flood, told)
-		}
-		conn.told = ""
-	}
-	admits(false, "")
-	p.answered(&pb.ReleaseResponse{}, nil)
-	admits(true, "wait")
-	p.answered(&pb.RenewResponse{}, nil)
-	admits(false, "prefer")
-}
-
 type discarding struct{ connect.StreamingHandlerConn }
 
 func (discarding) Send(any) error { return nil }
@@ -153,34 +115,6 @@ type hijackable struct {
 
 func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), nil), nil
-}
-
-// G8: a link that is served counts its waiters, and waits in line once it is a flood.
-func TestPacing_OfALinkThatIsServed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const calls = mostInVain + 4
-		caller, member := net.Pipe()
-		go func() { _, _ = io.Copy(io.Discard, caller) }()
-		go func() {
-			defer caller.Close()
-			request, _ := encodeRequest(linkAcquire, 0, &pb.AcquireRequest{Wait: true})
-			for id := range uint64(calls) {
-				head := append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), 1)
-				_, _ = caller.Write(append(binary.BigEndian.AppendUint64(head, id), request...))
-			}
-			synctest.Wait()
-		}()
-		n, conn := &node{}, &noting{}
-		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n, Start: func(_ *async.Task, _ time.Duration, _ proto.Message, done func(proto.Message, error)) {
-			done(nil, unavailable("refused"))
-		}})
-		r := httptest.NewRequestWithContext(withCaller(t.Context(), conn), http.MethodGet, linkPath, nil)
-		r.Header.Set("Upgrade", linkProtocol)
-		s.serveLink(hijackable{conn: member}, r, admission.NewBytes(maxUnread))
-		if want := strings.Repeat("wait", calls-mostInVain-1); conn.told != want {
-			t.Errorf("got %q, want %q", conn.told, want)
-		}
-	})
 }
 
 // G8: a member that holds up its own reader does not take that for the silence of the caller, whose waiters would

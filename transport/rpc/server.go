@@ -103,7 +103,7 @@ func NewServer(cfg ServerConfig) *Server {
 	s.late, s.cut = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withDefaultContentType(withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
-			defer begun(r)()
+			begun(r)
 			if n := len(r.Header) + len(r.Trailer); n > mostFields {
 				w.Header().Set("Connection", "close") // then HTTP/2 takes no further ones
 				_ = s.stopped.Write(w, r, tooManyFields(n))
@@ -121,9 +121,7 @@ func NewServer(cfg ServerConfig) *Server {
 				return
 			}
 			kind := kindOf(r.URL.Path)
-			spare, over := mayTakeSpare(r.Context(), kind)
-			defer over()
-			if detail, why := s.begin(kind, spare); detail != nil {
+			if detail, why := s.begin(kind); detail != nil {
 				s.refuse(w, r, detail, why)
 				return
 			}
@@ -181,19 +179,15 @@ func (s *Server) Serve(ln net.Listener) error {
 	return nil
 }
 
-// begin notes a call, or says why it is not to be carried out. An urgent one may have one of the spare places.
-func (s *Server) begin(k kind, spare bool) (refusal *pb.ErrorDetail, why string) {
+// begin notes a call, or says why it is not to be carried out.
+func (s *Server) begin(k kind) (refusal *pb.ErrorDetail, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	most := s.most[k]
-	if k == urgent && !spare {
-		most -= most / spareShare
-	}
 	switch {
 	case s.closed:
 		return closed, "this member is stopping"
-	case !s.take(k, most):
-		return s.busy(k, most)
+	case !s.take(k, s.most[k]):
+		return s.busy(k, s.most[k])
 	}
 	return nil, ""
 }
