@@ -132,20 +132,20 @@ func TestPaced_Seat(t *testing.T) {
 	}
 	first, closed := add("a"), add("a")
 	closed.Close()
-	closed.Seat() // its last call ends
-	first.Seat()
+	closed.TakeSlot() // its last call ends
+	first.TakeSlot()
 	for i := 1; i < mostSeats; i++ {
-		if !add("a").Seat() || !first.Seat() {
+		if !add("a").TakeSlot() || !first.TakeSlot() {
 			t.Fatalf("no seat beside %d others", i)
 		}
 	}
 	late := add("a")
-	if late.Seat() || !add("b").Seat() {
+	if late.TakeSlot() || !add("b").TakeSlot() {
 		t.Error("want no further seat for a, and one for b")
 	}
 	first.Close()
 	first.Close()
-	if !late.Seat() || add("a").Seat() {
+	if !late.TakeSlot() || add("a").TakeSlot() {
 		t.Error("want one free seat after one has left")
 	}
 }

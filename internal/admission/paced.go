@@ -89,7 +89,7 @@ func (c *Paced) wait(n int) {
 
 // Seat reports whether c, a holder's connection, is among the first mostSeats of its origin that asked and
 // are still open. Only those are to be preferred: one call on each of thousands would be a flood too (G8).
-func (c *Paced) Seat() bool { return c.counted == nil || c.counted.seat() }
+func (c *Paced) TakeSlot() bool { return c.counted == nil || c.counted.seat() }
 
 // Prefer takes c for a holder's: its next call is read at once, further ones wait only behind
 // other holders, and its Conns spare it.

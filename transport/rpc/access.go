@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// needed is what a caller has to be for a procedure. Clients may follow the
-// members, and look at the Status.
+// needed returns the lowest role that may call the procedure at path.
 func needed(path string) secure.Role {
 	switch {
 	case path == raftleasev1connect.ClusterServiceStatusProcedure, path == raftleasev1connect.ClusterServiceFollowProcedure,
@@ -23,16 +23,16 @@ func needed(path string) secure.Role {
 	return secure.Member
 }
 
-// Caller returns who has sent the request that ctx belongs to: what was proved on its connection,
-// and nothing that is in the request. Whoever is not known is a Stranger.
+// Caller returns the authenticated peer of a handler's context. The identity comes from the connection's
+// credentials, never from the request. Any other context yields the role secure.Stranger.
 func Caller(ctx context.Context) secure.Peer {
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		return secure.PeerOf(c.conn)
+	if conn := httplimit.Conn(ctx); conn != nil {
+		return secure.PeerOf(conn)
 	}
-	return secure.Peer{Doubt: "it came over no connection"}
+	return secure.Peer{Doubt: "the request has no connection"}
 }
 
-// mayCall returns nil if the caller of r has proved enough for what it asks for.
+// mayCall returns nil if the caller of r has the role that the procedure requires.
 func mayCall(r *http.Request) error {
 	p, want := Caller(r.Context()), needed(r.URL.Path)
 	if p.Role >= want {

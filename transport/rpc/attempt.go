@@ -54,7 +54,7 @@ func (a *attempt) mark(err error) error {
 	case err == nil:
 		return nil
 	case a.turnedAway():
-		return notSentError{&secure.DeniedError{Reason: "it talks only to those who have its secret or a certificate, and this client has none"}}
+		return notSentError{&secure.DeniedError{Reason: "it requires a secret or a certificate, and this client has neither"}}
 	case a.on.Load() == nil:
 		return notSentError{err}
 	}

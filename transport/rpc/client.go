@@ -11,18 +11,18 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// Dialer connects to "host:port". It gives up when ctx ends.
+// Dialer connects to "host:port". It must return when ctx ends.
 type Dialer func(ctx context.Context, addr string) (net.Conn, error)
 
-// Clients are the clients of all services on all nodes. Calls to one address
-// share a connection. Safe for concurrent use.
+// Clients creates the clients of any service on any node. Calls to one address share an HTTP/2
+// connection, and are not retried. It is safe for concurrent use.
 type Clients struct {
 	conns     *conns
 	transport *http.Transport
 	http      *http.Client
 }
 
-// NewClients returns clients that connect with dial.
+// NewClients returns Clients that connect with dial on their first call. Call Close when done.
 func NewClients(dial Dialer) *Clients {
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
@@ -31,7 +31,7 @@ func NewClients(dial Dialer) *Clients {
 		Protocols: &protocols,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			if !mayDial(ctx) {
-				return nil, notSentError{fmt.Errorf("none of %d connections to %q took the call", maxDials, addr)}
+				return nil, notSentError{fmt.Errorf("%d connections to %q closed before they accepted the call", maxDials, addr)}
 			}
 			conn, err := conns.dial(ctx, addr)
 			if err != nil {
@@ -50,8 +50,8 @@ func NewClients(dial Dialer) *Clients {
 	}}
 }
 
-// Close closes all connections, which ends the calls under way, and gives up
-// those that are being opened. Later calls fail as not sent. Idempotent.
+// Close closes all connections and cancels all dials, which ends the calls in flight. Later calls fail
+// with an error for which NotSent is true. Close is idempotent.
 func (c *Clients) Close() {
 	c.conns.close()
 	c.transport.CloseIdleConnections()
@@ -64,7 +64,7 @@ var clientOptions = []connect.ClientOption{
 	connect.WithAcceptCompression("gzip", nil, nil), // on one network the time is worth more than the bytes
 }
 
-// Lease returns the lease service of the node at addr.
+// Lease returns a client of the lease service at addr.
 func (c *Clients) Lease(addr string) raftleasev1connect.LeaseServiceClient {
 	return c.lease(addr)
 }
@@ -73,12 +73,12 @@ func (c *Clients) lease(addr string, more ...connect.Interceptor) raftleasev1con
 	return raftleasev1connect.NewLeaseServiceClient(c.http, "http://"+addr, connect.WithInterceptors(more...), connect.WithClientOptions(clientOptions...))
 }
 
-// Cluster returns the operators' service of the node at addr.
+// Cluster returns a client of the cluster administration service at addr.
 func (c *Clients) Cluster(addr string) raftleasev1connect.ClusterServiceClient {
 	return raftleasev1connect.NewClusterServiceClient(c.http, "http://"+addr, clientOptions...)
 }
 
-// Peer returns the members' service of the node at addr.
+// Peer returns a client of the service at addr that only members may call.
 func (c *Clients) Peer(addr string) raftleasev1connect.PeerServiceClient {
 	return raftleasev1connect.NewPeerServiceClient(c.http, "http://"+addr, clientOptions...)
 }

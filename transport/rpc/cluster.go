@@ -13,16 +13,15 @@ import (
 // cluster, which would grant the same lease once more.
 const clusterHeader = "Raftlease-Cluster"
 
-// OneCluster makes c stay with the cluster whose member answers first: members of
-// another one carry out nothing for it. Status may be asked of anybody. Call it
-// before the first call.
+// OneCluster pins c to the cluster of the first member that responds. Members of any other cluster then
+// execute none of its calls, except Status; see IsOtherCluster. Call it before the first call.
 func (c *Clients) OneCluster() *Cluster {
 	o := &Cluster{clients: c}
 	c.http.Transport = o
 	return o
 }
 
-// Cluster is the one that Clients stay with. Safe for concurrent use.
+// Cluster is the cluster to which Clients are pinned. It is safe for concurrent use.
 type Cluster struct {
 	clients *Clients
 	id      atomic.Pointer[string] // nil until somebody has answered
@@ -38,17 +37,17 @@ func (o *Cluster) is(id string) bool {
 	return *o.id.Load() == id
 }
 
-// Known reports whether a member has answered yet.
+// Known reports whether a member has responded yet, which fixes the cluster's ID.
 func (o *Cluster) Known() bool { return o.id.Load() != nil }
 
 // ofOwn marks a context, see OfOwnCluster.
 type ofOwn struct{}
 
-// OfOwnCluster returns a context in which Status, too, is answered by members of the one
-// cluster only.
+// OfOwnCluster returns a context in which Status, too, is restricted to the pinned cluster.
 func OfOwnCluster(ctx context.Context) context.Context { return context.WithValue(ctx, ofOwn{}, true) }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip implements http.RoundTripper. It is plumbing: it adds the cluster ID to the request, and
+// fails if the response is from another cluster.
 func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isStatus(r) && r.Context().Value(ofOwn{}) == nil {
 		return o.clients.transport.RoundTrip(r)
@@ -69,12 +68,13 @@ func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, fmt.Errorf("node at %q is in cluster %q, this client in %q: %s", r.URL.Host, id, *o.id.Load(), otherCluster)
 }
 
-// otherCluster is what to do about a node that is in another cluster than the caller. Nobody
-// can tell whether that one has followed the caller's: the address may have a new owner.
+// otherCluster advises a caller that has reached another cluster. The node cannot tell whether its cluster
+// replaced the caller's or only reuses the address. IsOtherCluster matches this text, also in the errors of
+// other versions, so it must not change.
 const otherCluster = "correct the address; or, if all disks of the cluster were lost and it was formed anew, start the caller again"
 
-// IsOtherCluster reports whether err, of a call, says that the node is in another cluster than the
-// caller, whichever of them has found that.
+// IsOtherCluster reports whether a call failed because the node and the caller belong to different
+// clusters, whichever side detected that.
 func IsOtherCluster(err error) bool { return err != nil && strings.Contains(err.Error(), otherCluster) }
 
 func isStatus(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/Status") }

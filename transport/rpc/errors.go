@@ -22,7 +22,8 @@ var codes = map[pb.ErrorCode]connect.Code{
 	pb.ErrorCode_ERROR_CODE_DENIED:          connect.CodePermissionDenied,
 }
 
-// Error is what a handler returns for d, with a text for people.
+// Error returns the error with which a handler sends d and a human-readable text to its caller. The
+// Connect code follows from the code of d.
 func Error(d *pb.ErrorDetail, text string) error {
 	code, ok := codes[d.GetCode()]
 	if !ok {
@@ -35,8 +36,7 @@ func Error(d *pb.ErrorDetail, text string) error {
 	return e
 }
 
-// Detail returns the detail that err carries, nil for one that did not come from
-// a handler of a node.
+// Detail returns a copy of the structured error in err, or nil if err has none, as after a network failure.
 func Detail(err error) *pb.ErrorDetail {
 	var e *connect.Error
 	if !errors.As(err, &e) {
@@ -57,8 +57,7 @@ type notSentError struct{ error }
 
 func (e notSentError) Unwrap() error { return e.error }
 
-// NotSent reports whether the call that returned err never left this process, so
-// that nothing can have been done.
+// NotSent reports whether the call that returned err never left this process, and so was not executed.
 func NotSent(err error) bool {
 	var e notSentError
 	return errors.As(err, &e)

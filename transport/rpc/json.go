@@ -21,11 +21,10 @@ func (c jsonCodec) Name() string { return c.name }
 // Marshal implements connect.Codec.
 func (c jsonCodec) Marshal(m any) ([]byte, error) { return MarshalJSON(m.(proto.Message)) }
 
-// MarshalJSON returns m as JSON. Fields have the names of the schema in camelCase.
-// Numbers are numbers, durations whole milliseconds, rounded down, and the values of
-// enums lower case without their prefix. Bytes are in base64. A field that is absent
-// is zero; lists are always there. The fields of a message's lease stand beside its
-// own, so that a token is always at the same place.
+// MarshalJSON encodes m as the HTTP API does. Fields have their schema names in camelCase. Integers are
+// JSON numbers, durations are whole milliseconds rounded down, enum values are lower case without their
+// prefix, and bytes are base64. Fields with a zero value are omitted, except lists. The fields of a
+// nested lease are inlined, so a token is always at the top level.
 func MarshalJSON(m proto.Message) ([]byte, error) { return json.Marshal(object(m.ProtoReflect())) }
 
 func object(m protoreflect.Message) map[string]any {

@@ -13,7 +13,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// ErrorJSON returns an error as MarshalJSON has it, with the text for people.
+// ErrorJSON returns the "error" object of the HTTP API: the fields of d as MarshalJSON encodes them,
+// and text as "message".
 func ErrorJSON(d *pb.ErrorDetail, text string) map[string]any {
 	fields := object(d.ProtoReflect())
 	fields["message"] = text

@@ -28,7 +28,7 @@ func (c jsonCodec) Unmarshal(body []byte, to any) error {
 		return errors.New("the request is not valid UTF-8, want JSON in UTF-8")
 	}
 	if !shallow([]byte(text)) {
-		return fmt.Errorf("JSON in more than %d levels", maxLevels)
+		return fmt.Errorf("the JSON is nested too deeply, want at most %d levels", maxLevels)
 	}
 	var fields map[string]any
 	d := json.NewDecoder(strings.NewReader(text))

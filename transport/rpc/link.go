@@ -38,9 +38,10 @@ const (
 	maxLinkCalls = 1 << 16
 )
 
-var errDeclined = errors.New("the link does not carry this call")
+var errDeclined = errors.New("the link declined the call")
 
-// Timeout returns the time until the deadline of ctx, which is more than 0; or 0 when it has none.
+// Timeout returns the time until the deadline of ctx, at least 1 ns, or 0 if ctx has no deadline. It is
+// plumbing, for passing a deadline to another process.
 func Timeout(ctx context.Context) time.Duration {
 	if at, ok := ctx.Deadline(); ok {
 		return max(time.Until(at), 1)
@@ -108,5 +109,5 @@ func decodeAnswer(b []byte, m proto.Message) error {
 			return errDeclined
 		}
 	}
-	return fmt.Errorf("an answer of %d bytes that this version cannot read", len(b))
+	return fmt.Errorf("malformed or unsupported link response of %d bytes", len(b))
 }

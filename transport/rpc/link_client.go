@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
 	"github.com/raftlease/raftlease/transport/link"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
@@ -31,8 +32,8 @@ const (
 	linkPause = 10 * time.Second
 )
 
-// Lease returns the lease service of the member at addr. Keep it: when it is used much, the calls of
-// holders go over links.
+// Lease returns a client of the lease service at addr. Reuse it: when it is busy, it opens multiplexed
+// connections (links), on which acquires, renewals and releases cost less than over HTTP.
 func (o *Cluster) Lease(addr string) raftleasev1connect.LeaseServiceClient {
 	l := &linked{cluster: o, addr: addr}
 	l.LeaseServiceClient = o.clients.lease(addr, connect.UnaryInterceptorFunc(l.counting))
@@ -48,7 +49,7 @@ type linked struct {
 	waiters                               atomic.Int64
 
 	// Renewals share their link with nothing: other calls would use up the priority that renewals earn
-	// (see pacing). Acquires and releases stay together, and so in order.
+	// (see package httplimit). Acquires and releases stay together, and so in order.
 	renewals, changes lane
 
 	mu      sync.Mutex
@@ -209,7 +210,7 @@ func (l *linked) open(way *lane) <-chan struct{} {
 	return opened
 }
 
-var errNoUpgrade = errors.New("no upgrade to a link")
+var errNoUpgrade = errors.New("link upgrade failed")
 
 // connect returns a new link, which is for the cluster of this client alone.
 func (l *linked) connect() (*link.Conn, error) {
@@ -218,7 +219,7 @@ func (l *linked) connect() (*link.Conn, error) {
 	if !l.cluster.Known() {
 		_, err := l.cluster.clients.Cluster(l.addr).Status(OfOwnCluster(ctx), &pb.StatusRequest{})
 		if !l.cluster.Known() {
-			return nil, cmp.Or(err, errors.New("the member is in no cluster yet"))
+			return nil, cmp.Or(err, errors.New("the member has not joined a cluster yet"))
 		}
 	}
 	conn, err := l.cluster.clients.conns.dial(ctx, l.addr)
@@ -229,7 +230,7 @@ func (l *linked) connect() (*link.Conn, error) {
 		conn.Close()
 		return nil, fmt.Errorf("%w: %w", errNoUpgrade, err)
 	}
-	return link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Idle: idleTimeout}), nil
+	return link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: httplimit.MaxRequest, Idle: idleTimeout}), nil
 }
 
 // upgrade asks the member at addr to take conn as a link for the cluster with this id.
@@ -243,13 +244,13 @@ func upgrade(conn net.Conn, addr, cluster string) error {
 	if err := r.Write(conn); err != nil {
 		return err
 	}
-	in := bufio.NewReader(io.LimitReader(conn, maxSmall))
+	in := bufio.NewReader(io.LimitReader(conn, httplimit.MaxRequest))
 	res, err := http.ReadResponse(in, r)
 	if err != nil {
 		return err
 	}
 	if res.StatusCode != http.StatusSwitchingProtocols || res.Header.Get("Upgrade") != linkProtocol || in.Buffered() > 0 {
-		return fmt.Errorf("upgrade to a link: %s", res.Status)
+		return fmt.Errorf("unexpected response %q", res.Status)
 	}
 	return conn.SetDeadline(time.Time{})
 }

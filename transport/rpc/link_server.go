@@ -9,16 +9,16 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftlease/raftlease/internal/admission"
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
 	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/transport/link"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // serveLink turns the connection of r into a link, and serves that until it ends.
-func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *admission.Bytes) {
+func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor != 1 || r.Header.Get("Upgrade") != linkProtocol || s.cfg.Start == nil {
-		http.Error(w, "want an upgrade of HTTP/1.1 to "+linkProtocol, http.StatusBadRequest)
+		http.Error(w, "this path requires an HTTP/1.1 upgrade to "+linkProtocol, http.StatusBadRequest)
 		return
 	}
 	conn, early, err := http.NewResponseController(w).Hijack()
@@ -33,8 +33,11 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *admis
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	cluster, pace := r.Header.Get(clusterHeader), &linkPacing{conn: pacedOf(r.Context())}
-	cfg := link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxSmall, Unread: unread, Idle: idleTimeout, HeldUp: pace.heldUp}
+	cluster, pace := r.Header.Get(clusterHeader), httplimit.PacedOf(r.Context())
+	cfg := link.Config{MaxCalls: maxLinkCalls, MaxRequest: httplimit.MaxRequest, Unread: s.limits.Unread(), Idle: idleTimeout}
+	if pace != nil {
+		cfg.HeldUp = pace.Waits
+	}
 	c := link.Serving(r.Context(), conn, cfg,
 		func(t *async.Task, request []byte, answer func([]byte)) {
 			if !s.startOnLink(t, cluster, pace, request, answer) {
@@ -42,26 +45,32 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request, unread *admis
 			}
 		})
 	defer context.AfterFunc(r.Context(), c.Close)()
-	s.cfg.Logger.Debug("link of a client ended", "addr", conn.RemoteAddr(), "err", c.Run(func() {}))
+	s.cfg.Logger.Debug("client link closed", "addr", conn.RemoteAddr(), "err", c.Run(func() {}))
 }
 
-// startOnLink starts a call, or reports that the link does not carry it.
-func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b []byte, answer func([]byte)) (started bool) {
+// startOnLink starts a call, or reports that the link does not carry it. A grant or renewal gives pace,
+// which may be nil, priority.
+func (s *Server) startOnLink(t *async.Task, cluster string, pace httplimit.Paced, b []byte, answer func([]byte)) (started bool) {
 	request, timeout := decodeRequest(b)
-	k := urgentOnLinks
+	k := httplimit.LinkUrgent
 	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
-		k = waiters
+		k = httplimit.LinkWaiter
 	} else if is {
-		k = acquiresOnLinks
+		k = httplimit.LinkAcquire
 	}
-	if request == nil || cluster != s.cfg.ClusterID() || !s.beginOnLink(k) {
+	if request == nil || cluster != s.cfg.ClusterID() {
+		return false
+	}
+	if begun, _ := s.begin(k); !begun {
 		return false
 	}
 	var answered atomic.Bool
 	done := func(response proto.Message, err error) {
 		if !answered.Swap(true) {
 			s.end(k)
-			pace.answered(response, err)
+			if _, released := response.(*pb.ReleaseResponse); pace != nil && err == nil && !released {
+				pace.Prefer()
+			}
 			answer(encodeAnswer(response, err))
 		}
 	}
@@ -73,11 +82,4 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace *linkPacing, b 
 	}()
 	s.cfg.Start(t, timeout, request, done)
 	return true
-}
-
-// beginOnLink is begin for a call on a link.
-func (s *Server) beginOnLink(k kind) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.take(k, s.most[k])
 }

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
 	"github.com/raftlease/raftlease/internal/async"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -128,9 +129,7 @@ func TestLink_LeavesRoom(t *testing.T) {
 		return Error(closed, "stopping")
 	})
 	const most = 100
-	p.server.mu.Lock()
-	p.server.most[waiters] = most
-	p.server.mu.Unlock()
+	p.server.leave(httplimit.LinkWaiter, most)
 	var all sync.WaitGroup
 	for range most {
 		all.Go(func() {
@@ -142,9 +141,7 @@ func TestLink_LeavesRoom(t *testing.T) {
 	}
 	p.goes(t, &pb.AcquireRequest{Wait: true}, cameOverHTTP)
 	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
-	p.server.mu.Lock()
-	p.server.most[acquiresOnLinks] = 0
-	p.server.mu.Unlock()
+	p.server.leave(httplimit.LinkAcquire, 0)
 	p.goes(t, &pb.AcquireRequest{}, cameOverHTTP)
 	if err := p.server.Close(within(t)); err != nil {
 		t.Error(err)
@@ -155,13 +152,12 @@ func TestLink_LeavesRoom(t *testing.T) {
 // G8: calls over HTTP that keep their places do not drive holders off their links.
 func TestLink_HasPlacesBesideAFloodOverHTTP(t *testing.T) {
 	p := newLinkedPair(t, nil)
-	p.server.mu.Lock()
-	p.server.most[others], p.server.most[urgent] = 0, 0
-	p.server.mu.Unlock()
+	p.server.leave(httplimit.Other, 0)
+	p.server.leave(httplimit.Urgent, 0)
 	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
 	answered := make(chan []byte, 1)
 	renewal, _ := encodeRequest(linkRenew, 0, &pb.RenewRequest{})
-	if !p.server.startOnLink(async.New(t.Context()), "ours", &linkPacing{}, renewal, func(b []byte) { answered <- b }) {
+	if !p.server.startOnLink(async.New(t.Context()), "ours", nil, renewal, func(b []byte) { answered <- b }) {
 		t.Error("a renewal is declined")
 	}
 }

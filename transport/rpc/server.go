@@ -14,58 +14,53 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftlease/raftlease/internal/admission"
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
 	"github.com/raftlease/raftlease/internal/async"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// ServerConfig says what a Server serves.
+// ServerConfig configures a Server. Lease, Cluster and Peer are required.
 type ServerConfig struct {
 	Lease   raftleasev1connect.LeaseServiceHandler
 	Cluster raftleasev1connect.ClusterServiceHandler
 	Peer    raftleasev1connect.PeerServiceHandler
-	Logger  hclog.Logger // Defaults to none
+	Logger  hclog.Logger // defaults to no logging
 
-	// Start does what Lease does for an AcquireRequest, a RenewRequest or a ReleaseRequest, by the rules of
-	// package async. It answers within timeout, unless that is 0. Nil for a server without links.
+	// Start executes an AcquireRequest, RenewRequest or ReleaseRequest that arrived on a link, a client's
+	// multiplexed connection. It must not block, and must call done within timeout unless that is 0.
+	// If Start is nil, the server offers no links.
 	Start func(t *async.Task, timeout time.Duration, request proto.Message, done func(response proto.Message, err error))
 
-	// ClusterID returns the id of the node's cluster, empty while it is in none.
+	// ClusterID returns the ID of the node's cluster, or "" while it has none. It may be nil.
 	ClusterID func() string
 
-	// RequestTimeout is how long the body of a request may take to arrive, and its caller to read
-	// an answer; the call may take longer. Defaults to 10 s.
+	// RequestTimeout is how long a request body may take to arrive, a large read may queue, and a
+	// response may take to be read. The call itself may take longer. It defaults to 10 s.
 	RequestTimeout time.Duration
 }
 
-// never stands in for no deadline. A timer that net/http starts for an HTTP/2 stream or connection after its end
-// keeps the whole connection in memory until it fires, outside of all limits (G8). It does so with the idle
-// timer, and with a deadline of a stream that has none; one that exists from the beginning stays stopped.
-const never = 100 * 365 * 24 * time.Hour
-
-// Server serves the services on one listener. Its connections have to say who calls
-// (secure.PeerOf).
+// Server serves the services of a node on one listener. It takes the caller's identity from the
+// connection with secure.PeerOf. It is safe for concurrent use.
 type Server struct {
 	http    http.Server
+	mux     *http.ServeMux
 	cfg     ServerConfig
+	limits  *httplimit.Limiter
 	cancel  context.CancelFunc
-	late    context.Context      // ends when Close waits for no client any more
-	cut     context.CancelFunc   // of late
-	stopped *connect.ErrorWriter // for calls that are not carried out
-	most    [kinds]int           // calls at a time, by kind
-	bulk    *bulk
+	late    context.Context      // ends when Close stops waiting for clients
+	cut     context.CancelFunc   // cancels late
+	stopped *connect.ErrorWriter // for calls that are not executed
 
 	mu       sync.Mutex
 	closed   bool
-	calls    int           // under way
-	open     [kinds]int    // the same by kind
-	answered time.Time     // when the latest ended
-	ended    chan struct{} // closed when Close has begun and no call is under way
+	calls    int           // in flight
+	answered time.Time     // when the latest call ended
+	ended    chan struct{} // closed when Close has begun and no call is in flight
 }
 
-// NewServer returns a server that serves nothing yet.
+// NewServer returns a server for cfg. It accepts no connections until Serve is called.
 func NewServer(cfg ServerConfig) *Server {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -76,14 +71,14 @@ func NewServer(cfg ServerConfig) *Server {
 	if cfg.RequestTimeout == 0 {
 		cfg.RequestTimeout = requestTimeout
 	}
-	bulk := newBulk()
+	limits := httplimit.New(httplimit.Config{Timeout: cfg.RequestTimeout, Error: Error})
 	opts := connect.WithHandlerOptions(
 		connect.WithCodec(jsonCodec{"json"}),
 		connect.WithCodec(jsonCodec{"json; charset=utf-8"}),
-		// A small request could unpack to any size, and an answer is there sooner without.
+		// A small compressed request could expand to any size, and compression delays responses.
 		connect.WithCompression("gzip", nil, nil),
 		connect.WithSendMaxBytes(maxMessage),
-		connect.WithInterceptors(pacing{}, connect.UnaryInterceptorFunc(bulk.limit)),
+		limits.Interceptors(),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
 			return cfg.panicked(spec.Procedure, v)
 		}),
@@ -98,70 +93,78 @@ func NewServer(cfg ServerConfig) *Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	ctx, cancel := context.WithCancel(context.Background())
-	arriving, unread := admission.NewBytes(maxArriving), admission.NewBytes(maxUnread)
-	s := &Server{cfg: cfg, cancel: cancel, most: mostCalls, bulk: bulk, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
+	s := &Server{mux: mux, cfg: cfg, limits: limits, cancel: cancel, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
 	s.late, s.cut = context.WithCancel(context.Background())
 	s.http = http.Server{
-		Handler: withAnswersRead(withPrompt(cfg.RequestTimeout, unread, withDefaultContentType(withJSONErrors(func(w http.ResponseWriter, r *http.Request) {
-			begun(r)
-			if n := len(r.Header) + len(r.Trailer); n > mostFields {
-				w.Header().Set("Connection", "close") // then HTTP/2 takes no further ones
-				_ = s.stopped.Write(w, r, tooManyFields(n))
-				return
-			}
-			if !hasMethod(mux, r) && Caller(r.Context()).Role != secure.Stranger {
-				s.refuseUnknownMethod(w, r)
-				return
-			}
-			if err := mayCall(r); err != nil { // before it counts, and before anything of the body is read
-				if Caller(r.Context()).Role == secure.Stranger {
-					w.Header().Set("Connection", "close") // its next one may prove more: an expired certificate was replaced
-				}
-				_ = s.stopped.Write(w, r, err) // an error of writing means that the caller is gone
-				return
-			}
-			kind := kindOf(r.URL.Path)
-			if detail, why := s.begin(kind); detail != nil {
-				s.refuse(w, r, detail, why)
-				return
-			}
-			defer s.end(kind)
-			if !cfg.fits(w, r) {
-				s.refuse(w, r, closed, "this node is in another cluster than the caller: "+otherCluster)
-				return
-			}
-			switch err := readBody(w, r, cfg.RequestTimeout, arriving); {
-			case errors.Is(err, errTooLarge):
-				w.Header().Set("Connection", "close") // the rest is not read
-				detail, text := tooLarge(r.URL.Path)
-				s.refuse(w, r, detail, text)
-			case err != nil:
-				w.Header().Set("Connection", "close")
-				http.Error(w, "the request did not come within "+cfg.RequestTimeout.String(), http.StatusRequestTimeout)
-			case r.Method == http.MethodPost && r.ContentLength == 0 && r.Header.Get("Content-Type") == "application/json":
-				s.refuse(w, r, &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID}, "the request has no body, want a JSON object, such as {}")
-			case kind == links:
-				s.serveLink(w, r, unread)
-			default:
-				mux.ServeHTTP(w, r)
-			}
-		})))),
+		Handler:   withDefaultContentType(withJSONErrors(s.handle)),
 		Protocols: &protocols,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: readTimeout,
-			MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: maxRenewal, // a connection keeps as much
+			MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: httplimit.MaxRenewMany, // each connection can buffer this much
 		},
 		BaseContext:                  func(net.Listener) context.Context { return ctx },
-		ConnContext:                  withCaller,
 		ReadHeaderTimeout:            pingAfter,
-		ReadTimeout:                  cfg.RequestTimeout, // for a body that is refused; see readBody
-		WriteTimeout:                 never,
-		IdleTimeout:                  -1,   // none, see never; idle connections are the first to make room for others
-		DisableGeneralOptionsHandler: true, // it would answer strangers, and keep their connections
-		MaxHeaderBytes:               maxHeader,
+		DisableGeneralOptionsHandler: true, // it would respond to unauthenticated peers, and keep their connections open
 		ErrorLog:                     cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
+	limits.Configure(&s.http)
 	return s
+}
+
+// handle authorizes a request and applies the limits before it reads the body.
+func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
+	if err := s.limits.CheckHeader(r); err != nil {
+		w.Header().Set("Connection", "close") // HTTP/2 then accepts no further requests
+		s.refuse(w, r, err)
+		return
+	}
+	if !hasMethod(s.mux, r) && Caller(r.Context()).Role != secure.Stranger {
+		s.refuseUnknownMethod(w, r)
+		return
+	}
+	if err := mayCall(r); err != nil {
+		if Caller(r.Context()).Role == secure.Stranger {
+			w.Header().Set("Connection", "close") // a new connection may have better credentials, such as a renewed certificate
+		}
+		s.refuse(w, r, err)
+		return
+	}
+	kind := httplimit.KindOf(r.URL.Path)
+	if r.URL.Path == linkPath {
+		kind = httplimit.Link
+	}
+	switch begun, stopping := s.begin(kind); {
+	case stopping:
+		s.refuse(w, r, Error(closed, "this member is stopping"))
+	case !begun:
+		s.refuse(w, r, s.limits.Busy(kind))
+	default:
+		defer s.end(kind)
+		s.execute(w, r)
+	}
+}
+
+// execute reads the body of an admitted request, and passes the request to its service.
+func (s *Server) execute(w http.ResponseWriter, r *http.Request) {
+	if !s.cfg.fits(w, r) {
+		s.refuse(w, r, Error(closed, "this node is in another cluster than the caller: "+otherCluster))
+		return
+	}
+	switch err := s.limits.ReadBody(w, r); {
+	case err != nil:
+		w.Header().Set("Connection", "close") // the rest of the body is not read
+		if Detail(err) != nil {
+			s.refuse(w, r, err)
+			return
+		}
+		http.Error(w, "the request body did not arrive within "+s.cfg.RequestTimeout.String(), http.StatusRequestTimeout)
+	case r.Method == http.MethodPost && r.ContentLength == 0 && r.Header.Get("Content-Type") == "application/json":
+		s.refuse(w, r, Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID}, "the request has no body, want a JSON object, such as {}"))
+	case r.URL.Path == linkPath:
+		s.serveLink(w, r)
+	default:
+		s.mux.ServeHTTP(w, r)
+	}
 }
 
 // panicked logs the panic of a handler, and returns the error for its caller.
@@ -170,57 +173,57 @@ func (cfg *ServerConfig) panicked(procedure string, v any) error {
 	return connect.NewError(connect.CodeInternal, fmt.Errorf("internal error in %s", procedure))
 }
 
-// Serve accepts connections from ln until Close. It returns nil after Close, else
-// why it stopped.
+// Serve accepts connections from ln, and blocks until Close or until ln fails. It returns nil after Close.
 func (s *Server) Serve(ln net.Listener) error {
-	if err := s.http.Serve(callers{ln, admission.NewBytes(mostUnhandled)}); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.http.Serve(httplimit.Listener(ln)); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve on %s: %w", ln.Addr(), err)
 	}
 	return nil
 }
 
-// begin notes a call, or says why it is not to be carried out.
-func (s *Server) begin(k kind) (refusal *pb.ErrorDetail, why string) {
+// Use is the current use of one of a server's limits.
+type Use struct {
+	Of         string // the name of the limit, such as "watches"
+	Used, Most int    // the current use, and the maximum
+}
+
+// Use returns the use of every limit on concurrent calls. It also lists the limits on request size,
+// for which Used is always 0.
+func (s *Server) Use() (all []Use) {
+	for _, u := range s.limits.Use() {
+		all = append(all, Use(u))
+	}
+	return all
+}
+
+// begin counts a call, unless the limit of its kind is reached or the server is stopping.
+func (s *Server) begin(k httplimit.Kind) (begun, stopping bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.closed:
-		return closed, "this member is stopping"
-	case !s.take(k, s.most[k]):
-		return s.busy(k, s.most[k])
-	}
-	return nil, ""
-}
-
-// take notes a call, unless so many of its kind are under way or s is closed. s.mu is held.
-func (s *Server) take(k kind, most int) bool {
-	if s.closed || s.open[k] >= most {
-		return false
+	if s.closed || !s.limits.Begin(k) {
+		return false, s.closed
 	}
 	s.calls++
-	s.open[k]++
-	return true
+	return true, false
 }
 
-func (s *Server) end(k kind) {
+func (s *Server) end(k httplimit.Kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls--
-	s.open[k]--
+	s.limits.End(k)
 	s.answered = time.Now()
 	if s.closed && s.calls == 0 {
 		close(s.ended)
 	}
 }
 
-// closed says that this member does nothing: ask another one.
+// closed tells the caller that the call was not executed, and to try another member.
 var closed = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}
 
-// refuse answers a call that this node does not carry out. The detail says that
-// nothing was done: without one the caller could not know.
-func (s *Server) refuse(w http.ResponseWriter, r *http.Request, detail *pb.ErrorDetail, why string) {
-	// An error of writing means that the caller is gone.
-	_ = s.stopped.Write(w, r, Error(detail, why))
+// refuse responds to a call that is not executed. err must have a detail, or the caller could not know that.
+func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	_ = s.stopped.Write(w, r, err) // fails only if the caller is gone
 }
 
 // drain waits until the answers have been read and all connections are closed, at
@@ -250,10 +253,9 @@ func (s *Server) drain(ctx context.Context) {
 	}
 }
 
-// Close refuses new calls, cancels the contexts of those under way, gives them
-// until ctx ends to answer, closes all connections and waits for the handlers.
-// It is an error if some have not returned a second later; they are left
-// behind. Idempotent.
+// Close rejects new calls and cancels the contexts of those in flight. It gives them until ctx ends to
+// respond, closes all connections, and waits for the handlers. It returns an error if a handler is still
+// running one second later, and abandons that handler. Close is idempotent.
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	if !s.closed && s.calls == 0 {
@@ -271,7 +273,7 @@ func (s *Server) Close(ctx context.Context) error {
 	case <-s.ended:
 	case <-late.C:
 		s.mu.Lock()
-		err = errors.Join(err, fmt.Errorf("close server: %d calls still run %v after their contexts ended", s.calls, lateTimeout))
+		err = errors.Join(err, fmt.Errorf("close server: %d calls are still running %v after their contexts were cancelled", s.calls, lateTimeout))
 		s.mu.Unlock()
 	}
 	return err

@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -92,8 +93,8 @@ func TestServer_JSON(t *testing.T) {
 // G8.
 func TestServer_RequestSize(t *testing.T) {
 	s := serve(t, &node{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-		if proto.Size(r) > maxSmall {
-			t.Errorf("the handler got %d bytes, want at most %d", proto.Size(r), maxSmall)
+		if proto.Size(r) > httplimit.MaxRequest {
+			t.Errorf("the handler got %d bytes, want at most %d", proto.Size(r), httplimit.MaxRequest)
 		}
 		return &pb.AcquireResponse{}, nil
 	}})
@@ -112,12 +113,12 @@ func TestServer_RequestSize(t *testing.T) {
 	}
 	url := "http://" + s.addr + acquirePath
 	t.Run("the largest request is read", func(t *testing.T) {
-		if res, body := post(t, url, "application/proto", message(maxSmall)); res.StatusCode != 200 {
+		if res, body := post(t, url, "application/proto", message(httplimit.MaxRequest)); res.StatusCode != 200 {
 			t.Errorf("got %s %s, want 200", res.Status, body)
 		}
 	})
 	t.Run("one byte more is refused with what is allowed", func(t *testing.T) {
-		for _, send := range []io.Reader{bytes.NewReader(message(maxSmall + 1)), io.MultiReader(bytes.NewReader(message(maxSmall + 1)))} { // with and without a length
+		for _, send := range []io.Reader{bytes.NewReader(message(httplimit.MaxRequest + 1)), io.MultiReader(bytes.NewReader(message(httplimit.MaxRequest + 1)))} { // with and without a length
 			res, err := http.Post(url, "application/proto", send)
 			if err != nil {
 				t.Fatal(err)
@@ -131,7 +132,7 @@ func TestServer_RequestSize(t *testing.T) {
 	})
 	t.Run("the client's error names it, and nothing was done", func(t *testing.T) {
 		var r pb.AcquireRequest
-		if err := proto.Unmarshal(message(maxSmall+1), &r); err != nil {
+		if err := proto.Unmarshal(message(httplimit.MaxRequest+1), &r); err != nil {
 			t.Fatal(err)
 		}
 		_, err := clients(t, dialTCP).Lease(s.addr).Acquire(within(t), &r)
@@ -154,7 +155,8 @@ func TestServer_HoldersComeFirst(t *testing.T) {
 		<-end
 		return &pb.AcquireResponse{}, nil
 	}})
-	s.most = [kinds]int{others: 2, urgent: 1}
+	s.leave(httplimit.Other, 2)
+	s.leave(httplimit.Urgent, 1)
 	member := clients(t, dialTCP).Lease(s.addr)
 	var wg sync.WaitGroup
 	for range 2 {
@@ -314,7 +316,7 @@ func TestServer_Close(t *testing.T) {
 		cancel()
 		closed := make(chan error, 1)
 		go func() { closed <- s.Close(ctx) }()
-		if err := await(t, "Close", closed); err == nil || !strings.Contains(err.Error(), "1 calls still run") {
+		if err := await(t, "Close", closed); err == nil || !strings.Contains(err.Error(), "1 calls are still running") {
 			t.Errorf("got %v, want an error that counts one call", err)
 		}
 		if err := await(t, "end of the call", done); err == nil || NotSent(err) {

@@ -1,9 +1,9 @@
-package rpc
+package httplimit
 
 import (
 	"context"
 	"fmt"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,45 +12,38 @@ import (
 )
 
 const (
-	// mostPages is how many answers of one procedure are made at a time, if each may have thousands of
-	// records. mostGets is the same for single records, which may have 64 KiB.
-	mostPages = 4
-	mostGets  = 128
-	// mostBatched bounds the renewals of all RenewMany that are under way. A batch may take one
-	// batchShare of what is free, so large ones leave room for small ones.
-	mostBatched = 1 << 12
-	batchShare  = 4
+	maxPages = 4   // concurrent calls of a procedure that can return thousands of records
+	maxGets  = 128 // concurrent calls of Get, whose record can have 64 KiB
+	// maxBatched limits the renewals of all RenewMany calls in flight. A batch may take 1/batchShare
+	// of what is free, so large batches leave room for small ones.
+	maxBatched = 1 << 12
+	batchShare = 4
 )
 
-// bulk bounds the calls that may cost a thousand times as much as a renewal. Pacing does not: their
-// work comes after a confirm round, for all of them at once, and perhaps at the leader (G8).
+// bulk limits the calls that can cost a thousand times as much as a renewal. Paced reads cannot: the
+// work of these calls starts after a quorum check, for all at once, and possibly on another member.
 type bulk struct {
-	// An element for each call that is under way. Those that work without a leader must not wait
-	// behind those that need one.
+	cfg Config
+	// Semaphores. Reads that need no leader must not queue behind those that wait for one.
 	lists, staleLists, histories, waiters, gets chan struct{}
-
-	mu      sync.Mutex
-	batched int // renewals
+	batched                                     atomic.Int64
 }
 
-func newBulk() *bulk {
-	pages := func() chan struct{} { return make(chan struct{}, mostPages) }
-	return &bulk{lists: pages(), staleLists: pages(), histories: pages(), waiters: pages(), gets: make(chan struct{}, mostGets)}
+func newBulk(cfg Config) *bulk {
+	pages := func() chan struct{} { return make(chan struct{}, maxPages) }
+	return &bulk{cfg: cfg, lists: pages(), staleLists: pages(), histories: pages(), waiters: pages(), gets: make(chan struct{}, maxGets)}
 }
 
 func (b *bulk) use() []Use {
-	of := func(name string, turns chan struct{}) Use { return Use{name, len(turns), cap(turns)} }
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	of := func(name string, slots chan struct{}) Use { return Use{"calls of " + name, len(slots), cap(slots)} }
 	return []Use{
-		of("calls of List", b.lists), of("calls of stale List", b.staleLists), of("calls of History", b.histories),
-		of("calls of Waiters", b.waiters), of("calls of Get", b.gets),
-		{"renewals in batches", b.batched, mostBatched},
+		of("List", b.lists), of("stale List", b.staleLists), of("History", b.histories), of("Waiters", b.waiters), of("Get", b.gets),
+		{"renewals in batches", int(b.batched.Load()), maxBatched},
 	}
 }
 
-// turns returns the places for which request has to wait; nil for none.
-func (b *bulk) turns(request any) chan struct{} {
+// slots returns the semaphore for request, or nil.
+func (b *bulk) slots(request any) chan struct{} {
 	switch r := request.(type) {
 	case *pb.ListRequest:
 		if r.Stale {
@@ -69,54 +62,45 @@ func (b *bulk) turns(request any) chan struct{} {
 	return nil
 }
 
-// limit is a connect.UnaryInterceptorFunc. Reads wait. Batches that do not fit are refused: they would wait in the
-// places of urgent calls.
+// limit is a connect.UnaryInterceptorFunc. Reads queue. A batch that does not fit is rejected, because
+// it would occupy an urgent slot while it queued.
 func (b *bulk) limit(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		if batch, is := r.Any().(*pb.RenewManyRequest); is {
-			n := min(len(batch.Renewals), mostBatched/batchShare) // the handler refuses a longer one as invalid
-			if err := b.reserve(n); err != nil {
-				return nil, err
+			n := min(len(batch.Renewals), maxBatched/batchShare) // the handler rejects a longer batch as invalid
+			if !reserve(&b.batched, n, maxBatched-n*batchShare) {
+				return nil, b.unavailable("this member has %d batched renewals in flight: send smaller batches, or use Renew", int(b.batched.Load()))
 			}
-			defer b.release(n)
+			defer b.batched.Add(-int64(n))
 		}
-		if turns := b.turns(r.Any()); turns != nil {
-			return inTurn(ctx, turns, r, next)
+		slots := b.slots(r.Any())
+		if slots == nil {
+			return next(ctx, r)
 		}
-		return next(ctx, r)
+		if b.acquire(ctx, slots) {
+			defer func() { <-slots }()
+			return next(ctx, r)
+		}
+		return nil, b.unavailable("timed out in the queue: this member executes %d such reads at a time, and they may be waiting for a leader", cap(slots))
 	}
 }
 
-// reserve counts a batch of n renewals if it fits.
-func (b *bulk) reserve(n int) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.batched+n*batchShare > mostBatched {
-		return unavailable(fmt.Sprintf("this member carries out %d renewals of batches already: send fewer at once, or use Renew", b.batched))
-	}
-	b.batched += n
-	return nil
-}
-
-// release undoes reserve.
-func (b *bulk) release(n int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.batched -= n
-}
-
-// inTurn calls next with one of turns, unless that takes too long.
-func inTurn(ctx context.Context, turns chan struct{}, r connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
+// acquire waits for one of slots until ctx ends or the timeout passes. A free slot always wins.
+func (b *bulk) acquire(ctx context.Context, slots chan struct{}) bool {
 	select {
-	case turns <- struct{}{}:
-		defer func() { <-turns }()
-		return next(ctx, r)
-	case <-ctx.Done():
-	case <-time.After(requestTimeout): // ctx may have no deadline
+	case slots <- struct{}{}:
+		return true
+	default:
 	}
-	return nil, unavailable(fmt.Sprintf("the call waited behind others: this member carries out %d such reads at a time, and they may be waiting for a leader", cap(turns)))
+	select {
+	case slots <- struct{}{}:
+		return true
+	case <-ctx.Done():
+	case <-time.After(b.cfg.Timeout):
+	}
+	return false
 }
 
-func unavailable(why string) error {
-	return Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, why)
+func (b *bulk) unavailable(format string, n int) error {
+	return b.cfg.Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, fmt.Sprintf(format, n))
 }

@@ -1,4 +1,4 @@
-package rpc
+package httplimit
 
 import (
 	"context"
@@ -54,10 +54,9 @@ func serveSlowly(t *testing.T) (*slowNode, raftleasev1connect.LeaseServiceClient
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
-	go func() { _ = s.Serve(ofMembers(ln)) }()
-	t.Cleanup(func() { _ = s.Close(context.Background()) })
-	return n, clients(t, network.Host("b").Dial).Lease("a:1")
+	s := newServer(n, limit)
+	s.start(t, ln)
+	return n, s.client(t, network.Host("b").Dial)
 }
 
 // begins sends request so many times at once, and checks how many of these calls n begins.
@@ -76,16 +75,16 @@ func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (
 	}
 }
 
-// Few large reads of a kind are carried out at a time. The rest wait, and hold up no other kind (G8).
-func TestServer_LargeReadsTakeTurns(t *testing.T) {
+// Few large reads of a kind are carried out at a time. The rest wait, and hold up no other kind.
+func TestLimiter_LargeReadsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := serveSlowly(t)
-		errs := make(chan error, 4*10+mostGets+1)
-		begins(t, n, c.List, &pb.ListRequest{}, 10, mostPages, errs)
-		begins(t, n, c.List, &pb.ListRequest{Stale: true}, 10, mostPages, errs)
-		begins(t, n, c.History, &pb.HistoryRequest{}, 10, mostPages, errs)
-		begins(t, n, c.Waiters, &pb.WaitersRequest{}, 10, mostPages, errs)
-		begins(t, n, c.Get, &pb.GetRequest{}, mostGets+1, mostGets, errs)
+		errs := make(chan error, 4*10+maxGets+1)
+		begins(t, n, c.List, &pb.ListRequest{}, 10, maxPages, errs)
+		begins(t, n, c.List, &pb.ListRequest{Stale: true}, 10, maxPages, errs)
+		begins(t, n, c.History, &pb.HistoryRequest{}, 10, maxPages, errs)
+		begins(t, n, c.Waiters, &pb.WaitersRequest{}, 10, maxPages, errs)
+		begins(t, n, c.Get, &pb.GetRequest{}, maxGets+1, maxGets, errs)
 		for range cap(errs) {
 			if err := <-errs; err != nil {
 				t.Error(err)
@@ -94,8 +93,8 @@ func TestServer_LargeReadsTakeTurns(t *testing.T) {
 	})
 }
 
-// A batch counts with all its renewals, and large ones leave room for a smaller one (G8).
-func TestServer_BatchesCountTheirRenewals(t *testing.T) {
+// A batch counts with all its renewals, and large ones leave room for a smaller one.
+func TestLimiter_BatchesCountTheirRenewals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := serveSlowly(t)
 		for range 2 { // the room comes back
@@ -103,7 +102,7 @@ func TestServer_BatchesCountTheirRenewals(t *testing.T) {
 			begins(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 512)}, 10, 5, errs)
 			begins(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 100)}, 1, 1, errs)
 			for range cap(errs) {
-				if err := <-errs; err != nil && Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_UNAVAILABLE {
+				if err := <-errs; err != nil && connect.CodeOf(err) != connect.CodeUnavailable {
 					t.Errorf("got %v, want that nothing was done", err)
 				}
 			}
@@ -117,8 +116,8 @@ func TestBulk_RefusedBatchesTakeNoRoom(t *testing.T) {
 }
 
 func refusedBatchesTakeNoRoom(t *testing.T) {
-	b := newBulk()
-	b.batched = 5 * 512
+	b := newLimiter(limit).bulk
+	b.batched.Store(5 * 512)
 	call := b.limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 	var callers sync.WaitGroup
 	for _, n := range []int{512, 512, 300} {

@@ -1,4 +1,4 @@
-package rpc
+package httplimit
 
 import (
 	"context"
@@ -18,9 +18,9 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// G8: who asks and does not read the answers keeps neither memory nor the places of others. By HTTP/2
+// Who asks and does not read the answers keeps neither memory nor the places of others. By HTTP/2
 // a caller says how much it will read; this one says nothing.
-func TestServer_CallersWhoDoNotRead(t *testing.T) {
+func TestLimiter_CallersWhoDoNotRead(t *testing.T) {
 	for _, c := range []struct {
 		name               string
 		calls, ends, stays int
@@ -32,12 +32,7 @@ func TestServer_CallersWhoDoNotRead(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			page := &pb.ListResponse{Leases: []*pb.Lease{{Name: "n", Data: make([]byte, 1<<20)}}}
 			n := &node{list: func() *pb.ListResponse { return page }}
-			s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: c.within})
-			t.Cleanup(func() {
-				if err := s.Close(within(t)); err != nil {
-					t.Errorf("Close: %v", err)
-				}
-			})
+			s := serve(t, n, c.within)
 			conn, err := net.Dial("tcp", s.addr)
 			if err != nil {
 				t.Fatal(err)
@@ -82,8 +77,7 @@ func deafCalls(path string, calls int, complete bool) []byte {
 func sendTo(t *testing.T, b []byte) net.Conn {
 	t.Helper()
 	n := &node{}
-	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 2 * limit})
-	t.Cleanup(func() { _ = s.Close(within(t)) })
+	s := serve(t, n, 2*limit)
 	conn, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -110,34 +104,38 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 	}
 }
 
-// G8: renewals whose bodies never come are given up before they have all the places of holders.
-func TestServer_StalledRenewalsLeaveRoom(t *testing.T) {
-	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, mostStalled+1, false))
+// Renewals whose bodies never come are given up before they have all the places of holders.
+func TestLimiter_StalledRenewalsLeaveRoom(t *testing.T) {
+	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, maxStalled+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
-	if left := mostCalls[urgent] - mostStalled - mostStuck; left < 512 {
+	if left := kinds[Urgent].max - maxStalled - maxStuckCalls; left < 512 {
 		t.Errorf("with unread answers they leave %d places to a holder's new connection, want 512", left)
 	}
 }
 
-// G8: a connection that ends in the middle of a call leaves nothing behind. Else memory would grow with
+// A connection that ends in the middle of a call leaves nothing behind. Else memory would grow with
 // the rate of connections, which no limit bounds.
-func TestServer_ForgetsAConnectionThatHasEnded(t *testing.T) {
+func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 	if testing.Short() {
-		t.Skip("slow")
+		t.Skip("slow: waits for the garbage collector")
 	}
 	for _, reset := range []bool{false, true} {
-		arrived := make(chan weak.Pointer[caller], 1)
+		arrived := make(chan weak.Pointer[unhandled], 1)
 		n := &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-			arrived <- weak.Make(ctx.Value(callerKey{}).(*caller))
+			arrived <- weak.Make(ctx.Value(connKey{}).(*unhandled))
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}
-		s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: time.Hour})
-		defer s.Close(within(t))
-		c, ctx := NewClients(dialTCP), within(t)
+		s := serve(t, n, time.Hour)
+		dialed := make(chan net.Conn, 1)
+		c, ctx := s.client(t, func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := dialTCP(ctx, addr)
+			dialed <- conn
+			return conn, err
+		}), within(t)
 		call, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go func() { _, _ = c.Lease(s.addr).Acquire(call, &pb.AcquireRequest{}) }()
+		go func() { _, _ = c.Acquire(call, &pb.AcquireRequest{}) }()
 		connection := <-arrived
 		until := func(what string, ok func() bool) {
 			for !ok() {
@@ -151,9 +149,9 @@ func TestServer_ForgetsAConnectionThatHasEnded(t *testing.T) {
 		if reset {
 			cancel()
 			until("the call goes on", func() bool { return !slices.ContainsFunc(s.Use(), func(u Use) bool { return u.Used > 0 }) })
-			_, _ = c.Cluster(s.addr).Status(ctx, &pb.StatusRequest{}) // behind its answer
+			_, _ = c.Get(ctx, &pb.GetRequest{}) // behind its answer
 		}
-		c.Close()
+		(<-dialed).Close()
 		until("the server still has the connection in memory", func() bool {
 			runtime.GC()
 			return connection.Value() == nil
@@ -162,18 +160,13 @@ func TestServer_ForgetsAConnectionThatHasEnded(t *testing.T) {
 }
 
 // A connection outlives the time that there was for reading its first answer.
-func TestServer_AnswersOnOneConnection(t *testing.T) {
+func TestLimiter_AnswersOnOneConnection(t *testing.T) {
 	const timeout = 100 * time.Millisecond
 	n := &node{list: func() *pb.ListResponse {
 		<-time.After(2 * timeout)
 		return &pb.ListResponse{}
 	}}
-	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: timeout})
-	t.Cleanup(func() {
-		if err := s.Close(within(t)); err != nil {
-			t.Errorf("Close: %v", err)
-		}
-	})
+	s := serve(t, n, timeout)
 	one := &http.Transport{MaxConnsPerHost: 1}
 	defer one.CloseIdleConnections()
 	for i := range 3 {
@@ -192,11 +185,12 @@ func TestServer_AnswersOnOneConnection(t *testing.T) {
 	}
 }
 
-// G8: small answers that are not read cannot pile up.
-func TestServer_SmallAnswersThatAreNotRead(t *testing.T) {
-	defer func(was int) { mostSmall = was }(mostSmall)
-	mostSmall = sampled
-	if _, err := io.Copy(io.Discard, sendTo(t, deafCalls("/none", 30*sampled, true))); os.IsTimeout(err) {
+// Small answers that are not read cannot pile up.
+func TestLimiter_SmallAnswersThatAreNotRead(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: tens of thousands of requests")
+	}
+	if _, err := io.Copy(io.Discard, sendTo(t, deafCalls("/none", maxSmallResponses*3/2, true))); os.IsTimeout(err) {
 		t.Error("the connection stays open")
 	}
 }

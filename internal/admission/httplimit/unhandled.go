@@ -1,33 +1,88 @@
-package rpc
+package httplimit
 
 import (
+	"context"
 	"net"
+	"net/http"
 	"sync"
 
 	"github.com/raftlease/raftlease/internal/admission"
 )
 
-// mostUnhandled is how many HTTP/2 requests of all connections may not have reached the handler. One may take
-// 200 kB.
-var mostUnhandled = 2048
+// maxUnhandled limits the HTTP/2 requests of all connections that have not reached the handler. Each
+// can take 200 kB.
+const maxUnhandled = 2048
 
-// unhandled is a connection that counts the HTTP/2 requests which have not reached the handler. net/http
-// answers some by itself, such as one with a forbidden header, and keeps a goroutine for each until that
-// is read. No limit of the handler sees those, and a stranger can send them (G8). Other requests are counted
-// for an instant. When there are too many, the connection of the oldest is closed.
-//
-// Every HEADERS frame counts, also trailers and what net/http drops, and for as long as its connection is open:
-// a guess at what net/http has made of one could be led astray.
+// See RFC 9113, sections 3.4, 4.1 and 6.2.
+const (
+	h2Preface   = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	h2FrameHead = 9 // payload length (3 bytes), type (1), flags (1), stream (4)
+	h2Headers   = 1
+)
+
+// Listener wraps ln to limit the HTTP/2 requests that never reach the handler. net/http rejects some
+// requests itself, such as one with a forbidden header, and keeps a goroutine until the rejection is
+// read. When there are too many, the connection of the oldest is closed.
+func Listener(ln net.Listener) net.Listener { return listener{ln, admission.NewBytes(maxUnhandled)} }
+
+type listener struct {
+	net.Listener
+	all *admission.Bytes
+}
+
+// Accept implements net.Listener.
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &unhandled{Conn: conn, all: l.all}, nil
+}
+
+type connKey struct{}
+
+func withConn(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// Conn returns the connection of a request's context as it was before Listener wrapped it, or nil.
+func Conn(ctx context.Context) net.Conn {
+	conn, _ := ctx.Value(connKey{}).(net.Conn)
+	if c, wrapped := conn.(*unhandled); wrapped {
+		return c.Conn
+	}
+	return conn
+}
+
+// countHandled takes each request that reaches the handler off its connection's count, and
+// charges it to the connection's credit.
+func countHandled(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if c, wrapped := r.Context().Value(connKey{}).(*unhandled); wrapped {
+			c.handled()
+		}
+		if p := PacedOf(r.Context()); p != nil {
+			p.Call(r.ProtoMajor == 1)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// unhandled is a connection that counts the HEADERS frames that it reads, and never alters the stream.
+// Trailers and dropped frames count too, until the connection closes: a peer could mislead any guess
+// at what net/http has done with a frame.
 type unhandled struct {
 	net.Conn
 	all *admission.Bytes
 
 	// Only Read uses these.
-	preface int // bytes of it that have come; -1 if this is no HTTP/2
-	frames  frames
+	preface int // bytes of the preface read so far; -1 if the protocol is not HTTP/2
+	head    [h2FrameHead]byte
+	filled  int // bytes of head
+	payload int // bytes until the next head
 
 	mu       sync.Mutex
-	requests []*admission.Message // the oldest first
+	requests []*admission.Message // oldest first
 	closed   bool
 }
 
@@ -40,21 +95,29 @@ func (c *unhandled) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// scan follows the frames through the beginning of b, and returns how many bytes that were.
+// scan consumes b up to the end of a frame's head or payload, and returns the number of bytes.
 func (c *unhandled) scan(b []byte) (n int) {
-	if c.preface < len(h2Preface) {
+	switch {
+	case c.preface < len(h2Preface):
 		if c.preface++; b[0] != h2Preface[c.preface-1] {
 			c.preface = -1
 		}
 		return 1
+	case c.payload > 0:
+		n = min(c.payload, len(b))
+		c.payload -= n
+	default:
+		n = copy(c.head[c.filled:], b)
+		if c.filled += n; c.filled == h2FrameHead {
+			c.filled, c.payload = 0, int(c.head[0])<<16|int(c.head[1])<<8|int(c.head[2])
+		}
 	}
-	if n = c.frames.scan(b); c.frames.between() && c.frames.kind() == h2Headers { // not sooner: the read of the payload may wait in line
+	if c.filled == 0 && c.payload == 0 && c.head[3] == h2Headers { // not earlier: reading the payload may wait for idle time
 		c.arrived()
 	}
 	return n
 }
 
-// arrived counts a request.
 func (c *unhandled) arrived() {
 	c.mu.Lock()
 	if c.closed {
@@ -67,12 +130,8 @@ func (c *unhandled) arrived() {
 	request.Add(1)
 }
 
-// handled takes a request off the count: the oldest, so that a busy connection has only young ones. Nothing
-// happens for nil.
+// handled uncounts the oldest request, so that a busy connection has only recent ones.
 func (c *unhandled) handled() {
-	if c == nil {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.requests) > 0 {

@@ -1,4 +1,4 @@
-package rpc
+package httplimit
 
 import (
 	"net"
@@ -13,7 +13,6 @@ import (
 
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
-	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // clogged is an HTTP/2 connection that takes no byte, not even the reset of a stream.
@@ -39,32 +38,32 @@ func (w *cloggedStream) SetWriteDeadline(time.Time) error { return nil }
 func (w *cloggedStream) Flush()                           { <-w.conn.closed }
 
 func (w *cloggedStream) Write(b []byte) (int, error) {
-	if w.written += len(b); w.written > leastUnread {
+	if w.written += len(b); w.written > smallResponse {
 		w.Flush()
 	}
 	return len(b), nil
 }
 
-// G8: no form of answer lets a caller who reads nothing keep places or handlers without a bound.
-func TestServer_CloggedConnection(t *testing.T) {
+// No form of answer lets a caller who reads nothing keep places or handlers without a bound.
+func TestLimiter_CloggedConnection(t *testing.T) {
 	const calls, list, empty = 1600, raftleasev1connect.LeaseServiceListProcedure, "\x00\x00\x00\x00\x00"
 	for _, c := range []struct {
 		name, path, contentType, body string
 		data                          int
 	}{
 		{"gRPC flushes", list, "application/grpc", empty, 1},
-		{"small writes add up", list, "application/grpc", empty, leastUnread - 8},
-		{"a large answer", list, "application/proto", "", leastUnread},
-		{"a long refusal", "/" + strings.Repeat("x", leastUnread/2), "application/proto", "", 0},
+		{"small writes add up", list, "application/grpc", empty, smallResponse - 8},
+		{"a large answer", list, "application/proto", "", smallResponse},
+		{"a long refusal", list, "application/json", `{"stale":"` + strings.Repeat("x", smallResponse) + `"}`, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				page := &pb.ListResponse{Leases: []*pb.Lease{{Data: make([]byte, c.data)}}}
 				n := &node{list: func() *pb.ListResponse { return page }}
-				s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
+				s := newServer(n, limit)
 				conn := &clogged{closed: make(chan struct{})}
 				defer conn.Close()
-				ctx := withCaller(t.Context(), from{conn, secure.Peer{Role: secure.Client}})
+				ctx := withConn(t.Context(), conn)
 				var ended atomic.Int32
 				for range calls {
 					r := httptest.NewRequestWithContext(ctx, http.MethodPost, c.path, strings.NewReader(c.body))
@@ -76,8 +75,8 @@ func TestServer_CloggedConnection(t *testing.T) {
 					}()
 				}
 				synctest.Wait()
-				if left := calls - ended.Load(); left > mostUnread {
-					t.Errorf("%d handlers are blocked, want at most %d", left, mostUnread)
+				if left := calls - ended.Load(); left > maxUnreadCalls {
+					t.Errorf("%d handlers are blocked, want at most %d", left, maxUnreadCalls)
 				}
 			})
 		})

@@ -1,0 +1,187 @@
+package rpc
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/raftlease/raftlease/internal/admission/httplimit"
+	"github.com/raftlease/raftlease/internal/async"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// G8: a caller that stalls in the middle of its request is given up; one whose call
+// takes long, as a wait in line does, is not.
+func TestServer_RequestTimeout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	const timeout = 200 * time.Millisecond
+	n := &node{acquire: func(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		select {
+		case <-time.After(3 * timeout):
+			return &pb.AcquireResponse{Token: 7}, nil
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}}
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: timeout})
+	t.Cleanup(func() {
+		if err := s.Close(within(t)); err != nil {
+			t.Errorf("Close: %v", err)
+		}
+	})
+	t.Run("a body that never ends", func(t *testing.T) {
+		c, err := net.Dial("tcp", s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := io.WriteString(c, "POST "+acquirePath+" HTTP/1.1\r\nHost: a\r\n"+
+			"Content-Type: application/json\r\nContent-Length: 1000\r\n\r\n{"); err != nil {
+			t.Fatal(err)
+		}
+		if deadline, ok := within(t).Deadline(); ok {
+			_ = c.SetReadDeadline(deadline) // a live connection takes it
+		}
+		if _, err := io.Copy(io.Discard, c); err != nil {
+			t.Errorf("got %v, want an answer and the end of the connection", err)
+		}
+	})
+	t.Run("a call that takes long over HTTP/1.1", func(t *testing.T) {
+		if res, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":"n"}`)); res.StatusCode != 200 {
+			t.Errorf("got %s %s, want 200", res.Status, body)
+		}
+	})
+	t.Run("a call that takes long over HTTP/2", func(t *testing.T) {
+		r, err := clients(t, dialTCP).Lease(s.addr).Acquire(within(t), &pb.AcquireRequest{Name: "n", Ttl: durationpb.New(time.Second)})
+		if err != nil || r.Token != 7 {
+			t.Errorf("got %v, %v, want token 7", r, err)
+		}
+	})
+}
+
+// G8: net/http keeps a hundred times the bytes of a short header field for as long as the call takes.
+func TestServer_TooManyHeaderFields(t *testing.T) {
+	n := &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
+	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
+	defer s.Close(within(t))
+	for fields, want := range map[int]int{64: http.StatusOK, 129: http.StatusBadRequest} {
+		r := httptest.NewRequest(http.MethodPost, raftleasev1connect.LeaseServiceListProcedure, strings.NewReader("{}"))
+		r = r.WithContext(s.http.ConnContext(t.Context(), from{peer: secure.Peer{Role: secure.Client}}))
+		r.Header.Set("Content-Type", "application/json")
+		r.Trailer = http.Header{}
+		for i := range fields {
+			[]http.Header{r.Header, r.Trailer}[i%2].Set(fmt.Sprint("x", i), "")
+		}
+		w := httptest.NewRecorder()
+		if s.http.Handler.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%d fields: got %d %s, want %d", fields, w.Code, w.Body, want)
+		}
+	}
+}
+
+// G8: a refusal ends a stranger's connection, whatever was asked.
+func TestServer_StrangersKeepNoConnection(t *testing.T) {
+	n := &node{}
+	s := serveTo(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 100 * time.Millisecond})
+	defer s.Close(within(t))
+	for _, say := range []string{"POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"} {
+		conn, err := net.Dial("tcp", s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(limit))
+		_, _ = io.WriteString(conn, say)
+		if _, err := io.Copy(io.Discard, conn); os.IsTimeout(err) {
+			t.Errorf("%q: still open", say)
+		}
+	}
+}
+
+// G8: the size of a header bounds what one of those requests takes.
+func TestServer_HeaderTooLong(t *testing.T) {
+	s := serve(t, &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }})
+	for size, want := range map[int]string{7 << 10: "200", 13 << 10: "431"} {
+		conn, err := net.Dial("tcp", s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(limit))
+		fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/proto\r\nA: %s\r\n\r\n",
+			raftleasev1connect.LeaseServiceListProcedure, strings.Repeat("x", size))
+		if got, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(got, want) {
+			t.Errorf("%d bytes: got %q, %v, want %s", size, got, err, want)
+		}
+	}
+}
+
+type hijackable struct {
+	http.ResponseWriter
+	conn net.Conn
+}
+
+func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), nil), nil
+}
+
+// G8: a member that holds up its own reader does not take that for the silence of the caller, whose waiters would
+// lose their places.
+func TestServer_PacingIsNoSilenceOfALink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, member := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, caller) }()
+		request, _ := encodeRequest(linkAcquire, 0, &pb.AcquireRequest{Wait: true})
+		head := append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), 1)
+		go caller.Write(append(binary.BigEndian.AppendUint64(head, 1), request...))
+		n, conn := &node{}, &queued{}
+		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n, Start: func(t *async.Task, _ time.Duration, _ proto.Message, done func(proto.Message, error)) {
+			t.Go(func(ctx context.Context) { <-ctx.Done(); done(nil, ctx.Err()) })
+		}})
+		r := httptest.NewRequestWithContext(s.http.ConnContext(t.Context(), conn), http.MethodGet, linkPath, nil)
+		r.Header.Set("Upgrade", linkProtocol)
+		conn.waits.Store(true)
+		began := time.Now()
+		time.AfterFunc(time.Minute, func() { conn.waits.Store(false) })
+		if s.serveLink(hijackable{conn: member}, r); time.Since(began) < time.Minute {
+			t.Errorf("the link ended after %v, while it was not read", time.Since(began))
+		}
+	})
+}
+
+// queued is a paced connection that waits for idle time for as long as the test says.
+type queued struct {
+	net.Conn
+	httplimit.Paced
+	waits atomic.Bool
+}
+
+func (c *queued) Waits() bool { return c.waits.Load() }
+
+// leave takes all but free slots of kind k.
+func (s *served) leave(k httplimit.Kind, free int) {
+	for s.limits.Begin(k) {
+		continue
+	}
+	for range free {
+		s.limits.End(k)
+	}
+}
