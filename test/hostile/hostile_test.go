@@ -79,6 +79,7 @@ var attacks = []attack{
 	{"TLS at a plain port", hellos, 5, 1000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
 	{"requests with a forbidden header", forbidden, 4, 3000},
+	{"small responses that are never read", unreadResponses, 2, 8},
 	{"links that are flooded", links, 1000, 100000},
 	{"links that hold and flood", holdingLinks, 4, 500},
 	{"valid renewals over HTTP", ownRenewals, 2, 200},
@@ -121,6 +122,9 @@ func besiege(t *testing.T, k keys, attacks []attack) {
 		target.hold(jobs)
 	}
 	target.keys = k
+	if *full { // the bound is for established holders: a new connection has no priority yet
+		c.eventually("all clients have connected and renewed", func() bool { return c.holders.seen() >= samples })
+	}
 	before := c.memory()
 	for _, a := range attacks {
 		if storing[a.name] {
