@@ -87,7 +87,11 @@ func (o *outage) failed(all *members, m *member, effect effect, err error) {
 	}
 	if is != o.told {
 		o.told = is
-		o.log.Warn("no cluster member is responding, retrying", "member", m.addr, "err", err)
+		msg := "no cluster member is responding, retrying"
+		if is == unanswered {
+			msg = "the cluster has no leader or is not responding, retrying"
+		}
+		o.log.Warn(msg, "member", m.addr, "err", err)
 	}
 }
 

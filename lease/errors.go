@@ -112,7 +112,11 @@ type LostError struct {
 // Error implements error.
 func (e *LostError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "lease %q of owner %q with token %d is lost: %s", e.Name, e.Owner, e.Token, e.Reason)
+	fmt.Fprintf(&b, "lease %q", e.Name)
+	if e.Owner != "" { // an operator's break names only the token
+		fmt.Fprintf(&b, " of owner %q", e.Owner)
+	}
+	fmt.Fprintf(&b, " with token %d is lost: %s", e.Token, e.Reason)
 	if e.NewOwner != "" {
 		fmt.Fprintf(&b, ", now held by %q with token %d", e.NewOwner, e.NewToken)
 	}

@@ -30,18 +30,22 @@ func (e encrypted) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // tlsMagic is the first byte of a TLS connection.
 const tlsMagic = 0x16
 
-// turnAway ends a connection on which nobody has shaken hands. To who does not encrypt it
-// says so, in the words of what that one speaks.
+// needsTLS is the response to a caller without TLS. HTTP/2 callers get secure.PlainRefusal instead,
+// because released clients compare that response byte for byte.
+const needsTLS = "This node requires TLS and authentication: configure its secret or a certificate."
+
+// turnAway ends a connection whose handshake has failed. It tells a caller without TLS so, in that
+// caller's protocol.
 func (m *Mux) turnAway(conn net.Conn, err error) {
 	var last []byte
 	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
 		switch begin := plain.RecordHeader; {
 		case begin[0] == raftMagic, begin[0] == linkMagic:
-			last = appendReply(nil, RefusedStranger, secure.PlainRefusal)
+			last = appendReply(nil, RefusedStranger, needsTLS)
 		case string(begin[:3]) == "PRI":
 			last = []byte(secure.PlainHTTP2)
 		default:
-			last = []byte(httpRefusal(secure.PlainRefusal))
+			last = []byte(httpRefusal(needsTLS))
 		}
 		err = errors.New("the caller does not use TLS")
 	}

@@ -42,7 +42,9 @@ the host name, is enough for --to.`,
 				return err
 			}
 			token, err := cluster.Handover(ctx, args[0], to)
-			if err != nil {
+			if errors.Is(err, lease.ErrUnknownOutcome) && ctx.Err() == context.DeadlineExceeded {
+				return fmt.Errorf("hand lease %q over to %q: %w: no release was reported within %v", args[0], to, lease.ErrUnknownOutcome, wait)
+			} else if err != nil {
 				return err
 			}
 			return c.show(viewGrant(lease.Grant{Name: args[0], Owner: to, Token: token}), func(w io.Writer) {

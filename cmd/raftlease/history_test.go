@@ -1,14 +1,17 @@
 package main
 
 import (
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/loopback"
 )
 
 func TestCommand_History(t *testing.T) {
@@ -44,6 +47,29 @@ func TestCommand_History(t *testing.T) {
 	if v := command(t, env, "why", "nothing", "-o", "json").want(t, exitDone).json(t); v["owner"] != "" || v["why"] != `Lease "nothing" is free: it has no waiters and does not appear in the history.` {
 		t.Errorf("why as JSON: %v", v)
 	}
+}
+
+func TestCommand_WhyBeforeTheClusterHasFormed(t *testing.T) {
+	t.Parallel()
+	addr, absent := loopback.Addr(t), loopback.Addr(t)
+	n, err := raftlease.Open(raftlease.Config{
+		ID: "a", Dir: t.TempDir(), Listen: addr, Cluster: raftlease.Founders(addr, absent), Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	if got := command(t, nil, "why", "job", "--addr", addr).want(t, exitDone).out; !strings.Contains(got, "has not joined a cluster yet") {
+		t.Errorf("why: %q", got)
+	}
+}
+
+func TestCommand_HandoverThatTimesOut(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
+	acquire(t, env, "job", "x")
+	inLine(t, env, "job", "y")
+	command(t, env, "handover", "job", "--to", "y", "--wait", "2s").want(t, exitUnknown, "no release was reported within 2s")
 }
 
 func TestKnown_Why(t *testing.T) {

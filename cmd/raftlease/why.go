@@ -64,6 +64,9 @@ func (k known) grants() bool {
 }
 
 func (k *known) ask(ctx context.Context, to *client.Client) (err error) {
+	if k.cluster.State == "forming" || k.cluster.State == "waiting" {
+		return nil // no member has a history yet, and a request for one would block
+	}
 	if k.grants() {
 		if k.live, err = to.Get(ctx, k.name); err != nil && !errors.Is(err, lease.ErrNotFound) {
 			return err

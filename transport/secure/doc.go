@@ -167,4 +167,9 @@ type Credentials interface {
 type DeniedError struct{ Reason string }
 
 // Error returns e.Reason.
-func (e *DeniedError) Error() string { return e.Reason }
+func (e *DeniedError) Error() string {
+	if e.Reason == NotEncrypted { // whose value is part of the API
+		return "the server does not encrypt: it has no credentials, or is not a raftlease node"
+	}
+	return e.Reason
+}
