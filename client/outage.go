@@ -1,12 +1,14 @@
 package client
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/raftlease/raftlease/transport/rpc"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Logger receives a client's log messages. [*log/slog.Logger] implements it. The arguments after msg
@@ -88,7 +90,9 @@ func (o *outage) failed(all *members, m *member, effect effect, err error) {
 	if is != o.told {
 		o.told = is
 		msg := "no cluster member is responding, retrying"
-		if is == unanswered {
+		if _, denied := errors.AsType[*secure.DeniedError](err); denied {
+			msg = "authentication with the cluster failed"
+		} else if is == unanswered {
 			msg = "the cluster has no leader or is not responding, retrying"
 		}
 		o.log.Warn(msg, "member", m.addr, "err", err)

@@ -56,7 +56,7 @@ func TestCommand_Secret(t *testing.T) {
 	command(t, env(""), "cluster", "status", "--secret-file", file).want(t, exitDone)
 
 	t.Run("wrong ones are told at once", func(t *testing.T) {
-		command(t, env(""), "ls").want(t, exitUsage, "RAFTLEASE_SECRET is not set", "this client has none")
+		command(t, env(""), "ls").want(t, exitUsage, "RAFTLEASE_SECRET is not set", "this client has neither")
 		command(t, nil, "ls", "--secret-file", t.TempDir()).want(t, exitUsage, "is a directory")
 		command(t, env(command(t, env(nodes), "secret", "--curl").out), "ls").want(t, exitUsage, "in PEM")
 		command(t, nil, "ls", "--tls-ca", "ca.pem").want(t, exitUsage, "--tls-name is required")

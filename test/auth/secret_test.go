@@ -69,7 +69,7 @@ func TestSecret_WrongOrMissing(t *testing.T) {
 		says   string
 	}{
 		"another secret":             {secretFor(t, secure.Client, secure.New()), locked, "another secret"},
-		"none":                       {"", locked, "this client has none"},
+		"none":                       {"", locked, "this client has neither"},
 		"one, and the node has none": {secure.New(), open, "Secret is set on the client only (member"},
 	} {
 		t.Run(what, func(t *testing.T) {
