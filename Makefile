@@ -43,7 +43,7 @@ OPERATIONS ?= 200
 kubernetes-random: ## OPERATIONS random operations on a real control plane, as root
 	go test ./test/kubernetes -v -count=1 -timeout 3h -lab -run TestRandom -lab.operations=$(OPERATIONS)
 
-hostile: ## attacks on three real nodes with full force; quiet renewals are the measure
+hostile: ## floods at full size against three local nodes; renewal p99 must stay under 500 ms
 	go test ./test/hostile -timeout 1h -v -hostile.full
 
 vuln: ## known vulnerabilities in what the module uses; asks vuln.go.dev

@@ -9,14 +9,14 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// peeked is a connection whose first byte was read already.
+// peeked is a connection whose first byte has already been read.
 type peeked struct {
-	*admission.Paced
+	*admission.Conn
 	first []byte
 	peer  secure.Peer
 }
 
-// Peer returns who is at the other end.
+// Peer returns the authenticated peer.
 func (c *peeked) Peer() secure.Peer { return c.peer }
 
 // Read implements net.Conn.
@@ -26,13 +26,12 @@ func (c *peeked) Read(b []byte) (int, error) {
 		c.first = c.first[n:]
 		return n, nil
 	}
-	return c.Paced.Read(b)
+	return c.Conn.Read(b)
 }
 
-// outbound is a raft connection that this node opened. raft keeps such
-// connections for later, the one for votes perhaps for months. A vote must not
-// fail because the other side gave up a silent connection: one that was not used
-// for a while is replaced before the next request.
+// outbound is a Raft connection that this node opened. Raft pools such connections, the one for votes
+// perhaps for months. A vote must not fail because the peer has closed an idle connection, so one that
+// has been idle for a while is replaced before the next request.
 type outbound struct {
 	to    string // the id of the member
 	dial  func() (net.Conn, error)

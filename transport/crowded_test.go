@@ -28,15 +28,15 @@ func (c *connFrom) Close() error                { return nil }
 // The log names a connection that has to make room, and the limit, once for each host.
 func TestMux_LogsWhomALimitCloses(t *testing.T) {
 	for name, says := range map[string]string{
-		"connections of clients":         "GET",
-		"connections of members":         string(appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})),
-		"connections in their handshake": "",
+		"client connections":     "GET",
+		"member connections":     string(appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})),
+		"handshakes in progress": "",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			m := &Mux{
 				cfg:  Config{MaxUnknown: 2, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})},
-				http: newQueue(nil), clients: admission.NewConns(2), members: admission.NewConns(2),
+				http: newQueue(nil), clients: admission.NewConns(2, nil, nil), members: admission.NewConns(2, nil, nil),
 				services: map[byte]*service{raftMagic: {cluster: "c1", id: "b", accept: func(net.Conn, string) {}}},
 			}
 			defer m.http.Close()

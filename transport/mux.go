@@ -13,28 +13,28 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Mux is one listening port that tells the connections of raft, of the members'
-// link and of HTTP apart by their first byte. Safe for concurrent use.
+// Mux is a node's listening port. It authenticates each connection and routes it by its first byte to
+// Raft, to the members' Link or to HTTP. It is safe for concurrent use.
 type Mux struct {
 	cfg  Config
 	ln   net.Listener
 	http *queue
 	wg   sync.WaitGroup
 
-	lobby    *admission.Lobby
-	clients  *admission.Conns // that speak HTTP
+	accepted *admission.AcceptQueue
+	clients  *admission.Conns // HTTP connections
 	members  *admission.Conns
 	refusals admission.Refusals
-	crowded  admission.Refusals // of hosts whose connections a limit has closed
+	crowded  admission.Refusals // for evictions
 
-	// Where new connections and requests over HTTP give way to holders and members. There are three
-	// lines, so that neither a member that connects nor a busy holder waits behind thousands of callers.
-	arrivals, requests, holders *admission.Line
+	// New connections and client requests wait here for idle time. The queues are separate so that
+	// neither a connecting member nor a holder waits behind thousands of other callers.
+	arrivals, requests, holders *admission.IdleQueue
 
 	mu       sync.Mutex
 	closed   bool
 	services map[byte]*service // by first byte; none while the node is in no cluster
-	unknown  []arrival         // have not said what they are, the oldest first
+	unknown  []arrival         // in their handshake, oldest first
 }
 
 // arrival is a connection with its host.
@@ -43,12 +43,11 @@ type arrival struct {
 	host string
 }
 
-// How many connections may be open at a time. Each takes some 20 kB. A client has one, a busy
-// one up to three, and a member less than ten.
+// Limits on open connections. Each takes about 20 kB. A client has one to three, and a member fewer than ten.
 const (
 	maxClients = 4096
 	maxMembers = 512
-	maxWaiting = 4096 // in the lobby, where each takes little more than a file descriptor
+	maxWaiting = 4096 // in the accept queue, where each takes little more than a file descriptor
 )
 
 // service takes the members' connections of one protocol.
@@ -59,11 +58,11 @@ type service struct {
 	close       func() error
 }
 
-// Listen opens the port. HTTP connections wait for somebody to accept them from
-// HTTP; those of members are refused as "not in a cluster yet" until NewRaft and
-// NewLink.
-// Errors name the address: one that is in use, one that is not loopback without
-// Insecure.
+// Listen opens the port at cfg.Addr. HTTP connections wait until they are accepted from [Mux.HTTP].
+// Members are rejected with [RefusedNotFormed] until [NewRaft] and [NewLink] are called.
+//
+// It fails if cfg is invalid, if the address is in use, or if the address is not loopback and cfg has
+// neither Credentials nor Insecure.
 func Listen(cfg Config) (*Mux, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -73,34 +72,31 @@ func Listen(cfg Config) (*Mux, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{},
-		lobby: admission.NewLobby(maxWaiting), clients: admission.NewConns(maxClients), members: admission.NewConns(maxMembers)}
+	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{}, accepted: admission.NewAcceptQueue(maxWaiting)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		m.arrivals, m.requests, m.holders = admission.OpenLine(), admission.OpenLine(), admission.OpenLine()
+		m.arrivals, m.requests, m.holders = admission.NewIdleQueue(), admission.NewIdleQueue(), admission.NewIdleQueue()
 	}
+	m.clients, m.members = admission.NewConns(maxClients, m.requests, m.holders), admission.NewConns(maxMembers, nil, nil)
 	m.wg.Go(m.accept)
 	m.wg.Go(m.admit)
 	return m, nil
 }
 
-// Addr returns the address listened on, with the port that was taken.
+// Addr returns the listening address, with the actual port if Config.Addr had port 0.
 func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 
-// HTTP returns the listener of the connections that are not a member's. Closing
-// it refuses them and leaves the members alone.
+// HTTP returns the listener for HTTP connections. Closing it rejects further ones, and does not affect
+// Raft or the Link.
 func (m *Mux) HTTP() net.Listener { return m.http }
 
-// Clients returns how many connections speak HTTP, in all and from the host that has most, and how many may.
-func (m *Mux) Clients() (open, ofOneHost, most int) {
-	return m.clients.Len(), m.clients.Largest(), m.clients.Max()
-}
+// Clients returns the number of open HTTP connections, the highest number from one host, and the limit.
+func (m *Mux) Clients() (open, ofOneHost, most int) { return m.clients.Use() }
 
-// Waiting returns how many new connections wait for their handshake, and how many may.
-func (m *Mux) Waiting() (waiting, most int) { return m.lobby.Use() }
+// Waiting returns the number of connections that are queued for their handshake, and the limit.
+func (m *Mux) Waiting() (waiting, most int) { return m.accepted.Use() }
 
-// Close gives the port back, closes the Raft, the Link and the connections that
-// have not said what they are, and waits for its goroutines. HTTP connections that were
-// accepted stay with whoever accepted them. Idempotent.
+// Close closes the port, the Raft, the Link and all connections that are still in their handshake, and
+// waits for its goroutines. HTTP connections that were already accepted stay open. Close is idempotent.
 func (m *Mux) Close() error {
 	m.mu.Lock()
 	m.closed = true
@@ -111,7 +107,7 @@ func (m *Mux) Close() error {
 	if errors.Is(err, net.ErrClosed) {
 		err = nil
 	}
-	m.lobby.Close()
+	m.accepted.Close()
 	m.http.Close()
 	m.arrivals.Close()
 	m.requests.Close()
@@ -132,19 +128,19 @@ func (m *Mux) Close() error {
 // accepted, for want of file descriptors for example.
 const acceptPause = 50 * time.Millisecond
 
-// After waiting in line, one connection is accepted for each acceptEvery that this took, at most acceptBatch.
-// So the backlog moves however slow handshakes are, and the lobby stays empty while they are fast.
+// After each wait for idle time, one connection is accepted for every acceptEvery that the wait took, up to
+// acceptBatch. So the kernel's backlog drains however slow handshakes are.
 const (
 	acceptEvery = 200 * time.Microsecond
 	acceptBatch = 32
 )
 
-// accept empties the system's backlog into the lobby.
+// accept moves connections from the kernel's backlog to the accept queue.
 func (m *Mux) accept() {
 	for due := 0; ; due-- {
 		conn, err := m.ln.Accept()
 		if err == nil {
-			if m.lobby.Add(conn, hostOf(conn)); due <= 0 {
+			if m.accepted.Add(conn, hostOf(conn)); due <= 0 {
 				began := time.Now()
 				m.arrivals.Wait()
 				due = int(min(time.Since(began)/acceptEvery, acceptBatch))
@@ -157,7 +153,7 @@ func (m *Mux) accept() {
 		if closed {
 			return
 		}
-		m.cfg.Logger.Warn("accept connection", "addr", m.ln.Addr(), "err", err)
+		m.cfg.Logger.Warn("failed to accept connection", "addr", m.ln.Addr(), "err", err)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -165,23 +161,23 @@ func (m *Mux) accept() {
 	}
 }
 
-// admit takes connections from the lobby as fast as there is time for them.
+// admit starts the handshakes of queued connections in idle time.
 func (m *Mux) admit() {
-	for conn := m.lobby.Next(); conn != nil; conn = m.lobby.Next() {
+	for conn := m.accepted.Next(); conn != nil; conn = m.accepted.Next() {
 		if m.enter(conn) {
 			begun := make(chan struct{})
 			m.wg.Go(func() {
 				close(begun)
 				m.sort(conn)
 			})
-			<-begun // else, while nobody waits in line, a burst would displace itself unread
+			<-begun // otherwise a burst could evict its own connections before they are read
 		}
 		m.arrivals.Wait()
 	}
 }
 
-// enter notes a new connection. One too many closes the oldest of those that
-// keep silent, of the host that has most.
+// enter registers a handshake, and reports false after Close. Above MaxUnknown it evicts the oldest
+// handshake of the host that has the most.
 func (m *Mux) enter(conn net.Conn) bool {
 	m.mu.Lock()
 	closed := m.closed
@@ -200,7 +196,7 @@ func (m *Mux) enter(conn net.Conn) bool {
 	}
 	if oldest != nil {
 		oldest.Close()
-		m.displaced(oldest, "connections in their handshake", m.cfg.MaxUnknown)
+		m.evicted(oldest, "handshakes in progress", m.cfg.MaxUnknown)
 	}
 	return !closed
 }
@@ -228,27 +224,26 @@ func (m *Mux) known(conn net.Conn) bool {
 	return false
 }
 
-// Dial connects to another node as this one does, with its credentials.
+// Dial connects to addr with this node's network and credentials. It blocks until the TLS handshake, if
+// any, is complete or ctx ends.
 func (m *Mux) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return m.cfg.Network.Dial(ctx, addr)
 }
 
-// newcomer is a connection that has not said what it is.
+// newcomer is a connection whose protocol is not known yet.
 type newcomer struct {
 	net.Conn          // to talk over
 	raw      net.Conn // as it was accepted
 	peer     secure.Peer
 }
 
-// sort finds out who calls and for what, and hands the connection on.
+// sort authenticates a connection and passes it to the service of its protocol.
 func (m *Mux) sort(raw net.Conn) {
 	raw.SetDeadline(time.Now().Add(m.cfg.HelloTimeout))
-	// Without credentials everybody is trusted who reaches the port.
+	// Without credentials every peer is trusted as a member.
 	n := newcomer{Conn: raw, raw: raw, peer: secure.Peer{Role: secure.Member}}
 	if m.cfg.Credentials != nil {
-		paced := m.arrivals.Pace(raw, nil)
-		c, err := m.cfg.Credentials.Accept(paced)
-		paced.Prefer() // from now on it is in no line
+		c, err := m.cfg.Credentials.Accept(raw)
 		if err != nil {
 			m.turnAway(raw, err)
 			return
@@ -265,15 +260,15 @@ func (m *Mux) sort(raw net.Conn) {
 	case first[0] == raftMagic, first[0] == linkMagic:
 		m.greet(n, first[0])
 	case first[0] == tlsMagic && m.cfg.Credentials == nil:
-		m.part(raw, []byte(httpRefusal("This node does not encrypt: it was started without a secret.")))
+		m.part(raw, []byte(httpRefusal("This node does not use TLS: it was started without a secret or certificate.")))
 	default:
 		n.SetDeadline(time.Time{})
 		if !m.known(raw) {
 			n.Close() // raw is closed already; what lies over it has to hear of that
 			return
 		}
-		counted := m.count(m.clients, "connections of clients", n.Conn, hostOf(raw))
-		m.http.put(&peeked{Paced: m.requests.Pace(counted, m.holders), first: first[:], peer: n.peer})
+		counted := m.count(m.clients, "client connections", n.Conn, hostOf(raw))
+		m.http.put(&peeked{Conn: counted, first: first[:], peer: n.peer})
 	}
 }
 
@@ -287,7 +282,7 @@ func (m *Mux) greet(conn newcomer, first byte) {
 	why, reason := RefusedNotFormed, "not in a cluster yet"
 	switch {
 	case conn.peer.Role != secure.Member:
-		why, reason = RefusedStranger, "this node talks to members, not to "+strings.TrimSpace(conn.peer.Role.Noun()+" "+conn.peer.Doubt)
+		why, reason = RefusedStranger, "only members may use this protocol, and the caller is "+strings.TrimSpace(conn.peer.Role.Noun()+" "+conn.peer.Doubt)
 	case errors.Is(err, errVersion):
 		why, reason = RefusedVersion, err.Error()
 	case err != nil:
@@ -310,7 +305,7 @@ func (m *Mux) greet(conn newcomer, first byte) {
 		if why != RefusedNotFormed && why != RefusedNode && m.refusals.News(conn.RemoteAddr()) {
 			log = m.cfg.Logger.Warn
 		}
-		log("refused a member's connection", "server", h.from, "addr", conn.RemoteAddr(), "err", reason)
+		log("rejected member connection", "server", h.from, "addr", conn.RemoteAddr(), "err", reason)
 	}
 	_, err = conn.Write(appendReply(nil, why, reason))
 	if err != nil || why != accepted {
@@ -318,22 +313,23 @@ func (m *Mux) greet(conn newcomer, first byte) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	s.accept(m.count(m.members, "connections of members", conn.Conn, ""), h.from) // from where says nothing: anybody could name anyone
+	s.accept(m.count(m.members, "member connections", conn.Conn, ""), h.from) // members share one limit, whatever their hosts
 }
 
 // count adds conn to all, whose limit has this name.
 func (m *Mux) count(all *admission.Conns, limit string, conn net.Conn, from string) *admission.Conn {
 	c, closed := all.Add(conn, from)
 	if closed != nil {
-		m.displaced(closed, limit, all.Max())
+		_, _, most := all.Use()
+		m.evicted(closed, limit, most)
 	}
 	return c
 }
 
-// displaced logs that a limit has closed conn.
-func (m *Mux) displaced(conn net.Conn, limit string, most int) {
+// evicted logs that the named limit has closed conn.
+func (m *Mux) evicted(conn net.Conn, limit string, most int) {
 	if m.crowded.News(conn.RemoteAddr()) {
-		m.cfg.Logger.Warn("too many connections: closed one to make room", "addr", conn.RemoteAddr(), "limit", limit, "most", most)
+		m.cfg.Logger.Warn("too many connections: evicted one", "addr", conn.RemoteAddr(), "limit", limit, "most", most)
 	}
 }
 
@@ -346,10 +342,10 @@ func hostOf(conn net.Conn) string {
 	return host
 }
 
-// refused tells that a connection said what no member says, and was closed for it.
+// refused logs that a member's connection was closed because of an invalid message.
 func (m *Mux) refused(conn net.Conn, from string, err error) {
 	if m.refusals.News(conn.RemoteAddr()) {
-		m.cfg.Logger.Warn("refused what came as a member's message, and closed the connection", "addr", conn.RemoteAddr(), "server", from, "err", err)
+		m.cfg.Logger.Warn("rejected invalid member message", "addr", conn.RemoteAddr(), "server", from, "err", err)
 	}
 }
 

@@ -12,32 +12,31 @@ import (
 	"github.com/raftlease/raftlease/internal/admission"
 )
 
-// RaftConfig says who this node is to the others.
+// RaftConfig configures [NewRaft]. Cluster, ID and Address are required.
 type RaftConfig struct {
-	Cluster string // the id of the cluster
-	ID      string // of this node, also as its address in raft
-	// Address returns where a member is to be dialled, by its id; false when
-	// that is not known yet.
+	Cluster string // the cluster's ID
+	ID      string // this server's ID, which is also its address in Raft
+	// Address returns the network address of the server with this ID, or false if it is not known yet.
 	Address func(id string) (addr string, ok bool)
-	// Nodes is what certificates are compared with. Nil to compare nothing.
+	// Nodes is used to check a peer's certificate against the ID that it claims. Nil disables the check.
 	Nodes Nodes
 
-	// Promised returns the highest term that this server knows of, and Confirm that of
-	// another one, which it asks. Nil to believe every term.
+	// Promised returns the highest term that this server knows, and Confirm asks another server for its
+	// highest term. A message with an implausibly high term is rejected unless its sender confirms that
+	// term. Set both, or neither to accept every term.
 	Promised func() uint64
 	Confirm  func(ctx context.Context, id string) (promised uint64, err error)
 
-	// Timeout bounds a dial, and one message with its answer. Defaults to 2 s. A large
-	// message gets another second for every 64 KiB.
+	// Timeout limits a dial, and one message with its response. It defaults to 2 s. A large message gets
+	// another second for every 64 KiB.
 	Timeout time.Duration
-	// Extra returns the time to add to Timeout while this process or its peers are slow. May be nil.
+	// Extra returns the time to add to Timeout while this process or its peers are slow. It may be nil.
 	Extra func() time.Duration
-	// IdleTimeout is how long an inbound connection may be silent. Defaults to
-	// 2 min.
+	// IdleTimeout is how long an inbound connection may be idle. It defaults to 2 min.
 	IdleTimeout time.Duration
-	// MaxPool is the number of connections kept for each peer. Defaults to 3.
+	// MaxPool is the number of idle connections kept for each peer. It defaults to 3.
 	MaxPool int
-	// Logger defaults to none.
+	// Logger defaults to no logging.
 	Logger hclog.Logger
 
 	// Advertise is ignored.
@@ -73,18 +72,15 @@ const slowestLink = 64 << 10
 // transferTime returns how long n bytes may take.
 func transferTime(n int) time.Duration { return time.Duration(n) * time.Second / slowestLink }
 
-// Raft is the raft.Transport of a node: hashicorp's, with four differences that
-// leases rest on.
+// Raft is the raft.Transport of a node. It is plumbing, and safe for concurrent use. It wraps
+// raft.NetworkTransport, with four differences on which leases depend:
 //
-//   - There is no fast path for heartbeats. hashicorp's handles them beside
-//     raft's main loop, and a term can then go backwards after a vote (upstream
-//     issue 695).
-//   - One append is under way for each follower. Pipelining can dead-lock
-//     replication after a refused append (upstream issue 612); packed entries
-//     make up for it.
-//   - A connection opens with a handshake over cluster and node ids.
-//   - What comes is read and checked here (inbound). hashicorp's takes messages of any
-//     length, and raft believes them.
+//   - Heartbeats have no fast path. The fast path runs beside Raft's main loop, so a term can go
+//     backwards after a vote (hashicorp/raft issue 695).
+//   - Only one append is in flight for each follower. Pipelining can deadlock replication after a
+//     rejected append (issue 612). Packing many commands into one entry makes up for it.
+//   - A connection begins with a handshake that checks the cluster and server IDs.
+//   - Inbound messages are size-limited and validated before Raft sees them.
 type Raft struct {
 	*raft.NetworkTransport
 	mux      *Mux
@@ -95,15 +91,14 @@ type Raft struct {
 	led      atomic.Uint64 // the last term in which this server led
 }
 
-// maxArriving is above what all members send at a time, in bytes.
+// maxArriving limits the bytes of incomplete inbound messages. Members never send that much at once.
 const maxArriving = 32 << 20
 
 // maxEnded is how many ids wait in the channel of Disconnected.
 const maxEnded = 16
 
-// NewRaft makes m accept raft connections for the node cfg.ID of cfg.Cluster.
-// There is one for each Mux. Closing it makes m refuse them again; closing m
-// closes it.
+// NewRaft makes m accept Raft connections for server cfg.ID of cfg.Cluster. A Mux has at most one Raft at
+// a time. After the Raft is closed, m rejects these connections again. Closing m also closes the Raft.
 func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 	cfg = cfg.withDefaults()
 	s := newStreams(m.cfg.Network, cfg)
@@ -144,8 +139,8 @@ func (r *Raft) accept(conn net.Conn, from string) {
 	}
 }
 
-// Disconnected delivers the id of a member whenever a connection that it opened has ended. Ids that
-// are not received in time are dropped.
+// Disconnected returns a channel that receives a member's server ID whenever an inbound connection from
+// that member ends. IDs are dropped while the channel is full.
 func (r *Raft) Disconnected() <-chan string { return r.ended }
 
 // Consumer implements raft.Transport.
@@ -183,8 +178,8 @@ func (r *Raft) insist(request func() error) (err error) {
 	}
 }
 
-// Close ends all raft connections, also those on which an answer is still to
-// come, and waits for their handlers. Idempotent.
+// Close closes all Raft connections, including those with a request in flight, and waits for their
+// handlers. It is idempotent.
 func (r *Raft) Close() error {
 	err := r.NetworkTransport.Close()
 	r.CloseStreams() // hashicorp's Close leaves the connections in its pool open
@@ -192,6 +187,5 @@ func (r *Raft) Close() error {
 	return err
 }
 
-// EncodePeer implements raft.Transport. What raft stores and sends is the plain
-// address.
+// EncodePeer implements raft.Transport. It returns addr unchanged.
 func (*Raft) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }

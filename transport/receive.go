@@ -87,7 +87,7 @@ func (c *inbound) take(messages *decoder, kind byte) (raft.RPCResponse, error) {
 	command, err := messages.message(kind)
 	c.due = time.Time{}
 	if err == nil {
-		err = c.believe(command)
+		err = c.validate(command)
 	}
 	if err != nil {
 		return raft.RPCResponse{}, err
@@ -142,22 +142,22 @@ func (s *snapshotBody) Close() error {
 	return nil
 }
 
-// believe returns why a message cannot be what it says. A member speaks for itself, nobody
-// else leads in a term in which this server does, and a term that leaps is known to whoever
-// names it, also where that one is reached.
-func (c *inbound) believe(command raft.WithRPCHeader) error {
+// validate returns an error if a message cannot be genuine. Its sender must be the server of the handshake,
+// no other server can lead in a term in which this one leads, and the sender must confirm a large jump of
+// the term when it is dialed at its known address.
+func (c *inbound) validate(command raft.WithRPCHeader) error {
 	if id := string(command.GetRPCHeader().ID); id != c.from {
-		return fmt.Errorf("message of server %q on a connection of server %q", id, c.from)
+		return fmt.Errorf("message from server %q on a connection from server %q", id, c.from)
 	}
 	term := termOf(command)
 	if _, votes := command.(*raft.RequestVoteRequest); !votes && term > 0 && term == c.to.led.Load() {
-		return fmt.Errorf("server %q says that it leads in term %d, in which this one does", c.from, term)
+		return fmt.Errorf("server %q claims to lead in term %d, in which this server leads", c.from, term)
 	}
 	if cfg := c.to.streams.cfg; cfg.Promised != nil && term > cfg.Promised()+maxLeap {
 		ctx, cancel := context.WithTimeout(c.to.streams.ctx, cfg.Timeout)
 		defer cancel()
 		if known, err := cfg.Confirm(ctx, c.from); err != nil || known < term {
-			return fmt.Errorf("server %q names term %d, this one knows of %d: asked for it, it names %d, %v", c.from, term, cfg.Promised(), known, err)
+			return fmt.Errorf("server %q sent term %d, far above the local term %d, and did not confirm it (reported term %d, error %v)", c.from, term, cfg.Promised(), known, err)
 		}
 	}
 	return check(command)

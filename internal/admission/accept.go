@@ -6,98 +6,93 @@ import (
 	"sync"
 )
 
-// Lobby holds accepted connections until there is time for their handshakes. Hosts take turns: in the
-// system's own backlog, a member would wait behind all connections of a flood. Safe for concurrent use.
-type Lobby struct {
+// AcceptQueue holds accepted connections until there is time for their handshakes. Hosts take turns,
+// whereas in the kernel's backlog a member would wait behind a whole flood. It is safe for concurrent use.
+type AcceptQueue struct {
 	max int
 
 	mu      sync.Mutex
 	changed sync.Cond
 	closed  bool
 	waiting int
-	from    map[string][]net.Conn // the oldest first
-	hosts   []string              // the keys of from, the next first
+	from    map[string][]net.Conn // oldest first
+	hosts   []string              // the keys of from, in serving order
 }
 
-// longQueue is the most connections of a host that are served in order. Beyond it the newest comes first:
-// in order, each would wait behind a whole flood, and an election needs several, one after the other.
+// longQueue is the number of a host's connections above which its newest is served first. A member may
+// share the address of a flood, and an election needs several connections in sequence.
 const longQueue = 64
 
-// NewLobby returns room for max connections.
-func NewLobby(max int) *Lobby {
-	l := &Lobby{max: max, from: map[string][]net.Conn{}}
-	l.changed.L = &l.mu
-	return l
+// NewAcceptQueue returns a queue for up to max connections.
+func NewAcceptQueue(max int) *AcceptQueue {
+	q := &AcceptQueue{max: max, from: map[string][]net.Conn{}}
+	q.changed.L = &q.mu
+	return q
 }
 
-// Add takes a connection from host. One too many closes the oldest of the host that has most.
-func (l *Lobby) Add(conn net.Conn, host string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
+// Add queues a connection from host. A full queue closes the oldest of the host that has the most.
+func (q *AcceptQueue) Add(conn net.Conn, host string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
 		conn.Close()
 		return
 	}
-	if l.from[host] = append(l.from[host], conn); len(l.from[host]) == 1 {
-		l.hosts = append(l.hosts, host)
+	if q.from[host] = append(q.from[host], conn); len(q.from[host]) == 1 {
+		q.hosts = append(q.hosts, host)
 	}
-	if l.waiting++; l.waiting > l.max {
-		largest, most := 0, 0
-		for i, h := range l.hosts {
-			if n := len(l.from[h]); n > most {
-				largest, most = i, n
-			}
-		}
-		l.take(largest, false).Close()
+	if q.waiting++; q.waiting > q.max {
+		largest := slices.MaxFunc(q.hosts, func(a, b string) int { return len(q.from[a]) - len(q.from[b]) })
+		q.take(slices.Index(q.hosts, largest), false).Close()
 	}
-	l.changed.Signal()
+	q.changed.Signal()
 }
 
-// Next waits for a connection, and returns one of the host whose turn it is; nil after Close.
-func (l *Lobby) Next() net.Conn {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for l.waiting == 0 {
-		if l.closed {
+// Next blocks until it can return a connection of the host whose turn it is. It returns nil after Close.
+func (q *AcceptQueue) Next() net.Conn {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.waiting == 0 {
+		if q.closed {
 			return nil
 		}
-		l.changed.Wait()
+		q.changed.Wait()
 	}
-	return l.take(0, len(l.from[l.hosts[0]]) > longQueue)
+	return q.take(0, len(q.from[q.hosts[0]]) > longQueue)
 }
 
-// Use returns how many connections wait, and how many may.
-func (l *Lobby) Use() (waiting, most int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.waiting, l.max
+// Use returns the number of queued connections, and the limit.
+func (q *AcceptQueue) Use() (waiting, limit int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.waiting, q.max
 }
 
-// take removes the oldest or newest connection of l.hosts[i], and moves that host to the end. l.mu is held.
-func (l *Lobby) take(i int, newest bool) net.Conn {
-	host := l.hosts[i]
-	conns := l.from[host]
+// take removes the oldest or newest connection of q.hosts[i], and moves that host to the end. q.mu is held.
+func (q *AcceptQueue) take(i int, newest bool) net.Conn {
+	host := q.hosts[i]
+	conns := q.from[host]
 	conn, rest := conns[0], conns[1:]
 	if last := len(conns) - 1; newest {
 		conn, rest = conns[last], conns[:last]
 	}
-	l.waiting--
-	l.hosts = slices.Delete(l.hosts, i, i+1)
+	q.waiting--
+	q.hosts = slices.Delete(q.hosts, i, i+1)
 	if len(rest) == 0 {
-		delete(l.from, host)
+		delete(q.from, host)
 	} else {
-		l.from[host], l.hosts = rest, append(l.hosts, host)
+		q.from[host], q.hosts = rest, append(q.hosts, host)
 	}
 	return conn
 }
 
-// Close closes the connections that wait, and all that are added later. Idempotent.
-func (l *Lobby) Close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.closed = true
-	for l.waiting > 0 {
-		l.take(0, false).Close()
+// Close closes the queued connections, and all that are added later. It is idempotent.
+func (q *AcceptQueue) Close() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.closed = true
+	for q.waiting > 0 {
+		q.take(0, false).Close()
 	}
-	l.changed.Broadcast()
+	q.changed.Broadcast()
 }

@@ -18,38 +18,38 @@ func (g guest) Close() error {
 	return nil
 }
 
-// A flood from one host neither delays nor displaces the connections of another.
-func TestLobby_HostsTakeTurns(t *testing.T) {
-	l := NewLobby(5)
+// A flood from one host neither delays nor evicts the connections of another.
+func TestAcceptQueue_HostsTakeTurns(t *testing.T) {
+	q := NewAcceptQueue(5)
 	var served, closed string
 	add := func(names ...string) {
 		for _, name := range names {
-			l.Add(guest{name: name, closed: &closed}, name[:1])
+			q.Add(guest{name: name, closed: &closed}, name[:1])
 		}
 	}
 	add("a1", "z1", "z2", "z3", "z4", "z5", "a2")
 	for range 4 {
-		served += l.Next().(guest).name
+		served += q.Next().(guest).name
 	}
 	if served != "a1z3a2z4" || closed != "z1z2" {
 		t.Errorf("served %s and closed %s, want a1z3a2z4 and z1z2", served, closed)
 	}
-	l.Close()
+	q.Close()
 	add("a3")
-	if next := l.Next(); next != nil || closed != "z1z2z5a3" {
+	if next := q.Next(); next != nil || closed != "z1z2z5a3" {
 		t.Errorf("after Close: got %v and closed %s, want none and z1z2z5a3", next, closed)
 	}
 }
 
 // A member at the address of a flood does not wait behind all of it.
-func TestLobby_ALongQueueServesTheNewest(t *testing.T) {
-	l := NewLobby(2 * longQueue)
+func TestAcceptQueue_ALongQueueServesTheNewest(t *testing.T) {
+	q := NewAcceptQueue(2 * longQueue)
 	for i := range longQueue + 2 {
-		l.Add(guest{name: strconv.Itoa(i)}, "z")
+		q.Add(guest{name: strconv.Itoa(i)}, "z")
 	}
-	l.Add(guest{name: "-1"}, "a")
+	q.Add(guest{name: "-1"}, "a")
 	for _, want := range []int{longQueue + 1, -1, longQueue, 0, 1} {
-		if got := l.Next().(guest).name; got != strconv.Itoa(want) {
+		if got := q.Next().(guest).name; got != strconv.Itoa(want) {
 			t.Errorf("served %s, want %d", got, want)
 		}
 	}

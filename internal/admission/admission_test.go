@@ -22,29 +22,11 @@ func (c ends) Close() error { *c.closed = append(*c.closed, c.name); return nil 
 
 func (c ends) Read(b []byte) (int, error) { return len(b), nil }
 
-// A holder is quiet between its renewals, and outlasts a flood from its own host. But holders do not
-// keep newcomers out.
-func TestConns_SpareHolders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var closed []string
-		s := NewConns(4)
-		for _, name := range []string{"H1", "a", "b", "c", "H2", "H3", "d"} {
-			time.Sleep(time.Second)
-			if c, _ := s.Add(ends{name: name, closed: &closed}, "x"); name[0] == 'H' {
-				(*Line)(nil).Pace(c, nil).Prefer()
-			}
-		}
-		if want := []string{"a", "b", "H1"}; !slices.Equal(closed, want) {
-			t.Errorf("closed %v, want %v", closed, want)
-		}
-	})
-}
-
-// One too many ends the quietest of those from where most come, so that a flood costs itself.
+// A full set evicts the longest-idle connection of the host that has the most.
 func TestConns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var closed []string
-		s := NewConns(4)
+		s := NewConns(4, nil, nil)
 		add := func(name, from string) *Conn {
 			time.Sleep(time.Second)
 			c, _ := s.Add(ends{name: name, closed: &closed}, from)
@@ -64,8 +46,9 @@ func TestConns(t *testing.T) {
 		busy.Close()
 		busy.Close()
 		add("fifth", "z")
-		if want := []string{"second", "first", "first"}; !slices.Equal(closed, want) || s.Len() != 4 {
-			t.Errorf("closed %v with %d left, want %v with 4", closed, s.Len(), want)
+		open, _, _ := s.Use()
+		if want := []string{"second", "first", "first"}; !slices.Equal(closed, want) || open != 4 {
+			t.Errorf("closed %v with %d left, want %v with 4", closed, open, want)
 		}
 	})
 }
@@ -107,45 +90,45 @@ func TestRefusals(t *testing.T) {
 			t.Error("want another line after a minute")
 		}
 		said := 0
-		for i := range 3 * addresses {
+		for i := range 3 * maxHosts {
 			if r.News(host(i, 1)) {
 				said++
 			}
 		}
-		if said > addresses || len(r.said) > addresses+1 {
-			t.Errorf("%d lines for %d hosts, and %d are remembered", said, 3*addresses, len(r.said))
+		if said > maxHosts || len(r.logged) > maxHosts+1 {
+			t.Errorf("%d lines for %d hosts, and %d are remembered", said, 3*maxHosts, len(r.logged))
 		}
 		time.Sleep(time.Minute)
-		if !r.News(host(5, 1)) || len(r.said) != 1 {
-			t.Errorf("%s", fmt.Sprint(len(r.said), " are remembered a minute later, want 1"))
+		if !r.News(host(5, 1)) || len(r.logged) != 1 {
+			t.Errorf("%s", fmt.Sprint(len(r.logged), " are remembered a minute later, want 1"))
 		}
 	})
 }
 
-// G8: thousands of connections from one origin do not all pass the line, and take no seat of another origin.
-func TestPaced_Seat(t *testing.T) {
-	all := NewConns(1000)
-	add := func(from string) *Paced {
+// Only some connections of a host get priority, and they take no slot of another host.
+func TestConn_TakeSlot(t *testing.T) {
+	all := NewConns(1000, nil, nil)
+	add := func(from string) *Conn {
 		conn, _ := net.Pipe()
 		c, _ := all.Add(conn, from)
-		return (*Line)(nil).Pace(c, nil)
+		return c
 	}
 	first, closed := add("a"), add("a")
 	closed.Close()
 	closed.TakeSlot() // its last call ends
 	first.TakeSlot()
-	for i := 1; i < mostSeats; i++ {
+	for i := 1; i < maxSlots; i++ {
 		if !add("a").TakeSlot() || !first.TakeSlot() {
-			t.Fatalf("no seat beside %d others", i)
+			t.Fatalf("no slot beside %d others", i)
 		}
 	}
 	late := add("a")
 	if late.TakeSlot() || !add("b").TakeSlot() {
-		t.Error("want no further seat for a, and one for b")
+		t.Error("want no further slot for a, and one for b")
 	}
 	first.Close()
 	first.Close()
 	if !late.TakeSlot() || add("a").TakeSlot() {
-		t.Error("want one free seat after one has left")
+		t.Error("want one free slot after one has left")
 	}
 }

@@ -5,75 +5,72 @@ import (
 	"sync"
 )
 
-// Bytes are what has come of messages that are not dealt with yet. When there are too
-// many, the message that began first is given up: an honest one takes milliseconds. Safe
-// for concurrent use.
+// Bytes is a memory budget for messages in transit. When it is exceeded, the oldest message is evicted,
+// because a legitimate one takes only milliseconds. It is safe for concurrent use.
 type Bytes struct {
 	max int
 
 	mu       sync.Mutex
 	used     int
-	messages list.List // of *Message, the oldest first
+	messages list.List // of *Message, oldest first
 }
 
-// NewBytes returns room for max bytes.
+// NewBytes returns a budget of max bytes.
 func NewBytes(max int) *Bytes { return &Bytes{max: max} }
 
-// Message is one on its way in.
+// Message is one message's share of a budget.
 type Message struct {
-	all   *Bytes
-	place *list.Element // nil when it is over
-	size  int
-	end   func()
-	ends  sync.Mutex // while end runs
+	all      *Bytes
+	element  *list.Element // nil once it is done or evicted
+	size     int
+	evict    func()
+	evicting sync.Mutex // held while evict runs
 }
 
-// Begin notes a new message. end has to make whoever reads it stop, which may be the
-// caller of Add; it is called once at most.
-func (s *Bytes) Begin(end func()) *Message {
+// Begin registers a message. evict must abort its transfer. It is called at most once, by any caller of Add.
+func (s *Bytes) Begin(evict func()) *Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := &Message{all: s, end: end}
-	m.place = s.messages.PushBack(m)
+	m := &Message{all: s, evict: evict}
+	m.element = s.messages.PushBack(m)
 	return m
 }
 
-// Add notes that n more bytes of m have come.
+// Add counts n more bytes of m, and evicts messages, possibly m, until the budget is met.
 func (m *Message) Add(n int) {
 	m.all.mu.Lock()
-	var ended []*Message
-	if m.place != nil {
+	var evicted []*Message
+	if m.element != nil {
 		m.size += n
 		m.all.used += n
 	}
 	for m.all.used > m.all.max {
 		oldest := m.all.messages.Front().Value.(*Message)
-		oldest.leave()
-		oldest.ends.Lock()
-		ended = append(ended, oldest)
+		oldest.remove()
+		oldest.evicting.Lock()
+		evicted = append(evicted, oldest)
 	}
 	m.all.mu.Unlock()
-	for _, old := range ended {
-		old.end()
-		old.ends.Unlock()
+	for _, old := range evicted {
+		old.evict()
+		old.evicting.Unlock()
 	}
 }
 
-// Done notes that nothing of m is kept any more. After it end is not called, nor still running:
-// what that ends may be gone then. Idempotent.
+// Done frees the bytes of m. Once it returns, evict is not running and will not be called. It is idempotent.
 func (m *Message) Done() {
 	m.all.mu.Lock()
-	m.leave()
+	m.remove()
 	m.all.mu.Unlock()
-	m.ends.Lock()
-	defer m.ends.Unlock()
+	m.evicting.Lock()
+	defer m.evicting.Unlock()
 }
 
-// leave takes m out. m.all.mu is held.
-func (m *Message) leave() {
-	if m.place != nil {
-		m.all.messages.Remove(m.place)
+// remove requires m.all.mu.
+func (m *Message) remove() {
+	if m.element != nil {
+		m.all.messages.Remove(m.element)
 		m.all.used -= m.size
-		m.place = nil
+		m.element = nil
 	}
 }

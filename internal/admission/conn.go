@@ -10,98 +10,108 @@ import (
 )
 
 const (
-	// A connection waits in line again after turn, or after so many steps: a read takes no time,
-	// but may start a handler. A long read is a further step for each stepBytes, which have to be decoded.
-	turn      = 500 * time.Microsecond
-	steps     = 16
+	// A connection's turn ends after turnTime or turnSteps: a read is fast, but may start a handler.
+	// Each read is one step, plus one for every stepBytes that must be decoded.
+	turnTime  = 500 * time.Microsecond
+	turnSteps = 16
 	stepBytes = 4 << 10
-	// Prefer saves credit bytes from waiting, which is about one call; they add up to mostCredit. So
-	// a renewal now and then does not pay for a flood. A read costs leastRead at least: a call
-	// over HTTP/2 may have few bytes, but takes four reads.
-	credit     = 1 << 10
-	mostCredit = 16 << 10
-	leastRead  = 128
+	// Each Prefer lets one call of callBytes skip the queue, and up to maxCredit such calls accumulate.
+	// A read costs at least minRead, because a tiny HTTP/2 call still takes four reads.
+	callBytes = 1 << 10
+	maxCredit = 16
+	minRead   = 128
+	// maxSlots is the number of priority slots for each host.
+	maxSlots = 64
 )
 
-// Paced is a connection that waits in a Line with what it has read. Meanwhile nothing more is
-// read, so a flood backs up to its sender.
-type Paced struct {
+// Conn is a connection in a Conns. After a read it waits in an IdleQueue before it returns the bytes.
+// Nothing more is read meanwhile, so a flood backs up to its sender.
+type Conn struct {
 	net.Conn
-	line    atomic.Pointer[Line]
-	holders *Line
-	counted *Conn        // Conn, if it is one
-	free    atomic.Int64 // bytes that need not wait
-	calls   atomic.Int32 // the same in calls over HTTP
-	waits   atomic.Bool
+	all              *Conns
+	host             string
+	hasSlot, removed bool         // guarded by all.mu
+	lastRead         atomic.Int64 // in Unix nanoseconds
 
-	mu    sync.Mutex // held while it waits: a connection has one place in line
-	began time.Time  // its latest turn
-	steps int        // in that
+	queue                atomic.Pointer[IdleQueue]
+	freeBytes, freeCalls atomic.Int64 // credit from Prefer
+	waits                atomic.Bool
+
+	mu    sync.Mutex // held while waiting, so that a connection has one position in the queue
+	began time.Time  // of the current turn
+	steps int        // in the current turn
 }
 
-// Pace returns conn as one that waits in l, and in holders once it was preferred.
-func (l *Line) Pace(conn net.Conn, holders *Line) *Paced {
-	c := &Paced{Conn: conn, holders: holders}
-	c.counted, _ = conn.(*Conn)
-	c.line.Store(l)
-	return c
-}
-
-// Read implements net.Conn. The end of the connection waits too, since it makes work.
-func (c *Paced) Read(b []byte) (int, error) {
+// Read implements net.Conn. The end of the connection waits too, because it causes work.
+func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.line.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.free.Add(-int64(max(n, leastRead))) < 0 {
-		c.free.Store(0)
+	if n > 0 {
+		c.lastRead.Store(time.Now().UnixNano())
+	}
+	if c.queue.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.freeBytes.Add(-int64(max(n, minRead))) < 0 {
+		c.freeBytes.Store(0)
 		c.wait(1 + n/stepBytes)
 	}
 	return n, err
 }
 
-// Call counts a call over HTTP. Unless c has earned it, the next read waits. With pipelined the call
-// itself does: one read may have brought dozens.
-func (c *Paced) Call(pipelined bool) {
-	if c.calls.Add(-1) >= 0 {
+// Call charges an HTTP call to the credit of c. Without credit, the next read waits. A pipelined call
+// also waits itself, because one read may have brought dozens.
+func (c *Conn) Call(pipelined bool) {
+	if c.freeCalls.Add(-1) >= 0 {
 		return
 	}
-	c.calls.Add(1)
-	if c.free.Store(0); pipelined {
+	c.freeCalls.Add(1)
+	if c.freeBytes.Store(0); pipelined {
 		c.Wait()
 	}
 }
 
-// Wait returns when it is the turn of c.
-func (c *Paced) Wait() { c.wait(1) }
+// Wait blocks until it is the turn of c.
+func (c *Conn) Wait() { c.wait(1) }
 
-// Waits reports whether c is held up: its peer may have said something that is not read yet.
-func (c *Paced) Waits() bool { return c.waits.Load() }
+// Waits reports whether c is queued, in which case its peer may have sent bytes that are not read yet.
+func (c *Conn) Waits() bool { return c.waits.Load() }
 
-// wait is Wait for so many steps.
-func (c *Paced) wait(n int) {
+func (c *Conn) wait(steps int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.steps += n; c.steps >= steps || time.Since(c.began) > turn {
+	if c.steps += steps; c.steps >= turnSteps || time.Since(c.began) > turnTime {
 		c.waits.Store(true)
 		defer c.waits.Store(false)
-		c.line.Load().Wait()
+		c.queue.Load().Wait()
 		c.began, c.steps = time.Now(), 0
 	}
 }
 
-// Seat reports whether c, a holder's connection, is among the first mostSeats of its origin that asked and
-// are still open. Only those are to be preferred: one call on each of thousands would be a flood too (G8).
-func (c *Paced) TakeSlot() bool { return c.counted == nil || c.counted.seat() }
+// TakeSlot takes one of its host's priority slots until c closes, and reports whether c has one. Without
+// this limit, one renewal on each of thousands of connections would be a flood with priority.
+func (c *Conn) TakeSlot() bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	if !c.hasSlot && !c.removed && c.all.slots[c.host] < maxSlots {
+		c.hasSlot = true
+		c.all.slots[c.host]++
+	}
+	return c.hasSlot
+}
 
-// Prefer takes c for a holder's: its next call is read at once, further ones wait only behind
-// other holders, and its Conns spare it.
-func (c *Paced) Prefer() {
-	if c.free.Load() < mostCredit {
-		c.free.Add(credit)
+// Prefer marks c as a holder's connection. Its next call skips the queue, and later calls wait only
+// behind other holders.
+func (c *Conn) Prefer() {
+	if c.freeBytes.Load() < maxCredit*callBytes {
+		c.freeBytes.Add(callBytes)
 	}
-	if c.calls.Load() < mostCredit/credit {
-		c.calls.Add(1)
+	if c.freeCalls.Load() < maxCredit {
+		c.freeCalls.Add(1)
 	}
-	c.line.Store(c.holders)
-	if c.counted != nil {
-		c.counted.holds.Store(true)
-	}
+	c.queue.Store(c.all.holders)
+}
+
+// Close closes the connection and removes it from its Conns.
+func (c *Conn) Close() error {
+	c.all.mu.Lock()
+	c.all.remove(c)
+	c.all.mu.Unlock()
+	return c.Conn.Close()
 }

@@ -1,6 +1,7 @@
-// Package admission bounds what strangers can make a node keep: connections, and messages
-// that have begun and do not end. Where a bound is reached nobody new is turned away:
-// what has been useless for longest goes. So a flood costs its own connections first, and
-// whoever does something can always do it. The work that they make waits in a Line,
-// and for a Throttle while processors are short.
+// Package admission limits the connections, memory and CPU time that peers can consume.
+//
+// At a limit, [Conns], [AcceptQueue] and [Bytes] evict the oldest or idlest occupant instead of rejecting
+// the newcomer, so a flood mostly evicts itself. An [IdleQueue] delays client work until a processor is
+// free, and a [Conn] on which a lease was granted or renewed goes ahead of other clients. Package
+// httplimit limits HTTP calls. docs/design/admission.md says what fails without each mechanism.
 package admission

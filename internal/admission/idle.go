@@ -8,100 +8,97 @@ import (
 	"time"
 )
 
+// A free processor polls within promptPoll. If all polls are late for maxBehind, the process is busy with
+// other work and would starve the queue, so the queue is bypassed for bypassTime.
 const (
-	// A free processor polls within prompt. When all polls have been late for mostBehind, the process is
-	// busy with work that is not in line, and would starve the line. Then nobody waits for openTime.
-	prompt     = 2 * time.Millisecond
-	mostBehind = 200 * time.Millisecond
-	openTime   = 2 * time.Second
+	promptPoll = 2 * time.Millisecond
+	maxBehind  = 200 * time.Millisecond
+	bypassTime = 2 * time.Second
 )
 
-// Line gives work a lower priority than whatever else comes from the network.
+// IdleQueue gives work a lower priority than everything else that arrives from the network.
 //
-// Go has no priorities. It polls the network when a processor has nothing to run, or else every
-// 10 ms, and queues what it finds behind all other goroutines. So a flood delays every hop of a
-// renewal by all the work that has piled up. The first in a Line writes to a pipe, and sleeps
-// until the poller finds that: then a processor is free, and what came earlier was found as well.
-// So work does not pile up.
+// Go has no priorities. It polls the network when a processor is idle, or else every 10 ms, and queues
+// what it finds behind all runnable goroutines. A flood therefore delays every hop of a renewal. The head
+// of an IdleQueue writes to a pipe and sleeps until the poller reports that. Then a processor is free and
+// all earlier input has been seen, so work does not pile up.
 //
-// In a nil Line nobody waits. Safe for concurrent use.
-type Line struct {
-	r, w   *os.File
-	poller syscall.RawConn // of r
-
-	first  chan struct{} // a lock that keeps the order of arrival
-	passes int           // how many may go before the next poll
-
-	opened atomic.Pointer[time.Time] // when the last openTime began
+// A nil IdleQueue never blocks. It is safe for concurrent use.
+type IdleQueue struct {
+	r, w     *os.File
+	poller   syscall.RawConn           // of r
+	head     chan struct{}             // a first-in, first-out lock
+	passes   int                       // callers that may pass before the next poll; guarded by head
+	bypassed atomic.Pointer[time.Time] // when the latest bypass began
 }
 
-// OpenLine returns a line, or nil if there is no pipe that Go polls, as on Windows.
-func OpenLine() *Line {
+// NewIdleQueue returns a queue, or nil if Go cannot poll a pipe, as on Windows.
+func NewIdleQueue() *IdleQueue {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil
 	}
-	l := &Line{r: r, w: w, first: make(chan struct{}, 1)}
-	if l.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
-		l.Close()
+	q := &IdleQueue{r: r, w: w, head: make(chan struct{}, 1)}
+	if q.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
+		q.Close()
 		return nil
 	}
-	return l
+	return q
 }
 
-// Wait returns when it is the caller's turn.
-func (l *Line) Wait() {
-	if l == nil || l.open() {
+// Wait blocks until it is the caller's turn.
+func (q *IdleQueue) Wait() {
+	if q == nil || q.bypass() {
 		return
 	}
-	l.first <- struct{}{}
-	if l.passes == 0 && !l.open() {
-		l.awaitProcessor()
-		l.passes = (runtime.GOMAXPROCS(0) + 1) / 2
+	q.head <- struct{}{}
+	if q.passes == 0 && !q.bypass() {
+		q.awaitProcessor()
+		q.passes = (runtime.GOMAXPROCS(0) + 1) / 2
 	}
-	l.passes = max(l.passes-1, 0)
-	<-l.first
+	q.passes = max(q.passes-1, 0)
+	<-q.head
 }
 
-// open reports whether everybody may pass.
-func (l *Line) open() bool { return within(l.opened.Load(), openTime) }
+func (q *IdleQueue) bypass() bool {
+	since := q.bypassed.Load()
+	return since != nil && time.Since(*since) < bypassTime
+}
 
-func within(since *time.Time, d time.Duration) bool { return since != nil && time.Since(*since) < d }
-
-// awaitProcessor sleeps until a processor is free, and opens l if none becomes free. Nobody passes
-// after a late poll: else a flood of costly calls would keep polls late, and so open l. l.first is held.
-func (l *Line) awaitProcessor() {
-	for behind := time.Duration(0); behind < mostBehind; {
+// awaitProcessor sleeps until a processor is free, or starts a bypass. No caller passes after a late
+// poll, or a flood of expensive calls could keep the polls late and so cause the bypass.
+func (q *IdleQueue) awaitProcessor() {
+	for behind := time.Duration(0); behind < maxBehind; {
 		began := time.Now()
-		l.poll()
+		q.poll()
 		took := time.Since(began)
-		if took <= prompt {
+		if took <= promptPoll {
 			return
 		}
-		behind += min(took, mostBehind/2) // one pause of the process proves nothing
+		behind += min(took, maxBehind/2) // one pause of the process is not enough
 	}
-	l.opened.Store(new(time.Now()))
+	q.bypassed.Store(new(time.Now()))
 }
 
-// poll sleeps until Go has polled the network. Errors mean that l is closed.
-func (l *Line) poll() {
+// poll sleeps until Go has polled the network. Errors mean that q is closed.
+func (q *IdleQueue) poll() {
 	var b [1]byte
 	sent := false
-	_ = l.poller.Read(func(uintptr) (done bool) {
+	_ = q.poller.Read(func(uintptr) (done bool) {
 		if sent {
 			return true
 		}
 		sent = true
-		_, err := l.w.Write(b[:])
+		_, err := q.w.Write(b[:])
 		return err != nil
 	})
-	_, _ = l.r.Read(b[:])
+	_, _ = q.r.Read(b[:])
 }
 
-// Close lets everybody pass from now on. Idempotent.
-func (l *Line) Close() {
-	if l != nil {
-		l.w.Close()
-		l.r.Close()
+// Close lets all callers pass from now on. It is idempotent.
+func (q *IdleQueue) Close() {
+	if q != nil {
+		q.w.Close()
+		q.r.Close()
 	}
 }

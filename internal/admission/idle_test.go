@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// What comes from outside overtakes those who wait in line, however many they are.
-func TestLine_IsOvertaken(t *testing.T) {
+// What comes from outside overtakes those who wait in the queue, however many they are.
+func TestIdleQueue_IsOvertaken(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := OpenLine()
-	defer l.Close()
+	q := NewIdleQueue()
+	defer q.Close()
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func TestLine_IsOvertaken(t *testing.T) {
 	var passed atomic.Int32
 	for range 2000 {
 		all.Go(func() {
-			if l.Wait(); passed.Add(1) == 100 {
+			if q.Wait(); passed.Add(1) == 100 {
 				w.Close()
 			}
 		})
@@ -39,36 +39,36 @@ func TestLine_IsOvertaken(t *testing.T) {
 	}
 }
 
-// A line moves in a process that is never idle, and when it is closed.
-func TestLine_Moves(t *testing.T) {
+// A queue moves in a process that is never idle, and when it is closed.
+func TestIdleQueue_Moves(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := OpenLine()
+	q := NewIdleQueue()
 	var passed atomic.Int32
 	for range 100 {
 		go func() {
-			l.Wait()
+			q.Wait()
 			passed.Add(1)
 		}()
 	}
 	for began := time.Now(); passed.Load() < 100; runtime.Gosched() {
 		if passed.Load() >= 20 {
-			l.Close()
+			q.Close()
 		}
 		if time.Since(began) > time.Minute {
 			t.Fatalf("only %d have passed", passed.Load())
 		}
 	}
-	l.Close()
+	q.Close()
 }
 
-func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
+func TestConn_ReadsWhileTheQueueIsBlocked(t *testing.T) {
 	for _, v := range []struct{ renewals, size, want int32 }{
-		{0, 1, 0}, {1, 1, credit / leastRead}, {1, 2 * credit, 0}, {3, credit, 3}, {1000, credit, mostCredit / credit},
+		{0, 1, 0}, {1, 1, callBytes / minRead}, {1, 2 * callBytes, 0}, {3, callBytes, 3}, {1000, callBytes, maxCredit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &Line{first: make(chan struct{}, 1), passes: 500}
-			l.first <- struct{}{}
-			c := l.Pace(ends{}, l)
+			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+			q.head <- struct{}{}
+			c := paced(q, q)
 			for range v.renewals {
 				c.Prefer()
 			}
@@ -82,21 +82,21 @@ func TestPaced_ReadsWhileTheLineStands(t *testing.T) {
 			if synctest.Wait(); reads.Load() != v.want {
 				t.Errorf("%+v: got %d reads", v, reads.Load())
 			}
-			<-l.first
+			<-q.head
 		})
 	}
 }
 
 // A process that its own work keeps busy never has a free processor. The measure is how often that
 // work had the processor, so the speed of the machine does not matter.
-func TestLine_OpensInABusyProcess(t *testing.T) {
+func TestIdleQueue_OpensInABusyProcess(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	l := OpenLine()
-	defer l.Close()
+	q := NewIdleQueue()
+	defer q.Close()
 	var passed atomic.Int32
 	go func() {
 		for range 5000 {
-			l.Wait()
+			q.Wait()
 			passed.Add(1)
 		}
 	}()
@@ -112,16 +112,16 @@ func TestLine_OpensInABusyProcess(t *testing.T) {
 }
 
 // Any number of other calls may come before a holder's next renewal. They do not wait behind strangers.
-func TestPaced_HoldersHaveTheirOwnLine(t *testing.T) {
+func TestConn_HoldersHaveTheirOwnQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stands, holders := &Line{first: make(chan struct{})}, &Line{first: make(chan struct{}, 1), passes: 500}
-		c := stands.Pace(ends{}, holders)
+		stands, holders := &IdleQueue{head: make(chan struct{})}, &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+		c := paced(stands, holders)
 		c.Prefer()
 		for range 500 {
 			_, _ = c.Read(make([]byte, 1))
 		}
 		if holders.passes == 500 {
-			t.Error("it has not waited in the line of holders")
+			t.Error("it has not waited in the queue of holders")
 		}
 	})
 }
@@ -139,15 +139,15 @@ func (w *working) Read(func(uintptr) bool) error {
 	return nil
 }
 
-// Work that has passed the line is not taken for that of a busy process.
-func TestLine_FloodDoesNotOpenIt(t *testing.T) {
+// Work that has passed the queue is not taken for that of a busy process.
+func TestIdleQueue_FloodDoesNotOpenIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		work := &working{}
-		l := &Line{first: make(chan struct{}, 1), poller: work}
+		q := &IdleQueue{head: make(chan struct{}, 1), poller: work}
 		for i := range 100 {
 			work.left += 30 * time.Millisecond
-			l.passes = 0
-			if l.Wait(); l.open() {
+			q.passes = 0
+			if q.Wait(); q.bypass() {
 				t.Fatalf("open after %d calls", i)
 			}
 		}
@@ -155,15 +155,15 @@ func TestLine_FloodDoesNotOpenIt(t *testing.T) {
 }
 
 // A turn is a few small calls, or 64 KiB: neither a flood of calls nor one of batches, and no crawl for a large Put.
-func TestPaced_Turns(t *testing.T) {
+func TestConn_Turns(t *testing.T) {
 	for size, want := range map[int]int{9: 10, 16 << 10: 40} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &Line{first: make(chan struct{}, 1), passes: 500}
-			c := l.Pace(ends{}, l)
+			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+			c := paced(q, q)
 			for range 160 {
 				_, _ = c.Read(make([]byte, size))
 			}
-			if got := 500 - l.passes; got != want {
+			if got := 500 - q.passes; got != want {
 				t.Errorf("160 reads of %d bytes took %d turns, want %d", size, got, want)
 			}
 		})
@@ -171,18 +171,42 @@ func TestPaced_Turns(t *testing.T) {
 }
 
 // A link asks Waits before it takes a reader that is held up for a silent peer.
-func TestPaced_Waits(t *testing.T) {
+func TestConn_Waits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &Line{first: make(chan struct{}, 1), passes: 500}
-		l.first <- struct{}{}
-		c := l.Pace(ends{}, l)
+		q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+		q.head <- struct{}{}
+		c := paced(q, q)
 		go c.Wait()
 		if synctest.Wait(); !c.Waits() {
 			t.Error("Waits is false while the connection is queued")
 		}
-		<-l.first
+		<-q.head
 		if synctest.Wait(); c.Waits() {
 			t.Error("Waits is true after its turn")
 		}
 	})
+}
+
+func paced(others, holders *IdleQueue) *Conn {
+	c, _ := NewConns(1, others, holders).Add(ends{}, "host")
+	return c
+}
+
+// One grant or renewal pays for one call, however few bytes the calls have.
+func TestConn_CallsUseUpTheCredit(t *testing.T) {
+	for _, pipelined := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+			c := paced(q, q)
+			c.Prefer()
+			for call, want := range []int{500, 499} {
+				if c.Call(pipelined); !pipelined {
+					_, _ = c.Read(make([]byte, 1))
+				}
+				if q.passes != want {
+					t.Errorf("pipelined %v: waited %d times after call %d, want %d", pipelined, 500-q.passes, call, 500-want)
+				}
+			}
+		})
+	}
 }

@@ -8,19 +8,17 @@ import (
 )
 
 const (
-	sayAgain  = time.Minute
-	addresses = 1000 // that are remembered
+	logInterval = time.Minute
+	maxHosts    = 1000
 )
 
-// Refusals say who has been complained about lately, so that a flood does not become one
-// of the log. The zero value is ready. Safe for concurrent use.
+// Refusals rate-limits log messages about peers. The zero value is ready and safe for concurrent use.
 type Refusals struct {
-	mu   sync.Mutex
-	said map[string]time.Time
+	mu     sync.Mutex
+	logged map[string]time.Time
 }
 
-// News reports whether a refusal of this remote address is to be logged: once a minute for each
-// host, and for all hosts together when there are too many.
+// News reports whether to log about addr: once a minute for each host, and for all hosts beyond maxHosts together.
 func (r *Refusals) News(addr net.Addr) bool {
 	host, _, err := net.SplitHostPort(addr.String())
 	if err != nil {
@@ -29,18 +27,18 @@ func (r *Refusals) News(addr net.Addr) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	if len(r.said) >= addresses {
-		maps.DeleteFunc(r.said, func(_ string, at time.Time) bool { return now.Sub(at) >= sayAgain })
+	if len(r.logged) >= maxHosts {
+		maps.DeleteFunc(r.logged, func(_ string, at time.Time) bool { return now.Sub(at) >= logInterval })
 	}
-	if len(r.said) >= addresses {
+	if len(r.logged) >= maxHosts {
 		host = ""
 	}
-	if at, ok := r.said[host]; ok && now.Sub(at) < sayAgain {
+	if at, ok := r.logged[host]; ok && now.Sub(at) < logInterval {
 		return false
 	}
-	if r.said == nil {
-		r.said = map[string]time.Time{}
+	if r.logged == nil {
+		r.logged = map[string]time.Time{}
 	}
-	r.said[host] = now
+	r.logged[host] = now
 	return true
 }

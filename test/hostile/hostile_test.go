@@ -79,7 +79,7 @@ var attacks = []attack{
 	{"TLS at a plain port", hellos, 5, 1000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
 	{"requests with a forbidden header", forbidden, 4, 3000},
-	{"small responses that are never read", unreadResponses, 2, 8},
+	{"small responses that are never read", unreadResponses, 1, 16},
 	{"links that are flooded", links, 1000, 100000},
 	{"links that hold and flood", holdingLinks, 4, 500},
 	{"valid renewals over HTTP", ownRenewals, 2, 200},

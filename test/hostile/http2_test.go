@@ -171,12 +171,12 @@ func forbidden(t testing.TB, c *cluster, to *node, size int) {
 func unreadResponses(t testing.TB, c *cluster, to *node, size int) {
 	headers := append(request("ClusterService/Status"), "\x0f\x10\x11application/proto"...) // content-type
 	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
-	for i := range uint32(250 * size * size) {
+	for i := range uint32(1000 * size) {
 		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, headers)...)
 	}
 	defer pour(t, to, size, flood)()
 	if *full {
-		<-time.After(6 * time.Second)
+		<-time.After(11 * time.Second) // longer than the node keeps an unread response
 	}
 	c.renew(t)
 }

@@ -32,8 +32,7 @@ const (
 )
 
 const (
-	// MaxAnswer is the largest payload. It has to pass within the time that a
-	// silent member is allowed.
+	// MaxAnswer is the size limit of a response, in bytes. A larger response fails the call.
 	MaxAnswer = 4 << 20
 
 	// tickPause is how often a connection in use is looked at: after one interval
@@ -43,31 +42,32 @@ const (
 	byeTimeout = time.Second
 )
 
-// Config has the bounds of a Conn. Both sides need the same MaxCalls and MaxRequest.
+// Config holds the limits of a Conn. Both sides need the same MaxCalls and MaxRequest.
 type Config struct {
-	MaxCalls   int // unanswered ones
-	MaxRequest int // bytes
-	// Unread bounds the answers that the callers of many connections have not read, and closes the
-	// connection that is furthest behind. Without it answers wait while a mebibyte is queued.
+	MaxCalls   int // calls in flight
+	MaxRequest int // bytes of one request
+	// Unread is a budget, shared by many connections, for responses that their callers have not read.
+	// When it is exceeded, the connection that is furthest behind is closed. If it is nil, responses
+	// wait while 1 MiB is queued.
 	Unread *admission.Bytes
-	// Idle is the time without a call after which this side closes the connection; 0 for never.
+	// Idle is the time without a call after which this side closes the connection. Zero means never.
 	Idle time.Duration
-	// AtOnce may answer a request that comes alone, as the handler would, and else returns nil. It
-	// takes no lock. May be nil.
+	// AtOnce is a fast path for a request that arrives while no other is in flight. It returns the
+	// response, or nil to pass the request to the Handler. It must not block or take a lock. It may be nil.
 	AtOnce func(request []byte) (answer []byte)
-	// Pace is called by the reader before each request and cancellation, and may hold it up: one read
-	// brings hundreds of them. May be nil.
+	// Pace is called by the reader before each request and cancellation, and may block it. It may be nil.
 	Pace func()
-	// HeldUp reports whether Pace or the connection holds the reader up, which is no silence of the other side. May be nil.
+	// HeldUp reports whether Pace or the connection is delaying the reader. That time does not count as
+	// silence of the peer. It may be nil.
 	HeldUp func() bool
-	// Extra returns for how much longer the other side may be silent, because one of the two is slow. May be nil.
+	// Extra returns how much longer the peer may be silent because one side is slow. It may be nil.
 	Extra func() time.Duration
 }
 
-// Conn is one side of a link: it calls, or it serves. Safe for concurrent use.
+// Conn is the calling or the serving side of a link. It is safe for concurrent use.
 //
-// One goroutine reads and one writes. The reader of the side that calls never waits for a
-// write: if the readers of both sides did, two full buffers would stop both for ever.
+// One goroutine reads and one writes. The calling side's reader never waits for a write: if both readers
+// did, two full buffers would deadlock the connection.
 type Conn struct {
 	cfg      Config
 	conn     net.Conn
@@ -100,15 +100,15 @@ type Conn struct {
 	closing bool                   // handle nothing new
 }
 
-// Calling returns the side of conn that calls. Run has to follow.
+// Calling returns the calling side of a link over conn. The caller must then call [Conn.Run].
 func Calling(conn net.Conn, cfg Config) *Conn {
 	c := &Conn{cfg: cfg, conn: conn, cancel: func() {}, over: make(chan struct{}), calls: map[uint64]*call{}}
 	c.wake.L = &c.mu
 	return c
 }
 
-// Serving returns the side of conn that handles calls. Their tasks have the values of ctx, not its
-// end. Run has to follow.
+// Serving returns the serving side of a link over conn, which passes each request to h. The tasks of
+// the calls inherit the values of ctx, but not its cancellation. The caller must then call [Conn.Run].
 func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 	c := Calling(conn, cfg)
 	c.calls, c.running = nil, map[uint64]*async.Task{}
@@ -118,8 +118,8 @@ func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 	return c
 }
 
-// Run reads and writes until c is over and all handlers have answered, and returns why it is over.
-// ended is called before the callers learn of it.
+// Run reads and writes until the connection has ended and all handlers have responded, and returns the
+// reason for the end. It calls ended, which must not be nil, before it fails the calls in flight.
 func (c *Conn) Run(ended func()) error {
 	if c.cfg.Idle > 0 {
 		c.mu.Lock()
@@ -137,7 +137,7 @@ func (c *Conn) Run(ended func()) error {
 	return c.err
 }
 
-// Abort ends c at once, unless it is over.
+// Abort closes the connection immediately, and Run returns why. It does nothing if c has already ended.
 func (c *Conn) Abort(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,8 +197,8 @@ func (c *Conn) read() error {
 	}
 }
 
-// ErrFrame marks what no Conn sends.
-var ErrFrame = errors.New("not a frame of a link")
+// ErrFrame is wrapped by the error of Run when the peer has sent a frame that violates the protocol.
+var ErrFrame = errors.New("invalid link frame")
 
 // longest returns how long a frame of this kind may be that comes here.
 func (c *Conn) longest(kind byte) uint32 {
@@ -277,14 +277,15 @@ func (c *Conn) tick() {
 	case c.silent == 1:
 		c.put(framePing, 0, nil)
 	case c.silent >= 3 && (c.cfg.Extra == nil || silence >= 3*tickPause+c.cfg.Extra()):
-		c.fail(fmt.Errorf("silent for %v", silence))
+		c.fail(fmt.Errorf("peer was silent for %v", silence))
 		return
 	}
 	c.ticks.Reset(tickPause)
 }
 
-// Close ends c: at once on the side that calls. The side that serves cancels the tasks of its
-// handlers, sends their answers, and says that it did nothing else. Close does not wait; Run does.
+// Close closes the calling side immediately. The serving side cancels its handlers, sends their
+// responses, and tells the peer that it executed no other call. Close does not block; Run returns when
+// the shutdown is complete. Close is idempotent.
 func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

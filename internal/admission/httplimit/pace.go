@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// Paced is a connection that yields to holders and members, as admission.Paced does.
+// Paced is a connection that yields to holders and members, as admission.Conn does.
 type Paced interface {
 	Wait()
 	Waits() bool

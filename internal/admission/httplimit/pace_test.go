@@ -59,7 +59,7 @@ func TestPacing_PrefersHolders(t *testing.T) {
 }
 
 func TestPacing_OnlyMembersNeedNoSlot(t *testing.T) {
-	var _ Paced = (*admission.Paced)(nil)
+	var _ Paced = (*admission.Conn)(nil)
 	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "prefer"} {
 		conn := &noting{noSlot: true}
 		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
