@@ -79,7 +79,6 @@ var attacks = []attack{
 	{"TLS at a plain port", hellos, 5, 1000},
 	{"streams that are reset, and headers without end", frames, 2000, 100000},
 	{"requests with a forbidden header", forbidden, 4, 3000},
-	{"small responses that are never read", unreadResponses, 1, 16},
 	{"links that are flooded", links, 1000, 100000},
 	{"links that hold and flood", holdingLinks, 4, 500},
 	{"valid renewals over HTTP", ownRenewals, 2, 200},
@@ -105,6 +104,12 @@ var storing = map[string]bool{"long lists": true, "data": true}
 
 // No load costs a holder its lease, causes an election, stops a node or fills its memory.
 func TestAttacks(t *testing.T) { besiege(t, keys{}, attacks) }
+
+// This load has a cluster of its own. Go never frees the descriptors of its tens of thousands of
+// goroutines, which would use up most of maxKept for the other loads.
+func TestAttacks_UnreadResponses(t *testing.T) {
+	besiege(t, keys{}, []attack{{"small responses that are never read", unreadResponses, 1, 16}})
+}
 
 // besiege does the attacks, one after the other, to a cluster with these keys.
 func besiege(t *testing.T, k keys, attacks []attack) {
