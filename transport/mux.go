@@ -153,7 +153,7 @@ func (m *Mux) accept() {
 		if closed {
 			return
 		}
-		m.cfg.Logger.Warn("failed to accept connection", "addr", m.ln.Addr(), "err", err)
+		m.cfg.Logger.Warn("accept connection", "addr", m.ln.Addr(), "err", err)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
