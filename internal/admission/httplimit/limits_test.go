@@ -187,10 +187,9 @@ func TestLimiter_AnswersOnOneConnection(t *testing.T) {
 
 // Small answers that are not read cannot pile up.
 func TestLimiter_SmallAnswersThatAreNotRead(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: tens of thousands of requests")
-	}
-	if _, err := io.Copy(io.Discard, sendTo(t, deafCalls("/none", maxSmallResponses*3/2, true))); os.IsTimeout(err) {
+	defer func(was int) { maxSmallResponses = was }(maxSmallResponses)
+	maxSmallResponses = sampleEvery
+	if _, err := io.Copy(io.Discard, sendTo(t, deafCalls("/none", 30*sampleEvery, true))); os.IsTimeout(err) {
 		t.Error("the connection stays open")
 	}
 }

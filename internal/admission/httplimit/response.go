@@ -18,10 +18,10 @@ const (
 	maxStuckCalls = maxUnreadCalls * 3 / 2
 	// net/http buffers a response below smallResponse bytes, so its handler never blocks.
 	smallResponse = 4 << 10
-	// One in sampleEvery of these is counted, up to a total of about maxSmallResponses.
-	sampleEvery       = 64
-	maxSmallResponses = 1 << 14
+	sampleEvery   = 64 // one in this many small responses is counted
 )
+
+var maxSmallResponses = 1 << 14 // unread at a time, approximately; tests lower it
 
 // limitResponses ends the calls whose responses are not read. It also covers rejections, which can be
 // long because they quote the request.
