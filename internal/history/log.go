@@ -1,7 +1,7 @@
-// Package history is what a node remembers of the past, for people to look at: who had
-// which lease from when to when, who led, who was missing. It is bounded, and no decision
-// rests on it. What happened to leases comes from the log, with the times of the leaders that
-// wrote it, and is in snapshots; the rest is what this node saw, by its own clock.
+// Package history keeps a bounded record of past grants, leaders and missing members, for the status
+// page and Node.History. No decision rests on it. Lease events come from the Raft log, carry the time
+// of the leader that wrote them, and are saved in snapshots. Other events are this node's own
+// observations, by its own clock.
 package history
 
 import (

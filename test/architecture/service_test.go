@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "write what a service gets today to test
 
 // What a service may get besides the modules of testdata/service.txt.
 const (
-	maxPackages = 300      // compiled, with those of the standard library: 288 at last
+	maxPackages = 275      // compiled, from other modules and the standard library
 	maxBytes    = 14600000 // of the program, stripped, for linux/amd64: 14.1 million at last, 0.6 of them for TLS
 )
 
@@ -80,8 +80,9 @@ func TestService_GetsWhatTheTableSays(t *testing.T) {
 		t.Errorf("a service does not get %s any more: run this test with -update", path)
 	}
 
-	if n := len(s.imports); n > maxPackages {
-		t.Errorf("a service has %d packages, want at most %d: %s", n, maxPackages, slices.Sorted(maps.Keys(s.imports)))
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.imports)), func(path string) bool { return s.module[path] == module })
+	if len(others) > maxPackages {
+		t.Errorf("a service has %d packages besides raftlease's, want at most %d: %s", len(others), maxPackages, others)
 	}
 	if size := s.size(); size > maxBytes && runtime.GOOS+"/"+runtime.GOARCH == "linux/amd64" {
 		t.Errorf("the program of a service has %d bytes, want at most %d; its packages are %s", size, maxBytes, slices.Sorted(maps.Keys(s.imports)))
