@@ -60,7 +60,7 @@ func TestCluster_OnlyAPersonSaysThatADiskIsLost(t *testing.T) {
 	if _, err := r.Find(bg, a); err != nil {
 		t.Fatal(err)
 	}
-	declare(place, "stop the replica first")
+	declare(place, "stop the replica and wait")
 	declare("b/2", "its voters are at a/1")
 	finds("a:7400", "b:7400")
 	passes(time.Hour)
