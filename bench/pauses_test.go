@@ -16,36 +16,52 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// The leader falls silent, on a network in memory: the time until a renewal works again.
+// The leader falls silent, on a network in memory: the time until a renewal works again. Each round
+// has a new cluster. In "again", the partition is the second, within a second after the first healed.
 func BenchmarkFailover(b *testing.B) {
-	for name, timing := range map[string]raftlease.Timing{"default": raftlease.TimingDefault, "fast": raftlease.TimingFast} {
-		b.Run(name, func(b *testing.B) {
-			network := memnet.New()
-			c := openAt(b, func(cfg raftlease.Config) (*raftlease.Node, error) {
-				on := host.Machine(cfg.Dir)
-				on.Network, cfg.Timing = network.Host(cfg.ID), timing
-				return raftlease.OpenOn(cfg, on)
-			}, "n0:7400", "n1:7400", "n2:7400")
-			g := acquire(b, c.nodes[0], "job")
+	for _, c := range []struct {
+		name   string
+		timing raftlease.Timing
+		before int // partitions
+	}{{"default", raftlease.TimingDefault, 0}, {"fast", raftlease.TimingFast, 0}, {"again", raftlease.TimingDefault, 1}} {
+		b.Run(c.name, func(b *testing.B) {
 			var took latencies
 			for b.Loop() {
-				<-time.After(rand.N(time.Second)) // anywhere between two looks of the followers
-				leader, followers := c.roles()
-				set := func(l memnet.Link) {
-					for _, n := range followers {
-						network.SetLink(leader.ID(), n.ID(), l)
-						network.SetLink(n.ID(), leader.ID(), l)
-					}
+				network := memnet.New()
+				nodes := openAt(b, func(cfg raftlease.Config) (*raftlease.Node, error) {
+					on := host.Machine(cfg.Dir)
+					on.Network, cfg.Timing = network.Host(cfg.ID), c.timing
+					return raftlease.OpenOn(cfg, on)
+				}, "n0:7400", "n1:7400", "n2:7400")
+				for range c.before {
+					nodes.failOver(network)
 				}
-				began := time.Now()
-				set(memnet.Link{Cut: true})
-				renew(b, followers[0], g)
-				took.since(began)
-				set(memnet.Link{})
+				took = append(took, nodes.failOver(network))
+				for _, n := range nodes.nodes {
+					nodes.must(n.Close())
+				}
 			}
 			took.report(b)
 		})
 	}
+}
+
+// failOver partitions the leader from the followers until a renewal works, and returns how long that took.
+func (c *cluster) failOver(network *memnet.Network) time.Duration {
+	g := acquire(c, c.nodes[0], "job")
+	<-time.After(rand.N(time.Second)) // anywhere between two checks of the followers
+	leader, followers := c.roles()
+	set := func(l memnet.Link) {
+		for _, n := range followers {
+			network.SetLink(leader.ID(), n.ID(), l)
+			network.SetLink(n.ID(), leader.ID(), l)
+		}
+	}
+	defer set(memnet.Link{})
+	began := time.Now()
+	set(memnet.Link{Cut: true})
+	renew(c, followers[0], g)
+	return time.Since(began)
 }
 
 // Leadership is handed over: the longest renewal meanwhile, which waits for the election and the take-over.

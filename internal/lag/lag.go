@@ -43,9 +43,9 @@ type Meter struct {
 
 // samples are the latest times that a peer took.
 type samples struct {
-	ring [16]time.Duration
-	next int
-	at   time.Time
+	ring   [16]time.Duration
+	latest int       // index in ring
+	at     time.Time // when the first sample of that slot ended
 }
 
 // New returns a Meter for a node whose failure detection takes base when nothing is slow.
@@ -117,6 +117,8 @@ func (m *Meter) measured() {
 }
 
 // Observe notes how long a peer took: a round trip, or the gap between two messages of a leader.
+// Samples that overlap in time count as one: when a partition heals, every request that it held back
+// reports the length of that one outage.
 func (m *Meter) Observe(peer string, took time.Duration) {
 	if m == nil {
 		return
@@ -128,7 +130,11 @@ func (m *Meter) Observe(peer string, took time.Duration) {
 		s = &samples{}
 		m.peers[peer] = s
 	}
-	s.ring[s.next], s.next, s.at = took, (s.next+1)%len(s.ring), time.Now()
+	if took <= time.Since(s.at) {
+		s.latest, s.at = (s.latest+1)%len(s.ring), time.Now()
+		s.ring[s.latest] = 0
+	}
+	s.ring[s.latest] = max(s.ring[s.latest], took)
 }
 
 // Delay returns the highest scheduling delay that has lasted in the past 15 to 30 s.

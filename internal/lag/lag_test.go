@@ -62,6 +62,10 @@ func TestMeter_SlowPeer(t *testing.T) {
 		if m.Observe("slow", time.Second); m.Extra() != 0 {
 			t.Errorf("one slow sample adds %v", m.Extra())
 		}
+		if m.Observe("slow", time.Second); m.Extra() != 0 {
+			t.Errorf("two requests that one outage held back add %v", m.Extra())
+		}
+		time.Sleep(time.Second)
 		m.Observe("slow", time.Second)
 		for range 100 {
 			m.Observe("fast", ms)
