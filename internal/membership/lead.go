@@ -254,6 +254,9 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 		return nil
 	}
 	answers := m.greet(ctx, m.addresses())
+	if ctx.Err() != nil { // as after a leader change; the missing answers say nothing about the members
+		return granter.ErrNotLeader
+	}
 	for _, s := range m.Members() {
 		if s.Node != node && s.Disk != node {
 			continue

@@ -1,10 +1,12 @@
 package membership
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
@@ -58,6 +60,19 @@ func TestNode_RemovedByALeaderThatHasToAskWhoItIs(t *testing.T) {
 		}
 		if err := old.RemoveMember(nodetest.Context(t), "d"); err != nil || len(nodetest.Parts(next).Members.Members()) != 3 {
 			t.Errorf("got %v, and the members are %+v", err, nodetest.Parts(next).Members.Members())
+		}
+	})
+}
+
+// G6: probes that a leader change or a deadline cut short do not show that a majority is down.
+func TestNode_InterruptedRemovalIsNotRefused(t *testing.T) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		time.Sleep(10 * time.Second) // the members have settled
+		leader, follower := c.Leader(), c.Follower()
+		ctx, cancel := nodetest.WithTimeout(50 * time.Microsecond) // less than a round trip
+		defer cancel()
+		if err := nodetest.Parts(leader).Members.RemoveHere(ctx, follower.ID()); !errors.Is(err, granter.ErrNotLeader) {
+			t.Errorf("got %v, want %v, after which the caller retries", err, granter.ErrNotLeader)
 		}
 	})
 }
