@@ -223,9 +223,10 @@ func TestRules_Change(t *testing.T) {
 			t.Errorf("a mistake changes the rules: %v", err)
 		}
 
+		revoked := time.Now()
 		c.write("billing read other")
-		if err := <-waits; !errors.Is(err, lease.ErrDenied) {
-			t.Errorf("who waits got %v", err)
+		if err := <-waits; !errors.Is(err, lease.ErrDenied) || time.Since(revoked) > 4*time.Second { // the file is read twice, a second apart
+			t.Errorf("the waiter got %v after %v, want a denial as soon as the rules are reloaded", err, time.Since(revoked))
 		}
 		if s := n.Status(); s.Rules == first || s.RulesFault != "" {
 			t.Errorf("got the status %+v", s)

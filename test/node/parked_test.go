@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -57,5 +58,33 @@ func TestNode_WaitBeforeTheClusterHasFormed(t *testing.T) {
 		c.Start("b")
 		c.Start("c")
 		check()
+	})
+}
+
+// G4: a leader that overstates the queue time does not extend the holder's deadline.
+func TestNode_QueueTimeIsAtMostTheTimeInFlight(t *testing.T) {
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		cfg := c.Config("a")
+		on, began := c.Host(cfg), time.Now()
+		on.Granter = func() time.Duration { return 2 * time.Since(began) }
+		n, err := raftlease.OpenOn(cfg, on)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		ctx := nodetest.Context(t)
+		held, err := n.Acquire(ctx, "job", "holder", time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		released := make(chan error, 1)
+		time.AfterFunc(10*time.Second, func() { released <- n.Release(ctx, held) })
+		g, err := n.AcquireWait(ctx, "job", "waiter", nodetest.TTL)
+		if err := errors.Join(err, <-released); err != nil {
+			t.Fatal(err)
+		}
+		if left := g.Remaining(); left > nodetest.TTL {
+			t.Errorf("the grant has %v left, more than its TTL of %v", left, nodetest.TTL)
+		}
 	})
 }
