@@ -32,8 +32,8 @@ import (
 // This file wires the components of a Node together, and takes them apart again.
 
 const (
-	serverWait = time.Second            // that calls under way have when the node stops
-	enterPause = 200 * time.Millisecond // between two tries to get into a cluster
+	serverWait = time.Second            // how long calls in flight may take when the node stops
+	enterPause = 200 * time.Millisecond // between attempts to join a cluster
 )
 
 func open(cfg Config, on host.Host) (*Node, error) {
@@ -238,7 +238,7 @@ func (n *Node) fail(err error) {
 	// Jobs hear of it before their renewals fail, which would only tell them of a loss.
 	n.jobs.end(fmt.Errorf("node stopped after a fatal error: %w", err))
 	n.cancel(fmt.Errorf("%w: %w", lease.ErrClosed, err))
-	go func() { // ends with the node: whoever closes it waits for the same
+	go func() { // ends with the node; any other Close waits for the same shutdown
 		<-n.opened
 		if err := n.Close(); err != nil {
 			n.log.Error("shutdown failed", "err", err)
@@ -250,7 +250,7 @@ func (n *Node) fail(err error) {
 // that the others need no election.
 func (n *Node) shutdown(cause error) error {
 	if !n.closing.CompareAndSwap(false, true) {
-		<-n.done // not a lock: virtual time goes on while somebody waits here
+		<-n.done // not a mutex, which would stop virtual time
 		return n.closeErr
 	}
 	n.cancel(cause)
@@ -268,7 +268,7 @@ func (n *Node) shutdown(cause error) error {
 	if n.stream != nil {
 		errs = append(errs, n.stream.Close())
 	}
-	if n.mux != nil { // before the server's last second, in which each client would shake hands in vain, again and again
+	if n.mux != nil { // before the server drains, or clients would keep repeating useless handshakes
 		errs = append(errs, n.mux.Close())
 	}
 	if n.server != nil {

@@ -65,7 +65,7 @@ func TestBytes(t *testing.T) {
 	if want := []string{"stalls"}; !slices.Equal(ended, want) {
 		t.Errorf("ended %v, want %v", ended, want)
 	}
-	stalls.Add(1000) // what still arrives is nobody's
+	stalls.Add(1000) // bytes that arrive after an eviction are not counted
 	comes.Done()
 	comes.Done()
 	last.Add(99)

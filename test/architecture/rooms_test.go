@@ -54,19 +54,19 @@ func TestRooms_NameEachOtherWithoutACircle(t *testing.T) {
 
 // Without it the race detector of Go 1.26 ends a run now and then.
 func TestRooms_TestsInVirtualTimeImportBubble(t *testing.T) {
-	inBubbles, mended := map[string]bool{}, map[string]bool{}
+	inBubbles, imported := map[string]bool{}, map[string]bool{}
 	for path, source := range readAll(t, "_test.go") {
 		dir := filepath.Dir(path)
 		inBubbles[dir] = inBubbles[dir] || strings.Contains(source, "\t\"testing/synctest\"\n")
-		mended[dir] = mended[dir] || strings.Contains(source, "\t_ \""+module+"/test/bubble\"\n") ||
+		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/test/bubble\"\n") ||
 			strings.Contains(source, "\t\""+module+"/test/nodetest\"\n") // which imports it
 	}
 	for dir, in := range inBubbles {
-		if in && !mended[dir] && filepath.Base(dir) != "bubble" {
+		if in && !imported[dir] && filepath.Base(dir) != "bubble" {
 			t.Errorf("the tests of %s import testing/synctest: one of them has to import _ %q too", dir, module+"/test/bubble")
 		}
 	}
-	if len(mended) == 0 {
+	if len(imported) == 0 {
 		t.Error("no tests found")
 	}
 }

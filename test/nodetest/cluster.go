@@ -55,7 +55,7 @@ func InMemory(t *testing.T, ids []string, f func(t *testing.T, c *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Prepare(t, ids...)
 		c.Network = memnet.New()
-		// No time passes while somebody computes: who calls nodes again and again has to wait a little.
+		// Computation takes no virtual time, so a retry loop needs this delay for time to advance.
 		link := memnet.Link{Delay: func() time.Duration { return 100 * time.Microsecond }}
 		for from := range c.Peers {
 			for to := range c.Peers {

@@ -52,7 +52,7 @@ func (w watched) Swap(ctx context.Context, from, to cluster.Record) error {
 	}
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
-	ours := from.Equal(w.s.written) && from.Cluster == to.Cluster // nobody else has changed it
+	ours := from.Equal(w.s.written) && from.Cluster == to.Cluster // no other writer has changed it
 	if ours && len(from.Voters) == 1 && len(to.Voters) == 1 && !slices.EqualFunc(from.Voters[0], to.Voters[0], sameServer) {
 		w.s.T.Errorf("the record goes from voters %v to %v at once", from.Voters, to.Voters)
 	}

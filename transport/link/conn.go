@@ -86,8 +86,8 @@ type Conn struct {
 	spare  []byte             // the next queue
 	unread *admission.Message // counts queue in cfg.Unread; nil while that is small
 	offset uint64             // of queue in the stream: all before it has left
-	room   chan struct{}      // closed when queue was taken; nil while nobody waits for that
-	busy   bool               // somebody writes
+	room   chan struct{}      // closed when queue was taken; nil without a waiter
+	busy   bool               // a write is in progress
 	ticks  *time.Timer        // nil while the connection is idle
 	expiry *time.Timer        // of cfg.Idle; nil without that
 	silent int                // ticks without a byte

@@ -75,7 +75,7 @@ func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (
 	}
 }
 
-// Few large reads of a kind are carried out at a time. The rest wait, and hold up no other kind.
+// Only a few large reads of each kind run at a time. The rest queue without blocking other kinds.
 func TestLimiter_LargeReadsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := serveSlowly(t)

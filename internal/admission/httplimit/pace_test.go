@@ -69,7 +69,7 @@ func TestPacing_OnlyMembersNeedNoSlot(t *testing.T) {
 	}
 }
 
-// RenewMany succeeds even if it renews nothing, and anybody can send that.
+// RenewMany succeeds even if it renews nothing, and any client can send that.
 func TestPacing_RenewManyHasToRenew(t *testing.T) {
 	refused, renewed := &pb.RenewResult{Error: &pb.ErrorDetail{}}, &pb.RenewResult{Renewed: &pb.RenewResponse{}}
 	for _, c := range []struct {
