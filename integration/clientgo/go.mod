@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261226132235-de06456e06e2
+	github.com/raftlease/raftlease v0.0.0-20261226143458-6eb22cf6bd4a
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
