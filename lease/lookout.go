@@ -80,5 +80,5 @@ func (ls *lookouts) look(l *lookout, interval time.Duration) {
 		}
 	}
 	l.before, l.seen = before, now
-	l.timer.Reset(interval - sinceTick(time.Now(), interval))
+	l.timer.Reset(clock.UntilTick(interval))
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/clock"
 )
 
 // renewer renews the grant of a tenure and ends the tenure at its deadline. It is one timer,
@@ -168,7 +170,7 @@ func (r *renewer) handle(attempt *renewal, g Grant, err error) {
 }
 
 // lookEvery is the time between two looks at the holder's clock.
-func (r *renewer) lookEvery() time.Duration { return min(r.job.TTL/20, time.Second) }
+func (r *renewer) lookEvery() time.Duration { return min(r.job.TTL/15, time.Second) }
 
 // nextRenewal returns the time that remains of a new grant when a third of it is used up, and a
 // little more: by chance, so that leases which began together do not stay in step, and back to the
@@ -179,16 +181,7 @@ func (r *renewer) nextRenewal(left time.Duration) time.Duration {
 	if took := r.job.usable() - left; took > third/5 { // so that the response, and not the request, comes then
 		at += min(took, third/2)
 	}
-	return at + sinceTick(time.Now().Add(left-at), r.lookEvery()/2)
-}
-
-// tickOffset keeps the ticks of this process apart from those of others.
-var tickOffset = rand.N(time.Second)
-
-// sinceTick returns how long before t the last of this process's ticks is, which are so far apart.
-// No deadline rests on them.
-func sinceTick(t time.Time, apart time.Duration) time.Duration {
-	return time.Duration(uint64(t.UnixNano()+int64(tickOffset)) % uint64(apart))
+	return at + clock.SinceTick(time.Now().Add(left-at), min(r.job.TTL/40, time.Second/2))
 }
 
 // backoff returns the pause before the next call, after a number of failures.

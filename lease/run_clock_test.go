@@ -133,7 +133,7 @@ func TestRun_ClocksThatJump(t *testing.T) {
 						return errors.Join(ctx.Err(), g.Check())
 					}
 					<-ctx.Done() // before anything called Check
-					if d := time.Since(jumped); d > ttl/20 {
+					if d := time.Since(jumped); d > ttl/15 {
 						t.Errorf("the context ended %v after the jump", d)
 					}
 					s.clock.jumps(-c.boot, -c.wall)

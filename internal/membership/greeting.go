@@ -88,6 +88,9 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 	note(m.callers, from.Address)
 	i := slices.IndexFunc(g.Members, func(s Member) bool { return s.Disk == from.Disk })
 	m.changeDue = m.changeDue || from.Leaving || i < 0 || !g.Members[i].Voter && !m.complete
+	if g.Leads {
+		m.hurry()
+	}
 	return g
 }
 

@@ -9,12 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
 const (
 	lookPause   = 300 * time.Millisecond // between two looks whether there is something to do
+	restPause   = time.Second            // replaces lookPause after a look that found nothing
 	greetPause  = 5 * time.Second        // between two rounds of greetings at the most
 	stepTimeout = 5 * time.Second        // of one round with what follows from it
 )
@@ -37,7 +39,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 				m.waitFor("")
 			}
 		}
-		if r.Leader() != "" && time.Since(connected) >= greetPause {
+		if r.Leader() != "" && isDue(connected) {
 			r.Connect()
 			connected = time.Now()
 		}
@@ -46,7 +48,8 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 			lowered = time.Now()
 		}
 		m.try("store the member list", m.remember(r))
-		if m.busy(r) || time.Since(greeted) >= greetPause {
+		busy := m.busy(r)
+		if busy || isDue(greeted) {
 			more, err := m.step(ctx, r)
 			if err != nil {
 				return err
@@ -57,15 +60,35 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 				greeted = time.Time{}
 			}
 		}
-		timer := time.NewTimer(lookPause)
+		pause, due := lookPause, m.due
+		if busy || greeted.IsZero() {
+			due = nil // greetings must not cause more than one round per lookPause
+		} else {
+			pause = clock.UntilTick(restPause)
+		}
+		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
+		case <-due:
 		case <-change:
 		case <-ctx.Done():
 		}
 		timer.Stop()
 	}
 	return nil
+}
+
+// isDue reports whether this look is the nearest to greetPause after last.
+func isDue(last time.Time) bool { return time.Since(last) >= greetPause-restPause/2 }
+
+// hurry ends a rest of Keep if a change is due. m.mu is held.
+func (m *Membership) hurry() {
+	if m.changeDue || m.leaving {
+		select {
+		case m.due <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // busy reports whether this server has to come into touch with a leader, or leads and

@@ -279,6 +279,7 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 		}
 		m.mu.Lock()
 		m.changeDue = true // a stand-by may take its vote
+		m.hurry()
 		m.mu.Unlock()
 		return lease.ErrUnknownOutcome // this one is out: look again
 	}

@@ -75,6 +75,7 @@ func (m *Membership) setLeaving(leaving, final bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.leaving, m.final = leaving, final
+	m.hurry()
 }
 
 // replaceable reports whether a server is there that can have this one's vote, and a leader is or was a moment ago.

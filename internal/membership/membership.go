@@ -58,6 +58,7 @@ type Membership struct {
 	// deciding is held while the voters are changed, with their record. Not a lock: others
 	// may take long to answer.
 	deciding   chan struct{}
+	due        chan struct{}    // capacity 1: see hurry
 	locating   chan whereabouts // gets the answer that Enter or Keep waits for; nil when none is due
 	forming    string           // the cluster that Enter was about to form, for the next call
 	vacant     time.Time        // since when Enter has found the record without a cluster that goes on, at every look
@@ -111,7 +112,7 @@ func New(cfg Config) *Membership {
 	}
 	m := &Membership{
 		cfg: cfg, log: cfg.Logger, book: book{store: cfg.Store, id: cfg.Store.Identity(), writing: make(chan struct{}, 1)},
-		process: rand.Uint64(), began: time.Now(), led: time.Now(), deciding: make(chan struct{}, 1),
+		process: rand.Uint64(), began: time.Now(), led: time.Now(), deciding: make(chan struct{}, 1), due: make(chan struct{}, 1),
 		heard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
 		denied: map[string]string{}, problems: map[string]string{}, unfound: errors.New("the registry has not answered yet"),
 	}

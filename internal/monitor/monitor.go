@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/dispatch"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/history"
@@ -80,8 +81,6 @@ func New(cfg Config) *Monitor {
 
 // Run records changes of leader and missing members until ctx ends.
 func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
 	var leader, last string
 	gone := time.Now()
 	led := map[string]time.Time{} // until when each former leader was heard, by server ID
@@ -111,7 +110,7 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 		o.checkMembers(led)
 		select {
 		case <-change:
-		case <-tick.C:
+		case <-time.After(clock.UntilTick(checkInterval)):
 		case <-ctx.Done():
 		}
 	}

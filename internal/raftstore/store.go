@@ -22,7 +22,7 @@ import (
 const (
 	writeLimit = 4 * time.Second
 	openLimit  = 15 // write limits: all that is kept is read
-	lookEvery  = 500 * time.Millisecond
+	lookEvery  = time.Second
 	retryPause = 5 * time.Second // after a snapshot that failed
 
 	// A snapshot is due when the log behind the last one has reached logSize, or a
@@ -215,15 +215,16 @@ func (s *Store) start(o Options) {
 	}
 }
 
-// repeat calls f every half second, and at each value from soon, until the store is
+// repeat calls f every second, and at each value from soon, until the store is
 // closed or the disk dead.
 func (s *Store) repeat(soon <-chan struct{}, f func()) {
 	s.background.Go(func() {
-		tick := time.NewTicker(lookEvery)
+		tick := time.NewTimer(clock.UntilTick(lookEvery))
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
+				tick.Reset(clock.UntilTick(lookEvery))
 				f()
 			case <-soon:
 				f()

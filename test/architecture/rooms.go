@@ -106,7 +106,7 @@ var Rooms = []Room{
 		"internal/dispatch", "internal/membership", "internal/monitor", "internal/raftstore", "internal/replica", "internal/service", "internal/state",
 	}},
 	{Path: "internal/monitor", Never: heavy, May: []string{
-		"internal/dispatch", "internal/granter", "internal/history", "internal/lag", "internal/membership", "internal/metric", "internal/raftstore",
+		"internal/clock", "internal/dispatch", "internal/granter", "internal/history", "internal/lag", "internal/membership", "internal/metric", "internal/raftstore",
 		"internal/replica", "internal/state", "cluster",
 	}},
 	{Path: "internal/dispatch", Never: heavy, May: []string{"internal/async", "internal/clock", "internal/granter", "internal/replica", "lease"}},
@@ -125,7 +125,7 @@ var Rooms = []Room{
 		"cluster", "lease", connect, protobuf,
 	}},
 	{Path: "internal/votes"},
-	{Path: "internal/membership", Never: heavy, May: []string{"internal/lag", "internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
+	{Path: "internal/membership", Never: heavy, May: []string{"internal/clock", "internal/lag", "internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
 	{Path: "internal/replica", Never: heavy, May: []string{
 		"internal/async", "internal/clock", "internal/granter", "internal/lag", "internal/raftstore", "internal/state", "lease", raft, hclog,
 	}},
