@@ -1,10 +1,13 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/clock"
 )
 
 // commitLook is the time between two looks whether an entry is committed that a server
@@ -17,15 +20,14 @@ const commitLook = 2 * time.Millisecond
 // 10 s, also when the server has long been back: it would have its vote, and none of the
 // entries that need it. So an append that fails returns when the server answers again, and
 // an outage is one failure.
-func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
 	<-t.started
 	if heartbeat {
-		t.untilQuiet(string(id))
 		if !t.r.leadsIn(req.Term) {
 			return raft.ErrLeadershipLost // a heartbeat of a former leader would put the next election off
 		}
-		return t.send(id, at, req, res)
+		return t.beat(t.peer(id, req.Term), req, res)
 	}
 	if len(req.Entries) > 0 {
 		if err := t.r.untilDue(string(id), req); err != nil {
@@ -34,6 +36,10 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 		}
 	}
 	f := t.peer(id, req.Term)
+	if skip, err := t.rest(f, req); skip || err != nil {
+		*res = raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry, Success: skip}
+		return err
+	}
 	err := t.sendOnce(f, req, res)
 	last := req.PrevLogEntry + uint64(len(req.Entries))
 	switch {
@@ -42,9 +48,6 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, r
 	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
 		t.accepted(f, req)
 		t.r.follows.Store(string(id), time.Now())
-		if held, ok := t.held.Load(string(id)); ok {
-			held.(*time.Timer).Reset(t.quiet())
-		}
 	}
 	return err
 }
@@ -62,29 +65,68 @@ func (t *raftTransport) send(id raft.ServerID, at raft.ServerAddress, req *raft.
 	return err
 }
 
-// quiet returns raft's longest pause between two heartbeats.
-func (t *raftTransport) quiet() time.Duration { return t.r.cfg.Timeouts.Heartbeat / 5 }
+// A rest lasts at most longestRest, and then ends on a tick of restPause.
+const (
+	longestRest = 10 * time.Second
+	restPause   = time.Second
+)
 
-// longestHold is the time after which a heartbeat is sent in any case. Beside an append it takes a second
-// connection, and so keeps that open: when the follower's disk stalls, there may be no time for a dial.
-const longestHold = 2 * time.Second
+// rest holds back an append that tells f nothing new, and reports whether it need not be sent at all.
+//
+// raft repeats the commit index to every server once per commit timeout, for ever. It sets no timer while
+// it waits here, and its heartbeats continue. A new entry ends the rest, and raft then needs the answer
+// at once. It gets the previous one, on which no commit, vote or quorum check depends.
+func (t *raftTransport) rest(f *peer, req *raft.AppendEntriesRequest) (skip bool, err error) {
+	t.mu.Lock()
+	if len(req.Entries) > 0 || f.missed || f.settled != req.PrevLogEntry || t.stored != req.PrevLogEntry {
+		t.mu.Unlock()
+		return false, nil
+	}
+	woken := make(chan bool, 1)
+	f.resting = woken
+	t.mu.Unlock()
+	if change := t.r.Change(); t.r.leadsIn(req.Term) {
+		select {
+		case skip = <-woken:
+		case <-change:
+		case <-time.After(longestRest - restPause + clock.UntilTick(restPause)):
+		case <-t.r.ctx.Done():
+		}
+	}
+	if !t.r.leadsIn(req.Term) {
+		return false, raft.ErrLeadershipLost
+	}
+	return skip, nil
+}
 
-// untilQuiet holds a heartbeat back for as long as the server accepts appends, which tell both
-// sides all that a heartbeat does. An idle leader sends as many empty appends as heartbeats.
-func (t *raftTransport) untilQuiet(id string) {
-	at, ok := t.r.follows.Load(id)
-	if !ok {
-		return
+// wake ends the rest of f. skip says that an entry follows. t.mu is held.
+func (f *peer) wake(skip bool) {
+	if f.resting != nil {
+		f.resting <- skip
+		f.resting = nil
 	}
-	held := time.NewTimer(t.quiet() - time.Since(at.(time.Time)))
-	defer held.Stop()
-	t.held.Store(id, held)
-	defer t.held.CompareAndDelete(id, held)
-	select {
-	case <-held.C:
-	case <-time.After(longestHold):
-	case <-t.r.ctx.Done():
+}
+
+// wakeAll ends every rest. stored is the index of a new last entry, or 0 to send the appends that rest.
+func (t *raftTransport) wakeAll(stored uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stored = cmp.Or(stored, t.stored)
+	for _, f := range t.peers {
+		f.wake(stored > 0)
 	}
+}
+
+// beat sends a heartbeat. A server that misses one may have restarted and lost its commit index.
+func (t *raftTransport) beat(f *peer, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+	err := t.send(f.id, raft.ServerAddress(f.id), req, res)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if f.missed = err != nil || !res.Success; f.missed {
+		f.settled = 0
+		f.wake(false)
+	}
+	return err
 }
 
 func (r *Replica) leadsIn(term uint64) bool {

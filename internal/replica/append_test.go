@@ -124,62 +124,6 @@ func TestReplica_AppendsNothingInALaterTerm(t *testing.T) {
 	})
 }
 
-// promptPeer answers every append at once.
-type promptPeer struct {
-	Transport
-	accepts bool
-}
-
-func (p promptPeer) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, _ *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	res.Success = p.accepts
-	return nil
-}
-
-// A follower is never left without a message that it accepts for longer than raft would leave it.
-func TestReplica_HeartbeatsWaitWhileAppendsAreAccepted(t *testing.T) {
-	const pause = 90 * time.Millisecond
-	for name, c := range map[string]struct {
-		accepts bool
-		appends int
-		want    time.Duration
-		err     error
-	}{
-		"accepted":            {true, 10, 10*pause + 100*time.Millisecond, nil},
-		"refused":             {false, 10, 0, nil},
-		"accepted for long":   {true, 100, 2 * time.Second, nil},
-		"leadership has gone": {true, 10, 10*pause + 100*time.Millisecond, raft.ErrLeadershipLost},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := leads(t)
-				r.ctx, r.cfg.Transport, r.cfg.Timeouts.Heartbeat = t.Context(), promptPeer{accepts: c.accepts}, 500*time.Millisecond
-				trans, term := newRaftTransport(r), r.raft.CurrentTerm()
-				close(trans.started)
-				send := func(previous uint64) error {
-					return trans.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{Term: term, PrevLogEntry: previous}, &raft.AppendEntriesResponse{})
-				}
-				began, err := time.Now(), send(1)
-				go func() {
-					if err := send(0); !errors.Is(err, c.err) || time.Since(began) != c.want {
-						t.Errorf("heartbeat: got %v after %v, want %v after %v", err, time.Since(began), c.err, c.want)
-					}
-				}()
-				for range c.appends {
-					time.Sleep(pause)
-					err = errors.Join(err, send(1))
-				}
-				if c.err == nil {
-					time.Sleep(time.Second)
-				}
-				if err := errors.Join(err, r.raft.Shutdown().Error()); err != nil {
-					t.Error(err)
-				}
-				time.Sleep(time.Second)
-			})
-		})
-	}
-}
-
 // silentPeer votes and answers heartbeats, and takes no entries.
 type silentPeer struct{ *raft.InmemTransport }
 

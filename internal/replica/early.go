@@ -25,19 +25,26 @@ type sendingLog struct {
 
 // StoreLogs implements raft.LogStore.
 func (l sendingLog) StoreLogs(entries []*raft.Log) error {
+	if n := len(entries); n > 0 {
+		l.t.wakeAll(entries[n-1].Index)
+	}
 	l.t.sendEarly(entries)
 	return l.LogStore.StoreLogs(entries)
 }
 
-// peer is what the leader of one term has sent to a server. raftTransport.mu guards next and early.
+// peer is what the leader of one term has sent to a server. raftTransport.mu guards the fields after turn.
 type peer struct {
 	id   raft.ServerID
 	term uint64
 	// turn is held by the append under way. A second one would take the connection that is kept open for
-	// heartbeats, see longestHold.
+	// heartbeats: when the follower's disk stalls, there may be no time for a dial.
 	turn  chan struct{}
 	next  *raft.AppendEntriesRequest // without entries, to follow all that it has accepted; nil when more is under way
 	early *earlyAppend               // that raft has not sent yet, or nil
+
+	settled uint64    // its last index, if it is known to have committed that; otherwise 0
+	resting chan bool // capacity 1: ends the wait of an append, see rest; may be nil
+	missed  bool      // the last heartbeat failed
 }
 
 // earlyAppend is one that was sent before raft did.
@@ -121,11 +128,13 @@ func (t *raftTransport) sendInTurn(f *peer, req *raft.AppendEntriesRequest, res 
 	defer func() { <-f.turn }()
 	began := time.Now()
 	err := t.send(f.id, raft.ServerAddress(f.id), req, res)
-	if err != nil { // an early append would hang in a dial, and raft behind it when the server is back
-		t.mu.Lock()
+	t.mu.Lock()
+	if f.settled = 0; err != nil { // an early append would hang in a dial, and raft behind it when the server is back
 		f.next = nil
-		t.mu.Unlock()
+	} else if res.Success && len(req.Entries) == 0 && req.LeaderCommitIndex == req.PrevLogEntry {
+		f.settled = req.PrevLogEntry
 	}
+	t.mu.Unlock()
 	if len(req.Entries) > 0 {
 		t.r.appends.Store(string(f.id), time.Since(began))
 	}

@@ -22,7 +22,7 @@ func (r *Replica) Adapt() {
 	base, extra := r.cfg.Timeouts, r.cfg.Lag.Extra()
 	heartbeat, lease := r.heartbeatTimeout(), leaseFactor*base.LeaderLease+extra
 	if r.raft.State() == raft.Leader {
-		heartbeat = base.Heartbeat
+		heartbeat = 2 * base.Heartbeat // a heartbeat after a fifth to two fifths of base.Heartbeat
 	}
 	r.configure(func(c *raft.Config) {
 		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = heartbeat, max(heartbeat, base.Election+2*extra), lease

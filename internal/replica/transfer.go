@@ -103,6 +103,7 @@ func (r *Replica) firstToFollow(ctx context.Context, servers []string) string {
 				return id
 			}
 		}
+		r.transport.wakeAll(0)
 		select {
 		case <-look.C:
 		case <-ctx.Done():

@@ -28,10 +28,10 @@ type raftTransport struct {
 	ctx      context.Context // ends when raft has stopped
 	stop     context.CancelFunc
 	work     sync.WaitGroup
-	held     sync.Map // by id, the timer of a heartbeat that waits; see untilQuiet
 
-	mu    sync.Mutex
-	peers map[raft.ServerID]*peer
+	mu     sync.Mutex
+	peers  map[raft.ServerID]*peer
+	stored uint64 // the index of the last entry that raft has begun to store
 }
 
 func newRaftTransport(r *Replica) *raftTransport {
@@ -80,7 +80,7 @@ func (t *raftTransport) receive() {
 			switch q := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
 				if q.Term == term && !heard.IsZero() {
-					t.r.cfg.Lag.Observe(string(q.ID), time.Since(heard))
+					t.r.cfg.Lag.Observe(string(q.ID), max(0, time.Since(heard)-t.r.cfg.Timeouts.Heartbeat/5))
 				}
 				abandoned, heard, term = q.Term > term, time.Now(), max(term, q.Term)
 			case *raft.InstallSnapshotRequest:
