@@ -146,9 +146,9 @@ type Quota struct {
 type Timing int
 
 const (
-	// TimingDefault suspects a leader after 0.5 s without a heartbeat.
+	// TimingDefault suspects a leader after 1.2 s without a heartbeat.
 	TimingDefault Timing = iota
-	// TimingFast suspects it after 0.2 s. Use it on hosts that are never starved of CPU.
+	// TimingFast suspects it after 0.35 s. Use it on hosts that are never starved of CPU.
 	TimingFast
 )
 
@@ -157,9 +157,9 @@ const (
 func (t Timing) timeouts() replica.Timeouts {
 	const ms = time.Millisecond
 	if t == TimingFast {
-		return replica.Timeouts{Heartbeat: 200 * ms, Election: 600 * ms, LeaderLease: 100 * ms, Commit: 20 * ms}
+		return replica.Timeouts{Heartbeat: 200 * ms, Election: 600 * ms, LeaderLease: 100 * ms, Commit: 20 * ms, Pause: 75 * ms}
 	}
-	return replica.Timeouts{Heartbeat: 500 * ms, Election: 1500 * ms, LeaderLease: 500 * ms, Commit: 50 * ms}
+	return replica.Timeouts{Heartbeat: 500 * ms, Election: 1500 * ms, LeaderLease: 500 * ms, Commit: 50 * ms, Pause: 350 * ms}
 }
 
 const (

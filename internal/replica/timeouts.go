@@ -16,16 +16,21 @@ const leaseFactor = 4
 // Adapt sets raft's timeouts to the configured ones plus what Config.Lag asks for.
 //
 // A follower allows for itself and its leader, and a candidate for every peer. A leader extends only
-// its lease, the time for which it keeps leading without a majority: raft derives the pause between
-// heartbeats from the heartbeat timeout. No grant depends on that lease (see round).
+// its lease, the time for which it keeps leading without a majority. No grant depends on that lease
+// (see round). raft derives the pause between heartbeats from the heartbeat timeout.
 func (r *Replica) Adapt() {
-	base, extra := r.cfg.Timeouts, r.cfg.Lag.Extra()
-	heartbeat, lease := r.heartbeatTimeout(), leaseFactor*base.LeaderLease+extra
-	if r.raft.State() == raft.Leader {
-		heartbeat = 2 * base.Heartbeat // a heartbeat after a fifth to two fifths of base.Heartbeat
-	}
 	r.configure(func(c *raft.Config) {
-		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = heartbeat, max(heartbeat, base.Election+2*extra), lease
+		base, extra := r.cfg.Timeouts, r.cfg.Lag.Extra()
+		heartbeat := r.heartbeatTimeout() - 2*base.Pause
+		c.ElectionTimeout, c.LeaderLeaseTimeout = max(heartbeat, base.Election+2*extra), leaseFactor*base.LeaderLease+extra
+		switch left, follows := r.patience(); {
+		case r.raft.State() == raft.Leader:
+			c.HeartbeatTimeout = max(10*base.Pause, base.Heartbeat)
+		case follows && left > 0:
+			c.HeartbeatTimeout = heartbeat + 10*base.Pause
+		default:
+			c.HeartbeatTimeout = heartbeat
+		}
 	})
 }
 
@@ -34,7 +39,7 @@ func (r *Replica) heartbeatTimeout() time.Duration {
 	r.mu.Lock()
 	leader := r.leader.lately()
 	r.mu.Unlock()
-	return r.cfg.Timeouts.Heartbeat + r.cfg.Lag.ExtraFor(leader)
+	return 2*r.cfg.Timeouts.Pause + r.cfg.Timeouts.Heartbeat + r.cfg.Lag.ExtraFor(leader)
 }
 
 // configure changes raft's configuration.
@@ -54,6 +59,7 @@ func (r *Replica) configure(change func(*raft.Config)) {
 	r.config = next
 	live := liveConfig(r.raft)
 	if live == nil || next.HeartbeatTimeout < was.HeartbeatTimeout && r.raft.State() != raft.Leader {
+		reloaded.ElectionTimeout = max(reloaded.ElectionTimeout, reloaded.HeartbeatTimeout)
 		if live != nil { // only a reload restarts a follower's timer, and it needs a valid configuration
 			was.LeaderLeaseTimeout = r.cfg.Timeouts.LeaderLease
 			live.Store(was)

@@ -80,12 +80,17 @@ func (t *raftTransport) receive() {
 			switch q := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
 				if q.Term == term && !heard.IsZero() {
-					t.r.cfg.Lag.Observe(string(q.ID), max(0, time.Since(heard)-t.r.cfg.Timeouts.Heartbeat/5))
+					t.r.cfg.Lag.Observe(string(q.ID), max(0, time.Since(heard)-2*t.r.cfg.Timeouts.Pause))
 				}
 				abandoned, heard, term = q.Term > term, time.Now(), max(term, q.Term)
+				if q.Term == term {
+					t.r.heard.Store(new(heard))
+				}
 			case *raft.InstallSnapshotRequest:
 				snapshot, _ = rpc.Reader.(io.Closer)
-				heard, term = time.Now(), max(term, q.Term)
+				if heard, term = time.Now(), max(term, q.Term); q.Term == term {
+					t.r.heard.Store(new(heard))
+				}
 			default:
 				abandoned = time.Since(heard) >= t.r.heartbeatTimeout()
 				rpc.Command = t.r.ballot(rpc.Command, time.Since(heard))
