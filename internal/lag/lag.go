@@ -15,12 +15,15 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/clock"
 )
 
 const (
-	probePause = 100 * time.Millisecond // between two measurements of the scheduling delay
-	peakTime   = 15 * time.Second       // a delay is remembered for one to two such periods, as load comes in bursts
-	peerTime   = 10 * time.Second       // after which a peer's samples are forgotten
+	probePause  = time.Second           // between two measurements of the scheduling delay
+	updatePause = 50 * time.Millisecond // between two updates while a measurement is overdue
+	peakTime    = 15 * time.Second      // a delay is remembered for one to two such periods, as load comes in bursts
+	peerTime    = 10 * time.Second      // after which a peer's samples are forgotten
 
 	// A timeout has to allow for this many scheduling delays, or for this many of a peer's samples.
 	delaysPerTimeout  = 8
@@ -34,6 +37,7 @@ type Meter struct {
 	base time.Duration
 
 	mu      sync.Mutex
+	yield   func()           // see Run
 	probing time.Time        // when the current probe was due
 	last    time.Duration    // the latest delay
 	peaks   [2]time.Duration // of this period and the one before
@@ -61,22 +65,41 @@ func (m *Meter) Run(ctx context.Context, yield func(), update func()) {
 		yield = runtime.Gosched
 	}
 	for {
+		// Of the timers that expire together, only the last one's goroutine runs ahead of those that wait.
+		pause := clock.UntilTick(probePause) + 50*time.Microsecond
 		m.mu.Lock()
-		m.probing = time.Now().Add(probePause)
+		m.yield, m.probing = yield, time.Now().Add(pause)
 		m.mu.Unlock()
 		select {
-		case <-time.After(probePause):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			m.measured() // or the probe would count as overdue for ever
 			return
 		}
 		update() // the timer itself may have been late
-		stop := repeat(probePause/2, update)
+		stop := repeat(updatePause, update)
 		yield()
 		stop()
 		m.measured()
 		update()
 	}
+}
+
+// Probe measures the scheduling delay now. Run measures it only once per second, so call
+// Probe before acting on a timeout that a sudden load could explain.
+func (m *Meter) Probe() {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	yield, began := m.yield, time.Now()
+	m.mu.Unlock()
+	if yield != nil {
+		yield()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.last = max(m.last, time.Since(began))
 }
 
 // repeat calls f at every interval until stop is called. Go runs the goroutine of an expired timer

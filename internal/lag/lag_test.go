@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/clock"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
@@ -28,7 +29,7 @@ func TestMeter_SuddenLoad(t *testing.T) {
 			t.Errorf("an idle process adds %v", m.Extra())
 		}
 		delay.Store(int64(800 * ms))
-		time.Sleep(300 * ms)
+		time.Sleep(clock.UntilTick(probePause) + 201*ms)
 		if got := time.Duration(announced.Load()); got < time.Second {
 			t.Errorf("adds %v before the first probe has returned", got)
 		}
@@ -50,7 +51,7 @@ func TestMeter_OnePauseIsForgotten(t *testing.T) {
 		delay.Store(int64(5 * time.Second))
 		time.Sleep(time.Second)
 		delay.Store(0)
-		time.Sleep(4500 * ms)
+		time.Sleep(6500 * ms)
 		if m.Delay() != 0 || m.Extra() != 0 {
 			t.Errorf("delay %v, extra %v", m.Delay(), m.Extra())
 		}

@@ -26,6 +26,9 @@ func (r *Replica) patience() (left time.Duration, follows bool) {
 func (r *Replica) watchSilence() {
 	for r.ctx.Err() == nil {
 		change := r.Change()
+		if left, follows := r.patience(); follows && left <= 0 {
+			r.cfg.Lag.Probe()
+		}
 		r.Adapt()
 		var due <-chan time.Time
 		if left, follows := r.patience(); follows {

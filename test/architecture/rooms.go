@@ -145,7 +145,7 @@ var Rooms = []Room{
 	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/clock", "internal/metric", raft, bbolt, hclog, msgpack, unix}},
 	{Path: "internal/admission"},
 	{Path: "internal/admission/httplimit", Never: light, May: []string{"internal/admission", generated, connect, protobuf}},
-	{Path: "internal/lag"},
+	{Path: "internal/lag", May: []string{"internal/clock"}},
 	{Path: "internal/async"},
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},
 
