@@ -148,10 +148,12 @@ func (m *Membership) isComplete() bool {
 
 // learn takes over what members say of themselves, and what others say of them.
 func (m *Membership) learn(servers ...report) {
-	if members := m.Members(); len(members) > 0 { // else this server has still to join
-		servers = slices.DeleteFunc(servers, func(s report) bool {
-			return !slices.ContainsFunc(members, func(m Member) bool { return m.Disk == s.Disk })
-		})
+	members := map[string]bool{}
+	for _, s := range m.Members() {
+		members[s.Disk] = true
+	}
+	if len(members) > 0 { // else this server has still to join
+		servers = slices.DeleteFunc(servers, func(s report) bool { return !members[s.Disk] })
 	}
 	for i, s := range servers {
 		if known := m.Node(s.Disk); known != "" && known != s.Node && m.certified() {

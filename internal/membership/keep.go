@@ -15,10 +15,11 @@ import (
 )
 
 const (
-	lookPause   = 300 * time.Millisecond // between two looks whether there is something to do
-	restPause   = time.Second            // replaces lookPause after a look that found nothing
-	greetPause  = 5 * time.Second        // between two rounds of greetings at the most
-	stepTimeout = 5 * time.Second        // of one round with what follows from it
+	lookPause    = 300 * time.Millisecond // between two looks whether there is something to do
+	restPause    = time.Second            // replaces lookPause after a look that found nothing
+	greetPause   = 5 * time.Second        // between two rounds of greetings at the most
+	standbyPause = time.Second            // for each member, between two rounds of a standby
+	stepTimeout  = 5 * time.Second        // of one round with what follows from it
 )
 
 // Keep does what a server does about the members until ctx ends: it tells the others
@@ -39,7 +40,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 				m.waitFor("")
 			}
 		}
-		if r.Leader() != "" && isDue(connected) {
+		if r.Leader() != "" && isDue(connected, greetPause) {
 			r.Connect()
 			connected = time.Now()
 		}
@@ -49,7 +50,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 		}
 		m.try("store the member list", m.remember(r))
 		busy := m.busy(r)
-		if busy || isDue(greeted) {
+		if busy || isDue(greeted, m.pauseOf(r.Members())) {
 			more, err := m.step(ctx, r)
 			if err != nil {
 				return err
@@ -78,8 +79,20 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 	return nil
 }
 
-// isDue reports whether this look is the nearest to greetPause after last.
-func isDue(last time.Time) bool { return time.Since(last) >= greetPause-restPause/2 }
+// isDue reports whether this look is the nearest to pause after last.
+func isDue(last time.Time, pause time.Duration) bool { return time.Since(last) >= pause-restPause/2 }
+
+// pauseOf returns the time between two rounds of greetings while nothing is wrong. Every round greets
+// all members, and every answer lists them all, so a standby in a large cluster pauses for longer.
+func (m *Membership) pauseOf(members replica.Members) time.Duration {
+	switch _, voter := members.Has(m.Self()); {
+	case voter:
+		return greetPause
+	case !m.Standby(): // it is not ready until the leader has told it its role
+		return restPause
+	}
+	return max(greetPause, time.Duration(len(members.All()))*standbyPause)
+}
 
 // hurry ends a rest of Keep if a change is due. m.mu is held.
 func (m *Membership) hurry() {
