@@ -101,12 +101,15 @@ func (p *program) pass(s os.Signal) bool {
 	if p.job == nil {
 		return false
 	}
-	if err := p.job.Forward(s); err != nil {
-		p.complain(err)
-	}
+	var err error
 	if s == syscall.SIGTERM || s == os.Interrupt {
 		p.stopped = true
-		time.AfterFunc(p.grace, p.kill)
+		err = p.job.Shutdown(s, p.grace)
+	} else {
+		err = p.job.Forward(s)
+	}
+	if err != nil {
+		p.complain(err)
 	}
 	return true
 }

@@ -51,9 +51,9 @@ RAFTLEASE_OWNER and RAFTLEASE_TOKEN; pass the token to the storage that it write
 
 The program can use the terminal; Ctrl-C, Ctrl-Z and fg work as without raftlease. A
 signal sent to this command, such as SIGHUP for a reload, goes to the program alone.
-After SIGTERM, the processes that the program leaves behind get SIGTERM when it exits.
-SIGKILL follows SIGTERM and SIGINT after --grace. The lease is kept while the program is
-stopped.
+SIGKILL follows SIGTERM and SIGINT after --grace. The processes that the program then
+leaves behind get SIGTERM when it exits or is killed, and SIGKILL after another --grace.
+The lease is kept while the program is stopped.
 
 When the lease is lost or handed over ("raftlease handover"), and when --max is exceeded,
 the program and all its descendants get SIGTERM, and SIGKILL after --grace; after a

@@ -21,6 +21,23 @@ func TestRun_InScripts(t *testing.T) {
 		r.says("cleaned")
 		r.ends(-int(syscall.SIGTERM))
 	})
+	for name, wrapper := range map[string]string{
+		"waits for it":     `trap 'echo stopping' TERM INT; sh -c "$0"`,
+		"exits at the end": `trap 'sleep 0.8; exit' TERM INT; sh -c "$0" & wait`,
+	} {
+		for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+			t.Run("the worker has its own grace when its script "+name+"/"+s.String(), func(t *testing.T) {
+				t.Parallel()
+				const worker = `trap 'sleep 0.3; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.02; done`
+				r := background(t, "run", t.Name(), "--addr", addr, "--grace", "1s", "--", "sh", "-c", wrapper, worker)
+				r.says("ready")
+				r.signal(s)
+				r.says("cleaned")
+				r.says("")
+				_ = r.cmd.Wait() // the script may have been killed
+			})
+		}
+	}
 	t.Run("the worker has no more than the grace", func(t *testing.T) {
 		r := background(t, "run", "job", "--addr", addr, "--grace", "100ms", "--",
 			"sh", "-c", `sh -c 'trap "" TERM; echo $$; exec sleep 1000'; echo after`)

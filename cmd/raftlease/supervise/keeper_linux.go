@@ -130,6 +130,18 @@ func (j *Job) Forward(s os.Signal) error {
 	return j.tree.signalAll(unix.SIGCONT)
 }
 
+// Shutdown sends s, which asks for a stop, to the program alone, and SIGKILL after grace. When the
+// program has exited, its descendants get SIGTERM, and SIGKILL after a grace of their own: a shell
+// that waits for a worker neither exits nor passes the signal on. Shutdown does not block. The job
+// must come from [Keeper.Start].
+func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
+	j.tree.grace.Store(&grace)
+	j.tree.termLater.Store(true)
+	_ = j.cmd.Process.Signal(s) // it has ended otherwise
+	time.AfterFunc(grace, func() { _ = j.cmd.Process.Kill() })
+	return j.tree.signalAll(unix.SIGCONT)
+}
+
 // Signal sends s to the program. SIGTERM, SIGKILL and SIGCONT also go to all its descendants. After
 // SIGTERM the caller must send SIGKILL unless [Job.Wait] returns first, because Wait then waits for
 // the descendants without a time limit.

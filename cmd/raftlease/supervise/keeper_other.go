@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -30,7 +31,10 @@ func (k *Keeper) BeginWithNote(context.Context, []byte) error { return nil }
 func (k *Keeper) End() {}
 
 // Job is a running program with its process group.
-type Job struct{ cmd *exec.Cmd }
+type Job struct {
+	cmd   *exec.Cmd
+	ended atomic.Bool // Wait has returned, so the number of the group may be reused
+}
 
 // Start starts cmd, in its own process group if the system has process groups.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
@@ -39,7 +43,7 @@ func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Job{cmd}, nil
+	return &Job{cmd: cmd}, nil
 }
 
 // StartApart starts cmd as one of several concurrent programs. On this system it is the same as
@@ -59,6 +63,17 @@ func (j *Job) Forward(s os.Signal) error {
 	return nil
 }
 
+// Shutdown sends s, which asks for a stop, to the program's process group, and SIGKILL after grace.
+// It does not block.
+func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
+	time.AfterFunc(grace, func() {
+		if !j.ended.Load() {
+			_ = j.Signal(os.Kill) // it has ended otherwise
+		}
+	})
+	return j.Signal(s)
+}
+
 // Signal sends s to the program's process group. On a system without signals it kills the program.
 func (j *Job) Signal(s os.Signal) error { return signalGroup(j.cmd.Process, s) }
 
@@ -73,5 +88,6 @@ func (j *Job) Close() {}
 func (j *Job) Wait(complain func(error)) int {
 	_ = j.cmd.Wait() // the state tells
 	_ = j.Signal(os.Kill)
+	j.ended.Store(true)
 	return exitCode(j.cmd.ProcessState)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,6 +40,8 @@ type tree struct {
 
 	termed, killed atomic.Bool // SIGTERM and SIGKILL were sent to all
 	termLater      atomic.Bool // SIGTERM was sent to the program alone; the others get it when that exits
+
+	grace atomic.Pointer[time.Duration] // from that later SIGTERM to SIGKILL; nil if the caller sends SIGKILL
 }
 
 // spareChildren makes the children that this process has now foreign.
@@ -107,6 +110,23 @@ func (t *tree) signalAll(s unix.Signal) error {
 	return err
 }
 
+// killAfter kills all descendants after d. Once cancel has returned it kills nothing, so that the
+// next program is safe.
+func (t *tree) killAfter(d time.Duration, complain func(error)) (cancel func()) {
+	done := make(chan struct{})
+	timer := time.AfterFunc(d, func() {
+		defer close(done)
+		if err := t.signalAll(unix.SIGKILL); err != nil {
+			complain(err)
+		}
+	})
+	return func() {
+		if !timer.Stop() {
+			<-done
+		}
+	}
+}
+
 // reap waits until no descendant is left, and returns how the child with the number
 // pid ended. When that child ends, the others are killed; but after SIGTERM they have
 // their time until SIGKILL, because a script ends at once while its worker cleans up.
@@ -139,6 +159,9 @@ func (t *tree) reap(pid int, changed func(unix.Signal), complain func(error)) un
 		if ended && t.termLater.Load() && !t.termed.Load() {
 			if err := t.signalAll(unix.SIGTERM); err != nil {
 				complain(err)
+			}
+			if grace := t.grace.Load(); grace != nil {
+				defer t.killAfter(*grace, complain)()
 			}
 		}
 		if !ended || t.termed.Load() && !t.killed.Load() {
