@@ -198,6 +198,9 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 		}
 		return notExecuted + majority + where
 	}
+	if _, free := errors.AsType[freeError](err); free {
+		return "The next owner that asks for the lease gets it."
+	}
 	if errors.Is(err, lease.ErrNotFound) {
 		return "List the existing leases with: raftlease ls" + where
 	}

@@ -44,6 +44,8 @@ the host name, is enough for --to.`,
 			token, err := cluster.Handover(ctx, args[0], to)
 			if errors.Is(err, lease.ErrUnknownOutcome) && ctx.Err() == context.DeadlineExceeded {
 				return fmt.Errorf("hand lease %q over to %q: %w: no release was reported within %v", args[0], to, lease.ErrUnknownOutcome, wait)
+			} else if errors.Is(err, lease.ErrNotFound) {
+				return explainFree(ctx, cluster, args[0], err)
 			} else if err != nil {
 				return err
 			}
@@ -55,6 +57,25 @@ the host name, is enough for --to.`,
 	cmd.Flags().StringVar(&to, "to", "", "waiting owner that gets the lease")
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long the holder may take to stop")
 	return cmd
+}
+
+// freeError reports a lease that exists, because it has data, but that nobody holds or waits for.
+// It matches lease.ErrNotFound, as the cluster's response does.
+type freeError struct{ name string }
+
+func (e freeError) Error() string {
+	return fmt.Sprintf("lease %q is free: it has no holder and no waiters, so there is nothing to hand over", e.name)
+}
+
+func (freeError) Unwrap() error { return lease.ErrNotFound }
+
+// explainFree replaces notFound with a freeError if "raftlease ls" lists the lease.
+func explainFree(ctx context.Context, from store, name string, notFound error) error {
+	r, err := from.Get(ctx, name)
+	if err != nil || r.Held() {
+		return notFound
+	}
+	return freeError{name}
 }
 
 // fullOwner returns the first who waits for the lease name, or has it, and whose name is begin or
