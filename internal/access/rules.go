@@ -61,7 +61,7 @@ type Rules struct {
 // mostFaults is how many lines with mistakes an error names.
 const mostFaults = 10
 
-// Parse reads rules. An error names the lines with mistakes.
+// Parse reads rules. A text without any denies everything. An error names the lines with mistakes.
 func Parse(text string) (*Rules, error) {
 	r, faults, n := &Rules{of: map[string][]rule{}}, []string(nil), 0
 	for line := range strings.Lines(input.Decode([]byte(text))) {
@@ -73,9 +73,6 @@ func Parse(text string) (*Rules, error) {
 		for _, one := range rules {
 			r.of[one.client] = append(r.of[one.client], one)
 		}
-	}
-	if len(r.of) == 0 && faults == nil { // such as a file that is being written
-		faults = []string{"no rules found, want at least one"}
 	}
 	if more := len(faults) - mostFaults; more > 0 { // it may be another file altogether
 		faults = append(faults[:mostFaults], fmt.Sprintf("and %d more lines", more))

@@ -120,8 +120,6 @@ func TestRules_Explain(t *testing.T) {
 
 func TestParse_Refuses(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                   "no rules found",
-		"# none\n\n":                         "no rules found",
 		"billing hold":                       "line 1: want a client",
 		"billing raed x":                     `line 1: right is "raed", want read or hold`,
 		"Billing hold x":                     `line 1: client is "Billing", want 1 to 40 lower-case`,
@@ -205,8 +203,6 @@ func TestFile_Look(t *testing.T) {
 	look("everybody can write", true, "y", "chmod o-w")
 	write("a hold y", 0o644)
 	look("the rules of before", true, "y", "")
-	write("", 0o644)
-	look("nothing is left", true, "y", "no rule")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
