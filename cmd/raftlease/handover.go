@@ -64,7 +64,7 @@ the host name, is enough for --to.`,
 type freeError struct{ name string }
 
 func (e freeError) Error() string {
-	return fmt.Sprintf("lease %q is free: it has no holder and no waiters, so there is nothing to hand over", e.name)
+	return fmt.Sprintf("lease %q is free: it has no holder, only stored data", e.name)
 }
 
 func (freeError) Unwrap() error { return lease.ErrNotFound }
