@@ -24,8 +24,8 @@ func decodeLines(text []byte) (map[string]uint64, error) {
 	lines := bytes.Split(text, []byte("\n"))
 	for i, line := range lines[:len(lines)-1] {
 		var mark struct {
-			Name  string
-			Token uint64
+			Name  string `json:"name"`
+			Token uint64 `json:"token"`
 		}
 		if err := json.Unmarshal(line, &mark); err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)

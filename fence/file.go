@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 // File implements [Marks] with a file, for a resource on the same disk. It is safe for concurrent
@@ -126,9 +128,5 @@ func (f *File) save() error {
 	if err := os.Rename(file.Name(), f.path); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(f.path)) // its sync makes the rename durable
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return fsync.Dir(filepath.Dir(f.path))
 }

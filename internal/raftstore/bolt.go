@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 const (
@@ -97,7 +99,7 @@ func (b *boltVolume) attach(open func(path string) (BoltStore, error), records R
 		commit[key] = nil
 	}
 	moved[raftKey] = records[raftKey] // even an empty vote is stored, so that a missing one is damage
-	if err := errors.Join(b.apply(moved), b.store.Set([]byte(boltKey), b.id), syncDir(filepath.Dir(b.path))); err != nil {
+	if err := errors.Join(b.apply(moved), b.store.Set([]byte(boltKey), b.id), fsync.Dir(filepath.Dir(b.path))); err != nil {
 		return err
 	}
 	return b.volume.Write(commit)

@@ -6,11 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"syscall"
 	"time"
 
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 const (
@@ -95,19 +96,7 @@ func makeDir(path string) error {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
-}
-
-// syncDir makes the names in a directory durable.
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" { // which has no such call and needs none
-		return nil
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return fsync.Dir(filepath.Dir(path))
 }
 
 // advise says what to do about a directory that cannot be opened.

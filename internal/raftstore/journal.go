@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 const (
@@ -89,7 +91,7 @@ func (j *journal) make(path string) error {
 			break
 		}
 	}
-	if err = errors.Join(err, f.Sync(), syncDir(filepath.Dir(path))); err != nil {
+	if err = errors.Join(err, f.Sync(), fsync.Dir(filepath.Dir(path))); err != nil {
 		return errors.Join(err, f.Close(), os.Remove(path))
 	}
 	j.file = f

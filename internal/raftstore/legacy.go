@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 // ErrLegacy is the error of Open for a directory of the first release, in which raft.db is a
@@ -95,7 +97,7 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 	if err := os.Rename(next, old.path); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return fsync.Dir(dir)
 }
 
 // store writes the snapshot file durably, and returns the records of the table.
@@ -128,5 +130,5 @@ func (m Migrated) store(snapshots string) (Records, error) {
 		return nil, err
 	}
 	_, err = f.Write(m.State)
-	return records, errors.Join(err, f.Sync(), f.Close(), syncDir(snapshots))
+	return records, errors.Join(err, f.Sync(), f.Close(), fsync.Dir(snapshots))
 }

@@ -17,6 +17,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 // bucket is the only one in the file.
@@ -123,7 +125,7 @@ func makeTable(path string, fresh Records) error {
 			}
 		}
 	}
-	return syncDir(filepath.Dir(path))
+	return fsync.Dir(filepath.Dir(path))
 }
 
 // writeTable writes records durably to a temporary file in dir, and returns its path.

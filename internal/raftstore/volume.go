@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 // volume is an open Directory.
@@ -39,7 +41,7 @@ func (v *volume) Append(name string, data []byte) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil || before > 0 {
 		return err
 	}
-	return syncDir(v.snapshots)
+	return fsync.Dir(v.snapshots)
 }
 
 // appendTo writes data at the end of f, which was before, if there is room for it twice.
