@@ -98,6 +98,9 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 // shorter than a TTL in the backup is [lease.ErrInvalid]. If all old nodes have been down for long
 // enough, call [Recover] on dir afterwards to set a shorter wait.
 //
+// dir may be a symbolic link, whose target is created if it is missing. If the caller is root, the
+// new files belong to the owner of dir, or of its nearest existing parent.
+//
 // A truncated or corrupt backup, another kind of file, or a newer format is rejected before anything
 // is written.
 func RestoreSnapshot(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) {
@@ -116,14 +119,18 @@ func restore(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) 
 	if err := checkWait(wait, b); err != nil {
 		return SnapshotInfo{}, err
 	}
-	disk, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{Node: b.Node})
+	target, err := raftstore.Directory(dir).RestoreTarget()
+	if err != nil {
+		return SnapshotInfo{}, err
+	}
+	disk, err := raftstore.Open(target, raftstore.Options{Node: b.Node})
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
 	if backup.Empty(disk) {
 		err = b.Begin(disk, wait)
 	} else {
-		err = raftstore.Mark(ErrDirectory, fmt.Errorf("data directory %s already belongs to a node: choose a missing or empty directory", dir))
+		err = raftstore.Mark(ErrDirectory, fmt.Errorf("data directory %s already belongs to a node: move its files away, or choose a missing or empty directory", dir))
 	}
 	return infoOf(b), errors.Join(err, disk.Close())
 }
@@ -139,7 +146,8 @@ func InspectDirectory(dir string) (SnapshotInfo, error) {
 
 // Recover starts a new cluster from one survivor after a majority of the voters is permanently lost.
 // It converts the data directory of that stopped node as [RestoreSnapshot] converts a backup, and wait
-// has the same meaning. Changes that were acknowledged but had not reached this node are lost.
+// has the same meaning. Changes that were acknowledged but had not reached this node are lost. If the
+// caller is root, the new files belong to the owner of the existing ones.
 //
 // No other former member may run unless it can reach this node: a majority of them would continue the
 // old cluster beside the new one. A former member that reaches this node discards its data and joins.

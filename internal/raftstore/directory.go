@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,9 +38,10 @@ func (d Directory) Missing() bool {
 var errInUse = Mark(ErrDirectory, errors.New("in use by another process, or by another node in this process: "+
 	"stop it, or give this node its own directory"))
 
-// Open implements Disk. It reads a directory of either log store, and writes through the journal.
+// Open implements Disk, for offline operations. It reads a directory of either log store, and writes
+// through the journal. If root calls it, the files that it creates belong to the directory's owner.
 func (d Directory) Open(fresh Records) (Volume, Records, error) {
-	return d.open(fresh, func(b *boltVolume, records Records) (Volume, error) {
+	return d.open(fresh, ownerFor, func(b *boltVolume, records Records) (Volume, error) {
 		if b.id == nil {
 			return b.volume, nil
 		}
@@ -48,12 +50,14 @@ func (d Directory) Open(fresh Records) (Volume, Records, error) {
 }
 
 // open locks the directory and reads all its records. If this build supports their format, choose
-// returns the volume that takes the writes.
-func (d Directory) open(fresh Records, choose func(*boltVolume, Records) (Volume, error)) (Volume, Records, error) {
+// returns the volume that takes the writes. ownerOf says who receives new files.
+func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose func(*boltVolume, Records) (Volume, error)) (Volume, Records, error) {
 	dir, err := filepath.Abs(string(d)) // the process may go elsewhere
-	if err == nil {
-		err = makeDir(filepath.Join(dir, snapshotDir))
+	if err != nil {
+		return nil, nil, advise(err)
 	}
+	owner := ownerOf(dir)
+	err = makeDir(filepath.Join(dir, snapshotDir), owner)
 	if err == nil {
 		err = keepPrivate(dir)
 	}
@@ -70,8 +74,12 @@ func (d Directory) open(fresh Records, choose func(*boltVolume, Records) (Volume
 	if t.journal, err = openJournal(filepath.Join(dir, journalFile), records); err != nil {
 		return nil, nil, errors.Join(advise(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
 	}
-	b := &boltVolume{volume: &volume{table: t, snapshots: filepath.Join(dir, snapshotDir), lock: lockOf(t.file)}, path: filepath.Join(dir, boltFile)}
+	b := &boltVolume{volume: &volume{table: t, snapshots: filepath.Join(dir, snapshotDir), lock: lockOf(t.file), owner: owner}, path: filepath.Join(dir, boltFile)}
 	var v Volume = b.volume
+	err = errors.Join(owner.give(t.path), owner.give(t.journal.file.Name()))
+	if err != nil {
+		return nil, nil, errors.Join(err, b.Close())
+	}
 	if err = b.load(records); err == nil {
 		if _, unsupported := identityIn(records); unsupported == nil { // else the Store refuses it
 			v, err = choose(b, records)
@@ -84,16 +92,23 @@ func (d Directory) open(fresh Records, choose func(*boltVolume, Records) (Volume
 }
 
 // makeDir makes a directory and its parents, so that they are there after a crash.
-func makeDir(path string) error {
+func makeDir(path string, o *owner) error {
 	if s, err := os.Stat(path); err == nil && s.IsDir() {
 		return nil
 	}
 	if parent := filepath.Dir(path); parent != path {
-		if err := makeDir(parent); err != nil {
+		if err := makeDir(parent, o); err != nil {
 			return err
 		}
 	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	err := os.Mkdir(path, 0o700)
+	switch {
+	case err == nil:
+		err = o.give(path)
+	case errors.Is(err, fs.ErrExist):
+		err = danglingLink(path)
+	}
+	if err != nil {
 		return err
 	}
 	return fsync.Dir(filepath.Dir(path))
@@ -106,7 +121,7 @@ func advise(err error) error {
 	case errors.Is(err, ErrVersion), errors.Is(err, ErrDirectory):
 		return err
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		advice = "make it writable for this process, or choose another directory"
+		advice = cmp.Or(ownerAdvice(err), "make it writable for this process, or choose another directory")
 	case errors.Is(err, syscall.ENOTDIR):
 		advice = "choose a path that is a directory or can be created as one"
 	case errors.Is(err, syscall.ENOSPC):

@@ -41,7 +41,8 @@ type converting struct {
 
 // Open implements Disk.
 func (c converting) Open(fresh Records) (Volume, Records, error) {
-	return c.open(fresh, func(b *boltVolume, records Records) (Volume, error) {
+	keepOwner := func(string) *owner { return nil } // a node owns what it creates
+	return c.open(fresh, keepOwner, func(b *boltVolume, records Records) (Volume, error) {
 		if c.to.open != nil {
 			return b, b.attach(c.to.open, records)
 		}

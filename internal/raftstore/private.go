@@ -35,13 +35,19 @@ func keepPrivate(dir string) error {
 	return nil
 }
 
-// restrict leaves path at most the rights of mode, if other users have any.
+// restrict leaves path at most the rights of mode, if other users have any. Only the owner can do that.
+// A file of another user is accepted if it is shared with nobody but its group, which is how Kubernetes
+// (fsGroup) passes a volume on to a new user ID.
 func restrict(path string, mode fs.FileMode) error {
 	s, err := os.Stat(path)
 	if err != nil || s.Mode().Perm()&0o077 == 0 {
 		return err
 	}
-	return os.Chmod(path, s.Mode()&mode)
+	err = os.Chmod(path, s.Mode()&mode)
+	if errors.Is(err, syscall.EPERM) && s.Mode().Perm()&0o007 == 0 {
+		return nil
+	}
+	return err
 }
 
 // unshared reports whether dir has the owner of its content, and is not meant for all users as /tmp is.

@@ -15,6 +15,7 @@ type volume struct {
 	*table
 	snapshots string
 	lock      string
+	owner     *owner // of new files
 }
 
 // Lock implements Volume.
@@ -41,7 +42,7 @@ func (v *volume) Append(name string, data []byte) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil || before > 0 {
 		return err
 	}
-	return fsync.Dir(v.snapshots)
+	return errors.Join(v.owner.give(f.Name()), fsync.Dir(v.snapshots))
 }
 
 // appendTo writes data at the end of f, which was before, if there is room for it twice.
@@ -69,7 +70,7 @@ func (v *volume) create(name string) (*os.File, error) {
 	}
 	f, err := open()
 	if errors.Is(err, fs.ErrNotExist) && v.Check() == nil {
-		if err := makeDir(v.snapshots); err != nil {
+		if err := makeDir(v.snapshots, v.owner); err != nil {
 			return nil, err
 		}
 		return open()

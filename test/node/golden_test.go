@@ -137,3 +137,10 @@ func TestGolden_Link(t *testing.T) {
 		}
 	})
 }
+
+func noError(t testing.TB, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
