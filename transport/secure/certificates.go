@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,6 +33,7 @@ import (
 type Certificates struct {
 	config func() (*tls.Config, error)
 	warn   func(error)
+	expiry atomic.Pointer[expiry] // cached by Validity
 
 	mu   sync.Mutex
 	told string // the last warning

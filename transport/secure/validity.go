@@ -1,0 +1,70 @@
+package secure
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"slices"
+	"time"
+)
+
+// Validity returns the validity period of the certificate whose expiry will first make peers reject c: its
+// own, an intermediate or the trusted CA's. It notices replaced files without a handshake, and verifies a
+// chain only when that has changed.
+//
+// Both times are zero if c does not use certificates, or takes them from a callback of [tls.Config].
+// Validity is plumbing for the status of a node.
+func Validity(c Credentials) (notBefore, notAfter time.Time) {
+	certificates, ok := c.(*Certificates)
+	if !ok {
+		return time.Time{}, time.Time{}
+	}
+	cfg, err := certificates.current()
+	if err != nil || len(cfg.Certificates) == 0 {
+		return time.Time{}, time.Time{}
+	}
+	own := slices.IndexFunc(cfg.Certificates, func(c tls.Certificate) bool {
+		return c.Leaf != nil && named(c.Leaf, cfg.ServerName)
+	})
+	pair := cfg.Certificates[max(own, 0)]
+	der := slices.Concat(pair.Certificate...)
+	known := certificates.expiry.Load()
+	if known == nil || known.roots != cfg.RootCAs || !bytes.Equal(known.chain, der) {
+		chain, err := chainOf(pair)
+		if err != nil {
+			return time.Time{}, time.Time{}
+		}
+		known = &expiry{chain: der, roots: cfg.RootCAs, first: firstToExpire(chain, cfg.RootCAs)}
+		certificates.expiry.Store(known)
+	}
+	return known.first.NotBefore, known.first.NotAfter
+}
+
+// expiry is the result of firstToExpire, with its arguments.
+type expiry struct {
+	chain []byte
+	roots *x509.CertPool
+	first *x509.Certificate
+}
+
+// firstToExpire returns the certificate that limits the longest-lived path from chain[0] to one of roots.
+func firstToExpire(chain []*x509.Certificate, roots *x509.CertPool) *x509.Certificate {
+	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	paths, err := chain[0].Verify(o)
+	if err != nil { // something may have expired already, so look at the time of issue
+		o.CurrentTime = chain[0].NotBefore
+		paths, err = chain[0].Verify(o)
+	}
+	if err != nil {
+		paths = [][]*x509.Certificate{chain}
+	}
+	byExpiry := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+	var limits []*x509.Certificate
+	for _, path := range paths {
+		limits = append(limits, slices.MinFunc(path, byExpiry))
+	}
+	return slices.MaxFunc(limits, byExpiry)
+}
