@@ -1,0 +1,46 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/raftlease/raftlease/internal/dnscache"
+	"github.com/raftlease/raftlease/transport/rpc"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// prefetchedMembers limits the queries that each client of a large cluster sends to DNS.
+const prefetchedMembers = 8
+
+// newNames returns the cache through which a client without Config.Dial connects.
+func newNames() *dnscache.Cache {
+	var d net.Dialer
+	return dnscache.New(func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) })
+}
+
+// defaultDial returns the default of Config.Dial.
+func defaultDial(names *dnscache.Cache, loopbackOnly bool) rpc.Dialer {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		if loopbackOnly && !secure.Loopback(addr) { // a member has advertised it
+			return nil, &secure.DeniedError{Reason: "this client has no secret, want " + fmt.Sprintf(openAdvice, addr)}
+		}
+		return names.Dial(ctx, addr)
+	}
+}
+
+// prefetch resolves the configured names and those of the members that would be tried next. A client
+// connects to one member only, so it would otherwise know no other address when that member crashes
+// while DNS fails. names is nil if Config.Dial resolves the names.
+func (m *members) prefetch(names *dnscache.Cache) {
+	if names == nil {
+		return
+	}
+	for _, addr := range m.fixed {
+		names.Prefetch(addr)
+	}
+	all := *m.all.Load()
+	for _, next := range all[:min(len(all), prefetchedMembers)] {
+		names.Prefetch(next.addr)
+	}
+}

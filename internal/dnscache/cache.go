@@ -1,0 +1,156 @@
+// Package dnscache connects to host names, and keeps doing so while DNS fails.
+//
+// Every connection starts with a lookup, so a changed record takes effect at once. The last known
+// addresses of a name are used only if that lookup fails or is slow. They may belong to another
+// service by then, so callers must check who responds.
+package dnscache
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// lookupWait is how long a lookup may delay a caller for whom earlier addresses are known.
+	lookupWait = 250 * time.Millisecond
+
+	// lookupLimit ends a lookup. It is long enough for the resolver to try a second name server.
+	lookupLimit = 15 * time.Second
+
+	// prefetchEvery is the minimum age of a name's last lookup at which Prefetch starts another.
+	prefetchEvery = 20 * time.Second
+
+	// forgetAfter is the age of a name's last lookup at which adding another name removes it.
+	forgetAfter = 24 * time.Hour
+)
+
+// Cache remembers the addresses of host names. It is safe for concurrent use, but its exported
+// fields must not change after the first call.
+type Cache struct {
+	// Resolve returns the IP addresses of host. It must return when ctx ends.
+	Resolve func(ctx context.Context, host string) ([]string, error)
+	// Connect opens a connection to addr (IP:port). It must return when ctx ends.
+	Connect func(ctx context.Context, addr string) (net.Conn, error)
+
+	ctx     context.Context // ends with Close
+	cancel  context.CancelFunc
+	lookups sync.WaitGroup
+
+	mu    sync.Mutex
+	names map[string]*name
+}
+
+// name is the state of one host name. Cache.mu guards its fields.
+type name struct {
+	ips     []string      // from the last successful lookup
+	err     error         // from the last lookup
+	started time.Time     // of the last lookup
+	done    chan struct{} // closed when the lookup in flight ends; nil if there is none
+}
+
+// New returns a Cache that uses the system's resolver, and connect for connections. The caller must
+// call Close.
+func New(connect func(ctx context.Context, addr string) (net.Conn, error)) *Cache {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &Cache{Resolve: net.DefaultResolver.LookupHost, Connect: connect, ctx: ctx, cancel: cancel, names: map[string]*name{}}
+}
+
+// Close cancels the lookups in flight and waits for them. It is idempotent.
+func (c *Cache) Close() {
+	c.mu.Lock()
+	c.cancel()
+	c.mu.Unlock()
+	c.lookups.Wait()
+}
+
+// Lookup returns the IP addresses of host. It returns an error only if no lookup of host has
+// succeeded yet. "No such host" counts as a failure like any other, because a name server that has
+// lost its data gives that answer too.
+func (c *Cache) Lookup(ctx context.Context, host string) ([]string, error) {
+	c.mu.Lock()
+	n := c.start(host, 0)
+	done := n.done
+	if len(n.ips) > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, n.started.Add(lookupWait))
+		defer cancel()
+	}
+	c.mu.Unlock()
+	if done != nil {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case len(n.ips) > 0:
+		return slices.Clone(n.ips), nil
+	case n.err != nil:
+		return nil, n.err
+	case ctx.Err() != nil:
+		return nil, &net.DNSError{Name: host, Err: "no response from the name server", UnwrapErr: ctx.Err(), IsTimeout: true}
+	}
+	return nil, net.ErrClosed
+}
+
+// Prefetch looks up the host of addr (host:port) in the background, unless that was done recently.
+// Call it regularly for addresses that will be needed in an emergency.
+func (c *Cache) Prefetch(addr string) {
+	host, _, ok := splitName(addr)
+	if ok {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.start(host, prefetchEvery)
+	}
+}
+
+// start begins a lookup of host, unless one is in flight or began less than minAge ago. The caller
+// holds c.mu.
+func (c *Cache) start(host string, minAge time.Duration) *name {
+	n := c.names[host]
+	if n == nil {
+		maps.DeleteFunc(c.names, func(_ string, n *name) bool { return time.Since(n.started) > forgetAfter })
+		n = &name{}
+		c.names[host] = n
+	}
+	if n.done == nil && time.Since(n.started) >= minAge && c.ctx.Err() == nil {
+		n.started = time.Now()
+		n.done = make(chan struct{})
+		c.lookups.Go(func() { c.resolve(host, n) })
+	}
+	return n
+}
+
+// resolve outlives the caller that started it, so that a slow name server still updates n.
+func (c *Cache) resolve(host string, n *name) {
+	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
+	defer cancel()
+	ips, err := c.Resolve(ctx, host)
+	if err == nil && len(ips) == 0 {
+		err = &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil {
+		n.ips = ips
+	}
+	n.err = err
+	close(n.done)
+	n.done = nil
+}
+
+// splitName splits addr, and reports whether its host is a name that needs a lookup.
+func splitName(addr string) (host, port string, ok bool) {
+	host, port, err := net.SplitHostPort(addr)
+	_, notIP := netip.ParseAddr(host)
+	return host, port, err == nil && host != "" && notIP != nil
+}

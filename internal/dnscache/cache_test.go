@@ -1,0 +1,127 @@
+package dnscache
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// record is the response of a fake name server. It is an error if it has no addresses.
+type record struct {
+	ips   []string
+	delay time.Duration
+}
+
+type nameServer struct {
+	record  atomic.Pointer[record]
+	queries atomic.Int64
+}
+
+var errServer = errors.New("server failure")
+
+func (s *nameServer) set(delay time.Duration, ips ...string) { s.record.Store(&record{ips, delay}) }
+
+func (s *nameServer) resolve(ctx context.Context, _ string) ([]string, error) {
+	s.queries.Add(1)
+	r := s.record.Load()
+	select {
+	case <-time.After(r.delay):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if len(r.ips) == 0 {
+		return nil, errServer
+	}
+	return r.ips, nil
+}
+
+func withCache(t *testing.T, f func(*testing.T, *Cache, *nameServer)) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &nameServer{}
+		c := New(nil)
+		c.Resolve = server.resolve
+		defer c.Close()
+		f(t, c, server)
+	})
+}
+
+func expectLookup(t *testing.T, c *Cache, wantTime time.Duration, want ...string) {
+	t.Helper()
+	began := time.Now()
+	got, err := c.Lookup(t.Context(), "leases")
+	if took := time.Since(began); err != nil || !slices.Equal(got, want) || took != wantTime {
+		t.Errorf("got %v, %v after %v; want %v after %v", got, err, took, want, wantTime)
+	}
+}
+
+func TestLookup_UsesLastKnownAddressesWhileDNSFails(t *testing.T) {
+	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
+		server.set(time.Second, "10.0.0.1")
+		expectLookup(t, c, time.Second, "10.0.0.1")
+		server.set(0, "10.0.0.2")
+		expectLookup(t, c, 0, "10.0.0.2")
+		server.set(0)
+		expectLookup(t, c, 0, "10.0.0.2")
+		server.set(time.Hour)
+		expectLookup(t, c, lookupWait, "10.0.0.2")
+		expectLookup(t, c, 0, "10.0.0.2")
+		server.set(0, "10.0.0.3")
+		time.Sleep(lookupLimit)
+		expectLookup(t, c, 0, "10.0.0.3")
+	})
+}
+
+func TestLookup_LearnsFromASlowNameServer(t *testing.T) {
+	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
+		server.set(0, "10.0.0.1")
+		expectLookup(t, c, 0, "10.0.0.1")
+		server.set(5*time.Second, "10.0.0.2")
+		expectLookup(t, c, lookupWait, "10.0.0.1")
+		time.Sleep(5 * time.Second)
+		expectLookup(t, c, lookupWait, "10.0.0.2")
+	})
+}
+
+func TestLookup_FailsForANameThatNeverResolved(t *testing.T) {
+	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
+		server.set(0)
+		_, err := c.Lookup(t.Context(), "failing")
+		if !errors.Is(err, errServer) {
+			t.Errorf("with a failing server: %v", err)
+		}
+		server.set(time.Hour)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = c.Lookup(ctx, "silent")
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("with a silent server: %v", err)
+		}
+		c.Close()
+		_, err = c.Lookup(t.Context(), "late")
+		if !errors.Is(err, net.ErrClosed) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+func TestPrefetch_LimitsQueries(t *testing.T) {
+	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
+		server.set(0, "10.0.0.1")
+		for range 2 * prefetchEvery / time.Second {
+			for _, addr := range []string{"leases:7400", "10.0.0.9:7400", "[::1]:7400", ":7400"} {
+				c.Prefetch(addr)
+			}
+			time.Sleep(time.Second)
+		}
+		if n := server.queries.Load(); n != 2 {
+			t.Errorf("%d queries, want 2", n)
+		}
+		server.set(0)
+		expectLookup(t, c, 0, "10.0.0.1")
+	})
+}

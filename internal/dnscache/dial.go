@@ -1,0 +1,66 @@
+package dnscache
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// headStart is how long one address of a name is tried alone before the next is tried as well.
+const headStart = 300 * time.Millisecond
+
+// Dial connects to addr (host:port). For a name it tries every address, and returns the first
+// connection that is established, or else the first error.
+func (c *Cache) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	host, port, isName := splitName(addr)
+	if !isName {
+		return c.Connect(ctx, addr)
+	}
+	ips, err := c.Lookup(ctx, host)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	return c.connectAny(ctx, ips, port)
+}
+
+// connectAny overlaps its attempts, because a silent address would use up the caller's time.
+func (c *Cache) connectAny(ctx context.Context, ips []string, port string) (conn net.Conn, err error) {
+	type attempt struct {
+		conn net.Conn
+		err  error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan attempt)
+	for pending := 0; pending > 0 || len(ips) > 0; {
+		var next <-chan time.Time
+		if len(ips) > 0 {
+			addr := net.JoinHostPort(ips[0], port)
+			ips = ips[1:]
+			pending++
+			go func() {
+				conn, err := c.Connect(ctx, addr)
+				results <- attempt{conn, err}
+			}()
+			next = time.After(headStart)
+		}
+		select {
+		case <-next:
+		case result := <-results:
+			pending--
+			switch {
+			case result.err == nil && conn == nil:
+				conn, ips = result.conn, nil
+				cancel()
+			case result.err == nil:
+				result.conn.Close()
+			case err == nil:
+				err = result.err
+			}
+		}
+	}
+	if conn != nil {
+		return conn, nil
+	}
+	return nil, err
+}

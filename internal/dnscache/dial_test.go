@@ -1,0 +1,68 @@
+package dnscache
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+type fakeConn struct {
+	net.Conn
+	addr string
+	open *atomic.Int64
+}
+
+func (c fakeConn) Close() error {
+	c.open.Add(-1)
+	return nil
+}
+
+func TestDial_TriesEveryAddress(t *testing.T) {
+	errRefused := errors.New("refused")
+	for _, test := range []struct {
+		ips     []string
+		want    string
+		wantErr error
+		took    time.Duration
+	}{
+		{ips: []string{"up", "refusing"}, want: "up:7400"},
+		{ips: []string{"refusing", "up"}, want: "up:7400"},
+		{ips: []string{"silent", "silent", "up"}, want: "up:7400", took: 2 * headStart},
+		{ips: []string{"late", "up"}, want: "up:7400", took: headStart},
+		{ips: []string{"refusing", "silent"}, wantErr: errRefused, took: time.Second},
+		{wantErr: errServer},
+	} {
+		withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
+			server.set(0, test.ips...)
+			var open atomic.Int64
+			c.Connect = func(ctx context.Context, addr string) (net.Conn, error) {
+				switch addr {
+				case "refusing:7400":
+					return nil, errRefused
+				case "silent:7400":
+					<-ctx.Done()
+					return nil, ctx.Err()
+				case "late:7400":
+					<-ctx.Done()
+				}
+				open.Add(1)
+				return fakeConn{addr: addr, open: &open}, nil
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			conn, err := c.Dial(ctx, "leases:7400")
+			got := ""
+			if conn != nil {
+				got = conn.(fakeConn).addr
+				conn.Close()
+			}
+			if took := time.Since(began); got != test.want || !errors.Is(err, test.wantErr) || took != test.took || open.Load() != 0 {
+				t.Errorf("%+v: connected to %q after %v, error %v, %d connections left open", test, got, took, err, open.Load())
+			}
+		})
+	}
+}
