@@ -1,0 +1,138 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Status is the state of a job, as "raftlease jobs -o json" prints it. Its main fields are:
+//
+//   - Name, and Kind: "loop", "shards", "cron" or "startup".
+//   - State: the first that applies of "unreadable", "paused", "crashed", "running", "unheld",
+//     "overdue", "retrying", "done", "failed" and "idle".
+//   - Holder and URL: the owner of the job's lease, and the URL that it advertises.
+//   - Schedule, Zone and Next: the cron expression and its next time.
+//   - PausedSince and PausedUntil: zero unless the job is paused.
+//   - Current, LastSuccess and LastFailure: each a *[Result], or nil.
+//   - Recent: the last 8 results, the newest first.
+//   - Counts: the totals Succeeded, Failed, Interrupted, Crashed and Skipped.
+type Status = jobrecord.Status
+
+// Result describes one call of a job's function, or a series of skipped times. Its main fields are:
+//
+//   - Outcome: "succeeded", "failed", "interrupted", "crashed" or "skipped"; empty while it runs.
+//   - Error: why the outcome is not success, cut at 512 bytes. It may contain control characters.
+//   - ScheduledAt, Manual, Attempt and Shard: as in [Run].
+//   - Through and Times: the last of the skipped times, and their number.
+//   - Replica, Token, Started and Ended: who ran it, under which fencing token, and when.
+type Result = jobrecord.Result
+
+// ErrNoHolder means that no replica that advertises a URL holds the job at the moment.
+var ErrNoHolder = errors.New("no holder with a URL")
+
+// List returns the status of the jobs whose names start with prefix, sorted by name. It lists the
+// store's leases once, and omits jobs that the caller may not read.
+func List(ctx context.Context, store Store, prefix string) ([]Status, error) {
+	statuses, err := listStatuses(ctx, store, prefix, func(name string) bool { return strings.HasPrefix(name, prefix) })
+	if err != nil {
+		return nil, fmt.Errorf("list jobs: %w", err)
+	}
+	return statuses, nil
+}
+
+// Get returns the status of one job. The error is [lease.ErrNotFound] if no runner has registered it.
+func Get(ctx context.Context, store Store, name string) (Status, error) {
+	// A list omits what the caller may not read, whereas a read reports the denial.
+	_, err := existingRecord(ctx, store, name)
+	if err != nil && !errors.Is(err, jobrecord.ErrUnreadable) {
+		return Status{}, fmt.Errorf("get job %q: %w", name, err)
+	}
+	statuses, err := listStatuses(ctx, store, name, func(other string) bool { return other == name })
+	if err == nil && len(statuses) == 0 {
+		err = notFoundError{}
+	}
+	if err != nil {
+		return Status{}, fmt.Errorf("get job %q: %w", name, err)
+	}
+	return statuses[0], nil
+}
+
+func listStatuses(ctx context.Context, store Store, prefix string, wanted func(name string) bool) ([]Status, error) {
+	leases, err := store.List(ctx, prefix)
+	if err != nil {
+		return nil, err
+	}
+	statuses := []Status{}
+	for _, s := range jobrecord.Statuses(leases, jobrecord.Now(ctx)) {
+		if wanted(s.Name) {
+			statuses = append(statuses, s)
+		}
+	}
+	return statuses, nil
+}
+
+// HolderURL returns the [Config.URL] of the replica that holds a job, or the given shard of a job
+// registered with [Runner.Shards]. Any process can call it. The error is [ErrNoHolder] if there is no
+// such replica, and [lease.ErrNotFound] if no runner has registered the job.
+//
+// The holder can change at any moment, so the receiver of a forwarded request must check its own grant.
+func HolderURL(ctx context.Context, store Store, name string, shard ...int) (string, error) {
+	url, err := holderURL(ctx, store, name, shard)
+	if err != nil {
+		return "", fmt.Errorf("find the holder of job %q: %w", name, err)
+	}
+	return url, nil
+}
+
+func holderURL(ctx context.Context, store Store, name string, shard []int) (string, error) {
+	record, err := existingRecord(ctx, store, name)
+	if err != nil {
+		return "", err
+	}
+	var f lease.Faults
+	switch {
+	case record.Kind != jobrecord.KindShards && len(shard) > 0:
+		f.Add("shard", shard, "none, because the job has no shards")
+	case record.Kind != jobrecord.KindShards:
+	case len(shard) != 1 || shard[0] < 0 || shard[0] >= record.Shards:
+		f.Add("shard", shard, fmt.Sprintf("one number from 0 to %d", record.Shards-1))
+	default:
+		name = jobrecord.ShardPrefix(name) + strconv.Itoa(shard[0])
+	}
+	if err := f.Err(); err != nil {
+		return "", err
+	}
+	held, err := getLease(ctx, store, name)
+	if err != nil {
+		return "", err
+	}
+	url := record.URLs[jobrecord.ReplicaKey(held.Owner)]
+	if url == "" {
+		return "", ErrNoHolder
+	}
+	return url, nil
+}
+
+// existingRecord reads the record of a job that a runner has registered.
+func existingRecord(ctx context.Context, store Store, name string) (*jobrecord.Record, error) {
+	if err := lease.CheckName(name); err != nil {
+		return nil, err
+	}
+	record, err := readRecord(ctx, store, name)
+	if err == nil && record.Kind == "" {
+		return nil, notFoundError{}
+	}
+	return record, err
+}
+
+// notFoundError matches lease.ErrNotFound, whose text would mislead if a lease has the job's name.
+type notFoundError struct{}
+
+func (notFoundError) Error() string        { return "no runner has registered a job with this name" }
+func (notFoundError) Is(target error) bool { return target == lease.ErrNotFound }

@@ -1,0 +1,102 @@
+package jobs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Store is what jobs need of a lease store. *raftlease.Node, *client.Client, *sqlstore.Store and
+// *memstore.Store implement it.
+type Store interface {
+	lease.Store
+	lease.Inspector
+	lease.DataStore
+}
+
+// getLease reads a lease. One that is free and has no data yields the zero record.
+func getLease(ctx context.Context, store Store, name string) (lease.Record, error) {
+	r, err := store.Get(ctx, name)
+	if errors.Is(err, lease.ErrNotFound) {
+		return lease.Record{}, nil
+	}
+	return r, err
+}
+
+// readRecord reads the record of a job. Its Kind is empty if there is none.
+func readRecord(ctx context.Context, store Store, name string) (*jobrecord.Record, error) {
+	companion, err := getLease(ctx, store, name+jobrecord.Suffix)
+	if err != nil {
+		return nil, err
+	}
+	return jobrecord.Decode(companion.Data)
+}
+
+// updateRecord applies change to the record of a job, atomically: the store accepts the write only
+// under the grant under which the record was read. It calls change at most once, and writes nothing
+// if change returns an error or changes nothing.
+func updateRecord(ctx context.Context, store Store, name string, ttl time.Duration, change func(*jobrecord.Record) error) error {
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+		locked := false
+		err := withLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, g lease.Grant) error {
+			locked = true
+			companion, err := store.Get(ctx, g.Name)
+			if err != nil {
+				return err
+			}
+			record, err := jobrecord.Decode(companion.Data)
+			if err != nil {
+				return err
+			}
+			if err := change(record); err != nil {
+				return err
+			}
+			data, err := record.Encode(companion.Data)
+			if err != nil || bytes.Equal(data, companion.Data) {
+				return err
+			}
+			return store.Put(ctx, g, data)
+		})
+		if locked || !errors.Is(err, lease.ErrHeld) {
+			return err
+		}
+		if !sleep(ctx, pause+rand.N(pause), nil) {
+			return fmt.Errorf("wait for another writer of the record: %w: %w", lease.ErrUnavailable, context.Cause(ctx))
+		}
+	}
+}
+
+// withLease calls f under a lease, unless another owner holds it. It hides that the store is a
+// lease.Drainer, because a run must be able to record its outcome while its node closes.
+func withLease(ctx context.Context, store Store, name string, ttl time.Duration, f func(context.Context, lease.Grant) error) error {
+	job := lease.Job{Name: name, TTL: ttl, NoWait: true, RecordFailuresOnly: true, Logger: slog.New(slog.DiscardHandler)}
+	var result error
+	called := false
+	err := lease.Run(ctx, struct{ lease.Store }{store}, job, func(ctx context.Context, g lease.Grant) error {
+		called, result = true, f(ctx, g)
+		return nil // the history of the lease must not show a failed job
+	})
+	if called {
+		return result
+	}
+	return err
+}
+
+// sleep waits for d or for a value from wake. It returns false if ctx has ended.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
