@@ -134,10 +134,11 @@ func (p *Peers) Remove(ctx context.Context, server, node string) error {
 
 // Start implements replica.Peers.
 func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func(granter.Answer, error)) {
-	p.start(t, server, &pb.PeerCall{Call: &pb.PeerCall_Operation{Operation: &pb.Operation{
-		Verb: uint32(r.Verb), Name: r.Name, After: r.After, Owner: r.Owner, Token: r.Token, Ttl: int64(r.TTL), Wait: r.Wait, Data: r.Data,
-		Writer: r.Order.Writer, Number: r.Order.Number, Names: r.Names,
-	}}}, func(response []byte, err error) {
+	answered := func(response []byte, err error) {
+		if err == nil && bytes.Equal(response, emptyAnswer) {
+			done(granter.Answer{}, nil)
+			return
+		}
 		a, err := outcome(response, err)
 		if err != nil {
 			done(granter.Answer{}, err)
@@ -147,7 +148,28 @@ func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func
 			Token: a.Token, Tokens: a.Tokens, TTL: time.Duration(a.Ttl), Parked: time.Duration(a.Parked), WantedBy: a.WantedBy,
 			Records: wire.Records(a.Leases), Waiting: wire.Waiting(a.Waiting), More: a.More, Index: a.Index,
 		}, nil)
-	})
+	}
+	if r.Verb == granter.Renew {
+		p.send(t, server, encodeRenewal(&r), answered)
+		return
+	}
+	p.start(t, server, operationCall(&r), answered)
+}
+
+// operationCall returns the message that forwards r.
+func operationCall(r *granter.Request) *pb.PeerCall {
+	return &pb.PeerCall{Call: &pb.PeerCall_Operation{Operation: &pb.Operation{
+		Verb: uint32(r.Verb), Name: r.Name, After: r.After, Owner: r.Owner, Token: r.Token, Ttl: int64(r.TTL), Wait: r.Wait, Data: r.Data,
+		Writer: r.Order.Writer, Number: r.Order.Number, Names: r.Names,
+	}}}
+}
+
+// operationRequest reverses operationCall.
+func operationRequest(o *pb.Operation) granter.Request {
+	return granter.Request{
+		Verb: granter.Verb(o.Verb), Name: o.Name, After: o.After, Owner: o.Owner, Token: o.Token, TTL: time.Duration(o.Ttl),
+		Wait: o.Wait, Data: o.Data, Order: granter.Order{Writer: o.Writer, Number: o.Number}, Names: o.Names,
+	}
 }
 
 // call asks a server one thing, and waits for the outcome.
@@ -200,7 +222,12 @@ func outcome(response []byte, err error) (*pb.PeerAnswer, error) {
 
 // handle answers another member.
 func (p *Peers) handle(t *async.Task, _ string, request []byte, answer func([]byte)) {
-	here, c := p.here.Load(), &pb.PeerCall{}
+	here := p.here.Load()
+	if r, ok := decodeRenewal(request); ok && here != nil {
+		here.replica.StartHere(t, r, func(a granter.Answer, err error) { answer(renewalResponse(a.WantedBy, err)) })
+		return
+	}
+	c := &pb.PeerCall{}
 	if err := proto.Unmarshal(request, c); here == nil || err != nil {
 		answer(response(nil, granter.ErrNotLeader))
 		return
@@ -210,11 +237,7 @@ func (p *Peers) handle(t *async.Task, _ string, request []byte, answer func([]by
 		t.Go(func(ctx context.Context) { answer(response(here.answer(ctx, c))) })
 		return
 	}
-	r := granter.Request{
-		Verb: granter.Verb(o.Verb), Name: o.Name, After: o.After, Owner: o.Owner, Token: o.Token, TTL: time.Duration(o.Ttl),
-		Wait: o.Wait, Data: o.Data, Order: granter.Order{Writer: o.Writer, Number: o.Number}, Names: o.Names,
-	}
-	here.replica.StartHere(t, r, func(a granter.Answer, err error) {
+	here.replica.StartHere(t, operationRequest(o), func(a granter.Answer, err error) {
 		answer(response(&pb.PeerAnswer{
 			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
 			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
