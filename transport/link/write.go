@@ -3,6 +3,8 @@ package link
 import (
 	"context"
 	"encoding/binary"
+	"runtime"
+	"time"
 )
 
 const (
@@ -11,6 +13,10 @@ const (
 	maxQueued = 1 << 20
 	// small is what fits into the empty buffer of any connection.
 	small = 2 << 10
+
+	// A connection is busy if it has busyCalls calls in flight and its writer wrote within busyInterval.
+	busyCalls    = 4
+	busyInterval = time.Millisecond
 )
 
 // put queues a frame for the writer. c.mu is held.
@@ -71,18 +77,37 @@ func (c *Conn) awaitRoom(ctx context.Context) {
 func (c *Conn) write() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for {
-		for c.busy || len(c.queue) == 0 && c.err == nil {
-			c.wake.Wait()
+	var wrote time.Time
+	for c.awaitFrames() {
+		if len(c.calls)+len(c.running) >= busyCalls && len(c.queue) < small && time.Since(wrote) < busyInterval {
+			c.yield()
 		}
-		if c.err != nil {
-			break
+		if !c.busy && len(c.queue) > 0 && c.err == nil { // which may have changed during yield
+			c.flush()
+			wrote = time.Now()
 		}
-		c.flush()
 	}
 	if c.unread != nil {
 		c.unread.Done()
 	}
+}
+
+// awaitFrames waits until nobody writes and there is something to write. It returns false instead when
+// nobody writes and c is over. c.mu is held, but not meanwhile.
+func (c *Conn) awaitFrames() bool {
+	for c.busy || len(c.queue) == 0 && c.err == nil {
+		c.wake.Wait()
+	}
+	return c.err == nil
+}
+
+// yield lets more frames gather. Go runs a goroutine that was just woken ahead of the callers that are about
+// to add their frames, so the writer would make a system call for almost every frame. Yielding is slow in a
+// process that is short of CPU, so only a busy connection does it. c.mu is held, but not meanwhile.
+func (c *Conn) yield() {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	runtime.Gosched()
 }
 
 // flush writes the queue. c.mu is held, but not meanwhile.
