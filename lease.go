@@ -6,10 +6,15 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/renewal"
 	"github.com/raftlease/raftlease/lease"
 )
 
 var _ lease.FullStore = (*Node)(nil)
+
+func init() {
+	renewal.Register(func(n *Node) renewal.Starter[lease.Grant] { return n.calls.Starter() })
+}
 
 // Guarantee returns [lease.Exclusive].
 func (n *Node) Guarantee() lease.Guarantee { return lease.Exclusive }
@@ -56,11 +61,7 @@ func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl
 // has ended. The leader extends the deadline in memory and confirms its leadership with a majority. A
 // renewal writes to disk only if ttl is longer than any earlier TTL of the grant.
 func (n *Node) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	a, sent, err := n.calls.Do(ctx, granter.Request{Verb: granter.Renew, Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: ttl})
-	if err != nil {
-		return lease.Grant{}, err
-	}
-	return sent.Grant(g.Name, g.Owner, g.Token, ttl, 0).WithWanted(a.WantedBy), nil
+	return n.calls.Renew(ctx, g, ttl)
 }
 
 // Release implements [lease.Store]. It ends g, so that the next owner need not wait for the TTL.

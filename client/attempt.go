@@ -23,32 +23,47 @@ const (
 	perhaps                // nobody knows
 )
 
-// try makes one attempt. The error of an answer is one of package lease.
-func (c *Client) try(ctx context.Context, v call, m *member, send sender) (effect, error) {
+// attempt is the result of sending a call to one member. The zero value means that it was not sent to any.
+type attempt struct {
+	member *member
+	err    error
+}
+
+// try makes one attempt.
+func (c *Client) try(ctx context.Context, v call, m *member, send sender) attempt {
 	bound, cancel := c.bound(ctx, v)
 	defer cancel()
-	effect, err := judge(m.inTurn(earlier(bound), v.turn, send))
+	return attempt{m, m.inTurn(earlier(bound), v.turn, send)}
+}
+
+// assess judges an attempt and notes it for the outage log. The error of an answer is one of package lease.
+func (c *Client) assess(ctx context.Context, v call, a attempt) (effect, error) {
+	effect, err := judge(a.err)
 	switch {
 	case effect == answered:
 		c.outage.over()
 	case v.only == nil && ctx.Err() == nil: // else the caller did not wait for it
-		c.outage.failed(c.members, m, effect, err)
+		c.outage.failed(c.members, a.member, effect, err)
 	}
 	return effect, err
 }
 
-// bound limits an attempt. A member that is frozen or cut off says nothing, so
-// some of the caller's time is left for another one: holders renew within less
-// than AttemptTimeout.
+// bound returns the context of an attempt.
 func (c *Client) bound(ctx context.Context, v call) (context.Context, context.CancelFunc) {
 	if v.waits {
 		return ctx, func() {}
 	}
-	limit := c.patient
-	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !v.once && v.only == nil {
-		limit = min(limit, time.Until(at)/2)
+	return context.WithTimeout(ctx, c.attemptLimit(v, rpc.Timeout(ctx)))
+}
+
+// attemptLimit returns how long an attempt may take if the caller waits for left; 0 means for ever. A member
+// that is frozen or cut off says nothing, so some of the caller's time is left for another one: holders
+// renew within less than AttemptTimeout.
+func (c *Client) attemptLimit(v call, left time.Duration) time.Duration {
+	if left > 0 && c.members.count() > 1 && !v.once && v.only == nil {
+		return min(c.patient, left/2)
 	}
-	return context.WithTimeout(ctx, limit)
+	return c.patient
 }
 
 // judge says what err tells of an attempt.
@@ -89,8 +104,11 @@ func earlier(ctx context.Context) context.Context {
 	if !ok {
 		return ctx
 	}
-	return early{ctx, at.Add(-min(time.Until(at)/8, mostEarly))}
+	return early{ctx, at.Add(-earlyBy(time.Until(at)))}
 }
+
+// earlyBy returns how much earlier the announced deadline is, if the real one is left away.
+func earlyBy(left time.Duration) time.Duration { return min(left/8, mostEarly) }
 
 // Deadline implements context.Context.
 func (e early) Deadline() (time.Time, bool) { return e.at, true }

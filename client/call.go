@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,18 +45,23 @@ func (c *Client) call(ctx context.Context, v call, send sender) error {
 		return err
 	}
 	defer end()
+	return c.repeat(ctx, v, send, attempt{})
+}
+
+// repeat is call for a call that has begun. If its first attempt was already made, last is the result.
+func (c *Client) repeat(ctx context.Context, v call, send sender, last attempt) error {
 	var (
 		unknown bool
 		inRow   int // attempts since the last pause
 		deny    denials
 		wait    backoff
 	)
-	for {
-		m := v.only
-		if m == nil {
-			m = c.members.first()
+	for ; ; last = (attempt{}) {
+		if last.member == nil {
+			last = c.try(ctx, v, cmp.Or(v.only, c.members.first()), send)
 		}
-		effect, err := c.try(ctx, v, m, send)
+		m := last.member
+		effect, err := c.assess(ctx, v, last)
 		if v.waits && errors.Is(err, lease.ErrHeld) {
 			effect = perhaps // the member's time was up; a grant may have been on its way into the log (G6)
 		}

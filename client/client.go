@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/renewal"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -36,10 +38,13 @@ type Client struct {
 	writer uint64        // names this client in what it puts
 	puts   atomic.Uint64 // calls so far
 
+	schedule renewal.Schedule // of the jobs that use this client
+	backlog  backlog
+
 	mu        sync.Mutex
 	closed    bool
 	following bool           // follow runs, or has
-	cancels   list.List      // of context.CancelCauseFunc: one for each call under way
+	cancels   list.List      // of async.Canceller: one for each call under way
 	calls     sync.WaitGroup // calls under way; Add only under mu, or within a call
 }
 
@@ -96,10 +101,14 @@ func Open(cfg Config) (*Client, error) {
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
+	var inFlight []async.Canceller
 	for e := c.cancels.Front(); e != nil; e = e.Next() {
-		e.Value.(context.CancelCauseFunc)(lease.ErrClosed)
+		inFlight = append(inFlight, e.Value.(async.Canceller))
 	}
 	c.mu.Unlock()
+	for _, call := range inFlight {
+		call.Cancel(lease.ErrClosed) // which may end the call, and that takes c.mu
+	}
 	c.cancel()
 	c.calls.Wait()
 	c.rpc.Close()
@@ -118,28 +127,41 @@ func (c *Client) Guarantee() lease.Guarantee { return lease.Exclusive }
 // begin starts v. Its context ends with ctx, or with the client and
 // lease.ErrClosed as the cause; end has to be called when the call is over.
 func (c *Client) begin(ctx context.Context, v call) (_ context.Context, end func(), err error) {
+	inner, cancel := context.WithCancelCause(ctx)
+	entry, err := c.register(ctx, v, async.CancelFunc(cancel))
+	if err != nil {
+		cancel(nil)
+		return nil, nil, err
+	}
+	return inner, func() {
+		cancel(nil)
+		c.unregister(entry)
+	}, nil
+}
+
+// register makes Close cancel the call v and wait until the result is passed to unregister.
+func (c *Client) register(ctx context.Context, v call, cancel async.Canceller) (*list.Element, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.closed:
-		return nil, nil, fmt.Errorf("%s: %w", v, lease.ErrClosed)
+		return nil, fmt.Errorf("%s: %w", v, lease.ErrClosed)
 	case ctx.Err() != nil:
-		return nil, nil, fmt.Errorf("%s: %w: %w", v, lease.ErrUnavailable, context.Cause(ctx))
+		return nil, fmt.Errorf("%s: %w: %w", v, lease.ErrUnavailable, context.Cause(ctx))
 	}
 	if !c.following && v.only == nil { // a call to one address needs no other members
 		c.following = true
 		c.calls.Go((&follower{Client: c}).follow)
 	}
 	c.calls.Add(1)
-	ctx, cancel := context.WithCancelCause(ctx)
-	entry := c.cancels.PushBack(cancel)
-	return ctx, func() {
-		c.mu.Lock()
-		c.cancels.Remove(entry)
-		c.mu.Unlock()
-		cancel(nil)
-		c.calls.Done()
-	}, nil
+	return c.cancels.PushBack(cancel), nil
+}
+
+func (c *Client) unregister(entry *list.Element) {
+	c.mu.Lock()
+	c.cancels.Remove(entry)
+	c.mu.Unlock()
+	c.calls.Done()
 }
 
 var _ lease.FullStore = (*Client)(nil)

@@ -96,26 +96,6 @@ func granted(anchor lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireRespon
 	return anchor.Grant(req.GetName(), req.GetOwner(), resp.GetToken(), ttl, parked), nil
 }
 
-// Renew extends g to at least ttl from now and returns the grant with its new deadline. It returns a
-// [*lease.LostError] if g is no longer the current grant. See [lease.Store].
-func (c *Client) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	if err := lease.CheckRenew(g, ttl, c.limits); err != nil {
-		return lease.Grant{}, err
-	}
-	v := call{what: "renew lease", name: g.Name, turn: renewTurn}
-	req := &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(ttl)}
-	var next lease.Grant
-	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
-		anchor := lease.NewAnchor()
-		resp, err := m.lease.Renew(ctx, req)
-		if err == nil {
-			next = anchor.Grant(g.Name, g.Owner, g.Token, ttl, 0).WithWanted(resp.GetWantedBy())
-		}
-		return err
-	})
-	return next, err
-}
-
 // Release frees the lease if g is its current grant, and otherwise does nothing. See [lease.Store] for
 // what to do after an unknown outcome.
 func (c *Client) Release(ctx context.Context, g lease.Grant) error {

@@ -40,7 +40,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 		if m == nil {
 			m, skipped = c.members.first(), nil
 		}
-		effect, err := c.try(ctx, v, m, w.stream)
+		effect, err := c.assess(ctx, v, c.try(ctx, v, m, w.stream))
 		switch {
 		case w.refused != nil:
 			return w.refused

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/renewal"
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -30,6 +31,8 @@ type Dispatcher struct {
 	cfg    Config
 	writer uint64        // identifies this process in its puts
 	puts   atomic.Uint64 // numbers them
+
+	renewals renewal.Schedule // of this process's jobs
 
 	formed  chan struct{}
 	replica *replica.Replica // set before formed is closed

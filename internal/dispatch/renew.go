@@ -1,0 +1,36 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Renew renews g for this process and waits for the result.
+func (d *Dispatcher) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	return async.Wait(ctx, func(t *async.Task, done func(lease.Grant, error)) { d.startRenew(t, g, ttl, 0, done) })
+}
+
+// Starter returns the way in which jobs renew their grants without blocking.
+func (d *Dispatcher) Starter() renewal.Starter[lease.Grant] {
+	return renewal.Starter[lease.Grant]{Start: d.startRenew, Schedule: &d.renewals}
+}
+
+// startRenew is a renewal.StartFunc. It needs no timeout, because the replica repeats an attempt when the
+// leader changes. The new deadline counts from before the attempt that was answered (rule 6).
+func (d *Dispatcher) startRenew(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
+	name, owner, token := g.Name, g.Owner, g.Token
+	r := granter.Request{Verb: granter.Renew, Name: name, Owner: owner, Token: token, TTL: ttl}
+	d.Start(t, r, replica.Local, func(res replica.Result, err error) {
+		if err != nil {
+			done(lease.Grant{}, err)
+			return
+		}
+		done(res.Sent.Grant(name, owner, token, ttl, 0).WithWanted(res.WantedBy), nil)
+	})
+}

@@ -1,0 +1,42 @@
+package lease
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/renewal"
+)
+
+// starterFor returns the way to renew the grants of s. For a store that has registered none, Start calls
+// Renew and blocks. Its Schedule is therefore nil, and each renewal runs on the goroutine of its own timer.
+func starterFor(s Store) renewal.Starter[Grant] {
+	if wrapper, ok := s.(slots); ok { // which does not override Renew
+		s = wrapper.Store
+	}
+	if starter, ok := renewal.For[Grant](s); ok {
+		return starter
+	}
+	return renewal.Starter[Grant]{Start: func(t *async.Task, g Grant, ttl, timeout time.Duration, done func(Grant, error)) {
+		growStack(-1)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		err := t.Enter(async.CancelFunc(func(error) { cancel() }))
+		if err != nil {
+			cancel()
+		}
+		done(s.Renew(ctx, g, ttl))
+	}}
+}
+
+// growStack(-1) gives a new goroutine a stack of 16 kB in one step. Growing costs by the number
+// of frames on the stack: deep inside a store it would cost more than the renewal itself.
+//
+//go:noinline
+func growStack(i int) byte {
+	if i < 0 {
+		return 0
+	}
+	var frame [9 << 10]byte
+	return frame[i]
+}
