@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/dnscache"
 	"github.com/raftlease/raftlease/internal/renewal"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
@@ -31,6 +32,8 @@ type Client struct {
 	cluster *rpc.Cluster // the one that has answered
 	resolve resolver     // nil when Config.Dial does that
 	proof   secure.Credentials
+
+	names *dnscache.Cache // nil with Config.Dial
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -59,8 +62,11 @@ func Open(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	var resolve resolver
+	var names *dnscache.Cache
 	if cfg.Dial == nil {
-		resolve = net.DefaultResolver.LookupHost
+		names = newNames()
+		resolve = names.Lookup
+		cfg.Dial = defaultDial(names, cfg.open())
 	}
 	proof, err := secure.Choose(false, cfg.Secret, cfg.TLS, nil)
 	if err != nil {
@@ -72,6 +78,7 @@ func Open(cfg Config) (*Client, error) {
 		limits:  cfg.Limits,
 		patient: cfg.AttemptTimeout,
 		resolve: resolve,
+		names:   names,
 		proof:   proof,
 		outage:  outage{log: cfg.Logger},
 		writer:  rand.Uint64(),
@@ -112,6 +119,9 @@ func (c *Client) Close() error {
 	c.cancel()
 	c.calls.Wait()
 	c.rpc.Close()
+	if c.names != nil {
+		c.names.Close()
+	}
 	return nil
 }
 

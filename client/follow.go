@@ -45,6 +45,7 @@ type follower struct {
 func (f *follower) follow() {
 	rounds := soon
 	for pause, asked := time.Duration(0), 0; f.sleep(pause); {
+		f.members.prefetch(f.names)
 		began := time.Now()
 		heard := f.hear(f.members.first())
 		if pause = next - time.Since(began); heard {
@@ -144,7 +145,7 @@ func (c *Client) findNames(ctx context.Context) {
 		}
 		ips, err := c.resolve(ctx, host)
 		if err != nil {
-			return // what was found before may still help
+			continue // it has never resolved, but the other names may
 		}
 		for _, ip := range ips {
 			found = append(found, net.JoinHostPort(ip, port))
