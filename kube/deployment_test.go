@@ -33,6 +33,7 @@ type deployment struct {
 	made    int
 	nodes   []*raftlease.Node // the oldest first; the ID is the pod's name and address
 	dead    []string
+	trouble apiTrouble
 }
 
 // inDeployment calls f in virtual time, with three pods that vote. The API server is outside of the bubble: time
@@ -110,8 +111,9 @@ func (d *deployment) start(pods int) {
 		on.Network, on.Holder = podNetwork{d.network.Host(name), name}, virtual{}
 		registry := in(d.t, d.api, name)
 		registry.api.keepAlive = 0 // a goroutine that reads from an idle socket would stop virtual time
+		registry.api.getenv = d.trouble.delay(registry.api.getenv)
 		n, err := raftlease.OpenOn(raftlease.Config{
-			ID: name, Dir: dir, Listen: ":7400", Cluster: cluster.Recorded(registry), Logger: hclog.NewNullLogger(),
+			ID: name, Dir: dir, Listen: ":7400", Cluster: cluster.Recorded(troubled{registry, &d.trouble}), Logger: hclog.NewNullLogger(),
 		}, on)
 		if err != nil {
 			d.t.Fatal(err)

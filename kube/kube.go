@@ -38,6 +38,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -63,6 +64,7 @@ type registry struct {
 	name       string
 	api        api
 	rejections rejections
+	latest     atomic.Pointer[configMap] // as last read or written; never modified
 }
 
 var (

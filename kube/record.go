@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -32,6 +33,8 @@ func (r *registry) Load(ctx context.Context) (cluster.Record, error) {
 
 // Swap implements cluster.Registry. The API server writes only over the version that
 // was compared. A second request is sent only when it has refused the first.
+//
+// The first attempt compares the version that this process saw last, so a swap normally takes one request.
 func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	text, err := json.Marshal(to)
 	if err != nil {
@@ -39,9 +42,13 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	}
 	const attempts = 5 // others may change the labels, not the record
 	for attempt := range attempts {
-		m, latest, err := r.read(ctx)
-		if err != nil {
-			return err
+		m, latest := r.cached()
+		fromCache := attempt == 0 && m != nil && latest.Equal(from)
+		if !fromCache {
+			m, latest, err = r.read(ctx)
+			if err != nil {
+				return err
+			}
 		}
 		if attempt > 0 && latest.Equal(to) {
 			return nil // a proxy sent the request twice, and the second was refused
@@ -49,15 +56,32 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 		if !latest.Equal(from) {
 			return cluster.ErrChanged
 		}
-		if m.Data == nil {
-			m.Data = map[string]string{}
-		}
-		m.Data[recordKey] = string(text)
-		if err = r.write(ctx, m); !refused(err, http.StatusConflict) {
+		err = r.write(ctx, m.with(string(text)))
+		outdated := refused(err, http.StatusConflict) || fromCache && refused(err, http.StatusNotFound)
+		if !outdated {
 			return err
 		}
 	}
 	return fmt.Errorf("ConfigMap %s was modified concurrently in each of %d attempts to update it", r.configMap(), attempts)
+}
+
+// with returns a copy of m that holds record.
+func (m configMap) with(record string) *configMap {
+	data := map[string]string{}
+	maps.Copy(data, m.Data)
+	data[recordKey] = record
+	m.Data = data
+	return &m
+}
+
+// cached returns the ConfigMap that this process saw last and the record in it, or nil.
+func (r *registry) cached() (*configMap, cluster.Record) {
+	var record cluster.Record
+	m := r.latest.Load()
+	if m == nil || json.Unmarshal([]byte(m.Data[recordKey]), &record) != nil {
+		return nil, cluster.Record{}
+	}
+	return m, record
 }
 
 // read returns the ConfigMap and the record in it. Where there is none, the ConfigMap
@@ -67,6 +91,7 @@ func (r *registry) read(ctx context.Context) (*configMap, cluster.Record, error)
 	if err := r.check(); err != nil {
 		return nil, record, err
 	}
+	r.latest.Store(nil)
 	m := &configMap{}
 	found, err := r.api.get(ctx, configMaps, r.configMap(), m)
 	switch {
@@ -84,6 +109,7 @@ func (r *registry) read(ctx context.Context) (*configMap, cluster.Record, error)
 		return nil, cluster.Record{}, fmt.Errorf("ConfigMap %s: data.%s is corrupt: %w; restore it, or delete the ConfigMap while the cluster "+
 			"still has a running leader, which will recreate it", r.configMap(), recordKey, err)
 	}
+	r.latest.Store(m)
 	return m, record, nil
 }
 
@@ -100,6 +126,7 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 			return errors.New("ConfigMap " + r.configMap() + " has no resourceVersion")
 		}
 	}
+	r.latest.Store(nil)
 	var written configMap
 	body, err := r.api.do(ctx, method, path, m)
 	if err == nil {
@@ -111,5 +138,6 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 	if err != nil {
 		return fmt.Errorf("write ConfigMap %s/%s: %w", namespace, r.configMap(), configMaps.explain(err, r.configMap()))
 	}
+	r.latest.Store(&written)
 	return nil
 }

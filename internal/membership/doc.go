@@ -27,9 +27,9 @@
 //   - State: membership.go, and book.go for the part that is stored.
 //   - Entering: enter.go chooses between form.go (founders), enrol.go (registry), succeed.go (after
 //     a restore or recovery) and deprecated.go (Join). tokens.go chooses a new cluster's first token.
-//   - Discovery: greeting.go, address.go (this node's own address) and locate.go (registry lookups).
-//   - Running: keep.go is the loop. lead.go changes the membership, level.go raises the format
-//     level, and load.go moves leadership away from a node that is short of CPU.
+//   - Discovery: greeting.go, round.go, address.go (this node's own address) and locate.go (registry lookups).
+//   - Running: keep.go is the loop. lead.go changes the membership, remove.go does so for an operator,
+//     level.go raises the format level, and load.go moves leadership away from a node that is short of CPU.
 //   - The cluster record: record.go writes it, relay.go does so through another member, and over.go
 //     decides whether a cluster is permanently lost.
 //   - Stopping: leave.go and retire.go.

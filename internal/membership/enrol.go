@@ -29,8 +29,8 @@ func (m *Membership) enrol(ctx context.Context, id raftstore.Identity) (raftstor
 		m.waitFor(fmt.Sprintf("cannot read the cluster record: %v", err))
 		return id, false, nil
 	}
-	answers := m.round(ctx)
-	ctx, cancel = context.WithTimeout(ctx, enrolTimeout) // it answers, and may be slow
+	answers := m.roundUntil(ctx, leaderOf(record.Cluster)) // with a leader, this node can only join
+	ctx, cancel = context.WithTimeout(ctx, enrolTimeout)   // it answers, and may be slow
 	defer cancel()
 	place, err := m.place(ctx)
 	if err != nil {

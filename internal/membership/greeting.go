@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -13,9 +12,10 @@ import (
 )
 
 const (
-	greetTimeout = time.Second      // of a round of greetings
-	callerTime   = 10 * time.Second // for which an address is greeted in turn
-	maxCallers   = 64               // addresses that are: anybody can name some
+	greetTimeout = time.Second           // of a round of greetings
+	briefWait    = 50 * time.Millisecond // for an answer that a round can do without
+	callerTime   = 10 * time.Second      // for which an address is greeted in turn
+	maxCallers   = 64                    // addresses that are: anybody can name some
 	// A round greets so many addresses at once, and then one in each greetGap: a hundred connections
 	// at once would hold up renewals (G8).
 	greetAtOnce = 16
@@ -86,6 +86,9 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 	defer m.mu.Unlock()
 	g.Callers = recent(m.callers)
 	note(m.callers, from.Address)
+	if !from.Leaving {
+		delete(m.doubtful, from.Address)
+	}
 	i := slices.IndexFunc(g.Members, func(s Member) bool { return s.Disk == from.Disk })
 	m.changeDue = m.changeDue || from.Leaving || i < 0 || !g.Members[i].Voter && !m.complete
 	if g.Leads {
@@ -102,35 +105,6 @@ func (m *Membership) ask(address string) {
 	if g, err := m.cfg.Calls.Hello(ctx, address, Server{}, ""); err == nil && g.Cluster == m.Cluster() {
 		m.learn(ownWord(g, address))
 	}
-}
-
-// round greets everybody who may be there.
-func (m *Membership) round(ctx context.Context) map[string]Greeting {
-	m.locate(ctx)
-	began := time.Now()
-	answers := m.greet(ctx, m.addresses())
-	if len(answers) > 0 || m.cfg.Cluster.Registry() != nil {
-		m.guessAddress()
-	}
-	led, reached, used := map[string]bool{}, map[string]string{}, levels{}
-	witness, leader := false, false
-	for addr, g := range answers {
-		used[g.Cluster] = max(used[g.Cluster], g.Uses)
-		// New replicas that reach only each other know nothing about the cluster of their record.
-		witness = witness || m.cfg.Cluster.Registry() == nil || g.Cluster != "" && !g.Joins
-		leader = leader || g.Leads || g.Led && len(g.Members) > 1 // the only member may wait for the grants of a lost cluster
-		if g.Leads {
-			led[g.Cluster] = true
-		}
-		if slices.Contains(m.cfg.Cluster.Founders(), addr) {
-			reached[g.From.Disk] = addr
-		}
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.reached, m.clusters, m.used = reached, led, used
-	m.leaderless, m.asked = witness && !leader, began
-	return answers
 }
 
 // Leaderless reports whether other members or founders are there and none of them serves as leader or follows one.
@@ -169,56 +143,6 @@ func (m *Membership) learn(servers ...report) {
 	}
 	m.mu.Unlock()
 	m.try("store member addresses", m.book.learn(servers...))
-}
-
-// greet says hello at all these addresses, and returns the answers by
-// address. From members of the same cluster it learns where the others are, and from
-// its own answer and from everybody's where it is itself.
-func (m *Membership) greet(ctx context.Context, addresses []string) map[string]Greeting {
-	ctx, cancel := context.WithTimeout(ctx, m.stretch(greetTimeout))
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	answers := map[string]Greeting{}
-	cluster, me := m.Cluster(), m.me()
-	for i, addr := range addresses {
-		wg.Go(func() {
-			time.Sleep(time.Duration(i+1-greetAtOnce) * greetGap)
-			g, err := m.cfg.Calls.Hello(ctx, addr, me, cluster)
-			m.isDenied(addr, err)
-			if err != nil {
-				m.log.Debug("send discovery probe", "addr", addr, "err", err)
-				return
-			}
-			if g.Process == m.process {
-				m.isAt(addr)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			answers[addr] = g
-		})
-	}
-	wg.Wait()
-	var known []report
-	for addr, g := range answers {
-		m.isSeenAt(addr, g.Caller)
-		if g.Cluster == cluster && cluster != "" {
-			m.mu.Lock()
-			m.standby = m.standby || g.Standby
-			m.heard[g.From.Disk] = time.Now()
-			for _, addr := range g.Callers {
-				note(m.hints, addr)
-			}
-			m.mu.Unlock()
-			known = append(known, ownWord(g, addr))
-			for _, s := range g.Members {
-				known = append(known, report{Server: s.Server})
-			}
-		}
-	}
-	m.learn(known...)
-	return answers
 }
 
 // ownWord returns what the sender of g, which answered at addr, says about itself.

@@ -119,7 +119,7 @@ func (m *Membership) busy(r *replica.Replica) bool {
 // may be something else.
 func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, err error) {
 	asked, _ := r.Settled()
-	answers := m.round(ctx)
+	answers := m.roundUntil(ctx, m.enoughFor(r))
 	m.try("store the format level", m.raise(m.usedBy(m.Cluster())))
 	ctx, cancel := context.WithTimeout(ctx, m.stretch(stepTimeout))
 	defer cancel()
@@ -154,6 +154,21 @@ func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, e
 	m.complete = leads && !more && !awaits
 	m.mu.Unlock()
 	return more, err
+}
+
+// enoughFor returns what the next round has to wait for. Once in greetPause that is every address,
+// so that a member that is only slow is heard.
+func (m *Membership) enoughFor(r *replica.Replica) enoughFunc {
+	voters, leads := m.voters(), r.Serves()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case isDue(m.asked, greetPause) && time.Since(m.began) >= greetPause:
+		return nil
+	case leads:
+		return allExpected(voters, maps.Clone(m.doubtful))
+	}
+	return leaderOf(m.Cluster())
 }
 
 // awaits reports whether a voter does not answer, and may soon be silent for so long that another

@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -45,27 +44,79 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica
 	if !settled || basis.Index != asked.Index { // else an answer from before a removal would undo it
 		return true, nil
 	}
-	// Without the record no vote changes, and all leases continue.
-	unkept := m.write(ctx, r.Stats().Term, m.voters())
-	if fatal(unkept) {
-		return false, unkept
-	}
-	m.mu.Lock()
-	m.unkept.note(unkept)
-	m.mu.Unlock()
-	for addr, g := range answers {
-		// A server that joins has just read the record. If it can relay, the leader can write through it.
-		if len(basis.All()) >= maxServers || unkept != nil && g.From.Reads < raftstore.LevelRecord {
-			continue
-		}
-		if member, _ := r.Members().Has(g.From.Disk); !member && g.Joins && g.Cluster == m.Cluster() && g.From.Incarnation > 0 {
-			m.changed(g.From, votes.Standby, r.Add(ctx, g.From.Disk, basis))
-			m.learn(ownWord(g, addr)) // for callers that ask about it before the next round
+	// A leaving voter has little time, and the registry may be slow. The write that announces the next
+	// change also drops the voters from before the last one, so no other request has to come first.
+	if m.voterLeaves(answers) {
+		if m.admit(ctx, r, basis, answers) || m.moveVote(ctx, r, basis, answers) {
 			return true, nil
 		}
+		return false, m.keepRecord(ctx, r)
 	}
-	if unkept != nil || m.cfg.Join != "" { // with Join, this node does not know the founders, so it cannot tell who should vote
-		return false, nil
+	if err := m.keepRecord(ctx, r); err != nil {
+		return false, err
+	}
+	if m.admit(ctx, r, basis, answers) {
+		return true, nil
+	}
+	// Without the record no vote changes, and all leases continue.
+	return m.hasRecord() && m.moveVote(ctx, r, basis, answers), nil
+}
+
+// keepRecord brings the record up to date, and notes whether that worked. It returns only fatal errors.
+func (m *Membership) keepRecord(ctx context.Context, r *replica.Replica) error {
+	err := m.write(ctx, r.Stats().Term, m.voters())
+	if fatal(err) {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unkept.note(err)
+	return nil
+}
+
+// hasRecord reports whether the last keepRecord worked.
+func (m *Membership) hasRecord() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.unkept.why == nil
+}
+
+// voterLeaves reports whether a voter, possibly this server, waits to give up its vote.
+func (m *Membership) voterLeaves(answers map[string]Greeting) bool {
+	leaving := map[string]bool{m.Self(): m.me().Leaving}
+	for _, g := range answers {
+		leaving[g.From.Disk] = g.From.Leaving
+	}
+	return slices.ContainsFunc(m.voters(), func(s Member) bool { return leaving[s.Disk] })
+}
+
+// admit makes standbys of the servers that have come to join, and reports whether there were any.
+func (m *Membership) admit(ctx context.Context, r *replica.Replica, basis replica.Members, answers map[string]Greeting) (admitted bool) {
+	for addr, g := range answers {
+		// A server that joins has just read the record. If it can relay, the leader can write through it.
+		if len(basis.All()) >= maxServers || !m.hasRecord() && g.From.Reads < raftstore.LevelRecord {
+			continue
+		}
+		if member, _ := basis.Has(g.From.Disk); member || !g.Joins || g.Cluster != m.Cluster() || g.From.Incarnation == 0 {
+			continue
+		}
+		err := r.Add(ctx, g.From.Disk, basis)
+		m.changed(g.From, votes.Standby, err)
+		m.learn(ownWord(g, addr)) // for callers that ask about it before the next round
+		// After any change but this one, the remaining answers may be from before a removal.
+		next, settled := r.Settled()
+		if err != nil || !settled || !slices.Equal(next.All(), append(basis.All(), g.From.Disk)) {
+			return true
+		}
+		basis, admitted = next, true
+	}
+	return admitted
+}
+
+// moveVote makes the next change of the members, and reports whether there may soon be another.
+func (m *Membership) moveVote(ctx context.Context, r *replica.Replica, basis replica.Members, answers map[string]Greeting) (more bool) {
+	if m.cfg.Join != "" { // this node does not know the founders, so it cannot tell who should vote
+		return false
 	}
 	all := m.standings(ctx, r, answers)
 	steps := votes.ByAddress(all, m.cfg.Cluster.Founders())
@@ -77,12 +128,12 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica
 			continue
 		}
 		if s.To == votes.Voter && !m.stays(ctx, s.Disk) {
-			return true, nil
+			return true
 		}
-		return m.change(ctx, r, s, basis) == nil, nil
+		return m.change(ctx, r, s, basis) == nil
 	}
 	// A server may be about to have the log.
-	return slices.ContainsFunc(all, func(s votes.Member) bool { return s.Late && !s.Voter }), nil
+	return slices.ContainsFunc(all, func(s votes.Member) bool { return s.Late && !s.Voter })
 }
 
 // stays asks a server once more whether it can take a vote. Its answer in the last round may be a
@@ -110,8 +161,11 @@ func (m *Membership) standings(ctx context.Context, r *replica.Replica, answers 
 	members, gone := m.Members(), map[string]bool{}
 	if registry != nil {
 		var absent []cluster.Voter
+		hurried := m.voterLeaves(answers) && len(m.voters()) > 1 // a lost standby does no harm, and can wait
 		for _, s := range m.absent(members, answers) {
-			absent = append(absent, cluster.Voter{Server: s.Disk, Place: s.Place})
+			if s.Voter || !hurried {
+				absent = append(absent, cluster.Voter{Server: s.Disk, Place: s.Place})
+			}
 		}
 		for i, is := range m.areGone(ctx, absent, answers) {
 			gone[absent[i].Server] = is
@@ -212,78 +266,6 @@ func (m *Membership) majority(voters []Member, answers map[string]Greeting) erro
 	}
 	return invalid("members", names(missing), fmt.Sprintf("a running majority of the %d voters after the change: "+
 		"start these nodes, or remove them first", len(voters)))
-}
-
-// Remove takes the node with this id out of the cluster, or the server with this disk.
-// It then stops. Removing one that is no member is no error.
-func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string) error {
-	var err error
-	gaveUp := r.AtLeader(ctx, func(ctx context.Context, leader string) (bool, error) {
-		if leader == m.Self() {
-			err = m.RemoveHere(ctx, node)
-		} else {
-			err = m.cfg.Calls.Remove(ctx, leader, node)
-		}
-		return err == nil || errors.Is(err, lease.ErrInvalid), err
-	})
-	if gaveUp != nil {
-		return gaveUp
-	}
-	return err
-}
-
-// RemoveHere is Remove for the one who leads. Errors are those of replica.Peers. It
-// takes out one server after the other: a node may have had several disks.
-func (m *Membership) RemoveHere(ctx context.Context, node string) error {
-	r := m.part()
-	if r == nil || !r.Serves() {
-		return granter.ErrNotLeader
-	}
-	select {
-	case m.deciding <- struct{}{}:
-		defer func() { <-m.deciding }()
-	case <-ctx.Done():
-		return granter.ErrNotLeader
-	}
-	basis, settled := r.Settled()
-	if !settled {
-		return granter.ErrNotLeader
-	}
-	// A member is called by its disk until a greeting has told its id.
-	if !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Node == node || s.Disk == node || s.Node == s.Disk }) {
-		return nil
-	}
-	answers := m.greet(ctx, m.addresses())
-	if ctx.Err() != nil { // as after a leader change; the missing answers say nothing about the members
-		return granter.ErrNotLeader
-	}
-	for _, s := range m.Members() {
-		if s.Node != node && s.Disk != node {
-			continue
-		}
-		if s.Voter && len(m.voters()) == 1 {
-			return invalid("id", node, "a node other than the last voter: stop that node instead")
-		}
-		for _, g := range answers {
-			if g.From.Disk == s.Disk && g.Joins { // it has still to learn that it is a member, and would join again
-				return granter.ErrNotLeader
-			}
-		}
-		out := votes.Step{Disk: s.Disk, To: votes.Outside}
-		err := m.majority(m.after(out), answers)
-		if err == nil {
-			err = m.change(ctx, r, out, basis)
-		}
-		if err != nil {
-			return err
-		}
-		m.mu.Lock()
-		m.changeDue = true // a stand-by may take its vote
-		m.hurry()
-		m.mu.Unlock()
-		return lease.ErrUnknownOutcome // this one is out: look again
-	}
-	return nil
 }
 
 func invalid(field, value, allowed string) error {

@@ -2,73 +2,156 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// passTime is for how long a server that will come back tries to pass its vote on, while the voters
-// stay the same. Several that stop at once have their turns one after the other.
-const passTime = 5 * time.Second
+const (
+	// passTime is for how long a server that will come back tries to pass its vote on, while the voters
+	// stay the same. Several that stop at once have their turns one after the other.
+	passTime = 5 * time.Second
+	// maxChanges is how many changes of the members prolong the wait of a leaving voter.
+	maxChanges = 32
+	// fatePause is the time between two requests for the fate of a disk.
+	fatePause = time.Second
+)
 
-// maxChanges is how many changes of the members prolong the wait of a leaving voter.
-const maxChanges = 32
+var errStalled = errors.New("the members have stopped changing")
+
+// fate is what the registry says about the disk of a process that is stopping.
+type fate int
+
+const (
+	fateUnknown fate = iota // the registry has not answered
+	fateReturns
+	fateLost
+)
+
+// leaveWait returns how long a stopping voter waits for the next change of the members. A disk of
+// unknown fate counts as lost: waiting in vain costs seconds, and stopping too early can cost the
+// cluster. With the default drain timeout the result is 25 s, which fits a pod's grace period.
+func leaveWait(f fate, drainTimeout time.Duration) time.Duration {
+	if f == fateReturns {
+		return min(drainTimeout, passTime)
+	}
+	return drainTimeout * 5 / 2
+}
 
 // Leave gives up this server's vote while the process is being stopped, to another server if there is
 // one. If there is none, the vote stays for a restart, unless the process will not come back with its
 // disk: then the remaining servers must stop counting on it.
 //
 // Leave returns when that is done, when the vote has to stay, when ctx ends, or when the members have
-// not changed for some time (patience, doubled for a disk that is lost). It waits while they change because the leader moves one vote at a time,
+// not changed for leaveWait. It waits while they change because the leader moves one vote at a time,
 // and a voter that stops before its turn may take the majority with it.
-func (m *Membership) Leave(ctx context.Context, r *replica.Replica, patience time.Duration) {
-	registry := m.cfg.Cluster.Registry()
-	if registry == nil {
+func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration) {
+	if m.cfg.Cluster.Registry() == nil {
 		return
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stalled := time.AfterFunc(patience, cancel)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(leaveWait(fateUnknown, drainTimeout), func() { cancel(errStalled) })
 	defer stalled.Stop()
 	// A standby says at once that it stops, or it could get a vote while it waits for its jobs.
 	_, voter := r.Members().Has(m.Self())
-	m.setLeaving(!voter, false)
-	final, err := registry.Leaving(ctx, m.self())
-	m.try("ask the registry whether this node will return", err)
-	if voter && !final && !m.replaceable(ctx, r) {
-		return
-	}
-	m.setLeaving(true, final)
-	if final { // a slow registry must not cost the vote, and twice the default fits a pod's grace period
-		patience *= 2
-	} else {
-		patience = min(patience, passTime)
-	}
-	stalled.Reset(patience)
+	leaving := !voter
+	m.setLeaving(leaving, false)
+	fates := make(chan fate)
+	asking.Go(func() { m.askFate(ctx, fates) })
+
+	known := fateUnknown
 	look := time.NewTicker(lookPause)
 	defer look.Stop()
-	// The changes are counted because a crash loop elsewhere could keep them coming.
-	for seen, changes := r.Members(), 0; ; {
+	for seen, changes, replied := r.Members(), 0, false; ; {
 		change := r.Change()
-		if _, voter := r.Members().Has(m.Self()); !voter || len(r.Members().All()) == 1 {
+		now := r.Members()
+		// The changes are counted because a crash loop elsewhere could keep them coming.
+		if changes < maxChanges && (!slices.Equal(now.VoterIDs(), seen.VoterIDs()) || known == fateLost && !slices.Equal(now.All(), seen.All())) {
+			seen, changes = now, changes+1
+			stalled.Reset(leaveWait(known, drainTimeout))
+		}
+		_, votes := now.Has(m.Self())
+		if replied && (!votes || len(now.All()) == 1) {
 			return
 		}
-		if leader, known := m.Address(r.Leader()); known && r.Leader() != m.Self() {
+		if leader, found := m.Address(r.Leader()); replied && leaving && found && r.Leader() != m.Self() {
 			m.greet(ctx, []string{leader}) // tells it to look
 		}
 		select {
+		case f := <-fates:
+			if known != fateUnknown || replied && f == fateUnknown {
+				continue
+			}
+			known, replied = f, true
+			leaving = leaving || known == fateLost || m.replaceable(ctx, r)
+			if !leaving && known == fateReturns {
+				return
+			}
+			m.setLeaving(leaving, known == fateLost)
+			if known != fateUnknown {
+				stalled.Reset(leaveWait(known, drainTimeout))
+			}
 		case <-look.C:
 		case <-change:
 		case <-ctx.Done():
+			if known != fateReturns && votes && context.Cause(ctx) == errStalled && len(now.All()) > 1 {
+				m.log.Warn("stopping with a vote that could not be passed on; the cluster loses it if this data directory does not return")
+			}
 			return
 		}
-		now := r.Members()
-		if changes < maxChanges && (!slices.Equal(now.VoterIDs(), seen.VoterIDs()) || final && !slices.Equal(now.All(), seen.All())) {
-			seen, changes = now, changes+1
-			stalled.Reset(patience)
+	}
+}
+
+// askFate asks the registry until it answers or ctx ends, and sends the result of each request to
+// fates. Requests overlap, so that neither a slow registry nor a request whose packets were lost
+// delays the answer.
+func (m *Membership) askFate(ctx context.Context, fates chan<- fate) {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	unanswered, answered := context.WithCancel(ctx)
+	defer answered()
+	again := time.NewTicker(fatePause)
+	defer again.Stop()
+	for {
+		requests.Go(func() {
+			f := m.fate(unanswered)
+			if f != fateUnknown {
+				answered()
+			} else if unanswered.Err() != nil {
+				return
+			}
+			select {
+			case fates <- f:
+			case <-ctx.Done():
+			}
+		})
+		select {
+		case <-again.C:
+		case <-unanswered.Done():
+			return
 		}
 	}
+}
+
+// fate asks the registry once.
+func (m *Membership) fate(ctx context.Context) fate {
+	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
+	defer cancel()
+	lost, err := m.cfg.Cluster.Registry().Leaving(ctx, m.self())
+	switch {
+	case err != nil:
+		m.try("ask the registry whether this node will return", err)
+		return fateUnknown
+	case lost:
+		return fateLost
+	}
+	return fateReturns
 }
 
 func (m *Membership) setLeaving(leaving, final bool) {

@@ -21,7 +21,11 @@ func (m *Membership) locate(ctx context.Context) {
 		m.locating = answer
 		go func() { answer <- m.find(ctx) }() // ends with ctx
 	}
-	enough := time.NewTimer(greetTimeout)
+	wait := greetTimeout
+	if r := m.part(); r != nil && r.Leader() != "" { // the cluster is found, and votes may have to move
+		wait = briefWait
+	}
+	enough := time.NewTimer(wait)
 	defer enough.Stop()
 	select {
 	case p := <-m.locating:

@@ -80,9 +80,11 @@ type Membership struct {
 	unfound        error                // why it did not tell them
 	recorded       uint64               // above the changes of the record at which this process saw it name this cluster
 	nextChange     uint64               // above the changes of all records that this process has loaded as leader
+	lastRecord     cluster.Record       // as this process last wrote or confirmed it; zero after an error
 	loaded         time.Time            // when the registry was asked for the record, by a node without a leader
 	located        time.Time            // when it was asked for addresses
 	reached        map[string]string    // by disk, the founder's address at which it answered last
+	doubtful       map[string]bool      // addresses that were silent or leaving in the last round, and have not greeted since
 	leaving        bool                 // this server asks to be without a vote
 	heard          map[string]time.Time // by disk, when a server last said something
 	asked          time.Time            // when the last round of greetings began

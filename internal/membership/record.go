@@ -37,10 +37,31 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 	if m.cfg.Cluster.Registry() == nil {
 		return nil
 	}
+	m.mu.Lock()
+	last := m.lastRecord
+	m.lastRecord = cluster.Record{}
+	m.mu.Unlock()
+	// A change of the voters always swaps, and the swap fails unless last is still the record. So
+	// the load can be saved, which matters to voters that have seconds left.
+	if len(sets) > 1 && last.Cluster == m.Cluster() {
+		swap := func(ctx context.Context, to cluster.Record) error {
+			return m.cfg.Cluster.Registry().Swap(ctx, last, to)
+		}
+		err := m.replace(ctx, last, swap, term, sets)
+		if err == nil {
+			return nil
+		}
+		m.try("update the cluster record without reading it", err)
+	}
 	record, swap, err := m.load(ctx)
 	if err != nil {
 		return err
 	}
+	return m.replace(ctx, record, swap, term, sets)
+}
+
+// replace is write for a record that was loaded or written earlier.
+func (m *Membership) replace(ctx context.Context, record cluster.Record, swap swapFunc, term uint64, sets [][]Member) error {
 	if err := m.checkRecord(record); err != nil {
 		return err
 	}
@@ -76,7 +97,10 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 		slices.SortFunc(voters, func(a, b cluster.Voter) int { return strings.Compare(a.Server, b.Server) })
 		next.Voters = append(next.Voters, voters)
 	}
-	if next.Term, next.Change = record.Term, record.Change; !next.Equal(record) {
+	next.Term, next.Change = record.Term, record.Change
+	// A change is recorded in its own term even if an earlier leader recorded the same one: that leader
+	// could otherwise still drop the new set.
+	if len(sets) > 1 || !next.Equal(record) {
 		next.Term, next.Change = term, change
 		if err := swap(ctx, next); err != nil {
 			return err
@@ -85,6 +109,9 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 		m.recorded = change + 1
 		m.mu.Unlock()
 	}
+	m.mu.Lock()
+	m.lastRecord = next
+	m.mu.Unlock()
 	return m.book.update(func(id *raftstore.Identity) bool { // 0 for one that had no record
 		news := id.Generation < next.Generation
 		id.Generation = max(id.Generation, next.Generation)
@@ -92,7 +119,7 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 	})
 }
 
-// ceiling returns the TTL for a record that was just loaded with the TTL recorded.
+// ceiling returns the TTL for a record that was loaded with the TTL recorded.
 //
 // The TTL may fall to the ceiling of the leader of term, which must be read after the load. A longer
 // grant passes Cover first. If that wrote after the load, the swap fails; if it wrote before, the

@@ -1,0 +1,84 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Remove takes the node with this id out of the cluster, or the server with this disk.
+// It then stops. Removing one that is no member is no error.
+func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string) error {
+	var err error
+	gaveUp := r.AtLeader(ctx, func(ctx context.Context, leader string) (bool, error) {
+		if leader == m.Self() {
+			err = m.RemoveHere(ctx, node)
+		} else {
+			err = m.cfg.Calls.Remove(ctx, leader, node)
+		}
+		return err == nil || errors.Is(err, lease.ErrInvalid), err
+	})
+	if gaveUp != nil {
+		return gaveUp
+	}
+	return err
+}
+
+// RemoveHere is Remove for the one who leads. Errors are those of replica.Peers. It
+// takes out one server after the other: a node may have had several disks.
+func (m *Membership) RemoveHere(ctx context.Context, node string) error {
+	r := m.part()
+	if r == nil || !r.Serves() {
+		return granter.ErrNotLeader
+	}
+	select {
+	case m.deciding <- struct{}{}:
+		defer func() { <-m.deciding }()
+	case <-ctx.Done():
+		return granter.ErrNotLeader
+	}
+	basis, settled := r.Settled()
+	if !settled {
+		return granter.ErrNotLeader
+	}
+	// A member is called by its disk until a greeting has told its id.
+	if !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Node == node || s.Disk == node || s.Node == s.Disk }) {
+		return nil
+	}
+	answers := m.greet(ctx, m.addresses())
+	if ctx.Err() != nil { // as after a leader change; the missing answers say nothing about the members
+		return granter.ErrNotLeader
+	}
+	for _, s := range m.Members() {
+		if s.Node != node && s.Disk != node {
+			continue
+		}
+		if s.Voter && len(m.voters()) == 1 {
+			return invalid("id", node, "a node other than the last voter: stop that node instead")
+		}
+		for _, g := range answers {
+			if g.From.Disk == s.Disk && g.Joins { // it has still to learn that it is a member, and would join again
+				return granter.ErrNotLeader
+			}
+		}
+		out := votes.Step{Disk: s.Disk, To: votes.Outside}
+		err := m.majority(m.after(out), answers)
+		if err == nil {
+			err = m.change(ctx, r, out, basis)
+		}
+		if err != nil {
+			return err
+		}
+		m.mu.Lock()
+		m.changeDue = true // a stand-by may take its vote
+		m.hurry()
+		m.mu.Unlock()
+		return lease.ErrUnknownOutcome // this one is out: look again
+	}
+	return nil
+}
