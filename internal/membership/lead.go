@@ -30,6 +30,20 @@ const silence = 10 * time.Second
 // its disk is lost. It joins again when it comes back.
 const absence = time.Hour
 
+// mandate is a committed configuration, and a term in which this server led it. The record is written
+// in that term. The current one may be a later leader's, whose changes the write would then undo.
+type mandate struct {
+	replica.Members
+	term uint64
+}
+
+// mandateOf returns false if this server does not lead, or a change of the members is in flight.
+func mandateOf(r *replica.Replica) (mandate, bool) {
+	term := r.Stats().Term
+	members, settled := r.Settled()
+	return mandate{members, term}, settled && r.Serves() && r.Stats().Term == term
+}
+
 // lead takes in servers that have come to join, and brings the voters one step nearer to
 // what they should be. more says that there may soon be something else to do; an error
 // means that this server must not go on. asked were the members when the answers were asked for.
@@ -40,7 +54,7 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica
 	default: // an operator changes them
 		return true, nil
 	}
-	basis, settled := r.Settled()
+	basis, settled := mandateOf(r)
 	if !settled || basis.Index != asked.Index { // else an answer from before a removal would undo it
 		return true, nil
 	}
@@ -50,9 +64,12 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica
 		if m.admit(ctx, r, basis, answers) || m.moveVote(ctx, r, basis, answers) {
 			return true, nil
 		}
-		return false, m.keepRecord(ctx, r)
+		if now, settled := mandateOf(r); !settled || now.Index != basis.Index { // the change may yet take effect
+			return true, nil
+		}
+		return false, m.keepRecord(ctx, basis)
 	}
-	if err := m.keepRecord(ctx, r); err != nil {
+	if err := m.keepRecord(ctx, basis); err != nil {
 		return false, err
 	}
 	if m.admit(ctx, r, basis, answers) {
@@ -63,8 +80,8 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica
 }
 
 // keepRecord brings the record up to date, and notes whether that worked. It returns only fatal errors.
-func (m *Membership) keepRecord(ctx context.Context, r *replica.Replica) error {
-	err := m.write(ctx, r.Stats().Term, m.voters())
+func (m *Membership) keepRecord(ctx context.Context, basis mandate) error {
+	err := m.write(ctx, basis.term, m.voters())
 	if fatal(err) {
 		return err
 	}
@@ -91,7 +108,7 @@ func (m *Membership) voterLeaves(answers map[string]Greeting) bool {
 }
 
 // admit makes standbys of the servers that have come to join, and reports whether there were any.
-func (m *Membership) admit(ctx context.Context, r *replica.Replica, basis replica.Members, answers map[string]Greeting) (admitted bool) {
+func (m *Membership) admit(ctx context.Context, r *replica.Replica, basis mandate, answers map[string]Greeting) (admitted bool) {
 	for addr, g := range answers {
 		// A server that joins has just read the record. If it can relay, the leader can write through it.
 		if len(basis.All()) >= maxServers || !m.hasRecord() && g.From.Reads < raftstore.LevelRecord {
@@ -100,11 +117,11 @@ func (m *Membership) admit(ctx context.Context, r *replica.Replica, basis replic
 		if member, _ := basis.Has(g.From.Disk); member || !g.Joins || g.Cluster != m.Cluster() || g.From.Incarnation == 0 {
 			continue
 		}
-		err := r.Add(ctx, g.From.Disk, basis)
+		err := r.Add(ctx, g.From.Disk, basis.Members)
 		m.changed(g.From, votes.Standby, err)
 		m.learn(ownWord(g, addr)) // for callers that ask about it before the next round
 		// After any change but this one, the remaining answers may be from before a removal.
-		next, settled := r.Settled()
+		next, settled := mandateOf(r)
 		if err != nil || !settled || !slices.Equal(next.All(), append(basis.All(), g.From.Disk)) {
 			return true
 		}
@@ -114,7 +131,7 @@ func (m *Membership) admit(ctx context.Context, r *replica.Replica, basis replic
 }
 
 // moveVote makes the next change of the members, and reports whether there may soon be another.
-func (m *Membership) moveVote(ctx context.Context, r *replica.Replica, basis replica.Members, answers map[string]Greeting) (more bool) {
+func (m *Membership) moveVote(ctx context.Context, r *replica.Replica, basis mandate, answers map[string]Greeting) (more bool) {
 	if m.cfg.Join != "" { // this node does not know the founders, so it cannot tell who should vote
 		return false
 	}
@@ -213,9 +230,9 @@ func (m *Membership) after(s votes.Step) []Member {
 }
 
 // change carries out s, which the record knows first.
-func (m *Membership) change(ctx context.Context, r *replica.Replica, s votes.Step, basis replica.Members) error {
+func (m *Membership) change(ctx context.Context, r *replica.Replica, s votes.Step, basis mandate) error {
 	now, then := m.voters(), m.after(s)
-	term := r.Stats().Term
+	term := basis.term
 	if s.Disk == m.Self() {
 		// A leader that takes its own vote away may leave nobody who can be elected.
 		if err := r.Yield(ctx, term, ""); err != nil {
@@ -236,7 +253,7 @@ func (m *Membership) change(ctx context.Context, r *replica.Replica, s votes.Ste
 		change = r.Demote
 	}
 	who := m.Server(s.Disk)
-	err := change(ctx, s.Disk, basis)
+	err := change(ctx, s.Disk, basis.Members)
 	m.changed(who, s.To, err)
 	return err
 }

@@ -42,7 +42,7 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 	case <-ctx.Done():
 		return granter.ErrNotLeader
 	}
-	basis, settled := r.Settled()
+	basis, settled := mandateOf(r)
 	if !settled {
 		return granter.ErrNotLeader
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/lease"
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
@@ -167,6 +168,7 @@ func (p *platform) powerOff(pods ...*pod) {
 		p.network.Crash(one.name)
 	}
 	for _, one := range pods {
+		nodetest.Parts(one.Node).Cancel(lease.ErrClosed) // or it would wait for the registry
 		one.Close()
 	}
 }
