@@ -86,6 +86,22 @@ type faultyCall struct {
 
 func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyCall {
 	record := formed("a")
+	swap := func(ctx context.Context) string {
+		next := record
+		next.Term++
+		err := r.Swap(ctx, record, next)
+		s.Fail(nil)
+		latest, loaded := r.Load(bg)
+		if loaded != nil {
+			t.Fatal(loaded)
+		}
+		was := record
+		record = latest
+		if errors.Is(err, cluster.ErrChanged) || err == nil && !latest.Equal(next) || !latest.Equal(was) && !latest.Equal(next) {
+			return fmt.Sprintf("error %v, and the record is %+v", err, latest)
+		}
+		return ""
+	}
 	return []faultyCall{
 		{"Find", []int64{1}, func(ctx context.Context) string {
 			if found, err := r.Find(ctx, self(dir)); err == nil && len(found) != 1 {
@@ -99,21 +115,10 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 			}
 			return ""
 		}},
-		{"Swap", []int64{1, 2}, func(ctx context.Context) string {
-			next := record
-			next.Term++
-			err := r.Swap(ctx, record, next)
-			s.Fail(nil)
-			latest, loaded := r.Load(bg)
-			if loaded != nil {
-				t.Fatal(loaded)
-			}
-			was := record
-			record = latest
-			if errors.Is(err, cluster.ErrChanged) || err == nil && !latest.Equal(next) || !latest.Equal(was) && !latest.Equal(next) {
-				return fmt.Sprintf("error %v, and the record is %+v", err, latest)
-			}
-			return ""
+		{"Swap", []int64{1}, swap},
+		{"Swap that has to read first", []int64{1, 2}, func(ctx context.Context) string {
+			r.latest.Store(nil)
+			return swap(ctx)
 		}},
 		{"Place", []int64{1, 2, 9}, func(ctx context.Context) string {
 			if got, err := r.Place(ctx, self(dir)); err == nil && got != place {
