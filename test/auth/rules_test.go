@@ -240,6 +240,29 @@ func TestRules_Change(t *testing.T) {
 	})
 }
 
+func TestRules_EmptyFileDeniesAllClients(t *testing.T) {
+	inRuled(t, nodetest.ABC[:1], func(t *testing.T, c *ruled) {
+		n, ctx := c.Nodes["a"], nodetest.Context(t)
+		billing, before := c.as("billing", n), n.Status().Rules
+		g, err := billing.Acquire(ctx, "billing", "x", time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.write("")
+		c.Eventually("the rules are reloaded", func() bool { return n.Status().Rules != before })
+		if _, err := billing.Renew(ctx, g, time.Hour); !errors.Is(err, lease.ErrDenied) {
+			t.Errorf("Renew returned %v, want a denial", err)
+		}
+		if all, err := billing.List(ctx, ""); err != nil || len(all) > 0 {
+			t.Errorf("List returned %v, %v, want nothing", names(all), err)
+		}
+		operator := c.ClientWith(secretFor(t, secure.Operator, c.nodesSecret), n.Addr())
+		if _, err := operator.Get(ctx, "billing"); err != nil {
+			t.Errorf("the operator's Get returned %v", err)
+		}
+	})
+}
+
 // A job goes on to try when a rule was taken away by mistake, tells why, and runs again with it.
 func TestRules_JobsOutliveAMistake(t *testing.T) {
 	inRuled(t, nodetest.ABC[:1], func(t *testing.T, c *ruled) {
