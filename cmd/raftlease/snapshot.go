@@ -73,8 +73,8 @@ func (c *cli) restoreCommand() *cobra.Command {
 missing or empty. The new cluster has the data in FILE and no leases, and issues larger
 tokens than the old one. FILE may be - for standard input.
 
-First stop all nodes, and remove or rename their data directories. After the restore,
-start one node with DIR, and the others with empty directories.
+First stop all nodes, and move the files out of their data directories. After the
+restore, start one node with DIR, and the others with empty directories.
 
 Holders may still be working under leases of the old cluster. The new one therefore
 grants nothing for --wait after it starts, and for at least 30 s. Set --wait to the

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/fsync"
 )
 
 func (c *cli) saveCommand() *cobra.Command {
@@ -162,5 +163,6 @@ func saveFile(path string, download func(io.Writer) error) (info raftlease.Snaps
 	if err != nil {
 		return info, plainError{err}
 	}
+	_ = fsync.Dir(dir + ".") // the backup is complete, even in a directory that cannot be read or flushed
 	return info, nil
 }
