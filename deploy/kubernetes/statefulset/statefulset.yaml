@@ -18,8 +18,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        fsGroup: 65532                     # makes the volume writable
-        fsGroupChangePolicy: OnRootMismatch
+        fsGroup: 65532                     # with the default fsGroupChangePolicy, a changed runAsUser can use the files too
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:           # no matchLabelKeys: a StatefulSet deletes a pod before it creates the next
       - topologyKey: kubernetes.io/hostname
