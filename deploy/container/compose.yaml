@@ -1,6 +1,6 @@
 # A three-node cluster on one machine, for evaluation:
 #   docker build -f deploy/container/Dockerfile -t raftlease .
-#   export RAFTLEASE_SECRET="$(docker run --rm raftlease secret)"
+#   (umask 077; echo "RAFTLEASE_SECRET=$(docker run --rm raftlease secret)" >deploy/container/.env)
 #   docker compose -f deploy/container/compose.yaml up
 # The status page of node a is at http://localhost:7480. In production, run each node on a
 # separate machine.
@@ -15,7 +15,8 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   environment: &environment
     RAFTLEASE_CLUSTER: founders:a:7400,b:7400,c:7400
-    RAFTLEASE_SECRET: # taken from the environment of your shell
+    # From your shell or from .env. Without it, Compose stops before it replaces any container.
+    RAFTLEASE_SECRET: ${RAFTLEASE_SECRET:?set it in the shell or in the file .env next to compose.yaml}
 
 services:
   a:

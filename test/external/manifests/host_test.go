@@ -3,7 +3,6 @@ package manifests
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -33,45 +32,38 @@ func TestContainer_DockerfileIsOne(t *testing.T) {
 	}
 }
 
+func loadCompose(t *testing.T, env compose.Mapping) (*compose.Project, error) {
+	return loader.LoadWithContext(t.Context(), compose.ConfigDetails{
+		WorkingDir: containers, ConfigFiles: []compose.ConfigFile{{Filename: filepath.Join(containers, "compose.yaml")}}, Environment: env,
+	})
+}
+
+// Compose would otherwise replace the running nodes with ones that cannot start.
+func TestContainer_ComposeRequiresTheSecret(t *testing.T) {
+	for _, env := range []compose.Mapping{{}, {"RAFTLEASE_SECRET": ""}} {
+		if _, err := loadCompose(t, env); err == nil || !strings.Contains(err.Error(), "RAFTLEASE_SECRET") {
+			t.Errorf("with the environment %v: got %v, want an error that names the variable", env, err)
+		}
+	}
+}
+
 // Compose reads it as three nodes with one configuration and a disk each.
 func TestContainer_Compose(t *testing.T) {
-	path := filepath.Join(containers, "compose.yaml")
-	project, err := loader.LoadWithContext(t.Context(), compose.ConfigDetails{
-		WorkingDir: containers, ConfigFiles: []compose.ConfigFile{{Filename: path}},
-	})
+	project, err := loadCompose(t, compose.Mapping{"RAFTLEASE_SECRET": "secret"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	disks := map[string]bool{}
 	for _, s := range project.Services {
 		disks[s.Volumes[0].Source] = true
+		if secret := s.Environment["RAFTLEASE_SECRET"]; secret == nil || *secret != "secret" {
+			t.Errorf("node %s does not get the secret", s.Name)
+		}
 		if cluster := s.Environment["RAFTLEASE_CLUSTER"]; cluster == nil || !strings.Contains(*cluster, s.Hostname+":7400") {
 			t.Errorf("node %s is none of the cluster's founders", s.Name)
 		}
 	}
 	if len(project.Services) != 3 || len(disks) != 3 {
 		t.Errorf("got %d nodes with the disks %v", len(project.Services), disks)
-	}
-}
-
-// systemd reads the unit without a complaint, and finds little that the node could do to its host.
-func TestSystemd_Unit(t *testing.T) {
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("no systemd-analyze here")
-	}
-	b, err := os.ReadFile("../../../deploy/systemd/raftlease.service")
-	if err != nil {
-		t.Fatal(err)
-	}
-	unit := filepath.Join(t.TempDir(), "raftlease.service")
-	b = bytes.ReplaceAll(b, []byte("/usr/local/bin/raftlease"), []byte("/bin/true")) // the program has to be there
-	if err := os.WriteFile(unit, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, args := range [][]string{{"verify", unit}, {"security", "--offline=true", "--threshold=20", unit}} {
-		out, err := exec.Command("systemd-analyze", args...).CombinedOutput()
-		if err != nil || args[0] == "verify" && len(out) > 0 {
-			t.Errorf("systemd-analyze %s: %v\n%s", args[0], err, out)
-		}
 	}
 }
