@@ -18,8 +18,8 @@ import (
 var (
 	schedule  = regexp.MustCompile(`(?m)^(\S+ +){5}`)
 	execStart = regexp.MustCompile(`(?m)^ExecStart=((?:.*\\\n)*.*)$`)
-	systemd   = strings.NewReplacer("%S", "/var/lib", " --secret-file %d/secret", "") // on loopback there is none
-	under     = regexp.MustCompile(`-- /usr/local/bin/(\w+)`)                         // a program under a lease
+	systemd   = strings.NewReplacer(" --secret-file /etc/raftlease/secret", "") // on loopback there is none
+	under     = regexp.MustCompile(`-- /usr/local/bin/(\w+)`)                   // a program under a lease
 )
 
 // shell is a bash that gets its commands one after the other, as from a person.
