@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/nodeconfig"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -18,11 +18,30 @@ const annotated = "raftlease_variable"
 // variable lets these flags also be set by RAFTLEASE_ and their name.
 func variable(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
-		v := "RAFTLEASE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		v := nodeconfig.Variable(name)
 		if err := flags.SetAnnotation(name, annotated, []string{v}); err != nil {
 			panic("variable: " + err.Error())
 		}
 		flags.Lookup(name).Usage += " [" + v + "]"
+	}
+}
+
+// settingFlags adds a flag and a variable for each setting. The current value of its target is the default.
+func settingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
+	for _, s := range settings {
+		switch target := s.Target.(type) {
+		case *string:
+			flags.StringVar(target, s.Name, *target, s.Usage)
+		case *bool:
+			flags.BoolVar(target, s.Name, *target, s.Usage)
+		case *int:
+			flags.IntVar(target, s.Name, *target, s.Usage)
+		case *uint64:
+			flags.Uint64Var(target, s.Name, *target, s.Usage)
+		}
+		f := flags.Lookup(s.Name)
+		f.Value = normalized{f.Value, s.Normalize}
+		variable(flags, s.Name)
 	}
 }
 
@@ -36,8 +55,8 @@ func (c *cli) fromEnvironment(cmd *cobra.Command) error {
 		if len(names) == 0 || f.Changed || where && (f.Name == "addr" || f.Name == "store") {
 			return
 		}
-		value, ok := c.env(names[0])
-		if !ok || input.Value(value) == "" {
+		value, ok := nodeconfig.Lookup(c.env, names[0])
+		if !ok {
 			return
 		}
 		if err := f.Value.Set(value); err != nil {
@@ -69,13 +88,11 @@ var fieldsAsFlags = strings.NewReplacer("set Secret ", "use --secret-file with a
 
 func (c *cli) inWords(cmd *cobra.Command, field string) string {
 	name, part, _ := strings.Cut(field, "[")
-	name = strings.ToLower(name)
+	name = nodeconfig.SettingOf(name)
 	switch {
 	case name == "addrs":
 		name, part = "addr", ""
-	case strings.HasPrefix(name, "quota."):
-		name = "max-" + strings.TrimPrefix(name, "quota.")
-	case name == "secret" && c.secretFile != "":
+	case name == "secret" && c.SecretFile != "":
 		name = "secret-file"
 	case name == "secret":
 		return "variable " + secretVariable

@@ -65,7 +65,7 @@ func (c *cli) connect() (*client.Client, error) {
 		return nil, err
 	}
 	return client.Open(client.Config{
-		Addrs: c.addrs, Limits: anyTTL, Secret: secret, TLS: c.tls(), Insecure: c.insecure, Logger: teller{c},
+		Addrs: c.addrs, Limits: anyTTL, Secret: secret, TLS: c.tls(), Insecure: c.Insecure, Logger: teller{c},
 		// A member that does not answer must not use up the whole time.
 		AttemptTimeout: min(c.timeout/2+1, 5*time.Second),
 	})

@@ -111,7 +111,8 @@ func TestCommand_FollowsTheSecretFile(t *testing.T) {
 	t.Parallel()
 	file := keep(t, "secret", "old", 0o600)
 	var complaints strings.Builder
-	c := &cli{proof: proof{secretFile: file, inUse: "old"}, streams: streams{err: &complaints}}
+	c := &cli{proof: proof{inUse: "old"}, streams: streams{err: &complaints}}
+	c.SecretFile = file
 	got := make(chan string)
 	end := c.following(t.Context(), func(s string) error { got <- s; return nil })
 	defer end()

@@ -1,5 +1,5 @@
 // Package input parses text as users type it and as their editors and shells save it. text.go
-// handles encodings, quotes and lists, and duration.go parses durations.
+// handles encodings, quotes and lists, duration.go durations, and number.go numbers and booleans.
 //
 // Flags, environment variables, files and JSON requests all use it, so that a spelling has the same
 // meaning everywhere.

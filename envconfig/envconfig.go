@@ -1,0 +1,162 @@
+// Package envconfig reads the configuration of an embedded node from the environment variables that the
+// command "raftlease node" reads, with the same meanings and spellings.
+//
+//	RAFTLEASE_ID, RAFTLEASE_DIR, RAFTLEASE_LISTEN   Config.ID, Dir and Listen
+//	RAFTLEASE_CLUSTER                               founders:host:port,…, kube:NAME, DATABASE#NAME or alone
+//	RAFTLEASE_VOTERS, RAFTLEASE_FIRST_TOKEN         Config.Voters and FirstToken
+//	RAFTLEASE_MAX_NAMES, RAFTLEASE_MAX_DATA         Config.Quota
+//	RAFTLEASE_LOG_STORE, RAFTLEASE_RULES            Config.LogStore and Rules
+//	RAFTLEASE_SECRET, RAFTLEASE_SECRET_FILE         Config.Secret; the file takes precedence
+//	RAFTLEASE_TLS_NAME, RAFTLEASE_TLS_CERT,
+//	RAFTLEASE_TLS_KEY, RAFTLEASE_TLS_CA             Config.TLS
+//	RAFTLEASE_INSECURE                              Config.Insecure
+//
+// A service has its own HTTP server and logger, so RAFTLEASE_HTTP, RAFTLEASE_PPROF and RAFTLEASE_LOG_LEVEL
+// have no effect. This package compiles neither a SQL driver nor raft-boltdb; see [Loader] for the two
+// values that need them.
+package envconfig
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/nodeconfig"
+)
+
+// Load returns defaults with every field replaced whose variable is set. A blank variable counts as
+// unset. As for the command, Listen is 127.0.0.1:7400 if neither gives it.
+//
+// The result is validated, and ready for [raftlease.Open]. An error matches lease.ErrInvalid, names the
+// variables at fault, and shows no secret.
+func Load(defaults raftlease.Config) (raftlease.Config, error) {
+	return Loader{}.Load(defaults)
+}
+
+// Loader is [Load] with options. The zero value is ready to use.
+type Loader struct {
+	// LookupEnv returns the value of a variable, and whether it is set. Defaults to os.LookupEnv.
+	LookupEnv func(name string) (string, bool)
+
+	// Database returns the cluster for RAFTLEASE_CLUSTER=DATABASE#NAME, usually from sqlstore.Cluster. It
+	// receives the text before and after the last #. The caller closes what it opens, even if Load fails.
+	// Without it, that form is an error.
+	Database func(database, name string) (raftlease.Cluster, error)
+
+	// BoltDB is the log store for RAFTLEASE_LOG_STORE=boltdb: the result of boltstore.New. Without it,
+	// that value is an error unless the defaults have this log store.
+	BoltDB raftlease.LogStore
+
+	// Logger receives the warnings of WatchSecret. Defaults to slog.Default().
+	Logger raftlease.Logger
+}
+
+// Load is like the function [Load].
+func (l Loader) Load(defaults raftlease.Config) (raftlease.Config, error) {
+	node := nodeconfig.Node{Config: defaults}
+	credentials := nodeconfig.Credentials{Insecure: defaults.Insecure}
+	settings := slices.Concat(node.Settings(), credentials.Settings())
+	err := errors.Join(l.read(settings), l.rejectDeprecated())
+	cfg := &node.Config
+	cfg.Listen = cmp.Or(cfg.Listen, nodeconfig.DefaultListen)
+	err = errors.Join(err, l.setCluster(cfg, node.Cluster), l.setLogStore(cfg, node.LogStore), l.setCredentials(cfg, &credentials))
+	if err == nil { // otherwise the fields that could not be set would be reported again
+		err = inVariables(cfg.Validate(), settings, credentials.SecretFile != "")
+	}
+	if err != nil {
+		return raftlease.Config{}, loadError{err}
+	}
+	return *cfg, nil
+}
+
+// WatchSecret passes the secret in RAFTLEASE_SECRET_FILE to set, which is usually Node.SetSecret, after 2 s
+// and whenever it changes. It blocks until ctx ends. If the file cannot be read or set rejects its content,
+// WatchSecret logs a warning and keeps trying. It returns at once if the variable is unset or names a pipe.
+func (l Loader) WatchSecret(ctx context.Context, set func(secret string) error) {
+	log := l.Logger
+	if log == nil {
+		log = slog.Default()
+	}
+	warn := func(err error) { log.Warn("secret reload failed, keeping the current secret", "err", err) }
+	var credentials nodeconfig.Credentials
+	if err := l.read(credentials.Settings()); err != nil {
+		warn(loadError{err})
+	}
+	credentials.WatchSecret(ctx, nodeconfig.Variable, "", set, warn)
+}
+
+func (l Loader) lookupEnv(name string) (string, bool) {
+	if l.LookupEnv == nil {
+		return os.LookupEnv(name)
+	}
+	return l.LookupEnv(name)
+}
+
+func (l Loader) read(settings []nodeconfig.Setting) error {
+	var errs []error
+	for _, s := range settings {
+		variable := nodeconfig.Variable(s.Name)
+		value, ok := nodeconfig.Lookup(l.lookupEnv, variable)
+		if !ok {
+			continue
+		}
+		if err := s.Set(value); err != nil {
+			errs = append(errs, fmt.Errorf("%s is %q, %w", variable, value, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// rejectDeprecated reports the variables that the command keeps for its first release. Ignoring one could
+// put the node into another cluster than the operator meant.
+func (l Loader) rejectDeprecated() error {
+	var errs []error
+	for _, variable := range []string{"RAFTLEASE_PEERS", "RAFTLEASE_JOIN", "RAFTLEASE_ADVERTISE"} {
+		if _, ok := nodeconfig.Lookup(l.lookupEnv, variable); ok {
+			errs = append(errs, fmt.Errorf("%s is deprecated, and only the command reads it: unset it, and use RAFTLEASE_CLUSTER", variable))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (l Loader) setCluster(cfg *raftlease.Config, text string) (err error) {
+	if text == "" {
+		return nil
+	}
+	cfg.Cluster, err = nodeconfig.ParseCluster(text, func(database, name string) (raftlease.Cluster, error) {
+		if l.Database == nil {
+			return raftlease.Cluster{}, errors.New("this program does not support DATABASE#NAME, because it does not set envconfig.Loader.Database")
+		}
+		return l.Database(database, name)
+	})
+	return named("RAFTLEASE_CLUSTER", err)
+}
+
+func (l Loader) setLogStore(cfg *raftlease.Config, name string) (err error) {
+	if name == "" {
+		return nil
+	}
+	cfg.LogStore, err = nodeconfig.ParseLogStore(name, l.BoltDB, cfg.LogStore)
+	if err != nil && strings.EqualFold(name, "boltdb") {
+		err = errors.New("this program does not support boltdb, because it does not set envconfig.Loader.BoltDB")
+	}
+	return named("RAFTLEASE_LOG_STORE", err)
+}
+
+// setCredentials lets credentials of either kind in the environment replace both kinds in cfg, because a
+// node can have only one.
+func (l Loader) setCredentials(cfg *raftlease.Config, c *nodeconfig.Credentials) error {
+	secret, err := c.ReadSecret(l.lookupEnv, nodeconfig.Variable)
+	certificates := c.TLS(nodeconfig.Variable)
+	if secret != "" || certificates != nil {
+		cfg.Secret, cfg.TLS = secret, certificates
+	}
+	cfg.Insecure = c.Insecure
+	return err
+}

@@ -1,0 +1,62 @@
+package envconfig
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/nodeconfig"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// loadError is an error of Load. It hides a secret that was put into the wrong variable.
+type loadError struct{ cause error }
+
+// Error implements error.
+func (e loadError) Error() string {
+	return "read the node's configuration from the environment: " + secure.Hide(e.cause.Error())
+}
+
+// Unwrap returns the cause and lease.ErrInvalid.
+func (e loadError) Unwrap() []error { return []error{e.cause, lease.ErrInvalid} }
+
+// named attributes err to a variable.
+func named(variable string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if invalid, ok := err.(*lease.InvalidError); ok && len(invalid.Faults) == 1 {
+		return fmt.Errorf("%s is %s, want %s", variable, invalid.Faults[0].Value, invalid.Faults[0].Allowed)
+	}
+	return fmt.Errorf("%s: %w", variable, err)
+}
+
+// fieldsAsVariables rewrites the advice of Config.Validate for someone who sets variables.
+var fieldsAsVariables = strings.NewReplacer(
+	"set Secret ", "set "+nodeconfig.SecretVariable+" ", "or Insecure ", "or RAFTLEASE_INSECURE ",
+	"kube.Cluster in", "kube:NAME in", "Founders with", "founders:host:port,… with", "or Alone ", "or alone ",
+)
+
+// inVariables replaces the fields in an error of Config.Validate by the variables that set them.
+func inVariables(err error, settings []nodeconfig.Setting, secretInFile bool) error {
+	invalid, ok := errors.AsType[*lease.InvalidError](err)
+	if !ok {
+		return err
+	}
+	for i, f := range invalid.Faults {
+		name := nodeconfig.SettingOf(f.Field)
+		switch {
+		case name == "secret" && secretInFile:
+			f.Field = nodeconfig.Variable("secret-file")
+		case name == "tls":
+			f.Field = "RAFTLEASE_TLS_…"
+		case name == "secret", slices.ContainsFunc(settings, func(s nodeconfig.Setting) bool { return s.Name == name }):
+			f.Field = nodeconfig.Variable(name)
+		}
+		f.Allowed = fieldsAsVariables.Replace(f.Allowed)
+		invalid.Faults[i] = f
+	}
+	return invalid
+}

@@ -1,0 +1,81 @@
+package input
+
+import (
+	"errors"
+	"math/big"
+	"regexp"
+	"strings"
+)
+
+// These errors complete a sentence such as `--voters is "x", `.
+var (
+	// ErrRange is the error for a whole number that its destination cannot hold.
+	ErrRange = errors.New("want a whole number from 0 to 9223372036854775807")
+
+	errInteger = errors.New("want a whole number without a unit, such as 100000")
+	errSize    = errors.New("want a size, such as 16MiB, 1.5GB or 16777216")
+	errBool    = errors.New("want true, false or no value")
+)
+
+var (
+	grouped  = regexp.MustCompile(`^[+-]?\d{1,3}([,_ ]\d{3})+$`)
+	decimal  = regexp.MustCompile(`^[+-]?\d+(\.\d+)?([eE]\+?\d{1,2})?$`)
+	dotGroup = regexp.MustCompile(`\.000$`) // 1.000 is one in some countries and a thousand in others
+	withUnit = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(?:b|([kmgtpe])(i?)b?)$`)
+)
+
+// Integer returns a whole number as plain decimal digits. It accepts digit groups, and the
+// floating-point form in which Helm and jq print large numbers. A leading zero does not make a number
+// octal.
+func Integer(text string) (string, error) {
+	text = Value(text)
+	if grouped.MatchString(text) {
+		text = strings.NewReplacer(",", "", "_", "", " ", "").Replace(text)
+	}
+	if !decimal.MatchString(text) {
+		if n, ok := new(big.Int).SetString(text, 0); ok { // Go's own syntax, such as 0x10
+			return n.String(), nil
+		}
+		return "", errInteger
+	}
+	if n, ok := new(big.Rat).SetString(text); ok && n.IsInt() && !dotGroup.MatchString(text) {
+		return n.Num().String(), nil
+	}
+	return "", errInteger
+}
+
+// Size returns a number of bytes as plain decimal digits. It accepts what Integer does, and a size with
+// a decimal (MB, M) or binary (MiB, Mi) unit, which it rounds down to whole bytes.
+func Size(text string) (string, error) {
+	if n, err := Integer(text); err == nil {
+		return n, nil
+	}
+	parts := withUnit.FindStringSubmatch(strings.ToLower(Value(text)))
+	if parts == nil {
+		return "", errSize
+	}
+	size, _ := new(big.Rat).SetString(parts[1]) // the pattern has checked it
+	prefix, base := parts[2], big.NewRat(1000, 1)
+	if parts[3] == "i" {
+		base = big.NewRat(1024, 1)
+	}
+	for range strings.Index(" kmgtpe", prefix) {
+		size.Mul(size, base)
+	}
+	bytes := new(big.Int).Quo(size.Num(), size.Denom())
+	if !bytes.IsInt64() {
+		return "", errSize
+	}
+	return bytes.String(), nil
+}
+
+// Bool returns "true" or "false" for the usual spellings of either.
+func Bool(text string) (string, error) {
+	switch strings.ToLower(Value(text)) {
+	case "true", "t", "1", "yes", "y", "on":
+		return "true", nil
+	case "false", "f", "0", "no", "n", "off":
+		return "false", nil
+	}
+	return "", errBool
+}

@@ -1,0 +1,86 @@
+package nodeconfig
+
+import (
+	"strings"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/kube"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// DefaultListen is the address of a node without the setting listen.
+const DefaultListen = "127.0.0.1:7400"
+
+// Node holds the settings of a node, except for its credentials.
+type Node struct {
+	Config   raftlease.Config
+	Cluster  string // for ParseCluster
+	LogStore string // for ParseLogStore
+}
+
+// Settings returns the settings that are stored in n.
+func (n *Node) Settings() []Setting {
+	c := &n.Config
+	return []Setting{
+		{"id", &c.ID, plain, "name of the node in output and certificates (default: the host name)"},
+		{"dir", &c.Dir, Path, "data directory; each node needs its own"},
+		{"listen", &c.Listen, plain, "host:port for Raft and clients"},
+		{"cluster", &n.Cluster, plain, "cluster to form or join, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`"},
+		{"voters", &c.Voters, input.Integer, "number of voters with kube:NAME or DATABASE#NAME; must be odd (default 3)"},
+		{"first-token", &c.FirstToken, input.Integer, "lowest fencing token of a new cluster; no effect on one that has started (default: derived from the clock)"},
+		{"max-names", &c.Quota.Names, input.Integer, "maximum number of names with a lease or data; the same on all nodes (default 100000)"},
+		{"max-data", &c.Quota.Data, input.Size, "maximum size of the data of all names, in bytes; the same on all nodes (default 16777216)"},
+		{"log-store", &n.LogStore, plain, "where this node keeps the Raft log, `journal|boltdb`; the directory is converted at start"},
+		{"rules", &c.Rules, Path, "`file` of access rules (default: every client may use every lease)"},
+	}
+}
+
+// wantCluster lists the forms of the setting cluster. It has no default, because a node cannot know by
+// itself whether a cluster already exists.
+const wantCluster = `founders:host:port,… (the addresses of all voters), kube:NAME (in Kubernetes), ` +
+	`DATABASE#NAME (a cluster record in a database, such as postgres://app@db/app#orders) ` +
+	`or alone (a single process); use the same value on all nodes`
+
+// ParseCluster returns the cluster that text names. It leaves the form DATABASE#NAME to inDatabase. Its
+// own errors do not show a text that may contain a password.
+func ParseCluster(text string, inDatabase func(database, name string) (raftlease.Cluster, error)) (raftlease.Cluster, error) {
+	kind, value, _ := strings.Cut(text, ":")
+	kind, value = strings.ToLower(strings.TrimSpace(kind)), input.Value(value)
+	switch at, addrs := strings.LastIndexByte(text, '#'), input.Addresses(value); {
+	case strings.EqualFold(text, "alone"):
+		return raftlease.Alone(), nil
+	case kind == "founders" && len(addrs) > 0:
+		return raftlease.Founders(addrs...), nil
+	case kind == "kube" && value != "":
+		return kube.Cluster(value), nil
+	case at >= 0:
+		return inDatabase(text[:at], text[at+1:])
+	case strings.ContainsAny(text, "@="):
+		text = "…"
+	}
+	var f lease.Faults
+	f.Add("cluster", text, wantCluster)
+	return raftlease.Cluster{}, f.Err()
+}
+
+// ParseLogStore returns the journal or the one of others that has this name.
+func ParseLogStore(name string, others ...raftlease.LogStore) (raftlease.LogStore, error) {
+	for _, s := range append([]raftlease.LogStore{{}}, others...) {
+		if strings.EqualFold(name, s.String()) {
+			return s, nil
+		}
+	}
+	var f lease.Faults
+	f.Add("log-store", name, "journal or boltdb")
+	return raftlease.LogStore{}, f.Err()
+}
+
+// SettingOf returns the name that the setting for a field of raftlease.Config has, if there is one.
+func SettingOf(field string) string {
+	name := strings.ToLower(field)
+	if name == "firsttoken" {
+		return "first-token"
+	}
+	return strings.Replace(name, "quota.", "max-", 1)
+}

@@ -1,0 +1,90 @@
+// Package nodeconfig turns settings given as text into the configuration of a node. A setting has a
+// name such as max-data, which is both the flag --max-data and the variable RAFTLEASE_MAX_DATA.
+//
+// The command raftlease and package envconfig both take their settings from the lists in this package,
+// so a variable cannot mean different things to them. node.go has the settings of a node, and
+// credentials.go those that clients have too.
+package nodeconfig
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/input"
+)
+
+// Setting is one named value of a configuration.
+type Setting struct {
+	Name   string
+	Target any // the *string, *bool, *int or *uint64 that holds the value
+
+	// Normalize rewrites the value as a person typed it into the spelling that package strconv reads.
+	// Its errors begin with "want".
+	Normalize func(text string) (string, error)
+
+	Usage string // the help text of the flag
+}
+
+// Variable returns the name of the environment variable for the setting or flag name.
+func Variable(name string) string {
+	return "RAFTLEASE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+}
+
+// Lookup returns the value of a variable, and whether it is set. A blank variable counts as unset.
+func Lookup(env func(string) (string, bool), variable string) (string, bool) {
+	value, ok := env(variable)
+	return value, ok && input.Value(value) != ""
+}
+
+// Set parses text and stores it in the target. Its errors begin with "want".
+func (s Setting) Set(text string) error {
+	text, err := s.Normalize(text)
+	if err != nil {
+		return err
+	}
+	switch target := s.Target.(type) {
+	case *string:
+		*target = text
+	case *bool:
+		*target = text == "true"
+	case *int:
+		*target, err = strconv.Atoi(text)
+	case *uint64:
+		*target, err = strconv.ParseUint(text, 10, 64)
+	}
+	if err != nil {
+		return input.ErrRange
+	}
+	return nil
+}
+
+func plain(text string) (string, error) { return input.Value(text), nil }
+
+// Path expands ~ and ~user, which no shell does in --dir=~/data or in a unit file.
+//
+// A path that exists exactly as it was typed is kept. Otherwise a node whose data directory has
+// quotes or a ~ in its name would start with an empty one.
+func Path(text string) (string, error) {
+	if _, err := os.Lstat(text); err == nil {
+		return text, nil
+	}
+	path := input.Value(text)
+	first := path[:strings.IndexAny(path+"/", "/"+string(os.PathSeparator))]
+	switch name, tilde := strings.CutPrefix(first, "~"); {
+	case !tilde:
+	case name == "":
+		home, err := os.UserHomeDir()
+		if err != nil {
+			return "", fmt.Errorf("want a path without ~, such as /var/lib/raftlease: %w", err)
+		}
+		return home + path[len(first):], nil
+	default:
+		if u, err := user.Lookup(name); err == nil { // otherwise a shell keeps it, too
+			return u.HomeDir + path[len(first):], nil
+		}
+	}
+	return path, nil
+}
