@@ -32,7 +32,7 @@ func (d Directory) String() string { return "data directory " + string(d) }
 // Missing reports whether no node has ever had d.
 func (d Directory) Missing() bool {
 	_, err := os.Stat(filepath.Join(string(d), dbFile))
-	return errors.Is(err, fs.ErrNotExist)
+	return errors.Is(err, fs.ErrNotExist) && checkUnused(string(d)) == nil
 }
 
 var errInUse = Mark(ErrDirectory, errors.New("in use by another process, or by another node in this process: "+
@@ -57,7 +57,7 @@ func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose f
 		return nil, nil, advise(err)
 	}
 	owner := ownerOf(dir)
-	err = makeDir(filepath.Join(dir, snapshotDir), owner)
+	err = makeDir(dir, owner)
 	if err == nil {
 		err = keepPrivate(dir)
 	}
@@ -76,9 +76,9 @@ func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose f
 	}
 	b := &boltVolume{volume: &volume{table: t, snapshots: filepath.Join(dir, snapshotDir), lock: lockOf(t.file), owner: owner}, path: filepath.Join(dir, boltFile)}
 	var v Volume = b.volume
-	err = errors.Join(owner.give(t.path), owner.give(t.journal.file.Name()))
+	err = errors.Join(owner.give(t.path), owner.give(t.journal.file.Name()), makeDir(b.snapshots, owner)) // after the table: see checkUnused
 	if err != nil {
-		return nil, nil, errors.Join(err, b.Close())
+		return nil, nil, errors.Join(advise(err), b.Close())
 	}
 	if err = b.load(records); err == nil {
 		if _, unsupported := identityIn(records); unsupported == nil { // else the Store refuses it
@@ -126,7 +126,7 @@ func advise(err error) error {
 		advice = "choose a path that is a directory or can be created as one"
 	case errors.Is(err, syscall.ENOSPC):
 		advice = "free up space on this file system"
-	case errors.Is(err, errDamaged):
+	case errors.Is(err, ErrDamaged):
 		return damaged(err)
 	default:
 		return Mark(ErrDisk, err)

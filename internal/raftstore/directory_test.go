@@ -90,7 +90,7 @@ func TestDirectory_DamageIsRefused(t *testing.T) {
 		damage func(dir string) error
 		says   string
 	}{
-		"the table is gone":  {func(dir string) error { return os.Remove(filepath.Join(dir, dbFile)) }, "the file is missing, but snapshots exist"},
+		"the table is gone":  {func(dir string) error { return os.Remove(filepath.Join(dir, dbFile)) }, "the file is missing, but journal exists"},
 		"the table is empty": {cut(0), "the file is empty"},
 		"cut off early":      {cut(5000), dbFile},
 		"cut off late":       {cut(40_000), dbFile},

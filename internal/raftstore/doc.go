@@ -24,8 +24,9 @@
 //     gives each a timeout, claim.go keeps the claim, and level.go numbers the format levels.
 //   - The interfaces between the layers: disk.go.
 //   - The directory: directory.go, volume.go, table.go (bbolt), journal.go (the write-ahead file in
-//     front of bbolt), pages.go (verifies a bbolt file before bbolt reads it) and private.go (file
-//     permissions).
+//     front of bbolt), watermark.go (detects lost frames), pages.go (verifies a bbolt file before bbolt
+//     reads it), damage.go (reports damage and sets damaged files aside), private.go (file permissions),
+//     owner.go (file owners) and link.go (symbolic links).
 //   - The raft-boltdb log store: logstore.go, bolt.go and boltread.go.
 //   - Migration from the first release: legacy.go, together with package legacy.
 package raftstore

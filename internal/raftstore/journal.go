@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -31,9 +32,9 @@ const (
 // one behind the other. When it is full, all of its changes go to the table at once, and it
 // begins anew.
 //
-// There are two copies of each frame, which one flush makes durable. So a frame of which
-// neither is whole was cut off by a crash, and nobody was told that it is durable. With one
-// copy it could as well be damaged, and with it a vote.
+// There are two copies of each frame, which one flush makes durable, so one of them may be damaged.
+// A frame of which neither is whole was torn by a crash and never acknowledged, unless the
+// watermark (watermark.go) shows that it was flushed.
 type journal struct {
 	file    *os.File
 	id      [8]byte // random, and the beginning of each copy: that of another directory is refused
@@ -41,15 +42,22 @@ type journal struct {
 	end     int     // of the frames in each copy
 	changes Records // by all frames that the table does not have
 	frame   []byte  // reused
+
+	watermark uint64 // as last written; 0 if the file has none
+	flushed   uint64 // the watermark that is known to be durable
 }
 
 // openJournal opens the file at path, and adds its changes to the records of the table. It
 // makes the file when the table knows of none. The first write after that goes to the table.
 func openJournal(path string, records Records) (*journal, error) {
 	j := &journal{next: 1, end: journalSize, changes: Records{}}
-	known := records[journalKey]
+	known, watermark := records[journalKey], records[watermarkKey]
 	delete(records, journalKey)
+	delete(records, watermarkKey)
 	if known == nil {
+		if hasFrames(path) {
+			return nil, damage("the file has writes, but %s knows of no journal", dbFile)
+		}
 		_, _ = rand.Read(j.id[:]) // never fails (crypto/rand)
 		return j, j.make(path)
 	}
@@ -65,7 +73,16 @@ func openJournal(path string, records Records) (*journal, error) {
 		return nil, err
 	}
 	byPages(f)
-	if err := j.read(f); err != nil {
+	j.file = f
+	least := uint64(0)
+	if number, ok := bytes.CutPrefix(watermark, known); ok && len(number) == 8 {
+		least = binary.BigEndian.Uint64(number)
+	}
+	err = j.read(least)
+	if err == nil {
+		err = j.flush() // a process that crashed may have left what was read in the page cache only
+	}
+	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	for key, value := range j.changes {
@@ -73,8 +90,16 @@ func openJournal(path string, records Records) (*journal, error) {
 			delete(records, key)
 		}
 	}
-	j.file = f
 	return j, nil
+}
+
+// hasFrames reports whether the file at path is a journal with a frame. The table refers to a journal
+// before its first frame is written, so an interrupted first start leaves none.
+func hasFrames(path string) bool {
+	var j journal
+	b, _ := os.ReadFile(path) // journal.make reports a file that cannot be opened
+	_, payload := j.frameIn(b[copy(j.id[:], b):])
+	return payload != nil
 }
 
 // make makes the file, with all the room that it will ever need.
@@ -86,6 +111,8 @@ func (j *journal) make(path string) error {
 	b := make([]byte, 2*journalSize)
 	copy(b, j.id[:])
 	copy(b[journalSize:], j.id[:])
+	j.watermark, j.flushed = j.next, j.next
+	copy(b[watermarkAt:], j.encodeWatermark(j.watermark))
 	for page := range slices.Chunk(b, os.Getpagesize()) { // see byPages
 		if _, err = f.Write(page); err != nil {
 			break
@@ -98,12 +125,9 @@ func (j *journal) make(path string) error {
 	return nil
 }
 
-// record returns what the table keeps about the journal when it has all changes.
-func (j *journal) record() []byte { return binary.BigEndian.AppendUint64(j.id[:], j.next) }
-
-// read reads the frames from number next on.
-func (j *journal) read(f io.Reader) error {
-	b, err := io.ReadAll(io.LimitReader(f, 2*journalSize+1))
+// read reads the frames from number next on. For least, see checkComplete.
+func (j *journal) read(least uint64) error {
+	b, err := io.ReadAll(io.LimitReader(j.file, 2*journalSize+1))
 	if err != nil {
 		return err
 	}
@@ -114,19 +138,16 @@ func (j *journal) read(f io.Reader) error {
 		return damage("the file does not belong to this %s", dbFile)
 	}
 	for _, c := range [][]byte{b[:journalSize], b[journalSize:]} {
-		if first, payload, _ := j.frameIn(c[len(j.id):]); payload != nil && first > j.next {
+		if first, payload := j.frameIn(c[len(j.id):]); payload != nil && first > j.next {
 			return damage("the file is newer than %s", dbFile)
 		}
 	}
 	for at := len(j.id); ; {
-		payload, length := j.find(b, at)
-		at = min(at+frameHead+length, journalSize)
+		payload := j.find(b, at)
+		at = min(at+frameHead+len(payload), journalSize)
 		j.next++ // also that of a frame that was cut off: a part of it may be on the disk
 		if payload == nil {
-			if later, _ := j.find(b, at); later != nil {
-				return damage("both copies of frame %d are invalid", j.next-1)
-			}
-			return nil
+			return j.checkComplete(b, j.next-1, least)
 		}
 		if err := addChanges(j.changes, payload); err != nil {
 			return damage("frame %d: %w", j.next-1, err)
@@ -134,30 +155,28 @@ func (j *journal) read(f io.Reader) error {
 	}
 }
 
-// find returns the payload of the next frame, which begins at this place in either copy, and
-// its length by its heads. The payload is nil when neither is whole.
-func (j *journal) find(b []byte, at int) (payload []byte, length int) {
+// find returns the payload of the next frame, which begins at this place in either copy. It
+// returns nil when neither is whole.
+func (j *journal) find(b []byte, at int) []byte {
 	for _, c := range [][]byte{b[at:journalSize], b[journalSize+at:]} {
-		if number, p, n := j.frameIn(c); number == j.next {
-			if length = n; p != nil {
-				return p, n
-			}
+		if number, payload := j.frameIn(c); number == j.next && payload != nil {
+			return payload
 		}
 	}
-	return nil, length
+	return nil
 }
 
 // frameIn reads the frame at the beginning of b. The payload is nil when it is not whole.
-func (j *journal) frameIn(b []byte) (number uint64, payload []byte, length int) {
+func (j *journal) frameIn(b []byte) (number uint64, payload []byte) {
 	if len(b) < frameHead {
-		return 0, nil, 0
+		return 0, nil
 	}
 	head, b := b[:frameHead], b[frameHead:]
-	length = min(int(binary.BigEndian.Uint32(head[8:])), len(b))
+	length := min(uint64(binary.BigEndian.Uint32(head[8:])), uint64(len(b)))
 	if j.checksum(head[:12], b[:length]) == binary.BigEndian.Uint32(head[12:]) {
 		payload = b[:length]
 	}
-	return binary.BigEndian.Uint64(head), payload, length
+	return binary.BigEndian.Uint64(head), payload
 }
 
 func (j *journal) checksum(head, payload []byte) uint32 {
@@ -169,7 +188,7 @@ func (j *journal) checksum(head, payload []byte) uint32 {
 func (j *journal) write(changes Records) (bool, error) {
 	b := appendChanges(append(j.frame[:0], make([]byte, frameHead)...), changes)
 	j.frame = b
-	if j.end+len(b) > journalSize {
+	if j.end+len(b) > watermarkAt {
 		return false, nil
 	}
 	binary.BigEndian.PutUint64(b, j.next)
@@ -180,13 +199,21 @@ func (j *journal) write(changes Records) (bool, error) {
 			return false, err
 		}
 	}
-	if err := flush(j.file); err != nil {
-		return false, fmt.Errorf("flush: %w", err)
+	if err := j.flush(); err != nil {
+		return false, err
 	}
 	j.end += len(b)
 	j.next++
 	maps.Copy(j.changes, changes)
-	return true, nil
+	return true, j.setWatermark(j.next)
+}
+
+func (j *journal) flush() error {
+	if err := flush(j.file); err != nil {
+		return fmt.Errorf("flush: %w", err)
+	}
+	j.flushed = j.watermark
+	return nil
 }
 
 // changeHead is what stands before a key and its value: their lengths. That of a value is one

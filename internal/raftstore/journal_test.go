@@ -31,6 +31,7 @@ func TestJournal_AWriteIsCutOff(t *testing.T) {
 				copy(after[at:at+sector], before[at:at+sector])
 			}
 		}
+		copy(after[watermarkAt:journalSize], before[watermarkAt:]) // it is written after the flush
 		must(t, os.WriteFile(path, after, 0o600))
 		s = mustOpen(t, Directory(dir), Options{})
 		end, err := s.Logs.LastIndex()

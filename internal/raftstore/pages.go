@@ -3,15 +3,12 @@ package raftstore
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"io"
 	"math"
 	"slices"
 )
-
-var errDamaged = errors.New("corruption detected")
 
 // pages reads a bbolt file as the pages it consists of. bbolt itself checks only
 // how a file begins; on damage further on it panics or faults, partly on goroutines
@@ -47,10 +44,6 @@ const (
 type meta struct{ size, root, freelist, end, tx uint64 }
 
 var native = binary.NativeEndian
-
-func damage(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{errDamaged}, args...)...)
-}
 
 // meta reads one of the two meta pages, which take turns. The older one has to be
 // in order too: bbolt would make do with either, and forget the last write.

@@ -15,7 +15,7 @@ import (
 // reads it sees all leases, and who writes it could forge a vote. That includes dir, unless it has
 // other content, another owner or the sticky bit: then it may be the root of a volume, or a mistake.
 func keepPrivate(dir string) error {
-	own := map[string]fs.FileMode{dbFile: 0o600, journalFile: 0o600, boltFile: 0o600, snapshotDir: 0o700}
+	own := map[string]fs.FileMode{dbFile: 0o600, journalFile: 0o600, boltFile: 0o600, snapshotDir: 0o700, damagedDir: 0o700}
 	for name, mode := range own {
 		if err := restrict(filepath.Join(dir, name), mode); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -52,9 +52,13 @@ func restrict(path string, mode fs.FileMode) error {
 
 // unshared reports whether dir has the owner of its content, and is not meant for all users as /tmp is.
 func unshared(dir string) bool {
-	var x, y syscall.Stat_t
-	return syscall.Stat(dir, &x) == nil && syscall.Stat(filepath.Join(dir, snapshotDir), &y) == nil &&
-		x.Uid == y.Uid && x.Mode&syscall.S_ISVTX == 0
+	var s syscall.Stat_t
+	if syscall.Stat(dir, &s) != nil || s.Mode&syscall.S_ISVTX != 0 {
+		return false
+	}
+	content := syscall.Stat_t{Uid: uint32(os.Geteuid())}
+	_ = syscall.Stat(filepath.Join(dir, dbFile), &content) // if it is missing, this process creates it
+	return s.Uid == content.Uid
 }
 
 // OpenToAll reports whether every user may remove or replace the files in dir, and this process could change that.

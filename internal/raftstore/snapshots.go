@@ -65,7 +65,7 @@ func (s *snapshots) load(records Records) error {
 		return s.clean()
 	}
 	err := s.check(s.kept[0])
-	if errors.Is(err, errDamaged) {
+	if errors.Is(err, ErrDamaged) {
 		older := s.kept[1:]
 		if len(older) == 0 || !s.entries.has(older[0]) || !s.entries.has(s.kept[0]) {
 			return damaged(fmt.Errorf("%w, and the log does not reach back to an older snapshot", err))

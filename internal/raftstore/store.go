@@ -169,11 +169,6 @@ func (s *Store) load(records Records, o Options) error {
 	return nil
 }
 
-// damaged says what to do about a disk that is damaged.
-func damaged(err error) error {
-	return Mark(ErrDisk, fmt.Errorf("%w; start this node with an empty directory to rejoin the cluster", err))
-}
-
 // start begins to watch the disk.
 func (s *Store) start(o Options) {
 	s.background.Go(func() {

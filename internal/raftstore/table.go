@@ -108,8 +108,8 @@ func (t *table) open(readOnly bool) error {
 // makeTable makes a file that is there with all of fresh or not at all, however it
 // is interrupted, also when two processes do it at once.
 func makeTable(path string, fresh Records) error {
-	if others, err := os.ReadDir(filepath.Join(filepath.Dir(path), snapshotDir)); err != nil || len(others) > 0 {
-		return errors.Join(damage("the file is missing, but snapshots exist"), err)
+	if err := checkUnused(filepath.Dir(path)); err != nil {
+		return err
 	}
 	next, err := writeTable(filepath.Dir(path), fresh)
 	if err != nil {
@@ -208,9 +208,13 @@ func (t *table) Write(changes Records) error {
 	if written, err := t.journal.write(changes); written || err != nil {
 		return err
 	}
+	position, err := t.journal.position()
+	if err != nil {
+		return err
+	}
 	all := t.journal.changes
 	maps.Copy(all, changes)
-	all[journalKey] = t.journal.record()
+	maps.Copy(all, position)
 	if err := t.commit(all); err != nil {
 		return err
 	}

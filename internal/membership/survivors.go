@@ -1,0 +1,133 @@
+package membership
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+const (
+	survivorsWait  = 10 * time.Second // covers the election after the damaged node has stopped leading
+	survivorsPause = time.Second
+)
+
+// AwaitSurvivors returns nil once a majority of the cluster's voters, with their leader, runs without
+// this node. Those voters have every committed entry, so a node whose data is damaged may then join
+// as a new server. After ten seconds it returns why that is not so. cfg.Store is not used.
+//
+// Emptying a directory without this check could end the cluster: empty founders form a new one at
+// once, and a registry replaces one whose voters are gone. A damaged node answers no probe, so the
+// last node to pass the check leaves a majority that has its data.
+func AwaitSurvivors(ctx context.Context, cfg Config, node string) error {
+	deadline := time.Now().Add(survivorsWait)
+	for {
+		err := checkSurvivors(ctx, cfg, node)
+		if err == nil || !time.Now().Before(deadline) {
+			return err
+		}
+		select {
+		case <-time.After(survivorsPause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func checkSurvivors(ctx context.Context, cfg Config, node string) error {
+	addresses, want, err := survivorAddresses(ctx, cfg, node)
+	if err != nil {
+		return err
+	}
+	// The leader and its voters need not be at the configured addresses.
+	for _, g := range probeAnonymously(ctx, cfg.Calls, addresses) {
+		for _, s := range g.Members {
+			if s.Voter && s.Address != "" {
+				addresses = append(addresses, s.Address)
+			}
+		}
+	}
+	answers := probeAnonymously(ctx, cfg.Calls, addresses)
+	for _, g := range answers {
+		if g.Leads && (want == "" || g.Cluster == want) && majorityAnswered(g, answers) {
+			return nil
+		}
+	}
+	return errors.New("no leader with a majority of the voters answers")
+}
+
+// survivorAddresses returns where other members may be, and with a registry the ID of their cluster.
+func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses []string, clusterID string, err error) {
+	registry := cfg.Cluster.Registry()
+	switch {
+	case cfg.Join != "":
+		return []string{cfg.Join}, "", nil
+	case registry == nil:
+		return slices.Clone(cfg.Cluster.Founders()), "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	record, err := registry.Load(ctx)
+	if err != nil {
+		return nil, "", fmt.Errorf("read the cluster record: %w", err)
+	}
+	if record.Cluster == "" {
+		return nil, "", errors.New("the cluster record names no cluster")
+	}
+	// A registry may store the caller's address under its server ID, which is unreadable. A stand-in
+	// that is the same at every start keeps a crash loop from adding entries.
+	standIn := sha256.Sum256([]byte(node))
+	self := cluster.Replica{Node: node, Server: hex.EncodeToString(standIn[:8]), Dir: cfg.Dir, Address: cfg.Listen}
+	if wildcard(self.Address) {
+		_, port, _ := net.SplitHostPort(self.Address)
+		self.Address = net.JoinHostPort(ownHost(), port)
+	}
+	addresses, err = registry.Find(ctx, self)
+	if err != nil && len(addresses) == 0 {
+		return nil, "", fmt.Errorf("look up the other replicas: %w", err)
+	}
+	return addresses, record.Cluster, nil
+}
+
+// probeAnonymously returns the answers from these addresses. The probes name no sender, so they change nothing.
+func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (answers []Greeting) {
+	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var probes sync.WaitGroup
+	for _, address := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
+		probes.Go(func() {
+			g, err := calls.Hello(ctx, address, Server{}, "")
+			if err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers = append(answers, g)
+			}
+		})
+	}
+	probes.Wait()
+	return answers
+}
+
+// majorityAnswered reports whether most of the leader's voters are among the answers. A leader
+// alone proves nothing: it notices only after a while that it has lost its majority.
+func majorityAnswered(leader Greeting, answers []Greeting) bool {
+	voters, answered := 0, 0
+	for _, s := range leader.Members {
+		if !s.Voter {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(answers, func(g Greeting) bool { return g.From.Disk == s.Disk && g.Cluster == leader.Cluster }) {
+			answered++
+		}
+	}
+	return 2*answered > voters
+}

@@ -1,0 +1,64 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/raftlease/raftlease/internal/fsync"
+)
+
+// damagedDir is the subdirectory into which SetAside moves a node's files.
+const damagedDir = "damaged"
+
+// ErrDamaged means that stored data is missing or corrupt. Open reports it as an ErrDisk too.
+var ErrDamaged = errors.New("corruption detected")
+
+// damage returns an ErrDamaged with these details.
+func damage(format string, args ...any) error {
+	return fmt.Errorf("%w: "+format, append([]any{ErrDamaged}, args...)...)
+}
+
+// damaged adds the next step to an error about damage. Emptying the directory is safe only while other
+// nodes have the state: a cluster that starts anew would grant leases that are still held.
+func damaged(err error) error {
+	return Mark(ErrDisk, Mark(ErrDamaged, fmt.Errorf("%w; if other nodes have the cluster's state, start this node with an empty directory to rejoin them; "+
+		"otherwise restore a backup, or wait for the longest TTL in use before you start over without the data", err)))
+}
+
+// checkUnused returns an error if dir has no table but shows that it once had one. The table is
+// created first, so no crash leaves any of the other files without it.
+func checkUnused(dir string) error {
+	for _, name := range []string{journalFile, boltFile, snapshotDir} {
+		// In this order, because another process may be creating the directory.
+		if exists(filepath.Join(dir, name)) && !exists(filepath.Join(dir, dbFile)) {
+			return damage("the file is missing, but %s exists", name)
+		}
+	}
+	return nil
+}
+
+// SetAside moves the files of a damaged directory into a subdirectory, whose path it returns. They
+// replace those of an earlier call. The next Open creates a new server ID, so the server that may have
+// lost a vote or a log entry never takes part again.
+//
+// The table has the old ID, and moves first. After a crash the directory is therefore still damaged, or empty.
+func (d Directory) SetAside() (string, error) {
+	aside := filepath.Join(string(d), damagedDir)
+	err := makeDir(aside, nil)
+	for _, name := range []string{dbFile, journalFile, boltFile, snapshotDir} {
+		from, to := filepath.Join(string(d), name), filepath.Join(aside, name)
+		if err != nil || !exists(from) {
+			continue
+		}
+		err = os.RemoveAll(to)
+		if err == nil {
+			err = errors.Join(os.Rename(from, to), fsync.Dir(aside), fsync.Dir(string(d)))
+		}
+	}
+	if err != nil {
+		return "", fmt.Errorf("move the damaged files of %s: %w", d, advise(err))
+	}
+	return aside, nil
+}

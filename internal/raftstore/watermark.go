@@ -1,0 +1,91 @@
+package raftstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+)
+
+// The watermark is a frame number, stored at the end of the journal's first copy. Every frame below it
+// was flushed. It tells lost frames from frames that were never written, which look the same.
+//
+// It is written after a frame's flush and before the write is acknowledged, and the next flush makes it
+// durable. So it is never ahead of the disk, and a crash cannot cause a refusal. It is exact after a
+// process has crashed, and at most one write behind after a power failure.
+//
+// One damaged range that covers both copies of a frame also covers the watermark, which lies between them.
+const (
+	watermarkSize = 12 // number 8, checksum 4
+	watermarkAt   = journalSize - watermarkSize
+
+	// watermarkKey is a record in the table: a copy of the journalKey record, then a watermark that was
+	// durable when the table was written. Releases without watermarks keep this record but change the
+	// journalKey record with their first write. A journal must have a watermark exactly while they match.
+	watermarkKey = "journal-watermark"
+)
+
+func (j *journal) encodeWatermark(number uint64) []byte {
+	b := binary.BigEndian.AppendUint64(nil, number)
+	return binary.BigEndian.AppendUint32(b, j.checksum(b, nil))
+}
+
+// setWatermark writes the watermark, without a flush.
+func (j *journal) setWatermark(number uint64) error {
+	_, err := j.file.WriteAt(j.encodeWatermark(number), watermarkAt)
+	if err == nil {
+		j.watermark = number
+	}
+	return err
+}
+
+// position returns the records that the table stores together with all changes of the journal.
+func (j *journal) position() (Records, error) {
+	if j.watermark == 0 { // an earlier release wrote the journal
+		err := j.setWatermark(1)
+		if err == nil {
+			err = j.flush()
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	position := binary.BigEndian.AppendUint64(j.id[:], j.next)
+	return Records{journalKey: position, watermarkKey: binary.BigEndian.AppendUint64(slices.Clone(position), j.flushed)}, nil
+}
+
+// checkComplete returns an error unless a crash explains why the frames in file end before number
+// missing. least is the lowest watermark that the table allows, or 0 if it expects none.
+func (j *journal) checkComplete(file []byte, missing, least uint64) error {
+	if least == 0 {
+		return j.checkWithoutWatermark(file, missing)
+	}
+	stored := file[watermarkAt:journalSize]
+	j.watermark = binary.BigEndian.Uint64(stored)
+	switch {
+	case !bytes.Equal(stored, j.encodeWatermark(j.watermark)):
+		return damage("the count of its frames is invalid, so writes may be lost")
+	case j.watermark > missing:
+		return damage("both copies of frame %d are invalid", missing)
+	case j.watermark < least:
+		return damage("the file is older than %s", dbFile)
+	}
+	return nil
+}
+
+// checkWithoutWatermark is checkComplete for the journal of an earlier release. The ID of the second
+// copy also lies between the two copies of every frame, and no crash leaves a frame behind a torn one.
+func (j *journal) checkWithoutWatermark(file []byte, missing uint64) error {
+	if !bytes.HasPrefix(file[journalSize:], j.id[:]) {
+		return damage("the beginning of the second copy is invalid, so writes may be lost")
+	}
+	for rest := file; len(rest) >= frameHead; rest = rest[1:] {
+		number := binary.BigEndian.Uint64(rest)
+		if number <= missing || number > missing+journalSize/frameHead {
+			continue
+		}
+		if _, payload := j.frameIn(rest); payload != nil {
+			return damage("both copies of frame %d are invalid", missing)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package raftstore
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+const block = 4096
+
+// journaled returns a directory whose journal has entries 2 to 200, in about four blocks of each copy.
+func journaled(t *testing.T) (dir string, file []byte) {
+	dir = t.TempDir()
+	s := mustOpen(t, Directory(dir), Options{})
+	for i := uint64(1); i <= 200; i++ {
+		must(t, s.Logs.StoreLog(entry(i)))
+	}
+	mustClose(t, s)
+	file, err := os.ReadFile(filepath.Join(dir, journalFile))
+	must(t, err)
+	return dir, file
+}
+
+// dropWatermark makes the directory one that a release without watermarks has written to last.
+func dropWatermark(t *testing.T, dir string, file []byte) {
+	table, records, err := openTable(filepath.Join(dir, dbFile), nil)
+	must(t, err)
+	stale := bytes.Clone(records[watermarkKey])
+	stale[15]--
+	must(t, table.Write(Records{watermarkKey: stale}), table.Close())
+	clear(file[watermarkAt:journalSize])
+}
+
+// opensWith reports whether dir opens with file as its journal, in which these ranges are zeroed.
+// It fails the test if an entry is missing then, or if the refusal is not for damage.
+func opensWith(t *testing.T, dir string, file []byte, zeroed ...[2]int) bool {
+	t.Helper()
+	file = bytes.Clone(file)
+	for _, r := range zeroed {
+		clear(file[r[0]:r[1]])
+	}
+	must(t, os.WriteFile(filepath.Join(dir, journalFile), file, 0o600))
+	s, err := Open(Directory(dir), Options{})
+	if err != nil {
+		if !errors.Is(err, ErrDamaged) {
+			t.Errorf("zeroed %v: got %v, want %v", zeroed, err, ErrDamaged)
+		}
+		return false
+	}
+	defer mustClose(t, s)
+	if _, last := s.Last(); last != 200 {
+		t.Errorf("zeroed %v: the store opened with %d of 200 entries", zeroed, last)
+	}
+	return true
+}
+
+func TestJournal_LostFramesAreNeverATornWrite(t *testing.T) {
+	dir, file := journaled(t)
+	end := len(bytes.TrimRight(file[:watermarkAt], "\x00"))
+	for _, at := range []int{8, 100, block, 2 * block, end / block * block, end - 1} {
+		for _, zeroed := range [][][2]int{
+			{{at, 2 * journalSize}},
+			{{at, journalSize}, {journalSize + at, 2 * journalSize}},
+			{{at, at + block}, {journalSize + at, journalSize + at + block}},
+		} {
+			if opensWith(t, dir, file, zeroed...) {
+				t.Errorf("zeroed %v: not refused", zeroed)
+			}
+		}
+		for _, oneCopy := range [][2]int{{0, at}, {at, watermarkAt}, {journalSize, journalSize + at}, {journalSize + at, 2 * journalSize}} {
+			if !opensWith(t, dir, file, oneCopy) {
+				t.Errorf("zeroed %v: the other copy was not read", oneCopy)
+			}
+		}
+	}
+}
+
+func TestJournal_OfAReleaseWithoutWatermarks(t *testing.T) {
+	dir, file := journaled(t)
+	dropWatermark(t, dir, file)
+	if opensWith(t, dir, file, [2]int{block, 2 * journalSize}) {
+		t.Error("a zeroed end was not refused")
+	}
+	if opensWith(t, dir, file, [2]int{block, 2 * block}, [2]int{journalSize + block, journalSize + 2*block}) {
+		t.Error("a gap in both copies was not refused")
+	}
+	if !opensWith(t, dir, file) {
+		t.Fatal("the intact journal was refused")
+	}
+	s := mustOpen(t, Directory(dir), Options{})
+	must(t, s.SetIdentity(s.Identity()), s.Close())
+	upgraded, err := os.ReadFile(filepath.Join(dir, journalFile))
+	must(t, err)
+	if !opensWith(t, dir, upgraded) || opensWith(t, dir, upgraded, [2]int{watermarkAt, journalSize}) {
+		t.Error("the first write has not made the watermark mandatory")
+	}
+}
+
+// A copy of a running node's directory can have the files of different moments.
+func TestJournal_OlderThanTheTableIsRefused(t *testing.T) {
+	dir, old := journaled(t)
+	for i := uint64(201); i < 205; i += 2 {
+		s := mustOpen(t, Directory(dir), Options{})
+		must(t, s.Logs.StoreLog(entry(i)), s.Logs.StoreLog(entry(i+1)), s.Close())
+	}
+	must(t, os.WriteFile(filepath.Join(dir, journalFile), old, 0o600))
+	refused(t, Directory(dir), "the file is older than raft.db")
+}
+
+func TestJournal_IsNotOverwrittenForANewTable(t *testing.T) {
+	dir, file := journaled(t)
+	unused := t.TempDir()
+	mustClose(t, mustOpen(t, Directory(unused), Options{}))
+	mustClose(t, mustOpen(t, Directory(unused), Options{})) // a first start that wrote nothing is no damage
+	must(t, os.Rename(filepath.Join(unused, dbFile), filepath.Join(dir, dbFile)))
+	refused(t, Directory(dir), "knows of no journal")
+	after, err := os.ReadFile(filepath.Join(dir, journalFile))
+	if err != nil || !bytes.Equal(after, file) {
+		t.Errorf("the journal has changed (%v)", err)
+	}
+}

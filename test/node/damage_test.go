@@ -1,0 +1,250 @@
+package node
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/boltstore"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
+)
+
+var (
+	damageSeed   = flag.Uint64("damage.seed", 0, "seed of the damage tests; 0 for a random one")
+	damageRounds = flag.Int("damage.rounds", 1, "how often the damage tests try each case, at new offsets")
+)
+
+const block = 4096
+
+// A damage changes a file's content from an offset on. nil deletes the file.
+type damage struct {
+	name  string
+	apply func(b []byte, at int) []byte
+}
+
+var damages = []damage{
+	{"delete", func([]byte, int) []byte { return nil }},
+	{"empty", func(b []byte, _ int) []byte { return b[:0] }},
+	{"zero all", func(b []byte, _ int) []byte { return zero(b, 0, len(b)) }},
+	{"truncate", func(b []byte, at int) []byte { return b[:at] }},
+	{"zero the end", func(b []byte, at int) []byte { return zero(b, at, len(b)) }},
+	{"zero the start", func(b []byte, at int) []byte { return zero(b, 0, at+1) }},
+	{"zero a block", func(b []byte, at int) []byte { return zero(b, at, at+block) }},
+	{"zero a block in both halves", func(b []byte, at int) []byte { // both copies of a journal frame
+		at %= max(len(b)/2, 1)
+		return zero(zero(b, at, at+block), len(b)/2+at, len(b)/2+at+block)
+	}},
+}
+
+func zero(b []byte, from, to int) []byte {
+	clear(b[from:min(to, len(b))])
+	return b
+}
+
+// A blow is one damage to one file. file is a name, or the number of a snapshot.
+type blow struct {
+	file    string
+	damage  damage
+	aligned bool
+}
+
+// damageCases returns every damage to each file, at a block boundary and at a random offset. For each
+// pair of files it returns the deletion of both, and perPair random combinations.
+func damageCases(r *rand.Rand, logStore raftlease.LogStore, perPair int) (cases [][]blow) {
+	files := []string{"raft.db", "journal", "0", "1"}
+	if logStore.String() == "boltdb" {
+		files = append(files, "raft-boltdb.db")
+	}
+	random := func(file string) blow { return blow{file, damages[r.IntN(len(damages))], r.IntN(2) == 0} }
+	for i, file := range files {
+		for j, d := range damages {
+			cases = append(cases, []blow{{file, d, true}})
+			if j >= 3 { // the others have no offset
+				cases = append(cases, []blow{{file, d, false}})
+			}
+		}
+		for _, other := range files[:i] {
+			cases = append(cases, []blow{{file, damages[0], true}, {other, damages[0], true}})
+			for range perPair {
+				cases = append(cases, []blow{random(file), random(other)})
+			}
+		}
+	}
+	return slices.Repeat(cases, *damageRounds)
+}
+
+// strike damages dir and describes what it did. Offsets lie in blocks that are in use.
+func strike(t *testing.T, r *rand.Rand, dir string, blows []blow) string {
+	snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
+	var done []string
+	for _, blow := range blows {
+		path := filepath.Join(dir, blow.file)
+		if n := int(blow.file[0] - '0'); n < 2 {
+			if n >= len(snapshots) {
+				continue
+			}
+			path = snapshots[n]
+		}
+		b, err := os.ReadFile(path)
+		noError(t, err)
+		var used []int
+		for at := 0; at < len(b); at += block {
+			if part := b[at:min(at+block, len(b))]; bytes.Count(part, []byte{0}) < len(part) {
+				used = append(used, at)
+			}
+		}
+		at := used[r.IntN(len(used))]
+		if !blow.aligned {
+			at += r.IntN(min(block, len(b)-at))
+		}
+		b = blow.damage.apply(b, at)
+		if b == nil {
+			noError(t, os.Remove(path))
+		} else {
+			noError(t, os.WriteFile(path, b, 0o600))
+		}
+		done = append(done, fmt.Sprintf("%s: %s at %d", filepath.Base(path), blow.damage.name, at))
+	}
+	return strings.Join(done, ", ")
+}
+
+// readFiles returns the content of all files below dir.
+func readFiles(t *testing.T, dir string) map[string]string {
+	files := map[string]string{}
+	noError(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		b, err := os.ReadFile(filepath.Join(dir, path))
+		files[path] = string(b)
+		return err
+	}))
+	return files
+}
+
+// preserved reports whether the files are unchanged. raft-boltdb commits an empty transaction when it
+// opens its file, which happens before the snapshots are checked, so that file only must not shrink.
+func preserved(before, after map[string]string) bool {
+	const file = "raft-boltdb.db"
+	if len(before[file]) > 0 && len(after[file]) >= len(before[file]) {
+		after[file] = before[file]
+	}
+	return maps.Equal(before, after)
+}
+
+func eachLogStore(t *testing.T, ids []string, f func(*testing.T, *nodetest.Cluster, raftlease.LogStore, *rand.Rand)) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
+		t.Run(logStore.String(), func(t *testing.T) {
+			seed := *damageSeed
+			if seed == 0 {
+				seed = rand.Uint64()
+			}
+			t.Logf("-damage.seed %d", seed)
+			nodetest.InMemory(t, ids, func(t *testing.T, c *nodetest.Cluster) {
+				f(t, c, logStore, rand.New(rand.NewPCG(seed, 0)))
+			})
+		})
+	}
+}
+
+func openWith(c *nodetest.Cluster, id string, logStore raftlease.LogStore) (*raftlease.Node, error) {
+	cfg := c.Config(id)
+	cfg.LogStore = logStore
+	n, err := c.OpenAs(cfg)
+	if err == nil {
+		c.Nodes[id] = n
+	}
+	return n, err
+}
+
+// ledger has the grants that were acknowledged.
+type ledger []lease.Grant
+
+func (l *ledger) grant(t *testing.T, n *raftlease.Node, count int) {
+	t.Helper()
+	for range count {
+		g, err := n.Acquire(nodetest.Context(t), fmt.Sprintf("job/%05d", len(*l)), "first", time.Hour)
+		noError(t, err)
+		*l = append(*l, g)
+	}
+}
+
+// check fails unless n has all grants with their tokens.
+func (l ledger) check(t *testing.T, n *raftlease.Node, after string) {
+	t.Helper()
+	all, err := n.List(nodetest.Context(t), "job/")
+	same := func(r lease.Record, g lease.Grant) bool { return r.Name == g.Name && r.Token == g.Token }
+	if err != nil || !slices.EqualFunc(all, l, same) {
+		t.Fatalf("%s: the node has %d of %d grants (%v)", after, len(all), len(l), err)
+	}
+}
+
+// A single node starts with every grant, or refuses to start and changes no file.
+func TestDamage_Alone(t *testing.T) {
+	eachLogStore(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore, r *rand.Rand) {
+		var grants ledger
+		for run := range 3 { // a restart moves the journal to the table
+			n, err := openWith(c, "a", logStore)
+			noError(t, err)
+			grants.grant(t, n, 40)
+			if run > 0 {
+				nodetest.Parts(n).Replica.Snapshot(100)
+			}
+			grants.grant(t, n, 30)
+			c.Close(n)
+		}
+		dir, intact := c.Config("a").Dir, t.TempDir()
+		noError(t, os.CopyFS(intact, os.DirFS(dir)))
+		outcomes := map[string]int{}
+		for _, blows := range damageCases(r, logStore, 4) {
+			noError(t, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(intact)))
+			what := strike(t, r, dir, blows)
+			before := readFiles(t, dir)
+			n, err := openWith(c, "a", logStore)
+			if err == nil {
+				outcomes["complete"]++
+				grants.check(t, n, what)
+				c.Close(n)
+				continue
+			}
+			outcomes["refused"]++
+			nodetest.Says(t, err, raftlease.ErrDisk, dir, "corruption detected", "restore a backup")
+			if t.Failed() || !preserved(before, readFiles(t, dir)) {
+				t.Fatalf("%s: the refusal is unclear, or has changed a file", what)
+			}
+		}
+		if t.Log(outcomes); len(outcomes) < 2 {
+			t.Error("want both outcomes")
+		}
+	})
+}
+
+// Without a snapshot, only the empty snapshots directory shows that a node has been here.
+func TestDamage_EveryFileIsDeleted(t *testing.T) {
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.Acquire(t, c.Start("a"), "job", "first")
+		c.Close(c.Nodes["a"])
+		dir := c.Config("a").Dir
+		for _, file := range []string{"raft.db", "journal"} {
+			noError(t, os.Remove(filepath.Join(dir, file)))
+			_, err := openWith(c, "a", raftlease.LogStore{})
+			nodetest.Says(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
+			_, err = raftlease.InspectDirectory(dir)
+			nodetest.Says(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
+		}
+	})
+}
