@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/history"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 )
 
 // Node is the source of the page's data. Implementations must be safe for concurrent use.
@@ -34,6 +35,8 @@ type Node interface {
 	// Look queries the leader for state that is not replicated, such as waiters, and records changes
 	// as events. It returns the remaining time of each named lease that is held.
 	Look(ctx context.Context, names []string) (left map[string]time.Duration, err error)
+	// Jobs returns the status of the jobs of package jobs, sorted by name. The caller may change the slice.
+	Jobs() []jobrecord.Status
 }
 
 // Limits of a request for the time that leases have left.
@@ -47,15 +50,17 @@ type handler struct {
 	process string // names the numbers of this process's events
 
 	shutdowns shutdowns
+	jobCache  jobCache
 }
 
-// Handler serves the page at "/", its data at /stream and /left, and the probes /livez, /started and /readyz.
+// Handler serves the page at "/", its data at /stream, /left and /jobs, and the probes /livez, /started and /readyz.
 func Handler(n Node) http.Handler {
 	h := &handler{node: n, process: fmt.Sprintf("%08x", rand.Uint32())}
 	h.shutdowns.byServer = map[*http.Server]context.Context{}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", h.page)
 	mux.HandleFunc("GET /stream", h.stream)
+	mux.HandleFunc("GET /jobs", h.jobs)
 	mux.HandleFunc("POST /left", h.left)
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answer(w, stopped(n)) })
 	mux.HandleFunc("GET /started", func(w http.ResponseWriter, _ *http.Request) { answer(w, n.Started()) })

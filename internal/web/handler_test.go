@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/history"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 )
 
 // node is one that has two leases.
@@ -24,6 +25,7 @@ type node struct {
 	*history.Log
 	health error
 	done   chan struct{}
+	jobs   []jobrecord.Status
 }
 
 func newNode() *node { return &node{Log: history.New(), done: make(chan struct{})} }

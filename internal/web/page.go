@@ -12,7 +12,7 @@ import (
 var files embed.FS
 
 // scripts are the parts of the page's one script, in order.
-var scripts = []string{"words", "known", "verdict", "axis", "table", "shards", "panel", "hands", "draw"}
+var scripts = []string{"words", "known", "verdict", "axis", "table", "shards", "jobs", "panel", "hands", "draw"}
 
 // page is the status page, and the policy under which browsers run nothing else in it: a
 // name of a lease is text, whatever is in it.

@@ -49,10 +49,11 @@ function draw() {
   rows(top)
   put($('#over'), over(box))
   if (!down) filters()
+  if (!down) jobs()
   if (t - asked > 250 && S.leader && pool.some(e => e.lease?.owner && left(e.lease) === undefined)) look()
   if (t - slowly < 240 || down) return
   slowly = t
-  if (selected || !routine || !$('#side').matches(':hover')) panel() // a fast list holds still under the pointer
+  if (selected || openJob || !routine || !$('#side').matches(':hover')) panel() // a fast list holds still under the pointer
   document.title = headline + ' · ' + (S.self || 'raftlease')
   attribute($('#icon'), 'href', 'data:image/svg+xml,' + encodeURIComponent(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24">${SHAPE[sign]}</svg>`))
 }

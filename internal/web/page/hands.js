@@ -13,10 +13,13 @@ addEventListener('resize', wake)
 
 const showPanel = yes => $('#side').classList.toggle('open', yes)
 
-function pick(name) {
+// pick opens the panel of a lease or of a job, and closes it without either.
+function pick(name, job = '') {
   selected = name
-  $('#side').classList.toggle('one', !!name)
-  showPanel(!!name)
+  openJob = job
+  if (job) loadJobs()
+  $('#side').classList.toggle('one', !!(name || job))
+  showPanel(!!(name || job))
   $('#side').scrollTop = 0
   panel()
   wake()
@@ -34,6 +37,7 @@ $('#q').oninput = e => {
   query = q
   at = -1
   refilter(narrower)
+  if (jobList.total) loadJobs()
   const above = list.getBoundingClientRect().top - 88
   if (above < 0) scrollBy(0, above)
   wake()

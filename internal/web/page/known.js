@@ -18,7 +18,8 @@ const known = () => S.live ? now() : S.heard + S.offset
 
 // The lease with which a replica of lease.Spread announces itself.
 const PRESENCE = /^(.+)\/replica\/[0-9a-f]{16}\/\d+\/[^/]+$/
-const classify = name => { if (name.includes('/replica/') && PRESENCE.test(name)) S.internal.add(name) }
+// That lease and the one that stores the record of a job are internal.
+const classify = name => { if (name.endsWith('/.job') || name.includes('/replica/') && PRESENCE.test(name)) S.internal.add(name) }
 
 let stirred = true // what a search finds may have changed
 
@@ -119,7 +120,7 @@ function endEvent(e, past) {
   const l = lease(e.name)
   l.past ||= []
   l.past.push({ a: e.held ? e.at - e.held : S.began, b: e.at, owner: e.owner, token: e.token, ttl: e.ttl, kind: ending(e) })
-  if (e.outcome === 'failed') S.failed.add(l.name); else if (e.outcome) S.failed.delete(l.name)
+  if (e.outcome === 'failed' && !S.internal.has(l.name)) S.failed.add(l.name); else if (e.outcome) S.failed.delete(l.name)
   if (l.past.length > 400) l.past.shift()
   if (!past) {
     l.owner = l.want = ''
@@ -162,8 +163,10 @@ function take(m) {
   S.offset = m.leases || !S.heard ? m.now - t : max(S.offset, m.now - t)
   S.heard = t
   S.live = true
-  if (m.leases) snapshot(m)
-  else for (const e of m.events || []) event(e, false)
+  if (m.leases) {
+    snapshot(m)
+    loadJobs()
+  } else for (const e of m.events || []) event(e, false)
   if (m.members) Object.assign(S, { members: m.members, state: m.state, waiting: m.waiting || '', leader: m.leader, term: m.term })
   for (const name in m.left) {
     const l = S.leases.get(name)

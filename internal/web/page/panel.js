@@ -24,7 +24,7 @@ const byTime = all => S.feed.filter(e => all || !ROUTINE[e.kind]).sort((a, b) =>
 
 function panel() {
   const l = S.leases.get(selected), close = `<button class=x id=x aria-label="Close">${icon('lost')}</button>`
-  put($('#side'), l ? oneLease(l, close) : events(close))
+  put($('#side'), l ? oneLease(l, close) : openJob ? oneJob(close) : events(close))
   if (l) return countdown(l)
   const last = byTime(false)[0]
   put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${esc(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +

@@ -6,7 +6,7 @@ const replicaOf = owner => owner.slice(0, owner.lastIndexOf('/'))
 function spreads() {
   const jobs = new Map
   for (const l of S.order) {
-    const name = l.owner && S.internal.has(l.name) && PRESENCE.exec(l.name)[1]
+    const name = l.owner && S.internal.has(l.name) && PRESENCE.exec(l.name)?.[1]
     if (name) jobs.set(name, (jobs.get(name) || new Map).set(replicaOf(l.owner), 0))
   }
   for (const l of jobs.size ? S.order : []) {

@@ -28,11 +28,13 @@ function noLeader(up, need, votes, lost) {
   return [long ? 'bad' : 'warn', long ? 'Unavailable: no leader' : 'Electing a leader', `No leader for ${span(dark)}; an election usually takes 1 s. ${votes}. ${jobs}`]
 }
 
-// troubled looks at the leases of a cluster that is well. Fewer than 1 in 100 are no
+// troubled looks at the jobs and leases of a cluster that is well. Fewer than 1 in 100 are no
 // headline: else the page of 100,000 leases is always amber.
 function troubled(facts) {
   const quiet = S.silent.size, free = S.orphan.size, failed = S.failed.size
-  if (!quiet && !free && !failed) return ['ok', 'Healthy', facts]
+  if (jobList.troubled * 100 >= max(jobList.total, 1)) return ['warn', jobTrouble(), facts]
+  if (jobList.troubled) facts += ` <span class=warn>${esc(jobTrouble())}.</span>`
+  if (!quiet && !free && !failed) return ['ok', jobList.troubled ? 'Healthy, with job warnings' : 'Healthy', facts]
   const says = []
   if (free) says.push(free === 1 ? `${[...S.orphan][0]} has lost its holder` : `${count(free)} leases have lost their holders`)
   if (quiet) says.push(quiet === 1 ? `Renewal of ${[...S.silent][0]} is overdue` : `${count(quiet)} renewals are overdue`)
