@@ -52,6 +52,7 @@ func listenHTTP(addr string) (net.Listener, error) {
 func monitored(n *raftlease.Node, profiles, private bool) http.Handler {
 	registry := upstream.NewRegistry()
 	registry.MustRegister(prometheus.New(n), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(prometheus.NewJobStatus(localLeases{n}, ""))
 	mux := http.NewServeMux()
 	page := n.Handler()
 	for _, probe := range []string{"GET /livez", "GET /started", "GET /readyz"} {
@@ -70,6 +71,19 @@ func monitored(n *raftlease.Node, profiles, private bool) http.Handler {
 		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 	}
 	return mux
+}
+
+// localLeases lists a node's own state, so that scrapes cause no load on the leader. An unhealthy
+// node lists nothing: its records may be old, and would make jobs appear overdue.
+type localLeases struct{ *raftlease.Node }
+
+// List implements lease.Inspector.
+func (n localLeases) List(ctx context.Context, prefix string) ([]lease.Record, error) {
+	if err := n.Health(); err != nil {
+		return nil, err
+	}
+	records, _, err := n.ListStale(ctx, prefix)
+	return records, err
 }
 
 // hereOnly answers callers on this host. Who looks at a page proves no name, by which rules could

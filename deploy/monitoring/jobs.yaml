@@ -1,0 +1,58 @@
+# Prometheus alerting rules for package jobs and "raftlease run --cron". docs/operations/jobs.md has their runbook.
+# Every node or replica reports every job, so the rules aggregate over the instances of one scrape job.
+groups:
+- name: raftlease-jobs
+  rules:
+  # The first condition also covers a run that hangs past the next scheduled time.
+  - alert: RaftleaseJobOverdue
+    expr: >-
+      (
+        time() - max by (job, name) (raftlease_job_next_run_timestamp_seconds) > 60
+        unless max by (job, name) (raftlease_job_paused) == 1
+      )
+      or max by (job, name) (raftlease_job_state{state=~"overdue|unheld|unreadable"})
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.name }} should be running, but has not started"
+      description: >-
+        No replica runs the job, or its previous run has not ended. Check with "raftlease jobs show {{ $labels.name }}".
+        If the job was removed from the service, use "raftlease jobs forget".
+  # Unlike increase, this comparison sees a crash that only a new instance reports, as after the crashed pod is replaced.
+  - alert: RaftleaseJobCrashed
+    expr: >-
+      max by (job, name) (raftlease_job_runs_total{outcome="crashed"})
+      > min by (job, name) (min_over_time(raftlease_job_runs_total{outcome="crashed"}[1h]))
+      or max by (job, name) (raftlease_job_state{state="crashed"})
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "A run of {{ $labels.name }} crashed"
+      description: >-
+        A replica died or lost the lease during a run, whose work may be incomplete. "raftlease jobs show {{ $labels.name }}"
+        names the replica, and shows whether a later run succeeded.
+  - alert: RaftleaseJobRunFailed
+    expr: >-
+      max by (job, name) (raftlease_job_runs_total{outcome="failed"})
+      > min by (job, name) (min_over_time(raftlease_job_runs_total{outcome="failed"}[15m]))
+      or max by (job, name) (raftlease_job_state{state="failed"})
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "A run of {{ $labels.name }} did not succeed"
+      description: >-
+        Read the error with "raftlease jobs show {{ $labels.name }}". After fixing the cause, rerun a cron job with
+        "raftlease jobs trigger".
+  - alert: RaftleaseJobPausedTooLong
+    expr: time() - max by (job, name) (raftlease_job_paused_since_timestamp_seconds) > 24 * 3600
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.name }} has been paused for more than a day"
+      description: If the pause is no longer needed, end it with "raftlease jobs resume {{ $labels.name }}".
+  - alert: RaftleaseJobStatusUnknown
+    expr: max by (job) (raftlease_job_status_up) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: no instance can read the jobs from the store"
+      description: The other job alerts cannot fire. Run "raftlease jobs" to see the error.

@@ -1,0 +1,100 @@
+package prometheus
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// listTimeout is half of Prometheus's default scrape timeout, so that a store that does not respond
+// does not cost the registry's other metrics.
+const listTimeout = 5 * time.Second
+
+var (
+	statusUp = prometheus.NewDesc("raftlease_job_status_up",
+		"1 if the jobs could be read from the store. At 0, the other metrics of this collector are absent.", nil, nil)
+	jobState = prometheus.NewDesc("raftlease_job_state",
+		`1 for the job's current state, as in "raftlease jobs".`, []string{"name", "state"}, nil)
+	lastSuccess = prometheus.NewDesc("raftlease_job_last_success_timestamp_seconds",
+		"When the last successful run ended. Absent if there was none.", []string{"name"}, nil)
+	nextRun = prometheus.NewDesc("raftlease_job_next_run_timestamp_seconds",
+		"The next scheduled time of a cron job. It is in the past while the run is late.", []string{"name"}, nil)
+	paused = prometheus.NewDesc("raftlease_job_paused",
+		"1 while the job is paused.", []string{"name"}, nil)
+	pausedSince = prometheus.NewDesc("raftlease_job_paused_since_timestamp_seconds",
+		"When the pause began. Absent unless the job is paused.", []string{"name"}, nil)
+	runs = prometheus.NewDesc("raftlease_job_runs_total",
+		"Recorded outcomes on all replicas: succeeded, failed, interrupted, crashed, skipped.", []string{"name", "outcome"}, nil)
+)
+
+// NewJobStatus returns a collector for the jobs of package jobs whose names start with prefix: state,
+// last success, next run, pause and outcomes. A registry can hold one such collector.
+//
+// Each scrape lists the store's leases with that prefix, for at most 5 s. The values therefore survive
+// restarts, and include jobs that no replica runs any more. Every process reports the same values, so
+// aggregate them with max, not sum.
+func NewJobStatus(store jobs.Store, prefix string) prometheus.Collector {
+	return jobStatus{store, prefix}
+}
+
+type jobStatus struct {
+	store  jobs.Store
+	prefix string
+}
+
+// Describe implements prometheus.Collector.
+func (jobStatus) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{statusUp, jobState, lastSuccess, nextRun, paused, pausedSince, runs} {
+		to <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c jobStatus) Collect(to chan<- prometheus.Metric) {
+	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
+	defer cancel()
+	all, err := jobs.List(ctx, c.store, c.prefix)
+	to <- prometheus.MustNewConstMetric(statusUp, prometheus.GaugeValue, oneIf(err == nil))
+	for _, job := range all {
+		collectJob(to, job)
+	}
+}
+
+func collectJob(to chan<- prometheus.Metric, job jobs.Status) {
+	timestamp := func(d *prometheus.Desc, t time.Time) {
+		if !t.IsZero() {
+			to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(t.UnixMilli())/1000, job.Name)
+		}
+	}
+	to <- prometheus.MustNewConstMetric(jobState, prometheus.GaugeValue, 1, job.Name, job.State)
+	if job.State == "unreadable" { // zeros would look like a reset of the counters
+		return
+	}
+	to <- prometheus.MustNewConstMetric(paused, prometheus.GaugeValue, oneIf(!job.PausedSince.IsZero()), job.Name)
+	timestamp(pausedSince, job.PausedSince)
+	timestamp(nextRun, job.Next)
+	if job.LastSuccess != nil {
+		timestamp(lastSuccess, job.LastSuccess.Ended)
+	}
+	n := job.Counts
+	// A crash that the reader only inferred has no end. It may be an artifact of a list that was read in
+	// pages, and a counter must not fall when it disappears.
+	if r := job.LastFailure; r != nil && r.Outcome == "crashed" && r.Ended.IsZero() && n.Crashed > 0 {
+		n.Crashed--
+	}
+	for outcome, count := range map[string]uint64{
+		"succeeded": n.Succeeded, "failed": n.Failed, "interrupted": n.Interrupted, "crashed": n.Crashed, "skipped": n.Skipped,
+	} {
+		to <- prometheus.MustNewConstMetric(runs, prometheus.CounterValue, float64(count), job.Name, outcome)
+	}
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
