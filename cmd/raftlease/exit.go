@@ -155,6 +155,9 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 	if c.store != "" {
 		where = " --store …" // it may have a password
 	}
+	if advice := jobsAdvice(cmd, err, where); advice != "" {
+		return advice
+	}
 	switch exitCode(err) {
 	case exitUsage:
 		return missingFlags(cmd, err) + fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")

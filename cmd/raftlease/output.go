@@ -9,6 +9,9 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -27,7 +30,7 @@ func (c *cli) show(v any, table func(w io.Writer)) error {
 	text, err := jsonOf(v)
 	var indented bytes.Buffer
 	if err == nil {
-		err = json.Indent(&indented, text, "", "  ")
+		err = json.Indent(&indented, escapeUnprintable(text), "", "  ")
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(c.out, indented.String())
@@ -41,6 +44,22 @@ func jsonOf(v any) ([]byte, error) {
 		return rpc.MarshalJSON(m)
 	}
 	return json.Marshal(v)
+}
+
+// escapeUnprintable returns an equivalent JSON text without the characters that encoding/json keeps
+// although a terminal acts on them, such as the C1 controls and those that reverse the text direction.
+func escapeUnprintable(text []byte) []byte {
+	escaped := make([]byte, 0, len(text))
+	for _, r := range string(text) {
+		if r < 0x7f || unicode.IsGraphic(r) {
+			escaped = utf8.AppendRune(escaped, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		}
+	}
+	return escaped
 }
 
 // row writes the cells of a line of a table.

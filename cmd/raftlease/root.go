@@ -100,7 +100,7 @@ permission denied.`,
 		c.nodeCommand(), c.acquireCommand(), c.renewCommand(), c.releaseCommand(), c.getCommand(), c.listCommand(),
 		c.watchCommand(), c.putCommand(), c.waitersCommand(), c.historyCommand(), c.whyCommand(), c.topCommand(), c.handoverCommand(),
 		c.runCommand(), c.clusterCommand(), c.snapshotCommand(), c.demoCommand(), c.demoNodeCommand(), c.sqlCommand(), c.versionCommand(), c.statusCommand(), c.secretCommand(),
-		c.authCommand(), c.benchCommand(),
+		c.authCommand(), c.benchCommand(), c.jobsCommand(),
 	)
 	root.SetFlagErrorFunc(wrongFlag)
 	explainArgs(root)

@@ -148,6 +148,8 @@ func (c *cli) complete(root *cobra.Command) {
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		switch _, arg, _ := strings.Cut(cmd.Use, " "); {
+		case isJobsCommand(cmd) && arg != "":
+			cmd.ValidArgsFunction = firstArg(c.completed(jobNames))
 		case strings.HasPrefix(arg, "NAME"), strings.HasPrefix(arg, "[NAME]"), strings.HasPrefix(arg, "[PREFIX]"):
 			cmd.ValidArgsFunction = firstArg(names)
 		case strings.HasPrefix(arg, "ID"), strings.HasPrefix(arg, "[ID]"):

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// changeJob makes a cobra function of change, which gets the job's status from before the change and
+// returns a message for the operator. The status is read first, so that no error can follow a change
+// that took effect.
+func (c *cli) changeJob(change func(ctx context.Context, to store, job jobs.Status) (string, error)) func(*cobra.Command, []string) error {
+	return c.asks(func(ctx context.Context, to store, args []string) error {
+		job, err := jobs.Get(ctx, to, args[0])
+		if err != nil {
+			return err
+		}
+		message, err := change(ctx, to, job)
+		if err != nil {
+			return err
+		}
+		return c.show(map[string]string{"name": job.Name, "message": message}, func(w io.Writer) { fmt.Fprintln(w, message) })
+	})
+}
+
+func (c *cli) jobsPauseCommand() *cobra.Command {
+	var limit time.Duration
+	cmd := &cobra.Command{
+		Use:   "pause NAME",
+		Short: "Pause a job on all replicas",
+		Long: `Pauses the job NAME until "raftlease jobs resume", or for the time in --for. The pause
+survives restarts. Pausing again replaces the time limit.
+
+Loops and shards are stopped, but the command does not wait for that. A run of a cron
+job or a start-up task may finish. Scheduled times during the pause are recorded as
+skipped, and do not run later.`,
+		Example: "  raftlease jobs pause nightly --for 2h",
+		Args:    cobra.ExactArgs(1),
+	}
+	cmd.Flags().DurationVar(&limit, "for", 0, "resume automatically after this time (default: no limit)")
+	cmd.RunE = c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
+		if cmd.Flags().Changed("for") && limit <= 0 { // a script that computed 0 does not mean "for ever"
+			var f lease.Faults
+			f.Add("for", limit, "a positive duration, such as 2h")
+			return "", f.Err()
+		}
+		until := "it is resumed"
+		if limit > 0 {
+			until = localTime(time.Now().Add(limit))
+		}
+		message := fmt.Sprintf("Paused job %q until %s.", job.Name, until)
+		switch {
+		case job.ShardsHeld > 0 || job.Kind == jobrecord.KindLoop && job.Holder != "":
+			message += ` It has stopped when "raftlease jobs" shows no holder.`
+		case job.Current != nil:
+			message += fmt.Sprintf(" The run in progress on %s is not stopped.", line(job.Current.Replica))
+		case job.Kind == jobrecord.KindStartup:
+			message += " Replicas with a new version of this start-up task wait until then."
+		}
+		return message, jobs.Pause(ctx, to, job.Name, limit)
+	})
+	return cmd
+}
+
+func (c *cli) jobsResumeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "resume NAME",
+		Short:   "End the pause of a job",
+		Long:    `Ends the pause of the job NAME, if it has one. A cron job continues with its next time.`,
+		Example: "  raftlease jobs resume nightly",
+		Args:    cobra.ExactArgs(1),
+		RunE: c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
+			message := fmt.Sprintf("Resumed job %q.", job.Name)
+			if job.State != jobrecord.StatePaused {
+				message = fmt.Sprintf("Job %q is not paused.", job.Name)
+			}
+			return message, jobs.Resume(ctx, to, job.Name) // in any case: a replica's clock may be behind this one
+		}),
+	}
+}
+
+func (c *cli) jobsTriggerCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "trigger NAME",
+		Short: "Run a cron job now",
+		Long: `Requests one extra run of the cron job NAME, even during a pause, and does not wait for
+it. A replica starts it as soon as no other run is in progress. Requests that arrive
+before it starts share one run. "raftlease jobs show NAME" shows the outcome.`,
+		Example: "  raftlease jobs trigger nightly",
+		Args:    cobra.ExactArgs(1),
+		RunE: c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
+			message := fmt.Sprintf("Requested a run of job %q.", job.Name)
+			if job.Triggered {
+				message = fmt.Sprintf("A run of job %q is already requested.", job.Name)
+			}
+			switch {
+			case job.Current != nil:
+				message += fmt.Sprintf(" It starts after the run in progress on %s.", line(job.Current.Replica))
+			case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
+				message += fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
+			}
+			return message, jobs.Trigger(ctx, to, job.Name)
+		}),
+	}
+}
+
+func (c *cli) jobsForgetCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "forget NAME",
+		Short: "Delete a job that was removed from the service",
+		Long: `Deletes the record, the pause and the checkpoints of the job NAME, which ends its alerts.
+This cannot be undone. A replica that still has the job registers it as a new one, so a
+start-up task then runs again. Exit code 75 means that the job is running.`,
+		Example: "  raftlease jobs forget old-report",
+		Args:    cobra.ExactArgs(1),
+		RunE: c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
+			return fmt.Sprintf("Forgot job %q. It reappears if a replica still has it.", job.Name), jobs.Forget(ctx, to, job.Name)
+		}),
+	}
+}

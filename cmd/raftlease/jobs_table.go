@@ -1,0 +1,171 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// Every string of a job's record passes through line here. Error texts quote what the job has read,
+// and any client that may hold the name can write the rest.
+
+// listErrorLength is the number of characters of an error that the list shows.
+const listErrorLength = 60
+
+func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
+	switch {
+	case len(all) > 0:
+		row(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
+	case prefix != "":
+		fmt.Fprintf(w, "No jobs found with the prefix %q.\n", prefix)
+	default:
+		fmt.Fprintln(w, `No jobs found. Jobs come from the Go package jobs and from "raftlease run --cron"; "raftlease ls" lists all leases.`)
+	}
+	for _, job := range all {
+		success, failure := "-", "-"
+		if r := job.LastSuccess; r != nil {
+			success = relativeTime(r.Ended, now)
+		}
+		if r := job.LastFailure; r != nil {
+			failure = line(firstLine(cmp.Or(r.Error, r.Outcome), listErrorLength))
+			if !r.Ended.IsZero() {
+				failure = relativeTime(r.Ended, now) + ": " + failure
+			}
+		}
+		row(w, line(job.Name), job.State, jobHolder(job), success, nextRun(job, now), failure)
+	}
+}
+
+func jobHolder(job jobs.Status) string {
+	if job.Kind == jobrecord.KindShards {
+		return fmt.Sprintf("%d of %s", job.ShardsHeld, plural(job.Shards, "shard"))
+	}
+	return cmp.Or(line(job.Holder), "-")
+}
+
+// nextRun says when the job starts next, which need not be its next scheduled time.
+func nextRun(job jobs.Status, now time.Time) string {
+	next := job.Next
+	if !job.RetryAt.IsZero() && (next.IsZero() || job.RetryAt.Before(next)) {
+		next = job.RetryAt
+	}
+	switch {
+	case job.Triggered:
+		return "triggered"
+	case !job.PausedUntil.IsZero():
+		return "resumes " + relativeTime(job.PausedUntil, now)
+	case job.State == jobrecord.StatePaused || next.IsZero():
+		return "-"
+	case next.Before(now):
+		return age(now.Sub(next)) + " late"
+	}
+	return relativeTime(next, now)
+}
+
+// writeJob writes the facts of a job, one per line, and a table of its runs.
+func writeJob(w io.Writer, job jobs.Status, now time.Time) {
+	field := func(label, value string) {
+		if value != "" {
+			row(w, label+":", value)
+		}
+	}
+	when := func(t time.Time) string {
+		if t.IsZero() {
+			return ""
+		}
+		return fmt.Sprintf("%s (%s)", localTime(t), relativeTime(t, now))
+	}
+	field("Name", line(job.Name))
+	field("Kind", line(job.Kind))
+	field("State", job.State)
+	if job.State == jobrecord.StatePaused {
+		field("Paused since", when(job.PausedSince))
+		field("Paused until", cmp.Or(when(job.PausedUntil), "it is resumed"))
+	}
+	field("Holder", jobHolder(job))
+	field("URL", line(job.URL))
+	field("Schedule", line(job.Schedule))
+	field("Time zone", line(job.Zone))
+	field("Next time", when(job.Next))
+	field("Next attempt", when(job.RetryAt))
+	if job.Triggered {
+		field("Triggered", "a requested run has not started yet")
+	}
+	if r := job.LastSuccess; r != nil {
+		field("Last success", when(r.Ended))
+	} else if job.Kind == jobrecord.KindCron || job.Kind == jobrecord.KindStartup {
+		field("Last success", "never")
+	}
+	if r := job.LastFailure; r != nil {
+		field("Last failure", when(r.Ended))
+		field("Last error", line(cmp.Or(r.Error, r.Outcome)))
+	}
+	n := job.Counts
+	field("Totals", fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped))
+	runs := job.Recent
+	if job.Current != nil {
+		runs = append([]jobs.Result{*job.Current}, runs...)
+	}
+	if len(runs) > 0 {
+		fmt.Fprintln(w)
+		row(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
+	}
+	for _, r := range runs {
+		writeRun(w, r, now)
+	}
+}
+
+func writeRun(w io.Writer, r jobs.Result, now time.Time) {
+	attempt, started, duration, reason := "-", "-", "-", line(r.Error)
+	if r.Attempt > 0 {
+		attempt = fmt.Sprint(r.Attempt)
+	}
+	if !r.Started.IsZero() {
+		started = relativeTime(r.Started, now)
+		if r.Outcome != jobrecord.Crashed { // the time of a crash is not known
+			duration = short(max(cmp.Or(r.Ended, now).Sub(r.Started), 0))
+		}
+	}
+	if r.Times > 1 {
+		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, localTime(r.Through))
+	}
+	row(w, runLabel(r), cmp.Or(line(r.Outcome), "running"), attempt, started, duration, cmp.Or(line(r.Replica), "-"), cmp.Or(reason, "-"))
+}
+
+// runLabel identifies a run: by its scheduled time, shard or version, or else by its start.
+func runLabel(r jobs.Result) string {
+	switch {
+	case r.Manual:
+		return localTime(r.ScheduledAt) + " (triggered)"
+	case r.Shard != "":
+		return "shard " + line(r.Shard)
+	case r.Version != "":
+		return "version " + line(r.Version)
+	}
+	return localTime(cmp.Or(r.ScheduledAt, r.Started))
+}
+
+func localTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05 MST") }
+
+// relativeTime returns t as "5m ago" or "in 5m".
+func relativeTime(t, now time.Time) string {
+	if t.After(now) {
+		return "in " + age(t.Sub(now))
+	}
+	return age(now.Sub(t)) + " ago"
+}
+
+// firstLine returns the first line of text, cut after limit characters.
+func firstLine(text string, limit int) string {
+	first, rest, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	runes := []rune(first)
+	if len(runes) <= limit && rest == "" {
+		return first
+	}
+	return string(runes[:min(len(runes), limit)]) + "…"
+}
