@@ -56,21 +56,21 @@ func open(cfg Config, on host.Host) (*Node, error) {
 func (n *Node) start() error {
 	n.lag = lag.New(n.cfg.Timing.timeouts().Heartbeat)
 	n.background.Go(func() { n.lag.Run(n.ctx, n.host.Yield, func() { n.onceFormed((*replica.Replica).Adapt) }) })
-	var err error
-	n.store, err = n.openStore(raftstore.Options{
+	storeOptions := raftstore.Options{
 		Node: n.cfg.ID, WriteLimit: n.cfg.DiskTimeout, Extra: n.lag.OwnExtra, Clock: n.host.Holder, Failed: n.fail, Logger: n.log,
 		Slow:     func() { n.onceFormed((*replica.Replica).DiskIsSlow) },
 		Snapshot: func(trailing uint64) { n.onceFormed(func(r *replica.Replica) { r.Snapshot(trailing) }) },
 		Readable: n.readable,
-	})
-	if err != nil {
-		return err
+	}
+	var damage, err error
+	n.store, damage = n.openStore(storeOptions)
+	if damage != nil && !n.repairable(damage) {
+		return damage
 	}
 	if raftstore.OpenToAll(n.cfg.Dir) {
 		n.log.Warn("data directory is writable by all users: run chmod 700 on it, or use a subdirectory", "dir", n.cfg.Dir)
 	}
 	n.warnDeprecated()
-	n.jobs.owner = n.cfg.ID + "/" + n.store.Identity().Session()
 	n.proof, err = secure.Choose(true, n.cfg.Secret, secure.OfNode(n.cfg.ID, n.cfg.TLS), func(err error) {
 		n.log.Warn("certificate reload failed, keeping the current certificates", "err", err)
 	})
@@ -95,6 +95,13 @@ func (n *Node) start() error {
 	n.addr = n.mux.Addr().String()
 	n.clients = rpc.NewClients(n.mux.Dial)
 	n.peers = service.NewPeers(n.clients, n.mux.Dial, n.host.Lookup)
+	if damage != nil { // only now can the node ask the others
+		n.store, err = n.repair(damage, storeOptions)
+		if err != nil {
+			return err
+		}
+	}
+	n.jobs.owner = n.cfg.ID + "/" + n.store.Identity().Session()
 	n.members = membership.New(membership.Config{
 		Store: n.store, Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters,
 		FirstToken: n.cfg.FirstToken, Date: n.host.Date, Calls: n.peers, Lag: n.lag, Logger: n.log,

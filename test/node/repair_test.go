@@ -1,0 +1,129 @@
+package node
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/test/nodetest"
+)
+
+func serverOf(n *raftlease.Node) string { return nodetest.Parts(n).Store.Identity().Disk }
+
+// awaitVoters waits until the voters are exactly the servers that run.
+func awaitVoters(c *nodetest.Cluster) {
+	c.T.Helper()
+	c.Eventually("the running servers are the voters", func() bool {
+		members := c.Leader().Status().Members
+		return len(members) == len(c.Nodes) && !slices.ContainsFunc(members, func(m raftlease.Member) bool {
+			return !m.Voter || c.Nodes[m.ID] == nil || serverOf(c.Nodes[m.ID]) != m.Server
+		})
+	})
+	c.Ready()
+}
+
+// A damaged member keeps its server ID only with its whole log and its term. Otherwise it joins as a new server.
+func TestDamage_InACluster(t *testing.T) {
+	eachLogStore(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore, r *rand.Rand) {
+		for _, id := range nodetest.ABC {
+			_, err := openWith(c, id, logStore)
+			noError(t, err)
+		}
+		var grants ledger
+		grants.grant(t, c.Leader(), 50)
+		outcomes := map[string]int{}
+		for _, blows := range damageCases(r, logStore, 1) {
+			id := nodetest.ABC[r.IntN(3)]
+			n := c.Nodes[id]
+			for range 2 {
+				nodetest.Parts(n).Replica.Snapshot(100)
+				grants.grant(t, n, 1)
+			}
+			c.Close(n)
+			old, dir := nodetest.Parts(n).Store, c.Config(id).Dir
+			noError(t, os.RemoveAll(filepath.Join(dir, "damaged")))
+			what := strike(t, r, dir, blows)
+			before := readFiles(t, dir)
+			n, err := openWith(c, id, logStore)
+			if err != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+			now := nodetest.Parts(n).Store
+			if serverOf(n) == old.Identity().Disk {
+				outcomes["complete"]++
+				_, had := old.Last()
+				_, has := now.Last()
+				if has < had || now.Stable.Promised() < old.Stable.Promised() {
+					t.Fatalf("%s: the server has index %d and term %d, and had %d and %d", what, has, now.Stable.Promised(), had, old.Stable.Promised())
+				}
+			} else {
+				outcomes["repaired"]++
+				if !preserved(before, readFiles(t, filepath.Join(dir, "damaged"))) {
+					t.Fatalf("%s: the damaged files were not kept", what)
+				}
+			}
+			awaitVoters(c)
+			grants.check(t, n, what)
+		}
+		if t.Log(outcomes); len(outcomes) < 2 {
+			t.Error("want both outcomes")
+		}
+	})
+}
+
+func deleteTable(c *nodetest.Cluster, id string) {
+	c.Close(c.Nodes[id])
+	noError(c.T, os.Remove(filepath.Join(c.Dir, id, "raft.db")))
+}
+
+// Founders that all emptied their directories would form a new cluster, and grant held leases again.
+func TestRepair_NeedsAMajorityWithoutTheNode(t *testing.T) {
+	for name, damaged := range map[string]int{"two of three": 2, "all": 3} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+				leader := c.Leader().ID()
+				ids := slices.DeleteFunc(slices.Clone(nodetest.ABC), func(id string) bool { return id == leader })
+				ids = append(ids, leader)[:damaged]
+				for _, id := range ids {
+					deleteTable(c, id)
+				}
+				for _, id := range ids {
+					before := readFiles(t, c.Config(id).Dir)
+					_, err := openWith(c, id, raftlease.LogStore{})
+					nodetest.Says(t, err, raftlease.ErrDisk, "raft.db", "no leader with a majority")
+					if !preserved(before, readFiles(t, c.Config(id).Dir)) {
+						t.Errorf("the directory of node %s has changed", id)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRepair_WithARegistry(t *testing.T) {
+	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
+		for _, id := range nodetest.ABC {
+			s.Begin(id)
+		}
+		s.Votes(3)
+		var grants ledger
+		grants.grant(t, s.Leader(), 3)
+		id, old := s.Leader().ID(), serverOf(s.Leader())
+		deleteTable(s.Cluster, id)
+		if serverOf(s.Begin(id)) == old {
+			t.Error("the damaged server has kept its ID")
+		}
+		awaitVoters(s.Cluster)
+		grants.check(t, s.Nodes[id], "the repair")
+
+		for _, id := range nodetest.ABC[:2] {
+			deleteTable(s.Cluster, id)
+		}
+		_, err := s.OpenAt("a", "a", cluster.Recorded(s.Places["a"]))
+		nodetest.Says(t, err, raftlease.ErrDisk, "no leader with a majority")
+	})
+}
