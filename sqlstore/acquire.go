@@ -28,18 +28,21 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 		if err != nil {
 			return lease.Grant{}, err
 		}
+		if err := c.requireSafe(ctx, c.table, seen.first); err != nil {
+			return lease.Grant{}, err
+		}
 		var token uint64
 		var anchor lease.Anchor
 		err = c.retry(ctx, writes, func(ctx context.Context) error {
 			anchor = lease.AnchorOn(c.config.Holder)
-			return c.session(ctx, func(in session) (err error) {
+			return c.session(ctx, writeAccess, func(in session) (err error) {
 				token, err = c.take(ctx, in, name, owner, ttl, seen)
 				return err
 			})
 		})
 		switch {
 		case err != nil:
-			return lease.Grant{}, err
+			return lease.Grant{}, c.explain(ctx, c.table, err)
 		case token != 0:
 			return anchor.Grant(name, owner, token, ttl, 0), nil
 		case seen == last:
@@ -71,7 +74,7 @@ func (c *call) see(ctx context.Context, name, owner string, last claim) (claim, 
 	r, micro, err := c.read(ctx, name)
 	switch {
 	case err != nil:
-		return claim{}, err
+		return claim{}, c.explain(ctx, c.table, err)
 	case r == nil && last.first:
 		return last, nil
 	case r == nil && c.dialect.local:

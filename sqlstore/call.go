@@ -95,7 +95,8 @@ func (c *call) retry(ctx context.Context, e effect, attempt func(ctx context.Con
 	}
 }
 
-// newConnections is how many connections retry tries beyond those that were in the pool.
+// newConnections is how many connections retry tries beyond those that were in the pool. Those
+// of a second pool below database/sql cannot be counted, so it may take several calls to close them.
 const newConnections = 5
 
 // failed returns the error with which the call ends.
@@ -137,6 +138,8 @@ func (s *Store) verdict(err error) verdict {
 	switch {
 	case err == nil:
 		return undone
+	case errors.Is(err, ErrReadOnly) && !errors.Is(err, errWritten):
+		return readOnly
 	case errors.As(err, &unsent):
 		if unsent.dead || s.dialect.judge(err) == repeat { // opening a connection to SQLite may find it busy
 			return repeat
@@ -146,6 +149,8 @@ func (s *Store) verdict(err error) verdict {
 		return repeat
 	case errors.Is(err, errWritten):
 		return unclear
+	case errors.Is(err, ErrUnsafeTable), errors.Is(err, errClaimLost):
+		return undone
 	case errors.As(err, &safe) && safe.SafeToRetry():
 		return repeat
 	}

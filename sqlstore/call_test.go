@@ -62,6 +62,8 @@ func TestStore_ErrorsOfTheDatabase(t *testing.T) {
 		{SQLServer, sqlError{9002, 17}, unknown},    // the log is full
 		{SQLServer, sqlError{229, 14}, unavailable}, // permission denied
 		{SQLServer, sqlError{596, 21}, unknown},     // the session was ended
+		{SQLServer, sqlError{50000, 16}, unknown},   // RAISERROR in a trigger
+		{SQLServer, sqlError{3609, 16}, unknown},    // a trigger ended the transaction
 		{SQLServer, text, unknown},
 		{SQLServer, driver.ErrBadConn, again},
 		{MySQL, mysqlErr("Error 1213 (40001): Deadlock found"), again},

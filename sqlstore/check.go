@@ -31,6 +31,15 @@ func (s *Store) Check(ctx context.Context, tx *sql.Tx, g lease.Grant) error {
 	if s.open.Err() != nil {
 		return about("check", g.Name, lease.ErrClosed)
 	}
+	if s.dialect.unnumbered {
+		state, err := readMySQLState(ctx, tx)
+		if err == nil && state.readOnly {
+			err = ErrReadOnly
+		}
+		if err != nil {
+			return about("check", g.Name, wrapped(ctx, lease.ErrUnavailable, err))
+		}
+	}
 	var r *record // locked by tx from here on
 	err := s.query(ctx, tx, s.text.check, []any{g.Name}, func(scan func(to ...any) error) error {
 		r = new(record)

@@ -41,6 +41,7 @@ func (c Config) Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	r := &registry{name: name}
 	if r.store, r.invalid = c.Open(db, d); r.invalid == nil {
 		r.text = d.clusterStatements(d.table(c.Table + clusterSuffix))
+		r.table = d.newTable(c.Table + clusterSuffix)
 	}
 	return cluster.Recorded(r)
 }
@@ -54,6 +55,7 @@ type registry struct {
 	name    string
 	store   *Store // for its connections
 	text    clusterStatements
+	table   *table
 	invalid error       // what is wrong with the configuration
 	ready   atomic.Bool // the table is there
 }
@@ -120,16 +122,17 @@ func (r *registry) read(ctx context.Context, name string) (value string, seen ve
 	if err := r.prepare(ctx); err != nil {
 		return "", 0, 0, err
 	}
-	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
+	c := &call{Store: r.store}
+	err = c.retry(ctx, reads, func(ctx context.Context) error {
 		var now int64
-		found, err := r.store.row(ctx, r.text.read, []any{name}, &value, (*int64)(&seen), &now)
+		found, err := r.store.lookupOne(ctx, r.text.read, name, &value, (*int64)(&seen), &now)
 		if !found {
 			value, seen, now = "", 0, 0
 		}
 		age = now - int64(seen)
 		return err
 	})
-	return value, seen, age, err
+	return value, seen, age, c.explain(ctx, r.table, err)
 }
 
 // swap writes a row if nobody has since it was seen, in one statement. Else the error is
@@ -140,6 +143,9 @@ func (r *registry) swap(ctx context.Context, name, value string, seen version) e
 		text, args = r.text.create, args[:2]
 	}
 	c := &call{Store: r.store}
+	if err := c.requireSafe(ctx, r.table, seen == 0); err != nil {
+		return err
+	}
 	written := false
 	err := c.retry(ctx, writes, func(ctx context.Context) (err error) {
 		if written, err = c.write(ctx, text, args...); seen == 0 && c.duplicate(err) {
@@ -149,7 +155,7 @@ func (r *registry) swap(ctx context.Context, name, value string, seen version) e
 	})
 	switch {
 	case err != nil || written:
-		return err
+		return c.explain(ctx, r.table, err)
 	case c.doubt: // an earlier attempt may have written it
 		return lease.ErrUnknownOutcome
 	}
@@ -161,16 +167,25 @@ func (r *registry) prepare(ctx context.Context) error {
 	if r.ready.Load() {
 		return nil
 	}
-	if err := r.store.readable(ctx, r.text.probe); err != nil {
-		if ctx.Err() != nil || errors.As(err, new(notSent)) {
-			return err // the database is away
+	err := r.store.readable(ctx, r.text.probe)
+	if r.store.missing(err) {
+		err = r.store.create(ctx, r.table, r.text.probe, r.text.schema)
+		if errors.Is(err, ErrUnsafeTable) {
+			return err
 		}
-		if err := r.store.create(ctx, r.text.schema); err != nil {
+		if err != nil {
 			return fmt.Errorf("create the cluster table: %w; if this database user cannot create tables, have an administrator run:\n%s;", err, r.text.schema)
 		}
-		if err := r.store.readable(ctx, r.text.probe); err != nil {
-			return fmt.Errorf("read the cluster table: %w; grant this database user access to it, or alter it to match this schema:\n%s;", err, r.text.schema)
-		}
+		err = r.store.readable(ctx, r.text.probe)
+	}
+	if r.store.refused(err) {
+		return fmt.Errorf("read the cluster table: %w; grant this database user access to it, or alter it to match this schema:\n%s;", err, r.text.schema)
+	}
+	if err != nil {
+		return err
+	}
+	if err := (&call{Store: r.store}).verify(ctx, r.table); err != nil {
+		return err
 	}
 	r.ready.Store(true)
 	return nil

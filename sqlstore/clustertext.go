@@ -12,10 +12,10 @@ type clusterStatements struct {
 	schema string // creates the table unless it is there
 	probe  string // reads every column of no row
 
-	read   string // name: value, updated and the time, or nothing
+	read   string // name: a lookup of value, updated and the time
 	create string // name, value: makes the row, or nothing if it is there
 	change string // name, value, version: writes the row if that is its version
-	find   string // Dialect.prefix: the value of each row that was written lately enough, see known
+	find   string // Dialect.prefix: a lookup of the value of each row that was written lately enough, see known
 	forget string // Dialect.prefix: deletes the rows that were not, see kept
 }
 
@@ -32,12 +32,12 @@ func (d Dialect) clusterStatements(table string) clusterStatements {
 	return clusterStatements{
 		schema: text(clusterSchema),
 		probe:  text(`SELECT COUNT(*) FROM {leases} WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0)`),
-		read:   text(`SELECT value, updated, {clock} FROM {leases} WHERE name = {name}`),
+		read:   text(lookupSelect + `value, updated, {clock}` + lookupWhere + `name = {name}`),
 		create: text(`{begin}INSERT INTO {leases} (name, value, updated)
 {output}VALUES ({name}, {value}, {clock}){once}{end}`),
 		change: text(`{begin}UPDATE {leases} SET value = {value}, updated = CASE WHEN updated < {clock} THEN {clock} ELSE updated + 1 END
 {output}WHERE name = {name} AND updated = {version}{end}`),
-		find:   text(`SELECT value FROM {leases} WHERE {within} AND updated > ` + before(known)),
+		find:   text(lookupSelect + `value` + lookupWhere + `{within} AND updated > ` + before(known)),
 		forget: text(`DELETE FROM {leases} WHERE {within} AND updated < ` + before(kept)),
 	}
 }

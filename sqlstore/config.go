@@ -83,7 +83,7 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 		return nil, f.Err()
 	}
 	c = c.withDefaults()
-	s := &Store{db: db, dialect: d, text: d.statements(t), config: c}
+	s := &Store{db: db, dialect: d, text: d.statements(t), table: d.newTable(c.Table), config: c}
 	s.open, s.close = context.WithCancel(context.Background())
 	if c.Listen != nil {
 		s.ears = ears{listen: c.Listen, channel: channel(c.Table), waiting: map[string][]chan struct{}{}}

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -26,7 +25,11 @@ type Diagnosis struct {
 	// than a round trip. Above MaxClockStep, two holders can overlap by the difference.
 	ClockStep time.Duration
 
-	Fits bool // true if the table exists and has all required columns
+	Fits bool // true if the table exists and has all required columns and its primary key
+
+	// Hides names a schema of the search path that has another table of the same name, or is empty.
+	// Processes that use that table grant the same leases independently.
+	Hides string
 
 	// Grant and Renewal are the median durations of an acquire and of a renewal.
 	Grant, Renewal time.Duration
@@ -46,9 +49,15 @@ func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
 		return d, fmt.Errorf("read the clock: %w", err)
 	}
 	if err := s.probe(ctx); err != nil {
-		return d, fmt.Errorf("read table %q%s: %w", s.config.Table, s.lacking(ctx), err)
+		return d, fmt.Errorf("read table %q%s: %w", s.config.Table, s.lacking(ctx, err), err)
+	}
+	if err := (&call{Store: s}).verify(ctx, s.table); err != nil {
+		return d, err
 	}
 	d.Fits = true
+	if err := s.checkHidden(ctx, &d); err != nil {
+		return d, err
+	}
 	if err = s.measureCalls(ctx, &d); err != nil && s.verdict(err) == readOnly {
 		d.ReadOnly = true
 	}
@@ -58,11 +67,7 @@ func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
 // Triggers returns the sorted names of the table's enabled triggers. MySQL and MariaDB show them
 // only to a user with the TRIGGER privilege.
 func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
-	schema, table, qualified := strings.Cut(s.config.Table, ".")
-	if !qualified {
-		schema, table = "", schema
-	}
-	text := s.dialect.triggers(schema, table, s.dialect.table(s.config.Table))
+	text := s.dialect.triggers(s.table.schema, s.table.name, s.table.quoted)
 	err = (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
 		names = nil
 		return s.rows(ctx, text, nil, func(scan func(to ...any) error) error {
@@ -75,6 +80,22 @@ func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
 	}
 	slices.Sort(names)
 	return names, nil
+}
+
+// checkHidden sets d.Hides, and returns ErrUnsafeTable if that is not empty.
+func (s *Store) checkHidden(ctx context.Context, d *Diagnosis) error {
+	if s.table.others == "" {
+		return nil
+	}
+	err := s.ask(ctx, s.table.others, &d.Hides)
+	if s.refused(err) {
+		return nil // a user may be denied the catalog and still use the store
+	}
+	if err != nil || d.Hides == "" {
+		return err
+	}
+	return (&call{Store: s}).failed(ctx, fmt.Errorf("%w: %s hides another table of that name in schema %q, so a lease can have a holder in each; "+
+		"stop the processes that use one of them and drop it, or qualify the table's name with its schema", ErrUnsafeTable, s.table.quoted, d.Hides))
 }
 
 // ask scans the one row of a query without arguments.

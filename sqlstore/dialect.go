@@ -25,8 +25,16 @@ type Dialect struct {
 	// triggers returns the query for the names of a table's triggers. schema may be empty. All
 	// three arguments have passed checkTable, so they are safe inside a string literal.
 	triggers func(schema, table, quoted string) string
-	// unnumbered says that parameters have no numbers, that a write returns no row, and that a
-	// session may have autocommit turned off.
+	// keys returns the query for a table's keyState, with the arguments of triggers. It returns no
+	// row for a view or a synonym.
+	keys func(schema, table, quoted string) string
+	// others returns the query for the schemas in which an unqualified name would find another table
+	// if the first one were dropped, or if the user had access. It is nil without a search path.
+	others func(table, quoted string) string
+	// noTable reports whether err says that the table does not exist.
+	noTable func(err error) bool
+	// unnumbered says that parameters have no numbers, that a write returns no row, and that
+	// sessions need mysqlSession.
 	unnumbered bool
 	// local says that there is no server: the clock is this machine's, and no connection is better
 	// than another.

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +33,8 @@ type fake struct {
 	reply func(ctx context.Context, text string, args []driver.NamedValue) answer
 	// count, if set, replaces the row count of every Exec.
 	count *int64
+	// keyless says that the table has no primary key.
+	keyless bool
 
 	mu    sync.Mutex
 	conns int
@@ -76,8 +79,11 @@ func (c fakeConn) Begin() (driver.Tx, error)           { return nil, errors.New(
 func (c fakeConn) Close() error                        { return nil }
 
 func (c fakeConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	if text == "SELECT @@autocommit" {
-		return &fakeRows{answer: one(true)}, nil
+	if text == mysqlStateText {
+		return &fakeRows{answer: one(true, false, false)}, nil
+	}
+	if strings.HasPrefix(text, "SELECT EXISTS (") || strings.HasPrefix(text, "SELECT CASE WHEN EXISTS (") { // Dialect.keys
+		return &fakeRows{answer: one(!c.keyless, false, true)}, nil
 	}
 	a := c.reply(ctx, text, args)
 	if a.err != nil {
@@ -87,6 +93,9 @@ func (c fakeConn) QueryContext(ctx context.Context, text string, args []driver.N
 }
 
 func (c fakeConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+	if text == Postgres.words.abandon {
+		return driver.ResultNoRows, nil
+	}
 	a := c.reply(ctx, text, args)
 	switch {
 	case a.err != nil:
@@ -137,12 +146,12 @@ func one(values ...driver.Value) answer { return answer{rows: [][]driver.Value{v
 var none = answer{}
 
 // free, missing and taken are results of statements.read.
-func free(token int64) answer { return one("", token, int64(0), int64(0), int64(5_000_000)) }
+func free(token int64) answer { return one("", token, int64(0), int64(0), int64(5_000_000), false) }
 
-func missing(micro int64) answer { return one(nil, nil, nil, nil, micro) }
+func missing(micro int64) answer { return one(nil, nil, nil, nil, micro, false) }
 
 func taken(owner string, token int64) answer {
-	return one(owner, token, int64(60_000), int64(65_000), int64(5_000_000))
+	return one(owner, token, int64(60_000), int64(65_000), int64(5_000_000), false)
 }
 
 // handClock is a holder's clock that a test sets.

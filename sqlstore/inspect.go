@@ -33,7 +33,8 @@ func (e *entry) public(name string) (r lease.Record, ok bool) {
 	return r, r.Held() || r.DataToken != 0
 }
 
-// Get returns the record of a lease. See [lease.Inspector]. The record's Index is always 0.
+// Get returns the record of a lease. See [lease.Inspector]. The record's Index is always 0. It
+// does not answer from a read-only server; see [ErrReadOnly].
 func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
@@ -41,7 +42,7 @@ func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	var e entry
 	found := false
 	err := (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) (err error) {
-		found, err = s.row(ctx, s.text.get, []any{name}, e.into()...)
+		found, err = s.lookupOne(ctx, s.text.get, name, e.into()...)
 		return err
 	})
 	if err != nil {
@@ -65,22 +66,16 @@ func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error)
 		if strings.ContainsFunc(prefix, unicode.IsControl) {
 			return nil // no name has one, and not every database takes one
 		}
-		return s.rows(ctx, s.text.list, s.dialect.prefix(prefix), func(scan func(to ...any) error) error {
-			var e entry
-			var name string
-			if err := scan(append([]any{&name}, e.into()...)...); err != nil {
-				return err
-			}
+		var e entry
+		return s.lookup(ctx, s.text.list, s.dialect.prefix(prefix), e.into(), func(name string) {
 			if r, ok := e.public(name); ok && strings.HasPrefix(name, prefix) {
 				list = append(list, r)
 			}
-			return nil
 		})
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list leases: %w", err)
 	}
-	// SQL Server orders by units of UTF-16.
 	slices.SortFunc(list, func(a, b lease.Record) int { return strings.Compare(a.Name, b.Name) })
 	return list, nil
 }

@@ -24,20 +24,41 @@ var MySQL = Dialect{
 		// The variables have other names in MariaDB, which alone reads the comments with an M.
 		server: `SELECT VERSION(), /*M! @@tx_isolation */ /*!80000 @@transaction_isolation */,
   CONCAT(@@read_only) NOT IN ('0', 'OFF') OR /*M! @@tx_read_only */ /*!80000 @@transaction_read_only */`,
-		check: "SELECT " + row + " FROM {leases} WHERE name = {name} FOR UPDATE",
+		readOnly: mysqlReadOnly,
+		check:    "SELECT " + row + " FROM {leases} WHERE name = {name} FOR UPDATE",
 	},
 	parameter:  numbered("?"),
 	judge:      judgeMySQL,
 	prefix:     startsWith,
 	unnumbered: true,
 	triggers: func(schema, table, _ string) string {
-		in := "DATABASE()"
-		if schema != "" {
-			in = "'" + schema + "'"
-		}
-		return "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = " + in + " AND EVENT_OBJECT_TABLE = '" + table + "'"
+		return "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = " + mysqlSchema(schema) + " AND EVENT_OBJECT_TABLE = '" + table + "'"
+	},
+	keys: func(schema, table, _ string) string {
+		where := " WHERE TABLE_SCHEMA = " + mysqlSchema(schema) + " AND TABLE_NAME = '" + table + "'"
+		unique := "SELECT 1 FROM information_schema.STATISTICS" + where + " AND NON_UNIQUE = 0"
+		return "SELECT EXISTS (" + unique + " GROUP BY INDEX_NAME HAVING COUNT(*) = 1 AND LOWER(MAX(COLUMN_NAME)) = 'name'),\n" +
+			"EXISTS (" + unique + " AND INDEX_NAME = 'PRIMARY'), ENGINE NOT IN ('MyISAM', 'Aria', 'MEMORY')\n" +
+			"FROM information_schema.TABLES" + where + " AND ENGINE IS NOT NULL"
+	},
+	noTable: func(err error) bool {
+		number, _ := mysqlError(err)
+		return number == 1146
 	},
 }
+
+// mysqlSchema returns the expression for the name of a table's database. schema may be empty.
+func mysqlSchema(schema string) string {
+	if schema == "" {
+		return "DATABASE()"
+	}
+	return "'" + schema + "'"
+}
+
+// read_only is a number or a word, depending on the version. A reader of Amazon Aurora sets only
+// innodb_read_only.
+const mysqlReadOnly = `(CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */)`
 
 // UTC_TIMESTAMP and NOW are the time at which the statement began, before it
 // waited for a lock. SYSDATE is read when it is evaluated, which is after the

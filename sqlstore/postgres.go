@@ -23,8 +23,12 @@ var Postgres = Dialect{
 		clock: postgresClock, lock: postgresLock, now: `"the time".now`, from: "FROM \"the time\"\n", end: "\nRETURNING {result}",
 		micro:  "floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
 		nobody: "''", once: " ON CONFLICT (name) DO NOTHING",
-		within: "name >= $1::text AND name < $2::text",
-		server: "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
+		within:   "name >= $1::text AND name < $2::text",
+		server:   "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
+		readOnly: postgresReadOnly,
+		// Closing a connection of stdlib.OpenDBFromPool only returns it to pgxpool. That pool closes
+		// a connection that is in a transaction, and PgBouncer does the same with its own.
+		abandon: "BEGIN",
 		check: `SELECT ` + row + ` FROM (
   SELECT owner, token, ttl, expires FROM {leases} WHERE name = {name} FOR KEY SHARE
 ) AS l`,
@@ -36,7 +40,36 @@ var Postgres = Dialect{
 	triggers: func(_, _, quoted string) string {
 		return "SELECT tgname::text FROM pg_trigger WHERE tgrelid = to_regclass('" + quoted + "') AND NOT tgisinternal AND tgenabled <> 'D'"
 	},
+	keys: func(_, _, quoted string) string {
+		return `SELECT EXISTS (
+  SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+  WHERE indrelid = c.oid AND indisunique AND indisvalid AND indnkeyatts = 1 AND indpred IS NULL AND attname = 'name'
+), EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary), true
+FROM pg_class AS c WHERE c.oid = to_regclass('` + quoted + `') AND relkind IN ('r', 'p')`
+	},
+	// The server skips a schema without USAGE as if it were not in the path, and so does
+	// current_schemas. Only the setting itself names it.
+	others: func(table, quoted string) string {
+		return `SELECT nspname::text FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
+WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
+  AND (NOT has_schema_privilege(n.oid, 'USAGE') OR c.oid <> to_regclass('` + quoted + `'))
+  AND nspname::text IN (
+    SELECT replace(CASE WHEN p LIKE '%"%' THEN btrim(btrim(p), '"') ELSE lower(btrim(p)) END, '$user', current_user::text)
+    FROM unnest(string_to_array(current_setting('search_path'), ',')) AS p)`
+	},
+	noTable: func(err error) bool {
+		var state interface{ SQLState() string }
+		return errors.As(err, &state) && state.SQLState() == "42P01"
+	},
 }
+
+// A demoted server is a standby, or has default_transaction_read_only set for the server or the
+// database. A session that is read-only by its role or its own choice, as for monitoring, still sees
+// current data on the primary. The subquery runs only in a read-only session. It uses the function
+// behind pg_settings, because a role may be denied the catalog.
+const postgresReadOnly = `(current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
+  SELECT FROM pg_show_all_settings() AS s
+  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session'))))`
 
 // The notification is sent when the statement commits, and only if it has
 // released something.

@@ -65,7 +65,7 @@ func (r *record) lost(g lease.Grant) error {
 // read is readIn in a session of its own, with retries.
 func (c *call) read(ctx context.Context, name string) (r *record, micro int64, err error) {
 	err = c.retry(ctx, reads, func(ctx context.Context) error {
-		return c.session(ctx, func(in session) (err error) {
+		return c.session(ctx, readAccess, func(in session) (err error) {
 			r, micro, err = c.readIn(ctx, in, name)
 			return err
 		})
@@ -73,15 +73,26 @@ func (c *call) read(ctx context.Context, name string) (r *record, micro int64, e
 	return r, micro, err
 }
 
-// readIn returns the row of name, or nil, and the database's clock in microseconds.
+// readIn returns the row of name, or nil, and the database's clock in microseconds. Like
+// lookup, it returns nothing from a read-only server.
 func (s *Store) readIn(ctx context.Context, in session, name string) (r *record, micro int64, err error) {
 	var owner sql.NullString
 	var token, ttl, expires sql.NullInt64
+	var readOnly bool
+	rows := 0
 	err = s.query(ctx, in, s.text.read, []any{name}, func(scan func(to ...any) error) error {
-		return scan(&owner, &token, &ttl, &expires, &micro)
+		rows++
+		return scan(&owner, &token, &ttl, &expires, &micro, &readOnly)
 	})
-	if err != nil || !token.Valid {
-		return nil, micro, err
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case readOnly:
+		return nil, 0, ErrReadOnly
+	case rows > 1:
+		return nil, 0, errSeveralRows
+	case !token.Valid:
+		return nil, micro, nil
 	}
 	return &record{owner.String, token.Int64, ttl.Int64, expires.Int64, micro / 1000}, micro, nil
 }

@@ -43,13 +43,11 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	}
 	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
 		addresses = []string{self.Address}
-		return r.store.rows(ctx, r.text.find, r.store.dialect.prefix(r.replicaRow("")), func(scan func(to ...any) error) error {
-			var address string
-			err := scan(&address)
+		var address string
+		return r.store.lookup(ctx, r.text.find, r.store.dialect.prefix(r.replicaRow("")), []any{&address}, func(string) {
 			if address != lost {
 				addresses = append(addresses, address)
 			}
-			return err
 		})
 	})
 	if err != nil {

@@ -23,9 +23,9 @@ func TestCluster_HearsReplicasAlthoughTheClockWasSetBack(t *testing.T) {
 				if runs {
 					written += int64(time.Since(began) / (5 * time.Second)) // by one each time
 				}
-				return one("a:7400", written, time.Now().UnixMilli())
+				return one(false, "orders/1", "a:7400", written, time.Now().UnixMilli())
 			}}
-			r := &registry{name: "orders", store: f.on(t, SQLite, Config{})}
+			r := &registry{name: "orders", store: f.on(t, SQLite, Config{}), table: SQLite.newTable("raftlease_cluster")}
 			r.text = SQLite.clusterStatements("raftlease_cluster")
 			_, _, age, err := r.lastHeard(t.Context(), "orders/1")
 			if heard := age >= 0 && age < lately; heard != runs || err != nil {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -24,22 +25,38 @@ func (s *Store) connection(ctx context.Context, do func(c *sql.Conn) error) erro
 	}
 	defer c.Close()
 	err = do(c)
-	if v := s.verdict(err); (v == readOnly || v == unclear) && !s.dialect.local {
-		_ = c.Raw(func(any) error { return driver.ErrBadConn }) // database/sql discards it
+	v := s.verdict(err)
+	if v == readOnly && s.dialect.words.abandon != "" {
+		_, _ = c.ExecContext(ctx, s.dialect.words.abandon) // if this fails, the next call tries again
+	}
+	if (v == readOnly || v == unclear) && !s.dialect.local {
+		discard(c)
+	}
+	if v == readOnly && !errors.Is(err, ErrReadOnly) {
+		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	return err
 }
 
+// discard makes database/sql close c instead of reusing it.
+func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
+
+// access is what a session is used for.
+type access int
+
+const (
+	readAccess        access = iota // statements that only read
+	writeAccess                     // writes, each of which may be committed on its own
+	transactionAccess               // writes that are committed together
+)
+
 // session calls do with a session whose statements are committed when session returns nil.
-func (s *Store) session(ctx context.Context, do func(in session) error) error {
+func (s *Store) session(ctx context.Context, a access, do func(in session) error) error {
 	return s.connection(ctx, func(c *sql.Conn) error {
-		autocommit := true
 		if s.dialect.unnumbered {
-			if err := c.QueryRowContext(ctx, "SELECT @@autocommit").Scan(&autocommit); err != nil {
-				return before(err)
-			}
+			return mysqlSession(ctx, c, a, do)
 		}
-		if autocommit {
+		if a != transactionAccess {
 			return do(c)
 		}
 		tx, err := c.BeginTx(ctx, nil)
@@ -57,7 +74,8 @@ func (s *Store) session(ctx context.Context, do func(in session) error) error {
 // before marks the error of a step that precedes the statement that matters.
 func before(err error) error { return notSent{err, errors.Is(err, driver.ErrBadConn)} }
 
-// row runs a query in a session of its own and scans its one row, if there is one.
+// row runs a query in a session of its own and scans its one row, if there is one. The result
+// may come from a read-only server; see lookup.
 func (s *Store) row(ctx context.Context, text string, args []any, to ...any) (found bool, err error) {
 	err = s.rows(ctx, text, args, func(scan func(to ...any) error) error {
 		found = true
@@ -68,7 +86,7 @@ func (s *Store) row(ctx context.Context, text string, args []any, to ...any) (fo
 
 // rows runs a query in a session of its own and calls each for its rows.
 func (s *Store) rows(ctx context.Context, text string, args []any, each func(scan func(to ...any) error) error) error {
-	return s.session(ctx, func(in session) error { return s.query(ctx, in, text, args, each) })
+	return s.session(ctx, readAccess, func(in session) error { return s.query(ctx, in, text, args, each) })
 }
 
 // query calls each for the rows of a statement. It reads the whole response, because the
@@ -105,12 +123,12 @@ func (s *Store) query(ctx context.Context, in session, text string, args []any, 
 	return errors.Join(rows.Err(), rows.Close())
 }
 
-// exec runs a statement in a session of its own and ignores its result.
+// exec runs a write in a session of its own and ignores its result.
 func (s *Store) exec(ctx context.Context, text string, args ...any) error {
 	if s.dialect.unnumbered {
 		text, args = inOrder(text, args)
 	}
-	return s.session(ctx, func(in session) error {
+	return s.session(ctx, writeAccess, func(in session) error {
 		_, err := in.ExecContext(ctx, text, args...)
 		return err
 	})
@@ -118,7 +136,7 @@ func (s *Store) exec(ctx context.Context, text string, args ...any) error {
 
 // write is writeIn in a session of its own.
 func (s *Store) write(ctx context.Context, text string, args ...any) (changed bool, err error) {
-	err = s.session(ctx, func(in session) (err error) {
+	err = s.session(ctx, writeAccess, func(in session) (err error) {
 		_, changed, err = s.writeIn(ctx, in, text, args)
 		return err
 	})

@@ -43,7 +43,7 @@ func TestStore_DiscardsConnections(t *testing.T) {
 // MySQL returns no token, so an acquire reads the row that it wrote.
 func TestMySQL_ReadsTheTokenBack(t *testing.T) {
 	wrote := says(one(int64(1)))
-	short := one("a", int64(8), int64(1000), int64(6000), int64(5_000_000))
+	short := one("a", int64(8), int64(1000), int64(6000), int64(5_000_000), false)
 	s := script(t, says(free(6)), wrote, says(short), says(short), wrote, says(taken("a", 8))).on(t, MySQL, Config{})
 	if g, err := s.Acquire(bg, "job", "a", time.Minute); g.Token != 8 || err != nil {
 		t.Errorf("after a shorter grant to the same owner: token %d, error %v, want 8 from a second write", g.Token, err)

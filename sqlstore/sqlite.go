@@ -23,10 +23,11 @@ var SQLite = Dialect{
 		text: "TEXT COLLATE BINARY", integer: "INTEGER", bytes: "BLOB", long: "TEXT", create: "CREATE TABLE IF NOT EXISTS {leases}",
 		clock: sqliteClock, now: sqliteClock, micro: "{clock} * 1000", end: "\nRETURNING {result}",
 		nobody: "''", once: " ON CONFLICT (name) DO NOTHING", within: "name >= ?1 AND name < ?2",
-		server: "SELECT 'SQLite ' || sqlite_version(), 'serializable', query_only FROM pragma_query_only",
+		server:   "SELECT 'SQLite ' || sqlite_version(), 'serializable', query_only FROM pragma_query_only",
+		readOnly: "0", // a read-only connection reads the same file
 		// Parsing is a large part of a call, so these two are short. The caller reads the same
 		// clock more precisely, and passes a first token that is safe; see call.see.
-		read: "SELECT owner, token, ttl, expires, {micro} FROM {leases} WHERE name = {name}",
+		read: "SELECT owner, token, ttl, expires, {micro}, 0 FROM {leases} WHERE name = {name}",
 		first: `INSERT INTO {leases} (name, owner, token, ttl, expires, data_token, updated)
 VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {clock}){once}{end}`,
 		// A read would lock nothing that keeps a writer out.
@@ -39,6 +40,16 @@ VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {c
 	triggers: func(schema, table, _ string) string {
 		return `SELECT name FROM "` + cmp.Or(schema, "main") + `".sqlite_master WHERE type = 'trigger' AND tbl_name = '` + table + `' COLLATE NOCASE`
 	},
+	keys: func(schema, table, _ string) string {
+		in := ""
+		if schema != "" {
+			in = ", '" + schema + "'"
+		}
+		return `SELECT EXISTS (SELECT 1 FROM pragma_index_list('` + table + `'` + in + `) AS i WHERE i."unique" AND NOT i.partial
+  AND (SELECT group_concat(lower(coalesce(c.name, '?'))) FROM pragma_index_info(i.name` + in + `) AS c) = 'name'), 0, 1
+FROM "` + cmp.Or(schema, "main") + `".sqlite_master WHERE type = 'table' AND name = '` + table + `' COLLATE NOCASE`
+	},
+	noTable: func(err error) bool { return strings.Contains(err.Error(), "no such table") }, // its result code is the generic one
 }
 
 // 'now' is one moment for the whole statement, first read after the write lock
@@ -79,6 +90,8 @@ func judgeSQLite(err error) verdict {
 		return readOnly
 	case strings.Contains(text, "constraint failed"):
 		return exists
+	case strings.Contains(text, "no such table"), strings.Contains(text, "no such column"), strings.Contains(text, "ON CONFLICT clause does not match"):
+		return undone
 	}
 	return unclear
 }

@@ -28,8 +28,9 @@ var SQLServer = Dialect{
 		server: `SELECT @@VERSION, CASE transaction_isolation_level
   WHEN 1 THEN 'read uncommitted' WHEN 2 THEN 'read committed' WHEN 3 THEN 'repeatable read'
   WHEN 4 THEN 'serializable' WHEN 5 THEN 'snapshot' ELSE 'unspecified' END,
-  CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END
+  ` + sqlserverReadOnly + `
 FROM sys.dm_exec_sessions WHERE session_id = @@SPID`,
+		readOnly: sqlserverReadOnly,
 		check: `SET NOCOUNT ON;
 UPDATE {leases} SET updated = updated + 1 WHERE name = {name};
 SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases} WHERE name = {name}`,
@@ -40,7 +41,27 @@ SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases}
 	triggers: func(_, _, quoted string) string {
 		return "SELECT name FROM sys.triggers WHERE parent_id = OBJECT_ID(N'" + quoted + "') AND is_disabled = 0"
 	},
+	keys: func(_, _, quoted string) string {
+		return `SELECT CASE WHEN EXISTS (
+  SELECT 1 FROM sys.indexes AS i JOIN sys.index_columns AS c ON c.object_id = i.object_id AND c.index_id = i.index_id
+  WHERE i.object_id = t.object_id AND i.is_unique = 1 AND i.is_disabled = 0 AND i.has_filter = 0 AND c.key_ordinal > 0
+  GROUP BY i.index_id HAVING COUNT(*) = 1 AND LOWER(MAX(COL_NAME(c.object_id, c.column_id))) = N'name'
+) THEN 1 ELSE 0 END, CASE WHEN EXISTS (
+  SELECT 1 FROM sys.indexes AS i WHERE i.object_id = t.object_id AND i.is_primary_key = 1
+) THEN 1 ELSE 0 END, 1
+FROM sys.tables AS t WHERE t.object_id = OBJECT_ID(N'` + quoted + `')`
+	},
+	// An unqualified name is looked up in the user's default schema, and then in dbo.
+	others: func(_, quoted string) string {
+		return "SELECT N'dbo' WHERE OBJECT_ID(N'[dbo]." + quoted + "') <> OBJECT_ID(N'" + quoted + "')"
+	},
+	noTable: func(err error) bool {
+		var e interface{ SQLErrorNumber() int32 }
+		return errors.As(err, &e) && e.SQLErrorNumber() == 208
+	},
 }
+
+const sqlserverReadOnly = `CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END`
 
 // Within one statement this is a constant that is read before the statement
 // waits for locks.
@@ -51,18 +72,27 @@ const resultColumn = "raftlease_result"
 
 // Every write is a batch that selects the rows it changed. Row counts are of no use: NOCOUNT
 // suppresses them, and the driver adds those of triggers. OUTPUT needs INTO, because it is
-// refused otherwise on a table with a trigger (error 334). XACT_ABORT makes any error roll the
-// whole batch back. With implicit transactions on, COMMIT would leave an outer one open.
+// refused otherwise on a table with a trigger (error 334). With implicit transactions on, COMMIT
+// would leave an outer one open.
+//
+// Any error rolls the whole batch back. XACT_ABORT does not apply to a trigger's RAISERROR, after
+// which the batch would go on to commit. CATCH does, but it misses cancellations and unknown names.
 const (
 	sqlserverBegin = `SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 `
 	sqlserverEnd = `;
 SELECT result AS ` + resultColumn + ` FROM @changed;
-COMMIT TRANSACTION`
+COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH`
 )
 
 // An update holds its lock until the transaction ends, at every isolation level and with or
@@ -81,13 +111,17 @@ func like(prefix string) []any {
 // occur during a commit, as 40197 does in a failover of Azure SQL.
 const serverFault = 17
 
+// firstUserError is the lowest number of the errors that triggers raise. A trigger can commit the
+// transaction before it does so, and then nothing is left to roll back.
+const firstUserError = 50000
+
 // judgeSQLServer classifies an error by its number and severity.
 func judgeSQLServer(err error) verdict {
 	var e interface {
 		SQLErrorNumber() int32
 		SQLErrorClass() uint8
 	}
-	if !errors.As(err, &e) || e.SQLErrorClass() >= serverFault {
+	if !errors.As(err, &e) || e.SQLErrorClass() >= serverFault || e.SQLErrorNumber() >= firstUserError {
 		return unclear
 	}
 	switch e.SQLErrorNumber() {
@@ -98,6 +132,8 @@ func judgeSQLServer(err error) verdict {
 	case 3906, 976, 978, 983: // read-only database; replica of an availability group that is not the primary
 		return readOnly
 	case 40197, 40020, 40143, 40166, 40540, 40613, 6005: // Azure SQL failover, at any severity; shutdown
+		return unclear
+	case 3609: // a trigger ended the transaction, with a rollback or a commit
 		return unclear
 	}
 	return undone

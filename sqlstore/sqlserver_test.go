@@ -66,7 +66,7 @@ func TestSQLServer_ClusterIgnoresRowCounts(t *testing.T) {
 	} {
 		for _, seen := range []version{0, 1} {
 			f := &fake{count: &c.count, reply: func(context.Context, string, []driver.NamedValue) answer { return c.changed }}
-			r := &registry{name: "orders", store: f.on(t, SQLServer, Config{}), text: SQLServer.clusterStatements("t")}
+			r := &registry{name: "orders", store: f.on(t, SQLServer, Config{}), text: SQLServer.clusterStatements("t"), table: SQLServer.newTable("t")}
 			if err := r.swap(bg, "orders", "{}", seen); err != c.want {
 				t.Errorf("%s, version %d: error %v, want %v", c.name, seen, err, c.want)
 			}
@@ -78,5 +78,60 @@ func TestSQLServer_FirstAcquireLosesTheRace(t *testing.T) {
 	s := script(t, says(missing(5000)), says(answer{err: sqlError{2627, 14}}), says(taken("b", 7))).on(t, SQLServer, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrHeld) {
 		t.Errorf("error %v, want lease.ErrHeld", err)
+	}
+}
+
+// A trigger's RAISERROR ignores XACT_ABORT, so only TRY keeps the batch from committing after it.
+func TestSQLServer_WritesRollBackOnAnyError(t *testing.T) {
+	text := written(statementsOf(t, SQLServer, Config{})) + written(SQLServer.clusterStatements("t"))
+	guarded := regexp.MustCompile(`(?s)BEGIN TRY\nBEGIN TRANSACTION;.*?COMMIT TRANSACTION;\nEND TRY\nBEGIN CATCH\nIF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;\nTHROW;\nEND CATCH`)
+	if n := len(guarded.FindAllString(text, -1)); n != 8 || strings.Count(text, "COMMIT") != n {
+		t.Errorf("%d batches commit inside of TRY, want all 8 writes", n)
+	}
+}
+
+// The trigger may have committed before it raised its error.
+func TestSQLServer_ErrorOfATrigger(t *testing.T) {
+	s := script(t, says(free(6)), says(answer{err: sqlError{50000, 16}})).on(t, SQLServer, Config{})
+	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
+		t.Errorf("error %v, want lease.ErrUnknownOutcome", err)
+	}
+}
+
+func TestSQLServer_RefusesATableWithoutItsKey(t *testing.T) {
+	f := script(t, says(one(int64(0))), says(missing(5000)))
+	s := f.on(t, SQLServer, Config{})
+	if err := s.Migrate(bg); err != nil {
+		t.Fatal(err)
+	}
+	f.keyless = true
+	_, err := s.Acquire(bg, "job", "a", time.Minute)
+	if !errors.Is(err, ErrUnsafeTable) || !strings.HasSuffix(err.Error(), "ALTER TABLE [raftlease] ADD PRIMARY KEY (name)") {
+		t.Errorf("error %v, want ErrUnsafeTable with the repair", err)
+	}
+}
+
+// A user without a privilege on the table in dbo would create a second one in its default schema.
+func TestSQLServer_CreatesOnlyAMissingTable(t *testing.T) {
+	for number, want := range map[int]bool{208: true, 229: false} {
+		created := false
+		f := &fake{reply: func(_ context.Context, text string, _ []driver.NamedValue) answer {
+			created = created || strings.Contains(text, "CREATE TABLE")
+			if created || strings.HasPrefix(text, "SELECT N'dbo'") {
+				return none
+			}
+			return answer{err: sqlError{number, 14}}
+		}}
+		if err := f.on(t, SQLServer, Config{}).Migrate(bg); created != want || (err == nil) != want {
+			t.Errorf("after error %d: created %t, error %v", number, created, err)
+		}
+	}
+}
+
+func TestSQLServer_LeavesAReadableSecondary(t *testing.T) {
+	stale := one("b", int64(6), int64(60_000), int64(65_000), int64(5_000_000), int64(1))
+	f := script(t, says(stale), says(free(6)), says(one(int64(9))))
+	if _, err := f.on(t, SQLServer, Config{}).Acquire(bg, "job", "a", time.Minute); err != nil || f.conns != 2 {
+		t.Errorf("error %v on %d connections, want a grant on the second", err, f.conns)
 	}
 }

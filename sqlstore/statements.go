@@ -12,14 +12,14 @@ import (
 //
 // The arguments are always in this order: name, owner, token, then ttl and length, or data and
 // the token that wrote it. A *row* is owner, token, ttl, expires, now. A write returns the
-// row's token if it changed the row, except on MySQL.
+// row's token if it changed the row, except on MySQL. A *lookup* is a query for Store.lookup.
 type statements struct {
 	schema string // creates the table unless it exists
 	probe  string // selects every column and no row; fails if something is missing
 
-	read string // name: owner, token, ttl, expires and the clock in microseconds; without a row, NULLs or nothing
-	get  string // name: a row, its data_token and data, or nothing
-	list string // Dialect.prefix: name, a row, its data_token and data, for each that is held or has data
+	read string // name: owner, token, ttl, expires and the clock in microseconds, words.readOnly; without a row, NULLs or nothing
+	get  string // name: a lookup of a row, its data_token and data
+	list string // Dialect.prefix: a lookup of a row, its data_token and data, for each that is held or has data
 
 	first   string // name, owner, the smallest token allowed, ttl, length: inserts a granted row
 	acquire string // name, owner, the token last seen, ttl, length
@@ -55,6 +55,11 @@ type words struct {
 	// read and first replace readText and firstText, unless they are empty.
 	read, first string
 	server      string // selects the version, the isolation level, and 1 if the session is read-only
+
+	// readOnly is true on a server that accepts no writes, and whose data may therefore be stale.
+	readOnly string
+	// abandon, unless it is empty, makes a pool below database/sql close the connection.
+	abandon string
 }
 
 // What is granted is at least as long as the ttl, and a longer time that was granted
@@ -115,12 +120,10 @@ const (
 	row       = `owner, token, ttl, expires, {clock}`
 	probeText = `SELECT COUNT(*) FROM {leases} WHERE 1 = 0
   AND (name = owner OR token + ttl + expires + data_token + updated > 0 OR data IS NULL)`
-	readText = `SELECT owner, token, ttl, expires, {micro}
+	readText = `SELECT owner, token, ttl, expires, {micro}, {readOnly}
 FROM ` + oneRow + ` LEFT JOIN {leases} ON name = {name}`
-	getText  = `SELECT ` + row + `, data_token, data FROM {leases} WHERE name = {name}`
-	listText = `SELECT name, ` + row + `, data_token, data FROM {leases}
-WHERE {within} AND (data_token > 0 OR expires > {clock})
-ORDER BY name`
+	getText    = lookupSelect + row + `, data_token, data` + lookupWhere + `name = {name}`
+	listText   = lookupSelect + row + `, data_token, data` + lookupWhere + `{within} AND (data_token > 0 OR expires > {clock})`
 	schemaText = `{create} (
   name       {text} NOT NULL PRIMARY KEY, -- compared byte by byte
   owner      {text} NOT NULL,             -- empty when released
@@ -155,7 +158,7 @@ func (d Dialect) text(s, table string, pairs ...string) string {
 		"{text}", w.text, "{long}", column(w.long), "{integer}", column(w.integer), "{bytes}", column(w.bytes), "{create}", w.create, "{options}", w.options,
 		"{lock}", w.lock, "{now}", w.now, "{from}", w.from, "{begin}", w.begin, "{output}", w.output, "{end}", w.end,
 		"{micro}", w.micro, "{step}", fmt.Sprint(MaxClockStep.Milliseconds()),
-		"{nobody}", w.nobody, "{once}", w.once, "{within}", w.within,
+		"{nobody}", w.nobody, "{once}", w.once, "{within}", w.within, "{readOnly}", w.readOnly,
 	).Replace(s)
 	s = strings.NewReplacer(d.parameters(append(pairs, "{clock}", w.clock, "{leases}", table)...)...).Replace(s)
 	return strings.TrimSpace(s)

@@ -18,6 +18,7 @@ type Store struct {
 	ownsDB  bool // Connect opened db
 	dialect Dialect
 	text    statements
+	table   *table
 	config  Config // with defaults
 	ears    ears   // for Config.Listen
 
@@ -42,44 +43,34 @@ func (s *Store) Dialect() Dialect { return s.dialect }
 // tool.
 func (s *Store) Schema() string { return s.text.schema + ";\n" }
 
-// Migrate creates the store's table if it does not exist. It never alters an existing table, and
-// then needs only permission to read it. Several processes may call it concurrently. If a table of
-// that name lacks required columns, the error lists them.
+// Migrate creates the store's table if the database reports that it does not exist. It never alters
+// an existing table, and then needs only permission to read it. Several processes may call it
+// concurrently. If a table of that name lacks required columns, the error lists them. If it lacks
+// its primary key, the error is [ErrUnsafeTable].
 func (s *Store) Migrate(ctx context.Context) error {
-	if s.probe(ctx) == nil {
-		return nil
-	}
-	if err := s.create(ctx, s.text.schema); err != nil {
-		return fmt.Errorf("create the lease table: %w", err)
-	}
 	err := s.probe(ctx)
-	if err == nil {
-		return nil
+	if s.missing(err) {
+		if err := s.create(ctx, s.table, s.text.probe, s.text.schema); err != nil {
+			return fmt.Errorf("create the lease table: %w", err)
+		}
+		err = s.probe(ctx)
 	}
-	if lacking := s.lacking(ctx); lacking != "" {
+	if err == nil {
+		return (&call{Store: s}).verify(ctx, s.table)
+	}
+	if lacking := s.lacking(ctx, err); lacking != "" {
 		return fmt.Errorf("table %q does not have the columns that the store needs%s; rename it, set Config.Table to another name, "+
 			"or alter it to match Store.Schema: %w", s.config.Table, lacking, err)
 	}
 	return fmt.Errorf("read table %q: %w", s.config.Table, err)
 }
 
-// create runs the schema of a table.
-func (s *Store) create(ctx context.Context, schema string) error {
-	return (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
-		err := s.exec(ctx, schema)
-		if err != nil && s.dialect.judge(err) == exists {
-			return nil // another process created it
-		}
-		return err
-	})
-}
-
-// lacking says which columns the table does not have, for an error.
-func (s *Store) lacking(ctx context.Context) string {
-	table, err := s.config.table(s.dialect)
-	if err != nil {
+// lacking says which columns the table does not have, for the error of a probe.
+func (s *Store) lacking(ctx context.Context, probeErr error) string {
+	if !s.refused(probeErr) { // each column would wait for the same timeout
 		return ""
 	}
+	table := s.table.quoted
 	columns := []string{"name", "owner", "token", "ttl", "expires", "data_token", "data", "updated"}
 	missing := slices.DeleteFunc(slices.Clone(columns), func(column string) bool {
 		// With the table's name before it, nothing else can be meant.

@@ -1,8 +1,8 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -38,16 +38,24 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 				return nil, err
 			}
 		}
+		inserts := slices.ContainsFunc(names, func(name string) bool { return seen[name].first })
+		if err := c.requireSafe(ctx, c.table, inserts); err != nil {
+			return nil, err
+		}
 		var grants []lease.Grant
 		err := c.retry(ctx, writes, func(ctx context.Context) error {
-			return c.connection(ctx, func(conn *sql.Conn) (err error) {
-				grants, err = c.takeAll(ctx, conn, names, owner, ttl, seen)
+			err := c.session(ctx, transactionAccess, func(in session) (err error) {
+				grants, err = c.takeAll(ctx, in, names, owner, ttl, seen)
 				return err
 			})
+			if errors.Is(err, errClaimLost) {
+				return nil
+			}
+			return err
 		})
 		switch {
 		case err != nil:
-			return nil, err
+			return nil, c.explain(ctx, c.table, err)
 		case grants != nil:
 			return grants, nil
 		case maps.Equal(seen, last):
@@ -58,23 +66,21 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 	return nil, c.failed(ctx, errIgnored)
 }
 
-// takeAll grants all names in one transaction, or returns nil if a claim no longer holds. It
-// locks the rows in name order, so that two callers do not deadlock. If it waits for a row for
-// longer than the ttl, the grants are returned expired.
-func (c *call) takeAll(ctx context.Context, conn *sql.Conn, names []string, owner string, ttl time.Duration, seen map[string]claim) ([]lease.Grant, error) {
+// errClaimLost rolls back the transaction of takeAll.
+var errClaimLost = errors.New("a lease has changed since it was read")
+
+// takeAll grants all names in a transaction, or returns errClaimLost. It locks the rows in name
+// order, so that two callers do not deadlock. If it waits for a row for longer than the ttl, the
+// grants are returned expired.
+func (c *call) takeAll(ctx context.Context, tx session, names []string, owner string, ttl time.Duration, seen map[string]claim) ([]lease.Grant, error) {
 	anchor := lease.AnchorOn(c.config.Holder)
-	tx, err := conn.BeginTx(ctx, nil)
-	if err != nil {
-		return nil, before(err)
-	}
-	defer tx.Rollback() // no effect after the commit
 	grants := make([]lease.Grant, len(names))
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		token, err := c.take(ctx, tx, name, owner, ttl, seen[name])
 		if token == 0 {
-			return nil, err
+			return nil, cmp.Or(err, errClaimLost)
 		}
 		grants[slices.Index(names, name)] = anchor.Grant(name, owner, token, ttl, 0)
 	}
-	return grants, tx.Commit()
+	return grants, nil
 }

@@ -16,19 +16,22 @@ SELECT COUNT(*) FROM `app`.`leases` WHERE 1 = 0
 
 -- read
 SELECT owner, token, ttl, expires, (TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
-    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000)
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000), (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */)
 FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON name = ?1;
 
 -- get
-SELECT owner, token, ttl, expires, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
-    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000), data_token, data FROM `app`.`leases` WHERE name = ?1;
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, owner, token, ttl, expires, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000), data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON name = ?1;
 
 -- list
-SELECT name, owner, token, ttl, expires, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
-    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000), data_token, data FROM `app`.`leases`
-WHERE name LIKE ?1 ESCAPE '!' AND (data_token > 0 OR expires > ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
-    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000))
-ORDER BY name;
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, owner, token, ttl, expires, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000), data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON name LIKE ?1 ESCAPE '!' AND (data_token > 0 OR expires > ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000));
 
 -- first
 INSERT INTO `app`.`leases` (name, owner, token, ttl, expires, data_token, updated)
@@ -113,8 +116,10 @@ CREATE TABLE IF NOT EXISTS `app`.`leases_cluster` (
 SELECT COUNT(*) FROM `app`.`leases_cluster` WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
 
 -- read
-SELECT value, updated, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
-    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000) FROM `app`.`leases_cluster` WHERE name = ?1;
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, value, updated, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000)
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases_cluster` ON name = ?1;
 
 -- create
 INSERT INTO `app`.`leases_cluster` (name, value, updated)
@@ -128,7 +133,9 @@ UPDATE `app`.`leases_cluster` SET value = ?2, updated = CASE WHEN updated < ((TI
 WHERE name = ?1 AND updated = ?3;
 
 -- find
-SELECT value FROM `app`.`leases_cluster` WHERE name LIKE ?1 ESCAPE '!' AND updated > ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, value
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases_cluster` ON name LIKE ?1 ESCAPE '!' AND updated > ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
     + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000) - 3600000;
 
 -- forget

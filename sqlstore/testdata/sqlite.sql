@@ -15,15 +15,15 @@ SELECT COUNT(*) FROM "app"."leases" WHERE 1 = 0
   AND (name = owner OR token + ttl + expires + data_token + updated > 0 OR data IS NULL);
 
 -- read
-SELECT owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) * 1000 FROM "app"."leases" WHERE name = ?1;
+SELECT owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) * 1000, 0 FROM "app"."leases" WHERE name = ?1;
 
 -- get
-SELECT owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER), data_token, data FROM "app"."leases" WHERE name = ?1;
+SELECT 0, name, owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER), data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name = ?1;
 
 -- list
-SELECT name, owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER), data_token, data FROM "app"."leases"
-WHERE name >= ?1 AND name < ?2 AND (data_token > 0 OR expires > CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER))
-ORDER BY name;
+SELECT 0, name, owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER), data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= ?1 AND name < ?2 AND (data_token > 0 OR expires > CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER));
 
 -- first
 INSERT INTO "app"."leases" (name, owner, token, ttl, expires, data_token, updated)
@@ -86,7 +86,8 @@ CREATE TABLE IF NOT EXISTS "app"."leases_cluster" (
 SELECT COUNT(*) FROM "app"."leases_cluster" WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
 
 -- read
-SELECT value, updated, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) FROM "app"."leases_cluster" WHERE name = ?1;
+SELECT 0, name, value, updated, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER)
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases_cluster" ON name = ?1;
 
 -- create
 INSERT INTO "app"."leases_cluster" (name, value, updated)
@@ -99,7 +100,8 @@ WHERE name = ?1 AND updated = ?3
 RETURNING updated;
 
 -- find
-SELECT value FROM "app"."leases_cluster" WHERE name >= ?1 AND name < ?2 AND updated > CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) - 3600000;
+SELECT 0, name, value
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases_cluster" ON name >= ?1 AND name < ?2 AND updated > CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) - 3600000;
 
 -- forget
 DELETE FROM "app"."leases_cluster" WHERE name >= ?1 AND name < ?2 AND updated < CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) - 2592000000;

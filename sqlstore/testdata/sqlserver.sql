@@ -16,22 +16,23 @@ SELECT COUNT(*) FROM [app].[leases] WHERE 1 = 0
   AND (name = owner OR token + ttl + expires + data_token + updated > 0 OR data IS NULL);
 
 -- read
-SELECT owner, token, ttl, expires, DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME())
+SELECT owner, token, ttl, expires, DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME()), CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END
 FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases] ON name = @p1;
 
 -- get
-SELECT owner, token, ttl, expires, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()), data_token, data FROM [app].[leases] WHERE name = @p1;
+SELECT CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END, name, owner, token, ttl, expires, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()), data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases] ON name = @p1;
 
 -- list
-SELECT name, owner, token, ttl, expires, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()), data_token, data FROM [app].[leases]
-WHERE name LIKE @p1 ESCAPE N'\' AND (data_token > 0 OR expires > DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()))
-ORDER BY name;
+SELECT CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END, name, owner, token, ttl, expires, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()), data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases] ON name LIKE @p1 ESCAPE N'\' AND (data_token > 0 OR expires > DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()));
 
 -- first
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 INSERT INTO [app].[leases] (name, owner, token, ttl, expires, data_token, updated)
 OUTPUT inserted.token INTO @changed
@@ -39,12 +40,18 @@ SELECT @p1, @p2, DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME
 FROM (SELECT 1 AS n) AS one WHERE DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) >= @p3;
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- acquire
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 DECLARE @now bigint;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
@@ -65,12 +72,18 @@ OUTPUT inserted.token INTO @changed
 WHERE name = @p1 AND token = @p3 AND (owner = '' OR owner = @p2 OR expires <= @now);
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- renew
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 DECLARE @now bigint;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
@@ -86,12 +99,18 @@ OUTPUT inserted.token INTO @changed
 WHERE name = @p1 AND owner = @p2 AND token = @p3 AND expires > @now;
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- release
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 DECLARE @now bigint;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
@@ -101,12 +120,18 @@ OUTPUT inserted.token INTO @changed
 WHERE name = @p1 AND owner = @p2 AND token = @p3;
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- put
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 DECLARE @now bigint;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
@@ -116,12 +141,18 @@ OUTPUT inserted.token INTO @changed
 WHERE name = @p1 AND owner = @p2 AND token = @p3 AND expires > @now;
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- shorten
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 DECLARE @now bigint;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
@@ -131,6 +162,11 @@ OUTPUT inserted.token INTO @changed
 WHERE name = @p1 AND owner = @p2 AND token = @p3 AND expires > @now + ttl + ttl / 1000 + 2 + 16;
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- check
 SET NOCOUNT ON;
@@ -149,34 +185,48 @@ CREATE TABLE [app].[leases_cluster] (
 SELECT COUNT(*) FROM [app].[leases_cluster] WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
 
 -- read
-SELECT value, updated, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) FROM [app].[leases_cluster] WHERE name = @p1;
+SELECT CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END, name, value, updated, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME())
+FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases_cluster] ON name = @p1;
 
 -- create
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 INSERT INTO [app].[leases_cluster] (name, value, updated)
 OUTPUT inserted.updated INTO @changed
 VALUES (@p1, @p2, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()));
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- change
 SET NOCOUNT ON;
 SET XACT_ABORT ON;
 SET IMPLICIT_TRANSACTIONS OFF;
 DECLARE @changed TABLE (result bigint);
+BEGIN TRY
 BEGIN TRANSACTION;
 UPDATE [app].[leases_cluster] SET value = @p2, updated = CASE WHEN updated < DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) THEN DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) ELSE updated + 1 END
 OUTPUT inserted.updated INTO @changed
 WHERE name = @p1 AND updated = @p3;
 SELECT result AS raftlease_result FROM @changed;
 COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
 
 -- find
-SELECT value FROM [app].[leases_cluster] WHERE name LIKE @p1 ESCAPE N'\' AND updated > DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) - 3600000;
+SELECT CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END, name, value
+FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases_cluster] ON name LIKE @p1 ESCAPE N'\' AND updated > DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) - 3600000;
 
 -- forget
 DELETE FROM [app].[leases_cluster] WHERE name LIKE @p1 ESCAPE N'\' AND updated < DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) - 2592000000;

@@ -146,6 +146,14 @@ func (d database) store(t testing.TB) *sqlstore.Store {
 	return d.storeAs(t, sqlstore.Config{})
 }
 
+// unmigrated opens a store without looking at its table.
+func (d database) unmigrated(t testing.TB) *sqlstore.Store {
+	t.Helper()
+	s, err := sqlstore.Config{Table: d.table}.Open(d.DB, d.dialect)
+	must(t, err)
+	return s
+}
+
 func (d database) storeAs(t testing.TB, c sqlstore.Config) *sqlstore.Store {
 	t.Helper()
 	return d.on(t, d.DB, c)

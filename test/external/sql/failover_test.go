@@ -96,7 +96,6 @@ func switchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *movingName, 
 }
 
 func TestFailover_PostgresSwitchover(t *testing.T) {
-	const socket = ".s.PGSQL.5432"
 	primary, standby := withStandby(t)
 	var name movingName
 	config, err := pgx.ParseConfig(primary.DSN)
@@ -104,7 +103,7 @@ func TestFailover_PostgresSwitchover(t *testing.T) {
 	config.DialFunc = name.dial
 	db := stdlib.OpenDB(*config)
 	defer db.Close()
-	switchover(t, db, sqlstore.Postgres, &name, filepath.Join(standby.Dir, socket), filepath.Join(primary.Dir, socket))
+	switchover(t, db, sqlstore.Postgres, &name, filepath.Join(standby.Dir, postgresSocket), filepath.Join(primary.Dir, postgresSocket))
 
 	t.Run("the documented DSN skips the standby", func(t *testing.T) {
 		dsn := servers.PostgresAt(standby.Dir+","+primary.Dir) + " target_session_attrs=read-write connect_timeout=30"
@@ -143,8 +142,8 @@ func TestFailover_MySQLSwitchover(t *testing.T) {
 		s, err := sqlstore.Open(connect(true), sqlstore.MySQL)
 		must(t, err)
 		name.socket.Store(sockets[0])
-		if _, err := s.Acquire(bg, "other", "a", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
-			t.Errorf("without a primary: error %v, want lease.ErrUnknownOutcome", err)
+		if _, err := s.Acquire(bg, "other", "a", time.Minute); !errors.Is(err, lease.ErrUnavailable) {
+			t.Errorf("without a primary: error %v, want lease.ErrUnavailable", err)
 		}
 		name.socket.Store(sockets[1])
 		acquire(t, s, "other", "a", time.Minute)

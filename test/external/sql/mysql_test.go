@@ -4,11 +4,13 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
 	_ "github.com/go-sql-driver/mysql"
 
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/servers"
 )
@@ -74,5 +76,53 @@ func TestMySQL_LockWaitTimeout(t *testing.T) {
 	}
 	if err := <-done; err != nil {
 		t.Errorf("renew after a wait that the server ended: %v", err)
+	}
+}
+
+// With completion_type, a COMMIT begins another transaction or closes the connection. Every write is
+// committed all the same, and no read uses the snapshot of such a transaction.
+func TestMySQL_CompletionType(t *testing.T) {
+	for server, on := range map[string]func(testing.TB, string) database{"mariadb": onMariaDBWith, "mysql": onMySQLWith} {
+		for _, setting := range []string{"'CHAIN'", "'CHAIN'&autocommit=0", "'RELEASE'&autocommit=0"} {
+			t.Run(server+"/"+setting, func(t *testing.T) {
+				d, other := on(t, "&completion_type="+setting), on(t, "")
+				d.SetMaxOpenConns(1)
+				other.table = d.table
+				s, observer := d.store(t), other.store(t)
+				applicationCommits := func() {
+					if strings.Contains(setting, "CHAIN") {
+						must(t, d.begin(t).Commit())
+						d.count(t, "SELECT count(*) FROM "+d.table) // takes a snapshot
+					}
+				}
+				wantOwner := func(s *sqlstore.Store, name, owner string) {
+					t.Helper()
+					if r, err := s.Get(bg, name); r.Owner != owner || (err != nil) != (owner == "") {
+						t.Fatalf("%s: %+v, error %v, want the owner %q", name, r, err, owner)
+					}
+				}
+				applicationCommits()
+				g := acquire(t, s, "job", "a", time.Hour)
+				wantOwner(observer, "job", "a")
+
+				_, err := s.AcquireAll(bg, []string{"x", "y"}, "a", time.Hour)
+				must(t, err)
+				wantOwner(observer, "y", "a")
+				release(t, s, g)
+				wantOwner(observer, "job", "")
+
+				applicationCommits()
+				acquire(t, observer, "job", "b", time.Hour)
+				wantOwner(s, "job", "b")
+
+				registry, record := sqlstore.Config{Table: d.table}.Cluster(d.DB, d.dialect, "orders").Registry(), cluster.Record{Cluster: "c"}
+				other.registry(t)
+				applicationCommits()
+				must(t, registry.Swap(bg, cluster.Record{}, record))
+				if got, err := other.registry(t).Load(bg); !got.Equal(record) || err != nil {
+					t.Errorf("the cluster record is %+v, error %v", got, err)
+				}
+			})
+		}
 	}
 }

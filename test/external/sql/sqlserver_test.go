@@ -90,3 +90,15 @@ func TestSQLServer_Snapshots(t *testing.T) {
 	}
 	all.Wait()
 }
+
+// G6: RAISERROR does not honor XACT_ABORT, so the batch goes on to its COMMIT after a trigger
+// has reported an error. The store must not call that write "not executed".
+func TestSQLServer_TriggerThatReportsAnError(t *testing.T) {
+	d := onSQLServer(t)
+	s := d.store(t)
+	d.do(t, "CREATE TRIGGER "+d.table+"_audit ON "+d.table+" AFTER INSERT, UPDATE AS RAISERROR('the audit log is full', 16, 1)")
+	_, err := s.Acquire(bg, "job", "a", time.Hour)
+	if r, _ := s.Get(bg, "job"); errors.Is(err, lease.ErrUnavailable) && r.Held() {
+		t.Errorf("the lease is held by %q after the error %q", r.Owner, err)
+	}
+}

@@ -1,0 +1,138 @@
+package sqltest
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// replaceWithCopy replaces a table with a copy of its rows, which has no primary key.
+func (d database) replaceWithCopy(t testing.TB, table string) {
+	t.Helper()
+	copyTable := func(from, to string) {
+		if d.dialect.String() == "sqlserver" {
+			d.do(t, "SELECT * INTO "+to+" FROM "+from)
+		} else {
+			d.do(t, "CREATE TABLE "+to+" AS SELECT * FROM "+from)
+		}
+		d.do(t, "DROP TABLE "+from)
+	}
+	copyTable(table, table+"_copy")
+	copyTable(table+"_copy", table)
+}
+
+// repairOf checks that err refuses an unsafe table, and returns the statement that it recommends.
+func repairOf(t testing.TB, call string, err error) string {
+	t.Helper()
+	if !errors.Is(err, sqlstore.ErrUnsafeTable) || !errors.Is(err, lease.ErrUnavailable) {
+		t.Fatalf("%s: error %v, want lease.ErrUnavailable and sqlstore.ErrUnsafeTable", call, err)
+	}
+	_, repair, found := strings.Cut(err.Error(), "run: ")
+	if !found {
+		t.Fatalf("%s: no statement in %q", call, err)
+	}
+	return repair
+}
+
+// G1: without the key, every concurrent first acquire of a name would succeed.
+func TestStore_RefusesATableWithoutItsKey(t *testing.T) {
+	onEach(t, func(t *testing.T, d database) {
+		running := d.store(t)
+		g := acquire(t, running, "old", "a", time.Hour)
+		release(t, running, g)
+		d.replaceWithCopy(t, d.table)
+		d.do(t, "CREATE UNIQUE INDEX "+d.table+"_both ON "+d.table+" (name, owner)") // is no substitute
+		d.do(t, "CREATE INDEX "+d.table+"_plain ON "+d.table+" (name)")
+
+		_, err := running.Acquire(bg, "new", "a", time.Hour)
+		repair := repairOf(t, "a store that was running", err)
+		_, err = d.unmigrated(t).Acquire(bg, "old", "a", time.Hour)
+		repairOf(t, "Acquire", err)
+		_, err = d.unmigrated(t).AcquireAll(bg, []string{"x", "y"}, "a", time.Hour)
+		repairOf(t, "AcquireAll", err)
+		repairOf(t, "Migrate", d.unmigrated(t).Migrate(bg))
+		got, err := d.unmigrated(t).Diagnose(bg)
+		repairOf(t, "Diagnose", err)
+		if got.Fits {
+			t.Error("Diagnose reports that the table fits")
+		}
+
+		d.do(t, repair)
+		acquire(t, running, "new", "a", time.Hour)
+		larger(t, acquire(t, d.store(t), "old", "b", time.Hour), g)
+	})
+}
+
+// G1: one of the rows of a name may be free while another is held.
+func TestStore_RefusesSeveralRowsOfAName(t *testing.T) {
+	onEachOf(t, engines, func(t *testing.T, d database) {
+		s := d.store(t)
+		acquire(t, s, "job", "a", time.Hour)
+		d.replaceWithCopy(t, d.table)
+		d.do(t, "INSERT INTO "+d.table+" (name, owner, token, ttl, expires, data_token, updated) VALUES ('job', '', 1, 0, 0, 0, 0)")
+		_, err := s.Acquire(bg, "job", "b", time.Hour)
+		repairOf(t, "Acquire", err)
+		if r, err := s.Get(bg, "job"); !errors.Is(err, sqlstore.ErrUnsafeTable) {
+			t.Errorf("Get: %+v, error %v, want sqlstore.ErrUnsafeTable", r, err)
+		}
+	})
+}
+
+// G1: without the key, several replicas would each write the first record of a cluster.
+func TestCluster_RefusesATableWithoutItsKey(t *testing.T) {
+	onEachOf(t, engines, func(t *testing.T, d database) {
+		running, record := d.registry(t), cluster.Record{Cluster: "c"}
+		d.replaceWithCopy(t, d.table+"_cluster")
+		repair := repairOf(t, "Swap", running.Swap(bg, cluster.Record{}, record))
+		_, err := sqlstore.Config{Table: d.table}.Cluster(d.DB, d.dialect, "orders").Registry().Load(bg)
+		repairOf(t, "Load", err)
+		d.do(t, repair)
+		must(t, running.Swap(bg, cluster.Record{}, record))
+	})
+}
+
+func TestMySQL_RefusesOtherCopies(t *testing.T) {
+	for name, change := range map[string]string{
+		"a generated key": "DROP PRIMARY KEY, ADD id bigint AUTO_INCREMENT PRIMARY KEY",
+		"MyISAM":          "ENGINE=MyISAM",
+	} {
+		t.Run(name, func(t *testing.T) {
+			onEachOf(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+				s := d.store(t)
+				d.do(t, "ALTER TABLE "+d.table+" "+change)
+				d.do(t, repairOf(t, "Migrate", s.Migrate(bg)))
+				acquire(t, s, "job", "a", time.Hour)
+			})
+		})
+	}
+}
+
+// The catalog has no keys for a view, such as one that stands in for a renamed table.
+func TestStore_WorksThroughAView(t *testing.T) {
+	onEachOf(t, []string{"postgres", "mariadb", "mysql"}, func(t *testing.T, d database) {
+		d.store(t)
+		d.do(t, "CREATE VIEW "+d.table+"_view AS SELECT * FROM "+d.table)
+		d.table += "_view"
+		acquire(t, d.store(t), "job", "a", time.Hour)
+	})
+}
+
+// A hardened PostgreSQL denies its catalog to the application.
+func TestStore_WorksWithoutTheCatalog(t *testing.T) {
+	admin := onPostgres(t)
+	name := admin.table
+	admin.do(t, "CREATE DATABASE "+name)
+	admin.do(t, "CREATE ROLE "+name+" LOGIN")
+	d := onPostgresWith(t, " dbname="+name)
+	d.store(t)
+	d.do(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+name)
+	d.do(t, "REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog FROM PUBLIC")
+	d.dsn += " user=" + name
+	_, err := d.on(t, d.again(t), sqlstore.Config{}).Diagnose(bg)
+	must(t, err)
+}
