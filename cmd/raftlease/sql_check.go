@@ -24,6 +24,7 @@ type diagnosis struct {
 	ClockStep  float64  `json:"clockStep,omitzero"`
 	Table      string   `json:"table"`
 	Fits       bool     `json:"fits"`
+	Hides      string   `json:"hides,omitzero"`
 	Triggers   []string `json:"triggers,omitzero"`
 	Grant      float64  `json:"grant,omitzero"`
 	Renewal    float64  `json:"renewal,omitzero"`
@@ -38,7 +39,7 @@ func (c *cli) diagnose(ctx context.Context, to table, _ []string) error {
 	v := diagnosis{
 		Dialect: to.Dialect().String(), Version: d.Version, Isolation: d.Isolation, ReadOnly: d.ReadOnly,
 		ClockAhead: ms(d.ClockAhead), ClockError: ms(d.ClockError), ClockStep: ms(d.ClockStep),
-		Table: c.table, Fits: d.Fits, Grant: ms(d.Grant), Renewal: ms(d.Renewal),
+		Table: c.table, Fits: d.Fits, Hides: d.Hides, Grant: ms(d.Grant), Renewal: ms(d.Renewal),
 	}
 	// Both are best effort: a user may be denied the catalog and still use the store.
 	if pooler, err := poolerOf(ctx, to.db); err == nil {
@@ -73,6 +74,9 @@ func (v diagnosis) print(w io.Writer) {
 	}
 	row(w, "clock step", step)
 	row(w, "table", v.Table+either(v.Fits, " has the expected schema", " is missing, unreadable or has an unexpected schema"))
+	if v.Hides != "" {
+		row(w, "hides", "a table of the same name in schema "+v.Hides)
+	}
 	if v.Triggers != nil {
 		row(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
 	}

@@ -50,7 +50,7 @@ func (c *cli) openTable() (table, error) {
 		return table{}, usageError{fmt.Errorf("--store: %w", err)}
 	}
 	config := sqlstore.Config{Table: c.table, Limits: anyTTL, Timeout: c.timeout}
-	if driver == "pgx" {
+	if driver == postgresDriver {
 		config.Listen = listenPostgres(dsn)
 	}
 	s, err := config.Open(db, dialect)

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	mssql "github.com/microsoft/go-mssqldb"
 	"modernc.org/sqlite"
+
+	"github.com/raftlease/raftlease/sqlstore"
 )
 
 // remedies maps the results of databaseCode to the next step.
@@ -27,8 +29,6 @@ var remedies = []struct {
 		`The database user lacks a privilege. It needs SELECT, INSERT and UPDATE on the table, and CREATE for "sql create".`},
 	{[]string{"postgres 3D000", "postgres 3F000", "mysql 1049", "sqlserver 4060", "sqlserver 4063"},
 		"The database or schema does not exist, or this user may not open it. Check its name."},
-	{[]string{"postgres 25006", "mysql 1290", "mysql 1792", "mysql 1836", "sqlserver 3906", "sqlserver 976"},
-		"The server is read-only. Connect to the primary; on PostgreSQL, list all hosts and add target_session_attrs=read-write."},
 	{[]string{"postgres 42P05", "postgres 26000"},
 		"A pooler does not support named prepared statements. Remove default_query_exec_mode from the URL, or set it to exec."},
 	{[]string{"sqlite 8", "sqlite 14"},
@@ -38,6 +38,12 @@ var remedies = []struct {
 
 // databaseAdvice returns the next step after a call to a SQL store has failed.
 func databaseAdvice(err error) string {
+	switch {
+	case errors.Is(err, sqlstore.ErrUnsafeTable):
+		return "Repair the table as the message above says, and confirm it with: raftlease sql check --store …"
+	case errors.Is(err, sqlstore.ErrReadOnly) && !strings.HasPrefix(databaseCode(err), "sqlite"):
+		return "The server is read-only. Connect to the primary; on PostgreSQL, list all hosts and add target_session_attrs=read-write."
+	}
 	code := databaseCode(err)
 	for _, r := range remedies {
 		if slices.Contains(r.codes, code) {

@@ -23,6 +23,11 @@ var errNotURL = errors.New("not a valid URL such as postgres://user:password@hos
 var (
 	// host=db dbname=app
 	postgresKeywords = regexp.MustCompile(`^(host|hostaddr|port|dbname|user|password|service|sslmode)\s*=[^;\s]*(\s|$)`)
+	// connect_timeout=2 host=db
+	anyPostgresKeywords = regexp.MustCompile(`^([\w.]+\s*=.*\s)?(host|hostaddr|port|dbname|user|service|passfile|options|connect_timeout|` +
+		`(fallback_)?application_name|target_session_attrs|keepalives\w*|tcp_user_timeout|ssl\w+|gss\w+)\s*=`)
+	// the second pair of a list with semicolons
+	semicolonKeyword = regexp.MustCompile(`(?i);\s*(\w+|user id)\s*=`)
 	// server=db;database=app
 	sqlserverKeywords = regexp.MustCompile(`(?i)^(odbc:)?([\w ]+=[^;]*;\s*)*(server|data source)\s*=`)
 	// user:password@tcp(db:3306)/app, also after mysql://
@@ -49,9 +54,9 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 		}
 		dsn, err = sqliteDSN(unquote(rest))
 		return sqlstore.SQLite, "sqlite", dsn, err
-	case postgresKeywords.MatchString(text):
-		dsn, err = postgresDSN(text)
-		return sqlstore.Postgres, "pgx", dsn, err
+	case isPostgresKeywords(text):
+		_, err = postgresConfig(text)
+		return sqlstore.Postgres, postgresDriver, text, err
 	case sqlserverKeywords.MatchString(text):
 		if _, err := msdsn.Parse(text); err != nil { // its message may quote a part of the password
 			return d, "", "", errors.New("not a SQL Server connection string such as server=db;database=app;user id=app")
@@ -66,6 +71,13 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	return databaseAtURL(scheme, scheme+":"+rest)
 }
 
+// isPostgresKeywords reports whether text is a list of libpq's keywords. One that does not begin with a
+// common keyword must not look like a list with semicolons, whose password would end up in another value.
+func isPostgresKeywords(text string) bool {
+	return postgresKeywords.MatchString(text) ||
+		anyPostgresKeywords.MatchString(text) && !semicolonKeyword.MatchString(text) && !sqlserverKeywords.MatchString(text)
+}
+
 func isSQLite(scheme string) bool {
 	return scheme == "sqlite" || scheme == "sqlite3" || scheme == "file"
 }
@@ -78,8 +90,8 @@ func databaseAtURL(scheme, text string) (d sqlstore.Dialect, driver, dsn string,
 	case strayPassword.MatchString(text), !strings.HasPrefix(text, scheme+"://"):
 		return d, "", "", errNotURL
 	case postgres: // its URLs allow lists of hosts and socket directories, which url.Parse rejects
-		dsn, err = postgresDSN(text)
-		return sqlstore.Postgres, "pgx", dsn, err
+		_, err = postgresConfig(text)
+		return sqlstore.Postgres, postgresDriver, text, err
 	case err != nil:
 		return d, "", "", errNotURL
 	case scheme == "sqlserver":

@@ -67,11 +67,11 @@ func TestDatabase_PostgresForms(t *testing.T) {
 		"host=db1,db2 user=app dbname=app":                                    "db1 db2",
 	} {
 		_, driver, dsn, err := database(text)
-		if err != nil || driver != "pgx" || hasPassword(text) {
+		if err != nil || driver != postgresDriver || hasPassword(text) {
 			t.Errorf("%q: driver %q, password %t, error %v", text, driver, hasPassword(text), err)
 			continue
 		}
-		c, err := pgx.ParseConfig(dsn)
+		c, err := postgresConfig(dsn)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,8 +129,8 @@ func TestDatabase_MySQLForms(t *testing.T) {
 // A password is refused on the command line in every form, and accepted in the environment.
 func TestDatabase_PasswordsInDriverForms(t *testing.T) {
 	for text, want := range map[string]string{
-		"host=db password=hunter2": "pgx", "host=db password = 'hunter2 x;server=y'": "pgx", "postgres://app:hunter2@db1:1,db2/app": "pgx",
-		"postgres://db/app?%70assword=hunter2": "pgx", "'postgres://app:hunter2@db/app'": "pgx",
+		"host=db password=hunter2": postgresDriver, "host=db password = 'hunter2 x;server=y'": postgresDriver, "postgres://app:hunter2@db1:1,db2/app": postgresDriver,
+		"postgres://db/app?%70assword=hunter2": postgresDriver, "'postgres://app:hunter2@db/app'": postgresDriver,
 		"app:hunter2@tcp(db)/app": "mysql", "app:/hunter2@tcp(db)/app": "mysql", "app:hunter2@/app": "mysql", "mysql://app:hunter2@tcp(db)/app": "mysql",
 		"mysql://app:a/hunter2@tcp(db)/app":                "mysql",
 		"server=db;user id=app;password=hunter2":           "sqlserver",

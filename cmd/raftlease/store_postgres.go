@@ -3,44 +3,45 @@ package main
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"regexp"
-	"strings"
+	"database/sql/driver"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib" // also registers the driver "pgx"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// postgresDSN validates a URL or a list of keywords. Unless the text chooses otherwise, it turns
-// off named prepared statements, which fail behind a transaction pooler.
-func postgresDSN(text string) (string, error) {
-	isURL := !postgresKeywords.MatchString(text)
-	_, err := pgx.ParseConfig(text)
-	if e, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
-		// pgx hides a password only if its parameter is spelled correctly.
-		e.ConnString = "postgres://…"
-		message := quotedParts.ReplaceAllString(e.Error(), `"…"`)
-		if isURL && (strings.Contains(message, "parse as URL") || strings.Contains(message, "invalid port")) {
-			return "", errNotURL
-		}
-		return "", errors.New(message)
+// postgresDriver is the name of pgx with the connection strings of postgresConfig.
+const postgresDriver = "raftlease-postgres"
+
+func init() { sql.Register(postgresDriver, postgresConnector("")) }
+
+// postgresConnector is a connection string. Each connection parses it again, so that a node picks
+// up changes to the password file and to certificates.
+type postgresConnector string
+
+// Connect implements driver.Connector.
+func (c postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	config, err := postgresConfig(string(c))
+	if err != nil {
+		return nil, err
 	}
-	const mode = "default_query_exec_mode"
-	switch {
-	case err != nil || strings.Contains(text, mode):
-		return text, err
-	case !isURL:
-		return mode + "=exec " + text, nil
-	}
-	base, query, _ := strings.Cut(text, "?")
-	return strings.TrimSuffix(base+"?"+mode+"=exec&"+query, "&"), nil
+	return stdlib.GetConnector(*config).Connect(ctx)
 }
 
-var quotedParts = regexp.MustCompile(`(?s)".*"`)
+// Driver implements driver.Connector.
+func (c postgresConnector) Driver() driver.Driver { return c }
+
+// Open implements driver.Driver.
+func (postgresConnector) Open(dsn string) (driver.Conn, error) {
+	return postgresConnector(dsn).Connect(context.Background())
+}
+
+// OpenConnector implements driver.DriverContext.
+func (postgresConnector) OpenConnector(dsn string) (driver.Connector, error) {
+	return postgresConnector(dsn), nil
+}
 
 // behindPooler reports whether conn leads to a pooler. A server gives a new connection its own
 // process ID. A pooler makes one up, because it routes cancel requests itself.
@@ -71,7 +72,11 @@ func poolerOf(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
 // because LISTEN would stay active on a shared server connection. Waiters then only poll.
 func listenPostgres(dsn string) sqlstore.Listener {
 	return func(ctx context.Context, channel string, notify func(string)) error {
-		conn, err := pgx.Connect(ctx, dsn)
+		config, err := postgresConfig(dsn)
+		if err != nil {
+			return err
+		}
+		conn, err := pgx.ConnectConfig(ctx, config)
 		if err != nil {
 			return err
 		}

@@ -94,6 +94,15 @@ func TestCommand_AdviceOnPostgres(t *testing.T) {
 	if triggers, _ := got["triggers"].([]any); got["readOnly"] != true || len(triggers) != 1 || triggers[0] != "audit" {
 		t.Errorf("JSON %v, want a read-only server and the trigger audit", got)
 	}
+
+	// A role with its own schema does not create a second table, and is told if there is one.
+	app := map[string]string{"RAFTLEASE_STORE": at("app:right", "postgres")}
+	administer(t, s, "CREATE SCHEMA AUTHORIZATION app")
+	command(t, app, "sql", "create").want(t, exitUnavailable, "lacks a privilege")
+	command(t, app, "sql", "create", "--table", "app.raftlease").want(t, exitDone)
+	if got := command(t, app, "sql", "check", "-o", "json").want(t, exitUnavailable, "hides another table").json(t); got["hides"] != "public" {
+		t.Errorf("JSON %v, want the hidden table in public", got)
+	}
 }
 
 func TestCommand_AdviceAndTLSOnMySQL(t *testing.T) {
@@ -121,6 +130,11 @@ func TestCommand_AdviceAndTLSOnMySQL(t *testing.T) {
 		"&ssl-mode=VERIFY_CA&ssl-ca=" + file("client-cert.pem"):                                                                        exitUnavailable,
 	} {
 		command(t, nil, "ls", "--store", at("root", more), "--timeout", "1m").want(t, code)
+	}
+	administer(t, s, "CREATE TABLE copied AS SELECT * FROM raftlease")
+	for _, args := range [][]string{{"sql", "check"}, {"sql", "create"}, {"acquire", "job", "--owner", "a"}} {
+		command(t, nil, append(args, "--store", at("root", ""), "--table", "copied")...).
+			want(t, exitUnavailable, "ALTER TABLE `copied` ADD PRIMARY KEY (name)", "Repair the table")
 	}
 	if _, err := db.Exec("SET GLOBAL super_read_only = 1"); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package main
+
+import "net"
+
+// setUserTimeout does nothing, as in libpq, because only Linux has TCP_USER_TIMEOUT.
+func setUserTimeout(*net.Dialer, int) {}
