@@ -43,6 +43,7 @@ type Client struct {
 
 	schedule renewal.Schedule // of the jobs that use this client
 	backlog  backlog
+	timeouts async.Timeouts // of renewals on links
 
 	mu        sync.Mutex
 	closed    bool

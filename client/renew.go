@@ -49,9 +49,9 @@ type renewCall struct {
 	member   *member
 	link     renewalLink
 	attempt  *async.Task
-	late     *time.Timer // cancels attempt
-	answerBy time.Time   // when the client stops waiting for this member
-	dequeued atomic.Bool // it has left the backlog, to be sent or because it was canceled
+	late     async.Timeout // of attempt
+	answerBy time.Time     // when the client stops waiting for this member
+	dequeued atomic.Bool   // it has left the backlog, to be sent or because it was canceled
 	anchor   lease.Anchor
 }
 
@@ -82,7 +82,7 @@ func (c *Client) startRenew(t *async.Task, g lease.Grant, ttl, timeout time.Dura
 		r.answerBy = r.deadline
 	}
 	r.attempt = t.Child()
-	r.late = time.AfterFunc(limit, func() { r.attempt.Cancel(context.DeadlineExceeded) })
+	r.late = c.timeouts.Start(r.attempt, limit)
 	c.backlog.sendInTurn(r)
 }
 
@@ -100,7 +100,7 @@ func (r *renewCall) answered(wantedBy string, err error) {
 	<-r.member.turns[renewTurn]
 	r.late.Stop()
 	switch {
-	case rpc.NotSent(err) && r.attempt.Err() == nil: // the link has ended or is full, but HTTP may work
+	case err != nil && rpc.NotSent(err) && r.attempt.Err() == nil: // the link has ended or is full, but HTTP may work
 		r.repeat(attempt{}, lease.Grant{})
 	case err != nil:
 		r.repeat(attempt{r.member, err}, lease.Grant{})

@@ -33,6 +33,7 @@ type Dispatcher struct {
 	puts   atomic.Uint64 // numbers them
 
 	renewals renewal.Schedule // of this process's jobs
+	timeouts async.Timeouts   // of the renewals of clients
 
 	formed  chan struct{}
 	replica *replica.Replica // set before formed is closed

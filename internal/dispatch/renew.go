@@ -21,6 +21,11 @@ func (d *Dispatcher) Starter() renewal.Starter[lease.Grant] {
 	return renewal.Starter[lease.Grant]{Start: d.startRenew, Schedule: &d.renewals}
 }
 
+// LimitRenewal cancels t, the renewal of a client, after about timeout; see async.Timeouts.
+func (d *Dispatcher) LimitRenewal(t *async.Task, timeout time.Duration) async.Timeout {
+	return d.timeouts.Start(t, timeout)
+}
+
 // startRenew is a renewal.StartFunc. It needs no timeout, because the replica repeats an attempt when the
 // leader changes. The new deadline counts from before the attempt that was answered (rule 6).
 func (d *Dispatcher) startRenew(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {

@@ -26,8 +26,14 @@ type call struct {
 	place, among *list.Element // in a queue: among all, and among those of its owner
 
 	answered bool
-	answer   Answer
-	err      error
+}
+
+// delivery is an answer that its caller has yet to receive. It is no part of call, because a confirm round
+// reuses the memory of its deliveries, and every renewal allocates a call.
+type delivery struct {
+	*call
+	answer Answer
+	err    error
 }
 
 // Start carries out one request, by the rules of package async. It is answered when the answer is known,
@@ -84,8 +90,7 @@ func (g *Granter) begin(c *call) {
 func (c *call) reply(a Answer, err error) {
 	if !c.answered {
 		c.settle()
-		c.answer, c.err = a, err
-		c.g.undelivered = append(c.g.undelivered, c)
+		c.g.undelivered = append(c.g.undelivered, delivery{c, a, err})
 	}
 }
 
@@ -106,7 +111,7 @@ func (g *Granter) unlockAndDeliver() {
 }
 
 // deliver gives the callers their answers, and begins those calls again whose lease has changed. g.mu is not held.
-func (g *Granter) deliver(answered []*call) {
+func (g *Granter) deliver(answered []delivery) {
 	for _, c := range answered {
 		if errors.Is(c.err, errChanged) {
 			g.begin(&call{Request: c.Request, g: g, task: c.task, done: c.done, arrived: c.arrived, offered: g.cfg.Clock()})

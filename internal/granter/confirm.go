@@ -17,7 +17,8 @@ func (g *Granter) confirm(c *call, then func()) {
 
 // confirmRounds runs one round after the other, each for all calls that came before it began.
 func (g *Granter) confirmRounds() {
-	var calls, answered []*call
+	var calls []*call
+	var answered []delivery
 	for {
 		select {
 		case <-g.roundDue:

@@ -55,9 +55,9 @@ type Granter struct {
 	waiters int   // in all queues
 	longer  []int // at i, how many queues have more than i waiters; never 0
 
-	calls       list.List // of *call: those without an answer
-	unconfirmed []*call   // wait for the next confirm round
-	undelivered []*call   // answered under mu, see unlockAndDeliver
+	calls       list.List  // of *call: those without an answer
+	unconfirmed []*call    // wait for the next confirm round
+	undelivered []delivery // answered under mu, see unlockAndDeliver
 
 	inherited *state.Snapshot // the state at the take-over; nil when all its grants have had a slot
 	passed    string          // up to this name they have

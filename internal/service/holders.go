@@ -50,13 +50,29 @@ func (s leases) start(t *async.Task, timeout time.Duration, request proto.Messag
 			done(&pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.Parked)}, failed(err))
 		})
 	case *pb.RenewRequest:
-		s.within(t, timeout, renewal(req), func(a granter.Answer, err error) { done(&pb.RenewResponse{WantedBy: a.WantedBy}, failed(err)) })
+		s.startRenew(t, timeout, req, done)
 	case *pb.ReleaseRequest:
 		r := granter.Request{Verb: granter.Release, Name: req.Name, Owner: req.Owner, Token: req.Token, Data: []byte(req.Outcome)}
 		s.within(t, timeout, r, func(_ granter.Answer, err error) { done(&pb.ReleaseResponse{}, failed(err)) })
 	default:
 		panic(fmt.Sprintf("service: a link carries no %T", request))
 	}
+}
+
+// renewed is the response to nearly every renewal. It is shared, so nobody may modify it.
+var renewed = &pb.RenewResponse{}
+
+// startRenew is within for a renewal, which shares its timer with those that arrive with it.
+func (s leases) startRenew(t *async.Task, timeout time.Duration, req *pb.RenewRequest, done func(proto.Message, error)) {
+	late := s.n.Calls.LimitRenewal(t, cmp.Or(timeout, callLimit))
+	s.n.start(t, renewal(req), func(a granter.Answer, err error) {
+		late.Stop()
+		res := renewed
+		if a.WantedBy != "" {
+			res = &pb.RenewResponse{WantedBy: a.WantedBy}
+		}
+		done(res, failed(err))
+	})
 }
 
 // within starts r, and cancels t after timeout; 0 stands for callLimit.

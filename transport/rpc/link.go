@@ -59,23 +59,33 @@ func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	if len(b) == 0 {
 		return nil, 0
 	}
+	ns, n := binary.Uvarint(b[1:])
+	if n <= 0 || time.Duration(ns) < 0 {
+		return nil, 0
+	}
+	message := b[1+n:]
 	switch b[0] {
 	case linkAcquire:
 		request = &pb.AcquireRequest{}
 	case linkRenew:
+		if r := decodeRenewal(message); r != nil {
+			return r, time.Duration(ns)
+		}
 		request = &pb.RenewRequest{}
 	case linkRelease:
 		request = &pb.ReleaseRequest{}
 	}
-	ns, n := binary.Uvarint(b[1:])
-	if request == nil || n <= 0 || time.Duration(ns) < 0 || proto.Unmarshal(b[1+n:], request) != nil {
+	if request == nil || proto.Unmarshal(message, request) != nil {
 		return nil, 0
 	}
 	return request, time.Duration(ns)
 }
 
-// encodeAnswer returns the answer for what a handler has returned.
+// encodeAnswer returns the answer for what a handler has returned. The caller must not modify it.
 func encodeAnswer(m proto.Message, err error) []byte {
+	if err == nil && proto.Size(m) == 0 {
+		return emptyAnswer
+	}
 	b := make([]byte, 0, 32)
 	if err == nil {
 		answer, failure := proto.MarshalOptions{}.MarshalAppend(append(b, linkAnswered), m)

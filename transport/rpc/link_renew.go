@@ -1,12 +1,15 @@
 package rpc
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/protofield"
 	"github.com/raftlease/raftlease/internal/renewal"
 	"github.com/raftlease/raftlease/transport/link"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -21,13 +24,12 @@ func (l *linked) HasRenewalLink() bool { return l.renewals.link.Load() != nil }
 // can still send it over HTTP.
 func (l *linked) StartRenew(t *async.Task, r renewal.Request, timeout time.Duration, done func(wantedBy string, err error)) {
 	c := l.renewals.link.Load()
-	request, err := encodeRequest(linkRenew, timeout, &pb.RenewRequest{Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: durationpb.New(r.TTL)})
-	if c == nil || err != nil {
+	if c == nil {
 		done("", notSentError{errDeclined})
 		return
 	}
-	c.Start(t, request, func(answer []byte, err error) {
-		if err == nil && len(answer) == 1 && answer[0] == linkAnswered { // an empty RenewResponse
+	c.Start(t, encodeRenewal(r, timeout), func(answer []byte, err error) {
+		if err == nil && bytes.Equal(answer, emptyAnswer) {
 			done("", nil)
 			return
 		}
@@ -40,4 +42,54 @@ func (l *linked) StartRenew(t *async.Task, r renewal.Request, timeout time.Durat
 		}
 		done(res.WantedBy, err)
 	})
+}
+
+// emptyAnswer is the answer to a call that succeeded and has no result, like nearly every renewal.
+var emptyAnswer = []byte{linkAnswered}
+
+// Field numbers of RenewRequest in lease.proto, and of google.protobuf.Duration.
+const (
+	fieldName  = 1
+	fieldOwner = 2
+	fieldToken = 3
+	fieldTTL   = 4
+
+	fieldSeconds = 1
+	fieldNanos   = 2
+)
+
+// encodeRenewal is encodeRequest for a valid renewal. It returns the same bytes, with one allocation.
+func encodeRenewal(r renewal.Request, timeout time.Duration) []byte {
+	var ttlBuffer [24]byte
+	ttl := protofield.AppendNumber(ttlBuffer[:0], fieldSeconds, uint64(r.TTL/time.Second))
+	ttl = protofield.AppendNumber(ttl, fieldNanos, uint64(r.TTL%time.Second))
+
+	var buffer [128]byte
+	b := binary.AppendUvarint(append(buffer[:0], linkRenew), uint64(timeout))
+	b = protofield.AppendString(b, fieldName, r.Name)
+	b = protofield.AppendString(b, fieldOwner, r.Owner)
+	b = protofield.AppendNumber(b, fieldToken, r.Token)
+	return bytes.Clone(protofield.AppendMessage(b, fieldTTL, ttl))
+}
+
+// decodeRenewal is proto.Unmarshal for the message of encodeRenewal. It returns nil for a message with other
+// fields or another order of fields.
+func decodeRenewal(b []byte) *pb.RenewRequest {
+	both := &struct {
+		request pb.RenewRequest
+		ttl     durationpb.Duration
+	}{}
+	message := protofield.NewReader(b)
+	both.request.Name = message.Text(fieldName)
+	both.request.Owner = message.Text(fieldOwner)
+	both.request.Token = message.Number(fieldToken)
+	encodedTTL, hasTTL := message.Message(fieldTTL)
+	ttl := protofield.NewReader(encodedTTL)
+	both.ttl.Seconds = int64(ttl.Number(fieldSeconds))
+	both.ttl.Nanos = int32(ttl.Number(fieldNanos))
+	if !hasTTL || !message.Complete() || !ttl.Complete() {
+		return nil
+	}
+	both.request.Ttl = &both.ttl
+	return &both.request
 }
