@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
@@ -20,7 +21,8 @@ import (
 //
 // Its statements are written for PostgreSQL, MySQL, MariaDB, SQL Server and SQLite. The name is
 // inserted into them without quoting, so it must not come from untrusted input. A Table is safe for
-// concurrent use.
+// concurrent use. It relies on the primary key that [Table.Create] declares: without one, the first
+// two checks of a lease can both pass, and all later ones fail.
 type Table string
 
 // Create returns the CREATE TABLE statement for t. It does not execute it.
@@ -63,7 +65,7 @@ func (t Table) raise(ctx context.Context, tx *sql.Tx, name string, token uint64)
 			return false, err
 		}
 		var uses int64
-		err = tx.QueryRowContext(ctx, read).Scan(&highest, &uses)
+		highest, uses, err = t.readMark(ctx, tx, read)
 		return err == nil && uses == nonce && highest == token, err
 	}
 	written, err := write(update)
@@ -78,4 +80,26 @@ func (t Table) raise(ctx context.Context, tx *sql.Tx, name string, token uint64)
 		return err
 	}
 	return &StaleError{Name: name, Token: token, Highest: max(highest, token+1)}
+}
+
+// readMark returns the one row of query, or sql.ErrNoRows. With several rows, a stale token could
+// match the first one for ever.
+func (t Table) readMark(ctx context.Context, tx *sql.Tx, query string) (token uint64, uses int64, err error) {
+	rows, err := tx.QueryContext(ctx, query)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer rows.Close()
+	if !rows.Next() {
+		return 0, 0, cmp.Or(rows.Err(), sql.ErrNoRows)
+	}
+	err = rows.Scan(&token, &uses)
+	if err != nil {
+		return 0, 0, err
+	}
+	if rows.Next() {
+		return 0, 0, fmt.Errorf("the lease has several rows, so the table lacks its primary key: keep each lease's row with the highest token, "+
+			"then run ALTER TABLE %s ADD PRIMARY KEY (lease), or in SQLite create a unique index on that column", t)
+	}
+	return token, uses, rows.Err()
 }

@@ -20,7 +20,10 @@ type oneMark struct {
 	updates     int
 	afterUpdate func()
 
+	copies int // further rows, as in a table without a primary key
+
 	text string
+	left int // rows of the current query
 }
 
 func (m *oneMark) Connect(context.Context) (driver.Conn, error) { return m, nil }
@@ -31,13 +34,18 @@ func (m *oneMark) Close() error                                 { return nil }
 func (m *oneMark) Commit() error                                { return nil }
 func (m *oneMark) Rollback() error                              { return nil }
 func (m *oneMark) NumInput() int                                { return 0 }
-func (m *oneMark) Query([]driver.Value) (driver.Rows, error)    { return m, nil }
 func (m *oneMark) Columns() []string                            { return []string{"token", "uses"} }
 
+func (m *oneMark) Query([]driver.Value) (driver.Rows, error) {
+	m.left = 1 + m.copies
+	return m, nil
+}
+
 func (m *oneMark) Next(row []driver.Value) error {
-	if m.token == 0 {
+	if m.token == 0 || m.left == 0 {
 		return io.EOF
 	}
+	m.left--
 	row[0], row[1] = m.token, m.uses
 	return nil
 }
@@ -89,5 +97,12 @@ func TestTable_FirstMarkComesBetweenTwoStatements(t *testing.T) {
 	m.afterUpdate = func() { m.token, m.uses = 7, 1 }
 	if err := m.check(t, 7); err != nil || m.updates != 2 {
 		t.Errorf("%v after %d updates, want that a second one locks the mark", err, m.updates)
+	}
+}
+
+func TestTable_RefusesSeveralRowsForOneLease(t *testing.T) {
+	m := &oneMark{token: 7, copies: 1}
+	if err := m.check(t, 7); err == nil || errors.Is(err, ErrStale) || !strings.Contains(err.Error(), "ADD PRIMARY KEY") {
+		t.Errorf("got %v, want an error with the statement that repairs the table", err)
 	}
 }
