@@ -112,7 +112,7 @@ func TestReleased_SurfaceStillExists(t *testing.T) {
 	}
 	now := surface(true)
 	lists, _ := filepath.Glob("testdata/released/*.txt")
-	if len(lists) < 2 {
+	if len(lists) < 3 {
 		t.Fatalf("found the lists %v, want one for each release", lists)
 	}
 	for _, list := range lists {
@@ -138,7 +138,7 @@ func TestReleased_SurfaceStillExists(t *testing.T) {
 // A SQLite table written by each release keeps its rows and its token order.
 func TestReleased_SQLTablesOpen(t *testing.T) {
 	tables, _ := filepath.Glob("testdata/released/*.sqlite")
-	if len(tables) < 2 {
+	if len(tables) < 3 {
 		t.Fatalf("found the tables %v, want one for each release", tables)
 	}
 	for _, golden := range tables {

@@ -154,13 +154,13 @@ func (h *holders) renewed() {
 	}
 }
 
-// A cluster of the last release is upgraded member by member and rolled back, under holders of
-// both versions. Each replaced member leads once.
+// A cluster of a release is upgraded member by member and rolled back, under holders of both
+// versions. Each replaced member leads once.
 func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
-	const release = "4d25bd2"
-	for _, kind := range []string{"founders", "record"} {
-		t.Run(kind, func(t *testing.T) {
-			p := newProcesses(t)
+	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record"} {
+		release, kind, _ := strings.Cut(name, "/")
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			setting := "founders:" + strings.Join(p.addrs, ",")
 			if kind == "record" {
 				setting = "sqlite:" + filepath.Join(p.dir, "record.db") + "#orders"
@@ -197,7 +197,11 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 			for i := range 3 {
 				replace(i, "current")
 			}
-			if kind == "founders" {
+			if release == "16d2c6d" { // the first with both log stores
+				replace(0, "current", "--log-store", "boltdb")
+				replace(0, release, "--log-store", "boltdb")
+				replace(0, "current", "--log-store", "boltdb")
+			} else if kind == "founders" {
 				replace(0, "current", "--log-store", "boltdb")
 				p.stop(0, syscall.SIGTERM)
 				if err := p.node(0, release, "--cluster", setting).Run(); err == nil || !strings.Contains(p.log(0), "format") {

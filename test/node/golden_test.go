@@ -14,15 +14,17 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/boltstore"
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-var newGolden = flag.String("golden.add", "", "add testdata/NAME.zip and NAME.backup, written by this build")
+var newGolden = flag.String("golden.add", "", "add testdata/NAME-journal.zip, NAME-boltdb.zip and NAME.backup, written by this build")
 
 // addGolden keeps what a node has written: a snapshot with notes, and log entries behind it.
-func addGolden(t *testing.T, c *nodetest.Cluster) {
+func addGolden(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore) {
 	inThisYear()
-	n := c.Start("a")
+	n, err := openWith(c, "a", logStore)
+	noError(t, err)
 	g := nodetest.Acquire(t, n, "kept", "owner")
 	put(t, n, g, "in the snapshot")
 	released := n.Release(nodetest.Context(t), g)
@@ -31,8 +33,8 @@ func addGolden(t *testing.T, c *nodetest.Cluster) {
 	put(t, n, nodetest.Acquire(t, n, "one", "owner"), "in the log")
 	var backup, dir bytes.Buffer
 	z, path := zip.NewWriter(&dir), filepath.Join("testdata", *newGolden)
-	err := errors.Join(released, n.SaveSnapshot(nodetest.Context(t), &backup), n.Close(), z.AddFS(os.DirFS(nodetest.Config(n).Dir)), z.Close())
-	if err := errors.Join(err, os.WriteFile(path+".zip", dir.Bytes(), 0o644), os.WriteFile(path+".backup", backup.Bytes(), 0o644)); err != nil {
+	err = errors.Join(released, n.SaveSnapshot(nodetest.Context(t), &backup), n.Close(), z.AddFS(os.DirFS(nodetest.Config(n).Dir)), z.Close())
+	if err := errors.Join(err, os.WriteFile(path+"-"+logStore.String()+".zip", dir.Bytes(), 0o644), os.WriteFile(path+".backup", backup.Bytes(), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -70,11 +72,17 @@ func hasRecords(t *testing.T, n *raftlease.Node, want string) {
 	}
 }
 
-// G5: a node goes on with the data directory of every earlier version.
+// G5: a node goes on with the data directory of every earlier version, with either log store.
 func TestGolden_Directory(t *testing.T) {
-	if *newGolden != "" {
-		nodetest.InMemory(t, nodetest.ABC[:1], addGolden)
+	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
+		if *newGolden != "" {
+			nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) { addGolden(t, c, logStore) })
+		}
+		t.Run(logStore.String(), func(t *testing.T) { openGoldenDirectories(t, logStore) })
 	}
+}
+
+func openGoldenDirectories(t *testing.T, logStore raftlease.LogStore) {
 	eachGolden(t, ".zip", func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader) {
 		z, err := zip.NewReader(file, file.Size())
 		if err == nil {
@@ -83,7 +91,8 @@ func TestGolden_Directory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := c.Start("a")
+		n, err := openWith(c, "a", logStore)
+		noError(t, err)
 		hasRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
 		past, err := n.History(nodetest.Context(t), "kept", 0)
 		if err != nil || len(past) != 1 {

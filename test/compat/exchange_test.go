@@ -1,0 +1,55 @@
+package compat
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// The last release and this build take turns on one directory, which each leaves by a crash. Each
+// reads the other's journal, schedule marks and backups.
+func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
+	versions := []string{"16d2c6d", "current"}
+	for _, logStore := range []string{"journal", "boltdb"} {
+		t.Run(logStore, func(t *testing.T) {
+			t.Parallel()
+			p := newProcesses(t)
+			p.addrs = p.addrs[:1]
+			begin := time.Now().Add(-time.Hour).UTC()
+			ran := func(version string, slot int) bool {
+				at := begin.Add(time.Duration(slot) * time.Minute).Format(time.RFC3339)
+				out, err := exec.Command(filepath.Join(*binaries, version), "run", "nightly", "--once", at, "--addr", p.addrs[0], "--", "echo", "has run").Output()
+				must(t, err)
+				return strings.Contains(string(out), "has run")
+			}
+			for turn := range 5 {
+				version, other := versions[turn%2], versions[1-turn%2]
+				p.start(0, version, "--cluster", "alone", "--log-store", logStore)
+				p.ready(0)
+				_, err := p.client.Acquire(testContext(t), fmt.Sprint("turn/", turn), "test", time.Hour)
+				must(t, err)
+				all, err := p.client.List(testContext(t), "turn/")
+				if err != nil || len(all) != turn+1 {
+					t.Fatalf("turn %d: %s has %d grants (%v)", turn, version, len(all), err)
+				}
+				if turn > 0 && ran(version, turn-1) {
+					t.Errorf("%s has repeated the slot that %s ran", version, other)
+				}
+				if !ran(version, turn) {
+					t.Errorf("%s has not run slot %d", version, turn)
+				}
+				backup := filepath.Join(t.TempDir(), "backup")
+				p.run(version, "snapshot", "save", backup)
+				out, err := exec.Command(filepath.Join(*binaries, other), "snapshot", "restore", backup, "--dir", t.TempDir(), "--wait", "1h").CombinedOutput()
+				if err != nil {
+					t.Errorf("%s cannot restore a backup of %s: %v\n%s", other, version, err, out)
+				}
+				p.stop(0, syscall.SIGKILL)
+			}
+		})
+	}
+}
