@@ -28,12 +28,20 @@ type Backup struct {
 	Saved time.Time // by the clock of the node that did it
 	Node  string    // its id
 	membership.Past
-	State *state.Snapshot `json:"-"`
+	State *state.Snapshot
+}
+
+// header is the description in a file.
+type header struct {
+	Saved      time.Time `json:"Saved"`
+	Node       string    `json:"Node"`
+	Clusters   []string  `json:"Clusters"`
+	Generation uint64    `json:"Generation"`
 }
 
 // Write writes b to w, in parts of at most 64 KiB.
 func (b Backup) Write(w io.Writer) error {
-	description, err := json.Marshal(b)
+	description, err := json.Marshal(header{Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation})
 	if err != nil {
 		return err
 	}
@@ -70,9 +78,11 @@ func Read(r io.Reader) (b Backup, err error) {
 	if sha256.Sum256(append(head, rest[:n]...)) != [sha256.Size]byte(rest[n:]) {
 		return b, errDamaged
 	}
-	if err := json.Unmarshal(rest[:n], &b); err != nil {
+	var h header
+	if err := json.Unmarshal(rest[:n], &h); err != nil {
 		return b, fmt.Errorf("%w: %w", errDamaged, err)
 	}
+	b = Backup{Saved: h.Saved, Node: h.Node, Past: membership.Past{Clusters: h.Clusters, Generation: h.Generation}}
 	if len(b.Clusters) == 0 {
 		return b, fmt.Errorf("%w: its header names no cluster", errDamaged)
 	}

@@ -1,10 +1,8 @@
 package history
 
 import (
-	"bytes"
 	"cmp"
 	"container/list"
-	"encoding/gob"
 	"slices"
 	"time"
 )
@@ -138,26 +136,4 @@ func (l *Log) Holdings(name string) Holdings {
 		all.Ended = append(all.Ended, e.Value.(Holding))
 	}
 	return all
-}
-
-// Notes returns h for a snapshot.
-func (h Holdings) Notes() []byte {
-	var b bytes.Buffer
-	h.Live = h.Live.without(h.gone)
-	_ = gob.NewEncoder(&b).Encode(h) // which cannot fail for these types
-	return b.Bytes()
-}
-
-// restored returns what is in notes. What it cannot read is forgotten: nothing rests on it.
-func restored(notes []byte) holdings {
-	h := newHoldings()
-	var all Holdings
-	if gob.NewDecoder(bytes.NewReader(notes)).Decode(&all) != nil {
-		return h
-	}
-	for _, one := range all.Ended {
-		h.keep(one)
-	}
-	h.live = slices.DeleteFunc(all.Live, func(b Begun) bool { return b.At == 0 })
-	return h
 }

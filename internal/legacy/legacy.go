@@ -35,12 +35,12 @@ func Migrate(dir raftstore.Directory) error { return dir.Migrate(convert) }
 
 // identity is the stored identity of the first release.
 type identity struct {
-	Node        string
-	Incarnation uint64
-	Cluster     string
-	Member      bool
-	Founders    map[string]string // by node ID
-	Peers       map[string]string // the founders' addresses, by node ID
+	Node        string            `json:"Node"`
+	Incarnation uint64            `json:"Incarnation"`
+	Cluster     string            `json:"Cluster"`
+	Member      bool              `json:"Member"`
+	Founders    map[string]string `json:"Founders"` // by node ID
+	Peers       map[string]string `json:"Peers"`    // the founders' addresses, by node ID
 }
 
 // migration is the state of one conversion.

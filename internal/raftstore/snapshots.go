@@ -29,10 +29,11 @@ var (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// snapshot is a complete one: its file has so many bytes with this checksum.
+// snapshot is a complete one: its file has so many bytes with this checksum. The keys of
+// raft.SnapshotMeta are raft's own file format, and a golden file pins them.
 type snapshot struct {
 	raft.SnapshotMeta
-	Sum uint32
+	Sum uint32 `json:"Sum"`
 
 	damaged bool
 }

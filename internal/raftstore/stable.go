@@ -18,10 +18,10 @@ const (
 // ballot is what a node must not forget. It is one record, so that a crash leaves
 // all of it or the one before.
 type ballot struct {
-	Term      uint64 // raft's current term
-	VoteTerm  uint64 // term of the last vote
-	Candidate []byte // who got it
-	Promised  uint64 // see Stable.Promised
+	Term      uint64 `json:"Term"`      // raft's current term
+	VoteTerm  uint64 `json:"VoteTerm"`  // term of the last vote
+	Candidate []byte `json:"Candidate"` // who got it
+	Promised  uint64 `json:"Promised"`  // see Stable.Promised
 }
 
 // Stable is raft's stable store with three additions on which leases rest.

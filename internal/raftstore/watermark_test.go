@@ -2,10 +2,14 @@ package raftstore
 
 import (
 	"bytes"
+	"encoding/hex"
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
+
+	"github.com/raftlease/raftlease/test/golden"
 )
 
 const block = 4096
@@ -120,4 +124,13 @@ func TestJournal_IsNotOverwrittenForANewTable(t *testing.T) {
 	if err != nil || !bytes.Equal(after, file) {
 		t.Errorf("the journal has changed (%v)", err)
 	}
+}
+
+func TestGolden_Watermark(t *testing.T) {
+	j := journal{id: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}, next: 9, watermark: 9, flushed: 8}
+	position, err := j.position()
+	must(t, err)
+	golden.JSON(t, "watermark.json", map[string]string{
+		watermarkKey: hex.EncodeToString(position[watermarkKey]), strconv.Itoa(watermarkAt): hex.EncodeToString(j.encodeWatermark(9)),
+	})
 }

@@ -1,0 +1,73 @@
+package history
+
+import (
+	"bytes"
+	"encoding/gob"
+	"slices"
+	"time"
+)
+
+// These types are the history as a snapshot stores it. gob has no tags and matches fields by their
+// Go names, so these names are the format. Fields may be added, but never renamed.
+type (
+	storedNotes struct {
+		Ended []storedHolding
+		Live  []storedBegun
+	}
+	storedHolding struct {
+		Name, Owner  string
+		Token        uint64
+		TTL          time.Duration
+		Since, Until time.Time
+		End          Kind
+		Waited       time.Duration
+		Outcome      string
+	}
+	storedBegun struct {
+		Token      uint64
+		At, Waited int64
+	}
+)
+
+// Notes returns h for a snapshot.
+func (h Holdings) Notes() []byte {
+	notes := storedNotes{Live: make([]storedBegun, len(h.Live))}
+	for _, one := range h.Ended {
+		notes.Ended = append(notes.Ended, storedHolding{
+			Name: one.Name, Owner: one.Owner, Token: one.Token, TTL: one.TTL, Since: one.Since, Until: one.Until,
+			End: one.End, Waited: one.Waited, Outcome: one.Outcome,
+		})
+	}
+	for i, one := range h.Live {
+		notes.Live[i] = storedBegun{Token: one.Token, At: one.At, Waited: one.Waited}
+	}
+	for _, i := range h.gone {
+		notes.Live[i].At = 0
+	}
+	notes.Live = slices.DeleteFunc(notes.Live, func(one storedBegun) bool { return one.At == 0 })
+	var b bytes.Buffer
+	_ = gob.NewEncoder(&b).Encode(notes) // which cannot fail for these types
+	return b.Bytes()
+}
+
+// restored returns what is in notes. What it cannot read is forgotten: nothing rests on it.
+func restored(notes []byte) holdings {
+	h := newHoldings()
+	var all storedNotes
+	if gob.NewDecoder(bytes.NewReader(notes)).Decode(&all) != nil {
+		return h
+	}
+	for _, one := range all.Ended {
+		h.keep(Holding{
+			Name: one.Name, Owner: one.Owner, Token: one.Token, TTL: one.TTL, Since: one.Since, Until: one.Until,
+			End: one.End, Waited: one.Waited, Outcome: one.Outcome,
+		})
+	}
+	h.live = slices.Grow(h.live, len(all.Live))
+	for _, one := range all.Live {
+		if one.At != 0 {
+			h.live = append(h.live, Begun{Token: one.Token, At: one.At, Waited: one.Waited})
+		}
+	}
+	return h
+}

@@ -1,0 +1,29 @@
+package history
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/test/golden"
+)
+
+// gob's bytes depend on what the process has encoded before, so the test compares what is read: from
+// the file of a release, and from this build, which uses the same types in both directions.
+func TestGolden_Notes(t *testing.T) {
+	want := Holdings{Live: Begins{{Token: 9, At: 10, Waited: 11}}}
+	for i, end := range []Kind{Released, HandedOver, Expired, Broken} {
+		want.Ended = append(want.Ended, Holding{
+			Name: "job", Owner: "a", Token: uint64(i + 1), TTL: time.Minute, Since: noon, Until: noon.Add(time.Hour),
+			End: end, Waited: time.Second, Outcome: "failed",
+		})
+	}
+	golden.AllSet(t, want)
+	for source, notes := range map[string][]byte{"this build": want.Notes(), "the file": golden.File(t, "notes.gob", want.Notes())} {
+		l := New()
+		l.Skip(notes)
+		if got := l.Holdings(""); !reflect.DeepEqual(got, want) {
+			t.Errorf("from %s: got %+v, want %+v", source, got, want)
+		}
+	}
+}

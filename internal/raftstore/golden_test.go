@@ -1,0 +1,43 @@
+package raftstore
+
+import (
+	"encoding/hex"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/test/golden"
+)
+
+func TestGolden_Identity(t *testing.T) {
+	golden.JSON(t, "identity.json", Identity{
+		Format: 4, Node: "a", Disk: "server-a", Incarnation: 2, Cluster: "cluster", Member: true, Founders: []string{"server-a", "server-b"},
+		Origin: "origin", Generation: 3, Wait: time.Minute, Token: 5, Retired: time.Hour, Follows: []string{"origin", "previous"},
+		Begin: 6, Restored: true, Place: "volume-a", Uses: 1, GivenUp: true,
+		Servers: map[string]Server{"server-b": {
+			Disk: "server-b", Node: "b", Address: "b:7400", Incarnation: 7, Committed: 8, Place: "volume-b", Reads: 2, Machine: "machine", Zone: "zone",
+		}},
+	})
+}
+
+func TestGolden_Vote(t *testing.T) {
+	golden.JSON(t, "vote.json", ballot{Term: 3, VoteTerm: 2, Candidate: []byte("server-b"), Promised: 4})
+}
+
+func TestGolden_Snapshots(t *testing.T) {
+	members := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Nonvoter, ID: "server-b", Address: "address"}}}
+	golden.JSON(t, "snapshots.json", []snapshot{{Sum: 6, SnapshotMeta: raft.SnapshotMeta{
+		Version: 1, ID: "2-30-1", Index: 30, Term: 2, Peers: []byte("peers"), Configuration: members, ConfigurationIndex: 4, Size: 5,
+	}}})
+}
+
+func TestGolden_KeysAndLogEntry(t *testing.T) {
+	e := raft.Log{Index: 7, Term: 2, Type: raft.LogConfiguration, Data: []byte("data"), Extensions: []byte("more"), AppendedAt: time.Unix(1, 2)}
+	golden.AllSet(t, e)
+	golden.JSON(t, "keys.json", map[string]string{
+		"files": dbFile + " " + journalFile + " " + boltFile + " " + snapshotDir, "bucket": bucket,
+		"identity": identityKey, "vote": raftKey, "snapshots": snapshotsKey, "claim": claimKey, "seal": sealKey,
+		"journal": journalKey, "boltdb": boltKey, "redo": redoKey, keyOf(e.Index): hex.EncodeToString(encode(&e)),
+	})
+}

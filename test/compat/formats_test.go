@@ -1,0 +1,17 @@
+package compat
+
+import (
+	"testing"
+	"time"
+
+	records "github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/test/golden"
+)
+
+// The SQL and Kubernetes registries store this text, and members relay it to each other.
+func TestGolden_ClusterRecord(t *testing.T) {
+	golden.JSON(t, "record.json", records.Record{
+		Cluster: "cluster", Origin: "origin", Generation: 2, Change: 3, Term: 4, TTL: time.Minute, Token: 5,
+		Voters: [][]records.Voter{{{Server: "server-a", Place: "volume-a"}}, {{Server: "server-b", Place: "volume-b"}}},
+	})
+}
