@@ -161,6 +161,7 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 		release, kind, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			p := newProcesses(t)
 			setting := "founders:" + strings.Join(p.addrs, ",")
 			if kind == "record" {
 				setting = "sqlite:" + filepath.Join(p.dir, "record.db") + "#orders"
