@@ -1,0 +1,191 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/memnet"
+)
+
+// renewing is a client that holds a grant and has a link for renewals to the first of its members.
+type renewing struct {
+	*client.Client
+	first     *member
+	grant     lease.Grant
+	arrived   atomic.Int64                                    // renewals at the first member, once intercept is set
+	intercept atomic.Pointer[func(ctx context.Context) error] // runs before the first member executes one
+}
+
+func newRenewing(t *town, hosts ...string) *renewing {
+	cluster := t.cluster("ours", hosts...)
+	r := &renewing{first: cluster.members[at(hosts[0])]}
+	r.first.intercept = func(ctx context.Context, verb string) error {
+		intercept := r.intercept.Load()
+		if intercept == nil || verb != "renew" {
+			return nil
+		}
+		r.arrived.Add(1)
+		return (*intercept)(ctx)
+	}
+	r.Client = t.client("client", at(hosts[0]))
+	for r.first.uses("links of clients") < 2 {
+		g, err := r.Acquire(within(t), "x", "holder", time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.grant = g
+	}
+	time.Sleep(5 * time.Second) // until the client knows all members
+	return r
+}
+
+func (r *renewing) intercepts(f func(context.Context) error) { r.intercept.Store(&f) }
+
+func (r *renewing) renew(ctx context.Context) (lease.Grant, error) {
+	return r.Renew(ctx, r.grant, time.Minute)
+}
+
+func untilCanceled(ctx context.Context) error {
+	<-ctx.Done()
+	return unknown
+}
+
+// Rules 6 and 7.
+func TestRenewOnLink_CountsFromTheAttemptThatSucceeded(t *testing.T) {
+	for failures := range int64(2) {
+		inTown(t, func(t *town) {
+			r := newRenewing(t, "a")
+			r.intercepts(func(context.Context) error {
+				time.Sleep(time.Second)
+				if r.arrived.Load() <= failures {
+					return notDone
+				}
+				return nil
+			})
+			g, err := r.renew(bg)
+			if want := lease.Shorter(time.Minute) - time.Second; err != nil || g.Remaining() != want {
+				t.Errorf("after %d failures: %v remain, want %v (%v)", failures, g.Remaining(), want, err)
+			}
+		})
+	}
+}
+
+func TestRenewOnLink_ReturnsARefusal(t *testing.T) {
+	inTown(t, func(t *town) {
+		r := newRenewing(t, "a")
+		r.intercepts(func(context.Context) error { return nil })
+		r.grant.Token++
+		_, err := r.renew(bg)
+		if _, lost := errors.AsType[*lease.LostError](err); !lost || r.arrived.Load() != 1 {
+			t.Errorf("%v after %d attempts, want a *LostError after one", err, r.arrived.Load())
+		}
+	})
+}
+
+func TestRenewOnLink_LeavesTimeForAnotherMember(t *testing.T) {
+	inTown(t, func(t *town) {
+		r := newRenewing(t, "a", "b")
+		t.network.SetLink("a", "client", memnet.Link{Cut: true})
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		if _, err := r.renew(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// G6: the first attempt counts, although it was not made by the loop that reports the outcome.
+func TestRenewOnLink_RemembersAnUnknownOutcome(t *testing.T) {
+	inTown(t, func(t *town) {
+		r := newRenewing(t, "a")
+		r.intercepts(func(context.Context) error {
+			if r.arrived.Load() == 1 {
+				return unknown
+			}
+			return notDone
+		})
+		if _, err := r.renew(within(t)); !errors.Is(err, lease.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want an unknown outcome at the deadline", err)
+		}
+	})
+}
+
+func TestRenewOnLink_WaitsForATurn(t *testing.T) {
+	inTown(t, func(t *town) {
+		r := newRenewing(t, "a")
+		respond := make(chan struct{})
+		r.intercepts(func(context.Context) error {
+			<-respond
+			return nil
+		})
+		var all sync.WaitGroup
+		for range 1000 {
+			all.Go(func() {
+				if _, err := r.renew(bg); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if n := r.first.uses("urgent calls on links"); n != 256 {
+			t.Errorf("%d renewals are in flight on the link, want 256", n)
+		}
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		if _, err := r.renew(ctx); !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) {
+			t.Errorf("got %v, want ErrUnavailable for a renewal that was never sent", err)
+		}
+		close(respond)
+		all.Wait()
+		synctest.Wait()
+		if n := r.arrived.Load(); n != 1000 {
+			t.Errorf("%d renewals arrived, want 1000", n)
+		}
+	})
+}
+
+func TestRenewOnLink_EndsWithClose(t *testing.T) {
+	inTown(t, func(t *town) {
+		r := newRenewing(t, "a")
+		r.intercepts(untilCanceled)
+		var all sync.WaitGroup
+		var unknown atomic.Int64
+		for range 300 {
+			all.Go(func() {
+				_, err := r.renew(bg)
+				if !errors.Is(err, lease.ErrClosed) {
+					t.Errorf("got %v, want ErrClosed", err)
+				}
+				if errors.Is(err, lease.ErrUnknownOutcome) {
+					unknown.Add(1)
+				}
+			})
+		}
+		synctest.Wait()
+		began := time.Now()
+		r.Close()
+		all.Wait()
+		if took := time.Since(began); took > 0 || unknown.Load() < r.arrived.Load() {
+			t.Errorf("closed in %v; %d renewals arrived, %d have an unknown outcome", took, r.arrived.Load(), unknown.Load())
+		}
+	})
+}
+
+func TestRenewOnLink_JobsSurviveASilentMember(t *testing.T) {
+	inTown(t, func(t *town) {
+		r := newRenewing(t, "a", "b")
+		lost := t.hold(r.Client, 300)
+		time.Sleep(20 * time.Second)
+		t.network.SetLink("a", "client", memnet.Link{Cut: true})
+		time.Sleep(20 * time.Second)
+		if n := lost(); n > 0 {
+			t.Errorf("%d jobs lost their lease", n)
+		}
+	})
+}

@@ -1,0 +1,182 @@
+package lease_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// startingStore has registered a renewal.Starter, as a node and a client have.
+type startingStore struct {
+	*faulty
+	schedule renewal.Schedule
+	started  atomic.Int64
+	// before runs on the caller's goroutine before a renewal starts. It may be nil.
+	before func(name string)
+}
+
+func init() {
+	renewal.Register(func(s *startingStore) renewal.Starter[lease.Grant] {
+		return renewal.Starter[lease.Grant]{Start: s.start, Schedule: &s.schedule}
+	})
+}
+
+func (s *startingStore) start(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
+	s.started.Add(1)
+	if s.before != nil {
+		s.before(g.Name)
+	}
+	t.Go(func(ctx context.Context) { done(s.faulty.Renew(ctx, g, ttl)) })
+}
+
+// startedTTL is the TTL of the jobs in this file, whose second renewal is the first in the store's schedule.
+const startedTTL = 12 * time.Second
+
+func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
+	type wrapper struct{ *startingStore }
+	for name, c := range map[string]struct {
+		wrap    bool
+		slots   int
+		started bool
+	}{"store": {started: true}, "slots": {slots: 2, started: true}, "wrapper": {wrap: true}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, f *faulty) {
+				s := &startingStore{faulty: f}
+				var store lease.Store = s
+				if c.wrap {
+					store = wrapper{s}
+				}
+				err := lease.Run(bg, store, lease.Job{Name: "job", TTL: startedTTL, Slots: c.slots}, func(_ context.Context, g lease.Grant) error {
+					time.Sleep(10 * startedTTL)
+					return g.Check()
+				})
+				renewals, started := f.count("renew"), s.started.Load()
+				if err != nil || renewals < 30 || renewals > 36 || (started > 0) != c.started {
+					t.Errorf("%v after %d renewals, %d of them by the starter", err, renewals, started)
+				}
+			})
+		})
+	}
+}
+
+// Starting a renewal blocks for half of the jobs. The others renew on time, and each blocked one learns of
+// its loss at its deadline.
+func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *faulty) {
+		var blocking atomic.Bool
+		unblock := make(chan struct{})
+		s := &startingStore{faulty: f, before: func(name string) {
+			if blocking.Load() && name[0] == '1' {
+				<-unblock
+			}
+		}}
+		ctx, cancel := context.WithCancel(bg)
+		var jobs sync.WaitGroup
+		for i := range 40 {
+			job, blocked := lease.Job{Name: fmt.Sprint(i%2, " job ", i), TTL: startedTTL}, i%2 == 1
+			var renewed atomic.Pointer[time.Time]
+			job.Events = func(e lease.HoldEvent) {
+				if e.Kind != lease.HoldRenewed {
+					return
+				}
+				now := time.Now()
+				last := renewed.Swap(&now)
+				if !blocked && last != nil && now.Sub(*last) > startedTTL/3+10*time.Millisecond {
+					t.Errorf("%s: %v between two renewals", job.Name, now.Sub(*last))
+				}
+			}
+			jobs.Go(func() {
+				err := lease.Run(ctx, s, job, func(ctx context.Context, _ lease.Grant) error {
+					<-ctx.Done()
+					if held := time.Since(*renewed.Load()); blocked && held != lease.Shorter(startedTTL) {
+						t.Errorf("%s: canceled %v after its last renewal", job.Name, held)
+					}
+					return nil
+				})
+				if errors.Is(err, lease.ErrLost) != blocked {
+					t.Errorf("%s: %v", job.Name, err)
+				}
+			})
+		}
+		time.Sleep(startedTTL)
+		blocking.Store(true)
+		time.Sleep(3 * startedTTL)
+		close(unblock)
+		cancel()
+		jobs.Wait()
+	})
+}
+
+// Rule 11: a renewal that the store executed is of no use if its response arrives after the deadline.
+func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *faulty) {
+		respond := make(chan struct{})
+		err := lease.Run(bg, &startingStore{faulty: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, g lease.Grant) error {
+			time.Sleep(startedTTL)
+			f.sets(func() {
+				f.renews = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+					g, err := call(bg)
+					<-respond
+					return g, err
+				}
+			})
+			<-ctx.Done()
+			close(respond)
+			synctest.Wait()
+			isHeld(t, f, "job")
+			lostBecause(t, g.Check(), lease.ReasonExpired)
+			return nil
+		})
+		lostBecause(t, err, lease.ReasonExpired)
+	})
+}
+
+// Rule 8: a job whose renewal waits in the schedule notices a suspend.
+func TestRun_ScheduledRenewalSeesAClockJump(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *faulty) {
+		err := lease.Run(bg, &startingStore{faulty: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, _ lease.Grant) error {
+			time.Sleep(startedTTL/3 + time.Millisecond)
+			f.clock.jumps(time.Hour, 0)
+			jumped := time.Now()
+			<-ctx.Done()
+			if took := time.Since(jumped); took > startedTTL/15 {
+				t.Errorf("canceled %v after the jump", took)
+			}
+			return nil
+		})
+		lostBecause(t, err, lease.ReasonExpired)
+	})
+}
+
+// Started renewals have no timeout of their own, so the renewer must cancel them.
+func TestRun_CancelsStartedRenewalsThatHang(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *faulty) {
+		var inFlight atomic.Int64
+		f.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			inFlight.Add(1)
+			defer inFlight.Add(-1)
+			return hangs(ctx, call)
+		}
+		job := lease.Job{Name: "job", TTL: 5 * time.Minute}
+		err := lease.Run(bg, &startingStore{faulty: f}, job, func(context.Context, lease.Grant) error {
+			time.Sleep(4 * time.Minute)
+			synctest.Wait()
+			if n, all := inFlight.Load(), f.count("renew"); n != 3 || all < 10 {
+				t.Errorf("%d of %d renewals are in flight, want 3 of at least 10", n, all)
+			}
+			return nil
+		})
+		if n := inFlight.Load(); err != nil || n != 0 {
+			t.Errorf("%v, with %d renewals in flight", err, n)
+		}
+	})
+}
