@@ -41,18 +41,13 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	if err != nil {
 		return nil, err
 	}
-	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
-		addresses = []string{self.Address}
-		var address string
-		return r.store.lookup(ctx, r.text.find, r.store.dialect.prefix(r.replicaRow("")), []any{&address}, func(string) {
-			if address != lost {
-				addresses = append(addresses, address)
-			}
-		})
-	})
+	if !self.Following { // a follower learns the members from its leader
+		addresses, err = r.knownAddresses(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
+	addresses = append(addresses, self.Address)
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
 	if elsewhere := seen != 0 && address != self.Address && address != lost; elsewhere && time.Duration(age)*time.Millisecond < lately {
@@ -66,6 +61,20 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 		return addresses, fmt.Errorf("register this replica's address: %w", err)
 	}
 	return addresses, nil
+}
+
+// knownAddresses returns the addresses of the replicas that the others still look for.
+func (r *registry) knownAddresses(ctx context.Context) (addresses []string, err error) {
+	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
+		addresses = nil
+		var address string
+		return r.store.lookup(ctx, r.text.find, r.store.dialect.prefix(r.replicaRow("")), []any{&address}, func(string) {
+			if address != lost {
+				addresses = append(addresses, address)
+			}
+		})
+	})
+	return addresses, err
 }
 
 // tell writes the row of a replica, unless somebody else just has.

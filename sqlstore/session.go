@@ -26,10 +26,11 @@ func (s *Store) connection(ctx context.Context, do func(c *sql.Conn) error) erro
 	defer c.Close()
 	err = do(c)
 	v := s.verdict(err)
-	if v == readOnly && s.dialect.words.abandon != "" {
+	stale := v == readOnly || s.missing(err) // a demoted server lacks a table that was created since
+	if stale && s.dialect.words.abandon != "" {
 		_, _ = c.ExecContext(ctx, s.dialect.words.abandon) // if this fails, the next call tries again
 	}
-	if (v == readOnly || v == unclear) && !s.dialect.local {
+	if (stale || v == unclear) && !s.dialect.local {
 		discard(c)
 	}
 	if v == readOnly && !errors.Is(err, ErrReadOnly) {

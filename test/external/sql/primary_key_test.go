@@ -136,3 +136,17 @@ func TestStore_WorksWithoutTheCatalog(t *testing.T) {
 	_, err := d.on(t, d.again(t), sqlstore.Config{}).Diagnose(bg)
 	must(t, err)
 }
+
+// Without the key, two first checks can both insert a mark. The lower one must not admit its token.
+func TestFence_RefusesSeveralMarksOfALease(t *testing.T) {
+	onEachOf(t, engines, func(t *testing.T, d database) {
+		marks := d.marks(t)
+		tx := d.begin(t)
+		must(t, errors.Join(marks.Check(bg, tx, "job", 1), tx.Commit()))
+		d.replaceWithCopy(t, string(marks))
+		d.do(t, "INSERT INTO "+string(marks)+" SELECT lease, 2, 0 FROM "+string(marks))
+		if err := marks.Check(bg, d.begin(t), "job", 1); err == nil || !strings.Contains(err.Error(), "ADD PRIMARY KEY") {
+			t.Errorf("error %v, want the statement that repairs the table", err)
+		}
+	})
+}

@@ -56,3 +56,21 @@ func TestCluster_DeclareGone(t *testing.T) {
 		}
 	})
 }
+
+// A follower registers its address without listing the others, so its cost does not grow with the cluster.
+func TestCluster_FollowerListsNobody(t *testing.T) {
+	r := onSQLite(t).registry(t)
+	find := func(self cluster.Replica) []string {
+		addresses, err := r.Find(bg, self)
+		must(t, err)
+		return addresses
+	}
+	leader := cluster.Replica{Node: "a", Server: "1", Address: "a:7400"}
+	find(leader)
+	if got := find(cluster.Replica{Node: "b", Server: "2", Address: "b:7400", Following: true}); len(got) != 1 || got[0] != "b:7400" {
+		t.Errorf("the follower finds %q, want only itself", got)
+	}
+	if got := find(leader); len(got) != 2 {
+		t.Errorf("the leader finds %q, want both", got)
+	}
+}
