@@ -9,8 +9,10 @@ import (
 const (
 	// resolution is the width of a batch: calls that are due in the same interval share it.
 	resolution = time.Millisecond
-	// stallCheck is how often a running batch is checked for progress.
-	stallCheck = 5 * time.Millisecond
+	// A running batch has stalled if it starts fewer than minProgress functions within stallCheck. Starting a
+	// renewal takes a few microseconds.
+	stallCheck  = 5 * time.Millisecond
+	minProgress = 50
 )
 
 // Schedule is time.AfterFunc for many short functions: those that are due together share one timer and
@@ -87,7 +89,7 @@ func (b *batch) run() {
 	}
 }
 
-// awaitStall returns true when no function has started for stallCheck, and false when finished is closed.
+// awaitStall returns true when the batch has stalled, and false when finished is closed.
 func (b *batch) awaitStall(finished <-chan struct{}) bool {
 	check := time.NewTimer(stallCheck)
 	defer check.Stop()
@@ -98,7 +100,7 @@ func (b *batch) awaitStall(finished <-chan struct{}) bool {
 		case <-check.C:
 		}
 		taken := b.taken.Load()
-		if taken == before {
+		if taken-before < minProgress {
 			return true
 		}
 		before = taken

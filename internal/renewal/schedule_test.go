@@ -35,42 +35,42 @@ func TestSchedule_RunsALongBatchInOrderWhileItProgresses(t *testing.T) {
 		var s Schedule
 		var got, want []int
 		var calls sync.WaitGroup
-		for i := range 100 {
+		for i := range 2000 {
 			want = append(want, i)
 			calls.Add(1)
 			s.After(time.Second, func() {
 				defer calls.Done()
-				time.Sleep(time.Millisecond)
+				time.Sleep(50 * time.Microsecond)
 				got = append(got, i)
 			})
 		}
 		began := time.Now()
 		calls.Wait()
 		if took := time.Since(began); !slices.Equal(got, want) || took != 1100*time.Millisecond {
-			t.Errorf("calls %v in %v, want one after the other", got, took)
+			t.Errorf("%d calls in %v, want one after the other", len(got), took)
 		}
 	})
 }
 
-func TestSchedule_BlockedFunctionsDoNotHoldUpOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var s Schedule
-		var started sync.WaitGroup
-		unblock := make(chan struct{})
-		defer close(unblock)
-		for i := range 100 {
-			started.Add(1)
-			s.After(time.Second, func() {
-				started.Done()
-				if i%2 == 1 {
-					<-unblock
-				}
-			})
-		}
-		began := time.Now()
-		started.Wait()
-		if late := time.Since(began) - time.Second; late > 10*time.Millisecond {
-			t.Errorf("the last function started %v late", late)
-		}
-	})
+func TestSchedule_SlowFunctionsDoNotHoldUpOthers(t *testing.T) {
+	for _, slow := range []time.Duration{time.Millisecond, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var s Schedule
+			var calls sync.WaitGroup
+			due := time.Now().Add(time.Second)
+			for i := range 200 {
+				calls.Add(1)
+				s.After(time.Second, func() {
+					defer calls.Done()
+					if late := time.Since(due); late > 10*time.Millisecond {
+						t.Errorf("function %d started %v late", i, late)
+					}
+					if i >= 100 {
+						time.Sleep(slow)
+					}
+				})
+			}
+			calls.Wait()
+		})
+	}
 }
