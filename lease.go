@@ -73,8 +73,12 @@ func (n *Node) Release(ctx context.Context, g lease.Grant) error {
 // Put implements [lease.DataStore]. It stores data with the lease if g is still the live grant, and
 // returns [lease.ErrLost] otherwise. The data outlives the grant. Put copies data.
 func (n *Node) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	err := lease.CheckPut(g, data) // here, because the request has only the exported fields of g
+	if err != nil {
+		return err
+	}
 	own := bytes.Clone(data) // an attempt that was given up may still be written
-	_, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: own})
+	_, _, err = n.calls.Do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: own})
 	return err
 }
 
