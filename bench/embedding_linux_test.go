@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// BenchmarkEmbedding compares the three services in testdata: a plain HTTP server, and the same with a node
+// or a client that holds one lease. It reports the size of each binary, and medians of the resident memory
+// and of the time from the start of a process to its first grant. For a node, that process is the last of
+// three that form a new cluster.
+func BenchmarkEmbedding(b *testing.B) {
+	bin := b.TempDir()
+	out, err := exec.CommandContext(b.Context(), "go", "build", "-o", bin, "./testdata/plain", "./testdata/node", "./testdata/client").CombinedOutput()
+	if err != nil {
+		b.Fatalf("go build: %v\n%s", err, out)
+	}
+	b.Setenv("RAFTLEASE_SECRET", secure.New())
+	samples := map[string][]float64{}
+	for b.Loop() {
+		measureServices(b, bin, func(unit string, value float64) { samples[unit] = append(samples[unit], value) })
+	}
+	b.ReportMetric(0, "ns/op")
+	for unit, values := range samples {
+		slices.Sort(values)
+		b.ReportMetric(values[len(values)/2], unit)
+	}
+	for _, name := range []string{"plain", "node", "client"} {
+		info, err := os.Stat(filepath.Join(bin, name))
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(info.Size())/1e6, name+"-binary-MB")
+	}
+}
+
+// measureServices runs the programs in the directory bin once, with a new cluster.
+func measureServices(b *testing.B, bin string, record func(unit string, value float64)) {
+	addrs := []string{loopback.Addr(b), loopback.Addr(b), loopback.Addr(b)}
+	founders, dir := strings.Join(addrs, ","), b.TempDir()
+	startNode := func(i int) *process {
+		id := fmt.Sprint("n", i)
+		return startProcess(b, filepath.Join(bin, "node"), founders, id, addrs[i], filepath.Join(dir, id))
+	}
+	var nodes []*process
+	for i := range addrs {
+		nodes = append(nodes, startNode(i))
+		defer nodes[i].stop()
+	}
+	record("new-cluster-grant-ms", nodes[2].awaitRunning())
+	client := startProcess(b, filepath.Join(bin, "client"), founders, "client")
+	defer client.stop()
+	record("client-grant-ms", client.awaitRunning())
+	plain := startProcess(b, filepath.Join(bin, "plain"))
+	defer plain.stop()
+	plain.awaitRunning()
+
+	<-time.After(5 * time.Second)
+	record("plain-resident-MB", plain.resident())
+	record("client-resident-MB", client.resident())
+	for _, n := range nodes {
+		record("node-resident-MB", n.resident())
+	}
+}
+
+// process is a running program of testdata.
+type process struct {
+	tb      testing.TB
+	cmd     *exec.Cmd
+	output  *bufio.Reader
+	started time.Time
+	kill    context.CancelFunc
+}
+
+// startProcess starts a program, which is killed after a minute at the latest.
+func startProcess(tb testing.TB, path string, args ...string) *process {
+	ctx, kill := context.WithTimeout(tb.Context(), time.Minute)
+	p := &process{tb: tb, cmd: exec.CommandContext(ctx, path, args...), started: time.Now(), kill: kill}
+	output, err := p.cmd.StdoutPipe()
+	if err == nil {
+		err = p.cmd.Start()
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	p.output = bufio.NewReader(output)
+	return p
+}
+
+func (p *process) stop() {
+	p.kill()
+	_ = p.cmd.Wait() // reports the kill
+}
+
+// awaitRunning waits until the program runs its job, and returns the milliseconds since its start.
+func (p *process) awaitRunning() float64 {
+	_, err := p.output.ReadString('\n')
+	if err != nil {
+		p.tb.Fatalf("%v did not start its job: %v", p.cmd, err)
+	}
+	return time.Since(p.started).Seconds() * 1000
+}
+
+// resident returns the resident memory in MB, including the pages of the binary.
+func (p *process) resident() float64 {
+	var size, resident int
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.cmd.Process.Pid))
+	if err == nil {
+		_, err = fmt.Sscan(string(statm), &size, &resident)
+	}
+	if err != nil {
+		p.tb.Fatal(err)
+	}
+	return float64(resident*os.Getpagesize()) / 1e6
+}
