@@ -55,8 +55,8 @@ type Config struct {
 	Logger Logger
 
 	// Dial connects to one of Addrs or to an address that a member advertises. It must return when ctx
-	// ends. The default uses TCP, and tries every address of a name if no member responds. With a
-	// custom Dial, addresses other than loopback do not require Insecure.
+	// ends. The default uses TCP, tries every address of a name, and keeps the last known addresses
+	// while DNS fails. With a custom Dial, addresses other than loopback do not require Insecure.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
@@ -93,16 +93,6 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
-	}
-	if c.Dial == nil {
-		var d net.Dialer
-		open := c.open()
-		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			if open && !secure.Loopback(addr) { // a member has told of it
-				return nil, &secure.DeniedError{Reason: "this client has no secret, want " + fmt.Sprintf(openAdvice, addr)}
-			}
-			return d.DialContext(ctx, "tcp", addr)
-		}
 	}
 	return c
 }
