@@ -7,8 +7,10 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/monitor"
 	"github.com/raftlease/raftlease/internal/web"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // Version is the version that a build reports when its build information has none. See BuildVersion.
@@ -36,10 +38,22 @@ func (n *Node) Status() Status {
 	}
 	s.Limits = n.limits()
 	n.guard.Describe(&s)
+	s.Warnings = n.members.Warnings()
+	_, s.CertificateExpiry = secure.Validity(n.proof)
 	if n.ctx.Err() != nil {
 		s.State = monitor.StateStopping
 	}
 	return s
+}
+
+// credentials returns what the other members and the operator need to know about this node's
+// certificate and access rules.
+func (n *Node) credentials() membership.Credentials {
+	var s Status
+	n.guard.Describe(&s)
+	c := membership.Credentials{Rules: s.Rules, RulesInvalid: s.RulesFault != ""}
+	c.NotBefore, c.NotAfter = secure.Validity(n.proof)
+	return c
 }
 
 // describe adds what a node in a cluster knows.

@@ -21,6 +21,12 @@ func statusOf(m *pb.StatusResponse) Status {
 		Version: m.GetVersion(), Owner: m.GetOwner(), Waiting: m.GetWaiting(),
 		Rules: m.GetRules(), RulesFault: m.GetRulesFault(),
 	}
+	if expiry := m.GetCertificateExpiry(); expiry != nil {
+		s.CertificateExpiry = expiry.AsTime()
+	}
+	for _, w := range m.GetWarnings() {
+		s.Warnings = append(s.Warnings, cluster.Warning{Kind: w.GetKind(), Node: w.GetNode(), Text: w.GetText()})
+	}
 	for _, l := range m.GetLimits() {
 		s.Limits = append(s.Limits, cluster.Limit{Of: l.GetOf(), Used: int(l.GetUsed()), Most: int(l.GetMost())})
 	}

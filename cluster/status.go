@@ -70,6 +70,13 @@ type Status struct {
 	// RulesFault says why the current content of the rules file is not in force; empty if it is.
 	RulesFault string `json:"rulesFault,omitempty"`
 
+	// Warnings lists what endangers the cluster, as reported by this node and by the members that it
+	// probes. A voter probes all members, and a standby only the voters.
+	Warnings []Warning `json:"warnings,omitempty"`
+	// CertificateExpiry is when peers stop accepting the node's certificate, because it or one of its
+	// CA certificates expires. It is zero without TLS, and if a callback supplies the certificate.
+	CertificateExpiry time.Time `json:"certificateExpiry,omitzero"`
+
 	Owner   string `json:"owner"`             // owner name that the node's own service uses for its leases
 	Waiting string `json:"waiting,omitempty"` // why no lease can be granted yet, and what to do about it
 	Version string `json:"version"`           // version of raftlease that the node runs

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -31,7 +32,8 @@ type health struct {
 var errNotYet = fmt.Errorf("%w: the cluster cannot grant leases yet", lease.ErrUnavailable)
 
 func (c *cli) healthCommand() *cobra.Command {
-	return &cobra.Command{
+	var strict bool
+	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Report the cluster's health in the exit code",
 		Long: `Queries the members as "cluster status" does, and prints one line. Exit code 0 means that
@@ -39,9 +41,12 @@ the cluster grants leases and can tolerate a voter failure, 1 that it grants lea
 cannot tolerate a failure, and 69 that it cannot grant leases. A single-voter cluster is
 healthy while that voter is up.
 
-A voter counts as up if it responds and can serve its own jobs. The line also warns when
-one machine hosts a majority of the voters; that does not change the exit code.`,
-		Example: "  raftlease cluster health || notify-oncall",
+A voter counts as up if it responds and can serve its own jobs.
+
+The line also warns when one machine hosts a majority of the voters, the members have
+different settings, the cluster record cannot be written, a certificate expires soon or
+the access rules cannot be loaded. A warning changes the exit code only with --strict.`,
+		Example: "  raftlease cluster health --strict || notify-oncall",
 		Args:    cobra.NoArgs,
 		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, _ []string) error {
 			s := askAll(ctx, to, c.addrs)
@@ -50,7 +55,11 @@ one machine hosts a majority of the voters; that does not change the exit code.`
 			}
 			best := s.best()
 			h := healthOf(best)
-			if err := c.show(h, func(w io.Writer) { fmt.Fprintln(w, headline(best)) }); err != nil {
+			view := struct {
+				health
+				Warnings []cluster.Warning `json:"warnings,omitempty"`
+			}{h, best.Warnings}
+			if err := c.show(view, func(w io.Writer) { fmt.Fprintln(w, headline(best)) }); err != nil {
 				return err
 			}
 			switch {
@@ -60,10 +69,14 @@ one machine hosts a majority of the voters; that does not change the exit code.`
 				return fmt.Errorf("%w: the cluster cannot grant leases", lease.ErrUnavailable)
 			case h.MayFail == 0 && h.Voters > 1:
 				return plainError{errors.New("the cluster would lose quorum if one more voter failed")}
+			case strict && len(warningsOf(best)) > 0:
+				return plainError{errors.New("the cluster has warnings")}
 			}
 			return nil
 		}),
 	}
+	cmd.Flags().BoolVar(&strict, "strict", false, "exit with code 1 if there is a warning")
+	return cmd
 }
 
 func healthOf(s client.Status) health {
@@ -120,10 +133,31 @@ func headline(s client.Status) string {
 	if s.Waiting != "" && s.Leader == "" {
 		text += "; " + line(s.Waiting)
 	}
-	if h.CriticalMachine != "" {
-		text += fmt.Sprintf("; warning: machine %s hosts a majority of the voters, so spread the replicas over more machines", line(h.CriticalMachine))
+	for _, w := range warningsOf(s) {
+		text += "; warning: " + w
 	}
 	return text
+}
+
+// warningsOf returns one sentence for each kind of danger.
+func warningsOf(s client.Status) (all []string) {
+	if machine := s.CriticalMachine(); machine != "" {
+		all = append(all, fmt.Sprintf("machine %s hosts a majority of the voters, so spread the replicas over more machines", line(machine)))
+	}
+	left := map[string]int{}
+	for _, w := range s.Warnings {
+		left[w.Kind]++
+	}
+	for _, w := range s.Warnings {
+		switch n := left[w.Kind]; {
+		case n == 1:
+			all = append(all, line(w.Text))
+		case n > 1:
+			all = append(all, fmt.Sprintf("%s (similar on %s)", line(w.Text), plural(n-1, "other node")))
+		}
+		delete(left, w.Kind)
+	}
+	return all
 }
 
 // roles lists the voters, the standbys and the leader.

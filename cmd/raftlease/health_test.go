@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
 )
 
 func TestHealth(t *testing.T) {
@@ -24,6 +25,10 @@ func TestHealth(t *testing.T) {
 	cutOff.Members[1].Problem = "it cannot reach its leader"
 	crowded := members(3, 0, 0, 0)
 	crowded.Members[0].Machine, crowded.Members[2].Machine = "m1", "m1"
+	warned := members(3, 0, 0, 0)
+	warned.Warnings = []cluster.Warning{
+		{Kind: "certificate", Node: "a", Text: "renew a"}, {Kind: "registry", Node: "a", Text: "no record"}, {Kind: "certificate", Node: "c", Text: "renew c"},
+	}
 	stalled := members(1, 1, 0)
 	stalled.Leader, stalled.Waiting = "", "run kubectl"
 	for _, c := range []struct {
@@ -44,6 +49,7 @@ func TestHealth(t *testing.T) {
 		{crowded, health{3, 3, 1, 0, "m1"},
 			"3 of 3 voters are up: can tolerate 1 failure; warning: machine m1 hosts a majority of the voters, so spread the replicas over more machines"},
 		{stalled, health{1, 0, 0, 1, ""}, "0 of 1 voters are up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; a has been unreachable for 60s; run kubectl"},
+		{warned, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: can tolerate 1 failure; warning: renew a (similar on 1 other node); warning: no record"},
 		{leaderless, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: the cluster has no leader yet"},
 		{after, health{1, 1, 0, 0, ""}, "1 of 1 voters is up: nothing is granted for another 30s"},
 		{client.Status{ID: "a", Waiting: "waiting for b"}, health{}, "a has not joined a cluster yet: waiting for b"},

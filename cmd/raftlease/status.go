@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -86,7 +87,7 @@ func askAll(ctx context.Context, to *client.Client, addrs []string) survey {
 		addrs = nil
 		for _, st := range s.status {
 			for _, m := range st.Members {
-				_, answered := s.status[m.Address]
+				_, answered := s.of(st.Cluster, m)
 				if !answered && s.errs[m.Address] == nil && !slices.Contains(addrs, m.Address) {
 					addrs = append(addrs, m.Address)
 				}
@@ -94,6 +95,18 @@ func askAll(ctx context.Context, to *client.Client, addrs []string) survey {
 		}
 	}
 	return s
+}
+
+// of returns the status of the node at the address of m, a member of that cluster. The node may have responded
+// at another address, such as the local end of a port forward.
+func (s survey) of(clusterID string, m client.Member) (client.Status, bool) {
+	for _, st := range s.status {
+		if st.ID == m.ID && st.Address == m.Address && st.Cluster == clusterID {
+			return st, true
+		}
+	}
+	st, ok := s.status[m.Address]
+	return st, ok
 }
 
 func (s *survey) ask(ctx context.Context, to *client.Client, addrs []string) {
@@ -116,7 +129,7 @@ func (s *survey) ask(ctx context.Context, to *client.Client, addrs []string) {
 	wg.Wait()
 }
 
-// best is the status of the leader, or else of the member with the latest state.
+// best is the status of the leader, or else of the member with the latest state. It has the warnings of all.
 func (s survey) best() client.Status {
 	rank := func(st client.Status) int {
 		switch st.Leader {
@@ -137,6 +150,17 @@ func (s survey) best() client.Status {
 	best.Members = slices.SortedFunc(slices.Values(best.Members), func(a, b client.Member) int {
 		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Server, b.Server))
 	})
+	best.Warnings = slices.Clone(best.Warnings)
+	for _, st := range all {
+		for _, w := range st.Warnings {
+			known := slices.ContainsFunc(best.Warnings, func(k cluster.Warning) bool {
+				return k.Kind == w.Kind && (k.Node == w.Node || w.Kind == cluster.WarningSettings)
+			})
+			if !known && st.Cluster == best.Cluster {
+				best.Warnings = append(best.Warnings, w)
+			}
+		}
+	}
 	return best
 }
 
@@ -162,7 +186,7 @@ func (s survey) members(best client.Status) []seen {
 	for _, m := range best.Members {
 		named[m.ID] = true
 		one := seen{Member: m}
-		if st, ok := s.status[m.Address]; ok && st.ID == m.ID {
+		if st, ok := s.of(best.Cluster, m); ok && st.ID == m.ID {
 			one.Status = &st
 		} else if ok {
 			one.Error = fmt.Sprintf("a different node, %q, responds at its address", st.ID)

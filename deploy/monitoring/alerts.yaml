@@ -33,6 +33,57 @@ groups:
       description: >-
         Leases are still granted. Find the voter that is down with "raftlease cluster status" and start or repair it. Remove it
         only if it is permanently gone.
+  - alert: RaftleaseVotersColocated
+    expr: max by (job) (raftlease_voters_colocated) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: one machine hosts a majority of the voters"
+      description: >-
+        Losing that machine would stop the cluster. "raftlease cluster health" names it. Start a replica on another machine, or
+        delete one of the pods on this machine so that it is scheduled elsewhere. The votes then move by themselves.
+  - alert: RaftleaseRegistryUnavailable
+    expr: max by (job) (raftlease_warning{kind="registry"}) > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: the leader cannot write the cluster record"
+      description: >-
+        Leases continue, but votes cannot move, so a rollout or a scale-down can lose the cluster. "raftlease cluster health"
+        gives the error. Restore the replicas' access to the API server or the database before you replace any of them.
+  - alert: RaftleaseSettingsDiffer
+    expr: max by (job) (raftlease_warning{kind="settings"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: members have different founders, numbers of voters or access rules"
+      description: >-
+        This is normal only during a rolling change. "raftlease cluster health" names the nodes and their values. Correct the
+        node that is wrong.
+  - alert: RaftleaseRulesInvalid
+    expr: raftlease_warning{kind="rules"} > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }} cannot load its access rules"
+      description: >-
+        The previous rules stay in force, so a revocation has no effect. "raftlease cluster status" gives the error. Correct the
+        file.
+  - alert: RaftleaseCertificateExpiring
+    expr: raftlease_warning{kind="certificate"} > 0 and on (job, instance) raftlease_certificate_expiry_timestamp_seconds > time()
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }}: the certificate or its CA expires soon"
+      description: '"raftlease cluster health" gives the time. Replace the files; the node reloads them without a restart.'
+  - alert: RaftleaseCertificateExpired
+    expr: (raftlease_certificate_expiry_timestamp_seconds > 0) <= time()
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.instance }}: the certificate or its CA has expired"
+      description: >-
+        Open connections still work, but every new one fails, from clients and between members. Replace the files; the node
+        reloads them. Do not restart it before that.
   - alert: RaftleaseNodeUnhealthy
     expr: raftlease_healthy < 1
     for: 1m

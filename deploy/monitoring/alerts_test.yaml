@@ -12,6 +12,13 @@ tests:
   - {series: 'raftlease_voters{job="o",instance="a"}', values: 3x120}
   - {series: 'raftlease_voters_up{job="o",instance="a"}', values: 3x20 2x2 3x96}
   - {series: 'raftlease_healthy{job="o",instance="a"}', values: 1x120}
+  - {series: 'raftlease_voters_colocated{job="o",instance="a"}', values: 0x20 1x8 0x90}
+  - {series: 'raftlease_warning{job="o",instance="a",kind="settings"}', values: 0x20 1x40 0x58}
+  - {series: 'raftlease_warning{job="o",instance="a",kind="registry"}', values: 0x20 1x2 0x96}
+  - {series: 'raftlease_warning{job="o",instance="a",kind="certificate"}', values: 0x120}
+  - {series: 'raftlease_warning{job="o",instance="a",kind="rules"}', values: 0x120}
+  - {series: 'raftlease_certificate_expiry_timestamp_seconds{job="o",instance="a"}', values: 9000000x120}
+  - {series: 'raftlease_certificate_expiry_timestamp_seconds{job="without TLS",instance="z"}', values: 0x120}
   - {series: 'raftlease_term{job="o",instance="a"}', values: 4x20 5x99}
   - {series: 'raftlease_write_seconds_bucket{job="o",instance="a",le="0.1"}', values: 0+100x120}
   - {series: 'raftlease_write_seconds_bucket{job="o",instance="a",le="+Inf"}', values: 0+100x120}
@@ -37,6 +44,63 @@ tests:
     eval_time: 3m
     exp_samples:
     - {value: 1, labels: 'ALERTS{alertname="RaftleaseAllNodesDown",alertstate="firing",severity="critical",job="o"}'}
+
+- name: two of three votes share a machine
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_voters_colocated{job="o",instance="a"}', values: 1x60}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 11m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseVotersColocated",alertstate="firing",severity="warning",job="o"}'}
+
+- name: the registry is unavailable, and the leader changes meanwhile
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="registry"}', values: 1x4 0x16}
+  - {series: 'raftlease_warning{job="o",instance="b",kind="registry"}', values: 0x4 1x16}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 3m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseRegistryUnavailable",alertstate="firing",severity="warning",job="o"}'}
+
+- name: a member keeps other settings
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="settings"}', values: 1x80}
+  - {series: 'raftlease_warning{job="o",instance="b",kind="settings"}', values: 1x80}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 16m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseSettingsDiffer",alertstate="firing",severity="warning",job="o"}'}
+
+- name: the rules file is invalid
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="rules"}', values: 1x20}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 3m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseRulesInvalid",alertstate="firing",severity="warning",job="o",instance="a",kind="rules"}'}
+
+- name: a certificate expires after 10 minutes
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="certificate"}', values: 1x60}
+  - {series: 'raftlease_certificate_expiry_timestamp_seconds{job="o",instance="a"}', values: 600x60}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 5m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseCertificateExpiring",alertstate="firing",severity="warning",job="o",instance="a",kind="certificate"}'}
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 11m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseCertificateExpired",alertstate="firing",severity="critical",job="o",instance="a"}'}
 
 - name: no leader
   interval: 15s

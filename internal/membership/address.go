@@ -90,18 +90,24 @@ func loopback(addr string) bool {
 }
 
 // addresses returns where others may be.
-func (m *Membership) addresses() []string {
+func (m *Membership) addresses() []string { return m.addressesWithout(nil) }
+
+// addressesWithout leaves out the addresses of skipped, unless another server may be at one.
+func (m *Membership) addressesWithout(skipped []Member) []string {
 	seen := map[string]bool{}
-	for _, addr := range m.cfg.Cluster.Founders() {
-		seen[addr] = true
-	}
 	for _, s := range m.book.identity().Servers {
 		seen[s.Address] = true
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	for _, addr := range m.found {
+		seen[addr] = true
+	}
+	for _, s := range skipped {
+		delete(seen, s.Address)
+	}
 	// A server that comes back at a new address waits until it is found there.
-	for _, addr := range slices.Concat(m.found, recent(m.callers), recent(m.hints)) {
+	for _, addr := range slices.Concat(m.cfg.Cluster.Founders(), recent(m.callers), recent(m.hints)) {
 		seen[addr] = true
 	}
 	delete(seen, "")

@@ -17,7 +17,7 @@ import (
 // town are others, by the addresses at which they answer greetings.
 type town map[string]Greeting
 
-func (t town) Hello(_ context.Context, address string, _ Server, _ string) (Greeting, error) {
+func (t town) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
 	g, ok := t[address]
 	if !ok {
 		return g, net.ErrClosed

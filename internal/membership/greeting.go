@@ -25,7 +25,7 @@ const (
 // Calls are what a node asks others about membership.
 type Calls interface {
 	// Hello greets whoever answers at address.
-	Hello(ctx context.Context, address string, from Server, cluster string) (Greeting, error)
+	Hello(ctx context.Context, address string, probe Probe) (Greeting, error)
 	// Remove asks server to take node out of the cluster, if it leads. Errors are those
 	// of replica.Peers.
 	Remove(ctx context.Context, server, node string) error
@@ -34,6 +34,13 @@ type Calls interface {
 	// Survey returns the servers that answer at address. It tries every IP address of the host
 	// and several new connections, because DNS or a load balancer may hide more than one.
 	Survey(ctx context.Context, address string) []Server
+}
+
+// Probe is the request of a greeting.
+type Probe struct {
+	From    Server
+	Cluster string // empty while in none
+	Digest  uint64 // of the sender's members, see digestOf; 0 to receive the list in any case
 }
 
 // Greeting is what a node tells of itself and of its cluster.
@@ -48,22 +55,29 @@ type Greeting struct {
 	Leads     bool
 	Led       bool // it knows a leader
 	Term      uint64
-	Callers   []string // addresses from which members greeted lately
+	Callers   []string // addresses from which servers greeted lately, and at which the sender does not know them
 	Process   uint64   // random, so that a node knows itself, also by another address
 	Caller    string   // where the greeting came from: a founder's address, or only a host
 	Standby   bool     // the sender leads, and has no vote to give to the member that asked
 	Uses      Level    // the highest that its cluster uses, as far as it knows
+
+	// SameMembers means that the sender's members match Probe.Digest. They are not transmitted, and the
+	// receiver fills Members with its own.
+	SameMembers bool
+	Settings    *Settings         // nil from a version that sends none of these four fields
+	Warnings    []cluster.Warning // the sender's own
+	Outages     []Outage          // from a leader only
 }
 
 // Greet answers the greeting of another node. It believes nothing of it: anybody could say
 // that a member is elsewhere now, which would stop the real one. What is answered at an
 // address counts. A later process of a member is asked for that at once, before it has its
 // answer: if its disk is set back to an older copy one day, the others have to know (G5).
-func (m *Membership) Greet(from Server, cluster string) Greeting {
-	id := m.book.identity()
+func (m *Membership) Greet(probe Probe) Greeting {
+	id, from, cluster, members, settings := m.book.identity(), probe.From, probe.Cluster, m.Members(), m.settings()
 	g := Greeting{
-		From: m.me(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: m.Members(),
-		Joins: id.Cluster != "" && !id.Member, Process: m.process, Uses: id.Uses,
+		From: m.me(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: members,
+		Joins: id.Cluster != "" && !id.Member, Process: m.process, Uses: id.Uses, Settings: &settings, Warnings: m.ownWarnings(),
 	}
 	if r := m.part(); r != nil {
 		g.Leads, g.Led, g.Term = r.Serves(), r.Leader() != "", r.Stats().Term
@@ -82,15 +96,25 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 	if from.Address != "" && from.Incarnation > id.Servers[from.Disk].Incarnation {
 		m.ask(from.Address)
 	}
+	if probe.Digest == digestOf(members) {
+		g.Members, g.SameMembers = nil, true
+	}
+	i := slices.IndexFunc(members, func(s Member) bool { return s.Disk == from.Disk })
+	if g.Leads && i >= 0 && !members[i].Voter {
+		g.Outages = m.outages(members)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	g.Callers = recent(m.callers)
-	note(m.callers, from.Address)
+	if i < 0 || members[i].Address != from.Address {
+		note(m.callers, from.Address)
+	} else {
+		delete(m.callers, from.Address) // or all standbys would greet a new one
+	}
 	if !from.Leaving {
 		delete(m.doubtful, from.Address)
 	}
-	i := slices.IndexFunc(g.Members, func(s Member) bool { return s.Disk == from.Disk })
-	m.changeDue = m.changeDue || from.Leaving || i < 0 || !g.Members[i].Voter && !m.complete
+	m.changeDue = m.changeDue || from.Leaving || i < 0 || !members[i].Voter && !m.complete
 	if g.Leads {
 		m.hurry()
 	}
@@ -102,7 +126,7 @@ func (m *Membership) Greet(from Server, cluster string) Greeting {
 func (m *Membership) ask(address string) {
 	ctx, cancel := context.WithTimeout(context.Background(), m.stretch(greetTimeout)/2)
 	defer cancel()
-	if g, err := m.cfg.Calls.Hello(ctx, address, Server{}, ""); err == nil && g.Cluster == m.Cluster() {
+	if g, err := m.cfg.Calls.Hello(ctx, address, Probe{}); err == nil && g.Cluster == m.Cluster() {
 		m.learn(ownWord(g, address))
 	}
 }

@@ -18,7 +18,7 @@ type timedTown struct {
 	at map[time.Time]int
 }
 
-func (t *timedTown) Hello(_ context.Context, address string, _ Server, _ string) (Greeting, error) {
+func (t *timedTown) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.at[time.Now()]++

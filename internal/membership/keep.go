@@ -3,10 +3,8 @@ package membership
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/clock"
@@ -15,11 +13,11 @@ import (
 )
 
 const (
-	lookPause    = 300 * time.Millisecond // between two looks whether there is something to do
-	restPause    = time.Second            // replaces lookPause after a look that found nothing
-	greetPause   = 5 * time.Second        // between two rounds of greetings at the most
-	standbyPause = time.Second            // for each member, between two rounds of a standby
-	stepTimeout  = 5 * time.Second        // of one round with what follows from it
+	lookPause   = 300 * time.Millisecond // between two looks whether there is something to do
+	restPause   = time.Second            // replaces lookPause after a look that found nothing
+	greetPause  = 5 * time.Second        // between two rounds of greetings at the most
+	searchPause = 50 * time.Millisecond  // for each member, between two rounds of a standby that greets all and has no leader
+	stepTimeout = 5 * time.Second        // of one round with what follows from it
 )
 
 // Keep does what a server does about the members until ctx ends: it tells the others
@@ -50,7 +48,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 		}
 		m.try("store the member list", m.remember(r))
 		busy := m.busy(r)
-		if busy || isDue(greeted, m.pauseOf(r.Members())) {
+		if busy || isDue(greeted, m.roundPause(r)) {
 			more, err := m.step(ctx, r)
 			if err != nil {
 				return err
@@ -61,7 +59,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 				greeted = time.Time{}
 			}
 		}
-		pause, due := lookPause, m.due
+		pause, due := m.busyPause(r), m.due
 		if busy || greeted.IsZero() {
 			due = nil // greetings must not cause more than one round per lookPause
 		} else {
@@ -82,16 +80,22 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 // isDue reports whether this look is the nearest to pause after last.
 func isDue(last time.Time, pause time.Duration) bool { return time.Since(last) >= pause-restPause/2 }
 
-// pauseOf returns the time between two rounds of greetings while nothing is wrong. Every round greets
-// all members, and every answer lists them all, so a standby in a large cluster pauses for longer.
-func (m *Membership) pauseOf(members replica.Members) time.Duration {
-	switch _, voter := members.Has(m.Self()); {
-	case voter:
-		return greetPause
-	case !m.Standby(): // it is not ready until the leader has told it its role
+// roundPause returns the time between two rounds of greetings while nothing is wrong.
+func (m *Membership) roundPause(r *replica.Replica) time.Duration {
+	if _, voter := r.Members().Has(m.Self()); !voter && !m.Standby() { // it is not ready until the leader has told it its role
 		return restPause
 	}
-	return max(greetPause, time.Duration(len(members.All()))*standbyPause)
+	return greetPause
+}
+
+// busyPause returns the time between two rounds while something is wrong. In an outage all standbys
+// greet all members, so each sends at a rate that does not grow with their number.
+func (m *Membership) busyPause(r *replica.Replica) time.Duration {
+	members := r.Members()
+	if _, voter := members.Has(m.Self()); voter || r.Leader() != "" || m.withoutLeader() < electionTime {
+		return lookPause
+	}
+	return min(max(lookPause, time.Duration(len(members.All()))*searchPause), greetPause)
 }
 
 // hurry ends a rest of Keep if a change is due. m.mu is held.
@@ -131,9 +135,11 @@ func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, e
 	}
 	m.explainOutage(ctx, r, answers)
 	leads, awaits := r.Serves(), m.awaits(answers)
+	unequal, expiring := m.otherSettings(answers), checkExpiry(m.cfg.Credentials(), time.Now())
 	m.mu.Lock()
 	err = m.failure
-	m.unequal.note(m.otherFounders(answers))
+	m.unequal.note(unequal)
+	m.expiring.note(expiring)
 	if !leads {
 		m.unkept.note(nil)
 	}
@@ -179,32 +185,25 @@ func (m *Membership) awaits(answers map[string]Greeting) bool {
 	})
 }
 
-// otherFounders says which member has another list than this one. While a list changes, that is
-// so for a time. After a slip of the pen it would stay so, and who votes would depend on who leads.
-func (m *Membership) otherFounders(answers map[string]Greeting) error {
-	list := m.cfg.Cluster.Founders()
-	for _, addr := range slices.Sorted(maps.Keys(answers)) {
-		if g := answers[addr]; g.Cluster == m.book.identity().Cluster && !slices.Equal(g.Addresses, list) {
-			return fmt.Errorf("node %q has %s, this node has %s", g.From.Node, strings.Join(g.Addresses, ","), strings.Join(list, ","))
-		}
-	}
-	return nil
-}
-
 // remember keeps on disk who the members are, once this server is one.
 func (m *Membership) remember(r *replica.Replica) error {
 	committed, err := r.Committed()
 	if member, _ := committed.Has(m.Self()); err != nil || !member {
 		return err
 	}
-	now := r.Members()
+	now := map[string]bool{}
+	for _, disk := range r.Members().All() {
+		now[disk] = true
+	}
+	m.mu.Lock()
+	maps.DeleteFunc(m.warned, func(_ string, w heardWarnings) bool { return time.Since(w.at) >= warningTime })
+	m.mu.Unlock()
 	return m.book.update(func(id *raftstore.Identity) bool {
 		news := !id.Member
 		id.Member = true
 		maps.DeleteFunc(id.Servers, func(disk string, _ Server) bool {
-			member, _ := now.Has(disk)
-			news = news || !member
-			return !member
+			news = news || !now[disk]
+			return !now[disk]
 		})
 		return news
 	})

@@ -81,13 +81,14 @@ func (m *Membership) lead(ctx context.Context, r *replica.Replica, asked replica
 
 // keepRecord brings the record up to date, and notes whether that worked. It returns only fatal errors.
 func (m *Membership) keepRecord(ctx context.Context, basis mandate) error {
+	began := time.Now()
 	err := m.write(ctx, basis.term, m.voters())
 	if fatal(err) {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.unkept.note(err)
+	m.unkept.noteSince(err, began)
 	return nil
 }
 
@@ -135,12 +136,12 @@ func (m *Membership) moveVote(ctx context.Context, r *replica.Replica, basis man
 	if m.cfg.Join != "" { // this node does not know the founders, so it cannot tell who should vote
 		return false
 	}
-	all := m.standings(ctx, r, answers)
-	steps := votes.ByAddress(all, m.cfg.Cluster.Founders())
-	if len(m.cfg.Cluster.Founders()) == 0 {
-		steps = votes.ByNumber(all, votes.Number(all, m.cfg.Voters))
+	policy, agreed := m.policy(answers)
+	if !agreed {
+		return false
 	}
-	for _, s := range steps {
+	all := m.standings(ctx, r, policy.Founders, answers)
+	for _, s := range policy.Steps(all) {
 		if m.majority(m.after(s), answers) != nil {
 			continue
 		}
@@ -166,10 +167,10 @@ func (m *Membership) stays(ctx context.Context, disk string) bool {
 // With a registry that knows which disks are lost. Without one, a disk is lost when it does
 // not answer and a server without a vote does at its address: somebody gave the node an
 // empty one.
-func (m *Membership) standings(ctx context.Context, r *replica.Replica, answers map[string]Greeting) []votes.Member {
+func (m *Membership) standings(ctx context.Context, r *replica.Replica, founders []string, answers map[string]Greeting) []votes.Member {
 	me, registry := m.me(), m.cfg.Cluster.Registry()
 	seat := func(addr string) string {
-		if slices.Contains(m.cfg.Cluster.Founders(), addr) {
+		if slices.Contains(founders, addr) {
 			return addr
 		}
 		return ""

@@ -37,6 +37,8 @@ type Config struct {
 	// Certified reports whether certificates name the nodes. Then a server keeps the node id under
 	// which it is known: else a member could first rename another one, and then play it. Nil for never.
 	Certified func() bool
+	// Credentials returns the current state of the certificate and the access rules. Nil for neither.
+	Credentials func() Credentials
 	// Join is the address of a member whose cluster this node joins. Cluster is the zero value then. See join.
 	Join string
 }
@@ -66,48 +68,54 @@ type Membership struct {
 	lastAdvice string           // from the registry; used by Enter and Keep only
 
 	mu             sync.Mutex
-	verified       bool                 // address is configured, or a listed one that leads to this process
-	location       *cluster.Location    // nil until the registry has reported it
-	first          uint64               // the token with which this process starts the cluster
-	failure        error                // ends Keep
-	advised        time.Time            // when the registry was asked for advice
-	final          bool                 // the registry says that this disk does not come back
-	unlinked       trouble              // while this follower cannot reach its leader
-	problems       map[string]string    // by disk, the Problem that a server last reported
-	address        string               // at which the others reach this node; "" while that is not known
-	at             string               // see place
-	found          []string             // addresses from the registry
-	unfound        error                // why it did not tell them
-	recorded       uint64               // above the changes of the record at which this process saw it name this cluster
-	nextChange     uint64               // above the changes of all records that this process has loaded as leader
-	lastRecord     cluster.Record       // as this process last wrote or confirmed it; zero after an error
-	loaded         time.Time            // when the registry was asked for the record, by a node without a leader
-	located        time.Time            // when it was asked for addresses
-	reached        map[string]string    // by disk, the founder's address at which it answered last
-	doubtful       map[string]bool      // addresses that were silent or leaving in the last round, and have not greeted since
-	leaving        bool                 // this server asks to be without a vote
-	heard          map[string]time.Time // by disk, when a server last said something
-	asked          time.Time            // when the last round of greetings began
-	replica        *replica.Replica     // nil until this node is in a cluster
-	waiting        string               // what keeps the node out of a cluster
-	changeDue      bool                 // since the last round of greetings, a server without a vote came or a member was removed
-	led            time.Time            // when somebody led the cluster last, or this process began
-	unkept         trouble              // while this server leads and cannot write the record
-	unequal        trouble              // while another member has other founders
-	clusters       map[string]bool      // whose leader answered the last greetings
-	leaderless     bool                 // see Leaderless; by the last greetings
-	complete       bool                 // this server leads, and there is nothing to change
-	standby        bool                 // a leader said that this server needs no vote
-	committed      map[string]uint64    // by disk, the highest that a server told of itself
-	used           levels               // by cluster, as the last greetings told
-	denied         map[string]string    // by address, why a node there does not talk to this one
-	callers, hints map[string]time.Time // by address: who of this cluster greeted from there, or is said to have
+	verified       bool                     // address is configured, or a listed one that leads to this process
+	location       *cluster.Location        // nil until the registry has reported it
+	first          uint64                   // the token with which this process starts the cluster
+	failure        error                    // ends Keep
+	advised        time.Time                // when the registry was asked for advice
+	final          bool                     // the registry says that this disk does not come back
+	unlinked       trouble                  // while this follower cannot reach its leader
+	problems       map[string]string        // by disk, the Problem that a server last reported
+	address        string                   // at which the others reach this node; "" while that is not known
+	at             string                   // see place
+	found          []string                 // addresses from the registry
+	unfound        error                    // why it did not tell them
+	recorded       uint64                   // above the changes of the record at which this process saw it name this cluster
+	nextChange     uint64                   // above the changes of all records that this process has loaded as leader
+	lastRecord     cluster.Record           // as this process last wrote or confirmed it; zero after an error
+	loaded         time.Time                // when the registry was asked for the record, by a node without a leader
+	located        time.Time                // when it was asked for addresses
+	reached        map[string]string        // by disk, the founder's address at which it answered last
+	doubtful       map[string]bool          // addresses that were silent or leaving in the last round, and have not greeted since
+	leaving        bool                     // this server asks to be without a vote
+	heard          map[string]time.Time     // by disk, when a server last said something
+	asked          time.Time                // when the last round of greetings began
+	replica        *replica.Replica         // nil until this node is in a cluster
+	waiting        string                   // what keeps the node out of a cluster
+	changeDue      bool                     // since the last round of greetings, a server without a vote came or a member was removed
+	led            time.Time                // when somebody led the cluster last, or this process began
+	unkept         trouble                  // while this server leads and cannot write the record
+	unequal        trouble                  // while another member has other settings
+	expiring       trouble                  // while the certificate is about to expire, or has
+	warned         map[string]heardWarnings // by disk, the warnings in a server's last response
+	summarized     bool                     // the last leader that responded reports on the standbys
+	clusters       map[string]bool          // whose leader answered the last greetings
+	leaderless     bool                     // see Leaderless; by the last greetings
+	complete       bool                     // this server leads, and there is nothing to change
+	standby        bool                     // a leader said that this server needs no vote
+	committed      map[string]uint64        // by disk, the highest that a server told of itself
+	used           levels                   // by cluster, as the last greetings told
+	denied         map[string]string        // by address, why a node there does not talk to this one
+	callers, hints map[string]time.Time     // by address: who of this cluster greeted from there, or is said to have
 }
 
 // New returns the membership of the node whose disk cfg.Store is.
 func New(cfg Config) *Membership {
 	if cfg.Date == nil {
 		cfg.Date = time.Now
+	}
+	if cfg.Credentials == nil {
+		cfg.Credentials = func() Credentials { return Credentials{} }
 	}
 	if cfg.Cluster.Alone() {
 		cfg.Voters = 1
@@ -116,7 +124,8 @@ func New(cfg Config) *Membership {
 		cfg: cfg, log: cfg.Logger, book: book{store: cfg.Store, id: cfg.Store.Identity(), writing: make(chan struct{}, 1)},
 		process: rand.Uint64(), began: time.Now(), led: time.Now(), deciding: make(chan struct{}, 1), due: make(chan struct{}, 1),
 		heard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
-		denied: map[string]string{}, problems: map[string]string{}, unfound: errors.New("the registry has not answered yet"),
+		denied: map[string]string{}, problems: map[string]string{}, warned: map[string]heardWarnings{},
+		unfound: errors.New("the registry has not answered yet"),
 	}
 	if !wildcard(cfg.Listen) {
 		m.address, m.verified = cfg.Listen, true

@@ -45,8 +45,10 @@ func (m *Membership) round(ctx context.Context) map[string]Greeting { return m.r
 func (m *Membership) roundUntil(ctx context.Context, enough enoughFunc) map[string]Greeting {
 	m.locate(ctx)
 	began := time.Now()
-	addresses := m.addresses()
+	skipped := m.skipped()
+	addresses := m.addressesWithout(skipped)
 	answers, complete := m.greetUntil(ctx, addresses, enough)
+	m.learnFromLeader(skipped, answers)
 	if len(answers) > 0 || m.cfg.Cluster.Registry() != nil {
 		m.guessAddress()
 	}
@@ -97,12 +99,17 @@ func (m *Membership) greetUntil(ctx context.Context, addresses []string, enough 
 		err  error
 	}
 	responses, pending := make(chan response), map[string]bool{}
-	cluster, me := m.Cluster(), m.me()
+	probe := Probe{From: m.me(), Cluster: m.Cluster()}
+	var members []Member
+	if m.part() != nil { // until then checkCopy needs Server.Committed, which the digest does not cover
+		members = m.Members()
+		probe.Digest = digestOf(members)
+	}
 	for i, addr := range addresses {
 		pending[addr] = true
 		go func() { // the loop below waits for it
 			time.Sleep(time.Duration(i+1-greetAtOnce) * greetGap)
-			g, err := m.cfg.Calls.Hello(ctx, addr, me, cluster)
+			g, err := m.cfg.Calls.Hello(ctx, addr, probe)
 			responses <- response{g, addr, err}
 		}()
 	}
@@ -128,16 +135,23 @@ func (m *Membership) greetUntil(ctx context.Context, addresses []string, enough 
 			case r.Process == m.process:
 				m.isAt(r.addr)
 			default:
+				if r.SameMembers {
+					r.Members = members
+				}
 				answers[r.addr] = r.Greeting
 			}
 		}
 	}
-	m.absorb(cluster, answers)
+	m.absorb(probe.Cluster, members, answers)
 	return answers, complete
 }
 
-// absorb learns from the responses to greetings that named cluster.
-func (m *Membership) absorb(cluster string, answers map[string]Greeting) {
+// absorb learns from the responses to greetings that named cluster and members.
+func (m *Membership) absorb(cluster string, members []Member, answers map[string]Greeting) {
+	listed := map[string]bool{}
+	for _, s := range members {
+		listed[s.Disk] = true
+	}
 	var known []report
 	for addr, g := range answers {
 		m.isSeenAt(addr, g.Caller)
@@ -147,14 +161,23 @@ func (m *Membership) absorb(cluster string, answers map[string]Greeting) {
 		m.mu.Lock()
 		m.standby = m.standby || g.Standby
 		m.heard[g.From.Disk] = time.Now()
+		m.warned[g.From.Disk] = heardWarnings{g.Warnings, time.Now()}
+		if g.Leads {
+			m.summarized = g.Settings != nil
+		}
 		for _, addr := range g.Callers {
 			note(m.hints, addr)
 		}
-		m.mu.Unlock()
 		known = append(known, ownWord(g, addr))
-		for _, s := range g.Members {
-			known = append(known, report{Server: s.Server})
+		if !g.SameMembers {
+			for _, s := range g.Members {
+				known = append(known, report{Server: s.Server})
+				if s.Voter && !listed[s.Disk] { // this server's log is behind, and that voter may lead
+					note(m.hints, s.Address)
+				}
+			}
 		}
+		m.mu.Unlock()
 	}
 	m.learn(known...)
 }

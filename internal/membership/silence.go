@@ -23,11 +23,14 @@ type trouble struct {
 }
 
 // note takes in the latest look; why is nil when all is well.
-func (t *trouble) note(why error) {
+func (t *trouble) note(why error) { t.noteSince(why, time.Now()) }
+
+// noteSince is note for a look that began earlier, and may have waited for a timeout.
+func (t *trouble) noteSince(why error, began time.Time) {
 	if why == nil {
 		*t = trouble{}
 	} else if t.why = why; t.since.IsZero() {
-		t.since = time.Now()
+		t.since = began
 	}
 }
 
@@ -53,10 +56,11 @@ func newSilences(log hclog.Logger) *silences {
 func (s *silences) tell(m *Membership) {
 	s.look("", m.withoutLeader(), "no leader is known, so no lease is granted or renewed", "a leader is known again")
 	m.mu.Lock()
-	unkept, unequal, unlinked := m.unkept, m.unequal, m.unlinked
+	unkept, unequal, unlinked, expiring := m.unkept, m.unequal, m.unlinked, m.expiring
 	m.mu.Unlock()
 	s.look("record", unkept.length(), "cannot write the cluster record, so the set of voters cannot change", "the cluster record is writable again", "err", unkept.why)
-	s.look("founders", unequal.length(), "members have different founders, and the leader's list applies: give all nodes the same list", "all members have the same founders", "err", unequal.why)
+	s.look("settings", unequal.length(), "members have different founders, numbers of voters or access rules: give all nodes the same settings", "all members have the same founders, numbers of voters and access rules", "err", unequal.why)
+	s.look("certificate", expiring.length(), "the certificate of this node or of its CA needs renewal", "the certificate was renewed", "err", expiring.why)
 	s.look("link", unlinked.length(), "this node cannot reach its leader, so its jobs get no lease: check the network path", "this node can reach its leader again", "err", unlinked.why)
 	for _, other := range m.Members() {
 		if other.Disk != m.Self() {

@@ -1,6 +1,8 @@
 package monitor
 
 import (
+	"slices"
+
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/metric"
 )
@@ -39,6 +41,18 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		gauge("raftlease_snapshot_bytes", "Size of the newest snapshot.", float64(snapshot)),
 		spread("raftlease_write_seconds", "Duration of a disk write, including the flush and the wait for earlier writes.", writes),
 	}
+	for _, kind := range []string{cluster.WarningSettings, cluster.WarningRegistry, cluster.WarningCertificate, cluster.WarningRules} {
+		warning := gauge("raftlease_warning", "1 while this node reports a warning of this kind: settings, registry, certificate or rules.", 0)
+		if slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Kind == kind && w.Node == s.ID }) {
+			warning.Value = 1
+		}
+		all = append(all, labelled(warning, "kind", kind))
+	}
+	expiry := gauge("raftlease_certificate_expiry_timestamp_seconds", "When peers stop accepting this node's certificate, as Unix time; 0 without one.", 0)
+	if !s.CertificateExpiry.IsZero() {
+		expiry.Value = float64(s.CertificateExpiry.Unix())
+	}
+	all = append(all, expiry)
 	for _, l := range s.Limits {
 		all = append(all,
 			labelled(gauge("raftlease_limit_used", "Current use of a limited resource. Some are reported only by the leader.", float64(l.Used)), "of", l.Of),

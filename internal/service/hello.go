@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -47,15 +48,24 @@ func (p *Peers) Survey(ctx context.Context, address string) []membership.Server 
 }
 
 // Hello implements membership.Calls.
-func (p *Peers) Hello(ctx context.Context, address string, from membership.Server, cluster string) (membership.Greeting, error) {
-	a, err := p.clients.Peer(address).Hello(ctx, &pb.HelloRequest{From: server(from), ClusterId: cluster})
+func (p *Peers) Hello(ctx context.Context, address string, probe membership.Probe) (membership.Greeting, error) {
+	a, err := p.clients.Peer(address).Hello(ctx, &pb.HelloRequest{From: server(probe.From), ClusterId: probe.Cluster, MembersDigest: probe.Digest})
 	if err != nil {
 		return membership.Greeting{}, err
 	}
 	g := membership.Greeting{
 		From: fromServer(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Follows: a.Follows, Joins: a.Joins,
 		Leads: a.Leads, Term: a.Term, Process: a.Process, Callers: a.Callers, Caller: a.Caller, Standby: a.Standby, Led: a.Led,
-		Uses: membership.Level(a.Uses),
+		Uses: membership.Level(a.Uses), SameMembers: a.SameMembers,
+	}
+	if a.Settings != nil {
+		g.Settings = &membership.Settings{Voters: int(a.Settings.Voters), Rules: a.Settings.Rules}
+	}
+	for _, w := range a.Warnings {
+		g.Warnings = append(g.Warnings, cluster.Warning{Kind: w.Kind, Node: w.Node, Text: w.Text})
+	}
+	for _, o := range a.Outages {
+		g.Outages = append(g.Outages, membership.Outage{Disk: o.Disk, Silent: time.Duration(o.Silent), Problem: o.Problem})
 	}
 	for _, s := range a.Members {
 		g.Members = append(g.Members, membership.Member{Server: fromServer(s), Voter: s.GetVoter()})
@@ -65,11 +75,15 @@ func (p *Peers) Hello(ctx context.Context, address string, from membership.Serve
 
 // hello is the other side of Hello.
 func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
-	g := m.Greet(fromServer(req.From), req.ClusterId)
+	g := m.Greet(membership.Probe{From: fromServer(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})
 	res := &pb.HelloResponse{
 		From: server(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Follows: g.Follows, Joins: g.Joins,
 		Leads: g.Leads, Term: g.Term, Process: g.Process, Callers: g.Callers, Caller: g.Caller, Standby: g.Standby, Led: g.Led,
-		Uses: uint32(g.Uses),
+		Uses: uint32(g.Uses), SameMembers: g.SameMembers, Warnings: warnings(g.Warnings),
+		Settings: &pb.Settings{Voters: uint32(g.Settings.Voters), Rules: g.Settings.Rules},
+	}
+	for _, o := range g.Outages {
+		res.Outages = append(res.Outages, &pb.Outage{Disk: o.Disk, Silent: int64(o.Silent), Problem: o.Problem})
 	}
 	if call, ok := connect.CallInfoForHandlerContext(ctx); ok && res.Caller == "" {
 		res.Caller, _, _ = net.SplitHostPort(call.Peer().Addr)
@@ -80,6 +94,13 @@ func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) 
 		res.Members = append(res.Members, one)
 	}
 	return res
+}
+
+func warnings(all []cluster.Warning) (messages []*pb.Warning) {
+	for _, w := range all {
+		messages = append(messages, &pb.Warning{Kind: w.Kind, Node: w.Node, Text: w.Text})
+	}
+	return messages
 }
 
 func server(s membership.Server) *pb.Server {

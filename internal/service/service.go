@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/access"
@@ -167,7 +168,10 @@ func (s operators) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusR
 		Id: st.ID, ClusterId: st.Cluster, Address: st.Address, State: st.State, LeaderId: st.Leader,
 		LeaderAddress: st.LeaderAddress, Term: st.Term, AppliedIndex: st.AppliedIndex, CommitIndex: st.CommitIndex,
 		LastIndex: st.LastIndex, Leases: uint64(st.Leases), NextToken: st.NextToken, Version: st.Version, Owner: st.Owner,
-		Waiting: st.Waiting, Rules: st.Rules, RulesFault: st.RulesFault,
+		Waiting: st.Waiting, Rules: st.Rules, RulesFault: st.RulesFault, Warnings: warnings(st.Warnings),
+	}
+	if !st.CertificateExpiry.IsZero() {
+		res.CertificateExpiry = timestamppb.New(st.CertificateExpiry)
 	}
 	if st.HasContact {
 		res.LastContact = durationpb.New(st.LastContact)

@@ -18,7 +18,7 @@ func TestNode_RemovedDuringARoundOfGreetings(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
 		calls := func(addr string) {
-			nodetest.Parts(leader).Members.Greet(membership.Server{Address: addr}, nodetest.Parts(leader).Members.Cluster())
+			nodetest.Parts(leader).Members.Greet(membership.Probe{From: membership.Server{Address: addr}, Cluster: nodetest.Parts(leader).Members.Cluster()})
 		}
 		c.Network.SetLink(leader.ID(), "silent", memnet.Link{Cut: true})
 		calls("silent:1")

@@ -9,6 +9,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -168,29 +169,31 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 
 // StatusResponse is the responding member's own view, which may be out of date.
 type StatusResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                // node ID
-	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty until the node is in a cluster
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                       // forming, waiting, follower, candidate, leader or stopping
-	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"` // empty if no leader is known
-	LeaderAddress string                 `protobuf:"bytes,6,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
-	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	AppliedIndex  uint64                 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	CommitIndex   uint64                 `protobuf:"varint,9,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
-	LastIndex     uint64                 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
-	Members       []*Member              `protobuf:"bytes,11,rep,name=members,proto3" json:"members,omitempty"`
-	Leases        uint64                 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`                             // number of current grants in this member's state
-	NextToken     uint64                 `protobuf:"varint,13,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`      // fencing token of the next grant
-	LastContact   *durationpb.Duration   `protobuf:"bytes,14,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"` // time since the last contact with the leader; absent on the leader
-	Version       string                 `protobuf:"bytes,15,opt,name=version,proto3" json:"version,omitempty"`
-	Owner         string                 `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`     // the owner name of this member's embedded service
-	Waiting       string                 `protobuf:"bytes,17,opt,name=waiting,proto3" json:"waiting,omitempty"` // why no lease can be granted yet, and what to do about it
-	Limits        []*Limit               `protobuf:"bytes,18,rep,name=limits,proto3" json:"limits,omitempty"`
-	Rules         string                 `protobuf:"bytes,19,opt,name=rules,proto3" json:"rules,omitempty"`                             // fingerprint of the access rules in force; empty if there are none
-	RulesFault    string                 `protobuf:"bytes,20,opt,name=rules_fault,json=rulesFault,proto3" json:"rules_fault,omitempty"` // why the current content of the rules file is not in force; empty if it is
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Id                string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                // node ID
+	ClusterId         string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty until the node is in a cluster
+	Address           string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	State             string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                       // forming, waiting, follower, candidate, leader or stopping
+	LeaderId          string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"` // empty if no leader is known
+	LeaderAddress     string                 `protobuf:"bytes,6,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	Term              uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
+	AppliedIndex      uint64                 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	CommitIndex       uint64                 `protobuf:"varint,9,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	LastIndex         uint64                 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	Members           []*Member              `protobuf:"bytes,11,rep,name=members,proto3" json:"members,omitempty"`
+	Leases            uint64                 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`                             // number of current grants in this member's state
+	NextToken         uint64                 `protobuf:"varint,13,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`      // fencing token of the next grant
+	LastContact       *durationpb.Duration   `protobuf:"bytes,14,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"` // time since the last contact with the leader; absent on the leader
+	Version           string                 `protobuf:"bytes,15,opt,name=version,proto3" json:"version,omitempty"`
+	Owner             string                 `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`     // the owner name of this member's embedded service
+	Waiting           string                 `protobuf:"bytes,17,opt,name=waiting,proto3" json:"waiting,omitempty"` // why no lease can be granted yet, and what to do about it
+	Limits            []*Limit               `protobuf:"bytes,18,rep,name=limits,proto3" json:"limits,omitempty"`
+	Rules             string                 `protobuf:"bytes,19,opt,name=rules,proto3" json:"rules,omitempty"`                                                  // fingerprint of the access rules in force; empty if there are none
+	RulesFault        string                 `protobuf:"bytes,20,opt,name=rules_fault,json=rulesFault,proto3" json:"rules_fault,omitempty"`                      // why the current content of the rules file is not in force; empty if it is
+	Warnings          []*Warning             `protobuf:"bytes,21,rep,name=warnings,proto3" json:"warnings,omitempty"`                                            // of this member, and of the members that it probes
+	CertificateExpiry *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=certificate_expiry,json=certificateExpiry,proto3" json:"certificate_expiry,omitempty"` // when peers stop accepting its certificate; absent without one
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -363,6 +366,81 @@ func (x *StatusResponse) GetRulesFault() string {
 	return ""
 }
 
+func (x *StatusResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetCertificateExpiry() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CertificateExpiry
+	}
+	return nil
+}
+
+// Warning is a condition that endangers the cluster, although leases may still be granted.
+type Warning struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // settings, registry, certificate or rules; later versions may add kinds
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // ID of the node that reports it
+	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"` // what is wrong, and what to do about it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Warning) Reset() {
+	*x = Warning{}
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Warning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Warning) ProtoMessage() {}
+
+func (x *Warning) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Warning.ProtoReflect.Descriptor instead.
+func (*Warning) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Warning) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Warning) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Warning) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Limit is one of a member's resource limits, with its current use.
 type Limit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -375,7 +453,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +465,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[3]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +478,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Limit) GetOf() string {
@@ -433,7 +511,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +523,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[4]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +536,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FollowRequest) GetMembers() string {
@@ -478,7 +556,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +568,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[5]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +581,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FollowResponse) GetMembers() string {
@@ -529,7 +607,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -541,7 +619,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[6]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -554,7 +632,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -572,7 +650,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +662,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[7]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +675,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 type TransferRequest struct {
@@ -609,7 +687,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -621,7 +699,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[8]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -634,7 +712,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TransferRequest) GetTo() string {
@@ -653,7 +731,7 @@ type TransferResponse struct {
 
 func (x *TransferResponse) Reset() {
 	*x = TransferResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +743,7 @@ func (x *TransferResponse) String() string {
 func (*TransferResponse) ProtoMessage() {}
 
 func (x *TransferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[9]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +756,7 @@ func (x *TransferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferResponse.ProtoReflect.Descriptor instead.
 func (*TransferResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TransferResponse) GetLeaderId() string {
@@ -698,7 +776,7 @@ type BreakRequest struct {
 
 func (x *BreakRequest) Reset() {
 	*x = BreakRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +788,7 @@ func (x *BreakRequest) String() string {
 func (*BreakRequest) ProtoMessage() {}
 
 func (x *BreakRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[10]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +801,7 @@ func (x *BreakRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BreakRequest.ProtoReflect.Descriptor instead.
 func (*BreakRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BreakRequest) GetName() string {
@@ -751,7 +829,7 @@ type BreakResponse struct {
 
 func (x *BreakResponse) Reset() {
 	*x = BreakResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[11]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -763,7 +841,7 @@ func (x *BreakResponse) String() string {
 func (*BreakResponse) ProtoMessage() {}
 
 func (x *BreakResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[11]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -776,7 +854,7 @@ func (x *BreakResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BreakResponse.ProtoReflect.Descriptor instead.
 func (*BreakResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BreakResponse) GetOwner() string {
@@ -806,7 +884,7 @@ type HandoverRequest struct {
 
 func (x *HandoverRequest) Reset() {
 	*x = HandoverRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[12]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +896,7 @@ func (x *HandoverRequest) String() string {
 func (*HandoverRequest) ProtoMessage() {}
 
 func (x *HandoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[12]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +909,7 @@ func (x *HandoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoverRequest.ProtoReflect.Descriptor instead.
 func (*HandoverRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HandoverRequest) GetName() string {
@@ -857,7 +935,7 @@ type HandoverResponse struct {
 
 func (x *HandoverResponse) Reset() {
 	*x = HandoverResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[13]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +947,7 @@ func (x *HandoverResponse) String() string {
 func (*HandoverResponse) ProtoMessage() {}
 
 func (x *HandoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[13]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +960,7 @@ func (x *HandoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoverResponse.ProtoReflect.Descriptor instead.
 func (*HandoverResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HandoverResponse) GetToken() uint64 {
@@ -901,7 +979,7 @@ type SnapshotRequest struct {
 
 func (x *SnapshotRequest) Reset() {
 	*x = SnapshotRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[14]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +991,7 @@ func (x *SnapshotRequest) String() string {
 func (*SnapshotRequest) ProtoMessage() {}
 
 func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[14]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1004,7 @@ func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 // SnapshotResponse is the next chunk of the backup file.
@@ -939,7 +1017,7 @@ type SnapshotResponse struct {
 
 func (x *SnapshotResponse) Reset() {
 	*x = SnapshotResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[15]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1029,7 @@ func (x *SnapshotResponse) String() string {
 func (*SnapshotResponse) ProtoMessage() {}
 
 func (x *SnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[15]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1042,7 @@ func (x *SnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SnapshotResponse) GetData() []byte {
@@ -984,7 +1062,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[16]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1074,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[16]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1087,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AddMemberRequest) GetId() string {
@@ -1034,7 +1112,7 @@ type AddMemberResponse struct {
 
 func (x *AddMemberResponse) Reset() {
 	*x = AddMemberResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[17]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1124,7 @@ func (x *AddMemberResponse) String() string {
 func (*AddMemberResponse) ProtoMessage() {}
 
 func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[17]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1137,7 @@ func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddMemberResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type PromoteRequest struct {
@@ -1071,7 +1149,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[18]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1161,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[18]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1174,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PromoteRequest) GetId() string {
@@ -1114,7 +1192,7 @@ type PromoteResponse struct {
 
 func (x *PromoteResponse) Reset() {
 	*x = PromoteResponse{}
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[19]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1204,7 @@ func (x *PromoteResponse) String() string {
 func (*PromoteResponse) ProtoMessage() {}
 
 func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_cluster_proto_msgTypes[19]
+	mi := &file_raftlease_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,14 +1217,14 @@ func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_raftlease_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 var File_raftlease_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_raftlease_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1araftlease/v1/cluster.proto\x12\fraftlease.v1\x1a\x1egoogle/protobuf/duration.proto\"\xf3\x01\n" +
+	"\x1araftlease/v1/cluster.proto\x12\fraftlease.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\x01\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -1157,7 +1235,7 @@ const file_raftlease_v1_cluster_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\tR\aproblem\x12\x18\n" +
 	"\amachine\x18\b \x01(\tR\amachine\x12\x12\n" +
 	"\x04zone\x18\t \x01(\tR\x04zone\"\x0f\n" +
-	"\rStatusRequest\"\x81\x05\n" +
+	"\rStatusRequest\"\xff\x05\n" +
 	"\x0eStatusResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1183,7 +1261,13 @@ const file_raftlease_v1_cluster_proto_rawDesc = "" +
 	"\x06limits\x18\x12 \x03(\v2\x13.raftlease.v1.LimitR\x06limits\x12\x14\n" +
 	"\x05rules\x18\x13 \x01(\tR\x05rules\x12\x1f\n" +
 	"\vrules_fault\x18\x14 \x01(\tR\n" +
-	"rulesFault\"?\n" +
+	"rulesFault\x121\n" +
+	"\bwarnings\x18\x15 \x03(\v2\x15.raftlease.v1.WarningR\bwarnings\x12I\n" +
+	"\x12certificate_expiry\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\x11certificateExpiry\"E\n" +
+	"\aWarning\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"?\n" +
 	"\x05Limit\x12\x0e\n" +
 	"\x02of\x18\x01 \x01(\tR\x02of\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
@@ -1242,55 +1326,59 @@ func file_raftlease_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_raftlease_v1_cluster_proto_rawDescData
 }
 
-var file_raftlease_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_raftlease_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_raftlease_v1_cluster_proto_goTypes = []any{
-	(*Member)(nil),               // 0: raftlease.v1.Member
-	(*StatusRequest)(nil),        // 1: raftlease.v1.StatusRequest
-	(*StatusResponse)(nil),       // 2: raftlease.v1.StatusResponse
-	(*Limit)(nil),                // 3: raftlease.v1.Limit
-	(*FollowRequest)(nil),        // 4: raftlease.v1.FollowRequest
-	(*FollowResponse)(nil),       // 5: raftlease.v1.FollowResponse
-	(*RemoveMemberRequest)(nil),  // 6: raftlease.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil), // 7: raftlease.v1.RemoveMemberResponse
-	(*TransferRequest)(nil),      // 8: raftlease.v1.TransferRequest
-	(*TransferResponse)(nil),     // 9: raftlease.v1.TransferResponse
-	(*BreakRequest)(nil),         // 10: raftlease.v1.BreakRequest
-	(*BreakResponse)(nil),        // 11: raftlease.v1.BreakResponse
-	(*HandoverRequest)(nil),      // 12: raftlease.v1.HandoverRequest
-	(*HandoverResponse)(nil),     // 13: raftlease.v1.HandoverResponse
-	(*SnapshotRequest)(nil),      // 14: raftlease.v1.SnapshotRequest
-	(*SnapshotResponse)(nil),     // 15: raftlease.v1.SnapshotResponse
-	(*AddMemberRequest)(nil),     // 16: raftlease.v1.AddMemberRequest
-	(*AddMemberResponse)(nil),    // 17: raftlease.v1.AddMemberResponse
-	(*PromoteRequest)(nil),       // 18: raftlease.v1.PromoteRequest
-	(*PromoteResponse)(nil),      // 19: raftlease.v1.PromoteResponse
-	(*durationpb.Duration)(nil),  // 20: google.protobuf.Duration
+	(*Member)(nil),                // 0: raftlease.v1.Member
+	(*StatusRequest)(nil),         // 1: raftlease.v1.StatusRequest
+	(*StatusResponse)(nil),        // 2: raftlease.v1.StatusResponse
+	(*Warning)(nil),               // 3: raftlease.v1.Warning
+	(*Limit)(nil),                 // 4: raftlease.v1.Limit
+	(*FollowRequest)(nil),         // 5: raftlease.v1.FollowRequest
+	(*FollowResponse)(nil),        // 6: raftlease.v1.FollowResponse
+	(*RemoveMemberRequest)(nil),   // 7: raftlease.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),  // 8: raftlease.v1.RemoveMemberResponse
+	(*TransferRequest)(nil),       // 9: raftlease.v1.TransferRequest
+	(*TransferResponse)(nil),      // 10: raftlease.v1.TransferResponse
+	(*BreakRequest)(nil),          // 11: raftlease.v1.BreakRequest
+	(*BreakResponse)(nil),         // 12: raftlease.v1.BreakResponse
+	(*HandoverRequest)(nil),       // 13: raftlease.v1.HandoverRequest
+	(*HandoverResponse)(nil),      // 14: raftlease.v1.HandoverResponse
+	(*SnapshotRequest)(nil),       // 15: raftlease.v1.SnapshotRequest
+	(*SnapshotResponse)(nil),      // 16: raftlease.v1.SnapshotResponse
+	(*AddMemberRequest)(nil),      // 17: raftlease.v1.AddMemberRequest
+	(*AddMemberResponse)(nil),     // 18: raftlease.v1.AddMemberResponse
+	(*PromoteRequest)(nil),        // 19: raftlease.v1.PromoteRequest
+	(*PromoteResponse)(nil),       // 20: raftlease.v1.PromoteResponse
+	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
 }
 var file_raftlease_v1_cluster_proto_depIdxs = []int32{
-	20, // 0: raftlease.v1.Member.silent:type_name -> google.protobuf.Duration
+	21, // 0: raftlease.v1.Member.silent:type_name -> google.protobuf.Duration
 	0,  // 1: raftlease.v1.StatusResponse.members:type_name -> raftlease.v1.Member
-	20, // 2: raftlease.v1.StatusResponse.last_contact:type_name -> google.protobuf.Duration
-	3,  // 3: raftlease.v1.StatusResponse.limits:type_name -> raftlease.v1.Limit
-	2,  // 4: raftlease.v1.FollowResponse.status:type_name -> raftlease.v1.StatusResponse
-	1,  // 5: raftlease.v1.ClusterService.Status:input_type -> raftlease.v1.StatusRequest
-	4,  // 6: raftlease.v1.ClusterService.Follow:input_type -> raftlease.v1.FollowRequest
-	6,  // 7: raftlease.v1.ClusterService.RemoveMember:input_type -> raftlease.v1.RemoveMemberRequest
-	8,  // 8: raftlease.v1.ClusterService.Transfer:input_type -> raftlease.v1.TransferRequest
-	10, // 9: raftlease.v1.ClusterService.Break:input_type -> raftlease.v1.BreakRequest
-	12, // 10: raftlease.v1.ClusterService.Handover:input_type -> raftlease.v1.HandoverRequest
-	14, // 11: raftlease.v1.ClusterService.Snapshot:input_type -> raftlease.v1.SnapshotRequest
-	2,  // 12: raftlease.v1.ClusterService.Status:output_type -> raftlease.v1.StatusResponse
-	5,  // 13: raftlease.v1.ClusterService.Follow:output_type -> raftlease.v1.FollowResponse
-	7,  // 14: raftlease.v1.ClusterService.RemoveMember:output_type -> raftlease.v1.RemoveMemberResponse
-	9,  // 15: raftlease.v1.ClusterService.Transfer:output_type -> raftlease.v1.TransferResponse
-	11, // 16: raftlease.v1.ClusterService.Break:output_type -> raftlease.v1.BreakResponse
-	13, // 17: raftlease.v1.ClusterService.Handover:output_type -> raftlease.v1.HandoverResponse
-	15, // 18: raftlease.v1.ClusterService.Snapshot:output_type -> raftlease.v1.SnapshotResponse
-	12, // [12:19] is the sub-list for method output_type
-	5,  // [5:12] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	21, // 2: raftlease.v1.StatusResponse.last_contact:type_name -> google.protobuf.Duration
+	4,  // 3: raftlease.v1.StatusResponse.limits:type_name -> raftlease.v1.Limit
+	3,  // 4: raftlease.v1.StatusResponse.warnings:type_name -> raftlease.v1.Warning
+	22, // 5: raftlease.v1.StatusResponse.certificate_expiry:type_name -> google.protobuf.Timestamp
+	2,  // 6: raftlease.v1.FollowResponse.status:type_name -> raftlease.v1.StatusResponse
+	1,  // 7: raftlease.v1.ClusterService.Status:input_type -> raftlease.v1.StatusRequest
+	5,  // 8: raftlease.v1.ClusterService.Follow:input_type -> raftlease.v1.FollowRequest
+	7,  // 9: raftlease.v1.ClusterService.RemoveMember:input_type -> raftlease.v1.RemoveMemberRequest
+	9,  // 10: raftlease.v1.ClusterService.Transfer:input_type -> raftlease.v1.TransferRequest
+	11, // 11: raftlease.v1.ClusterService.Break:input_type -> raftlease.v1.BreakRequest
+	13, // 12: raftlease.v1.ClusterService.Handover:input_type -> raftlease.v1.HandoverRequest
+	15, // 13: raftlease.v1.ClusterService.Snapshot:input_type -> raftlease.v1.SnapshotRequest
+	2,  // 14: raftlease.v1.ClusterService.Status:output_type -> raftlease.v1.StatusResponse
+	6,  // 15: raftlease.v1.ClusterService.Follow:output_type -> raftlease.v1.FollowResponse
+	8,  // 16: raftlease.v1.ClusterService.RemoveMember:output_type -> raftlease.v1.RemoveMemberResponse
+	10, // 17: raftlease.v1.ClusterService.Transfer:output_type -> raftlease.v1.TransferResponse
+	12, // 18: raftlease.v1.ClusterService.Break:output_type -> raftlease.v1.BreakResponse
+	14, // 19: raftlease.v1.ClusterService.Handover:output_type -> raftlease.v1.HandoverResponse
+	16, // 20: raftlease.v1.ClusterService.Snapshot:output_type -> raftlease.v1.SnapshotResponse
+	14, // [14:21] is the sub-list for method output_type
+	7,  // [7:14] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_cluster_proto_init() }
@@ -1304,7 +1392,7 @@ func file_raftlease_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_cluster_proto_rawDesc), len(file_raftlease_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -236,7 +236,8 @@ func (x *Server) GetDelay() int64 {
 type HelloRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          *Server                `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty until the sender is in a cluster
+	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`               // empty until the sender is in a cluster
+	MembersDigest uint64                 `protobuf:"fixed64,3,opt,name=members_digest,json=membersDigest,proto3" json:"members_digest,omitempty"` // a hash of the sender's member list; 0 to receive the list in any case
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +286,13 @@ func (x *HelloRequest) GetClusterId() string {
 	return ""
 }
 
+func (x *HelloRequest) GetMembersDigest() uint64 {
+	if x != nil {
+		return x.MembersDigest
+	}
+	return 0
+}
+
 type HelloResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	From      *Server                `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -296,14 +304,18 @@ type HelloResponse struct {
 	Leads    bool      `protobuf:"varint,6,opt,name=leads,proto3" json:"leads,omitempty"`    // the sender is the leader
 	Term     uint64    `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
 	// A random ID of the process, by which a node recognizes itself at another address.
-	Process       uint64   `protobuf:"varint,8,opt,name=process,proto3" json:"process,omitempty"`
-	Callers       []string `protobuf:"bytes,9,rep,name=callers,proto3" json:"callers,omitempty"`   // addresses of members that have recently probed the sender
-	Joins         bool     `protobuf:"varint,10,opt,name=joins,proto3" json:"joins,omitempty"`     // the sender belongs to the cluster but has not yet become a member
-	Caller        string   `protobuf:"bytes,11,opt,name=caller,proto3" json:"caller,omitempty"`    // source of the request: a founder's address, or only a host
-	Standby       bool     `protobuf:"varint,12,opt,name=standby,proto3" json:"standby,omitempty"` // the sender is the leader and needs no further voter, so the requesting member is not promoted
-	Follows       []string `protobuf:"bytes,13,rep,name=follows,proto3" json:"follows,omitempty"`  // the earlier clusters from which this one inherited its state, oldest first
-	Led           bool     `protobuf:"varint,14,opt,name=led,proto3" json:"led,omitempty"`         // the sender knows a leader
-	Uses          uint32   `protobuf:"varint,15,opt,name=uses,proto3" json:"uses,omitempty"`       // the highest format level that the cluster uses, as far as the sender knows
+	Process       uint64     `protobuf:"varint,8,opt,name=process,proto3" json:"process,omitempty"`
+	Callers       []string   `protobuf:"bytes,9,rep,name=callers,proto3" json:"callers,omitempty"`                              // addresses from which the sender was recently probed, except those in members
+	Joins         bool       `protobuf:"varint,10,opt,name=joins,proto3" json:"joins,omitempty"`                                // the sender belongs to the cluster but has not yet become a member
+	Caller        string     `protobuf:"bytes,11,opt,name=caller,proto3" json:"caller,omitempty"`                               // source of the request: a founder's address, or only a host
+	Standby       bool       `protobuf:"varint,12,opt,name=standby,proto3" json:"standby,omitempty"`                            // the sender is the leader and needs no further voter, so the requesting member is not promoted
+	Follows       []string   `protobuf:"bytes,13,rep,name=follows,proto3" json:"follows,omitempty"`                             // the earlier clusters from which this one inherited its state, oldest first
+	Led           bool       `protobuf:"varint,14,opt,name=led,proto3" json:"led,omitempty"`                                    // the sender knows a leader
+	Uses          uint32     `protobuf:"varint,15,opt,name=uses,proto3" json:"uses,omitempty"`                                  // the highest format level that the cluster uses, as far as the sender knows
+	SameMembers   bool       `protobuf:"varint,16,opt,name=same_members,json=sameMembers,proto3" json:"same_members,omitempty"` // members is left out, because it matches the digest in the request
+	Settings      *Settings  `protobuf:"bytes,17,opt,name=settings,proto3" json:"settings,omitempty"`                           // absent from versions that send none of the fields 16 to 19
+	Warnings      []*Warning `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                           // the sender's own
+	Outages       []*Outage  `protobuf:"bytes,19,rep,name=outages,proto3" json:"outages,omitempty"`                             // from the leader only: the members that are not up
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -443,6 +455,148 @@ func (x *HelloResponse) GetUses() uint32 {
 	return 0
 }
 
+func (x *HelloResponse) GetSameMembers() bool {
+	if x != nil {
+		return x.SameMembers
+	}
+	return false
+}
+
+func (x *HelloResponse) GetSettings() *Settings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetOutages() []*Outage {
+	if x != nil {
+		return x.Outages
+	}
+	return nil
+}
+
+// Settings is the configuration that must be the same on all members, besides the founders.
+type Settings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Voters        uint32                 `protobuf:"varint,1,opt,name=voters,proto3" json:"voters,omitempty"` // the maximum number of voters; 0 without a registry
+	Rules         string                 `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`    // fingerprint of the access rules in force; empty if there are none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Settings) Reset() {
+	*x = Settings{}
+	mi := &file_raftlease_v1_peer_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Settings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Settings) ProtoMessage() {}
+
+func (x *Settings) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_peer_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Settings.ProtoReflect.Descriptor instead.
+func (*Settings) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Settings) GetVoters() uint32 {
+	if x != nil {
+		return x.Voters
+	}
+	return 0
+}
+
+func (x *Settings) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+// Outage describes a member that is silent or cannot serve its jobs.
+type Outage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Disk          string                 `protobuf:"bytes,1,opt,name=disk,proto3" json:"disk,omitempty"`      // server ID
+	Silent        int64                  `protobuf:"varint,2,opt,name=silent,proto3" json:"silent,omitempty"` // nanoseconds; 0 while it responds
+	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outage) Reset() {
+	*x = Outage{}
+	mi := &file_raftlease_v1_peer_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outage) ProtoMessage() {}
+
+func (x *Outage) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_peer_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outage.ProtoReflect.Descriptor instead.
+func (*Outage) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Outage) GetDisk() string {
+	if x != nil {
+		return x.Disk
+	}
+	return ""
+}
+
+func (x *Outage) GetSilent() int64 {
+	if x != nil {
+		return x.Silent
+	}
+	return 0
+}
+
+func (x *Outage) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // PeerCall is a request from one member to another.
 type PeerCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -461,7 +615,7 @@ type PeerCall struct {
 
 func (x *PeerCall) Reset() {
 	*x = PeerCall{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[3]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +627,7 @@ func (x *PeerCall) String() string {
 func (*PeerCall) ProtoMessage() {}
 
 func (x *PeerCall) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[3]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +640,7 @@ func (x *PeerCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerCall.ProtoReflect.Descriptor instead.
 func (*PeerCall) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PeerCall) GetCall() isPeerCall_Call {
@@ -600,7 +754,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[4]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +766,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[4]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +779,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 // Operation is a lease operation that a member forwards to the leader. Each verb uses the fields of its
@@ -649,7 +803,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[5]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +815,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[5]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,7 +828,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Operation) GetVerb() uint32 {
@@ -764,7 +918,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[6]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +930,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[6]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +943,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Remove) GetId() string {
@@ -810,7 +964,7 @@ type Yield struct {
 
 func (x *Yield) Reset() {
 	*x = Yield{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[7]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +976,7 @@ func (x *Yield) String() string {
 func (*Yield) ProtoMessage() {}
 
 func (x *Yield) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[7]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +989,7 @@ func (x *Yield) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Yield.ProtoReflect.Descriptor instead.
 func (*Yield) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Yield) GetTerm() uint64 {
@@ -865,7 +1019,7 @@ type Picture struct {
 
 func (x *Picture) Reset() {
 	*x = Picture{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +1031,7 @@ func (x *Picture) String() string {
 func (*Picture) ProtoMessage() {}
 
 func (x *Picture) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[8]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +1044,7 @@ func (x *Picture) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Picture.ProtoReflect.Descriptor instead.
 func (*Picture) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Picture) GetTerm() uint64 {
@@ -926,7 +1080,7 @@ type ClusterRecord struct {
 
 func (x *ClusterRecord) Reset() {
 	*x = ClusterRecord{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[9]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1092,7 @@ func (x *ClusterRecord) String() string {
 func (*ClusterRecord) ProtoMessage() {}
 
 func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[9]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1105,7 @@ func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord.ProtoReflect.Descriptor instead.
 func (*ClusterRecord) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ClusterRecord) GetFrom() []byte {
@@ -997,7 +1151,7 @@ type PeerAnswer struct {
 
 func (x *PeerAnswer) Reset() {
 	*x = PeerAnswer{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[10]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1163,7 @@ func (x *PeerAnswer) String() string {
 func (*PeerAnswer) ProtoMessage() {}
 
 func (x *PeerAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[10]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1176,7 @@ func (x *PeerAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAnswer.ProtoReflect.Descriptor instead.
 func (*PeerAnswer) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PeerAnswer) GetOutcome() Outcome {
@@ -1167,7 +1321,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_raftlease_v1_peer_proto_msgTypes[11]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1333,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_peer_proto_msgTypes[11]
+	mi := &file_raftlease_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1346,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_raftlease_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Standing) GetName() string {
@@ -1248,7 +1402,7 @@ var File_raftlease_v1_peer_proto protoreflect.FileDescriptor
 
 const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17raftlease/v1/peer.proto\x12\fraftlease.v1\x1a\x18raftlease/v1/lease.proto\"\xfc\x02\n" +
+	"\x17raftlease/v1/peer.proto\x12\fraftlease.v1\x1a\x1araftlease/v1/cluster.proto\x1a\x18raftlease/v1/lease.proto\"\xfc\x02\n" +
 	"\x06Server\x12\x12\n" +
 	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1266,11 +1420,12 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\amachine\x18\f \x01(\tR\amachine\x12\x12\n" +
 	"\x04zone\x18\r \x01(\tR\x04zone\x12\x18\n" +
 	"\aproblem\x18\x0e \x01(\tR\aproblem\x12\x14\n" +
-	"\x05delay\x18\x0f \x01(\x03R\x05delay\"W\n" +
+	"\x05delay\x18\x0f \x01(\x03R\x05delay\"~\n" +
 	"\fHelloRequest\x12(\n" +
 	"\x04from\x18\x01 \x01(\v2\x14.raftlease.v1.ServerR\x04from\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\xa8\x03\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12%\n" +
+	"\x0emembers_digest\x18\x03 \x01(\x06R\rmembersDigest\"\xe2\x04\n" +
 	"\rHelloResponse\x12(\n" +
 	"\x04from\x18\x01 \x01(\v2\x14.raftlease.v1.ServerR\x04from\x12\x1d\n" +
 	"\n" +
@@ -1288,7 +1443,18 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\astandby\x18\f \x01(\bR\astandby\x12\x18\n" +
 	"\afollows\x18\r \x03(\tR\afollows\x12\x10\n" +
 	"\x03led\x18\x0e \x01(\bR\x03led\x12\x12\n" +
-	"\x04uses\x18\x0f \x01(\rR\x04uses\"\xc5\x02\n" +
+	"\x04uses\x18\x0f \x01(\rR\x04uses\x12!\n" +
+	"\fsame_members\x18\x10 \x01(\bR\vsameMembers\x122\n" +
+	"\bsettings\x18\x11 \x01(\v2\x16.raftlease.v1.SettingsR\bsettings\x121\n" +
+	"\bwarnings\x18\x12 \x03(\v2\x15.raftlease.v1.WarningR\bwarnings\x12.\n" +
+	"\aoutages\x18\x13 \x03(\v2\x14.raftlease.v1.OutageR\aoutages\"8\n" +
+	"\bSettings\x12\x16\n" +
+	"\x06voters\x18\x01 \x01(\rR\x06voters\x12\x14\n" +
+	"\x05rules\x18\x02 \x01(\tR\x05rules\"N\n" +
+	"\x06Outage\x12\x12\n" +
+	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x16\n" +
+	"\x06silent\x18\x02 \x01(\x03R\x06silent\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xc5\x02\n" +
 	"\bPeerCall\x121\n" +
 	"\aconfirm\x18\x01 \x01(\v2\x15.raftlease.v1.ConfirmH\x00R\aconfirm\x127\n" +
 	"\toperation\x18\x02 \x01(\v2\x17.raftlease.v1.OperationH\x00R\toperation\x12.\n" +
@@ -1373,47 +1539,53 @@ func file_raftlease_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_raftlease_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_raftlease_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_raftlease_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_raftlease_v1_peer_proto_goTypes = []any{
 	(Outcome)(0),          // 0: raftlease.v1.Outcome
 	(*Server)(nil),        // 1: raftlease.v1.Server
 	(*HelloRequest)(nil),  // 2: raftlease.v1.HelloRequest
 	(*HelloResponse)(nil), // 3: raftlease.v1.HelloResponse
-	(*PeerCall)(nil),      // 4: raftlease.v1.PeerCall
-	(*Confirm)(nil),       // 5: raftlease.v1.Confirm
-	(*Operation)(nil),     // 6: raftlease.v1.Operation
-	(*Remove)(nil),        // 7: raftlease.v1.Remove
-	(*Yield)(nil),         // 8: raftlease.v1.Yield
-	(*Picture)(nil),       // 9: raftlease.v1.Picture
-	(*ClusterRecord)(nil), // 10: raftlease.v1.ClusterRecord
-	(*PeerAnswer)(nil),    // 11: raftlease.v1.PeerAnswer
-	(*Standing)(nil),      // 12: raftlease.v1.Standing
-	(*ErrorDetail)(nil),   // 13: raftlease.v1.ErrorDetail
-	(*Lease)(nil),         // 14: raftlease.v1.Lease
-	(*Waiting)(nil),       // 15: raftlease.v1.Waiting
+	(*Settings)(nil),      // 4: raftlease.v1.Settings
+	(*Outage)(nil),        // 5: raftlease.v1.Outage
+	(*PeerCall)(nil),      // 6: raftlease.v1.PeerCall
+	(*Confirm)(nil),       // 7: raftlease.v1.Confirm
+	(*Operation)(nil),     // 8: raftlease.v1.Operation
+	(*Remove)(nil),        // 9: raftlease.v1.Remove
+	(*Yield)(nil),         // 10: raftlease.v1.Yield
+	(*Picture)(nil),       // 11: raftlease.v1.Picture
+	(*ClusterRecord)(nil), // 12: raftlease.v1.ClusterRecord
+	(*PeerAnswer)(nil),    // 13: raftlease.v1.PeerAnswer
+	(*Standing)(nil),      // 14: raftlease.v1.Standing
+	(*Warning)(nil),       // 15: raftlease.v1.Warning
+	(*ErrorDetail)(nil),   // 16: raftlease.v1.ErrorDetail
+	(*Lease)(nil),         // 17: raftlease.v1.Lease
+	(*Waiting)(nil),       // 18: raftlease.v1.Waiting
 }
 var file_raftlease_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: raftlease.v1.HelloRequest.from:type_name -> raftlease.v1.Server
 	1,  // 1: raftlease.v1.HelloResponse.from:type_name -> raftlease.v1.Server
 	1,  // 2: raftlease.v1.HelloResponse.members:type_name -> raftlease.v1.Server
-	5,  // 3: raftlease.v1.PeerCall.confirm:type_name -> raftlease.v1.Confirm
-	6,  // 4: raftlease.v1.PeerCall.operation:type_name -> raftlease.v1.Operation
-	7,  // 5: raftlease.v1.PeerCall.remove:type_name -> raftlease.v1.Remove
-	8,  // 6: raftlease.v1.PeerCall.yield:type_name -> raftlease.v1.Yield
-	9,  // 7: raftlease.v1.PeerCall.picture:type_name -> raftlease.v1.Picture
-	10, // 8: raftlease.v1.PeerCall.record:type_name -> raftlease.v1.ClusterRecord
-	0,  // 9: raftlease.v1.PeerAnswer.outcome:type_name -> raftlease.v1.Outcome
-	13, // 10: raftlease.v1.PeerAnswer.error:type_name -> raftlease.v1.ErrorDetail
-	14, // 11: raftlease.v1.PeerAnswer.leases:type_name -> raftlease.v1.Lease
-	15, // 12: raftlease.v1.PeerAnswer.waiting:type_name -> raftlease.v1.Waiting
-	12, // 13: raftlease.v1.PeerAnswer.standings:type_name -> raftlease.v1.Standing
-	2,  // 14: raftlease.v1.PeerService.Hello:input_type -> raftlease.v1.HelloRequest
-	3,  // 15: raftlease.v1.PeerService.Hello:output_type -> raftlease.v1.HelloResponse
-	15, // [15:16] is the sub-list for method output_type
-	14, // [14:15] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	4,  // 3: raftlease.v1.HelloResponse.settings:type_name -> raftlease.v1.Settings
+	15, // 4: raftlease.v1.HelloResponse.warnings:type_name -> raftlease.v1.Warning
+	5,  // 5: raftlease.v1.HelloResponse.outages:type_name -> raftlease.v1.Outage
+	7,  // 6: raftlease.v1.PeerCall.confirm:type_name -> raftlease.v1.Confirm
+	8,  // 7: raftlease.v1.PeerCall.operation:type_name -> raftlease.v1.Operation
+	9,  // 8: raftlease.v1.PeerCall.remove:type_name -> raftlease.v1.Remove
+	10, // 9: raftlease.v1.PeerCall.yield:type_name -> raftlease.v1.Yield
+	11, // 10: raftlease.v1.PeerCall.picture:type_name -> raftlease.v1.Picture
+	12, // 11: raftlease.v1.PeerCall.record:type_name -> raftlease.v1.ClusterRecord
+	0,  // 12: raftlease.v1.PeerAnswer.outcome:type_name -> raftlease.v1.Outcome
+	16, // 13: raftlease.v1.PeerAnswer.error:type_name -> raftlease.v1.ErrorDetail
+	17, // 14: raftlease.v1.PeerAnswer.leases:type_name -> raftlease.v1.Lease
+	18, // 15: raftlease.v1.PeerAnswer.waiting:type_name -> raftlease.v1.Waiting
+	14, // 16: raftlease.v1.PeerAnswer.standings:type_name -> raftlease.v1.Standing
+	2,  // 17: raftlease.v1.PeerService.Hello:input_type -> raftlease.v1.HelloRequest
+	3,  // 18: raftlease.v1.PeerService.Hello:output_type -> raftlease.v1.HelloResponse
+	18, // [18:19] is the sub-list for method output_type
+	17, // [17:18] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_peer_proto_init() }
@@ -1421,8 +1593,9 @@ func file_raftlease_v1_peer_proto_init() {
 	if File_raftlease_v1_peer_proto != nil {
 		return
 	}
+	file_raftlease_v1_cluster_proto_init()
 	file_raftlease_v1_lease_proto_init()
-	file_raftlease_v1_peer_proto_msgTypes[3].OneofWrappers = []any{
+	file_raftlease_v1_peer_proto_msgTypes[5].OneofWrappers = []any{
 		(*PeerCall_Confirm)(nil),
 		(*PeerCall_Operation)(nil),
 		(*PeerCall_Remove)(nil),
@@ -1436,7 +1609,7 @@ func file_raftlease_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_peer_proto_rawDesc), len(file_raftlease_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

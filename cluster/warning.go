@@ -1,0 +1,20 @@
+package cluster
+
+// Warning is a condition that endangers the cluster, although leases may still be granted.
+type Warning struct {
+	Kind string `json:"kind"` // one of the Warning constants; later versions may add kinds
+	Node string `json:"node"` // ID of the node that reports it
+	Text string `json:"text"` // what is wrong, and what to do about it; the wording may change
+}
+
+// The kinds of a [Warning].
+const (
+	// WarningSettings means that members have different founders, numbers of voters or access rules.
+	WarningSettings = "settings"
+	// WarningRegistry means that the leader cannot read or write the cluster record, so votes cannot move.
+	WarningRegistry = "registry"
+	// WarningCertificate means that the node's certificate expires soon or has expired.
+	WarningCertificate = "certificate"
+	// WarningRules means that the node's access rules file is invalid, so earlier rules are in force.
+	WarningRules = "rules"
+)

@@ -1,0 +1,93 @@
+package membership
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/votes"
+)
+
+// Settings is the configuration that must be the same on all members, besides the founders.
+type Settings struct {
+	Voters int    // 0 without a registry
+	Rules  string // see Credentials
+}
+
+func (m *Membership) settings() Settings {
+	s := Settings{Rules: m.cfg.Credentials().Rules}
+	if m.cfg.Cluster.Registry() != nil {
+		s.Voters = m.cfg.Voters
+	}
+	return s
+}
+
+// ownConfig returns the fields of this node's own greeting that policyOf and difference read.
+func (m *Membership) ownConfig() Greeting {
+	settings := m.settings()
+	return Greeting{From: m.me(), Addresses: m.cfg.Cluster.Founders(), Settings: &settings}
+}
+
+// policyOf returns how the sender of g would choose the voters.
+func policyOf(g Greeting) votes.Policy {
+	switch {
+	case len(g.Addresses) > 0:
+		return votes.Policy{Founders: g.Addresses}
+	case g.Settings != nil:
+		return votes.Policy{Registry: g.Settings.Voters > 0, Voters: g.Settings.Voters}
+	}
+	return votes.Policy{Registry: g.From.Place != ""}
+}
+
+// policy returns how this leader has to choose the voters, or false if it must not change them.
+func (m *Membership) policy(answers map[string]Greeting) (votes.Policy, bool) {
+	own, voters := policyOf(m.ownConfig()), m.voters()
+	if m.cfg.Cluster.Alone() {
+		own.Voters = 1
+	}
+	byDisk := map[string]Greeting{}
+	for _, g := range answers {
+		byDisk[g.From.Disk] = g
+	}
+	var others []votes.Policy
+	for _, s := range voters {
+		if g, answered := byDisk[s.Disk]; answered {
+			others = append(others, policyOf(g))
+		}
+	}
+	return votes.Agreed(own, others, len(voters))
+}
+
+// otherSettings says which member is configured differently from this node. During a rolling change
+// that is so for a time.
+func (m *Membership) otherSettings(answers map[string]Greeting) error {
+	own := m.ownConfig()
+	for _, addr := range slices.Sorted(maps.Keys(answers)) {
+		if g := answers[addr]; g.Cluster == m.Cluster() {
+			if err := difference(own, g); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// difference describes the first setting in which two nodes differ.
+func difference(a, b Greeting) error {
+	differ := func(what string, ofA, ofB any) error {
+		return fmt.Errorf("node %q has %s %v, but node %q has %v", b.From.Node, what, ofB, a.From.Node, ofA)
+	}
+	switch {
+	case !slices.Equal(a.Addresses, b.Addresses):
+		return differ("the founders", cmp.Or(strings.Join(a.Addresses, ","), "none"), cmp.Or(strings.Join(b.Addresses, ","), "none"))
+	case a.Settings == nil || b.Settings == nil:
+		return nil
+	case a.Settings.Voters != b.Settings.Voters:
+		return differ("the voter limit", a.Settings.Voters, b.Settings.Voters)
+	case a.Settings.Rules != b.Settings.Rules:
+		return differ("the access rules", cmp.Or(a.Settings.Rules, "none"), cmp.Or(b.Settings.Rules, "none"))
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package membership
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+	"slices"
+	"time"
+)
+
+// Two rules keep the traffic of an idle cluster linear in its size, and that of a standby constant:
+//
+//   - A standby greets only the voters, and takes the leader's word about the other standbys. Voters greet
+//     everybody, so whoever can become the leader, or is asked about a copied disk, knows at first hand.
+//   - A response lists the members only if they differ from the requester's.
+
+// Outage describes a member that is not up, as the leader sees it.
+type Outage struct {
+	Disk    string
+	Silent  time.Duration // 0 while it responds
+	Problem string
+}
+
+// digestOf returns a hash of what is stored about members, which is never 0. It leaves out what
+// changes while the members stay the same, such as their log positions.
+func digestOf(members []Member) uint64 {
+	h := fnv.New64a()
+	var b []byte
+	for _, s := range members {
+		b = b[:0]
+		for _, text := range [...]string{s.Disk, s.Node, s.Address, s.Place, s.Machine, s.Zone} {
+			b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
+		}
+		b = binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), uint64(s.Reads))
+		if s.Voter {
+			b = append(b, 1)
+		} else {
+			b = append(b, 0)
+		}
+		h.Write(b)
+	}
+	return h.Sum64() | 1
+}
+
+// otherStandbys returns the standbys besides self if self is one. It leaves out those at a voter's
+// address, which a later pod may have taken over.
+func otherStandbys(members []Member, self string) []Member {
+	if !slices.ContainsFunc(members, func(s Member) bool { return s.Disk == self && !s.Voter }) {
+		return nil
+	}
+	ofVoter := map[string]bool{}
+	for _, s := range members {
+		ofVoter[s.Address] = ofVoter[s.Address] || s.Voter
+	}
+	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool {
+		return s.Voter || s.Disk == self || s.Address != "" && ofVoter[s.Address]
+	})
+}
+
+// skipped returns the members that the next round does not greet. There are none under a leader of
+// a version that does not report on them. Nor are there any once an election should be over: a standby
+// may then be a voter that this server does not know of, or know that the cluster is lost.
+func (m *Membership) skipped() []Member {
+	r := m.part()
+	m.mu.Lock()
+	summarized := m.summarized
+	m.mu.Unlock()
+	if r == nil || !summarized || r.Leader() == "" && m.withoutLeader() >= electionTime {
+		return nil
+	}
+	return otherStandbys(m.Members(), m.Self())
+}
+
+// outages returns those of members that are not up.
+func (m *Membership) outages(members []Member) (all []Outage) {
+	for _, s := range members {
+		if s.Voter { // the standby greets it
+			continue
+		}
+		if o := (Outage{s.Disk, m.Silent(s.Disk), m.Problem(s.Disk)}); o.Silent > 0 || o.Problem != "" {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// learnFromLeader takes what the leader says about skipped for their own responses. Without a
+// response from the leader, each of them stays silent or responsive as it was.
+func (m *Membership) learnFromLeader(skipped []Member, answers map[string]Greeting) {
+	if len(skipped) == 0 {
+		return
+	}
+	var leader Greeting
+	for _, g := range answers {
+		if g.Leads && g.Cluster == m.Cluster() && g.Settings != nil && g.Term >= leader.Term {
+			leader = g
+		}
+	}
+	outages, unasked := map[string]Outage{}, map[string]bool{}
+	for _, o := range leader.Outages {
+		outages[o.Disk] = o
+	}
+	for _, s := range skipped {
+		unasked[s.Disk] = !m.answered(s.Disk, answers)
+	}
+	if !leader.SameMembers {
+		var reports []report
+		for _, s := range leader.Members {
+			if unasked[s.Disk] {
+				reports = append(reports, report{Server: s.Server, own: true})
+			}
+		}
+		m.learn(reports...)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range skipped {
+		switch {
+		case !unasked[s.Disk]:
+		case leader.Leads:
+			m.heard[s.Disk], m.problems[s.Disk] = time.Now().Add(-outages[s.Disk].Silent), outages[s.Disk].Problem
+		case !m.heard[s.Disk].Before(m.asked):
+			m.heard[s.Disk] = time.Now()
+		}
+	}
+}

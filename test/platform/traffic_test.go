@@ -1,0 +1,173 @@
+package platform
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/transport"
+)
+
+var largest = flag.Bool("largest", false, "also count the traffic of 100 members")
+
+// traffic is a number of writes to connections, and their size.
+type traffic struct{ messages, bytes float64 }
+
+func (t traffic) String() string { return fmt.Sprintf("%.1f messages, %.0f B", t.messages, t.bytes) }
+
+// meter counts what each host sends and receives.
+type meter struct {
+	mu     sync.Mutex
+	of     map[string]traffic
+	dialed []meteredConn
+}
+
+func (m *meter) install(one *pod) { one.on.Network = metered{one.on.Network, m, one.name} }
+
+// disconnect closes the connections among pods.
+func (m *meter) disconnect(pods []*pod) {
+	m.mu.Lock()
+	dialed := slices.Clone(m.dialed)
+	m.mu.Unlock()
+	among := map[string]bool{}
+	for _, one := range pods {
+		among[one.name] = true
+	}
+	for _, c := range dialed {
+		if among[c.on.host] && among[c.peer()] {
+			c.Close()
+		}
+	}
+}
+
+// perSecond measures for a while.
+func (m *meter) perSecond() map[string]traffic {
+	const seconds = 10
+	m.mu.Lock()
+	clear(m.of)
+	m.mu.Unlock()
+	time.Sleep(seconds * time.Second)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	rates := map[string]traffic{}
+	for host, t := range m.of {
+		rates[host] = traffic{t.messages / seconds, t.bytes / seconds}
+	}
+	return rates
+}
+
+type metered struct {
+	transport.Network
+	meter *meter
+	host  string
+}
+
+func (n metered) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := n.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	n.meter.mu.Lock()
+	defer n.meter.mu.Unlock()
+	n.meter.dialed = append(n.meter.dialed, meteredConn{conn, n})
+	return meteredConn{conn, n}, nil
+}
+
+func (n metered) Listen(addr string) (net.Listener, error) {
+	l, err := n.Network.Listen(addr)
+	return meteredListener{l, n}, err
+}
+
+type meteredListener struct {
+	net.Listener
+	on metered
+}
+
+func (l meteredListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return meteredConn{conn, l.on}, nil
+}
+
+type meteredConn struct {
+	net.Conn
+	on metered
+}
+
+func (c meteredConn) peer() string {
+	host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+	return host
+}
+
+func (c meteredConn) Write(b []byte) (int, error) {
+	m := c.on.meter
+	m.mu.Lock()
+	for _, host := range []string{c.on.host, c.peer()} {
+		m.of[host] = traffic{m.of[host].messages + 1, m.of[host].bytes + float64(len(b))}
+	}
+	m.mu.Unlock()
+	return c.Conn.Write(b)
+}
+
+// idleTraffic returns what the leader, another voter and the average standby send and receive per second.
+func idleTraffic(t *testing.T, members int) (leader, follower, standby traffic) {
+	inYear(t, 2027, func(t *testing.T) {
+		p, m := newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), &meter{of: map[string]traffic{}}
+		p.add(3, m.install)
+		p.add(members-3, m.install)
+		voters := p.voters(3)
+		standbys := slices.DeleteFunc(slices.Clone(p.pods), func(one *pod) bool { return slices.Contains(voters, one) })
+		time.Sleep(20 * time.Second) // until hints about new addresses have expired
+		m.disconnect(standbys) // those from their start, which would otherwise be pinged until the idle timeout
+		time.Sleep(time.Second)
+		rates := m.perSecond()
+		leader, follower = rates[voters[0].name], rates[voters[1].name]
+		for _, one := range standbys {
+			standby.messages += rates[one.name].messages / float64(len(standbys))
+			standby.bytes += rates[one.name].bytes / float64(len(standbys))
+		}
+		for _, one := range p.pods {
+			nodetest.Parts(one.Node).Cancel(lease.ErrClosed) // no vote needs to move
+		}
+	})
+	t.Logf("%3d members: leader %v; follower %v; standby %v", members, leader, follower, standby)
+	return leader, follower, standby
+}
+
+// In an idle cluster, a standby's traffic does not depend on the number of members, and a voter's is linear in it.
+func TestTraffic_GrowsLinearly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	sizes := []int{30}
+	if *largest {
+		sizes = append(sizes, 100)
+	}
+	leader3, follower3, _ := idleTraffic(t, 3)
+	leader10, follower10, standby10 := idleTraffic(t, 10)
+	for _, n := range sizes {
+		extend := func(at3, at10 traffic) traffic {
+			f := float64(n-3) / 7
+			return traffic{at3.messages + f*(at10.messages-at3.messages), at3.bytes + f*(at10.bytes-at3.bytes)}
+		}
+		leader, follower, standby := idleTraffic(t, n)
+		for role, c := range map[string]struct{ got, want traffic }{
+			"leader": {leader, extend(leader3, leader10)}, "follower": {follower, extend(follower3, follower10)}, "standby": {standby, standby10},
+		} {
+			const tolerance = 1.15
+			if c.got.messages > tolerance*c.want.messages || c.got.bytes > tolerance*c.want.bytes {
+				t.Errorf("%s of %d members: %v per second, want at most %v", role, n, c.got, c.want)
+			}
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package platform
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cluster"
+)
+
+// warns waits until the status of n has a warning of kind that contains text, or with "" none of that kind.
+func (p *platform) warns(n *pod, kind, text string) {
+	p.t.Helper()
+	p.await(func() error {
+		all := n.Status().Warnings
+		i := slices.IndexFunc(all, func(w cluster.Warning) bool { return w.Kind == kind })
+		if (i < 0) != (text == "") || i >= 0 && !strings.Contains(all[i].Text, text) {
+			return fmt.Errorf("%s warns of %+v, want %s %q", n.name, all, kind, text)
+		}
+		return nil
+	})
+}
+
+func (p *platform) metricIs(n *pod, kind string, want float64) {
+	p.t.Helper()
+	if !slices.ContainsFunc(n.Metrics(), func(m raftlease.Metric) bool { return m.Name == "raftlease_warning" && m.Of == kind && m.Value == want }) {
+		p.t.Errorf("%s has no raftlease_warning{kind=%q} of %v", n.name, kind, want)
+	}
+}
+
+// Only the leader uses the registry, but an operator may reach just one member.
+func TestWarnings_RegistryIsUnreachable(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.add(4)
+		leader := p.voters(3)[0]
+		p.metricIs(leader, cluster.WarningRegistry, 0)
+		for _, one := range p.pods {
+			one.deny()
+		}
+		for _, one := range p.pods {
+			p.warns(one, cluster.WarningRegistry, errDenied.Error())
+		}
+		p.metricIs(leader, cluster.WarningRegistry, 1)
+		for _, one := range p.pods {
+			one.mu.Lock()
+			one.denied = false
+			one.mu.Unlock()
+		}
+		for _, one := range p.pods {
+			p.warns(one, cluster.WarningRegistry, "")
+		}
+	})
+}
+
+// G5: one member's wrong setting does not change who votes, even while that member leads.
+func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
+	founders := func(one *pod) { one.cfg.Cluster = cluster.Founders("10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400") }
+	registry := func(*pod) {}
+	onlyItself := func(one *pod) { one.cfg.Cluster = cluster.Founders(one.name + ":7400") }
+	for name, c := range map[string]struct {
+		right, wrong func(*pod)
+		says         string
+	}{
+		"founders":                        {founders, onlyItself, "founders"},
+		"founders in place of a registry": {registry, onlyItself, "founders"},
+		"number of voters":                {registry, func(one *pod) { one.cfg.Voters = 1 }, "voter limit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				p.add(3, c.right)
+				one := p.voters(3)[2]
+				p.forget(one)
+				one.Close()
+				c.wrong(one)
+				if err := p.run(one).Ready(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				if _, err := one.Transfer(t.Context(), one.name); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(20 * time.Second)
+				if leader := p.voters(3)[0]; leader != one {
+					t.Errorf("%s leads, want %s", leader.name, one.name)
+				}
+				for _, one := range p.pods {
+					p.warns(one, cluster.WarningSettings, c.says)
+					p.metricIs(one, cluster.WarningSettings, 1)
+				}
+			})
+		})
+	}
+}
+
+// A standby does not probe the other standbys, and still knows where they are and whether they respond.
+func TestStandby_LearnsOfOtherStandbysFromTheLeader(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.add(3)
+		p.voters(3)
+		p.add(1)
+		watcher := p.pods[3]
+		time.Sleep(10 * time.Second)
+		p.add(1, on("m5", "north"))
+		other := p.pods[4]
+		sees := func(silent bool) {
+			t.Helper()
+			time.Sleep(12 * time.Second)
+			for range 60 { // at every moment between two rounds
+				m := watcher.Status().Members[4]
+				if m.ID != other.name || m.Address != other.name+":7400" || m.Machine != "m5" || (m.Silent > 0) != silent {
+					t.Fatalf("got %+v, want silent: %v", m, silent)
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+		}
+		sees(false)
+		p.powerOff(other)
+		sees(true)
+	})
+}
