@@ -88,6 +88,7 @@ type Grant struct {
 	tenure   *tenure   // only in the Grant that Run gives to a job
 	wanted   string    // the owner who is to have the lease next, "" for nobody
 	outcome  Outcome   // what a release records
+	marked   bool      // the lease's data is the mark of a schedule; only in the Grant that Once gives to a job
 }
 
 // deadline is the moment, on the holder's clock, at which a grant is over.

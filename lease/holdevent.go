@@ -122,6 +122,13 @@ func (q *eventQueue) add(e HoldEvent) {
 	}
 }
 
+// setSlot changes the default of HoldEvent.Slot while the lease is being renewed.
+func (q *eventQueue) setSlot(slot time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.slot = slot
+}
+
 func (q *eventQueue) run() {
 	for {
 		q.mu.Lock()

@@ -90,6 +90,11 @@ type Job struct {
 	// field.
 	UntilSuccess bool
 
+	// Latest, if not nil, keeps Once from running a slot that became stale while it waited. Once calls
+	// it under the lease, with a slot that has not run. If it returns a later slot, Once skips the given
+	// slot and continues with that one. RunSchedule sets this field itself.
+	Latest func(slot time.Time) time.Time
+
 	// RecordFailuresOnly omits OutcomeSucceeded and OutcomeInterrupted from the history. Set it if the
 	// function only holds the lease for work that happens elsewhere, or always runs until it is stopped.
 	RecordFailuresOnly bool

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/slotmark"
 )
 
 const (
@@ -30,7 +32,8 @@ var errBegun = errors.New("the slot has already run")
 // slot is the scheduled time, such as the full hour that a report covers, and not the current time.
 // All replicas must compute the same slots. Once records the slots in the lease's data, which
 // persists while the lease is free. The store must therefore be a [DataStore] and an [Inspector],
-// and nothing else may write data to this lease.
+// and nothing else may write data to this lease. A [DataStore.Put] of other data with the grant that
+// f receives returns [ErrInvalid]. Package jobs has checkpoints for scheduled runs.
 //
 // By default, f is called at most once per slot, regardless of crashes, wrong clocks and the number
 // of replicas, because Once records the slot before it calls f. The slot does not run again if f
@@ -133,12 +136,18 @@ func (o *once) on(s Store) error {
 }
 
 // mark reads the mark from the store.
-func (o *once) mark(ctx context.Context) (mark, error) {
+func (o *once) mark(ctx context.Context) (slotmark.Mark, error) {
 	r, err := o.read.Get(ctx, o.job.Name)
 	if err != nil && !errors.Is(err, ErrNotFound) {
-		return mark{}, err
+		return slotmark.Mark{}, err
 	}
-	return parseMark(r.Data)
+	m, ok := slotmark.ParseMark(r.Data)
+	if !ok {
+		var f Faults
+		f.Add("data", string(r.Data), "data written by lease.Once or lease.RunSchedule; store other data under a different lease name")
+		return m, f.Err()
+	}
+	return m, nil
 }
 
 // look reads the mark and sets o.settled.
@@ -151,18 +160,18 @@ func (o *once) look(ctx context.Context) error {
 }
 
 // judge sets o.settled if the slot is not open in m, and reports a skipped slot.
-func (o *once) judge(m mark) {
+func (o *once) judge(m slotmark.Mark) {
 	now := o.job.now()
-	if o.settled || m.open(o.slot, now) {
+	if o.settled || m.Open(o.slot, now) {
 		return
 	}
 	o.settled = true
-	why := m.skipped(o.slot, now)
+	why := m.Skipped(o.slot, now)
 	if why == nil {
 		return
 	}
 	o.skip(o.slot, why)
-	if m.latest.After(o.slot) && m.latest.Sub(now) > farAhead {
+	if m.Latest.After(o.slot) && m.Latest.Sub(now) > farAhead {
 		o.blocked = fmt.Errorf("run once under lease %q: %w: %w", o.job.Name, ErrInvalid, why)
 	}
 }
@@ -189,7 +198,9 @@ func (o *once) work(ctx context.Context, g Grant, f func(context.Context, Grant)
 		return err
 	}
 	o.ran = true
+	g.marked = !o.job.Disabled
 	err = f(ctx, g)
+	o.repair(ctx, g, m)
 	if o.result.outcome == OutcomeInterrupted {
 		o.events.add(HoldEvent{Kind: HoldInterrupted, Grant: g.WithMargin(0), Err: context.Cause(ctx)})
 	}
@@ -206,15 +217,46 @@ func (o *once) work(ctx context.Context, g Grant, f func(context.Context, Grant)
 		err = o.put(last, g, m, o.slot)
 	}
 	if o.settled = err == nil; !o.settled {
-		err = fmt.Errorf("record the success of slot %s, which may therefore run again: %w", stamp(o.slot), err)
+		err = fmt.Errorf("record the success of slot %s, which may therefore run again: %w", slotmark.Stamp(o.slot), err)
 		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: err})
 	}
 	return err
 }
 
+// repair stores m again if the function has replaced it with other data, which would end the schedule
+// on all replicas. CheckPut cannot prevent that for a grant rebuilt from its token, as by "raftlease put".
+func (o *once) repair(ctx context.Context, g Grant, m slotmark.Mark) {
+	if o.job.Disabled || g.Check() != nil {
+		return
+	}
+	ctx, cancel := beyond(ctx, o.job.callTimeout())
+	defer cancel()
+	if _, err := o.mark(ctx); errors.Is(err, ErrInvalid) {
+		err = errors.Join(err, o.data.Put(ctx, g, m.Encode()))
+		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: fmt.Errorf("discard the data that the run wrote over its schedule: %w", err)})
+	}
+}
+
+// moveToLatest replaces the slot if a later one became due while this call waited (Job.Latest).
+func (o *once) moveToLatest(m slotmark.Mark) {
+	latest := o.job.Latest(o.slot)
+	if !latest.After(o.slot) {
+		return
+	}
+	if o.schedule == nil || m.Before(latest).IsZero() { // otherwise put reports all missed slots
+		o.skip(o.slot, fmt.Errorf("slot %s does not run because the later slot %s is due", slotmark.Stamp(o.slot), slotmark.Stamp(latest)))
+	}
+	o.slot = latest
+	o.events.setSlot(latest)
+	if o.schedule != nil && o.job.Retry != nil {
+		o.job.nextSlot = o.schedule(latest)
+	}
+	o.judge(m)
+}
+
 // begin reads the mark under the lease and, if the slot is open, writes what must be stored before
-// the function is called. It returns the mark to which a success is added.
-func (o *once) begin(ctx context.Context, g Grant) (m mark, err error) {
+// the function is called. It returns the mark that is then stored.
+func (o *once) begin(ctx context.Context, g Grant) (m slotmark.Mark, err error) {
 	if o.job.Disabled {
 		return m, nil
 	}
@@ -230,15 +272,19 @@ func (o *once) begin(ctx context.Context, g Grant) (m mark, err error) {
 	if err == nil {
 		o.judge(m)
 	}
+	if err == nil && !o.settled && o.job.Latest != nil {
+		o.moveToLatest(m)
+	}
 	switch {
 	case err != nil || o.settled:
 	case !o.job.UntilSuccess:
 		err = o.put(ctx, g, m, o.slot)
-	case m.latest.IsZero():
+		m = m.With(o.slot)
+	case m.Latest.IsZero():
 		// RunSchedule catches up only on a job that has a mark. Without one, a restart of all
 		// replicas would drop an unfinished first run.
 		err = o.put(ctx, g, m, o.slot.Add(-1))
-		m = m.with(o.slot.Add(-1))
+		m = m.With(o.slot.Add(-1))
 	}
 	if !o.settled && err == nil {
 		return m, g.Check() // the answer may have arrived after the end of the grant
@@ -251,15 +297,15 @@ func (o *once) begin(ctx context.Context, g Grant) (m mark, err error) {
 
 // put stores m with slot added. It reports the slots of the schedule that this passes over, so
 // that exactly one replica reports them.
-func (o *once) put(ctx context.Context, g Grant, m mark, slot time.Time) error {
+func (o *once) put(ctx context.Context, g Grant, m slotmark.Mark, slot time.Time) error {
 	if o.job.Disabled {
 		return nil
 	}
-	data := m.with(slot).encode()
+	data := m.With(slot).Encode()
 	err := o.job.retry(ctx, func(ctx context.Context) error { return o.data.Put(ctx, g, data) })
-	if previous := m.before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
+	if previous := m.Before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
 		if missed := o.schedule(previous.Local()); !missed.IsZero() && missed.Before(slot) {
-			o.skip(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", stamp(missed), stamp(slot)))
+			o.skip(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.Stamp(missed), slotmark.Stamp(slot)))
 		}
 	}
 	return err

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/slotmark"
 )
 
 // maxRepeatPause caps the growing pause before a replica repeats a slot (Job.UntilSuccess).
@@ -33,6 +35,13 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 	if job.UntilSuccess {
 		job = job.resumable()
 	}
+	job.Latest = func(slot time.Time) time.Time {
+		now := job.now()
+		if latest := slotmark.Due(schedule, slot, now); !latest.After(now) {
+			return latest
+		}
+		return slot
+	}
 	slot, err := schedule.first(ctx, store, job)
 	if err != nil {
 		return err
@@ -49,7 +58,8 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 			job.nextSlot = schedule(slot)
 		}
 		o := &once{slot: slot, schedule: schedule}
-		e := o.run(ctx, store, job, func(ctx context.Context, g Grant) error { return f(ctx, slot, g) })
+		e := o.run(ctx, store, job, func(ctx context.Context, g Grant) error { return f(ctx, o.slot, g) })
+		slot = o.slot
 		repeat := job.UntilSuccess && o.ran && !o.settled
 		if repeat && (job.Retry == nil || e.outcome != OutcomeFailed) {
 			e.gaveWay = true // Job.Retry has not declared the error final
@@ -64,10 +74,10 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 			continue
 		}
 		if !o.ran && !o.settled && e.err != nil && ctx.Err() == nil && !errors.Is(e.err, ErrHeld) {
-			o.skip(slot, fmt.Errorf("this replica skips slot %s: %w", stamp(slot), e.err))
+			o.skip(slot, fmt.Errorf("this replica skips slot %s: %w", slotmark.Stamp(slot), e.err))
 			o.close()
 		}
-		next := schedule.due(slot, job.now())
+		next := slotmark.Due(schedule, slot, job.now())
 		if left := next.Sub(job.now()); repeat && (next.IsZero() || left > 0) {
 			delay = max(e.pause, min(o.job.standBack(result{})<<min(repeats, 16), maxRepeatPause))
 			repeats++
@@ -76,9 +86,22 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 			}
 		}
 		if slot, repeats, delay = next, 0, 0; e.gaveWay {
-			delay = o.job.standBack(result{})
+			delay = schedule.limitDelay(o.job.standBack(result{}), slot, job.now())
 		}
 	}
+}
+
+// limitDelay shortens a delay before slot to half of the time that is left for it, so that standing
+// back for other replicas never costs the slot.
+func (s Schedule) limitDelay(delay time.Duration, slot, now time.Time) time.Duration {
+	if slot.IsZero() {
+		return delay
+	}
+	following := s(slot)
+	if following.IsZero() {
+		return delay
+	}
+	return min(delay, following.Sub(slot)/2, following.Sub(now)/2)
 }
 
 // await waits until slot is due or ctx ends, and returns the slot. If the local clock is set back
@@ -121,7 +144,7 @@ func (s Schedule) first(ctx context.Context, store Store, job Job) (time.Time, e
 		defer cancel()
 	}
 	o, waiting := &once{runner: r, slot: now}, acquisition{runner: r}
-	var m mark
+	var m slotmark.Mark
 	if err = o.on(store); err == nil {
 		err = o.job.retry(ctx, func(call context.Context) (err error) {
 			if m, err = o.mark(call); err != nil && ctx.Err() == nil && !errors.Is(err, ErrInvalid) {
@@ -133,8 +156,8 @@ func (s Schedule) first(ctx context.Context, store Store, job Job) (time.Time, e
 	if errors.Is(err, ErrInvalid) {
 		return time.Time{}, fmt.Errorf("run a schedule under lease %q: %w", job.Name, err)
 	}
-	if last := m.before(now); !last.IsZero() {
-		return s.due(last.Local(), job.now()), nil // a cron expression is read in the zone of its argument
+	if last := m.Before(now); !last.IsZero() {
+		return slotmark.Due(s, last.Local(), job.now()), nil // a cron expression is read in the zone of its argument
 	}
 	return next, nil
 }

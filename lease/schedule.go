@@ -7,7 +7,8 @@ import (
 
 // Schedule defines the slots (scheduled times) of a job for [RunSchedule]. It returns the first
 // slot that is later than after, or the zero time if there is none. All replicas must use the same
-// schedule.
+// schedule, and its slots must be fixed times: a function that adds an interval to its argument gives
+// each replica its own slots.
 //
 // [Every] and [Daily] return common schedules. For a cron expression, pass the Next method of a
 // github.com/robfig/cron/v3 schedule to [InZone].
@@ -40,6 +41,9 @@ func Daily(hour, minute int, zone *time.Location) Schedule {
 // twice. The returned schedule has each such time exactly once, like [Daily]. A schedule that fires
 // every hour keeps firing through the repeated hour.
 //
+// A wall that adds a fixed interval to its argument, as "@every 1h" does, becomes [Every] with that
+// interval, so that all replicas compute the same slots.
+//
 // wall must use the time zone of its argument. InZone returns [ErrInvalid] if zone is nil or wall
 // has its own zone, as a cron expression that starts with CRON_TZ does.
 func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
@@ -54,6 +58,9 @@ func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 	}
 	if err := f.Err(); err != nil {
 		return nil, err
+	}
+	if d := wall.interval(probe); d > 0 {
+		return Every(d), nil
 	}
 	has := func(w time.Time) bool { return wall(w.Add(-1)).Equal(w) }
 	return func(after time.Time) (next time.Time) {
@@ -97,19 +104,12 @@ func instant(w time.Time, zone *time.Location) time.Time {
 	return at.Add(max(w.Sub(wallClock(at, zone)), 0))
 }
 
-// due returns the time that comes after slot, or the latest such that has passed.
-func (s Schedule) due(slot, now time.Time) time.Time {
-	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
-	if slot = s(slot); !passed(slot) {
-		return slot
+// interval returns the time that s adds to its argument, or 0 if the slots of s are fixed times.
+func (s Schedule) interval(probe time.Time) time.Duration {
+	probe = probe.Truncate(time.Second)
+	next := s(probe)
+	if d := next.Sub(probe); d > time.Second && s(probe.Add(time.Second)).Equal(next.Add(time.Second)) {
+		return d
 	}
-	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // millions of times may have passed
-		if later := s(slot.Add(step)); passed(later) {
-			slot = later
-		}
-	}
-	for later := s(slot); passed(later); later = s(slot) {
-		slot = later
-	}
-	return slot
+	return 0
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/raftlease/raftlease/internal/slotmark"
 )
 
 // Limits on lease names, owners, tokens and TTLs. They are the same in all stores, so that stores
@@ -205,6 +207,11 @@ func CheckPut(g Grant, data []byte) error {
 	var f Faults
 	f.grant(g)
 	f.Data(data)
+	if g.marked {
+		if _, ok := slotmark.ParseMark(data); !ok {
+			f.Add("grant", g.Name, "a lease without a schedule, whose record the data would replace; use another lease, or a checkpoint of package jobs")
+		}
+	}
 	return f.Err()
 }
 

@@ -68,7 +68,7 @@ type Record struct {
 	Schedule string    `json:"schedule,omitempty"` // the cron expression of the replica that started last
 	Zone     string    `json:"zone,omitempty"`
 	Next     time.Time `json:"next,omitzero"`   // the first time of Schedule that has no outcome
-	Times    string    `json:"times,omitempty"` // the times that have an outcome or a run, as a schedule.Mark
+	Times    string    `json:"times,omitempty"` // the times that have an outcome or a run, as a slotmark.Mark
 	Retry    *Retry    `json:"retry,omitempty"`
 	Trigger  time.Time `json:"trigger,omitzero"` // when an operator requested a run that has not started
 	Pause    *Pause    `json:"pause,omitempty"`

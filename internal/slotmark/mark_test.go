@@ -1,4 +1,4 @@
-package lease
+package slotmark
 
 import (
 	"math/rand/v2"
@@ -13,24 +13,24 @@ func TestMark_NeverReopensASlot(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 7, time.UTC)
 	hour := func(n int) time.Time { return start.Add(time.Duration(n) * time.Hour) }
 	for range 50 {
-		var m mark
+		var m Mark
 		var marked []time.Time
 		for step := range 100 {
 			slot := hour(step + []int{0, 0, 0, -9, 9, rand.IntN(10000)}[rand.IntN(6)])
-			if !m.open(slot, slot) {
+			if !m.Open(slot, slot) {
 				continue
 			}
 			marked = append(marked, slot)
-			data := m.with(slot).encode()
-			var err error
-			if m, err = parseMark(data); err != nil || len(data) > 300 {
-				t.Fatalf("mark %q: %v", data, err)
+			data := m.With(slot).Encode()
+			var ok bool
+			if m, ok = ParseMark(data); !ok || len(data) > 300 {
+				t.Fatalf("mark %q is unreadable or too long", data)
 			}
-			if old, err := time.Parse(time.RFC3339Nano, strings.TrimPrefix(string(data), "raftlease-once/1 ")); err != nil || !old.Equal(m.latest) {
+			if old, err := time.Parse(time.RFC3339Nano, strings.TrimPrefix(string(data), "raftlease-once/1 ")); err != nil || !old.Equal(m.Latest) {
 				t.Fatalf("an older release reads %q as %v, %v", data, old, err)
 			}
 			for _, s := range marked {
-				if m.open(s, time.Time{}) {
+				if m.Open(s, time.Time{}) {
 					t.Fatalf("slot %v is open again after %v", s, slot)
 				}
 			}
@@ -40,9 +40,9 @@ func TestMark_NeverReopensASlot(t *testing.T) {
 
 func TestMark_OfAnOlderRelease(t *testing.T) {
 	for _, text := range []string{"2026-12-24T18:00:00Z", "2026-12-24T18:00:00.5Z", "2026-12-24T18:00:00.000000001Z"} {
-		m, err := parseMark([]byte("raftlease-once/1 " + text))
-		if err != nil || stamp(m.latest) != text || len(m.gaps) != 0 {
-			t.Errorf("%s is read as %v, %v", text, m, err)
+		m, ok := ParseMark([]byte("raftlease-once/1 " + text))
+		if !ok || Stamp(m.Latest) != text || len(m.gaps) != 0 {
+			t.Errorf("%s is read as %v, %v", text, m, ok)
 		}
 	}
 }

@@ -1,4 +1,6 @@
-package lease
+// Package slotmark holds what packages lease and jobs share about scheduled times (slots): the mark
+// that keeps a slot from running twice, and the search for the latest slot that is due.
+package slotmark
 
 import (
 	"fmt"
@@ -8,14 +10,14 @@ import (
 	"time"
 )
 
-// mark is the data that Once keeps with a lease: the set of slots that must not run again.
-// The set contains every time up to latest, except those inside a gap.
+// Mark is the data that lease.Once keeps with a lease: the set of slots that must not run again.
+// The set contains every time up to Latest, except those inside a gap.
 //
 // The latest slot alone would be enough if all clocks were right. A replica whose clock is ahead
 // marks a future slot, and the gap below that slot keeps the slots in between available. At-most-once
 // execution depends on no clock: a marked slot is never inside a gap, and gaps only shrink or close.
-type mark struct {
-	latest time.Time // zero if no slot was marked
+type Mark struct {
+	Latest time.Time // zero if no slot was marked
 	gaps   []gap     // the least recently changed first; the last one ends at the slot marked last
 }
 
@@ -36,17 +38,17 @@ const (
 	boundDigits = 12 + 9
 )
 
-// parseMark decodes the data of a lease. The error is ErrInvalid if the data is not a mark.
-func parseMark(data []byte) (m mark, err error) {
+// ParseMark decodes the data of a lease, and reports whether it is a mark. Empty data is the zero Mark.
+func ParseMark(data []byte) (m Mark, ok bool) {
 	if len(data) == 0 {
-		return mark{}, nil
+		return Mark{}, true
 	}
 	text, ok := strings.CutPrefix(string(data), markPrefix)
-	if m.latest, err = time.Parse(time.RFC3339Nano, text); !ok || err != nil {
-		var f Faults
-		f.Add("data", string(data), "data written by lease.Once or lease.RunSchedule; store other data under a different lease name")
-		return mark{}, f.Err()
+	latest, err := time.Parse(time.RFC3339Nano, text)
+	if !ok || err != nil {
+		return Mark{}, false
 	}
+	m.Latest = latest
 	bound := func(digits string) time.Time { // time.Parse has checked that these are digits
 		seconds, _ := strconv.ParseInt(digits[:12], 10, 64)
 		nanos, _ := strconv.ParseInt(digits[12:boundDigits], 10, 64)
@@ -55,12 +57,12 @@ func parseMark(data []byte) (m mark, err error) {
 	for rest := text[min(len(text), len(markLayout)):]; len(rest) > 2*boundDigits; rest = rest[2*boundDigits:] {
 		m.gaps = append(m.gaps, gap{bound(rest), bound(rest[boundDigits:])})
 	}
-	return m, nil
+	return m, true
 }
 
-// encode returns the stored form of m.
-func (m mark) encode() []byte {
-	data := m.latest.UTC().AppendFormat([]byte(markPrefix), markLayout)
+// Encode returns the stored form of m.
+func (m Mark) Encode() []byte {
+	data := m.Latest.UTC().AppendFormat([]byte(markPrefix), markLayout)
 	for _, g := range m.gaps {
 		for _, t := range []time.Time{g.from, g.to} {
 			data = fmt.Appendf(data, "%012d%09d", t.Unix()-time.Time{}.Unix(), t.Nanosecond())
@@ -70,37 +72,37 @@ func (m mark) encode() []byte {
 }
 
 // gapAround returns the index of the gap that contains t, or -1.
-func (m mark) gapAround(t time.Time) int {
+func (m Mark) gapAround(t time.Time) int {
 	return slices.IndexFunc(m.gaps, func(g gap) bool { return g.from.Before(t) && t.Before(g.to) })
 }
 
-// open reports whether slot may run. A later slot supersedes it, unless that slot is still in
+// Open reports whether slot may run. A later slot supersedes it, unless that slot is still in
 // the future.
-func (m mark) open(slot, now time.Time) bool {
+func (m Mark) Open(slot, now time.Time) bool {
 	i := m.gapAround(slot)
-	return slot.After(m.latest) || i >= 0 && m.gaps[i].to.After(now)
+	return slot.After(m.Latest) || i >= 0 && m.gaps[i].to.After(now)
 }
 
-// before returns the marked slot that precedes t, or the zero time if none is known.
-func (m mark) before(t time.Time) time.Time {
+// Before returns the marked slot that precedes t, or the zero time if none is known.
+func (m Mark) Before(t time.Time) time.Time {
 	if i := m.gapAround(t); i >= 0 {
 		return m.gaps[i].from
 	}
-	if m.latest.After(t) {
+	if m.Latest.After(t) {
 		return time.Time{}
 	}
-	return m.latest
+	return m.Latest
 }
 
-// with returns m with an open slot added.
-func (m mark) with(slot time.Time) mark {
-	below := gap{m.before(slot), slot}
+// With returns m with an open slot added.
+func (m Mark) With(slot time.Time) Mark {
+	below := gap{m.Before(slot), slot}
 	m.gaps = slices.Clone(m.gaps)
 	if i := m.gapAround(slot); i >= 0 {
 		above := gap{slot, m.gaps[i].to}
 		m.gaps = append(slices.Delete(m.gaps, i, i+1), above)
 	} else {
-		m.latest = slot
+		m.Latest = slot
 	}
 	for m.gaps = append(m.gaps, below); len(m.gaps) > maxGaps; {
 		narrowest := 0
@@ -114,22 +116,22 @@ func (m mark) with(slot time.Time) mark {
 	return m
 }
 
-// skipped returns why a slot that is not open did not run in its turn. It returns nil if there is
+// Skipped returns why a slot that is not open did not run in its turn. It returns nil if there is
 // no sign of that, which is the normal case of a slot that another replica has run.
-func (m mark) skipped(slot, now time.Time) error {
+func (m Mark) Skipped(slot, now time.Time) error {
 	if i := m.gapAround(slot); i >= 0 {
-		return fmt.Errorf("slot %s never ran: the later slot %s ran first", stamp(slot), stamp(m.gaps[i].to))
+		return fmt.Errorf("slot %s never ran: the later slot %s ran first", Stamp(slot), Stamp(m.gaps[i].to))
 	}
 	if n := len(m.gaps); n > 0 && m.gaps[n-1].to.Before(slot) {
-		return fmt.Errorf("slot %s ran ahead of its time and does not run again; check the clocks of all replicas", stamp(slot))
+		return fmt.Errorf("slot %s ran ahead of its time and does not run again; check the clocks of all replicas", Stamp(slot))
 	}
-	ran := slot.Equal(m.latest) || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.from.Equal(slot) || g.to.Equal(slot) })
-	if !ran && m.latest.After(now) {
+	ran := slot.Equal(m.Latest) || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.from.Equal(slot) || g.to.Equal(slot) })
+	if !ran && m.Latest.After(now) {
 		return fmt.Errorf("slot %s does not run because the future slot %s has run; check the clocks of all replicas, "+
-			"and if this replica's clock is correct, clear the lease's data", stamp(slot), stamp(m.latest))
+			"and if this replica's clock is correct, clear the lease's data", Stamp(slot), Stamp(m.Latest))
 	}
 	return nil
 }
 
-// stamp formats a slot for a message.
-func stamp(slot time.Time) string { return slot.UTC().Format(time.RFC3339Nano) }
+// Stamp formats a slot for a message.
+func Stamp(slot time.Time) string { return slot.UTC().Format(time.RFC3339Nano) }

@@ -1,0 +1,20 @@
+package slotmark
+
+import "time"
+
+// Due returns the latest slot of s after slot that is due at now, or else the first slot after slot.
+func Due(s func(time.Time) time.Time, slot, now time.Time) time.Time {
+	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
+	if slot = s(slot); !passed(slot) {
+		return slot
+	}
+	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // millions of times may have passed
+		if later := s(slot.Add(step)); passed(later) {
+			slot = later
+		}
+	}
+	for later := s(slot); passed(later); later = s(slot) {
+		slot = later
+	}
+	return slot
+}

@@ -1,0 +1,100 @@
+package lease_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+)
+
+func TestRunSchedule_SurvivesPutInsideARun(t *testing.T) {
+	for name, c := range map[string]struct {
+		grant        func(lease.Grant) lease.Grant
+		untilSuccess bool
+		want         error
+	}{
+		"the run's grant":                {grant: func(g lease.Grant) lease.Grant { return g }, want: lease.ErrInvalid},
+		"a rebuilt grant":                {grant: rebuild},
+		"a rebuilt grant, until success": {grant: rebuild, untilSuccess: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				store := memstore.New()
+				defer store.Close()
+				ctx, cancel := context.WithTimeout(t.Context(), 210*time.Minute)
+				defer cancel()
+				runs := 0
+				job := lease.Job{Name: "hourly", UntilSuccess: c.untilSuccess, Logger: slog.New(slog.DiscardHandler)}
+				err := lease.RunSchedule(ctx, store, job, lease.Every(time.Hour), func(ctx context.Context, _ time.Time, g lease.Grant) error {
+					runs++
+					if err := store.Put(ctx, c.grant(g), []byte("row 17")); !errors.Is(err, c.want) {
+						t.Errorf("Put: %v, want %v", err, c.want)
+					}
+					return nil
+				})
+				if err != nil || runs != 3 {
+					t.Errorf("%d runs, %v; want 3", runs, err)
+				}
+			})
+		})
+	}
+}
+
+func rebuild(g lease.Grant) lease.Grant {
+	return lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token}
+}
+
+func TestOnce_LatestReplacesAStaleSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		later := noon.Add(time.Hour)
+		var skipped []time.Time
+		job := lease.Job{Name: "hourly", Logger: slog.New(slog.DiscardHandler), Latest: func(time.Time) time.Time { return later }}
+		job.Events = func(e lease.HoldEvent) {
+			if e.Kind == lease.HoldSkipped {
+				skipped = append(skipped, e.Slot)
+			}
+		}
+		ran, err := lease.Once(bg, store, job, noon, func(context.Context, lease.Grant) error { return nil })
+		if !ran || err != nil || !slices.EqualFunc(skipped, []time.Time{noon}, time.Time.Equal) {
+			t.Errorf("ran %t, %v, skipped %v; want a run, and %v skipped", ran, err, skipped, noon)
+		}
+		if _, err := lease.Once(bg, store, job, later, notCalled(t)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestInZone_IntervalGivesAllReplicasTheSameSlots(t *testing.T) {
+	interval := lease.Schedule(func(after time.Time) time.Time { return after.Truncate(time.Second).Add(time.Hour) }) // "@every 1h"
+	zoned, err := lease.InZone(time.FixedZone("", 3600), interval)
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+30*time.Minute)
+		defer cancel()
+		runs := make(chan time.Time, 100)
+		for range 3 {
+			time.Sleep(7 * time.Minute)
+			go lease.RunSchedule(ctx, store, lease.Job{Name: "hourly"}, zoned, func(_ context.Context, slot time.Time, _ lease.Grant) error {
+				runs <- slot
+				return nil
+			})
+		}
+		<-ctx.Done()
+		synctest.Wait()
+		if len(runs) != 24 {
+			t.Errorf("%d runs in a day, want 24", len(runs))
+		}
+	})
+}
