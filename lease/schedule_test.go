@@ -133,7 +133,7 @@ func TestRunSchedule_Missed(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		if len(slots) < 5 || slots[0] != 1 || slots[1] != 4 || slots[2] != 5 || slots[3] != 14 && slots[3] != 15 {
+		if len(slots) < 5 || slots[0] != 1 || slots[1] != 4 || slots[2] != 14 || slots[3] != 15 {
 			t.Errorf("ran the minutes %d", slots)
 		}
 	})
