@@ -1,0 +1,132 @@
+package jobs
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	defaultBackoff      = time.Second
+	maxBackoff          = time.Minute
+	defaultLoopAttempts = 3
+	maxPoll             = 2 * time.Second
+	maxURL              = 512
+)
+
+// Config holds the settings that all jobs of a [Runner] share. The zero value is ready to use.
+type Config struct {
+	// Replica names this replica in records and logs. Defaults to the ID of the node if the store is
+	// one, and otherwise to the host name and process ID.
+	Replica string
+
+	// URL is the address that [HolderURL] returns while this replica runs a job, such as
+	// "http://10.0.0.7:8080". Everyone who may read the job can see it.
+	URL string
+
+	// TTL is how long a job waits for a replica that has died. Defaults to 15 s. See [lease.Job].
+	TTL time.Duration
+
+	// Margin is how long before the end of its lease a run's context is canceled when renewals fail,
+	// from 0 to TTL/2.
+	Margin time.Duration
+
+	// Require is the weakest guarantee that the jobs accept. The zero value accepts any store.
+	Require lease.Guarantee
+
+	// Logger receives every outcome except success, and errors of the store. Defaults to slog.Default().
+	Logger *slog.Logger
+}
+
+// Options holds the settings of one job. The zero value is ready to use.
+type Options struct {
+	// Attempts limits the runs that do not succeed, including interrupted and crashed ones:
+	//
+	//   - Cron: per scheduled time, in the whole cluster. The default, 1, means at most once.
+	//   - Startup: in the whole cluster, before Run returns the error. Defaults to no limit.
+	//   - Loop and Shards: in a row on one replica, before another goes first. Defaults to 3.
+	Attempts int
+
+	// Backoff is the delay before the second attempt. Further delays double, up to a minute or
+	// Backoff, whichever is longer. Defaults to 1 s.
+	Backoff time.Duration
+
+	// Timeout cancels the context of a run, which then counts as failed. The job stays on this replica
+	// until the function returns. Defaults to no limit.
+	Timeout time.Duration
+
+	// Zone is the time zone of a cron expression. Defaults to UTC.
+	Zone *time.Location
+
+	// CatchUp is how late a scheduled time may start, at least 1 s. A later one is skipped. Defaults to
+	// no limit, so the latest missed time runs however late that is.
+	CatchUp time.Duration
+
+	// Events receives the events of the job's leases, as [lease.Job] describes. It does not receive
+	// the outcomes of runs.
+	Events func(lease.HoldEvent)
+}
+
+func (c Config) withDefaults(store Store) Config {
+	if node, ok := store.(interface{ ID() string }); ok && c.Replica == "" {
+		c.Replica = node.ID()
+	}
+	if c.Replica == "" {
+		host, _ := os.Hostname()
+		c.Replica = fmt.Sprintf("%s/%d", cmp.Or(host, "host"), os.Getpid())
+	}
+	c.TTL = cmp.Or(c.TTL, lease.DefaultTTL)
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	return c
+}
+
+// validate checks the fields that lease.Job.Validate does not.
+func (c Config) validate(store Store) error {
+	var f lease.Faults
+	u, err := url.Parse(c.URL)
+	if c.URL != "" && (err != nil || u.Scheme == "" || u.Host == "" || len(c.URL) > maxURL) {
+		f.Add("URL", c.URL, fmt.Sprintf(`an absolute URL of at most %d bytes, such as "http://10.0.0.7:8080"`, maxURL))
+	}
+	if store != nil && store.Guarantee() < c.Require {
+		f.Add("Require", c.Require, fmt.Sprintf("at most the store's guarantee (%v)", store.Guarantee()))
+	}
+	return f.Err()
+}
+
+// leaseJob returns the settings for the lease of a job. Outcomes go into the job's record, not into
+// the history of the lease, where a replica that found nothing to do would appear to have succeeded.
+func (c Config) leaseJob(name string) lease.Job {
+	return lease.Job{Name: name, Owner: c.Replica, TTL: c.TTL, Margin: c.Margin, Require: c.Require, Logger: c.Logger, RecordFailuresOnly: true}
+}
+
+// poll returns the interval at which a replica reads what it cannot watch.
+func (c Config) poll() time.Duration { return min(c.TTL/3, maxPoll) }
+
+func (o Options) validate(f *lease.Faults, cron bool) {
+	if o.Attempts < 0 {
+		f.Add("Attempts", o.Attempts, "1 or more, or 0 for the default")
+	}
+	f.NotNegative("Backoff", o.Backoff)
+	f.NotNegative("Timeout", o.Timeout)
+	if !cron && o.Zone != nil {
+		f.Add("Zone", o.Zone, "nil, because only a cron job has a schedule")
+	}
+	if o.CatchUp != 0 && (!cron || o.CatchUp < time.Second) {
+		f.Add("CatchUp", o.CatchUp, "0, or at least 1s for a cron job")
+	}
+}
+
+// backoff returns the delay after the given number of failures in a row.
+func (o Options) backoff(failures int) time.Duration {
+	first := cmp.Or(o.Backoff, defaultBackoff)
+	delay := first
+	for ; failures > 1 && delay < maxBackoff; failures-- {
+		delay *= 2
+	}
+	return min(delay, max(first, maxBackoff))
+}

@@ -1,0 +1,209 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	callTimeout = 10 * time.Second // of one read or update of a record
+	firstRetry  = 50 * time.Millisecond
+
+	// maxIdle is the longest sleep. It bounds the delay after a step of the clock or a suspend.
+	maxIdle = time.Minute
+)
+
+// job is one registered job on one replica.
+type job struct {
+	store   Store
+	config  Config
+	options Options
+	name    string
+	kind    string
+	f       func(context.Context, *Run) error
+
+	schedule schedule // of a cron job
+	version  string   // of a start-up task
+	shards   int
+
+	runner     context.Context // ends when the runner stops
+	stopRunner context.CancelCauseFunc
+	changed    chan struct{} // has a value if the record may have changed
+	writing    chan struct{} // a semaphore, so that shards do not compete for the companion lease
+}
+
+// run registers the job and runs it until ctx ends or, for a start-up task, until it has succeeded.
+func (j *job) run(ctx context.Context) {
+	registered := jobrecord.Now(ctx)
+	err := j.retry(ctx, func(ctx context.Context) error {
+		record, err := readRecord(ctx, j.store, j.name)
+		if err != nil || j.describedBy(record) {
+			return err
+		}
+		return j.register(ctx)
+	})
+	if err != nil {
+		return
+	}
+	switch j.kind {
+	case jobrecord.KindCron:
+		j.runPlanned(ctx, (&cronPlanner{job: j, since: registered}).plan)
+	case jobrecord.KindStartup:
+		j.runPlanned(ctx, (&startupPlanner{job: j}).plan)
+	default:
+		j.runUnlessPaused(ctx)
+	}
+}
+
+// describedBy reports whether the record has this replica's definition of the job.
+func (j *job) describedBy(r *jobrecord.Record) bool {
+	return r.Kind == j.kind && j.hasSchedule(r) && r.Shards == j.shards && lockTTL(r) == j.config.TTL
+}
+
+func (j *job) hasSchedule(r *jobrecord.Record) bool {
+	return r.Schedule == j.schedule.expression && r.Zone == j.schedule.zone
+}
+
+// register writes this replica's definition of the job into the record.
+func (j *job) register(ctx context.Context) error {
+	return j.update(ctx, func(r *jobrecord.Record) error {
+		if r.Kind != j.kind {
+			r.Retry, r.Trigger, r.Versions, r.Checkpoint = nil, time.Time{}, nil, nil
+		}
+		r.Kind, r.Shards, r.TTLMillis = j.kind, j.shards, j.config.TTL.Milliseconds()
+		if !j.hasSchedule(r) {
+			p := plan{record: r, now: jobrecord.Now(ctx)}
+			p.replaceSchedule(j.schedule, p.now)
+			j.log(ctx, p.skipped...)
+		}
+		return nil
+	})
+}
+
+// read returns the record, and retries until ctx ends. It registers a job that was forgotten.
+func (j *job) read(ctx context.Context) (record *jobrecord.Record, err error) {
+	err = j.retry(ctx, func(ctx context.Context) error {
+		for {
+			record, err = readRecord(ctx, j.store, j.name)
+			if err != nil || record.Kind != "" {
+				return err
+			}
+			if err := j.register(ctx); err != nil {
+				return err
+			}
+		}
+	})
+	return record, err
+}
+
+// update changes the record once. See updateRecord.
+func (j *job) update(ctx context.Context, change func(*jobrecord.Record) error) error {
+	select {
+	case j.writing <- struct{}{}:
+		defer func() { <-j.writing }()
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
+	}
+	return updateRecord(ctx, j.store, j.name, j.config.TTL, change)
+}
+
+// checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches
+// lease.ErrLost. Inside an update, that fences the update: a later holder reads the record after it.
+func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
+	own, err := getLease(ctx, j.store, g.Name)
+	if err == nil && own.Token != g.Token {
+		err = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: own.Owner, NewToken: own.Token}
+	}
+	return own, err
+}
+
+// retry calls f until it succeeds or ctx ends, and logs the first error. An error that no retry can
+// fix stops the runner.
+func (j *job) retry(ctx context.Context, f func(context.Context) error) error {
+	logged := false
+	for pause := firstRetry; ; pause = min(2*pause, j.config.poll()) {
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		err := f(call)
+		cancel()
+		if err == nil || ctx.Err() != nil || j.stopIfPermanent(err) {
+			return err
+		}
+		if !logged {
+			logged = true
+			j.config.Logger.Warn("cannot read or write the job's record, retrying", "job", j.name, "error", err)
+		}
+		if !sleep(ctx, pause, nil) {
+			return err
+		}
+	}
+}
+
+// stopIfPermanent stops the runner if the store is closed or rejects the job's settings.
+func (j *job) stopIfPermanent(err error) bool {
+	permanent := errors.Is(err, lease.ErrClosed) || errors.Is(err, lease.ErrInvalid)
+	if permanent {
+		j.stopRunner(fmt.Errorf("job %q: %w", j.name, err))
+	}
+	return permanent
+}
+
+func (j *job) leaseJob() lease.Job {
+	settings := j.config.leaseJob(j.name)
+	settings.Events = j.options.Events
+	return settings
+}
+
+// notify tells the job that its record may have changed.
+func (j *job) notify() {
+	select {
+	case j.changed <- struct{}{}:
+	default:
+	}
+}
+
+// idle waits for d, at most maxIdle. It returns false if the record changed or ctx ended first.
+func (j *job) idle(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(min(d, maxIdle))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-j.changed:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// log writes a line for each result that is not a success.
+func (j *job) log(ctx context.Context, results ...Result) {
+	for _, r := range results {
+		level := slog.LevelWarn
+		switch {
+		case r.Outcome == jobrecord.Succeeded:
+			continue
+		case r.Outcome == jobrecord.Failed || r.Outcome == jobrecord.Crashed:
+			level = slog.LevelError
+		case j.kind == jobrecord.KindLoop:
+			level = slog.LevelInfo // the normal end of a loop
+		}
+		attrs := []any{"job", j.name}
+		if !r.ScheduledAt.IsZero() {
+			attrs = append(attrs, "scheduled", r.ScheduledAt)
+		}
+		if r.Shard != "" {
+			attrs = append(attrs, "shard", r.Shard)
+		}
+		if r.Outcome == jobrecord.Skipped {
+			attrs = append(attrs, "through", r.Through, "times", r.Times)
+		} else {
+			attrs = append(attrs, "attempt", r.Attempt, "replica", r.Replica, "token", r.Token)
+		}
+		j.config.Logger.Log(ctx, level, "run "+r.Outcome, append(attrs, "error", r.Error)...)
+	}
+}

@@ -1,0 +1,174 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+var errPaused = errors.New(reasonPaused)
+
+// runUnlessPaused competes for a loop or for shards whenever the job is not paused, until ctx ends.
+func (j *job) runUnlessPaused(ctx context.Context) {
+	failures := make([]int, max(j.shards, 1)) // in a row on this replica, by shard
+	for j.awaitPause(ctx, false) {
+		unpaused, pause := context.WithCancelCause(ctx)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			if err := j.compete(unpaused, failures); err != nil && unpaused.Err() == nil {
+				j.stopRunner(fmt.Errorf("job %q: %w", j.name, err))
+			}
+		}()
+		j.awaitPause(ctx, true)
+		pause(errPaused)
+		<-done
+	}
+}
+
+// awaitPause waits until the job is paused, or until it is not. It returns false if ctx ends first.
+func (j *job) awaitPause(ctx context.Context, paused bool) bool {
+	for ctx.Err() == nil {
+		record, err := j.read(ctx)
+		for unchanged := err == nil; unchanged; {
+			now, wait := jobrecord.Now(ctx), maxIdle
+			if record.Pause.Active(now) == paused {
+				return true
+			}
+			if !paused && !record.Pause.Until.IsZero() {
+				wait = record.Pause.Until.Sub(now)
+			}
+			unchanged = j.idle(ctx, wait)
+		}
+	}
+	return false
+}
+
+// compete runs the loop or the shards whenever this replica gets their leases, until ctx ends.
+func (j *job) compete(ctx context.Context, failures []int) error {
+	settings := j.leaseJob()
+	if j.kind == jobrecord.KindShards {
+		settings.Owner = ""
+		return lease.Spread(ctx, j.store, settings, lease.Shards{Names: lease.Numbered(j.shards)},
+			func(ctx context.Context, name string, g lease.Grant) error {
+				shard, _ := strconv.Atoi(name)
+				return j.repeat(ctx, &failures[shard], func(attempt int) *Result { return j.runShard(ctx, g, shard, attempt) })
+			})
+	}
+	settings.MaxFailures = 1
+	settings.Retry = func(error) time.Duration { return j.options.backoff(failures[0]) }
+	return lease.RunLoop(ctx, j.store, settings, func(ctx context.Context, g lease.Grant) error {
+		return j.repeat(ctx, &failures[0], func(attempt int) *Result { return j.runLoop(ctx, g, attempt) })
+	})
+}
+
+// repeat calls run, which returns nil if it did not start, until ctx ends. It returns an error when
+// another replica should go first.
+func (j *job) repeat(ctx context.Context, failures *int, run func(attempt int) *Result) error {
+	attempts := cmp.Or(j.options.Attempts, defaultLoopAttempts)
+	for {
+		started, delay := time.Now(), j.config.poll()
+		if result := run(*failures + 1); result != nil {
+			if result.Outcome == jobrecord.Succeeded || time.Since(started) > maxBackoff && j.options.Timeout == 0 {
+				*failures = 0 // a loop that fails once a day is not failing in a row
+			}
+			if result.Outcome == jobrecord.Failed {
+				*failures++
+				if *failures%attempts == 0 {
+					return fmt.Errorf("giving way to other replicas after attempt %d: %s", *failures, result.Error)
+				}
+			}
+			delay = j.options.backoff(*failures)
+		}
+		if !sleep(ctx, delay, nil) {
+			return nil
+		}
+	}
+}
+
+// runLoop makes one recorded call of a loop's function, unless the job is paused.
+func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
+	current, _, own := j.begin(ctx, g, func(r *jobrecord.Record, _ lease.Record) *Result {
+		if r.Pause.Active(jobrecord.Now(ctx)) {
+			return nil
+		}
+		return &Result{Attempt: attempt}
+	})
+	if current == nil {
+		return nil
+	}
+	result := j.call(ctx, j.newLoopRun(g, own, attempt), *current)
+	j.finish(ctx, result)
+	return &result
+}
+
+// runShard makes one call for a shard, unless the job is paused. The record gets neither the start nor
+// an interruption, because thousands of shards can move at once.
+func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *Result {
+	record, err := j.read(ctx)
+	if err != nil || record.Pause.Active(jobrecord.Now(ctx)) {
+		return nil
+	}
+	var own lease.Record
+	err = j.retry(ctx, func(ctx context.Context) (err error) {
+		own, err = getLease(ctx, j.store, g.Name)
+		if err == nil && record.URLs[jobrecord.ReplicaKey(g.Owner)] != j.config.URL {
+			err = j.advertise(ctx, jobrecord.ReplicaKey(g.Owner))
+		}
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	run := j.newLoopRun(g, own, attempt)
+	run.Shard = shard
+	result := j.call(ctx, run, Result{
+		Shard: strconv.Itoa(shard), Attempt: attempt, Replica: j.config.Replica, Token: g.Token, Started: jobrecord.Now(ctx),
+	})
+	if result.Outcome != jobrecord.Interrupted {
+		j.log(ctx, result)
+		j.persist(func(r *jobrecord.Record) {
+			stored := func(o Result) bool {
+				return o.Shard == result.Shard && o.Token == result.Token && o.Started.Equal(result.Started)
+			}
+			if !slices.ContainsFunc(r.Recent, stored) {
+				r.Add(result)
+			}
+		})
+	}
+	return &result
+}
+
+// advertise adds this replica's URL to the record of a sharded job, and removes those of replicas that
+// hold none of the job's leases. lease.Spread holds one for each replica that is present.
+func (j *job) advertise(ctx context.Context, key string) error {
+	return j.update(ctx, func(r *jobrecord.Record) error {
+		if r.URLs[key] == j.config.URL {
+			return nil
+		}
+		leases, err := j.store.List(ctx, j.name+"/")
+		present := map[string]bool{}
+		for _, l := range leases {
+			present[jobrecord.ReplicaKey(l.Owner)] = true
+		}
+		urls := map[string]string{}
+		maps.Copy(urls, r.URLs)
+		maps.DeleteFunc(urls, func(other, _ string) bool { return !present[other] })
+		urls[key], r.URLs = j.config.URL, urls
+		return err
+	})
+}
+
+// newLoopRun returns a Run whose checkpoint is the data of its own lease.
+func (j *job) newLoopRun(g lease.Grant, own lease.Record, attempt int) *Run {
+	save := func(ctx context.Context, data []byte) error { return j.store.Put(ctx, g, data) }
+	return &Run{Grant: g, Attempt: attempt, checkpoint: own.Data, save: save}
+}

@@ -1,0 +1,125 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// shutdownGrace is how long a stopping runner keeps trying to record an outcome.
+const shutdownGrace = 5 * time.Second
+
+// begin records the start of a run under g. It first records a run of an earlier holder as crashed,
+// and then calls choose, which returns the run to start or nil. begin returns that run, the record and
+// the job's lease. The function may be called only if the run is not nil.
+func (j *job) begin(ctx context.Context, g lease.Grant, choose func(*jobrecord.Record, lease.Record) *Result) (run *Result, record *jobrecord.Record, own lease.Record) {
+	var proposed *Result // may be stored, even if the update fails
+	var lost error
+	err := j.retry(ctx, func(ctx context.Context) error {
+		err := j.update(ctx, func(r *jobrecord.Record) (err error) {
+			run, record = nil, r
+			own, err = j.checkHolder(ctx, g)
+			if errors.Is(err, lease.ErrLost) {
+				lost = err
+			}
+			if err != nil || r.Kind == "" {
+				return err
+			}
+			if r.Current != nil && r.Current.Token == g.Token { // an earlier try was stored
+				run = r.Current
+				return nil
+			}
+			if r.Current != nil {
+				crash := r.Crash()
+				crash.Ended = jobrecord.Now(ctx)
+				j.log(ctx, crash)
+				j.end(r, crash)
+			}
+			run = choose(r, own)
+			if run != nil {
+				run.Replica, run.Token, run.Started = j.config.Replica, g.Token, jobrecord.Now(ctx)
+				r.Current, r.Retry, proposed = run, nil, run
+			}
+			if run != nil && j.config.URL != "" {
+				r.URLs = map[string]string{jobrecord.ReplicaKey(g.Owner): j.config.URL}
+			}
+			return nil
+		})
+		if lost != nil {
+			return nil
+		}
+		return err
+	})
+	if err == nil && lost == nil {
+		return run, record, own
+	}
+	if proposed != nil { // without an outcome, it would count as a crash
+		result := *proposed
+		result.Outcome, result.Error = jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err).Error()
+		result.Ended = jobrecord.Now(ctx)
+		j.persist(func(r *jobrecord.Record) {
+			if r.Current != nil && r.Current.Token == g.Token {
+				j.log(ctx, result)
+				j.end(r, result)
+			}
+		})
+	}
+	return nil, nil, own
+}
+
+// finish logs the outcome of the current run and records it, unless a later holder has already
+// recorded the run as crashed.
+func (j *job) finish(ctx context.Context, result Result) {
+	j.log(ctx, result)
+	j.persist(func(r *jobrecord.Record) {
+		if r.Current != nil && r.Current.Token == result.Token {
+			j.end(r, result)
+		}
+	})
+}
+
+// persist applies an idempotent change to the record. It retries even after the job's lease is lost,
+// until shortly after the runner has stopped.
+func (j *job) persist(change func(*jobrecord.Record)) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runner))
+	defer cancel()
+	stop := context.AfterFunc(j.runner, func() {
+		sleep(ctx, shutdownGrace, nil)
+		cancel()
+	})
+	defer stop()
+	err := j.retry(ctx, func(ctx context.Context) error {
+		return j.update(ctx, func(r *jobrecord.Record) error {
+			change(r)
+			return nil
+		})
+	})
+	if err != nil {
+		j.config.Logger.Warn("cannot record the outcome of a run", "job", j.name, "error", err)
+	}
+}
+
+// end replaces the current run by its result, and decides whether another attempt follows.
+func (j *job) end(r *jobrecord.Record, result Result) {
+	r.Current, r.URLs = nil, nil
+	r.Add(result)
+	succeeded := result.Outcome == jobrecord.Succeeded
+	again := !result.ScheduledAt.IsZero() && result.Attempt < j.options.Attempts
+	if i := slices.IndexFunc(r.Versions, func(v jobrecord.Version) bool { return v.Version == result.Version }); i >= 0 {
+		again = j.options.Attempts == 0 || result.Attempt%j.options.Attempts != 0
+		r.Versions[i].Succeeded = succeeded
+		if succeeded {
+			r.Checkpoint = nil
+		} else {
+			r.Versions[i].Failures = result.Attempt
+		}
+	}
+	if again && !succeeded {
+		r.Retry = &jobrecord.Retry{At: result.Ended.Add(j.options.backoff(result.Attempt))}
+	}
+}
