@@ -104,7 +104,7 @@ func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (ans
 	var probes sync.WaitGroup
 	for _, address := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
 		probes.Go(func() {
-			g, err := calls.Hello(ctx, address, Server{}, "")
+			g, err := calls.Hello(ctx, address, Probe{})
 			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
