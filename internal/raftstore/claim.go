@@ -50,12 +50,13 @@ func (c *claim) extend(write func() error) error {
 }
 
 // idle reports whether the claim needs a write. The pause is shorter after a write that took long, because
-// the disk is slow or the process was stopped: little of the claim is left then.
+// the disk is slow or the process was stopped: little of the claim is left then. That limit is rounded to the
+// nearest tick, so that the next write can take all of writeLimit and still end half a second before the claim.
 func (c *claim) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock.Now()
-	return c.made && (now.Since(c.ended) >= claimIdle || now.Since(c.began) >= 2*claimIdle)
+	return c.made && (now.Since(c.ended) >= claimIdle || now.Since(c.began) >= 2*claimIdle-lookEvery/2)
 }
 
 func (c *claim) lasts() bool {

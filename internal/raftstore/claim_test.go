@@ -132,6 +132,26 @@ func TestClaim_LastsOnASlowDisk(t *testing.T) {
 	})
 }
 
+// The ticks may fall anywhere after a write of raft.
+func TestClaim_IsRenewedWithTimeToSpare(t *testing.T) {
+	for phase := time.Duration(0); phase < lookEvery; phase += 100 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(phase)
+			writes := make(chan time.Time, 8)
+			s := mustOpen(t, &memory{lock: "a", before: func(string) error {
+				writes <- time.Now()
+				time.Sleep(writeLimit - 100*time.Millisecond)
+				return nil
+			}}, Options{})
+			must(t, s.Claim())
+			first, second := <-writes, <-writes
+			if spare := claimLasts - writeLimit - second.Sub(first); spare < 100*time.Millisecond {
+				t.Errorf("phase %v: the slowest write would end %v before the claim", phase, spare)
+			}
+		})
+	}
+}
+
 func TestClaim_AStallEndsTheDiskOnlyIfAWriteWaits(t *testing.T) {
 	for _, c := range []struct {
 		stall         time.Duration

@@ -22,15 +22,16 @@ const (
 // down. After the first one that fails or is late no later one is tried: what the
 // disk then holds is unknown, so the node has to stop.
 type guard struct {
-	limit time.Duration
-	extra func() time.Duration // see Options.Extra
-	turn  chan struct{}        // held by the write under way
-	calls atomic.Int32         // that write and those that wait for their turn
-	done  chan error           // the outcome of that write
-	tick  *time.Ticker         // runs during that write
-	dead  chan struct{}        // closed when err is set
-	took  *metric.Histogram    // of each write, in seconds
-	read  atomic.Int64         // bytes of snapshots: a disk that delivers them does not hang
+	limit  time.Duration
+	extra  func() time.Duration // see Options.Extra
+	turn   chan struct{}        // held by the write under way
+	calls  atomic.Int32         // that write and those that wait for their turn
+	done   chan error           // the outcome of that write
+	tick   *time.Ticker         // runs during that write
+	dead   chan struct{}        // closed when err is set
+	slowed chan struct{}        // gets a value after slowRow slow writes
+	took   *metric.Histogram    // of each write, in seconds
+	read   atomic.Int64         // bytes of snapshots: a disk that delivers them does not hang
 
 	mu   sync.Mutex
 	err  error
@@ -43,7 +44,10 @@ func newGuard(limit time.Duration, extra func() time.Duration) *guard {
 	}
 	tick := time.NewTicker(limit)
 	tick.Stop()
-	return &guard{limit: limit, extra: extra, turn: make(chan struct{}, 1), done: make(chan error, 1), tick: tick, dead: make(chan struct{}), took: metric.Times()}
+	return &guard{
+		limit: limit, extra: extra, turn: make(chan struct{}, 1), done: make(chan error, 1), tick: tick,
+		dead: make(chan struct{}), slowed: make(chan struct{}, 1), took: metric.Times(),
+	}
 }
 
 // write runs f, whose error is the end of the disk. It measures the time with that
@@ -60,6 +64,13 @@ func (g *guard) write(what string, f func() error) error {
 		g.slow++
 	} else {
 		g.slow = 0
+	}
+	if g.slow == slowRow {
+		g.slow = 0
+		select {
+		case g.slowed <- struct{}{}:
+		default:
+		}
 	}
 	return nil
 }
@@ -131,17 +142,6 @@ func (g *guard) fail(err error) error {
 		close(g.dead)
 	}
 	return g.err
-}
-
-// wasSlow reports whether the disk has been slow since it was last asked.
-func (g *guard) wasSlow() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.slow < slowRow {
-		return false
-	}
-	g.slow = 0
-	return true
 }
 
 var errLate = errors.New("timed out")

@@ -113,7 +113,8 @@ func TestStore_SlowWritesAreReported(t *testing.T) {
 	}{
 		"two in a row": {[]time.Duration{600, 1300}, 1},
 		"now and then": {[]time.Duration{600, 10, 1300, 10}, 0},
-		"for long":     {[]time.Duration{1100, 1100, 1100, 1100}, 2},
+		"for long":     {[]time.Duration{600, 600, 600, 600}, 2},
+		"then fast":    {[]time.Duration{600, 600, 1}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -128,7 +129,7 @@ func TestStore_SlowWritesAreReported(t *testing.T) {
 					}
 					must(t, s.Logs.StoreLog(entry(uint64(i+1))))
 				}
-				time.Sleep(2 * lookEvery)
+				synctest.Wait()
 				mustClose(t, s)
 				if slow != c.want {
 					t.Errorf("told %d times, want %d", slow, c.want)

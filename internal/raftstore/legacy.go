@@ -78,6 +78,9 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 			return fmt.Errorf("file %s: %w", dbFile, err)
 		}
 	}
+	if err := makeDir(legacy.Snapshots, nil); err != nil {
+		return err
+	}
 	m, err := convert(legacy)
 	if err != nil {
 		return err

@@ -188,9 +188,16 @@ func (s *Store) start(o Options) {
 		s.snaps.look()
 	})
 	if o.Slow != nil {
-		s.repeat(nil, func() {
-			if s.guard.wasSlow() {
-				o.Slow()
+		s.background.Go(func() {
+			for {
+				select {
+				case <-s.guard.slowed:
+					o.Slow()
+				case <-s.guard.dead:
+					return
+				case <-s.closed:
+					return
+				}
 			}
 		})
 	}
@@ -216,7 +223,7 @@ func (s *Store) repeat(soon <-chan struct{}, f func()) {
 	s.background.Go(func() {
 		tick := time.NewTimer(clock.UntilTick(lookEvery))
 		defer tick.Stop()
-		for {
+		for !s.over.Load() { // a tick that is due must not win against Close, which waits for one write only
 			select {
 			case <-tick.C:
 				tick.Reset(clock.UntilTick(lookEvery))
