@@ -1,0 +1,129 @@
+package manifests
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const nodeUnit = "../../../deploy/systemd/raftlease.service"
+
+var (
+	iniBlock = regexp.MustCompile("(?ms)^```ini\n(.*?)^```$")
+
+	// These are the features newer than systemd 239 that a node's unit is tempted to use, and cannot work
+	// without. An older systemd merely ignores a sandboxing option that it does not know.
+	newSpecifier = regexp.MustCompile(`%[aAByYdDjJlMoqwW]`)
+	newSetting   = regexp.MustCompile(`^(LoadCredential|SetCredential|ImportCredential|ExecCondition|ExecSearchPath)`)
+)
+
+// units returns the shipped units and those in the manual, by the path of their file.
+func units(t *testing.T) map[string][]string {
+	t.Helper()
+	all := map[string][]string{}
+	for _, pattern := range []string{"deploy/systemd/*.service", "README.md", "docs/*.md", "docs/*/*.md"} {
+		paths, _ := filepath.Glob("../../../" + pattern) // the patterns are valid
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if strings.HasSuffix(path, ".service") {
+				all[path] = []string{string(text)}
+			}
+			for _, block := range iniBlock.FindAllStringSubmatch(string(text), -1) {
+				all[path] = append(all[path], block[1])
+			}
+		}
+	}
+	if len(all[nodeUnit]) != 1 || len(all) < 2 {
+		t.Fatalf("found units in only %d files", len(all))
+	}
+	return all
+}
+
+// settings returns the last value of each setting of a unit, by names such as "[Service]Restart".
+func settings(unit string) map[string]string {
+	values, section := map[string]string{}, ""
+	for line := range strings.SplitSeq(strings.ReplaceAll(unit, "\\\n", " "), "\n") {
+		name, value, ok := strings.Cut(line, "=")
+		switch {
+		case strings.HasPrefix(line, "["):
+			section = line
+		case ok && !strings.HasPrefix(line, "#"):
+			values[section+name] = value
+		}
+	}
+	return values
+}
+
+// By default systemd gives up after five starts in ten seconds, and then on every machine alike.
+func TestSystemd_UnitsNeverStopRestarting(t *testing.T) {
+	for path, texts := range units(t) {
+		for _, text := range texts {
+			s := settings(text)
+			if s["[Service]Restart"] != "" && (s["[Unit]StartLimitIntervalSec"] != "0" || s["[Service]RestartSec"] == "") {
+				t.Errorf("%s: a unit with Restart needs RestartSec, and StartLimitIntervalSec=0 in [Unit]", path)
+			}
+		}
+	}
+}
+
+func TestSystemd_UnitsNeedNoRecentVersion(t *testing.T) {
+	for path, texts := range units(t) {
+		for _, text := range texts {
+			for name, value := range settings(text) {
+				if newSpecifier.MatchString(value) || newSetting.MatchString(strings.TrimPrefix(name, "[Service]")) {
+					t.Errorf("%s: %s=%s needs a systemd newer than 239", path, name, value)
+				}
+			}
+		}
+	}
+}
+
+// With DynamicUser the directory is a link. Operators would move that away, and the old cluster would resume.
+func TestSystemd_DataDirectoryIsNoLink(t *testing.T) {
+	text := units(t)[nodeUnit][0]
+	s := settings(text)
+	user := s["[Service]User"]
+	if s["[Service]DynamicUser"] != "" || user == "" || !regexp.MustCompile(`(?m)^#   useradd .* `+user+`$`).MatchString(text) {
+		t.Errorf("the unit runs as %q, want a static user that its header creates", user)
+	}
+	if !strings.Contains(s["[Service]ExecStart"], " --dir /var/lib/"+s["[Service]StateDirectory"]+" ") {
+		t.Error("--dir is not the StateDirectory, which systemd gives to the user after a restore by root")
+	}
+}
+
+// A node that cannot list the interfaces of a host without a default route advertises 127.0.0.1.
+func TestSystemd_NodeMayListInterfaces(t *testing.T) {
+	families := settings(units(t)[nodeUnit][0])["[Service]RestrictAddressFamilies"]
+	if !strings.Contains(families, "AF_NETLINK") {
+		t.Errorf("RestrictAddressFamilies is %q, want AF_NETLINK in it", families)
+	}
+}
+
+// systemd reads the unit without a complaint, and finds little that the node could do to its host.
+func TestSystemd_Unit(t *testing.T) {
+	if _, err := exec.LookPath("systemd-analyze"); err != nil {
+		t.Skip("no systemd-analyze here")
+	}
+	b, err := os.ReadFile(nodeUnit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	unit := filepath.Join(t.TempDir(), "raftlease.service")
+	b = bytes.ReplaceAll(b, []byte("/usr/local/bin/raftlease"), []byte("/bin/true")) // the program has to be there
+	if err := os.WriteFile(unit, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"verify", unit}, {"security", "--offline=true", "--threshold=20", unit}} {
+		out, err := exec.Command("systemd-analyze", args...).CombinedOutput()
+		if err != nil || args[0] == "verify" && len(out) > 0 {
+			t.Errorf("systemd-analyze %s: %v\n%s", args[0], err, out)
+		}
+	}
+}
