@@ -16,6 +16,7 @@ import (
 
 // types are the kinds that the manifests may have.
 var types = map[string]func() any{
+	"v1 Pod":                                   func() any { return &core.Pod{} },
 	"v1 ServiceAccount":                        func() any { return &core.ServiceAccount{} },
 	"rbac.authorization.k8s.io/v1 Role":        func() any { return &rbac.Role{} },
 	"rbac.authorization.k8s.io/v1 RoleBinding": func() any { return &rbac.RoleBinding{} },

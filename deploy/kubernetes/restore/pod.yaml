@@ -1,0 +1,45 @@
+# A temporary member that starts a new cluster from a backup, which it reads from standard input. It works for
+# the Deployment and the StatefulSet. "Backup and restore" in docs/KUBERNETES.md has the steps.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: orders-restore
+  labels: {raftlease: orders}              # not app: orders, because it serves no requests
+spec:
+  serviceAccountName: orders
+  restartPolicy: Never
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  initContainers:
+  - name: restore
+    image: example.com/raftlease:1         # deploy/container/Dockerfile, of the version that the service embeds
+    args: [snapshot, restore, "-", --dir=/data, --wait=1m]  # --wait: the longest TTL in use
+    stdin: true
+    stdinOnce: true
+    securityContext:
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: {drop: [ALL]}
+    volumeMounts:
+    - {name: leases, mountPath: /data}
+  containers:
+  - name: node
+    image: example.com/raftlease:1
+    args: [node, --dir=/data, "--listen=:7400", "--cluster=kube:orders", "--http=0.0.0.0:7480"]  # add the service's voters, quotas and rules
+    env:
+    - {name: RAFTLEASE_SECRET, valueFrom: {secretKeyRef: {name: raftlease-orders, key: secret}}}
+    resources:
+      requests: {cpu: 100m, memory: 64Mi}
+      limits: {memory: 256Mi}
+    securityContext:
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: {drop: [ALL]}
+    startupProbe: {httpGet: {path: /readyz, port: 7480}, periodSeconds: 1, failureThreshold: 86400}  # passes when it grants
+    volumeMounts:
+    - {name: leases, mountPath: /data}
+  volumes:
+  - {name: leases, emptyDir: {}}
