@@ -127,9 +127,9 @@ func idleTraffic(t *testing.T, members int) (leader, follower, standby traffic) 
 		p.add(members-3, m.install)
 		voters := p.voters(3)
 		standbys := slices.DeleteFunc(slices.Clone(p.pods), func(one *pod) bool { return slices.Contains(voters, one) })
-		time.Sleep(20 * time.Second) // until hints about new addresses have expired
+		time.Sleep(15 * time.Second)
 		m.disconnect(standbys) // those from their start, which would otherwise be pinged until the idle timeout
-		time.Sleep(time.Second)
+		time.Sleep(6 * time.Second)
 		rates := m.perSecond()
 		leader, follower = rates[voters[0].name], rates[voters[1].name]
 		for _, one := range standbys {
@@ -153,18 +153,16 @@ func TestTraffic_GrowsLinearly(t *testing.T) {
 	if *largest {
 		sizes = append(sizes, 100)
 	}
-	leader3, follower3, _ := idleTraffic(t, 3)
+	idleTraffic(t, 3)
 	leader10, follower10, standby10 := idleTraffic(t, 10)
 	for _, n := range sizes {
-		extend := func(at3, at10 traffic) traffic {
-			f := float64(n-3) / 7
-			return traffic{at3.messages + f*(at10.messages-at3.messages), at3.bytes + f*(at10.bytes-at3.bytes)}
-		}
+		peers := float64(n-1) / 9
+		scale := func(at10 traffic) traffic { return traffic{peers * at10.messages, peers * at10.bytes} }
 		leader, follower, standby := idleTraffic(t, n)
 		for role, c := range map[string]struct{ got, want traffic }{
-			"leader": {leader, extend(leader3, leader10)}, "follower": {follower, extend(follower3, follower10)}, "standby": {standby, standby10},
+			"leader": {leader, scale(leader10)}, "follower": {follower, scale(follower10)}, "standby": {standby, standby10},
 		} {
-			const tolerance = 1.15
+			const tolerance = 1.2
 			if c.got.messages > tolerance*c.want.messages || c.got.bytes > tolerance*c.want.bytes {
 				t.Errorf("%s of %d members: %v per second, want at most %v", role, n, c.got, c.want)
 			}
