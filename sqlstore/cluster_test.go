@@ -1,0 +1,35 @@
+package sqlstore
+
+import (
+	"database/sql/driver"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+// Replicas of all releases share the row, so the keys of the record must not change.
+func TestCluster_StoredRecord(t *testing.T) {
+	const stored = `{"cluster":"c","origin":"o","generation":1,"change":2,"term":3,` +
+		`"voters":[[{"server":"s","place":"a/s"}]],"ttl":4000000000,"token":5}`
+	record := cluster.Record{
+		Cluster: "c", Origin: "o", Generation: 1, Change: 2, Term: 3,
+		Voters: [][]cluster.Voter{{{Server: "s", Place: "a/s"}}}, TTL: 4 * time.Second, Token: 5,
+	}
+	insert := func(_ string, args []driver.NamedValue) answer {
+		if args[1].Value != stored {
+			t.Errorf("the row has %v, want %s", args[1].Value, stored)
+		}
+		return one(int64(1))
+	}
+	probe, noRow, row := one(int64(0)), one(false, nil, nil, nil, int64(1)), one(false, "orders", stored, int64(1), int64(1))
+	s := script(t, says(probe), says(noRow), insert, says(row)).on(t, Postgres, Config{})
+	registry := Cluster(s.db, Postgres, "orders").Registry()
+	if err := registry.Swap(bg, cluster.Record{}, record); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := registry.Load(bg); !reflect.DeepEqual(got, record) || err != nil {
+		t.Errorf("%+v, error %v, want %+v", got, err, record)
+	}
+}
