@@ -32,6 +32,9 @@ ended.`,
 				return usageError{errors.New("--yes is required: breaking a lease can leave two holders running at once, so first check that the current holder has stopped")}
 			}
 			was, err := to.BreakGrant(ctx, args[0], token)
+			if errors.Is(err, lease.ErrNotFound) {
+				return explainFree(ctx, to, args[0], err)
+			}
 			if err != nil {
 				return err
 			}

@@ -19,5 +19,6 @@ func TestHandover_ExplainsAFreeLease(t *testing.T) {
 	if code := got.json(t)["error"].(map[string]any)["code"]; code != "not_found" {
 		t.Errorf("JSON code is %v, want not_found, on which scripts rely", code)
 	}
+	command(t, env, "cluster", "break", "nightly", "--yes").want(t, exitFailed, `lease "nightly" is free`)
 	command(t, env, "handover", "unknown", "--to", "b").want(t, exitFailed, "not found", "raftlease ls")
 }
