@@ -26,17 +26,22 @@ func TestAlerts_PassTheirRuleTests(t *testing.T) {
 		}
 		t.Skip("promtool is missing")
 	}
-	if out, err := exec.Command(promtool, "test", "rules", monitoring+"alerts_test.yaml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(promtool, "test", "rules", monitoring+"alerts_test.yaml", monitoring+"jobs_test.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
 
 func TestAlerts_EachRuleHasATest(t *testing.T) {
-	rules, err := os.ReadFile(monitoring + "alerts.yaml")
+	checkEachRuleHasATest(t, "alerts")
+	checkEachRuleHasATest(t, "jobs")
+}
+
+func checkEachRuleHasATest(t *testing.T, file string) {
+	rules, err := os.ReadFile(monitoring + file + ".yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests, err := os.ReadFile(monitoring + "alerts_test.yaml")
+	tests, err := os.ReadFile(monitoring + file + "_test.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +51,7 @@ func TestAlerts_EachRuleHasATest(t *testing.T) {
 	}
 	for _, name := range names {
 		if !strings.Contains(string(tests), `alertname="`+string(name[1])+`"`) {
-			t.Errorf("alerts_test.yaml has no case in which %s fires", name[1])
+			t.Errorf("%s_test.yaml has no case in which %s fires", file, name[1])
 		}
 	}
 }
