@@ -29,7 +29,8 @@ const checkPause = 50 * time.Millisecond
 // program runs one program under a grant.
 type program struct {
 	argv      []string
-	shard     string // "" for the only program
+	env       []string // in addition to the grant
+	guarded   bool     // one of many programs, as with --shards and --cron: it has a guard process and no terminal
 	streams   streams
 	grace     time.Duration // between TERM and KILL while the lease is held
 	longest   time.Duration // that the program may run; 0 for ever
@@ -51,7 +52,7 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	// the end of this process. So the thread stays until the program has ended.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if p.shard == "" {
+	if !p.guarded {
 		if err := p.keeper.BeginWithNote(ctx, noteOf(g)); err != nil {
 			return err
 		}
@@ -65,7 +66,7 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	code, err := p.attend(ctx, g, job, ended)
 	stopped := p.forget()
 	job.Close() // before End: from then on the front does not expect this process to be killed
-	if p.shard == "" {
+	if !p.guarded {
 		// Ending ctx makes the outcome "interrupted". The exit code reveals signals that
 		// reached the program directly, such as Ctrl-C.
 		signal := syscall.Signal(code - 128)
@@ -123,8 +124,8 @@ func (p *program) start(ctx context.Context, g lease.Grant) (*supervise.Job, err
 	}
 	p.grant = g
 	start, cmd := p.keeper.Start, p.command(p.argv)
-	if p.shard != "" {
-		start, cmd.Stdin, cmd.Env = p.keeper.StartApart, nil, append(cmd.Env, "RAFTLEASE_SHARD="+p.shard)
+	if p.guarded {
+		start, cmd.Stdin = p.keeper.StartApart, nil
 	}
 	job, err := start(cmd)
 	if err != nil {
@@ -140,6 +141,7 @@ func (p *program) command(argv []string) *exec.Cmd {
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.streams.in, p.streams.out, p.streams.err
 	cmd.Env = append(os.Environ(), "RAFTLEASE_NAME="+p.grant.Name, "RAFTLEASE_OWNER="+p.grant.Owner,
 		"RAFTLEASE_TOKEN="+strconv.FormatUint(p.grant.Token, 10))
+	cmd.Env = append(cmd.Env, p.env...)
 	return cmd
 }
 
@@ -195,7 +197,7 @@ func (p *program) stop(g lease.Grant, job *supervise.Job, ended <-chan int) int 
 			return code
 		case <-kill.C:
 			p.send(job, syscall.SIGKILL)
-			if killed = p.shard == ""; killed { // a guard only has the order yet
+			if killed = !p.guarded; killed { // a guard only has the order yet
 				job.KillIn(0)
 			}
 		case <-look.C:
@@ -212,7 +214,7 @@ func (p *program) left(g lease.Grant, err error) time.Duration {
 	if errors.As(err, &lost) && lost.Reason == lease.ReasonExpired {
 		left += time.Until(g.Deadline()) // a process that was frozen sees it late
 	}
-	if p.shard != "" {
+	if p.guarded {
 		return left - p.margin*3/5 // all shards are lost at once, and their guards have the machine to share
 	}
 	return left - p.margin*2/5

@@ -34,6 +34,7 @@ type runOptions struct {
 	longest  time.Duration
 	onLost   string
 	once     slot
+	cron     cronOptions
 	shards   int // each with a program of its own; 0 for one program
 	conflict int // exit code
 
@@ -66,11 +67,20 @@ The above applies to Linux. On other systems the program has its own process gro
 it cannot read from a terminal. It is stopped as a group, and keeps running if this
 command is killed.
 
+With --cron, the command stays running, and one of the hosts that run it starts the
+program at each scheduled time. "raftlease jobs" shows the outcomes, and pauses or
+triggers the job. The expression has five fields, or six with seconds first, or is like
+@daily or "@every 10m". Of several missed times only the latest runs. A non-zero exit
+code or exceeding --max is a failed run, which is logged and does not end the command.
+The environment also has RAFTLEASE_SCHEDULED_AT and RAFTLEASE_ATTEMPT. Input and signals
+are handled as with --shards.
+
 With --once, cron can start a job on several hosts and only one runs it. The slot is
 either a scheduled time, such as 2026-12-24 or 2026-12-24T18:00Z, or a period, such as
 1h or 24h. A period means the current one in local time, so all hosts need the same time
 zone. A slot runs at most once; the other hosts exit with 0. A slot that is skipped, as
-after a wrong clock, is reported on stderr.
+after a wrong clock, is reported on stderr. A start that has waited for whole periods
+moves on by as many slots, so queued starts cause one run.
 
 With --until-success, a slot counts only when a run has succeeded. The other hosts wait,
 and the next one runs the program if it failed, was interrupted or its host died. Each
@@ -101,6 +111,7 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
   raftlease run poller --on-lost "logger -t poller lost" -- ./poll
   raftlease run import --slots 3 -- ./import --from queue
   raftlease run --shards orders --count 16 -- ./consume --partition {shard}
+  raftlease run nightly --cron "30 2 * * *" --zone Europe/Berlin -- /usr/local/bin/nightly
   0 3 * * *    raftlease run nightly --once 24h --max 2h -- /usr/local/bin/nightly
   0 3-8 * * *  raftlease run backup --once 24h --until-success -- /usr/local/bin/backup`,
 		Args: cobra.ArbitraryArgs,
@@ -132,6 +143,7 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	flags.DurationVar(&o.job.MaxWait, "wait", 0, "how long to wait for the lease or the store; 0 means no limit")
 	flags.BoolVar(&o.job.NoWait, "no-wait", false, "exit at once if another owner holds the lease; the store must respond within 5s, or within --timeout if given")
 	flags.Var(&o.once, "once", "run only if no host has started this `slot`: a time or a period")
+	o.cron.addFlags(flags)
 	flags.BoolVar(&o.job.UntilSuccess, "until-success", false, "with --once: keep the slot open until a run exits with 0 without being interrupted")
 	flags.DurationVar(&o.job.AtLeast, "at-least", 0, "minimum time to hold the lease")
 	flags.DurationVar(&o.longest, "max", 0, "maximum run time of the program; 0 means no limit")
@@ -143,6 +155,9 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 
 // name takes the name from the command line args, and leaves the program there.
 func (o *runOptions) name(cmd *cobra.Command, args []string) (argv []string, err error) {
+	if err := o.cron.parse(cmd); err != nil {
+		return nil, err
+	}
 	if cmd.Flags().Changed("shards") || cmd.Flags().Changed("count") {
 		return args, o.checkShards(cmd, args)
 	}
@@ -179,6 +194,11 @@ func (o *runOptions) check(argv []string) error {
 	}
 	// In the margin the program is stopped.
 	o.job.Margin = min(max(o.grace*3/2, o.job.TTL/10), o.job.TTL/3)
+	if o.cron.given {
+		if err := o.checkCron(); err != nil {
+			return err
+		}
+	}
 	programs := argv[:1:1]
 	if onLost := strings.Fields(o.onLost); len(onLost) > 0 {
 		programs = append(programs, onLost[0])
@@ -239,6 +259,9 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 	defer cancel(nil)
 	if o.shards > 0 {
 		return c.runShards(ctx, cancel, to, o, keeper, argv)
+	}
+	if o.cron.given {
+		return c.runCron(ctx, cancel, to, o, keeper, argv)
 	}
 	p := &program{
 		argv: argv, streams: c.streams, grace: o.grace, longest: o.longest, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
@@ -306,7 +329,9 @@ func (c *cli) hold(ctx context.Context, to store, o runOptions, p *program) erro
 	if !o.once.given() {
 		return lease.Run(ctx, to, o.job, p.run)
 	}
-	at := o.once.at(time.Now())
+	began := time.Now().Round(0) // by the time of day, which also counts a suspend
+	at := o.once.at(began)
+	o.job.Latest = func(own time.Time) time.Time { return o.once.after(own, time.Since(began)) }
 	ran, err := lease.Once(ctx, to, o.job, at, p.run)
 	if !ran && err == nil && isTerminal(c.err) { // cron would send a mail
 		fmt.Fprintf(c.err, "raftlease: skipping %s: it has already run for the slot %s\n", o.job.Name, at.Format(time.RFC3339))

@@ -54,22 +54,7 @@ func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 // its shard, until a signal ends that.
 func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, to store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map // *program by shard
-	file, ok := c.err.(*os.File)
-	onTerminal := ok && term.IsTerminal(int(file.Fd()))
-	go func() {
-		for s := range keeper.Signals() {
-			hangup := s == syscall.SIGHUP && onTerminal // otherwise SIGHUP asks for a reload
-			switch {
-			case hangup || s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGQUIT:
-				interrupt(interruptedBy(s))
-			case supervise.IsReload(s):
-				for _, p := range running.Range {
-					p.(*program).pass(s)
-				}
-			}
-		}
-		os.Exit(exitFailed) // the command is gone, and the guards kill what is theirs when this process is
-	}()
+	go c.handleServiceSignals(keeper, interrupt, &running)
 	if err := c.reach(ctx, to, o); err != nil {
 		return err
 	}
@@ -83,7 +68,8 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 		say("started with token %d", g.Token)
 		err := again(ctx, func() error {
 			p := &program{
-				argv: ofShard(argv, shard), shard: shard, streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper,
+				argv: ofShard(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, guarded: true,
+				streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper,
 			}
 			running.Store(shard, p)
 			err := p.run(ctx, g)
@@ -97,6 +83,25 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 		}
 		return err
 	})
+}
+
+// handleServiceSignals handles the signals of a command that outlives its programs. It passes reloads
+// to each *program in running, and calls interrupt for a request to stop. It ends with the process.
+func (c *cli) handleServiceSignals(keeper *supervise.Keeper, interrupt context.CancelCauseFunc, running *sync.Map) {
+	file, ok := c.err.(*os.File)
+	onTerminal := ok && term.IsTerminal(int(file.Fd()))
+	for s := range keeper.Signals() {
+		hangup := s == syscall.SIGHUP && onTerminal // otherwise SIGHUP asks for a reload
+		switch {
+		case hangup || s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGQUIT:
+			interrupt(interruptedBy(s))
+		case supervise.IsReload(s):
+			for _, p := range running.Range {
+				p.(*program).pass(s)
+			}
+		}
+	}
+	os.Exit(exitFailed) // the command is gone, and the guards kill what is theirs when this process is
 }
 
 // again runs a program until ctx ends. One that ends by itself is begun again after a

@@ -54,3 +54,13 @@ func (s *slot) at(now time.Time) time.Time {
 	}
 	return now.UTC().Truncate(s.period)
 }
+
+// after returns the slot that a start should run when it has waited for the lease: that of the latest
+// start that a scheduler with this period has made meanwhile. The current slot would be wrong, because
+// a start at 23:59 that waits for two minutes would use up the next day's.
+func (s *slot) after(own time.Time, waited time.Duration) time.Time {
+	if s.period == 0 {
+		return own
+	}
+	return own.Add(max(waited, 0).Truncate(s.period))
+}

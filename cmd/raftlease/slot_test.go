@@ -36,3 +36,16 @@ func TestSlot_ClocksAreChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestSlot_MovesOnByWholePeriods(t *testing.T) {
+	const day = 24 * time.Hour
+	own := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
+	for waited, want := range map[time.Duration]time.Duration{-2 * day: 0, 2 * time.Minute: 0, day - 1: 0, day: day, 3*day + time.Hour: 3 * day} {
+		if got := (&slot{period: day}).after(own, waited); !got.Equal(own.Add(want)) {
+			t.Errorf("after %v: slot %v, want %v", waited, got, own.Add(want))
+		}
+	}
+	if got := (&slot{time: own}).after(own, 3*day); !got.Equal(own) {
+		t.Errorf("an explicit time moved to %v", got)
+	}
+}

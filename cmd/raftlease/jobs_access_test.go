@@ -1,0 +1,60 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/raftlease/raftlease/test/loopback"
+)
+
+func TestJobs_AccessRulesApply(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a node as a process")
+	}
+	t.Parallel()
+	secret, addr := keep(t, "secret", command(t, nil, "secret").want(t, exitDone).out, 0o600), loopback.Addr(t)
+	rules := keep(t, "rules", "oncall hold billing/report\nreports read billing\n", 0o600)
+	node := start(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
+		"--secret-file", secret, "--rules", rules)
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = node.Process.Signal(os.Interrupt)
+		_ = node.Wait()
+	})
+	as := func(role ...string) []string {
+		made := command(t, nil, append([]string{"secret", "--secret-file", secret}, role...)...).want(t, exitDone).out
+		return []string{"--addr", addr, "--secret-file", keep(t, "secret", made, 0o600)}
+	}
+	operator, oncall, reader, other := as("--operator"), as("--client", "oncall"), as("--client", "reports"), as("--client", "other")
+	awaitJobs(t, operator, `"jobs": []`, "-o", "json")
+	stop := startBilling(t, openStore(t, operator))
+	awaitJobs(t, operator, "billing/report idle")
+	awaitJobs(t, operator, "mail running")
+	stop()
+
+	if got := jobsCommand(t, reader).want(t, exitDone).out; !strings.Contains(got, "billing/report") || strings.Contains(got, "mail") {
+		t.Errorf("a reader of billing sees:\n%s", got)
+	}
+	if got := jobsCommand(t, other).want(t, exitDone).out; !strings.HasPrefix(got, "No jobs") {
+		t.Errorf("a client without rules sees:\n%s", got)
+	}
+	before := jobsCommand(t, reader, "show", "billing/report", "-o", "json").want(t, exitDone).out
+	changes := []string{"pause", "resume", "trigger", "forget"}
+	for _, verb := range changes {
+		jobsCommand(t, reader, verb, "billing/report").want(t, exitDenied, "access rule")
+		jobsCommand(t, oncall, verb, "billing/poller").want(t, exitDenied, "access rule")
+	}
+	for _, name := range []string{"billing/report", "unknown"} { // the response does not reveal which exists
+		jobsCommand(t, other, "show", name).want(t, exitDenied)
+	}
+	if after := jobsCommand(t, reader, "show", "billing/report", "-o", "json").out; after != before {
+		t.Errorf("denied commands changed the job from\n%s\nto\n%s", before, after)
+	}
+	for _, verb := range changes {
+		jobsCommand(t, oncall, verb, "billing/report").want(t, exitDone)
+	}
+}

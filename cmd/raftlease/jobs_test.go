@@ -1,0 +1,168 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+	"unicode"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// markupError has markup, an escape sequence, a C1 control, a direction override and a forged row.
+const markupError = "<b>x</b> \x1b[2J\u009b31m\u202e\tbad\r\nfake  idle"
+
+func sqliteFlags(t testing.TB) []string {
+	t.Helper()
+	where := []string{"--store", "sqlite:" + filepath.Join(t.TempDir(), "leases.db")}
+	command(t, nil, append([]string{"sql", "create"}, where...)...).want(t, exitDone)
+	return where
+}
+
+// forEachJobStore runs test with the flags that select a cluster, and with those of a SQL store.
+func forEachJobStore(t *testing.T, test func(t *testing.T, where []string)) {
+	if testing.Short() {
+		t.Skip("slow: waits for runners")
+	}
+	t.Parallel()
+	t.Run("raft", func(t *testing.T) { test(t, []string{"--addr", oneNode(t)}) })
+	t.Run("sqlite", func(t *testing.T) { test(t, sqliteFlags(t)) })
+}
+
+func jobsCommand(t testing.TB, where []string, args ...string) result {
+	t.Helper()
+	return command(t, nil, slices.Concat([]string{"jobs"}, args, where)...)
+}
+
+// awaitJobs repeats a jobs command until its output, with single spaces between words, contains want.
+func awaitJobs(t testing.TB, where []string, want string, args ...string) string {
+	t.Helper()
+	for began := time.Now(); ; <-time.After(20 * time.Millisecond) {
+		got := jobsCommand(t, where, args...)
+		if strings.Contains(strings.Join(strings.Fields(got.out), " "), want) && !strings.HasPrefix(got.out, "No jobs") {
+			return got.out
+		}
+		if time.Since(began) > patience {
+			t.Fatalf("jobs %v lacks %q:\n%s%s", args, want, got.out, got.err)
+		}
+	}
+}
+
+// openStore opens the store that the flags in where select.
+func openStore(t testing.TB, where []string) store {
+	t.Helper()
+	c := &cli{streams: streams{err: io.Discard}, env: func(string) (string, bool) { return "", false }}
+	if err := c.root().ParseFlags(where); err != nil {
+		t.Fatal(err)
+	}
+	to, err := c.open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { to.Close() })
+	return to
+}
+
+// startBilling runs a job of each kind. The first run of billing/report fails. stop returns the log.
+func startBilling(t *testing.T, to store) (stop func() string) {
+	var log strings.Builder
+	runner := jobs.New(to, jobs.Config{Replica: "web-1", Require: lease.Eventual, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	idle := func(ctx context.Context, _ *jobs.Run) error {
+		<-ctx.Done()
+		return nil
+	}
+	next := errors.New(markupError)
+	runner.Startup("billing/migrate", "v7", func(context.Context, *jobs.Run) error { return nil })
+	runner.Loop("billing/poller", idle)
+	runner.Shards("mail", 2, idle)
+	runner.Cron("billing/report", "@yearly", func(context.Context, *jobs.Run) error {
+		err := next
+		next = nil
+		return err
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := runner.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	stop = func() string {
+		cancel()
+		running.Wait()
+		return log.String()
+	}
+	t.Cleanup(func() { stop() })
+	return stop
+}
+
+func assertPlainText(t *testing.T, what, text string) {
+	t.Helper()
+	if strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) || strings.Contains(text, "\nfake") {
+		t.Errorf("%s has control characters: %q", what, text)
+	}
+	if !strings.Contains(text, "[2J") {
+		t.Errorf("%s lacks the error: %s", what, text)
+	}
+}
+
+func TestJobs_OperatesEachKind(t *testing.T) {
+	forEachJobStore(t, func(t *testing.T, where []string) {
+		do := func(args ...string) result { return jobsCommand(t, where, args...) }
+		if got := do("-o", "json").want(t, exitDone).out; got != "{\n  \"jobs\": []\n}\n" {
+			t.Errorf("without jobs: %s", got)
+		}
+		stop := startBilling(t, openStore(t, where))
+		for _, want := range []string{"billing/migrate done", "billing/poller running web-1", "billing/report idle", "mail running 2 of 2 shards"} {
+			awaitJobs(t, where, want)
+		}
+		if got := do("list", "billing/").want(t, exitDone).out; strings.Contains(got, "mail") {
+			t.Errorf("the prefix is ignored:\n%s", got)
+		}
+
+		do("trigger", "billing/report").want(t, exitDone)
+		assertPlainText(t, "the list", awaitJobs(t, where, "billing/report failed"))
+		assertPlainText(t, "show", awaitJobs(t, where, "(triggered) failed 1", "show", "billing/report"))
+		shown := do("show", "billing/report", "-o", "json").want(t, exitDone)
+		assertPlainText(t, "JSON", shown.out)
+		if got := shown.json(t)["lastFailure"].(map[string]any)["error"]; got != markupError {
+			t.Errorf("JSON has the error %q, want it unchanged", got)
+		}
+
+		do("pause", "billing/report", "--for", "3h").want(t, exitDone)
+		do("trigger", "billing/report").want(t, exitDone)
+		awaitJobs(t, where, "1 succeeded, 1 failed", "show", "billing/report")
+		awaitJobs(t, where, "resumes in 2h")
+		do("forget", "billing/poller").want(t, exitHeld, "raftlease jobs pause")
+		do("pause", "billing/poller").want(t, exitDone)
+		do("pause", "mail").want(t, exitDone)
+		awaitJobs(t, where, "billing/poller paused - ")
+		awaitJobs(t, where, "mail paused 0 of 2 shards")
+		do("resume", "billing/poller").want(t, exitDone)
+		awaitJobs(t, where, "billing/poller running web-1")
+
+		do("trigger", "billing/poller").want(t, exitUsage, "a cron job")
+		do("pause", "billing/poller", "--for", "0").want(t, exitUsage, "--for is 0s")
+		do("puase", "mail").want(t, exitUsage, "did you mean pause")
+		for _, verb := range []string{"show", "pause", "resume", "trigger", "forget"} {
+			do(verb, "billing/reprot").want(t, exitFailed, "List the existing jobs")
+		}
+		completed := command(t, nil, slices.Concat([]string{"__complete", "jobs", "pause"}, where, []string{"billing/r"})...).out
+		if !strings.HasPrefix(completed, "billing/report\n:") {
+			t.Errorf("completion: %q", completed)
+		}
+
+		assertPlainText(t, "the log", stop())
+		awaitJobs(t, where, "billing/poller unheld")
+		do("forget", "billing/poller").want(t, exitDone)
+		do("show", "billing/poller").want(t, exitFailed)
+	})
+}

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	_ "time/tzdata" // for --zone in a container without a zone database
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// cronOptions are the flags of run that define a cron job.
+type cronOptions struct {
+	given      bool // --cron was given, even if it is empty
+	expression string
+	zone       string
+	options    jobs.Options
+}
+
+var (
+	onlyWithCron = []string{"zone", "attempts", "catch-up"}
+	notWithCron  = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
+)
+
+func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.expression, "cron", "", "stay running, and run the program on one host at each time of this cron `expression`")
+	flags.StringVar(&o.zone, "zone", "", "with --cron: time zone of the expression, such as Europe/Berlin (default: UTC)")
+	flags.IntVar(&o.options.Attempts, "attempts", 1, "with --cron: attempts for each scheduled time, on all hosts together")
+	flags.DurationVar(&o.options.CatchUp, "catch-up", 0, "with --cron: how late a missed time may still run; 0 means no limit")
+}
+
+// parse rejects flags that do not go together with --cron or without it, and loads the zone.
+func (o *cronOptions) parse(cmd *cobra.Command) error {
+	o.given = cmd.Flags().Changed("cron")
+	if !o.given {
+		for _, flag := range onlyWithCron {
+			if cmd.Flags().Changed(flag) {
+				return usageError{fmt.Errorf(`--%s requires --cron, such as --cron "30 2 * * *"`, flag)}
+			}
+		}
+		return nil
+	}
+	if cmd.ArgsLenAtDash() != 1 {
+		return usageError{errors.New(`expected one job name and a quoted expression: raftlease run NAME --cron "30 2 * * *" -- CMD [ARG…]`)}
+	}
+	for _, flag := range notWithCron {
+		if err := oneOf(cmd, "cron", flag); err != nil {
+			return err
+		}
+	}
+	var f lease.Faults
+	if o.options.Attempts < 1 {
+		f.Add("attempts", o.options.Attempts, "1 or more")
+	}
+	if o.options.CatchUp != 0 && o.options.CatchUp < time.Second {
+		f.Add("catch-up", o.options.CatchUp, "1s or more, or 0 for no limit")
+	}
+	if o.zone != "" {
+		var err error
+		o.options.Zone, err = time.LoadLocation(o.zone)
+		if err != nil {
+			f.Add("zone", o.zone, "an IANA time zone, such as Europe/Berlin or UTC")
+		}
+	}
+	return f.Err()
+}
+
+// cronRunner returns a runner that has f as its only job. With a nil store it can only be validated.
+func (o *runOptions) cronRunner(to jobs.Store, log *slog.Logger, f func(context.Context, *jobs.Run) error) *jobs.Runner {
+	runner := jobs.New(to, jobs.Config{Replica: o.job.Owner, TTL: o.job.TTL, Margin: o.job.Margin, Require: o.job.Require, Logger: log})
+	options := o.cron.options
+	options.Timeout = o.longest
+	runner.Cron(o.job.Name, o.cron.expression, f, options)
+	return runner
+}
+
+// checkCron validates the job before a store is opened.
+func (o *runOptions) checkCron() error {
+	err := o.cronRunner(nil, nil, func(context.Context, *jobs.Run) error { return nil }).Validate()
+	invalid, ok := errors.AsType[*lease.InvalidError](err)
+	if !ok {
+		return err
+	}
+	for i, f := range invalid.Faults {
+		if f.Field == "expression" {
+			invalid.Faults[i].Field = "cron"
+		}
+	}
+	return invalid
+}
+
+// runCron runs argv at each scheduled time that this host gets, until a signal ends that.
+func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, to store, o runOptions, keeper *supervise.Keeper, argv []string) error {
+	var running sync.Map
+	go c.handleServiceSignals(keeper, interrupt, &running)
+	if err := c.reach(ctx, to, o); err != nil {
+		return err
+	}
+	log := slog.New(slog.NewTextHandler(c.err, nil))
+	schedule := o.cron.expression
+	if !strings.Contains(schedule, "TZ=") && !strings.Contains(schedule, "@every") {
+		schedule += " in " + cmp.Or(o.cron.zone, "UTC") // crontab users expect local time
+	}
+	log.Info("waiting for scheduled times", "job", o.job.Name, "schedule", schedule)
+	return o.cronRunner(to, log, func(ctx context.Context, run *jobs.Run) error {
+		p := &program{argv: argv, guarded: true, streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper}
+		p.env = []string{
+			"RAFTLEASE_SCHEDULED_AT=" + run.ScheduledAt.UTC().Format(time.RFC3339),
+			"RAFTLEASE_ATTEMPT=" + strconv.Itoa(run.Attempt),
+		}
+		running.Store(o.job.Name, p)
+		log.Info("run started", "job", o.job.Name, "scheduled", run.ScheduledAt, "attempt", run.Attempt, "token", run.Grant.Token)
+		return p.run(ctx, run.Grant)
+	}).Run(ctx)
+}
