@@ -19,8 +19,14 @@ import ssl
 import threading
 import time
 import uuid
+from datetime import datetime
 from typing import Any, Callable, TypeVar
 
+from ._addresses import Addresses, Endpoint
+from ._connection import connect
+from ._fork import InheritedOwnerError, JobCopied, JobGuard, Owners, new_thread
+from ._fork import lock as _lock
+from ._once import NOTHING_RAN, Once
 from .errors import LeaseError, NotDoneError, PerhapsDoneError, RefusedError
 
 __all__ = ["Client", "Grant", "LeaseError", "NotDoneError", "PerhapsDoneError", "RefusedError", "Signal"]
@@ -29,11 +35,6 @@ __version__ = "0.1.0"
 T = TypeVar("T")
 
 _log = logging.getLogger("raftlease")
-
-# Guards the mutable state of every Client. A fork waits for it, so that no child inherits it locked.
-_lock = threading.Lock()
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_lock.acquire, after_in_parent=_lock.release, after_in_child=_lock.release)
 
 
 class Signal(threading.Event):
@@ -45,6 +46,7 @@ class Signal(threading.Event):
         super().__init__()
         self._look = look  # reads the clock: after a freeze the job may run before the thread that watches
         self._tenure: _Tenure | None = None
+        self._on_set: Callable[[], object] = lambda: None
 
     def is_set(self) -> bool:
         self._look()
@@ -62,6 +64,7 @@ class Signal(threading.Event):
         if self._tenure is not None:
             self._tenure.end_job()
         super().set()
+        self._on_set()
 
     def abort(self, reason: Exception) -> None:
         if not super().is_set():
@@ -169,17 +172,15 @@ class Client:
 
     def __init__(self, addresses: list[str], *, timeout_ms: int = 10_000, tls: ssl.SSLContext | None = None, server_name: str = "",
                  tls_file: str | os.PathLike[str] | None = None) -> None:
-        # the first is asked, and goes to the end when it does not answer
-        self._addresses = [address.strip() for address in addresses if address.strip()]
-        if not self._addresses or not all(map(_is_address, self._addresses)):
+        given = [address.strip() for address in addresses if address.strip()]
+        if not given or not all(map(_is_address, given)):
             raise ValueError(f'invalid addresses {addresses!r}: expected a non-empty list of "host:port" strings, such as ["10.0.0.1:7400"]')
         if tls_file is not None and (tls is not None or server_name):
             raise ValueError("tls_file cannot be combined with tls or server_name")
         self._timeout_ms, self._tls = timeout_ms, (tls, server_name)
         self._tls_file = None if tls_file is None else _TLSFile(tls_file)
         self._cluster = ""  # the one that answered first; others would grant the same lease again
-        self._acquirers: dict[tuple[str, str, int], tuple[int, float]] = {}  # by grant: the process, and when to forget it
-        self._prune_at = 64  # the size of _acquirers at which old entries are removed
+        self._addresses, self._owners = Addresses(given), Owners()
 
     def set_tls(self, tls: ssl.SSLContext, server_name: str = "") -> None:
         """Replaces the credentials, or the tls_file, for all later calls. Leases that are held stay valid."""
@@ -199,11 +200,10 @@ class Client:
 
         In a forked child it raises a RefusedError for a grant that the parent acquired.
         """
-        if self._inherited(key, owner, token):
+        if self._owners.inherited(key, owner):
             raise RefusedError(f'renew "{key}": a forked child cannot renew its parent\'s lease; renew it in the parent process', {"code": "invalid"})
         try:
             self._call("Renew", {"name": key, "owner": owner, "token": token, "ttl": ttl_ms}, self._timeout_ms)
-            self._note_acquirer(key, owner, token, ttl_ms)
             return True
         except RefusedError as error:
             if error.code == "lost":
@@ -212,15 +212,14 @@ class Client:
 
     def release(self, key: str, owner: str, token: int) -> None:
         """Frees the name. It does nothing when the grant is no longer the live one, or in a forked child when the parent acquired it."""
-        if self._inherited(key, owner, token):
+        if self._owners.inherited(key, owner):
             _log.warning('lease "%s" was not released: a forked child cannot release its parent\'s lease', key)
             return
         self._release(key, owner, token)
 
     def _release(self, key: str, owner: str, token: int, **fields: str) -> None:
         self._call("Release", {"name": key, "owner": owner, "token": token, **fields}, self._timeout_ms)
-        with _lock:
-            self._acquirers.pop((key, owner, token), None)
+        self._owners.forget(key, owner, token)
 
     def run(self, name: str, job: Callable[[Signal, Grant], T], *, ttl_ms: int = 15_000, margin_ms: int = 0, wait: bool = True,
             stop: threading.Event | None = None) -> T:
@@ -241,13 +240,14 @@ class Client:
         """
         if not 0 <= margin_ms <= ttl_ms / 2:
             raise ValueError(f"invalid margin_ms {margin_ms}: must be between 0 and half of ttl_ms (ttl_ms is {ttl_ms})")
-        owner = f"{socket.gethostname()[:60]}/{os.getpid()}/{uuid.uuid4()}"  # never used again, so no late message can meet a later grant
-        grant = self._wait(name, owner, ttl_ms, margin_ms, wait, stop)
+        grant = self._wait(name, ttl_ms, margin_ms, wait, stop)
+        owner = grant.owner
         signal, done, lock = Signal(lambda: check()), threading.Event(), threading.RLock()
         lost: list[RefusedError] = []
         tenure = signal._tenure = grant._tenure = _Tenure()
         tenure.extend(*grant._end)
         expired = f'lease "{name}" is lost: expired', {"name": name, "owner": owner, "token": grant.token, "reason": "expired", "code": "lost"}
+        forked = RefusedError(f'lease "{name}" stays with the parent process, which has forked', {**expired[1], "reason": "forked"})
         watched = time.monotonic(), 0.0  # when watch last ran, and how many seconds late
 
         def lose(message: str, detail: dict[str, Any]) -> None:
@@ -271,7 +271,7 @@ class Client:
         def check() -> None:
             if tenure.inherited():
                 if grant.remaining() <= 0:
-                    signal.abort(RefusedError(*expired))
+                    signal.abort(forked if guard.copied else RefusedError(*expired))
                 elif tenure.job_ended():
                     signal.abort(NotDoneError("the job of the parent process is ending", {}))
                 return
@@ -284,35 +284,48 @@ class Client:
 
         def watch() -> None:  # often, because waits stand still in a suspend
             nonlocal watched
-            while not done.wait(min(look(), 100) / 1000):
+            while not tenure.inherited() and not done.wait(min(look(), 100) / 1000):
                 now = time.monotonic()
                 watched = now, now - watched[0] - 0.1
+            if guard.copied:
+                signal.abort(forked)  # wakes the copy of the job
 
         def keep() -> None:
             try:
                 self._keep(grant, signal, done)
+            except InheritedOwnerError:
+                pass  # a forked child has a copy of this greenlet
             except RefusedError as error:
                 lose(str(error), error.detail)
 
-        threads = [threading.Thread(target=f, name=f"lease {name}", daemon=True) for f in (watch, keep)]
+        def end_copy() -> None:
+            grant._tenure = None
+            grant._over()
+
+        guard = JobGuard(end_copy)
+        threads = [new_thread(f, f"lease {name}") for f in (watch, keep)]
         for thread in threads:
             thread.start()
         exits, outcome = False, "failed"
         try:
             if stop is not None and stop.is_set():
                 raise NotDoneError(f'run "{name}": the stop event was set before the job started', {})
-            result = job(signal, grant)
+            result = guard.call(job, signal, grant)
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
                 raise TypeError(f"job returned {result!r}, which would run after the lease is released; pass a synchronous function that is not a generator")
-            outcome = "succeeded"
+            outcome = "" if result is NOTHING_RAN else "succeeded"
+            if guard.copied:
+                raise JobCopied
             return result
+        except JobCopied:
+            raise forked from None
         except (KeyboardInterrupt, SystemExit):
             exits = True
             raise
         finally:
             if not tenure.inherited():  # a forked child also gets here, while its parent still works under the lease
                 look()
-                if exits or threading.Event.is_set(signal):
+                if exits or super(Signal, signal).is_set():
                     outcome = "interrupted"
                 with lock:
                     done.set()
@@ -328,23 +341,17 @@ class Client:
                 elif not exits:
                     raise lost[0]
 
-    def _inherited(self, name: str, owner: str, token: int) -> bool:
-        """Reports whether another process acquired the grant, before a fork copied this client."""
-        entry = self._acquirers.get((name, owner, token))
-        return entry is not None and entry[0] != os.getpid()
+    def once(self, name: str, slot: datetime, job: Callable[[Signal, Grant], object], *, ttl_ms: int = 15_000, margin_ms: int = 0,
+             wait: bool = True, stop: threading.Event | None = None) -> bool:
+        """Runs job as run does, unless slot or a later one has run in any process. Returns whether it called job.
 
-    def _note_acquirer(self, name: str, owner: str, token: int, ttl_ms: float) -> None:
-        now = time.monotonic()
-        with _lock:
-            # A shorter TTL never shortens a grant, and a leader change restarts it.
-            _, until = self._acquirers.get((name, owner, token), (0, 0.0))
-            self._acquirers[name, owner, token] = os.getpid(), max(until, now + 2 * ttl_ms / 1000 + 60)
-            if len(self._acquirers) >= self._prune_at:
-                self._acquirers = {grant: entry for grant, entry in self._acquirers.items() if entry[1] > now}
-                self._prune_at = 2 * len(self._acquirers) + 64
+        slot is the scheduled time, with a time zone, and must be the same in all processes. It is recorded
+        in the lease's data before job starts, so it does not run again if job fails or its process dies.
+        """
+        return Once(self, name, slot, job).run(ttl_ms, margin_ms, wait, stop)
 
-    def _wait(self, name: str, owner: str, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> Grant:
-        held, stop = False, stop or threading.Event()
+    def _wait(self, name: str, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> Grant:
+        owner, held, stop = _new_owner(), False, stop or threading.Event()
         reported: object = None
         while not stop.is_set():
             try:
@@ -354,6 +361,8 @@ class Client:
                 if grant.remaining() > 0:
                     return grant
                 raise PerhapsDoneError(f'acquire "{name}": the grant expired before the response arrived', {})
+            except InheritedOwnerError:  # a forked child has a copy of this greenlet
+                owner, held = _new_owner(), False
             except LeaseError as error:
                 held = error.code == "held"
                 if not wait or isinstance(error, RefusedError) and not held:
@@ -374,12 +383,11 @@ class Client:
             try:
                 body, clock = self._call("Renew", request, grant.remaining(), grant.ttl_ms / 5, done)
                 grant._renewed(clock)
-                self._note_acquirer(grant.name, grant.owner, grant.token, grant.ttl_ms)
                 failing = False
                 if wanted := body.get("wantedBy"):
                     signal.abort(NotDoneError(f'handover of lease "{grant.name}" to "{wanted}" was requested', {}))
             except LeaseError as error:
-                if error.code == "lost":  # nothing else ends a lease before its deadline
+                if error.code == "lost" or isinstance(error, InheritedOwnerError):  # nothing else ends a lease before its deadline
                     raise
                 if not failing and (grant.remaining() <= 0 or not done.is_set()):
                     _log.warning('lease "%s" was not renewed: %s', grant.name, error)
@@ -391,7 +399,7 @@ class Client:
         token = body.get("token")
         if not isinstance(token, int) or not 0 < token < 2**53:
             raise PerhapsDoneError(f'acquire "{name}": the response has no valid fencing token', {})
-        self._note_acquirer(name, owner, token, body["ttl"])
+        self._owners.claim({**request, "token": token, "ttl": body["ttl"]})
         return Grant(name, owner, token, body["ttl"], clock, body.get("parked", 0))
 
     def _call(self, verb: str, request: dict[str, Any], timeout: float, attempt_timeout: float = 5_000,
@@ -400,23 +408,26 @@ class Client:
         clock, perhaps, attempt = _Clock(), False, 0
         while True:
             attempt += 1
-            address, left = self._addresses[0], timeout - clock.elapsed()
-            several = len(self._addresses) > 1 and attempt_timeout < timeout
+            address = None
             try:
+                address = self._addresses.choose(timeout - clock.elapsed(), attempt > 1, stop)
+                self._owners.claim(request)
+                left = timeout - clock.elapsed()
+                several = len(self._addresses) > 1 and attempt_timeout < timeout
                 return self._send(address, verb, request, max(min(attempt_timeout, left / 2 if several else left), 1), stop)
             except LeaseError as error:
                 if isinstance(error, RefusedError) or "faults" in error.detail:
                     raise
                 perhaps = perhaps or isinstance(error, PerhapsDoneError)
-                with _lock:
-                    if self._addresses[0] == address:
-                        self._addresses = self._addresses[1:] + [address]
+                if address is not None:
+                    self._addresses.demote(address)
+                self._owners.claim(request)  # a fork breaks the child's copy of the connection
                 pause = 0 if attempt < len(self._addresses) else min(10 * 2 ** min(attempt, 9), 250) * random.uniform(0.5, 1)
                 if (stop is not None and stop.is_set()) or clock.elapsed() + pause + 10 >= timeout:
                     raise (PerhapsDoneError if perhaps else NotDoneError)(f"{verb}: {error}", error.detail) from error
                 time.sleep(pause / 1000)
 
-    def _send(self, address: str, verb: str, request: dict[str, Any], timeout: float,
+    def _send(self, address: Endpoint, verb: str, request: dict[str, Any], timeout: float,
               stop: threading.Event | None) -> tuple[dict[str, Any], _Clock]:
         tls, server_name = file.load() if (file := self._tls_file) else self._tls
         clock, sent = _Clock(), False
@@ -427,11 +438,9 @@ class Client:
         }
         if self._cluster:
             headers["Raftlease-Cluster"] = self._cluster
-        connection = http.client.HTTPConnection(address, timeout=min(timeout, 5_000) / 1000)  # stop cannot end a connect or a handshake
+        connection = http.client.HTTPConnection(address.address, timeout=min(timeout, 5_000) / 1000)  # stop cannot end a connect or a handshake
         try:
-            connection.connect()
-            if tls is not None:
-                connection.sock = tls.wrap_socket(connection.sock, server_hostname=server_name or connection.host)
+            connect(connection, address, tls, server_name)
             sent = True
             connection.request("POST", f"/raftlease.v1.LeaseService/{verb}", json.dumps(request, ensure_ascii=False).encode(), headers)
             with selectors.DefaultSelector() as answer:
@@ -440,7 +449,7 @@ class Client:
                     if clock.elapsed() > timeout or (stop is not None and stop.is_set()):
                         raise TimeoutError(f"no response within {clock.elapsed():.0f} ms")
             response = connection.getresponse()
-            body = _parse(response.status, response.read(), address)
+            body = _parse(response.status, response.read(), str(address))
             cluster = response.getheader("Raftlease-Cluster", "")
             with _lock:
                 self._cluster = self._cluster or cluster
@@ -488,6 +497,10 @@ class _TLSFile:
                 tls.load_cert_chain(self._path)
                 return tls, name[0].decode()
         raise ValueError("no raftlease node certificate found")
+
+
+def _new_owner() -> str:
+    return f"{socket.gethostname()[:60]}/{os.getpid()}/{uuid.uuid4()}"  # never used again, so no late message can meet a later grant
 
 
 def _is_address(address: str) -> bool:

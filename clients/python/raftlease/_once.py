@@ -1,0 +1,134 @@
+"""Runs a job at most once for a scheduled time, by the same steps as Go's lease.Once.
+
+The holder reads the mark, stores it with the slot added, and only then calls the job. The cluster accepts that
+write only from the current holder, so no two calls can both find the slot open and mark it.
+"""
+
+from __future__ import annotations
+
+import base64
+import logging
+import threading
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from ._fork import lock
+from ._mark import SECOND, Mark, format_time, from_datetime, parse_mark
+from .errors import LeaseError, NotDoneError, RefusedError
+
+if TYPE_CHECKING:
+    from . import Client, Grant, Signal
+
+_log = logging.getLogger("raftlease")
+
+# The result of a job that had nothing to do. Its release records no outcome.
+NOTHING_RAN = object()
+
+_FIRST_PAUSE, _MAX_PAUSE = 0.02, 1.0  # seconds between two attempts
+_MARK_WAIT = 1.0  # seconds for which a call without wait lets the holder mark the slot
+_FAR_AHEAD = 24 * 3600 * SECOND  # a slot so far in the future that blocks earlier ones is an error
+_END_OF_TIME = from_datetime(datetime.max.replace(tzinfo=UTC))
+
+_calls: set[Once] = set()  # in flight in this process
+
+
+class Once:
+    """One call of Client.once."""
+
+    def __init__(self, client: Client, name: str, slot: datetime, job: Callable[[Signal, Grant], object]) -> None:
+        if not isinstance(slot, datetime) or slot.utcoffset() is None or not 0 < from_datetime(slot) <= _END_OF_TIME:
+            raise ValueError(f"invalid slot {slot!r}: expected a datetime with a time zone, such as datetime(2026, 12, 24, 18, tzinfo=UTC)")
+        self._client, self._name, self._slot, self._job = client, name, from_datetime(slot), job
+        self._marking = False  # the slot may be marked, so an error is final
+        self._ran = False
+        self._superseded = False
+
+    def run(self, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> bool:
+        with lock:
+            for other in _calls:
+                other._yield_to(self)
+            _calls.add(self)
+        try:
+            return self._compete(ttl_ms, margin_ms, wait, stop)
+        finally:
+            with lock:
+                _calls.discard(self)
+
+    def _yield_to(self, later: Once) -> None:
+        """Gives up a slot that still waits when a later one is due, so that an overrun leaves no backlog of stale slots."""
+        if (later._client, later._name) == (self._client, self._name) and self._slot < later._slot <= _now():
+            self._superseded = True
+
+    def _compete(self, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> bool:
+        # It polls instead of joining the wait queue, because it can return as soon as the holder has marked the slot.
+        pause, held_since = _FIRST_PAUSE, 0.0
+        reported: str | None = ""
+        stop = stop or threading.Event()
+        while not stop.is_set():
+            try:
+                if self._is_open(self._read_mark(stop)):
+                    self._client.run(self._name, self._work, ttl_ms=ttl_ms, margin_ms=margin_ms, wait=False, stop=stop)
+                return self._ran
+            except LeaseError as error:
+                if self._marking or error.code == "invalid":
+                    raise
+                if self._superseded:
+                    self._log_superseded()
+                    return False
+                held = error.code == "held"
+                held_since = held_since or time.monotonic()
+                if not wait and (not held or time.monotonic() - held_since > _MARK_WAIT):
+                    raise
+                if reported != error.code and not stop.is_set():
+                    reported = error.code
+                    _log.log(logging.INFO if held else logging.WARNING, 'waiting for lease "%s": %s', self._name, error)
+            stop.wait(pause)
+            pause = min(2 * pause, _MAX_PAUSE)
+        raise NotDoneError(f'once "{self._name}": the stop event was set before the job started', {})
+
+    def _work(self, signal: Signal, grant: Grant) -> object:
+        mark = self._read_mark(signal)
+        if not self._is_open(mark):
+            return NOTHING_RAN
+        if signal.is_set():
+            raise NotDoneError(f'once "{self._name}": interrupted before the job started: {signal.reason}', {})
+        data = base64.b64encode(mark.add(self._slot).encode()).decode()
+        request = {"name": self._name, "owner": grant.owner, "token": grant.token, "data": data}
+        self._marking = True
+        self._client._call("Put", request, grant.remaining(), grant.ttl_ms / 5)
+        if grant.remaining() <= 0:
+            return NOTHING_RAN  # run raises the loss
+        self._ran = True
+        return self._job(signal, grant)
+
+    def _read_mark(self, stop: threading.Event) -> Mark:
+        try:
+            body, _ = self._client._call("Get", {"name": self._name}, self._client._timeout_ms, stop=stop)
+        except RefusedError as error:
+            if error.code == "not_found":
+                return Mark()
+            raise
+        return parse_mark(base64.b64decode(body.get("data") or ""))
+
+    def _is_open(self, mark: Mark) -> bool:
+        """Reports whether the job is to run, and logs a slot that was skipped."""
+        now = _now()
+        if mark.is_open(self._slot, now):
+            if self._superseded:
+                self._log_superseded()
+            return not self._superseded
+        reason = mark.why_skipped(self._slot, now)
+        if reason is not None:
+            if mark.latest > self._slot and mark.latest - now > _FAR_AHEAD:
+                raise RefusedError(f'once "{self._name}": {reason}', {"code": "invalid"})
+            _log.warning('lease "%s" skipped a run: %s', self._name, reason)
+        return False
+
+    def _log_superseded(self) -> None:
+        _log.warning('lease "%s" skipped a run: slot %s was still waiting when a later slot was due', self._name, format_time(self._slot))
+
+
+def _now() -> int:
+    return from_datetime(datetime.fromtimestamp(time.time(), UTC))

@@ -1,0 +1,71 @@
+"""The client for asyncio.
+
+Each call runs the blocking Client in a thread of its own. So renewals do not depend on the event loop, and jobs
+do not occupy the loop's default executor, which it needs for getaddrinfo.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+from collections.abc import Awaitable, Callable
+from datetime import datetime
+from typing import TypeVar
+
+from . import Client, Grant
+from ._async_job import AsyncJob, call_in_thread
+
+__all__ = ["AsyncClient"]
+
+T = TypeVar("T")
+
+
+class AsyncClient:
+    """Has the arguments, results and errors of Client. It is not bound to one event loop, and needs no closing."""
+
+    def __init__(
+        self,
+        addresses: list[str],
+        *,
+        timeout_ms: int = 10_000,
+        tls: ssl.SSLContext | None = None,
+        server_name: str = "",
+        tls_file: str | os.PathLike[str] | None = None,
+    ) -> None:
+        self._client = Client(addresses, timeout_ms=timeout_ms, tls=tls, server_name=server_name, tls_file=tls_file)
+
+    def set_tls(self, tls: ssl.SSLContext, server_name: str = "") -> None:
+        """Replaces the credentials for all later calls. Leases that are held stay valid."""
+        self._client.set_tls(tls, server_name)
+
+    async def acquire(self, key: str, owner: str, ttl_ms: int) -> Grant | None:
+        """Returns a grant, or None while another owner holds the name. A cancelled call may still be granted the lease."""
+        return await call_in_thread(key, lambda: self._client.acquire(key, owner, ttl_ms))
+
+    async def renew(self, key: str, owner: str, token: int, ttl_ms: int) -> bool:
+        """Extends a grant to ttl_ms from now. Returns False if it is lost."""
+        return await call_in_thread(key, lambda: self._client.renew(key, owner, token, ttl_ms))
+
+    async def release(self, key: str, owner: str, token: int) -> None:
+        """Frees the name. It does nothing if the grant has already ended."""
+        await call_in_thread(key, lambda: self._client.release(key, owner, token))
+
+    async def run(self, name: str, job: Callable[[Grant], Awaitable[T]], *, ttl_ms: int = 15_000, margin_ms: int = 0, wait: bool = True) -> T:
+        """Awaits job(grant) in the calling task while this process holds the lease, and returns its result.
+
+        If the lease is lost, job is cancelled, and run raises a RefusedError with the code "lost" whatever job
+        does. A handover also cancels job, and run raises a NotDoneError unless job returns. If the task is
+        cancelled, run releases the lease after job has ended, and then raises CancelledError.
+        """
+        bridge = AsyncJob(job)
+        await bridge.run(name, lambda: self._client.run(name, bridge.hold, ttl_ms=ttl_ms, margin_ms=margin_ms, wait=wait, stop=bridge.stop))
+        return bridge.result
+
+    async def once(
+        self, name: str, slot: datetime, job: Callable[[Grant], Awaitable[object]], *, ttl_ms: int = 15_000, margin_ms: int = 0, wait: bool = True
+    ) -> bool:
+        """Awaits job as run does, unless slot or a later one has run in any process. Returns whether it called job."""
+        bridge = AsyncJob(job)
+        return await bridge.run(
+            name, lambda: self._client.once(name, slot, bridge.hold, ttl_ms=ttl_ms, margin_ms=margin_ms, wait=wait, stop=bridge.stop)
+        )
