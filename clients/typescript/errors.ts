@@ -17,6 +17,9 @@ export interface Fault {
   allowed: string;
 }
 
+// A process can load both the CommonJS and the ES module build. This key lets instanceof accept the errors of either.
+const kind = Symbol.for("raftlease.error");
+
 /** One of the three below. */
 export abstract class LeaseError extends Error {
   constructor(message: string, readonly detail: Detail) {
@@ -26,6 +29,12 @@ export abstract class LeaseError extends Error {
 
   get code(): string | undefined {
     return this.detail.code;
+  }
+
+  /** @internal */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    const key = Object.getOwnPropertyDescriptor(this.prototype, kind)?.value;
+    return key ? Object(value)[key] === true : Function.prototype[Symbol.hasInstance].call(this, value);
   }
 }
 
@@ -37,3 +46,8 @@ export class NotDoneError extends LeaseError {}
 
 /** Nobody knows whether it was done. Repeat the call. */
 export class PerhapsDoneError extends LeaseError {}
+
+for (const [name, { prototype }] of Object.entries({ LeaseError, RefusedError, NotDoneError, PerhapsDoneError })) {
+  const key = Symbol.for(`raftlease.${name}`);
+  Object.defineProperties(prototype, { [kind]: { value: key }, [key]: { value: true } });
+}

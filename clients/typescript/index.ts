@@ -12,7 +12,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
 import { types } from "node:util";
 import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from "node:worker_threads";
+import { Addresses, type Endpoint } from "./addresses.js";
 import { LeaseError, NotDoneError, PerhapsDoneError, RefusedError, type Detail } from "./errors.js";
+import { nothingRan, OnceRunner } from "./once.js";
 
 export { LeaseError, NotDoneError, PerhapsDoneError, RefusedError, type Detail, type Fault } from "./errors.js";
 
@@ -122,7 +124,8 @@ interface Patience {
 
 /** Asks a cluster. It connects at the first call, and keeps no process alive. */
 export class Client {
-  readonly #addresses: string[]; // the first is asked, and goes to the end when it does not answer
+  readonly #addresses: Addresses;
+  readonly #onceRunner: OnceRunner;
   readonly #timeoutMs: number;
   readonly #logger: Logger;
   readonly #agents = { http: new http.Agent({ keepAlive: true }), https: new https.Agent({ keepAlive: true }) };
@@ -131,8 +134,8 @@ export class Client {
 
   /** @param addresses of members, as "host:port" */
   constructor(addresses: string[], options: Options = {}) {
-    this.#addresses = Array.isArray(addresses) ? addresses.map((address) => address.trim()).filter(Boolean) : [];
-    if (this.#addresses.length === 0 || !this.#addresses.every((address) => /^[^/]+:\d+$/.test(address) && URL.canParse(`http://${address}`))) {
+    const given = Array.isArray(addresses) ? addresses.map((address) => address.trim()).filter(Boolean) : [];
+    if (given.length === 0 || !given.every((address) => /^[^/]+:\d+$/.test(address) && URL.canParse(`http://${address}`))) {
       throw new TypeError(`invalid addresses ${JSON.stringify(addresses)}: expected a non-empty array of "host:port" strings, such as ["10.0.0.1:7400"]`);
     }
     const { tls, tlsFile } = options;
@@ -140,6 +143,10 @@ export class Client {
     this.#timeoutMs = options.timeoutMs ?? 10_000;
     this.#logger = options.logger ?? console;
     this.#tls = tlsFile === undefined ? () => tls : followTLSFile(tlsFile, this.#logger);
+    this.#addresses = new Addresses(given, () => this.#tls());
+    this.#onceRunner = new OnceRunner(this, this.#logger, async (verb, request, patience) => {
+      return (await this.#call(verb, request, { timeoutMs: this.#timeoutMs, ...patience })).body;
+    });
   }
 
   /** Replaces the credentials, or the tlsFile, for all later calls. Leases that are held stay valid. */
@@ -159,8 +166,9 @@ export class Client {
 
   /** Makes a grant last for ttlMs from now on. False when it is no longer the live one. */
   async renew(key: string, owner: string, token: number, ttlMs: number): Promise<boolean> {
+    if (token === 0) return false; // no grant has it
     try {
-      await this.#call("Renew", { name: key, owner, token, ttl: ttlMs }, { timeoutMs: this.#timeoutMs });
+      await this.#call("Renew", { name: key, owner, token, ttl: wholeMs(ttlMs) }, { timeoutMs: this.#timeoutMs });
       return true;
     } catch (error) {
       if (error instanceof RefusedError && error.code === "lost") return false;
@@ -170,6 +178,7 @@ export class Client {
 
   /** Frees the name. It does nothing when the grant is no longer the live one. */
   async release(key: string, owner: string, token: number): Promise<void> {
+    if (token === 0) return;
     await this.#call("Release", { name: key, owner, token }, { timeoutMs: this.#timeoutMs });
   }
 
@@ -225,7 +234,7 @@ export class Client {
     try {
       const result = await job(stop.signal, grant);
       if (types.isGeneratorObject(result)) throw new TypeError("job returned a generator, which would run after the lease is released; pass a regular or async function");
-      outcome = "succeeded";
+      outcome = result === nothingRan ? "" : "succeeded";
       return result;
     } catch (error) {
       look();
@@ -246,6 +255,16 @@ export class Client {
         this.#logger.warn(`raftlease: lease "${name}" was not released and stays held until it expires: ${error.message}`);
       });
     }
+  }
+
+  /**
+   * Runs job as run does, unless slot or a later one has run in any process. Resolves to whether it called job.
+   *
+   * slot is the scheduled time, and must be the same in all processes. It is recorded in the lease's data
+   * before job starts, so it does not run again if job fails or its process dies.
+   */
+  once(name: string, slot: Date, job: (signal: AbortSignal, grant: Grant) => unknown, options: RunOptions = {}): Promise<boolean> {
+    return this.#onceRunner.once(name, slot, job, options);
   }
 
   async #wait(name: string, owner: string, ttlMs: number, marginMs: number, wait: boolean, signal?: AbortSignal): Promise<Grant> {
@@ -298,7 +317,7 @@ export class Client {
   /** Returns the request with which another thread can renew grant. */
   #renewal({ name, owner, token, ttlMs }: Grant): Renewal {
     const body = JSON.stringify({ name, owner, token, ttl: ttlMs });
-    return { addresses: this.#addresses, tls: this.#tls(), cluster: this.#cluster, body, attemptMs: Math.ceil(ttlMs / 10) };
+    return { addresses: this.#addresses.withFallbacks(), tls: this.#tls(), cluster: this.#cluster, body, attemptMs: Math.ceil(ttlMs / 10) };
   }
 
   /** Returns the body of a successful reply from this client's cluster, and throws for any other reply. */
@@ -310,7 +329,7 @@ export class Client {
   }
 
   async #acquire(name: string, owner: string, ttl: number, wait: boolean, patience: Patience): Promise<Grant> {
-    const { body, clock } = await this.#call("Acquire", { name, owner, ttl, wait }, patience);
+    const { body, clock } = await this.#call("Acquire", { name, owner, ttl: wholeMs(ttl), wait }, patience);
     if (!Number.isSafeInteger(body.token) || body.token < 1) throw new PerhapsDoneError(`acquire "${name}": the response has no valid fencing token`, {});
     return new Grant(name, owner, body.token, body.ttl, clock, body.parked);
   }
@@ -320,15 +339,16 @@ export class Client {
     const clock = new Clock();
     let perhaps = false;
     for (let attempt = 1; ; attempt++) {
-      const address = this.#addresses[0]!;
-      const left = timeoutMs - clock.elapsed();
-      const several = this.#addresses.length > 1 && attemptMs < timeoutMs;
+      let address: Endpoint | undefined;
       try {
+        address = await this.#addresses.choose(timeoutMs - clock.elapsed(), attempt > 1, signal);
+        const left = timeoutMs - clock.elapsed();
+        const several = this.#addresses.length > 1 && attemptMs < timeoutMs;
         return await this.#send(address, verb, request, Math.max(Math.min(attemptMs, several ? left / 2 : left), 1), signal);
       } catch (error) {
         if (!(error instanceof LeaseError) || error instanceof RefusedError || error.detail.faults) throw error;
         perhaps ||= error instanceof PerhapsDoneError;
-        if (this.#addresses[0] === address) this.#addresses.push(this.#addresses.shift()!);
+        if (address) this.#addresses.demote(address);
         const pause = attempt < this.#addresses.length ? 0 : Math.min(10 * 2 ** attempt, 250) * (0.5 + Math.random() / 2);
         if (signal?.aborted || clock.elapsed() + pause + 10 >= timeoutMs) {
           throw new (perhaps ? PerhapsDoneError : NotDoneError)(`${verb}: ${error.message}`, error.detail);
@@ -338,7 +358,7 @@ export class Client {
     }
   }
 
-  #send(address: string, verb: string, request: object, timeoutMs: number, signal?: AbortSignal): Promise<Answer> {
+  #send({ host, ip, label: address }: Endpoint, verb: string, request: object, timeoutMs: number, signal?: AbortSignal): Promise<Answer> {
     const clock = new Clock();
     const tls = this.#tls();
     return new Promise((resolve, reject) => {
@@ -348,12 +368,13 @@ export class Client {
         reject(new (sent ? PerhapsDoneError : NotDoneError)(`${address}: ${error.message || error}`, {}));
       };
       const headers: http.OutgoingHttpHeaders = {
+        Host: host,
         "Content-Type": "application/json",
         "Connect-Timeout-Ms": Math.ceil(timeoutMs - Math.min(timeoutMs / 8, 100)), // the member answers before this client stops listening
       };
       if (this.#cluster) headers["Raftlease-Cluster"] = this.#cluster;
-      const url = `${tls ? "https" : "http"}://${address}/raftlease.v1.LeaseService/${verb}`;
-      const call = (tls ? https : http).request(url, { ...tls, method: "POST", agent: this.#agents[tls ? "https" : "http"], headers, signal });
+      const url = `${tls ? "https" : "http"}://${host}/raftlease.v1.LeaseService/${verb}`;
+      const call = (tls ? https : http).request(url, { ...tls, hostname: ip, method: "POST", agent: this.#agents[tls ? "https" : "http"], headers, signal });
       const timer = setTimeout(() => call.destroy(new Error(`no response within ${Math.round(timeoutMs)} ms`)), timeoutMs);
       call.on("error", fail);
       call.on("socket", (socket) => {
@@ -379,6 +400,11 @@ export class Client {
   }
 }
 
+/** Rounds a TTL up, because the cluster accepts only whole milliseconds. Other types are left for it to validate. */
+function wholeMs(ttlMs: number): number {
+  return typeof ttlMs === "number" ? Math.ceil(ttlMs) : ttlMs;
+}
+
 /** Extends grant by the response to a renewal, and stops the job if a handover is requested. */
 function applyRenewal(grant: Grant, { body, clock }: Answer, stop: AbortController): void {
   grant.renewed(clock);
@@ -401,7 +427,7 @@ interface TimedReply extends Reply {
 
 /** Everything that is needed to send one renewal. */
 interface Renewal {
-  addresses: string[];
+  addresses: Endpoint[];
   tls: https.RequestOptions | undefined;
   cluster: string;
   body: string;
@@ -490,9 +516,10 @@ function backupThread(load: (id: string) => any): void {
       renew(): void {
         const sent = order!;
         if (this.now() >= sent.end) return;
-        const none = { address: sent.addresses[failures % sent.addresses.length]!, status: 0, cluster: "", text: "", steady: this.now(), wall: Date.now() };
+        const endpoint = sent.addresses[failures % sent.addresses.length]!;
+        const none = { address: endpoint.label, status: 0, cluster: "", text: "", steady: this.now(), wall: Date.now() };
         busy = true;
-        this.send(sent, none).catch(() => none).then((reply) => {
+        this.send(sent, endpoint, none).catch(() => none).then((reply) => {
           busy = false;
           port.postMessage(reply);
           if (reply.status === 200 && reply.cluster === sent.cluster) order = undefined;
@@ -500,12 +527,12 @@ function backupThread(load: (id: string) => any): void {
           this.plan();
         });
       },
-      send({ tls, cluster, body, attemptMs }: Renewal, none: TimedReply): Promise<TimedReply> {
-        const headers = { "Content-Type": "application/json", "Connect-Timeout-Ms": attemptMs, "Raftlease-Cluster": cluster };
-        const options = Object.assign({}, tls, { method: "POST", agent: false, headers, signal: AbortSignal.timeout(attemptMs) });
+      send({ tls, cluster, body, attemptMs }: Renewal, { host, ip }: Endpoint, none: TimedReply): Promise<TimedReply> {
+        const headers = { Host: host, "Content-Type": "application/json", "Connect-Timeout-Ms": attemptMs, "Raftlease-Cluster": cluster };
+        const options = Object.assign({}, tls, { hostname: ip, method: "POST", agent: false, headers, signal: AbortSignal.timeout(attemptMs) });
         const scheme = tls ? "https" : "http";
         return new Promise((resolve, reject) => {
-          load(`node:${scheme}`).request(`${scheme}://${none.address}/raftlease.v1.LeaseService/Renew`, options, (response: http.IncomingMessage) => {
+          load(`node:${scheme}`).request(`${scheme}://${host}/raftlease.v1.LeaseService/Renew`, options, (response: http.IncomingMessage) => {
             const reply = Object.assign({}, none, { status: response.statusCode!, cluster: String(response.headers["raftlease-cluster"] ?? "") });
             response.setEncoding("utf8").on("data", (text) => { reply.text += text; });
             response.on("end", () => resolve(reply)).on("error", reject);
