@@ -216,19 +216,15 @@ func holds(t *testing.T, interpreter, file string) {
 
 func TestPython(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("there is no python3")
-	}
-	holds(t, "python3", "holder.py")
-	asks(t, "python3", "vectors.py")
+	python := requirePython(t, "ssl")
+	holds(t, python, "holder.py")
+	asks(t, python, "vectors.py")
 }
 
 // The program knows an interface of three methods, which the client has to have (tsc).
 func TestTypeScript(t *testing.T) {
 	t.Parallel()
-	if exec.Command("npm", "--version").Run() != nil || exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run() != nil {
-		t.Skip("there is no Node.js 20 or later with npm")
-	}
+	requireNode(t)
 	dist := t.TempDir()
 	for _, args := range [][]string{
 		{"npm", "--prefix", typescript, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},

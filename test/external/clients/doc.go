@@ -1,3 +1,7 @@
-// Package clients runs the Python and TypeScript clients against three real nodes, with the test
-// vectors of clients/vectors.json, while the leader is killed. It needs Python, Node.js and npm.
+// Package clients tests the Python and TypeScript clients against three real nodes. It replays
+// clients/vectors.json while the leader is killed. It also installs each client outside the checkout,
+// and runs the tests in python/ and node/ on that installation, with gunicorn, gevent, uvicorn,
+// APScheduler, Jest, tsc, esbuild and node-cron.
+//
+// A test skips if a program is missing, and fails instead if CI is set.
 package clients
