@@ -75,9 +75,33 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 	formed.Servers = known
 	if again := m.forming == formed.Cluster; !again && len(list) > 1 {
 		m.forming = formed.Cluster
+		m.announce()
 		return id, false, nil
 	}
 	return formed, true, nil
+}
+
+// News returns a channel that receives when the next call of Enter may get further, so that founders
+// need not wait for their next attempt.
+func (m *Membership) News() <-chan struct{} { return m.news }
+
+func (m *Membership) announce() {
+	select {
+	case m.news <- struct{}{}:
+	default:
+	}
+}
+
+// noticeFounder announces a probe from a founder that has just started, or has formed the cluster.
+// It is called while this node is in no cluster. Probes from founders that the last round reached
+// are no news, or two waiting founders would wake each other without a pause.
+func (m *Membership) noticeFounder(probe Probe) {
+	m.mu.Lock()
+	_, reached := m.reached[probe.From.Disk]
+	m.mu.Unlock()
+	if len(m.cfg.Cluster.Founders()) > 0 && probe.From.Disk != "" && probe.From.Disk != m.Self() && (!reached || probe.Cluster != "") {
+		m.announce()
+	}
 }
 
 // checkShared refuses a founder's address that leads to several nodes, such as the name of a

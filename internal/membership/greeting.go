@@ -84,6 +84,9 @@ func (m *Membership) Greet(probe Probe) Greeting {
 		member, _ := r.Members().Has(from.Disk)
 		g.Standby = g.Leads && member && m.isComplete()
 	}
+	if id.Cluster == "" {
+		m.noticeFounder(probe)
+	}
 	if cluster == "" { // a later process of a member may be elsewhere
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -115,8 +115,9 @@ func (m *Membership) busy(r *replica.Replica) bool {
 	due := m.changeDue || m.leaving
 	m.changeDue = false
 	m.mu.Unlock()
-	member, _ := r.Members().Has(m.Self())
-	return !member || r.Leader() == "" || !m.book.identity().Member || due && r.Serves()
+	member, voter := r.Members().Has(m.Self())
+	starting := !voter && !m.Standby() && time.Since(m.began) < greetPause // a rollout waits until it knows its role
+	return !member || starting || r.Leader() == "" || !m.book.identity().Member || due && r.Serves()
 }
 
 // step greets the others and does the next thing there is to do. more says that there

@@ -61,6 +61,7 @@ type Membership struct {
 	// may take long to answer.
 	deciding   chan struct{}
 	due        chan struct{}    // capacity 1: see hurry
+	news       chan struct{}    // capacity 1: see News
 	locating   chan whereabouts // gets the answer that Enter or Keep waits for; nil when none is due
 	forming    string           // the cluster that Enter was about to form, for the next call
 	vacant     time.Time        // since when Enter has found the record without a cluster that goes on, at every look
@@ -125,7 +126,7 @@ func New(cfg Config) *Membership {
 		process: rand.Uint64(), began: time.Now(), led: time.Now(), deciding: make(chan struct{}, 1), due: make(chan struct{}, 1),
 		heard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
 		denied: map[string]string{}, problems: map[string]string{}, warned: map[string]heardWarnings{},
-		unfound: errors.New("the registry has not answered yet"),
+		news: make(chan struct{}, 1), unfound: errors.New("the registry has not answered yet"),
 	}
 	if !wildcard(cfg.Listen) {
 		m.address, m.verified = cfg.Listen, true

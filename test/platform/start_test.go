@@ -1,0 +1,50 @@
+package platform
+
+import (
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+// Founders form their cluster when the last one starts, whichever that is, and not at their next attempt.
+func TestFounders_FormWithoutAPause(t *testing.T) {
+	for last, name := range []string{"first", "second", "third"} {
+		t.Run("the "+name+" starts last", func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				var pods []*pod
+				for range 3 {
+					pods = append(pods, p.create(func(one *pod) { one.cfg.Cluster = cluster.Founders("10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400") }))
+				}
+				for i := range pods {
+					time.Sleep(210 * time.Millisecond)
+					p.run(pods[(last+1+i)%3])
+				}
+				time.Sleep(50 * time.Millisecond)
+				for _, one := range pods {
+					if s := one.Status(); s.Cluster == "" {
+						t.Errorf("%s is in no cluster: %s", one.name, s.Waiting)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The addresses of deleted pods drop packets. A new pod does not wait for them in each of its rounds.
+func TestRollout_NewPodsStartPromptly(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.add(3)
+		p.voters(3)
+		for range 5 {
+			began := time.Now()
+			p.add(1, func(one *pod) { one.unlisted = 1500 * time.Millisecond })
+			took := time.Since(began)
+			t.Logf("started after %v", took)
+			if took > 2500*time.Millisecond {
+				t.Error("want at most 2.5 s")
+			}
+			p.remove(atOnce, p.pods[0])
+		}
+	})
+}
