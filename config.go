@@ -141,25 +141,22 @@ type Quota struct {
 	Data int
 }
 
-// Timing selects the Raft timeouts, and so how quickly a silent leader is replaced. All timeouts grow
-// under CPU load.
+// Timing selects how quickly a silent leader is replaced. The timeout grows with the distance to the
+// leader, and while the process is short of CPU.
 type Timing int
 
 const (
-	// TimingDefault suspects a leader after 1.2 s without a heartbeat.
+	// TimingDefault suspects a leader after 1 s without a heartbeat.
 	TimingDefault Timing = iota
-	// TimingFast suspects it after 0.35 s. Use it on hosts that are never starved of CPU.
+	// TimingFast suspects it after 0.25 s. Use it on hosts that are never starved of CPU.
 	TimingFast
 )
 
-// timeouts gives an election more time than the start of one: a vote takes two writes on
-// two disks, one after the other, and those may all be slow at once.
 func (t Timing) timeouts() replica.Timeouts {
-	const ms = time.Millisecond
 	if t == TimingFast {
-		return replica.Timeouts{Heartbeat: 200 * ms, Election: 600 * ms, LeaderLease: 100 * ms, Commit: 20 * ms, Pause: 75 * ms}
+		return replica.Timeouts{Silence: 250 * time.Millisecond, Commit: 20 * time.Millisecond}
 	}
-	return replica.Timeouts{Heartbeat: 500 * ms, Election: 1500 * ms, LeaderLease: 500 * ms, Commit: 50 * ms, Pause: 350 * ms}
+	return replica.Timeouts{Silence: time.Second, Commit: 50 * time.Millisecond}
 }
 
 const (

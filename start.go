@@ -54,8 +54,8 @@ func open(cfg Config, on host.Host) (*Node, error) {
 
 // start opens everything from the disk up.
 func (n *Node) start() error {
-	n.lag = lag.New(n.cfg.Timing.timeouts().Heartbeat)
-	n.background.Go(func() { n.lag.Run(n.ctx, n.host.Yield, func() { n.onceFormed((*replica.Replica).Adapt) }) })
+	n.lag = lag.New(n.host.Yield)
+	n.background.Go(func() { n.lag.Run(n.ctx) })
 	storeOptions := raftstore.Options{
 		Node: n.cfg.ID, WriteLimit: n.cfg.DiskTimeout, Extra: n.lag.OwnExtra, Clock: n.host.Holder, Failed: n.fail, Logger: n.log,
 		Slow:     func() { n.onceFormed((*replica.Replica).DiskIsSlow) },
@@ -106,6 +106,7 @@ func (n *Node) start() error {
 		Store: n.store, Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters,
 		FirstToken: n.cfg.FirstToken, Date: n.host.Date, Calls: n.peers, Lag: n.lag, Logger: n.log,
 		Reads: raftstore.NewestLevel - n.host.Behind, Certified: func() bool { return secure.NodeOf(n.proof) != "" },
+		Credentials: n.credentials,
 	})
 	n.monitor = monitor.New(monitor.Config{
 		Node: n, Calls: n.calls, Members: n.members, Store: n.store, Lag: n.lag, History: n.history,

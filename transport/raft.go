@@ -149,7 +149,7 @@ func (r *Raft) Consumer() <-chan raft.RPC { return r.received }
 // AppendEntries implements raft.Transport.
 func (r *Raft) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	r.led.Store(q.Term)
-	return r.NetworkTransport.AppendEntries(id, at, q, a)
+	return r.insist(func() error { return r.NetworkTransport.AppendEntries(id, at, q, a) })
 }
 
 // RequestVote implements raft.Transport.
@@ -167,8 +167,9 @@ func (r *Raft) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.Timeo
 	return r.insist(func() error { return r.NetworkTransport.TimeoutNow(id, at, q, a) })
 }
 
-// insist repeats a request about an election until it has had a new connection, or has taken the time of one message. Those
-// in the pool may have ended long ago, with a restart of the member. raft asks once, so each would cost an election.
+// insist repeats a request until it has had a new connection, or has taken the time of one message. The
+// pooled connections may have been reset long ago, and each would otherwise cost a heartbeat or a vote.
+// Raft tolerates a duplicate of any message.
 func (r *Raft) insist(request func() error) (err error) {
 	cfg := r.streams.cfg
 	for began, left := time.Now(), cfg.MaxPool; ; left-- {

@@ -1,11 +1,13 @@
 // Package lag measures the scheduling delay of this process and the response times of its peers, so
-// that timeouts can adapt to load. [Meter.Run] and [Meter.Observe] collect the samples, and
-// [Meter.Extra] returns how much to add to a timeout.
+// that timeouts can adapt to load.
 //
 // An embedded node shares the Go scheduler with its service. A goroutine that the network or a disk
 // wakes waits behind every runnable goroutine, about 10 ms each, so a busy service delays each step
-// of a request. A fixed timeout would either expire then or make every failover slow. No guarantee
-// depends on any timeout that this package extends.
+// of a request. A fixed timeout would either expire then or make every failover slow.
+//
+// [Meter.Extra] remembers recent delays, and suits a timeout that must be chosen in advance, such as
+// that of a request. [Meter.Allowance] measures the present delay, and suits a decision that must not
+// depend on the past, such as whether a leader has failed.
 package lag
 
 import (
@@ -20,110 +22,74 @@ import (
 )
 
 const (
-	probePause  = time.Second           // between two measurements of the scheduling delay
-	updatePause = 50 * time.Millisecond // between two updates while a measurement is overdue
-	peakTime    = 15 * time.Second      // a delay is remembered for one to two such periods, as load comes in bursts
-	peerTime    = 10 * time.Second      // after which a peer's samples are forgotten
+	probePause = time.Second      // between two measurements of the scheduling delay
+	peakTime   = 15 * time.Second // a delay is remembered for one to two such periods, as load comes in bursts
+	peerTime   = 15 * time.Second // after which a round trip is forgotten
+	maxSamples = 16               // per peer
 
 	// A timeout has to allow for this many scheduling delays, or for this many of a peer's samples.
 	delaysPerTimeout  = 8
 	samplesPerTimeout = 3
 
+	slack    = 500 * time.Millisecond // for which every timeout allows without an extension
 	maxExtra = 10 * time.Second
 )
 
 // Meter holds the measurements of one node. It is safe for concurrent use. A nil Meter extends nothing.
 type Meter struct {
-	base time.Duration
+	yield func()
 
 	mu      sync.Mutex
-	yield   func()           // see Run
 	probing time.Time        // when the current probe was due
 	last    time.Duration    // the latest delay
 	peaks   [2]time.Duration // of this period and the one before
 	period  time.Time        // when this period began
-	peers   map[string]*samples
+	peers   map[string]samples
 }
 
-// samples are the latest times that a peer took.
-type samples struct {
-	ring   [16]time.Duration
-	latest int       // index in ring
-	at     time.Time // when the first sample of that slot ended
+// samples are a peer's latest round trips, the oldest first.
+type samples []sample
+
+type sample struct {
+	took  time.Duration
+	ended time.Time
 }
 
-// New returns a Meter for a node whose failure detection takes base when nothing is slow.
-func New(base time.Duration) *Meter {
-	return &Meter{base: base, period: time.Now(), peers: map[string]*samples{}}
-}
-
-// Run measures the scheduling delay until ctx ends. yield waits for a turn behind all runnable
-// goroutines; nil means runtime.Gosched. Run calls update around each measurement and, from another
-// goroutine, while one is overdue: under a sudden load, the first one takes longer than base.
-func (m *Meter) Run(ctx context.Context, yield func(), update func()) {
+// New returns a Meter. yield waits for a turn behind all runnable goroutines; nil means runtime.Gosched.
+func New(yield func()) *Meter {
 	if yield == nil {
 		yield = runtime.Gosched
 	}
-	for {
+	return &Meter{yield: yield, period: time.Now(), peers: map[string]samples{}}
+}
+
+// Run measures the scheduling delay once per second, until ctx ends. A measurement counts while it is
+// overdue, because under a sudden load the first one takes long.
+func (m *Meter) Run(ctx context.Context) {
+	for ctx.Err() == nil {
 		// Of the timers that expire together, only the last one's goroutine runs ahead of those that wait.
 		pause := clock.UntilTick(probePause) + 50*time.Microsecond
 		m.mu.Lock()
-		m.yield, m.probing = yield, time.Now().Add(pause)
+		m.probing = time.Now().Add(pause)
 		m.mu.Unlock()
 		select {
 		case <-time.After(pause):
+			m.yield()
 		case <-ctx.Done():
-			m.measured() // or the probe would count as overdue for ever
-			return
 		}
-		update() // the timer itself may have been late
-		stop := repeat(updatePause, update)
-		yield()
-		stop()
 		m.measured()
-		update()
 	}
 }
 
-// Probe measures the scheduling delay now. Run measures it only once per second, so call
-// Probe before acting on a timeout that a sudden load could explain.
-func (m *Meter) Probe() {
+// Allowance measures the scheduling delay now, and returns how much longer to wait for a message
+// that is due. seen is a delay that the caller has just observed itself, such as that of a timer.
+func (m *Meter) Allowance(seen time.Duration) time.Duration {
 	if m == nil {
-		return
+		return 0
 	}
-	m.mu.Lock()
-	yield, began := m.yield, time.Now()
-	m.mu.Unlock()
-	if yield != nil {
-		yield()
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.last = max(m.last, time.Since(began))
-}
-
-// repeat calls f at every interval until stop is called. Go runs the goroutine of an expired timer
-// ahead of those that are waiting, so f is usually on time in a busy process too.
-func repeat(interval time.Duration, f func()) (stop func()) {
-	var mu sync.Mutex
-	var timer *time.Timer
-	stopped := false
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(interval, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if !stopped {
-			f()
-			timer.Reset(interval)
-		}
-	})
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		stopped = true
-		timer.Stop()
-	}
+	began := time.Now()
+	m.yield()
+	return min(delaysPerTimeout*max(seen, time.Since(began)), maxExtra)
 }
 
 // measured ends a probe. One long delay is a pause of the process, so only two in a row make a peak.
@@ -136,10 +102,13 @@ func (m *Meter) measured() {
 	}
 	delay := max(0, now.Sub(m.probing))
 	m.peaks[0], m.last, m.probing = max(m.peaks[0], min(delay, m.last)), delay, time.Time{}
-	maps.DeleteFunc(m.peers, func(_ string, s *samples) bool { return now.Sub(s.at) > peerTime })
+	for id, all := range m.peers {
+		m.peers[id] = slices.DeleteFunc(all, func(s sample) bool { return now.Sub(s.ended) > peerTime })
+	}
+	maps.DeleteFunc(m.peers, func(_ string, all samples) bool { return len(all) == 0 })
 }
 
-// Observe notes how long a peer took: a round trip, or the gap between two messages of a leader.
+// Observe records the duration of a round trip to a peer.
 // Samples that overlap in time count as one: when a partition heals, every request that it held back
 // reports the length of that one outage.
 func (m *Meter) Observe(peer string, took time.Duration) {
@@ -148,16 +117,24 @@ func (m *Meter) Observe(peer string, took time.Duration) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.peers[peer]
-	if s == nil {
-		s = &samples{}
-		m.peers[peer] = s
+	all := m.peers[peer]
+	if last := len(all) - 1; last >= 0 && took > time.Since(all[last].ended) {
+		all[last].took = max(all[last].took, took)
+		return
 	}
-	if took <= time.Since(s.at) {
-		s.latest, s.at = (s.latest+1)%len(s.ring), time.Now()
-		s.ring[s.latest] = 0
+	if len(all) == maxSamples {
+		all = slices.Delete(all, 0, 1)
 	}
-	s.ring[s.latest] = max(s.ring[s.latest], took)
+	m.peers[peer] = append(all, sample{took, time.Now()})
+}
+
+// secondLongest ignores the longest round trip, which may be a short outage.
+func (all samples) secondLongest() time.Duration {
+	var first, second time.Duration
+	for _, s := range all {
+		first, second = max(first, s.took), max(second, min(first, s.took))
+	}
+	return second
 }
 
 // Delay returns the highest scheduling delay that has lasted in the past 15 to 30 s.
@@ -171,17 +148,12 @@ func (m *Meter) Delay() time.Duration {
 }
 
 // Extra returns what to add to a timeout that covers this process and any peer.
-func (m *Meter) Extra() time.Duration { return m.extra(func(string) bool { return true }) }
-
-// ExtraFor returns what to add to a timeout that covers this process and one peer.
-func (m *Meter) ExtraFor(peer string) time.Duration {
-	return m.extra(func(id string) bool { return id == peer })
-}
+func (m *Meter) Extra() time.Duration { return m.extra(true) }
 
 // OwnExtra returns what to add to a timeout that covers this process alone.
-func (m *Meter) OwnExtra() time.Duration { return m.extra(func(string) bool { return false }) }
+func (m *Meter) OwnExtra() time.Duration { return m.extra(false) }
 
-func (m *Meter) extra(counts func(peer string) bool) time.Duration {
+func (m *Meter) extra(withPeers bool) time.Duration {
 	if m == nil {
 		return 0
 	}
@@ -192,12 +164,10 @@ func (m *Meter) extra(counts func(peer string) bool) time.Duration {
 		delay = max(delay, time.Since(m.probing))
 	}
 	need := delaysPerTimeout * min(delay, maxExtra)
-	for id, s := range m.peers {
-		if counts(id) {
-			sorted := s.ring
-			slices.Sort(sorted[:])
-			need = max(need, samplesPerTimeout*sorted[len(sorted)-2]) // the longest may be a short outage
+	if withPeers {
+		for _, s := range m.peers {
+			need = max(need, samplesPerTimeout*s.secondLongest())
 		}
 	}
-	return min(max(0, need-m.base), maxExtra)
+	return min(max(0, need-slack), maxExtra)
 }

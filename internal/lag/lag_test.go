@@ -12,29 +12,35 @@ import (
 
 const ms = time.Millisecond
 
-// running calls f with a meter whose probes take delay, and the Extra that it last announced.
-func running(t *testing.T, f func(m *Meter, delay, announced *atomic.Int64)) {
+// running calls f with a meter whose probes take delay.
+func running(t *testing.T, f func(m *Meter, delay *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
-		m := New(500 * ms)
-		var delay, announced atomic.Int64
-		go m.Run(t.Context(), func() { time.Sleep(time.Duration(delay.Load())) }, func() { announced.Store(int64(m.Extra())) })
+		var delay atomic.Int64
+		m := New(func() { time.Sleep(time.Duration(delay.Load())) })
+		go m.Run(t.Context())
 		time.Sleep(time.Second + ms)
-		f(m, &delay, &announced)
+		f(m, &delay)
 	})
 }
 
 func TestMeter_SuddenLoad(t *testing.T) {
-	running(t, func(m *Meter, delay, announced *atomic.Int64) {
+	running(t, func(m *Meter, delay *atomic.Int64) {
 		if m.Extra() != 0 {
 			t.Errorf("an idle process adds %v", m.Extra())
 		}
 		delay.Store(int64(800 * ms))
 		time.Sleep(clock.UntilTick(probePause) + 201*ms)
-		if got := time.Duration(announced.Load()); got < time.Second {
+		if got := m.Extra(); got < time.Second {
 			t.Errorf("adds %v before the first probe has returned", got)
+		}
+		if got := m.Allowance(0); got != 8*800*ms {
+			t.Errorf("allows %v under load", got)
 		}
 		time.Sleep(2 * time.Second)
 		delay.Store(0)
+		if got := m.Allowance(0); got != 0 {
+			t.Errorf("allows %v right after the load", got)
+		}
 		time.Sleep(10 * time.Second)
 		if m.Delay() != 800*ms || m.Extra() != 5900*ms {
 			t.Errorf("between two bursts: delay %v, extra %v", m.Delay(), m.Extra())
@@ -47,7 +53,7 @@ func TestMeter_SuddenLoad(t *testing.T) {
 }
 
 func TestMeter_OnePauseIsForgotten(t *testing.T) {
-	running(t, func(m *Meter, delay, _ *atomic.Int64) {
+	running(t, func(m *Meter, delay *atomic.Int64) {
 		delay.Store(int64(5 * time.Second))
 		time.Sleep(time.Second)
 		delay.Store(0)
@@ -59,7 +65,7 @@ func TestMeter_OnePauseIsForgotten(t *testing.T) {
 }
 
 func TestMeter_SlowPeer(t *testing.T) {
-	running(t, func(m *Meter, _, _ *atomic.Int64) {
+	running(t, func(m *Meter, _ *atomic.Int64) {
 		if m.Observe("slow", time.Second); m.Extra() != 0 {
 			t.Errorf("one slow sample adds %v", m.Extra())
 		}
@@ -71,11 +77,15 @@ func TestMeter_SlowPeer(t *testing.T) {
 		for range 100 {
 			m.Observe("fast", ms)
 		}
-		if m.Extra() != 2500*ms || m.ExtraFor("slow") != 2500*ms || m.ExtraFor("fast") != 0 || m.OwnExtra() != 0 {
-			t.Errorf("any %v, slow %v, fast %v, own %v", m.Extra(), m.ExtraFor("slow"), m.ExtraFor("fast"), m.OwnExtra())
+		if m.Extra() != 2500*ms || m.OwnExtra() != 0 {
+			t.Errorf("with peers %v, without %v", m.Extra(), m.OwnExtra())
 		}
-		if time.Sleep(11 * time.Second); m.Extra() != 0 {
-			t.Errorf("a peer that has gone adds %v", m.Extra())
+		for range 4 {
+			time.Sleep(5 * time.Second)
+			m.Observe("slow", ms)
+		}
+		if m.Extra() != 0 {
+			t.Errorf("a peer that has recovered adds %v", m.Extra())
 		}
 	})
 }

@@ -27,7 +27,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 	m.mu.Lock()
 	m.replica = r
 	m.mu.Unlock()
-	var greeted, connected time.Time
+	var greeted time.Time
 	lowered := time.Now()
 	silent := newSilences(m.log)
 	for ctx.Err() == nil {
@@ -37,10 +37,6 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 			if leader != m.Self() || r.Serves() {
 				m.waitFor("")
 			}
-		}
-		if r.Leader() != "" && isDue(connected, greetPause) {
-			r.Connect()
-			connected = time.Now()
 		}
 		if time.Since(lowered) >= lowerPause {
 			r.LowerCeiling()

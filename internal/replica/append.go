@@ -1,13 +1,10 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/raftlease/raftlease/internal/clock"
 )
 
 // commitLook is the time between two looks whether an entry is committed that a server
@@ -21,22 +18,14 @@ const commitLook = 2 * time.Millisecond
 // entries that need it. So an append that fails returns when the server answers again, and
 // an outage is one failure.
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
 	<-t.started
-	if heartbeat {
-		if !t.r.leadsIn(req.Term) {
-			return raft.ErrLeadershipLost // a heartbeat of a former leader would put the next election off
-		}
-		return t.beat(t.peer(id, req.Term), req, res)
-	}
 	if len(req.Entries) > 0 {
 		if err := t.r.untilDue(string(id), req); err != nil {
-			time.Sleep(commitLook) // a raft that stops makes no pauses of its own, and a transfer repeats the append
 			return err
 		}
 	}
 	f := t.peer(id, req.Term)
-	if skip, err := t.rest(f, req); skip || err != nil {
+	if skip, err := t.holdIdleAppend(f, req); skip || err != nil {
 		*res = raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry, Success: skip}
 		return err
 	}
@@ -47,7 +36,6 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, re
 		t.r.untilAnswers(string(id))
 	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
 		t.accepted(f, req)
-		t.r.follows.Store(string(id), time.Now())
 	}
 	return err
 }
@@ -56,75 +44,10 @@ func (t *raftTransport) send(id raft.ServerID, at raft.ServerAddress, req *raft.
 	began := time.Now()
 	err := t.Transport.AppendEntries(id, at, req, res)
 	if err == nil {
-		now := time.Now()
-		t.r.contacts.Store(string(id), now)
+		t.r.detector.Responded(string(id))
 		if len(req.Entries) == 0 { // entries take the time of a disk and of the bandwidth
-			t.r.cfg.Lag.Observe(string(id), now.Sub(began))
+			t.r.cfg.Lag.Observe(string(id), time.Since(began))
 		}
-	}
-	return err
-}
-
-// A rest lasts at most longestRest, and then ends on a tick of restPause.
-const (
-	longestRest = 10 * time.Second
-	restPause   = time.Second
-)
-
-// rest holds back an append that tells f nothing new, and reports whether it need not be sent at all.
-//
-// raft repeats the commit index to every server once per commit timeout, for ever. It sets no timer while
-// it waits here, and its heartbeats continue. A new entry ends the rest, and raft then needs the answer
-// at once. It gets the previous one, on which no commit, vote or quorum check depends.
-func (t *raftTransport) rest(f *peer, req *raft.AppendEntriesRequest) (skip bool, err error) {
-	t.mu.Lock()
-	if len(req.Entries) > 0 || f.missed || f.settled != req.PrevLogEntry || t.stored != req.PrevLogEntry {
-		t.mu.Unlock()
-		return false, nil
-	}
-	woken := make(chan bool, 1)
-	f.resting = woken
-	t.mu.Unlock()
-	if change := t.r.Change(); t.r.leadsIn(req.Term) {
-		select {
-		case skip = <-woken:
-		case <-change:
-		case <-time.After(longestRest - restPause + clock.UntilTick(restPause)):
-		case <-t.r.ctx.Done():
-		}
-	}
-	if !t.r.leadsIn(req.Term) {
-		return false, raft.ErrLeadershipLost
-	}
-	return skip, nil
-}
-
-// wake ends the rest of f. skip says that an entry follows. t.mu is held.
-func (f *peer) wake(skip bool) {
-	if f.resting != nil {
-		f.resting <- skip
-		f.resting = nil
-	}
-}
-
-// wakeAll ends every rest. stored is the index of a new last entry, or 0 to send the appends that rest.
-func (t *raftTransport) wakeAll(stored uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stored = cmp.Or(stored, t.stored)
-	for _, f := range t.peers {
-		f.wake(stored > 0)
-	}
-}
-
-// beat sends a heartbeat. A server that misses one may have restarted and lost its commit index.
-func (t *raftTransport) beat(f *peer, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	err := t.send(f.id, raft.ServerAddress(f.id), req, res)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if f.missed = err != nil || !res.Success; f.missed {
-		f.settled = 0
-		f.wake(false)
 	}
 	return err
 }

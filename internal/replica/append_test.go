@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"io"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +29,7 @@ func leads(t *testing.T) *Replica {
 	if err := raft.BootstrapCluster(c, store, store, snaps, trans, raft.Configuration{Servers: members("a", "n1")}); err != nil {
 		t.Fatal(err)
 	}
-	r := &Replica{}
+	r := &Replica{ctx: t.Context(), changed: make(chan struct{})}
 	var err error
 	if r.raft, err = raft.NewRaft(c, noFSM{}, store, store, snaps, trans); err != nil {
 		t.Fatal(err)
@@ -121,78 +120,5 @@ func TestReplica_AppendsNothingInALaterTerm(t *testing.T) {
 		if err := <-due; !errors.Is(err, raft.ErrLeadershipLost) {
 			t.Errorf("raft has stopped: %v, want %v", err, raft.ErrLeadershipLost)
 		}
-	})
-}
-
-// silentPeer votes and answers heartbeats, and takes no entries.
-type silentPeer struct{ *raft.InmemTransport }
-
-func (silentPeer) RequestVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, res *raft.RequestVoteResponse) error {
-	res.Term, res.Granted = q.Term, true
-	return nil
-}
-
-func (silentPeer) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	if res.Success = true; len(q.Entries) > 0 {
-		return io.EOF
-	}
-	return nil
-}
-
-// heldTerm takes a second to store a term above 2.
-type heldTerm struct{ *raft.InmemStore }
-
-func (s heldTerm) SetUint64(key []byte, term uint64) error {
-	if term > 2 {
-		time.Sleep(time.Second)
-	}
-	return s.InmemStore.SetUint64(key, term)
-}
-
-// counted ends the replication of a raft that has tried more than most appends.
-type counted struct {
-	*raftTransport
-	tried *atomic.Int32
-	most  int32
-}
-
-func (c counted) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	if c.tried.Add(1) > c.most {
-		res.Term = q.Term + 1
-		return nil
-	}
-	return c.raftTransport.AppendEntries(id, at, q, res)
-}
-
-// A leader is stopped while it hands over to a server that lacks entries, and its main loop is still busy. raft
-// then repeats the append without its own pauses.
-func TestReplica_DoesNotSpinWhenItStopsInATransfer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, own := raft.NewInmemTransport("a")
-		_, other := raft.NewInmemTransport("b")
-		other.Connect("a", own)
-		r := &Replica{log: hclog.NewNullLogger(), ctx: t.Context(), cfg: Config{Self: "a", Transport: silentPeer{own},
-			Timeouts: Timeouts{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second, Commit: time.Second}}}
-		c, trans := r.raftConfig(), counted{newRaftTransport(r), new(atomic.Int32), 10_000}
-		c.PreVoteDisabled = true
-		store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-		err := raft.BootstrapCluster(c, store, store, snaps, own, Voters("a", "b"))
-		if err == nil {
-			r.raft, err = raft.NewRaft(c, noFSM{}, store, heldTerm{store}, snaps, trans)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		trans.start()
-		defer trans.end()
-		<-r.raft.LeaderCh()
-		r.raft.LeadershipTransferToServer("b", "b")
-		time.Sleep(100 * time.Millisecond)
-		go other.RequestVote("a", "a", &raft.RequestVoteRequest{RPCHeader: fromB, Term: 3, LeadershipTransfer: true}, &raft.RequestVoteResponse{})
-		synctest.Wait()
-		if err := r.raft.Shutdown().Error(); err != nil || trans.tried.Load() > trans.most {
-			t.Errorf("stopped with %v after more than %d appends", err, trans.tried.Load()-1)
-		}
-		time.Sleep(time.Minute) // for the request to give up
 	})
 }

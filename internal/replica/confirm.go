@@ -51,7 +51,14 @@ func (r *Replica) confirmer(term uint64) func(context.Context) error {
 		self: r.cfg.Self, promised: r.Promised, servers: r.latestIn(term), asker: r.cfg.Peers.Confirmer, start: r.wg.Go, lag: r.cfg.Lag,
 		patience: time.NewTimer(aloneLimit), promises: make(chan uint64, 1),
 	}
-	return func(ctx context.Context) error { return q.confirm(ctx, term) }
+	return func(ctx context.Context) error {
+		r.detector.Calling()
+		err := q.confirm(ctx, term)
+		if err == nil {
+			r.detector.Answered()
+		}
+		return err
+	}
 }
 
 // confirm returns nil when a majority of the voters said so. It reads one

@@ -13,49 +13,63 @@ import (
 
 // deliver gives raft one message at a time, so that the log is as it was looked at.
 func (t *raftTransport) deliver() {
-	answer := make(chan raft.RPCResponse, 1)
 	for {
-		var rpc raft.RPC
 		select {
-		case rpc = <-t.next:
-		case <-t.ctx.Done():
-			return
-		}
-		if c, ok := rpc.Command.(campaign); ok {
-			if t.r.raft.State() != raft.Follower || t.r.raft.CurrentTerm() != c.term {
-				continue
-			}
-			rpc = timeoutNow()
-		}
-		asker := rpc.RespChan
-		switch q := rpc.Command.(type) {
-		case *raft.AppendEntriesRequest:
-			rpc.Command = behind(t.r.snapshotIndex(), *q)
-		case *raft.InstallSnapshotRequest:
-			if t.r.has(q.LastLogIndex, q.LastLogTerm) {
-				t.work.Go(func() { t.r.skip(rpc) })
-				continue
-			}
-		}
-		rpc.RespChan = answer
-		select {
-		case t.received <- rpc:
-		case <-t.ctx.Done():
-			return
-		}
-		select {
-		case a := <-answer:
-			asker <- a
-			// The log stands on that snapshot, and the machine does not. A start restores it.
-			if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() {
-				if t.r.ctx.Err() == nil { // else Close has ended the restore
-					t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", a.Error))
-				}
+		case rpc := <-t.next:
+			if !t.deliverOne(rpc) {
 				return
 			}
 		case <-t.ctx.Done():
 			return
 		}
+	}
+}
+
+// deliverOne passes a message to raft and its response to the sender. It reports whether raft can go on.
+func (t *raftTransport) deliverOne(rpc raft.RPC) bool {
+	switch q := rpc.Command.(type) {
+	case localCommand:
+		q.run()
+		return true
+	case *raft.RequestVoteRequest:
+		return t.deliverVote(rpc, *q)
+	case *raft.AppendEntriesRequest:
+		rpc.Command = behind(t.r.snapshotIndex(), *q)
+	case *raft.InstallSnapshotRequest:
+		if t.r.has(q.LastLogIndex, q.LastLogTerm) {
+			t.work.Go(func() { t.r.skip(rpc) })
+			return true
+		}
+	}
+	a, ok := t.exchange(rpc)
+	if !ok {
+		return false
+	}
+	rpc.RespChan <- a
+	// The log stands on that snapshot, and the machine does not. A start restores it.
+	if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() {
+		if t.r.ctx.Err() == nil { // else Close has ended the restore
+			t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", a.Error))
+		}
+		return false
+	}
+	return true
+}
+
+// exchange passes a message to raft and waits for its response. It reports false if raft has stopped.
+// Only deliver's goroutine calls it.
+func (t *raftTransport) exchange(rpc raft.RPC) (raft.RPCResponse, bool) {
+	rpc.RespChan = t.responses
+	select {
+	case t.received <- rpc:
+	case <-t.ctx.Done():
+		return raft.RPCResponse{}, false
+	}
+	select {
+	case a := <-t.responses:
+		return a, true
+	case <-t.ctx.Done():
+		return raft.RPCResponse{}, false
 	}
 }
 

@@ -92,7 +92,7 @@ func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
 	_, leader.InmemTransport = raft.NewInmemTransport("a")
 	r := &Replica{log: hclog.NewNullLogger(), cfg: Config{
 		Self: "a", Store: store, Transport: leader, Failed: func(err error) { leader.failed <- err },
-		Timeouts: Timeouts{Heartbeat: time.Hour, Election: time.Hour, LeaderLease: time.Minute, Commit: time.Second},
+		Timeouts: Timeouts{Silence: time.Hour, Commit: time.Second},
 	}}
 	r.ctx, r.cancel = context.WithCancel(t.Context())
 	c, trans := r.raftConfig(), newRaftTransport(r)
@@ -236,4 +236,23 @@ func TestReplica_TellsItsTermForASnapshotThatItHas(t *testing.T) {
 	if got := (<-answer).Response.(*raft.InstallSnapshotResponse).Term; got != 4 {
 		t.Errorf("got term %d, want 4", got)
 	}
+}
+
+// A snapshot that has stalled must not block raft once its sender has started another.
+func TestReplica_AbortsASupersededSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, leader := follows(t, noFSM{})
+		stalled, _ := io.Pipe()
+		defer stalled.Close()
+		leader.send(raft.RPC{Reader: stalled, Command: &raft.InstallSnapshotRequest{
+			RPCHeader: fromB, SnapshotVersion: 1, Term: 3, LastLogIndex: 20, LastLogTerm: 3,
+			Configuration: raft.EncodeConfiguration(Voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
+		}})
+		taken := false
+		go func() { taken = leader.installs(3, 30)() }()
+		synctest.Wait()
+		if !taken {
+			t.Error("the second snapshot waits for the first")
+		}
+	})
 }

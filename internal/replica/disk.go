@@ -38,7 +38,11 @@ func (r *Replica) DiskIsSlow() {
 // Snapshot takes one that leaves so many entries in the log. It bounds the log by
 // its size, where raft counts entries.
 func (r *Replica) Snapshot(trailing uint64) {
-	r.configure(func(c *raft.Config) { c.TrailingLogs = trailing })
+	conf := r.raft.ReloadableConfig()
+	conf.TrailingLogs = trailing
+	if err := r.raft.ReloadConfig(conf); err != nil {
+		r.log.Warn("cannot set the length of the log", "err", err)
+	}
 	if err := r.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		r.log.Warn("cannot take snapshot", "err", err)
 	}

@@ -21,6 +21,6 @@
 //     TTLs within the bound in the cluster record, and transfer.go and disk.go transfer leadership.
 //   - The wrapper around Raft's transport, see docs/design/raft-workarounds.md: transport.go and
 //     deliver.go handle incoming messages, and append.go outgoing ones. early.go replicates an entry
-//     while the leader still writes it, crash.go starts an election when the leader has crashed,
-//     silence.go when it is silent, and timeouts.go extends Raft's timeouts under load.
+//     while the leader still writes it, and idle.go suppresses appends that carry no news.
+//   - Package failover's access to Raft: election.go for the local server, remote.go for the others.
 package replica

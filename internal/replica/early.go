@@ -42,9 +42,11 @@ type peer struct {
 	next  *raft.AppendEntriesRequest // without entries, to follow all that it has accepted; nil when more is under way
 	early *earlyAppend               // that raft has not sent yet, or nil
 
+	matched    uint64    // the last index that it has accepted near the end of the log
+	acceptedAt time.Time // when it did so
+
 	settled uint64    // its last index, if it is known to have committed that; otherwise 0
-	resting chan bool // capacity 1: ends the wait of an append, see rest; may be nil
-	missed  bool      // the last heartbeat failed
+	held    chan bool // capacity 1: releases the append that holdIdleAppend holds; may be nil
 }
 
 // earlyAppend is one that was sent before raft did.
@@ -75,7 +77,17 @@ func (t *raftTransport) accepted(f *peer, req *raft.AppendEntriesRequest) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f.next = &next
+	f.next, f.matched, f.acceptedAt = &next, next.PrevLogEntry, time.Now()
+}
+
+// progress returns the last index that a server has accepted near the end of the log in term, and when.
+func (t *raftTransport) progress(id string, term uint64) (matched uint64, at time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if f := t.peers[raft.ServerID(id)]; f != nil && f.term == term {
+		return f.matched, f.acceptedAt
+	}
+	return 0, time.Time{}
 }
 
 // sendEarly sends a leader's new entries to the voters that have accepted all earlier ones in its term.
@@ -129,7 +141,8 @@ func (t *raftTransport) sendInTurn(f *peer, req *raft.AppendEntriesRequest, res 
 	began := time.Now()
 	err := t.send(f.id, raft.ServerAddress(f.id), req, res)
 	t.mu.Lock()
-	if f.settled = 0; err != nil { // an early append would hang in a dial, and raft behind it when the server is back
+	f.settled = 0
+	if err != nil { // an early append would hang in a dial, and raft behind it when the server is back
 		f.next = nil
 	} else if res.Success && len(req.Entries) == 0 && req.LeaderCommitIndex == req.PrevLogEntry {
 		f.settled = req.PrevLogEntry

@@ -106,7 +106,7 @@ func (f *randomFollower) restart() error {
 	_, f.leader.InmemTransport = raft.NewInmemTransport("a")
 	r := &Replica{log: hclog.NewNullLogger(), ctx: context.Background(), cfg: Config{
 		Self: "a", Store: store, Transport: f.leader, Failed: func(err error) { panic(err) },
-		Timeouts: Timeouts{Heartbeat: time.Hour, Election: time.Hour, LeaderLease: time.Minute, Commit: time.Second},
+		Timeouts: Timeouts{Silence: time.Hour, Commit: time.Second},
 	}}
 	c := r.raftConfig()
 	c.TrailingLogs = f.rng.Uint64N(6)

@@ -121,11 +121,11 @@ func (r *Replica) Metrics() *granter.Metrics { return r.metrics }
 
 // Contact returns when a member last answered this server as its leader, which asks
 // several times in a second; zero for never.
-func (r *Replica) Contact(id string) time.Time {
-	at, _ := r.contacts.Load(id)
-	contact, _ := at.(time.Time)
-	return contact
-}
+func (r *Replica) Contact(id string) time.Time { return r.detector.LastResponse(id) }
+
+// UnreachableLeader returns the ID of the leader if its heartbeats arrive but calls to it fail, and ""
+// otherwise.
+func (r *Replica) UnreachableLeader() string { return r.detector.UnreachableLeader() }
 
 // Ready waits until this server has a vote, or standby says that it needs none, and
 // operations can be carried out, as far as it knows.

@@ -71,10 +71,14 @@ func (m Members) Voters() int {
 
 // VoterIDs returns the ids of those that have a vote, in order.
 func (m Members) VoterIDs() []string {
-	return slices.Sorted(slices.Values(slices.DeleteFunc(m.All(), func(id string) bool {
-		_, voter := m.Has(id)
-		return !voter
-	})))
+	var ids []string
+	for _, s := range m.servers {
+		if s.Suffrage == raft.Voter {
+			ids = append(ids, string(s.ID))
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // others returns the ids of the voters but for this one.
@@ -180,16 +184,18 @@ func (r *Replica) Remove(ctx context.Context, id string, basis Members) error {
 
 // change waits for a change until ctx ends. Every change has to pass here, see latestIn.
 func (r *Replica) change(ctx context.Context, propose func() raft.IndexFuture) error {
-	if !r.Serves() {
+	if !r.Serves() || !r.proposals.enter() {
 		return granter.ErrNotLeader
 	}
 	if n := r.changes.Load(); n%2 == 1 || !r.changes.CompareAndSwap(n, n+1) {
+		r.proposals.leave()
 		return granter.ErrNotLeader
 	}
 	done := make(chan error, 1)
 	r.wg.Go(func() {
 		err := propose().Error() // comes also when this server leads no more
 		r.changes.Add(1)
+		r.proposals.leave()
 		done <- err
 	})
 	select {

@@ -39,14 +39,15 @@ type operation struct {
 	caller Caller
 	done   func(Result, error)
 
-	sent     lease.Anchor
-	started  time.Duration   // when a Remote operation started, on Config.Granter
-	delay    time.Duration   // from then to the start of its latest attempt
-	change   <-chan struct{} // Replica.changed when the attempt began
-	pause    time.Duration   // before the next attempt
-	failedAt time.Time       // when an attempt last failed; zero if none has
-	unknown  bool            // an attempt may have been carried out
-	late     *time.Timer     // cancels a Remote operation that began after leader.outOfTouch was set
+	sent      lease.Anchor
+	started   time.Duration   // when a Remote operation started, on Config.Granter
+	delay     time.Duration   // from then to the start of its latest attempt
+	change    <-chan struct{} // Replica.changed when the attempt began
+	pause     time.Duration   // before the next attempt
+	failedAt  time.Time       // when an attempt last failed; zero if none has
+	forwarded bool            // the latest attempt went to another server
+	unknown   bool            // an attempt may have been carried out
+	late      *time.Timer     // cancels a Remote operation that began after leader.outOfTouch was set
 
 	// Guarded by Replica.mu.
 	entry   *list.Element // in Replica.operations
@@ -94,6 +95,10 @@ func (o *operation) try() {
 	case o.req.Verb == granter.Acquire && (o.req.Wait || !o.failedAt.IsZero()):
 		o.delay = r.cfg.Granter() - o.started
 	}
+	o.forwarded = id != r.cfg.Self
+	if o.forwarded && !o.req.Wait {
+		r.detector.Calling()
+	}
 	r.startAt(attempt, id, o.req, o.tried)
 }
 
@@ -113,6 +118,9 @@ func (o *operation) tried(a granter.Answer, err error) {
 		// last attempt only. The time before that attempt is no lease time either: the attempt starts or
 		// restarts the TTL. It is measured on a clock that never runs fast, so the client still stops first (G4).
 		a.Parked += o.delay
+		if o.forwarded {
+			o.r.detector.Answered()
+		}
 		o.finish(Result{a, o.sent}, err)
 	}
 }

@@ -39,6 +39,7 @@ func (r *Replica) do(ctx context.Context, req granter.Request) (Result, error) {
 // follower is a replica that knows who leads and has no raft.
 func follower(far *leaderFar) *Replica {
 	r := &Replica{cfg: Config{Self: "a", Peers: far, Holder: clock.System(), Operating: context.Background()}, changed: make(chan struct{})}
+	newRaftTransport(r)
 	r.leader = leader{id: "b", ctx: context.Background(), end: func() {}}
 	return r
 }

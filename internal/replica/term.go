@@ -50,9 +50,6 @@ func (r *Replica) serveTerms() {
 		if g, err = r.takeOver(); err != nil {
 			r.log.Debug("start serving as leader", "err", err)
 			retry.Reset(takeOverPause)
-			if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-				r.startProbe()
-			}
 		}
 	}
 }
@@ -69,7 +66,7 @@ func (r *Replica) takeOver() (*granter.Granter, error) {
 		Term:    term,
 		Clock:   r.cfg.Granter,
 		Confirm: r.confirmer(term),
-		Log:     raftLog{r.raft},
+		Log:     raftLog{r.raft, &r.proposals},
 		Quota:   r.cfg.Quota,
 		Ended:   r.cfg.Machine.Ended,
 		Metrics: r.metrics,
@@ -160,20 +157,27 @@ func (r *Replica) Use() (use granter.Use, leads bool) {
 }
 
 // raftLog lets a granter append to raft's log.
-type raftLog struct{ raft *raft.Raft }
+type raftLog struct {
+	raft *raft.Raft
+	gate *proposalGate
+}
 
 // appendTimeout is the longest time until an entry is in raft's queue.
 const appendTimeout = 2 * time.Second
 
-// Append implements granter.Log. Of raft's errors only these three say that
+// Append implements granter.Log. Of raft's errors only these two say that
 // nothing was appended.
 func (l raftLog) Append(entry []byte) (wait func() ([]state.Result, error)) {
+	if !l.gate.enter() {
+		return func() ([]state.Result, error) { return nil, errors.Join(granter.ErrNotAppended, errTransferring) }
+	}
 	f := l.raft.Apply(entry, appendTimeout)
 	return func() ([]state.Result, error) {
+		defer l.gate.leave()
 		switch err := f.Error(); {
 		case errors.Is(err, raft.ErrNotLeader):
 			return nil, errors.Join(granter.ErrNotAppended, granter.ErrTermOver, err)
-		case errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		case errors.Is(err, raft.ErrEnqueueTimeout):
 			return nil, errors.Join(granter.ErrNotAppended, err)
 		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 			return nil, errors.Join(granter.ErrTermOver, err)

@@ -5,20 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlease/raftlease/internal/granter"
-	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
 )
 
 const (
-	followLimit   = 500 * time.Millisecond // for the one who is to lead
-	transferLimit = 2 * time.Second        // longer than raft's own
-	transferLook  = 2 * time.Millisecond
-	stuckTransfer = 3 * time.Second // after which a failed transfer must be over
+	followLimit   = 500 * time.Millisecond // for the target to respond, and again for it to catch up
+	transferLimit = 2 * time.Second        // for its election
+	transferPoll  = 2 * time.Millisecond
 )
 
 // Transfer hands leadership to the voter to, or with "" to any other one, and
@@ -66,50 +65,99 @@ func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	return r.yield(ctx, term, voters)
 }
 
-// yield hands over to the first of the voters that follows: while raft waits for one that
-// does not, it refuses every entry. Two transfers at a time would look like one that never
-// ends.
+// yield hands leadership to the first of the voters that is replicating.
+//
+// raft's own transfer ends at its election timeout, which never comes here, so these are the steps of
+// section 3.10 of Ongaro's dissertation: stop proposing, let the target catch up, and send TimeoutNow.
 func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error {
-	if r.probing.Load() || !r.yielding.CompareAndSwap(false, true) {
+	if !r.yielding.CompareAndSwap(false, true) {
 		return granter.ErrNotLeader
 	}
 	defer r.yielding.Store(false)
-	to := r.firstToFollow(ctx, voters)
+	to := r.firstToFollow(ctx, term, voters)
 	if to == "" {
 		return granter.ErrNotLeader
 	}
-	r.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
-	if r.stepsDown(ctx, term) {
+	defer r.proposals.close()()
+	// If the leader's own disk is slow, this wait ends at its limit. The target has received the entries
+	// regardless (see sendEarly), and otherwise it merely loses the election.
+	poll(ctx, followLimit+r.cfg.Lag.Extra(), func() bool {
+		matched, _ := r.transport.progress(to, term)
+		return !r.leadsIn(term) || r.proposals.idle() && matched >= r.raft.LastIndex()
+	})
+	if !r.leadsIn(term) {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return granter.ErrNotLeader
+	}
+	r.transport.sendTimeoutNow(to)
+	if poll(ctx, transferLimit+2*r.cfg.Lag.Extra(), func() bool { return !r.leadsIn(term) }) {
 		return nil
 	}
 	if ctx.Err() == nil {
 		r.log.Warn("leadership transfer timed out", "to", r.cfg.Server(to).Node, "waited", transferLimit)
-		r.startProbe()
 	}
 	return lease.ErrUnknownOutcome
 }
 
-// firstToFollow returns the server that is the first to store what this leader sends, or to
-// say that it has it; "" when none does soon. One that answers other questions may have a
-// snapshot to store first.
-func (r *Replica) firstToFollow(ctx context.Context, servers []string) string {
-	ctx, cancel := context.WithTimeout(ctx, followLimit+r.cfg.Lag.Extra())
-	defer cancel()
-	look := time.NewTicker(transferLook)
-	defer look.Stop()
-	for began := time.Now(); ; {
+// firstToFollow returns the server that is the first to accept an append at the end of the log, or ""
+// if none does soon. A server that responds to other requests may have to store a snapshot first.
+func (r *Replica) firstToFollow(ctx context.Context, term uint64, servers []string) (first string) {
+	began := time.Now()
+	poll(ctx, followLimit+r.cfg.Lag.Extra(), func() bool {
 		for _, id := range servers {
-			if at, ok := r.follows.Load(id); ok && at.(time.Time).After(began) {
-				return id
+			if _, at := r.transport.progress(id, term); at.After(began) {
+				first = id
+				return true
 			}
 		}
 		r.transport.wakeAll(0)
+		return false
+	})
+	return first
+}
+
+// poll reports whether done became true within limit, and before ctx ended.
+func poll(ctx context.Context, limit time.Duration, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	ticker := time.NewTicker(transferPoll)
+	defer ticker.Stop()
+	for !done() {
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
-			return ""
+			return false
 		}
 	}
+	return true
+}
+
+// proposalGate keeps new entries out of the log during a transfer, so that the target can catch up.
+type proposalGate struct {
+	closed   atomic.Bool
+	inFlight atomic.Int32
+}
+
+var errTransferring = errors.New("leadership transfer in progress")
+
+// enter reports whether an entry may be proposed. If so, call leave when its outcome is known.
+func (g *proposalGate) enter() bool {
+	g.inFlight.Add(1)
+	if g.closed.Load() {
+		g.leave()
+		return false
+	}
+	return true
+}
+
+func (g *proposalGate) leave()     { g.inFlight.Add(-1) }
+func (g *proposalGate) idle() bool { return g.inFlight.Load() == 0 }
+
+func (g *proposalGate) close() (reopen func()) {
+	g.closed.Store(true)
+	return func() { g.closed.Store(false) }
 }
 
 func invalid(field, value, allowed string) error {
@@ -118,57 +166,10 @@ func invalid(field, value, allowed string) error {
 	return f.Err()
 }
 
-// stepsDown waits for a transfer, and reports whether this server has given up the
-// leadership of term. It does not ask the future that raft returns: one that raft
-// has not looked at when it stops is never answered.
-func (r *Replica) stepsDown(ctx context.Context, term uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, transferLimit+2*r.cfg.Lag.Extra())
-	defer cancel()
-	look := time.NewTicker(transferLook)
-	defer look.Stop()
-	for r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
-}
-
 // handOver gives leadership to the first of these voters that answers, if this server
 // leads.
 func (r *Replica) handOver(voters []string) {
 	if err := r.yield(context.Background(), r.raft.CurrentTerm(), voters); r.raft.State() == raft.Leader {
 		r.log.Warn("cannot transfer leadership", "err", err)
 	}
-}
-
-// startProbe looks whether a transfer that failed has left raft refusing every
-// entry for ever (upstream issue 696). Only a restart cures that.
-func (r *Replica) startProbe() {
-	if r.probing.CompareAndSwap(false, true) {
-		r.wg.Go(func() {
-			defer r.probing.Store(false)
-			r.probe()
-		})
-	}
-}
-
-func (r *Replica) probe() {
-	empty := state.EncodeEntry(state.Entry{})
-	var err error
-	for start := time.Now(); time.Since(start) < stuckTransfer+2*r.cfg.Lag.Extra(); {
-		if err = r.raft.Apply(empty, time.Second).Error(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-			return
-		}
-		pause := time.NewTimer(lastPause)
-		select {
-		case <-pause.C:
-		case <-r.ctx.Done():
-			pause.Stop()
-			return
-		}
-	}
-	r.cfg.Failed(fmt.Errorf("raft is still stuck in a failed leadership transfer after %v: %w: restart this node", stuckTransfer, err))
 }

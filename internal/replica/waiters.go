@@ -86,7 +86,11 @@ func (r *Replica) awaitLeader() {
 	_ = r.repeat(r.ctx, leader.lately, func(ctx context.Context, id string) bool {
 		ctx, cancel := context.WithTimeout(ctx, confirmLimit+2*r.cfg.Lag.Extra())
 		defer cancel()
+		r.detector.Calling()
 		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { r.startAt(t, id, nothing, done) })
+		if err == nil {
+			r.detector.Answered()
+		}
 		return err == nil
 	})
 	r.mu.Lock()

@@ -1,0 +1,189 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/internal/lag"
+)
+
+// View is the state of the local Raft server at one moment.
+type View struct {
+	Term      uint64
+	Leads     bool
+	Stopping  bool     // the node is shutting down, and must not be elected
+	Voters    []string // of the latest configuration
+	Members   []string // the voters and the standbys
+	Log       Position
+	Committed uint64
+}
+
+// Position identifies the last entry of a log.
+type Position struct{ Term, Index uint64 }
+
+// Raft is the local Raft server. A method that takes a term does nothing once that term has ended.
+type Raft interface {
+	View() View
+	// Change returns a channel that is closed at the next change of the leader or the members.
+	Change() <-chan struct{}
+	// Campaign starts an election in a term higher than both term and above. It returns when this
+	// server has stored its own vote.
+	Campaign(term, above uint64)
+	// ForgetLeader makes a follower report that no leader is known. It does not wait.
+	ForgetLeader(term uint64)
+	// StepDown turns a leader into a follower. It does not wait.
+	StepDown(term uint64)
+}
+
+// Peers sends requests to other servers. The methods without a context end after the transport's
+// timeout, or when the transport is closed.
+type Peers interface {
+	// Heartbeat announces that this server leads in term, and returns the peer's term.
+	Heartbeat(id string, term uint64) (peerTerm uint64, err error)
+	// PreVote asks whether the peer would vote for this server in term.
+	PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error)
+	// Send exchanges a message without effect, padded by so many bytes, on a Raft connection.
+	Send(id string, padding int) error
+	// Ping exchanges a message on the connection that carries lease calls and quorum checks.
+	Ping(ctx context.Context, id string) error
+}
+
+// ErrRefused is wrapped by an error of [Peers.Ping] if no connection could be opened.
+var ErrRefused = errors.New("connection refused")
+
+// Config configures a [Detector]. Disconnected and Lag are optional.
+type Config struct {
+	Self string
+	// Timeout is how long a leader may be silent. All other periods of this package derive from it.
+	Timeout time.Duration
+	Raft    Raft
+	Peers   Peers
+	// Disconnected delivers the ID of a server whenever one of its connections to this server ends.
+	Disconnected <-chan string
+	Lag          *lag.Meter
+	Logger       hclog.Logger
+}
+
+// Detector is the failure detector of one server. It is safe for concurrent use, and only
+// [Detector.Run] blocks.
+type Detector struct {
+	cfg      Config
+	interval time.Duration // between two heartbeats
+	work     sync.WaitGroup
+	doubts   chan doubt
+
+	// unanswered is when the first call since the last response was sent, relative to created. It is 0
+	// if there has been no such call.
+	unanswered atomic.Int64
+	created    time.Time
+
+	mu      sync.Mutex
+	changed chan struct{} // closed when the result of wantsElection may have changed
+	peers   map[string]*peer
+
+	leader   string    // the server that this one follows; "" after a vote
+	term     uint64    // in which it leads
+	heard    time.Time // when a leader was last heard
+	deadline time.Time // when the leader, or the candidate that this server voted for, counts as silent
+	timer    *time.Timer
+	due      time.Time // when timer fires
+
+	silent  bool // the deadline has passed
+	refused bool // the leader has refused the latest connection
+	crashed bool // it has refused connections for refusalGrace
+	voting  int  // votes that Raft is storing
+
+	deferredUntil time.Time // this server does not campaign before, because it has granted a pre-vote
+	steppedDown   time.Time // when this server last gave up leadership for lack of a majority
+}
+
+// peer is what a Detector knows about another server. Detector.mu guards it.
+type peer struct {
+	responded time.Time     // when it last responded to this server as its leader
+	distance  time.Duration // the shortest round trip ever measured; 0 if there is none
+	asking    int           // pre-vote requests in flight
+
+	// Each of these is a term, or 0 for none.
+	beatingIn     uint64 // of the heartbeat that is in flight
+	probingIn     uint64 // of the probe that is running
+	unreachableIn uint64 // of the probe that is failing
+	tieRefusedIn  uint64 // for which it was last refused a pre-vote to break a tie
+	deferredIn    uint64 // for which this server last deferred to it
+}
+
+// New returns a Detector that knows no leader. It therefore asks for pre-votes as soon as it runs.
+func New(cfg Config) *Detector {
+	d := &Detector{
+		cfg: cfg, interval: cfg.Timeout/3 + 1, doubts: make(chan doubt, maxDoubts), created: time.Now(),
+		changed: make(chan struct{}), peers: map[string]*peer{}, timer: time.NewTimer(cfg.Timeout), silent: true,
+	}
+	d.timer.Stop()
+	return d
+}
+
+// Run detects failures until ctx ends. It returns when its requests to peers have ended too.
+func (d *Detector) Run(ctx context.Context) {
+	for _, task := range []func(context.Context){d.watchSilence, d.watchCrashes, d.startProbes, d.keepConnected, d.campaign, d.lead} {
+		d.work.Go(func() { task(ctx) })
+	}
+	d.work.Wait()
+}
+
+// peer returns the state of the server id. d.mu is held.
+func (d *Detector) peer(id string) *peer {
+	p := d.peers[id]
+	if p == nil {
+		p = &peer{}
+		d.peers[id] = p
+	}
+	return p
+}
+
+// lostLeader reports whether this server has no working leader and expects none. d.mu is held.
+func (d *Detector) lostLeader() bool {
+	return d.voting == 0 && (d.silent || d.crashed || d.leaderUnreachable())
+}
+
+// change returns a channel that is closed by the next broadcast.
+func (d *Detector) change() <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.changed
+}
+
+// broadcast wakes the campaign. d.mu is held.
+func (d *Detector) broadcast() {
+	close(d.changed)
+	d.changed = make(chan struct{})
+}
+
+// otherVoters returns the voters of v except for this server.
+func (d *Detector) otherVoters(v View) []string {
+	return slices.DeleteFunc(slices.Clone(v.Voters), func(id string) bool { return id == d.cfg.Self })
+}
+
+// hasMajority reports whether counts holds for a majority of the voters. This server always counts.
+func (d *Detector) hasMajority(v View, counts func(id string) bool) bool {
+	n := 0
+	for _, id := range v.Voters {
+		if id == d.cfg.Self || counts(id) {
+			n++
+		}
+	}
+	return n > len(v.Voters)/2
+}
+
+// sleep waits for duration, and reports false if ctx ends first.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-time.After(duration):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,129 @@
+package failover
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/clock"
+)
+
+// contactTimeouts is the number of timeouts for which a leader keeps leading without a majority. No
+// grant depends on it, and followers replace a silent leader regardless. It is long because a sudden
+// load delays its own measurement.
+const contactTimeouts = 2
+
+// lead sends heartbeats in every term in which this server leads.
+func (d *Detector) lead(ctx context.Context) {
+	var ended uint64 // the latest term that leadTerm has given up
+	for ctx.Err() == nil {
+		change := d.cfg.Raft.Change()
+		if v := d.cfg.Raft.View(); v.Leads && v.Term > ended {
+			d.leadTerm(ctx, v.Term)
+			ended = v.Term
+			continue
+		}
+		select {
+		case <-change:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// leadTerm sends heartbeats until term ends, or until this server has lost its majority.
+func (d *Detector) leadTerm(ctx context.Context, term uint64) {
+	elected := time.Now()
+	commits := commitProgress{since: elected}
+	for sleep(ctx, d.untilHeartbeat()) {
+		v := d.cfg.Raft.View()
+		if !v.Leads || v.Term != term {
+			return
+		}
+		if !d.keepsMajority(v, elected) {
+			d.cfg.Logger.Warn("stepping down: a majority of the voters is unreachable", "term", term)
+			d.cfg.Raft.StepDown(term)
+			return
+		}
+		if commits.stalledFor(v) >= d.cfg.Timeout || d.callsStalled() {
+			d.doubtVoters(v)
+		}
+		for _, id := range v.Members {
+			if id != d.cfg.Self {
+				d.startHeartbeat(id, term)
+			}
+		}
+	}
+}
+
+// untilHeartbeat returns the time until the next heartbeat. Every second starts with one, on the tick
+// that the other periodic work of the process shares.
+func (d *Detector) untilHeartbeat() time.Duration {
+	since := clock.SinceTick(time.Now(), time.Second)
+	return min(d.interval-since%d.interval, time.Second-since)
+}
+
+// keepsMajority reports whether a majority responds to heartbeats and passes its probes.
+func (d *Detector) keepsMajority(v View, elected time.Time) bool {
+	limit := contactTimeouts*d.cfg.Timeout + d.cfg.Lag.Extra()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	keeps := d.hasMajority(v, func(id string) bool {
+		silence := min(time.Since(elected), time.Since(d.peer(id).responded))
+		return silence < limit+d.roundTrips(id, reconnectTrips) && !d.unreachable(id, v.Term)
+	})
+	if !keeps {
+		d.steppedDown = time.Now()
+	}
+	return keeps
+}
+
+// startHeartbeat sends a heartbeat, unless the previous one is still in flight.
+func (d *Detector) startHeartbeat(id string, term uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	p := d.peer(id)
+	if p.beatingIn == term {
+		return
+	}
+	p.beatingIn = term
+	d.work.Go(func() {
+		peerTerm, err := d.cfg.Peers.Heartbeat(id, term)
+		if err == nil && peerTerm > term {
+			d.cfg.Raft.StepDown(term)
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if p.beatingIn == term {
+			p.beatingIn = 0
+		}
+	})
+}
+
+// Responded records that a member has responded to a heartbeat or an append of this server.
+func (d *Detector) Responded(id string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.peer(id).responded = time.Now()
+}
+
+// LastResponse returns when a member last responded to this server as its leader, or the zero time.
+func (d *Detector) LastResponse(id string) time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if p := d.peers[id]; p != nil {
+		return p.responded
+	}
+	return time.Time{}
+}
+
+// commitProgress tracks how long the commit index has lagged behind the log without moving.
+type commitProgress struct {
+	committed uint64
+	since     time.Time
+}
+
+func (c *commitProgress) stalledFor(v View) time.Duration {
+	if v.Committed != c.committed || v.Committed >= v.Log.Index {
+		c.committed, c.since = v.Committed, time.Now()
+	}
+	return time.Since(c.since)
+}

@@ -1,0 +1,54 @@
+package failover
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// PreVote decides whether this server would vote for a candidate in term, whose log ends at log.
+//
+// It grants the pre-vote if it has lost the leader too, and the candidate's log is at least as new as
+// its own. It then defers its own campaign. If two requests cross, the server with the lower ID wins, so
+// elections need no random timeouts. Each of these two rules applies once per candidate and term.
+// Otherwise a candidate that cannot win could block one that can.
+func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted bool) {
+	if term == 0 { // a message of Peers.Send
+		return false
+	}
+	v := d.cfg.Raft.View()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	// A leader that asks for votes has stepped down or restarted.
+	leaderless := d.lostLeader() || d.voting == 0 && (d.refused || candidate == d.leader && term > d.term)
+	if v.Leads || !leaderless {
+		if term > v.Term && slices.Contains(v.Voters, candidate) {
+			d.verifyComplaint(v)
+		}
+		return false
+	}
+	p := d.peer(candidate)
+	order := cmp.Or(cmp.Compare(log.Term, v.Log.Term), cmp.Compare(log.Index, v.Log.Index))
+	switch {
+	case order < 0:
+		return false
+	case order == 0 && p.asking > 0 && d.cfg.Self < candidate && p.tieRefusedIn != term:
+		p.tieRefusedIn = term
+		return false
+	case p.deferredIn != term:
+		p.deferredIn = term
+		d.deferredUntil = time.Now().Add(d.interval + d.roundTrips(candidate, 1))
+		d.broadcast()
+	}
+	return true
+}
+
+// verifyComplaint tests the paths that another voter may have lost. d.mu is held.
+func (d *Detector) verifyComplaint(v View) {
+	switch {
+	case v.Leads:
+		d.doubtVoters(v)
+	case d.leader != "":
+		d.doubt(d.leader, d.term)
+	}
+}

@@ -1,0 +1,112 @@
+package failover
+
+import (
+	"context"
+	"time"
+)
+
+// Heard records a message from the leader of term. The caller drops messages of earlier terms.
+func (d *Detector) Heard(leader string, term uint64) {
+	d.mu.Lock()
+	d.heard = time.Now()
+	d.trust(leader, term, leader)
+	d.mu.Unlock()
+	if d.callsStalled() {
+		d.doubt(leader, term)
+	}
+}
+
+// LastHeard returns when a leader was last heard, or the zero time.
+func (d *Detector) LastHeard() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.heard
+}
+
+// Voting records that Raft has begun to handle a vote request. The caller reports the outcome to the
+// function that is returned. A granted vote gives the candidate one timeout to win.
+//
+// That timeout starts when the vote is stored, so slow disks do not restart an election that is
+// making progress.
+func (d *Detector) Voting(candidate string) (done func(granted bool)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.beginVote(candidate)
+}
+
+// beginVote is Voting with d.mu held.
+func (d *Detector) beginVote(candidate string) (done func(granted bool)) {
+	d.voting++
+	term := d.term
+	return func(granted bool) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.voting--
+		if granted && d.term == term { // otherwise the winner has been heard already
+			d.trust("", term, candidate)
+		}
+		d.broadcast()
+	}
+}
+
+// trust ends every suspicion except that of a failed probe, and gives the server awaited until a new
+// deadline to send a message. d.mu is held.
+func (d *Detector) trust(leader string, term uint64, awaited string) {
+	if d.silent || d.crashed || leader != d.leader || term != d.term {
+		d.broadcast()
+	}
+	d.leader, d.term = leader, term
+	d.silent, d.refused, d.crashed = false, false, false
+	d.setDeadline(time.Now().Add(d.cfg.Timeout + d.roundTrips(awaited, 1)))
+}
+
+// setDeadline moves the deadline. d.mu is held.
+func (d *Detector) setDeadline(at time.Time) {
+	d.deadline, d.due = at, at
+	d.timer.Reset(time.Until(at))
+}
+
+// watchSilence suspects the leader when its deadline has passed.
+func (d *Detector) watchSilence(ctx context.Context) {
+	for {
+		select {
+		case <-d.timer.C:
+		case <-ctx.Done():
+			return
+		}
+		if term, silent := d.checkSilence(); silent {
+			d.cfg.Raft.ForgetLeader(term)
+		}
+	}
+}
+
+// checkSilence decides whether the leader is silent, or sets the timer to check again.
+//
+// Messages may be waiting for a process that is short of CPU or was paused, so the deadline is extended
+// by a multiple of the scheduling delay. Only the delay of this very moment counts: a remembered one
+// would make a server that has recovered hold up the next election.
+func (d *Detector) checkSilence() (term uint64, silent bool) {
+	d.mu.Lock()
+	timerDelay := time.Since(d.due)
+	d.mu.Unlock()
+	allowance := d.cfg.Lag.Allowance(timerDelay)
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if left := time.Until(d.deadline) + allowance; left > 0 {
+		left = min(left, d.interval)
+		d.due = time.Now().Add(left)
+		d.timer.Reset(left)
+		return 0, false
+	}
+	d.silent = true
+	d.broadcast()
+	return d.term, true
+}
+
+// Silent reports whether the leader is silent, or none has been heard yet.
+func (d *Detector) Silent() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.silent
+}

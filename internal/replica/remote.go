@@ -1,0 +1,76 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/failover"
+	"github.com/raftlease/raftlease/internal/granter"
+)
+
+// remoteRafts implements failover.Peers with ordinary Raft messages, which every release understands.
+type remoteRafts struct{ t *raftTransport }
+
+func (p remoteRafts) Heartbeat(id string, term uint64) (peerTerm uint64, err error) {
+	if !p.t.r.leadsIn(term) {
+		return 0, raft.ErrLeadershipLost // a heartbeat of a former leader would put off the next election
+	}
+	f := p.t.peer(raft.ServerID(id), term)
+	var res raft.AppendEntriesResponse
+	err = p.t.send(f.id, raft.ServerAddress(id), &raft.AppendEntriesRequest{RPCHeader: p.t.header(), Term: term}, &res)
+	// LastLog is set only if the follower did not know this leader yet (see answerHeartbeat).
+	if err != nil || res.LastLog > 0 {
+		p.t.resendCommitIndex(f)
+	}
+	return res.Term, err
+}
+
+func (p remoteRafts) PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error) {
+	q := &raft.RequestPreVoteRequest{RPCHeader: p.t.header(), Term: term}
+	q.LastLogTerm, q.LastLogIndex = p.t.r.cfg.Store.Last()
+	var res raft.RequestPreVoteResponse
+	sent := time.Now()
+	if err := p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), q, &res); err != nil {
+		return false, 0, err
+	}
+	p.t.r.cfg.Lag.Observe(id, time.Since(sent))
+	return res.Granted, res.Term, nil
+}
+
+// Send uses a pre-vote request for term 0, which every server refuses.
+func (p remoteRafts) Send(id string, padding int) error {
+	q := &raft.RequestPreVoteRequest{RPCHeader: p.t.header()}
+	q.Addr = append(q.Addr, make([]byte, padding)...)
+	return p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), q, &raft.RequestPreVoteResponse{})
+}
+
+func (p remoteRafts) Ping(ctx context.Context, id string) error {
+	sent := time.Now()
+	err := p.t.r.Ping(ctx, id)
+	switch {
+	case err == nil:
+		p.t.r.cfg.Lag.Observe(id, time.Since(sent))
+	case errors.Is(err, granter.ErrNotLeader) && ctx.Err() == nil: // it was not sent
+		return fmt.Errorf("%w: %w", failover.ErrRefused, err)
+	}
+	return err
+}
+
+// sendTimeoutNow asks a voter, in the background, to start an election.
+func (t *raftTransport) sendTimeoutNow(id string) {
+	t.work.Go(func() {
+		q := &raft.TimeoutNowRequest{RPCHeader: t.header()}
+		if err := t.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), q, &raft.TimeoutNowResponse{}); err != nil {
+			t.r.log.Debug("send TimeoutNow", "err", err)
+		}
+	})
+}
+
+// header returns the header of a message from this server.
+func (t *raftTransport) header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.r.cfg.Self), Addr: []byte(t.r.cfg.Self)}
+}
