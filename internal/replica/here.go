@@ -61,12 +61,13 @@ func (r *Replica) checkAndSend(t *async.Task, id string, g *granter.Granter, req
 		r.send(t, id, g, req, done)
 		return
 	}
+	later := req // only this copy moves to the heap
 	t.Go(func(ctx context.Context) {
 		if err := r.cfg.Use(ctx, raftstore.LevelTogether); err != nil {
 			done(granter.Answer{}, err)
 			return
 		}
-		r.send(t, id, g, req, done)
+		r.send(t, id, g, later, done)
 	})
 }
 
