@@ -121,7 +121,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer c.network.mu.Unlock()
 	for p := c.in; ; {
 		var arrival time.Time
-		if len(p.queue) > 0 && c.network.passable(p.way) {
+		if len(p.queue) > 0 && c.network.passable(p.way) && c.network.fits(p.way, len(p.queue[0].b)) {
 			arrival = p.queue[0].at
 		}
 		err := c.usable(p, c.readBy)

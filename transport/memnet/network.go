@@ -24,6 +24,9 @@ type Link struct {
 	// Bandwidth limits each connection to this many bytes per second, so that the
 	// bytes of a long message arrive gradually. Zero means no limit.
 	Bandwidth int
+	// MaxMessage simulates a path that silently drops large packets: a message of more bytes is held
+	// back, with all that follow it on its connection, until the limit is lifted. Zero means no limit.
+	MaxMessage int
 	// Cut simulates a network partition: it holds back all messages and dials until it is unset.
 	Cut bool
 }
@@ -54,7 +57,7 @@ func New() *Network {
 func (n *Network) Host(host string) transport.Network { return view{n, host} }
 
 // SetLink sets the conditions from one host to another; the opposite direction is not affected. It
-// applies immediately to existing connections. Messages in flight are subject to Cut, but keep the
+// applies immediately to existing connections. Messages in flight are subject to Cut and MaxMessage, but keep the
 // delay and bandwidth with which they were sent.
 func (n *Network) SetLink(from, to string, l Link) {
 	n.mu.Lock()
@@ -76,6 +79,18 @@ func (n *Network) Crash(host string) {
 			l.close()
 		}
 	}
+	n.reset(host)
+}
+
+// Reset resets all connections of host, as a proxy in front of it does when it reloads.
+func (n *Network) Reset(host string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reset(host)
+}
+
+// reset is Reset with n.mu held.
+func (n *Network) reset(host string) {
 	for p := range n.pipes {
 		if p.way.from == host || p.way.to == host {
 			p.reset()
@@ -85,6 +100,12 @@ func (n *Network) Crash(host string) {
 
 // passable reports whether a message from one host reaches another. n.mu is held.
 func (n *Network) passable(w way) bool { return !n.links[w].Cut }
+
+// fits reports whether a message of size bytes passes w. n.mu is held.
+func (n *Network) fits(w way, size int) bool {
+	limit := n.links[w].MaxMessage
+	return limit <= 0 || size <= limit
+}
 
 // travel decides on a message that is sent on w now.
 func (n *Network) travel(w way) (delay time.Duration, lost bool) {

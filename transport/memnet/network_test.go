@@ -234,3 +234,43 @@ func TestNetwork_CloseDeliversWhatWasWritten(t *testing.T) {
 		}
 	})
 }
+
+func TestLink_HoldsBackLargeMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New()
+		here, there := pair(t, n)
+		n.SetLink("a", "b", Link{MaxMessage: 2})
+		for _, message := range []string{"ab", "large", "c"} {
+			if _, err := here.Write([]byte(message)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		here.Close()
+		there.SetReadDeadline(time.Now().Add(time.Minute))
+		if got, err := io.ReadAll(there); string(got) != "ab" || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("under the limit: %q, %v", got, err)
+		}
+		n.SetLink("a", "b", Link{})
+		there.SetReadDeadline(time.Time{})
+		if got, err := io.ReadAll(there); string(got) != "largec" || err != nil {
+			t.Errorf("after the limit: %q, %v", got, err)
+		}
+	})
+}
+
+func TestNetwork_ResetKeepsListeners(t *testing.T) {
+	n := New()
+	ln, err := n.Host("b").Listen("b:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	here, _ := pair(t, n)
+	n.Reset("b")
+	if _, err := here.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("read: %v, want a reset", err)
+	}
+	if _, err := n.Host("a").Dial(t.Context(), "b:1"); err != nil {
+		t.Error(err)
+	}
+}

@@ -6,7 +6,7 @@
 // and what the holders do. Faults end after some time; then everything is mended
 // and the cluster has to make progress. What holders and callers saw goes to
 // package oracle. Raft's own invariants are checked at every disk write and at every
-// applied entry.
+// applied entry, and the availability guarantee after every fault.
 //
 // A crash cannot end goroutines. Instead the process is cut off from everything
 // that outlives it: its connections are reset, its disk goes on as the copy that

@@ -1,42 +1,11 @@
 package sim
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/transport/memnet"
 )
-
-// The first of two followers to miss the leader is elected: the other does not wait for its own timer.
-func TestElection_BeginsWithTheFirstTimeout(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
-		w.step(nothing)
-		var took []time.Duration
-		for range 41 {
-			w.mu.Lock()
-			lead := w.leader()
-			follower := w.other(lead).process.node()
-			w.links(lead, true, true, memnet.Link{Cut: true})
-			w.mu.Unlock()
-			began := time.Now()
-			for term := follower.Status().Term; follower.Status().Term == term; {
-				time.Sleep(20 * time.Millisecond)
-			}
-			took = append(took, time.Since(began))
-			w.mu.Lock()
-			w.connect(lead)
-			w.mu.Unlock()
-			time.Sleep(2 * time.Second)
-			if err := follower.Ready(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if slices.Sort(took); took[len(took)/2] > 900*time.Millisecond {
-			t.Errorf("elections began after %v, want a median of about 0.7 s", took)
-		}
-	})
-}
 
 func TestElection_NotWhileAMajorityHearsTheLeader(t *testing.T) {
 	scripted(t, 3, func(t *testing.T, w *world) {

@@ -11,11 +11,27 @@ import (
 // link sets the way from one machine to another. A message takes some time on
 // every link, and waits for a machine that is suspended.
 func (w *world) link(from, to string, l memnet.Link) {
-	delay, a, b := l.Delay, w.machines[from], w.machines[to]
-	if delay == nil {
-		delay = w.hop
+	a, b := w.machines[from], w.machines[to]
+	w.hosts.setClock(b.host, b.clock)
+	path := w.path(a.host, b.host)
+	path.configured = linkCondition(l)
+	own := l.Delay
+	l.Delay = func() time.Duration {
+		asleep, slow := max(a.clock.asleep(), b.clock.asleep()), w.schedulingDelay(b)
+		far := time.Duration(max(a.distance.Load(), b.distance.Load()))
+		hop := time.Duration(0)
+		if own == nil {
+			hop = w.hop()
+		} else {
+			slow += own()
+		}
+		if l.Lose != nil || l.Bandwidth > 0 {
+			path.slow.extend(backlogTime)
+		}
+		path.slow.extend(asleep + 2*slow) // a dial takes a delay twice
+		path.far.extend(2 * far)
+		return asleep + slow + far + hop
 	}
-	l.Delay = func() time.Duration { return max(a.clock.asleep(), b.clock.asleep()) + delay() + w.schedulingDelay(b) }
 	w.network.SetLink(a.host, b.host, l)
 }
 
@@ -50,14 +66,19 @@ func (w *world) setLinks(m *machine, l memnet.Link) {
 	w.links(m, true, true, l)
 }
 
-func cutOff(w *world, m *machine) func() {
-	to, from := true, true
+// directions draws the directions in which a fault affects the links of a machine.
+func (w *world) directions() (to, from bool) {
 	switch {
 	case w.chance(0.25):
-		to = false
+		return false, true
 	case w.chance(0.3):
-		from = false
+		return true, false
 	}
+	return true, true
+}
+
+func cutOff(w *world, m *machine) func() {
+	to, from := w.directions()
 	w.links(m, to, from, memnet.Link{Cut: true})
 	return func() { w.links(m, to, from, memnet.Link{}) }
 }
@@ -139,6 +160,49 @@ func loss(w *world, m *machine) func() {
 	return func() { w.links(m, true, true, memnet.Link{}) }
 }
 
+// maxDistance is the one-way delay up to which the availability guarantee holds.
+const maxDistance = 300 * time.Millisecond
+
+// distant moves a machine away from all others, mostly for the rest of the run.
+func distant(w *world, m *machine) func() {
+	m.distance.Store(int64(min(w.between(0, 2*maxDistance), maxDistance)))
+	if w.chance(0.75) {
+		return nothing
+	}
+	return func() { m.distance.Store(0) }
+}
+
+// maxPacket is the size above which a path with a wrong MTU drops packets.
+const maxPacket = 1400
+
+// dropLargePackets gives the paths to a machine, from it, or both a wrong MTU.
+func dropLargePackets(w *world, m *machine) func() {
+	to, from := w.directions()
+	w.links(m, to, from, memnet.Link{MaxMessage: maxPacket})
+	return func() { w.links(m, to, from, memnet.Link{}) }
+}
+
+// reloadTime is how long a proxy that reloads refuses connections.
+const reloadTime = 30 * time.Millisecond
+
+// resetConnections reloads the proxy in front of one machine, or all proxies.
+func resetConnections(w *world, m *machine) func() {
+	if w.toss() {
+		w.reloadProxies(reloadTime, m)
+	} else {
+		w.reloadProxies(reloadTime, w.all()...)
+	}
+	return nothing
+}
+
+// reloadProxies resets the connections of machines, and refuses new ones for length. w.mu is held.
+func (w *world) reloadProxies(length time.Duration, machines ...*machine) {
+	for _, m := range machines {
+		w.hosts.refuse(m.host, length)
+		w.network.Reset(m.host)
+	}
+}
+
 // transfer moves leadership away over links that are slow towards the leader,
 // which then learns late that it does not lead any more. Meanwhile it is asked.
 func transfer(w *world, _ *machine) func() {
@@ -165,6 +229,8 @@ func (w *world) transfer(p *process) {
 	ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 	defer cancel()
 	w.work.Go(func() { w.stare(ctx, p) })
+	w.transfers.Add(1)
+	defer w.transfers.Add(-1)
 	if _, err := p.node().Transfer(ctx, ""); err != nil || w.toss() { // it may fail, as anything here
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/raftlease/raftlease"
@@ -64,8 +65,40 @@ func (p *process) node() *raftlease.Node { return p.opened.Load() }
 
 // hosts says on which host an address is served, which may change.
 type hosts struct {
-	mu     sync.Mutex
-	byAddr map[string]string
+	mu       sync.Mutex
+	byAddr   map[string]string
+	refusing map[string]time.Time // until when a host's proxy refuses connections in both directions
+	clocks   map[string]*machineClock
+}
+
+func (h *hosts) setClock(host string, c *machineClock) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.clocks[host] = c
+}
+
+// asleep returns for how long one of two hosts stays suspended.
+func (h *hosts) asleep(a, b string) (longest time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, c := range []*machineClock{h.clocks[a], h.clocks[b]} {
+		if c != nil {
+			longest = max(longest, c.asleep())
+		}
+	}
+	return longest
+}
+
+func (h *hosts) refuse(host string, length time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.refusing[host] = time.Now().Add(length)
+}
+
+func (h *hosts) refuses(host string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Now().Before(h.refusing[host])
 }
 
 // move leads addr to host, and nothing else any more.
@@ -109,6 +142,16 @@ func (n *ownNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, ok := n.hosts.of(addr)
 	if n.dead.Load() || !ok {
 		return nil, net.ErrClosed
+	}
+	if wait := n.hosts.asleep(n.host, host); wait > 0 { // once, and not for each message of the dial
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	if n.hosts.refuses(host) || n.hosts.refuses(n.host) {
+		return nil, syscall.ECONNREFUSED
 	}
 	c, err := n.Network.Dial(ctx, host+port)
 	if err == nil && n.dead.Load() {

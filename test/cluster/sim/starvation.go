@@ -25,6 +25,21 @@ func starve(w *world, m *machine) func() {
 	return func() { set(0) }
 }
 
+// A stall is a burst of scheduling delays that ends: each takes up to stallDelay.
+const (
+	stallDelay = 2 * time.Second
+	stallTime  = 4 * time.Second
+)
+
+func stall(w *world, m *machine) func() {
+	m.starved.Store(int64(stallDelay))
+	w.work.Go(func() {
+		time.Sleep(stallTime)
+		m.starved.Store(0)
+	})
+	return nothing
+}
+
 // schedulingDelay returns how long a goroutine on m waits for a processor after it is woken. Every
 // message to m, every disk write and every scheduling probe takes that much longer.
 func (w *world) schedulingDelay(m *machine) time.Duration {
@@ -32,5 +47,7 @@ func (w *world) schedulingDelay(m *machine) time.Duration {
 	if most == 0 {
 		return 0
 	}
-	return time.Duration((0.5 + w.noise.float()/2) * float64(most))
+	delay := time.Duration((0.5 + w.noise.float()/2) * float64(most))
+	m.delayed.extend(delay)
+	return delay
 }

@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/transport/memnet"
+)
+
+// failoverScript runs script on three voters whose holders must keep their leases, except for those of
+// the first leader. It checks the availability guarantee throughout.
+func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *machine, followers []*machine)) {
+	t.Helper()
+	scriptedWith(t, Options{Nodes: 3}, func(t *testing.T, w *world) {
+		w.step(nothing)
+		w.mu.Lock()
+		leader := w.leader()
+		var followers []*machine
+		for _, m := range w.all() {
+			if m != leader {
+				followers = append(followers, m)
+			}
+		}
+		w.mu.Unlock()
+		for i := range 10 { // renewals in every phase
+			h := w.holder(followers[i%2].process, fmt.Sprint("steady-", i))
+			w.work.Go(func() { h.steady(h.name) })
+			time.Sleep(steadyTTL / 3 / 10)
+		}
+		stop := w.checkAvailability()
+		script(t, w, leader, followers)
+		if passed := stop(); passed == 0 {
+			t.Error("the guarantee never applied")
+		}
+		w.seen.Lock()
+		defer w.seen.Unlock()
+		if w.lost > 0 {
+			t.Errorf("%d holders on the followers lost their leases", w.lost)
+		}
+	})
+}
+
+func (w *world) isolate(m *machine) { w.links(m, true, true, memnet.Link{Cut: true}) }
+
+// G9: a stall that has ended does not delay the next failover, whichever server had it.
+func TestAvailability_AfterAStall(t *testing.T) {
+	for _, stalled := range []string{"follower", "leader"} {
+		t.Run(stalled, func(t *testing.T) {
+			failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+				w.mu.Lock()
+				stall(w, map[string]*machine{"follower": followers[0], "leader": leader}[stalled])
+				w.mu.Unlock()
+				time.Sleep(stallTime + 5*time.Second)
+				w.step(func() {
+					if w.leader() != leader { // replaced during its stall, so the holders are on the new leader too
+						w.stop(w.leader(), true)
+						return
+					}
+					w.isolate(leader)
+				})
+			})
+		})
+	}
+}
+
+// G9: a distant voter's log lags under writes, so it cannot win. The near voter has to ask it again.
+func TestAvailability_WithADistantVoter(t *testing.T) {
+	for run := range 4 {
+		failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+			followers[run%2].distance.Store(int64(maxDistance))
+			for i := range 100 + run {
+				if _, err := leader.process.node().Acquire(t.Context(), fmt.Sprint("write-", i), "writer", time.Second); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(200 * time.Millisecond)
+			}
+			w.step(func() { w.isolate(leader) })
+		})
+	}
+}
+
+func TestAvailability_WithAllVotersDistant(t *testing.T) {
+	for name, fail := range map[string]func(*world, *machine){
+		"silent":  (*world).isolate,
+		"crashed": func(w *world, m *machine) { w.stop(m, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			failoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
+				w.step(func() {
+					for _, m := range w.all() {
+						m.distance.Store(int64(maxDistance))
+					}
+				})
+				w.step(func() { fail(w, leader) })
+			})
+		})
+	}
+}
+
+// G9: every election restarts the TTLs, so reloading proxies must not cause one after the other.
+func TestAvailability_ConnectionResets(t *testing.T) {
+	for name, c := range map[string]struct {
+		all       bool
+		refusal   time.Duration
+		elections int
+	}{
+		"leader's proxy":             {refusal: reloadTime},
+		"all proxies":                {refusal: reloadTime, all: true},
+		"leader's proxy, for longer": {refusal: 150 * time.Millisecond, elections: 1},
+		"all proxies, for longer":    {refusal: 150 * time.Millisecond, all: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+				node, term := followers[0].process.node(), w.term()
+				if _, err := node.Acquire(t.Context(), "abandoned", "dead holder", steadyTTL); err != nil {
+					t.Fatal(err)
+				}
+				for range 20 {
+					w.mu.Lock()
+					if c.all {
+						w.reloadProxies(c.refusal, w.all()...)
+					} else {
+						w.reloadProxies(c.refusal, w.leader())
+					}
+					w.mu.Unlock()
+					time.Sleep(5*time.Second + 17*time.Millisecond) // in every phase of the heartbeats
+				}
+				if elections := w.term() - term; elections > c.elections {
+					t.Errorf("%d elections, want at most %d", elections, c.elections)
+				}
+				if _, err := node.Acquire(t.Context(), "abandoned", "successor", time.Second); err != nil {
+					t.Errorf("the dead holder's lease is not free: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// G9: a leader whose heartbeats pass, but not its large messages, is replaced.
+func TestAvailability_LargePacketsLost(t *testing.T) {
+	for name, c := range map[string]struct{ to, from bool }{"to": {to: true}, "from": {from: true}, "both": {true, true}} {
+		t.Run(name, func(t *testing.T) {
+			failoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
+				w.step(func() { w.links(leader, c.to, c.from, memnet.Link{MaxMessage: maxPacket}) })
+				w.step(nothing)
+				w.step(func() {
+					if w.leader() == leader {
+						t.Error("it still leads")
+					}
+				})
+			})
+		})
+	}
+}
+
+// One follower's large call is enough: the other follower and the leader test their own paths.
+func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
+	for _, toLeader := range []bool{true, false} {
+		scripted(t, 3, func(t *testing.T, w *world) {
+			w.step(nothing)
+			w.mu.Lock()
+			leader := w.leader()
+			node := w.other(leader).process.node()
+			w.mu.Unlock()
+			large := make([]byte, 2*maxPacket)
+			g, err := node.Acquire(t.Context(), "offsets", "owner", time.Minute)
+			if err == nil {
+				err = node.Put(t.Context(), g, large)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.step(func() { w.links(leader, toLeader, !toLeader, memnet.Link{MaxMessage: maxPacket}) })
+			ctx, cancel := context.WithTimeout(t.Context(), slowBound)
+			defer cancel()
+			if toLeader {
+				err = node.Put(ctx, g, large)
+			} else {
+				_, err = node.Get(ctx, g.Name)
+			}
+			if err != nil {
+				t.Errorf("large packets to the leader lost: %t: %v", toLeader, err)
+			}
+		})
+	}
+}

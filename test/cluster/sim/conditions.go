@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/transport/memnet"
+)
+
+// condition is how well a machine, or the path between two machines, works at one moment. The
+// availability check derives it from the injected faults, not from what the nodes conclude.
+type condition int
+
+const (
+	healthy     condition = iota
+	far                   // a path with a delay of up to maxDistance
+	sizeLimited           // a path that drops large packets
+	degraded              // slow or lossy, so no bound applies
+	failed                // no message passes
+)
+
+// backlogTime is how long a connection may need to recover from a lossy or narrow link.
+const backlogTime = 10 * time.Second
+
+// busyPeriod lasts until the effects of a fault have passed, such as a message that it has delayed.
+type busyPeriod struct{ until atomic.Int64 }
+
+// extend covers something that starts now and takes delay.
+func (b *busyPeriod) extend(delay time.Duration) {
+	if delay > 0 {
+		until := time.Now().Add(delay).UnixNano()
+		b.until.Store(max(b.until.Load(), until))
+	}
+}
+
+func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load() }
+
+// path is one direction between two hosts.
+type path struct {
+	configured condition // guarded by world.mu
+	slow, far  busyPeriod
+}
+
+// path returns the path between two hosts. w.mu is held.
+func (w *world) path(from, to string) *path {
+	key := [2]string{from, to}
+	if w.paths[key] == nil {
+		w.paths[key] = &path{}
+	}
+	return w.paths[key]
+}
+
+func linkCondition(l memnet.Link) condition {
+	switch {
+	case l.Cut:
+		return failed
+	case l.Delay != nil || l.Lose != nil || l.Bandwidth > 0:
+		return degraded
+	case l.MaxMessage > 0:
+		return sizeLimited
+	}
+	return healthy
+}
+
+// pathCondition returns the condition of the worse direction between two hosts. w.mu is held.
+func (w *world) pathCondition(a, b string) (worst condition) {
+	for _, p := range []*path{w.path(a, b), w.path(b, a)} {
+		worst = max(worst, p.configured)
+		if p.slow.active() {
+			worst = max(worst, degraded)
+		} else if p.far.active() {
+			worst = max(worst, far)
+		}
+	}
+	return worst
+}
+
+// runner is a node that is running Raft.
+type runner struct {
+	process   *process
+	address   string
+	status    raftlease.Status
+	condition condition
+}
+
+// runners returns all nodes that can still send messages, including those that are closing, and those
+// whose disk has moved. w.mu is held.
+func (w *world) runners() (all []runner) {
+	for _, p := range w.processes {
+		node := p.node()
+		if node == nil || p.dead.Load() || isClosed(node) {
+			continue
+		}
+		r := runner{process: p, status: node.Status(), condition: degraded}
+		m := w.machines[r.status.ID]
+		switch {
+		case p.clock.asleep() > 0:
+			r.condition = failed
+		case m == nil || m.process != p || m.opening || m.leaving || !slices.Contains([]string{"follower", "candidate", "leader"}, r.status.State):
+		case m.disk.isGood() && !m.disk.slow.active() && m.starved.Load() == 0 && !m.delayed.active():
+			r.condition, r.address = healthy, m.addr
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+func isClosed(node *raftlease.Node) bool {
+	select {
+	case <-node.Done():
+		return true
+	default:
+		return false
+	}
+}
+
+// seesMajority reports whether the group is a majority of the voters in r's configuration, and r knows
+// the address of each.
+func (r runner) seesMajority(group []runner) bool {
+	voters, inGroup := 0, 0
+	for _, m := range r.status.Members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(group, func(g runner) bool { return onDisk(g.status.Owner, m.Server) && g.address == m.Address }) {
+			inGroup++
+		}
+	}
+	return inGroup == len(group) && inGroup > voters/2
+}
