@@ -174,6 +174,7 @@ func (n *Node) keepEntering() {
 		pause := time.NewTimer(enterPause)
 		select {
 		case <-pause.C:
+		case <-n.members.News():
 		case <-n.ctx.Done():
 			pause.Stop()
 			return
