@@ -107,6 +107,14 @@ func (j *job) callRecovering(ctx context.Context, run *Run) (panicked bool, err 
 		err = j.f(ctx, run)
 		panicked = false
 	}()
-	<-done
+	select {
+	case <-done:
+	case <-ctx.Done():
+		late := time.AfterFunc(j.config.TTL, func() {
+			j.config.Logger.Error("the function ignores the end of its context", "job", j.name, "error", context.Cause(ctx))
+		})
+		<-done
+		late.Stop()
+	}
 	return panicked, err
 }

@@ -171,7 +171,7 @@ func (r *Record) Add(result Result) {
 		}
 	case Skipped:
 		r.Counts.Skipped += uint64(result.Times)
-		if len(r.Recent) > 0 {
+		if len(r.Recent) > 0 && r.Current == nil { // a current run lies between the two
 			last := &r.Recent[0]
 			if last.Outcome == Skipped && last.Error == result.Error && last.Through.Before(result.ScheduledAt) {
 				last.Through, last.Times, last.Ended = result.Through, last.Times+result.Times, result.Ended

@@ -1,0 +1,106 @@
+package jobrecord
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/golden"
+)
+
+func at(hour int) time.Time { return time.Date(2027, 1, 2, hour, 4, 5, 6e6, time.UTC) }
+
+func TestGolden_Record(t *testing.T) {
+	result := Result{
+		Outcome: Failed, Error: "gateway is down", ScheduledAt: at(1), Manual: true, Through: at(2), Times: 2,
+		Shard: "3", Version: "v7", Attempt: 4, Replica: "a", Token: 5, Started: at(3), Ended: at(4),
+	}
+	golden.JSON(t, "record.json", Record{
+		Format: Format, Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: at(5),
+		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z", Retry: &Retry{At: at(6)}, Trigger: at(7),
+		Pause: &Pause{Since: at(8), Until: at(9), Resumed: true}, Shards: 16,
+		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true}}, URLs: map[string]string{"a": "http://a:8080"},
+		Current: &result, LastSuccess: &result, LastFailure: &result, Recent: []Result{result},
+		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5}, Checkpoint: []byte("row 17"),
+	})
+}
+
+func TestRecord_KeepsUnknownFields(t *testing.T) {
+	stored := []byte(`{"format":1,"kind":"loop","pause":{"since":"2027-01-02T00:00:00Z"},"owner":{"team":"billing"}}`)
+	r, err := Decode(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Pause = nil
+	data, err := r.Encode(stored)
+	if err != nil || !bytes.HasSuffix(data, []byte(`},"owner":{"team":"billing"}}`)) || bytes.Contains(data, []byte("pause")) {
+		t.Errorf("%s, %v", data, err)
+	}
+}
+
+func TestDecode_RejectsOtherData(t *testing.T) {
+	for _, data := range []string{"17", "null", "{}", "{", `{"format":1}`, `{"format":2,"kind":"cron"}`, `{"format":1,"kind":"cron","next":3}`} {
+		if _, err := Decode([]byte(data)); !errors.Is(err, ErrUnreadable) {
+			t.Errorf("%s: %v", data, err)
+		}
+	}
+}
+
+func TestRecord_StaysWithinTheDataLimit(t *testing.T) {
+	r := Record{Kind: KindCron, Checkpoint: make([]byte, MaxCheckpoint)}
+	r.Add(Result{Outcome: Succeeded, Token: 1})
+	for range 100 {
+		r.Add(Result{Outcome: Failed, Error: strings.Repeat("\x00", 1<<20)})
+	}
+	data, err := r.Encode(nil)
+	if err != nil || len(data) > lease.MaxDataLen {
+		t.Fatalf("%d bytes, %v", len(data), err)
+	}
+	read, err := Decode(data)
+	if err != nil || read.LastSuccess.Token != 1 || read.Counts.Failed != 100 || len(read.Recent) == 0 {
+		t.Errorf("%+v, %v", read, err)
+	}
+}
+
+// manyJobs returns the leases of 5,000 cron jobs with full histories.
+func manyJobs(t testing.TB) (leases []lease.Record) {
+	mark := strings.Repeat("0", 300)
+	r := Record{Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: at(5), Times: mark}
+	for range MaxRecent {
+		r.Add(Result{
+			Outcome: Succeeded, ScheduledAt: at(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: at(1), Ended: at(2),
+		})
+	}
+	data, err := r.Encode(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 5000 {
+		name := fmt.Sprintf("report/%04d", i)
+		leases = append(leases, lease.Record{Name: name, Data: []byte(mark)}, lease.Record{Name: name + Suffix, Data: data})
+	}
+	return leases
+}
+
+func TestRecord_5000JobsFitTheDefaultQuota(t *testing.T) {
+	size := 0
+	for _, l := range manyJobs(t) {
+		size += len(l.Data)
+	}
+	if size > 16<<20 {
+		t.Errorf("%d bytes, want at most 16 MiB", size)
+	}
+}
+
+func BenchmarkStatuses_5000Jobs(b *testing.B) {
+	leases := manyJobs(b)
+	for b.Loop() {
+		if n := len(Statuses(leases, at(3))); n != 5000 {
+			b.Fatalf("%d jobs", n)
+		}
+	}
+}

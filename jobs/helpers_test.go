@@ -1,0 +1,224 @@
+package jobs_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const day = 24 * time.Hour
+
+// service is a set of replicas on one store, in virtual time that starts on 2000-01-01 at 00:00 UTC.
+type service struct {
+	t        *testing.T
+	store    *memstore.Store
+	polled   bool // the replicas see a store without Watch, like the SQL store
+	replicas []*replica
+	writes   atomic.Int64
+
+	mu    sync.Mutex
+	log   strings.Builder
+	notes []string
+}
+
+func inService(t *testing.T, f func(t *testing.T, s *service)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{t: t, store: memstore.New()}
+		defer s.store.Close()
+		defer s.stopAll()
+		f(t, s)
+	})
+}
+
+// onBothStores runs f with and without notifications from the store.
+func onBothStores(t *testing.T, f func(t *testing.T, s *service)) {
+	for _, polled := range []bool{false, true} {
+		t.Run(fmt.Sprint("polled=", polled), func(t *testing.T) {
+			inService(t, func(t *testing.T, s *service) {
+				s.polled = polled
+				f(t, s)
+			})
+		})
+	}
+}
+
+// replica is a runner with its connection to the store.
+type replica struct {
+	jobs.Store
+	service *service
+	name    string
+	runner  *jobs.Runner
+	cut     atomic.Bool
+	cancel  context.CancelFunc
+	done    chan struct{}
+	err     error
+}
+
+func (r *replica) write(f func() error) error {
+	if r.cut.Load() {
+		return lease.ErrUnavailable
+	}
+	r.service.writes.Add(1)
+	return f()
+}
+
+func (r *replica) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
+	err = r.write(func() error { g, err = r.Store.Acquire(ctx, name, owner, ttl); return err })
+	return g, err
+}
+
+func (r *replica) Renew(ctx context.Context, old lease.Grant, ttl time.Duration) (g lease.Grant, err error) {
+	err = r.write(func() error { g, err = r.Store.Renew(ctx, old, ttl); return err })
+	return g, err
+}
+
+func (r *replica) Release(ctx context.Context, g lease.Grant) error {
+	return r.write(func() error { return r.Store.Release(ctx, g) })
+}
+
+func (r *replica) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	return r.write(func() error { return r.Store.Put(ctx, g, data) })
+}
+
+// stop shuts the replica down.
+func (r *replica) stop() {
+	r.cancel()
+	<-r.done
+}
+
+// kill ends the replica without a further write.
+func (r *replica) kill() {
+	r.cut.Store(true)
+	r.stop()
+}
+
+// start starts n replicas, named r0, r1 and so on, each with the URL http://NAME.
+func (s *service) start(n int, register func(r *jobs.Runner, replica string)) {
+	for range n {
+		r := &replica{Store: s.store, service: s, name: fmt.Sprint("r", len(s.replicas)), done: make(chan struct{})}
+		var store jobs.Store = r
+		if !s.polled {
+			store = struct {
+				jobs.Store
+				lease.Watcher
+			}{r, s.store}
+		}
+		r.runner = jobs.New(store, jobs.Config{Replica: r.name, URL: "http://" + r.name, Logger: slog.New(slog.NewTextHandler(s, nil))})
+		register(r.runner, r.name)
+		var ctx context.Context
+		ctx, r.cancel = context.WithCancel(context.Background())
+		s.replicas = append(s.replicas, r)
+		go func() {
+			defer close(r.done)
+			r.err = r.runner.Run(ctx)
+		}()
+		synctest.Wait()
+	}
+	time.Sleep(time.Second)
+}
+
+func (s *service) stopAll() {
+	for _, r := range s.replicas {
+		r.stop()
+	}
+}
+
+// holder returns the replica that runs the job.
+func (s *service) holder(name string) *replica {
+	s.t.Helper()
+	current := s.status(name).Current
+	if current == nil {
+		s.t.Fatalf("job %q is not running", name)
+	}
+	return s.replicas[slices.IndexFunc(s.replicas, func(r *replica) bool { return r.name == current.Replica })]
+}
+
+func (s *service) status(name string) jobs.Status {
+	s.t.Helper()
+	status, err := jobs.Get(s.t.Context(), s.store, name)
+	s.must(err)
+	return status
+}
+
+func (s *service) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *service) Write(line []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.log.Write(line)
+}
+
+func (s *service) wantLog(texts ...string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, text := range texts {
+		if !strings.Contains(s.log.String(), text) {
+			s.t.Errorf("the log lacks %q:\n%s", text, &s.log)
+		}
+	}
+}
+
+func (s *service) note(format string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notes = append(s.notes, fmt.Sprintf(format, args...))
+}
+
+// noteTime is a job that notes its scheduled time.
+func (s *service) noteTime(_ context.Context, run *jobs.Run) error {
+	s.note("%s", run.ScheduledAt.Format("15:04"))
+	return nil
+}
+
+// takeNotes returns what was noted since the last call.
+func (s *service) takeNotes() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	notes := s.notes
+	s.notes = nil
+	return notes
+}
+
+func (s *service) wantNotes(want ...string) {
+	s.t.Helper()
+	if got := s.takeNotes(); !slices.Equal(got, want) {
+		s.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// wantStatus compares the state and the counts: succeeded, failed, interrupted, crashed, skipped.
+func (s *service) wantStatus(name, want string) jobs.Status {
+	s.t.Helper()
+	status := s.status(name)
+	if got := fmt.Sprint(status.State, " ", status.Counts); got != want {
+		s.t.Errorf("job %q is %s, want %s", name, got, want)
+	}
+	return status
+}
+
+func untilStopped(ctx context.Context, _ *jobs.Run) error {
+	<-ctx.Done()
+	return nil
+}

@@ -1,0 +1,132 @@
+package jobs_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+func TestLoop_FailingReplicaGivesWay(t *testing.T) {
+	onBothStores(t, func(t *testing.T, s *service) {
+		s.start(2, func(r *jobs.Runner, replica string) {
+			r.Loop("poller", func(ctx context.Context, run *jobs.Run) error {
+				s.note("%s attempt %d", replica, run.Attempt)
+				if replica == "r0" {
+					panic("wrong password")
+				}
+				return untilStopped(ctx, run)
+			})
+		})
+		time.Sleep(time.Hour)
+		s.wantNotes("r0 attempt 1", "r0 attempt 2", "r0 attempt 3", "r1 attempt 1")
+		s.wantStatus("poller", "running {0 3 0 0 0}")
+	})
+}
+
+func TestLoop_BacksOffWhenItFailsEverywhere(t *testing.T) {
+	inService(t, func(t *testing.T, s *service) {
+		s.start(3, func(r *jobs.Runner, _ string) {
+			r.Loop("poller", func(context.Context, *jobs.Run) error { return errors.New("gateway is down") })
+		})
+		time.Sleep(time.Hour)
+		if failed := s.status("poller").Counts.Failed; failed < 60 || failed > 120 {
+			t.Errorf("%d calls in an hour, want one or two per minute", failed)
+		}
+	})
+}
+
+func TestLoop_MovesAfterACrash(t *testing.T) {
+	onBothStores(t, func(t *testing.T, s *service) {
+		s.start(2, func(r *jobs.Runner, _ string) { r.Loop("sequencer", untilStopped) })
+		wantURL := func(want string, wantErr error) {
+			t.Helper()
+			if url, err := jobs.HolderURL(t.Context(), s.store, "sequencer"); url != want || !errors.Is(err, wantErr) {
+				t.Errorf("HolderURL: %q, %v; want %q, %v", url, err, want, wantErr)
+			}
+		}
+		wantURL("http://r0", nil)
+		s.replicas[0].kill()
+		time.Sleep(time.Minute)
+		wantURL("http://r1", nil)
+		s.wantStatus("sequencer", "running {0 0 0 1 0}")
+		s.replicas[1].stop()
+		wantURL("", jobs.ErrNoHolder)
+		s.wantStatus("sequencer", "unheld {0 0 1 1 0}")
+	})
+}
+
+func TestShards_SpreadFailAndAdvertise(t *testing.T) {
+	onBothStores(t, func(t *testing.T, s *service) {
+		register := func(r *jobs.Runner, replica string) {
+			r.Shards("mail", 4, func(ctx context.Context, run *jobs.Run) error {
+				if run.Shard == 2 && len(run.LastCheckpoint()) == 0 {
+					s.must(run.Checkpoint(ctx, []byte("past the bad row")))
+					panic("bad row")
+				}
+				s.note("%d http://%s", run.Shard, replica)
+				return untilStopped(ctx, run)
+			})
+		}
+		s.start(2, register)
+		time.Sleep(time.Minute)
+		notes := s.takeNotes()
+		for shard := range 4 {
+			url, err := jobs.HolderURL(t.Context(), s.store, "mail", shard)
+			if err != nil || len(notes) != 4 || !slices.Contains(notes, fmt.Sprint(shard, " ", url)) {
+				t.Errorf("shard %d is at %q, %v; started: %q", shard, url, err, notes)
+			}
+		}
+		if last := s.wantStatus("mail", "running {0 1 0 0 0}").LastFailure; last.Shard != "2" {
+			t.Errorf("the last failure is %+v, want shard 2", last)
+		}
+		if _, err := jobs.HolderURL(t.Context(), s.store, "mail"); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("HolderURL without a shard: %v", err)
+		}
+		s.stopAll()
+		s.wantStatus("mail", "unheld {0 1 0 0 0}")
+	})
+}
+
+// kinds registers f as the job "job", in each way. The cron job first runs after a minute.
+var kinds = map[string]func(r *jobs.Runner, f func(context.Context, *jobs.Run) error){
+	"loop":    func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Loop("job", f) },
+	"shards":  func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Shards("job", 1, f) },
+	"cron":    func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Cron("job", "* * * * *", f) },
+	"startup": func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Startup("job", "v1", f) },
+}
+
+// The first holder's lease is broken, so its own clock cannot tell it that the lease is gone.
+func TestRun_CheckpointIsFenced(t *testing.T) {
+	for kind, register := range kinds {
+		t.Run(kind, func(t *testing.T) {
+			inService(t, func(t *testing.T, s *service) {
+				s.start(2, func(r *jobs.Runner, _ string) {
+					register(r, func(ctx context.Context, run *jobs.Run) error {
+						s.note("from %q", run.LastCheckpoint())
+						if len(run.LastCheckpoint()) > 0 {
+							return untilStopped(ctx, run)
+						}
+						if err := run.Checkpoint(ctx, make([]byte, 65<<10)); !errors.Is(err, lease.ErrInvalid) {
+							t.Errorf("an oversized checkpoint: %v", err)
+						}
+						s.must(run.Checkpoint(ctx, []byte("valid")))
+						_, err := s.store.Break(ctx, run.Grant.Name)
+						s.must(err)
+						if err := run.Checkpoint(ctx, []byte("stale")); !errors.Is(err, lease.ErrLost) {
+							t.Errorf("a checkpoint without the lease: %v", err)
+						}
+						return untilStopped(ctx, run)
+					})
+				})
+				time.Sleep(5 * time.Minute)
+				s.wantNotes(`from ""`, `from "valid"`)
+			})
+		})
+	}
+}
