@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -101,7 +100,7 @@ func jobsAdvice(cmd *cobra.Command, err error, where string) string {
 	switch code := exitCode(err); {
 	case !isJobsCommand(cmd):
 	case code == exitHeld:
-		return fmt.Sprintf("The job is running. Remove it from the service first, or stop it with: raftlease jobs pause NAME%s", where)
+		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + where
 	case code == exitUnknown && cmd.Name() == "trigger":
 		return "The run may have been requested, and a retry can cause a second one. Check with: raftlease jobs show NAME" + where
 	case code == exitLost: // the grant on the job's record, which the operator knows nothing about

@@ -62,7 +62,7 @@ func nextRun(job jobs.Status, now time.Time) string {
 	case job.State == jobrecord.StatePaused || next.IsZero():
 		return "-"
 	case next.Before(now):
-		return age(now.Sub(next)) + " late"
+		return roughDuration(now.Sub(next)) + " late"
 	}
 	return relativeTime(next, now)
 }
@@ -155,9 +155,17 @@ func localTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:0
 // relativeTime returns t as "5m ago" or "in 5m".
 func relativeTime(t, now time.Time) string {
 	if t.After(now) {
-		return "in " + age(t.Sub(now))
+		return "in " + roughDuration(t.Sub(now))
 	}
-	return age(now.Sub(t)) + " ago"
+	return roughDuration(now.Sub(t)) + " ago"
+}
+
+// roughDuration is like age, but keeps the minutes of hours: a run in 5h59m is not "in 5h".
+func roughDuration(d time.Duration) string {
+	if d < time.Hour || d >= 48*time.Hour {
+		return age(d)
+	}
+	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }
 
 // firstLine returns the first line of text, cut after limit characters.

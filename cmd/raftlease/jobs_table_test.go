@@ -13,17 +13,17 @@ import (
 
 func TestNextRun(t *testing.T) {
 	now := time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)
-	soon, later := now.Add(10*time.Second), now.Add(5*time.Hour)
+	soon, later := now.Add(10*time.Second), now.Add(359*time.Minute)
 	for _, c := range []struct {
 		job  jobs.Status
 		want string
 	}{
 		{jobs.Status{}, "-"},
-		{jobs.Status{Next: later}, "in 5h"},
+		{jobs.Status{Next: later}, "in 5h59m"},
 		{jobs.Status{Next: now.Add(-7 * time.Minute)}, "7m late"},
 		{jobs.Status{Next: later, RetryAt: soon}, "in 10s"},
 		{jobs.Status{Next: soon, State: jobrecord.StatePaused}, "-"},
-		{jobs.Status{Next: soon, State: jobrecord.StatePaused, PausedUntil: later}, "resumes in 5h"},
+		{jobs.Status{Next: soon, State: jobrecord.StatePaused, PausedUntil: later}, "resumes in 5h59m"},
 		{jobs.Status{Next: later, State: jobrecord.StatePaused, Triggered: true}, "triggered"},
 	} {
 		if got := nextRun(c.job, now); got != c.want {

@@ -137,11 +137,11 @@ func TestJobs_OperatesEachKind(t *testing.T) {
 			t.Errorf("JSON has the error %q, want it unchanged", got)
 		}
 
-		do("pause", "billing/report", "--for", "3h").want(t, exitDone)
+		do("pause", "billing/report", "--for", "2h50m").want(t, exitDone)
 		do("trigger", "billing/report").want(t, exitDone)
 		awaitJobs(t, where, "1 succeeded, 1 failed", "show", "billing/report")
 		awaitJobs(t, where, "resumes in 2h")
-		do("forget", "billing/poller").want(t, exitHeld, "raftlease jobs pause")
+		do("forget", "billing/poller").want(t, exitHeld, "Remove it from the service")
 		do("pause", "billing/poller").want(t, exitDone)
 		do("pause", "mail").want(t, exitDone)
 		awaitJobs(t, where, "billing/poller paused - ")

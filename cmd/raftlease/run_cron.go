@@ -120,7 +120,7 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, to
 			"RAFTLEASE_ATTEMPT=" + strconv.Itoa(run.Attempt),
 		}
 		running.Store(o.job.Name, p)
-		log.Info("run started", "job", o.job.Name, "scheduled", run.ScheduledAt, "attempt", run.Attempt, "token", run.Grant.Token)
+		log.Info("run started", "job", o.job.Name, "scheduled", run.ScheduledAt.UTC(), "attempt", run.Attempt, "token", run.Grant.Token)
 		return p.run(ctx, run.Grant)
 	}).Run(ctx)
 }

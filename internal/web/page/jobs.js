@@ -28,7 +28,7 @@ setInterval(() => { if (!document.hidden) loadJobs() }, 2000)
 const plain = text => esc(String(text ?? '').replace(/(?!\n)[\p{Cc}\p{Cf}]/gu, c => `\\u{${c.codePointAt().toString(16)}}`))
 const coloured = word => `<span class=${Object.hasOwn(COLOUR, word) ? COLOUR[word] : 'm'}>${plain(word)}</span>`
 const longSpan = ms => ms < 1728e5 ? span(ms) : round(ms / 864e5) + ' days'
-const dateTime = text => new Date(text).toLocaleString('sv') // year-month-day, and 24 hours
+const dateTime = text => new Date(text).toLocaleString('sv', { timeZoneName: 'short' }) // year-month-day, and 24 hours
 const relative = text => {
   const d = Date.parse(text) - now()
   return d > 0 ? 'in ' + longSpan(d) : longSpan(-d) + ' ago'
