@@ -12,7 +12,7 @@ func TestAllocations(t *testing.T) {
 		t.Skip("slow")
 	}
 	c := open(t)
-	for path, most := range map[string]struct{ renewal, grant float64 }{"leader": {20, 620}, "follower": {42, 650}, "client": {67, 750}} {
+	for path, most := range map[string]struct{ renewal, grant float64 }{"leader": {19, 620}, "follower": {30, 650}, "client": {46, 750}} {
 		within := func(what string, most float64, counted func() float64) {
 			least := math.Inf(1)
 			for try := 0; try < 20 && least > most; try++ {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -127,7 +128,8 @@ func TestJobs_EndAtTheirDeadlines(t *testing.T) {
 		var jobs sync.WaitGroup
 		for i := range 20 {
 			jobs.Go(func() {
-				err := lease.Run(t.Context(), store, lease.Job{Name: fmt.Sprint("cut ", i), TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
+				job := lease.Job{Name: fmt.Sprint("cut ", i), TTL: ttl, Logger: slog.New(slog.DiscardHandler)}
+				err := lease.Run(t.Context(), store, job, func(ctx context.Context, g lease.Grant) error {
 					<-cut
 					deadline := g.Deadline()
 					<-ctx.Done()
