@@ -37,6 +37,9 @@ func TestDamage_InACluster(t *testing.T) {
 		grants.grant(t, c.Leader(), 50)
 		outcomes := map[string]int{}
 		for _, blows := range damageCases(r, logStore, 1) {
+			if *damageRounds == 1 && r.IntN(2) == 0 { // a repair is slow, and TestDamage_Alone tries every case
+				continue
+			}
 			id := nodetest.ABC[r.IntN(3)]
 			n := c.Nodes[id]
 			for range 2 {
