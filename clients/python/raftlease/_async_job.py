@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
 import threading
 from collections.abc import Awaitable, Callable, Generator
 from typing import Any, Generic, TypeVar, cast
@@ -117,7 +116,7 @@ class AsyncJob(Generic[T]):
 
     async def _call_job(self, grant: Grant) -> T:
         awaitable = self._job(grant)
-        if not inspect.isawaitable(awaitable):
+        if not isinstance(awaitable, Awaitable):
             raise TypeError(f"job returned {awaitable!r}; pass an async function that is not a generator, or use raftlease.Client")
         return await awaitable
 
