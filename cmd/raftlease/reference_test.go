@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	upstream "github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -257,6 +259,23 @@ func metricsReference(t *testing.T, page *markdown) {
 	page.paragraph("## Jobs")
 	page.paragraph("`prometheus.NewJobs` collects these in the process that runs the job, on any store.")
 	metricTable(t, page, jobs)
+
+	now := time.Now()
+	record := jobrecord.Record{Kind: jobrecord.KindCron, Next: now, Pause: &jobrecord.Pause{Since: now}, LastSuccess: &jobrecord.Result{Ended: now}}
+	data, err := record.Encode(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, err := node.Acquire(t.Context(), "job"+jobrecord.Suffix, "reference", time.Minute)
+	if err == nil {
+		err = node.Put(t.Context(), g, data)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	page.paragraph("## Job status")
+	page.paragraph("`prometheus.NewJobStatus` reads these from the store, so aggregate them with `max`. With `--http`, a node includes them.")
+	metricTable(t, page, prometheus.NewJobStatus(node, ""))
 }
 
 // metricTable lists the metrics of c. Each needs a sample, because only a sample shows its type.
