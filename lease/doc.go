@@ -1,7 +1,12 @@
 // Package lease runs a function on one replica of a service at a time, and defines the interfaces
 // that all lease stores implement.
 //
-// Start with [Run]. It acquires a lease, calls your function, renews the lease in the background,
+// For a service's loops, shards, cron schedules and migrations, start with package jobs. It builds on
+// this package, survives errors and panics, and lets operators inspect and pause the jobs. Use this
+// package for a lock around one piece of work, a semaphore, several leases at once, or names that are
+// known only at run time.
+//
+// The basic function is [Run]. It acquires a lease, calls your function, renews the lease in the background,
 // and releases it when the function returns:
 //
 //	job := lease.Job{Name: "nightly report", TTL: 30 * time.Second}

@@ -17,8 +17,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// The functions of a service in docs/RECIPES.md, each with a test as a service would
-// have it: several replicas, on a store in memory and in virtual time.
+// Typical functions of a service, some of them in docs/RECIPES.md, each with a test as a service
+// would have it: several replicas, on a store in memory and in virtual time.
 
 func nightly(ctx context.Context, store lease.Store, report func(context.Context, time.Time) error) error {
 	job := lease.Job{Name: "nightly-report", UntilSuccess: true}

@@ -25,6 +25,10 @@ type Shards struct {
 	// Defaults to twice the TTL, at most 30 s. On a store that is not a Watcher, such as a SQL
 	// table, it defaults to 80% of the TTL, at most 12 s.
 	Settle time.Duration
+
+	// Owner is a human-readable name of this replica, with which the owners of its leases start.
+	// Defaults to the host name and process ID.
+	Owner string
 }
 
 // Numbered returns n shard names, from "0" to n-1 in decimal. Existing shards keep their names, and
@@ -53,6 +57,9 @@ func (s Shards) Validate() error {
 		f.Add("Weight", s.Weight, "1 to 1000, or 0 for the default of 1")
 	}
 	f.NotNegative("Settle", s.Settle)
+	if s.Owner != "" {
+		f.Owner(uniqueOwner(uniqueOwner(s.Owner))) // one suffix for the replica, and one for each lease
+	}
 	return f.Err()
 }
 
@@ -99,7 +106,7 @@ func Spread(ctx context.Context, store Store, job Job, shards Shards, f func(ctx
 func validateSpread(store Store, job Job, shards Shards) error {
 	var f Faults
 	if job.Owner != "" {
-		f.Add("Owner", job.Owner, "an empty string, because Spread generates its own owner")
+		f.Add("Owner", job.Owner, "an empty string, because Spread generates its own owner from Shards.Owner")
 	}
 	if job.NoWait {
 		f.Add("NoWait", job.NoWait, "false, because a replica always waits for its shards")

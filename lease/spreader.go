@@ -65,6 +65,7 @@ type shardRun struct {
 
 func newSpreader(store Store, job Job, shards Shards, f func(context.Context, string, Grant) error) *spreader {
 	polls := job.Poll == 0
+	job.Owner = shards.Owner
 	job = job.withDefaults().resumable()
 	job.endless, job.RecordFailuresOnly = true, true // a shard that moves is not an interrupted run
 	beat := min(job.TTL, DefaultTTL)
