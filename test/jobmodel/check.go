@@ -1,0 +1,232 @@
+package jobmodel
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/slotmark"
+)
+
+// history is everything that the record has ever said.
+type history struct {
+	runs   map[uint64]jobrecord.Result // by token
+	skips  []jobrecord.Result
+	epochs []epoch
+	final  *jobrecord.Record
+}
+
+// epoch is a period in which the record had one schedule. Its times after from and up to until need an outcome.
+type epoch struct {
+	period      time.Duration
+	from, until time.Time
+}
+
+func (e epoch) times() (times []time.Time) {
+	for t := e.from.Truncate(e.period).Add(e.period); !t.After(e.until); t = t.Add(e.period) {
+		times = append(times, t)
+	}
+	return times
+}
+
+func (w *world) readHistory(end time.Time) history {
+	h := history{runs: map[uint64]jobrecord.Result{}, final: new(jobrecord.Record)}
+	for _, token := range slices.Sorted(maps.Keys(w.versions)) {
+		v := w.versions[token]
+		if !v.stored {
+			continue
+		}
+		r, err := jobrecord.Decode(v.data)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		if r.Schedule != h.final.Schedule {
+			if n := len(h.epochs); n > 0 { // a replica that takes over starts with its latest time
+				h.epochs[n-1].until = v.clock.Add(-periods[r.Schedule] - time.Second)
+			}
+			from := v.clock
+			if closed, _ := slotmark.ParseMark([]byte(h.final.Times)); closed.Latest.After(from) {
+				from = closed.Latest
+			}
+			h.epochs = append(h.epochs, epoch{periods[r.Schedule], from, end.Add(-3 * time.Second)})
+		}
+		for _, result := range r.Recent {
+			if result.Outcome == jobrecord.Skipped {
+				h.addSkip(result)
+				continue
+			}
+			if earlier, ok := h.runs[result.Token]; ok && earlier != result {
+				w.t.Errorf("the outcome %+v changed to %+v", earlier, result)
+			}
+			h.runs[result.Token] = result
+		}
+		h.final = r
+	}
+	return h
+}
+
+// addSkip adds a skipped result, or replaces the one that it extends.
+func (h *history) addSkip(result jobrecord.Result) {
+	i := slices.IndexFunc(h.skips, func(s jobrecord.Result) bool {
+		return s.ScheduledAt.Equal(result.ScheduledAt) && s.Error == result.Error
+	})
+	if i < 0 {
+		h.skips = append(h.skips, result)
+	} else if result.Through.After(h.skips[i].Through) {
+		h.skips[i] = result
+	}
+}
+
+func within(t, from, through time.Time) bool { return !t.Before(from) && !t.After(through) }
+
+// outcomes returns how many runs and how many skips the record has for a scheduled time.
+func (h history) outcomes(t time.Time) (runs, skips int) {
+	for _, r := range h.runs {
+		if !r.Manual && r.ScheduledAt.Equal(t) {
+			runs++
+		}
+	}
+	for _, s := range h.skips {
+		if within(t, s.ScheduledAt, s.Through) {
+			skips++
+		}
+	}
+	return runs, skips
+}
+
+// disturbed reports whether a fault, or the recovery from it, overlaps the given interval.
+func (w *world) disturbed(from, until time.Time) bool {
+	return slices.ContainsFunc(w.faults, func(f interval) bool { return !f.from.After(until) && f.until.Add(2*ttl).After(from) })
+}
+
+func (w *world) check(end time.Time) {
+	h := w.readHistory(end)
+	w.checkCalls(h, end)
+	w.checkReports(h)
+	for _, e := range h.epochs {
+		for _, t := range e.times() {
+			w.checkTime(h, t)
+		}
+	}
+	if len(w.calls) < 20 {
+		w.t.Errorf("only %d calls: the run has tested too little", len(w.calls))
+	}
+	if w.t.Failed() {
+		for _, f := range w.faults {
+			w.t.Logf("%s to %s: %s", f.from.Format(time.StampMilli), f.until.Format(time.StampMilli), f.what)
+		}
+	}
+}
+
+// checkTime checks that a scheduled time has an outcome, and that it is the right one.
+func (w *world) checkTime(h history, t time.Time) {
+	runs, skips := h.outcomes(t)
+	if runs+skips == 0 {
+		w.t.Errorf("the scheduled time %v has no outcome", t)
+	}
+	if w.wrongClocks {
+		return
+	}
+	if min(runs, 1)+skips > 1 {
+		w.t.Errorf("the scheduled time %v has %d runs and %d skips", t, runs, skips)
+	}
+	busy := slices.ContainsFunc(w.calls, func(c *call) bool {
+		return !c.scheduledAt.Equal(t) && c.start.Before(t.Add(time.Second)) && c.end.Add(time.Second).After(t)
+	})
+	punctual := slices.ContainsFunc(w.calls, func(c *call) bool { return c.scheduledAt.Equal(t) && c.start.Sub(t) < ttl })
+	if !punctual && !busy && !w.disturbed(t, t.Add(ttl)) {
+		w.t.Errorf("the scheduled time %v did not run on time, although nothing prevented it", t)
+	}
+}
+
+// checkCalls checks each call of the function against the rules and against its recorded outcome.
+func (w *world) checkCalls(h history, end time.Time) {
+	manual := 0
+	for i, c := range w.calls {
+		recorded := h.runs[c.token]
+		unreachable := c.replica.dead.Load() || w.disturbed(c.start, c.end.Add(ttl))
+		stoppedAtOnce := recorded.Outcome == jobrecord.Interrupted && c.end.Equal(end)
+		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobrecord.Crashed && unreachable) && !stoppedAtOnce {
+			w.t.Errorf("the call %+v is recorded as %+v", *c, recorded)
+		}
+		if c.attempt > w.attempts {
+			w.t.Errorf("the call %+v exceeds %d attempts", *c, w.attempts)
+		}
+		for _, earlier := range w.calls[:i] {
+			if earlier.end.After(c.start) && !earlier.replica.dead.Load() {
+				w.t.Errorf("the calls %+v and %+v overlap", *earlier, *c)
+			}
+			same := earlier.scheduledAt.Equal(c.scheduledAt) && earlier.manual == c.manual
+			if same && (earlier.attempt >= c.attempt || h.runs[earlier.token].Outcome == jobrecord.Succeeded) {
+				w.t.Errorf("the call %+v repeats %+v", *c, *earlier)
+			}
+		}
+		if c.manual && c.attempt == 1 {
+			manual++
+		}
+		if !c.manual && c.attempt == 1 && !w.wrongClocks {
+			w.checkStart(h, c)
+		}
+	}
+	if manual > w.tried {
+		w.t.Errorf("%d manual runs after %d triggers", manual, w.tried)
+	}
+	results := slices.Collect(maps.Values(h.runs))
+	for _, asked := range w.triggers {
+		served := slices.ContainsFunc(results, func(r jobrecord.Result) bool { return r.Manual && (w.wrongClocks || r.Ended.After(asked)) })
+		if !served {
+			w.t.Errorf("no run follows the trigger at %v", asked)
+		}
+	}
+}
+
+// checkStart checks that the first attempt was for the latest time of the replica's own schedule.
+func (w *world) checkStart(h history, c *call) {
+	period, decided := periods[c.replica.expression], h.runs[c.token].Started
+	if !decided.Truncate(period).Equal(c.scheduledAt) {
+		w.t.Errorf("the call %+v was started at %v, when its time was not the latest", *c, decided)
+	}
+	if slices.ContainsFunc(w.pauses, func(p interval) bool { return within(c.scheduledAt, p.from, p.until) }) {
+		w.t.Errorf("the call %+v is for a time in a pause", *c)
+	}
+	deployed := slices.ContainsFunc(h.epochs, func(e epoch) bool { return e.period == period && e.from.Before(c.scheduledAt) })
+	newlyDeployed := slices.ContainsFunc(h.epochs, func(e epoch) bool {
+		return e.period == period && e.from.After(c.scheduledAt) && c.replica.started.After(c.scheduledAt) && e.from.Before(decided)
+	})
+	if !deployed || newlyDeployed {
+		w.t.Errorf("the call %+v is for a time before its schedule was deployed", *c)
+	}
+}
+
+// checkReports checks that every outcome is counted, and logged unless it is a success.
+func (w *world) checkReports(h history) {
+	counts := map[string]uint64{}
+	for token, r := range h.runs {
+		counts[r.Outcome]++
+		logged := slices.ContainsFunc(w.logged, func(l logLine) bool { return l.outcome == r.Outcome && l.token == token })
+		called := slices.ContainsFunc(w.calls, func(c *call) bool { return c.token == token })
+		if r.Outcome == jobrecord.Succeeded && !called || r.Outcome != jobrecord.Succeeded && (!logged || r.Error == "") {
+			w.t.Errorf("%+v: called %t, logged %t", r, called, logged)
+		}
+	}
+	for _, s := range h.skips {
+		counts[s.Outcome] += uint64(s.Times)
+		for _, t := range []time.Time{s.ScheduledAt, s.Through} {
+			if !slices.ContainsFunc(w.logged, func(l logLine) bool { return l.outcome == s.Outcome && within(t, l.scheduled, l.through) }) {
+				w.t.Errorf("%+v was not logged", s)
+			}
+		}
+	}
+	want := jobrecord.Counts{
+		Succeeded: counts[jobrecord.Succeeded], Failed: counts[jobrecord.Failed], Interrupted: counts[jobrecord.Interrupted],
+		Crashed: counts[jobrecord.Crashed], Skipped: counts[jobrecord.Skipped],
+	}
+	if w.wrongClocks { // a time can be skipped twice, which the history does not tell apart
+		want.Skipped = max(want.Skipped, h.final.Counts.Skipped)
+	}
+	if h.final.Counts != want || h.final.Current != nil {
+		w.t.Errorf("the record ends with the counts %+v and the run %+v, want %+v and none", h.final.Counts, h.final.Current, want)
+	}
+	w.t.Logf("%d calls, %d schedules, %+v", len(w.calls), len(h.epochs), want)
+}

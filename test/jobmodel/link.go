@@ -1,0 +1,143 @@
+package jobmodel
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// link is a process's connection to the store, its clock and its log. It injects faults, and reports
+// each version of the record that passes through it. Every write follows a read, so none is missed.
+type link struct {
+	store jobs.Store
+	world *world
+
+	dead, cut, lossy atomic.Bool
+	diesAfter        atomic.Int64 // calls; 0 for never
+	calls            atomic.Int64
+	skew             atomic.Int64
+}
+
+// version is one version of the record.
+type version struct {
+	data    []byte
+	stored  bool      // a read has returned it
+	written time.Time // the true time of the write
+	clock   time.Time // what the writer's clock showed
+}
+
+type logLine struct {
+	outcome            string
+	token              uint64
+	scheduled, through time.Time
+}
+
+func (l *link) now() time.Time { return time.Now().Add(time.Duration(l.skew.Load())) }
+
+// do makes a call, unless a fault prevents it.
+func do[T any](l *link, call func() (T, error)) (result T, err error) {
+	time.Sleep(time.Millisecond)
+	if l.dead.Load() || l.cut.Load() {
+		return result, lease.ErrUnavailable
+	}
+	response, err := call()
+	if l.diesAfter.Load() > 0 && l.diesAfter.Add(-1) == 0 {
+		l.dead.Store(true)
+	}
+	if l.dead.Load() || l.lossy.Load() && l.calls.Add(1)%7 == 0 {
+		return result, lease.ErrUnknownOutcome
+	}
+	return response, err
+}
+
+func (l *link) Guarantee() lease.Guarantee { return l.store.Guarantee() }
+
+func (l *link) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	return do(l, func() (lease.Grant, error) { return l.store.Acquire(ctx, name, owner, ttl) })
+}
+
+func (l *link) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	return do(l, func() (lease.Grant, error) { return l.store.Renew(ctx, g, ttl) })
+}
+
+func (l *link) Release(ctx context.Context, g lease.Grant) error {
+	_, err := do(l, func() (any, error) { return nil, l.store.Release(ctx, g) })
+	return err
+}
+
+func (l *link) List(ctx context.Context, prefix string) ([]lease.Record, error) {
+	return do(l, func() ([]lease.Record, error) { return l.store.List(ctx, prefix) })
+}
+
+func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
+	return do(l, func() (lease.Record, error) {
+		r, err := l.store.Get(ctx, name)
+		if err == nil && name != jobName && r.DataToken != 0 {
+			l.world.locked(func() { l.world.versions[r.DataToken].stored = true })
+		}
+		return r, err
+	})
+}
+
+func (l *link) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	_, err := do(l, func() (any, error) {
+		if g.Name != jobName {
+			l.world.locked(func() { l.world.versions[g.Token] = &version{data: data, written: time.Now(), clock: l.now()} })
+		}
+		return nil, l.store.Put(ctx, g, data)
+	})
+	return err
+}
+
+// asStore returns l with a Watch method if its store has one.
+func (l *link) asStore() jobs.Store {
+	if watcher, ok := l.store.(lease.Watcher); ok {
+		return watchingLink{l, watcher}
+	}
+	return l
+}
+
+type watchingLink struct {
+	*link
+	watcher lease.Watcher
+}
+
+func (l watchingLink) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+	return l.watcher.Watch(ctx, prefix, after, func(e lease.Event) error {
+		if l.dead.Load() || l.cut.Load() {
+			return lease.ErrUnavailable
+		}
+		return fn(e)
+	})
+}
+
+func (l *link) Enabled(context.Context, slog.Level) bool { return !l.dead.Load() }
+func (l *link) WithAttrs([]slog.Attr) slog.Handler       { return l }
+func (l *link) WithGroup(string) slog.Handler            { return l }
+
+// Handle collects the log lines about outcomes.
+func (l *link) Handle(_ context.Context, r slog.Record) error {
+	outcome, ok := strings.CutPrefix(r.Message, "run ")
+	if !ok || outcome == jobrecord.Succeeded {
+		return nil
+	}
+	line := logLine{outcome: outcome}
+	for a := range r.Attrs {
+		switch a.Key {
+		case "token":
+			line.token = a.Value.Uint64()
+		case "scheduled":
+			line.scheduled = a.Value.Time()
+		case "through":
+			line.through = a.Value.Time()
+		}
+	}
+	l.world.locked(func() { l.world.logged = append(l.world.logged, line) })
+	return nil
+}

@@ -1,0 +1,342 @@
+// Package jobmodel checks the outcome guarantee of package jobs on any store. It runs replicas of a cron
+// job through seeded faults in virtual time, and compares what they did, logged and recorded with a
+// reference model that knows the schedules only as periods.
+//
+// A seed determines the faults but not Go's scheduling. Run more seeds with -jobmodel.seeds.
+package jobmodel
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+const (
+	jobName       = "report"
+	ttl           = 3 * time.Second
+	longestPeriod = 15 * time.Second
+	faultCount    = 30
+)
+
+// periods has the schedules that a rollout chooses from.
+var periods = map[string]time.Duration{"@every 7s": 7 * time.Second, "@every 10s": 10 * time.Second, "*/15 * * * * *": longestPeriod}
+
+var seeds = flag.Int("jobmodel.seeds", 0, "number of seeds to run, instead of the test's default")
+
+// ForSeeds calls f in a subtest for each of the seeds 1 to n, or as many as -jobmodel.seeds says.
+func ForSeeds(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
+	if *seeds > 0 {
+		n = *seeds
+	}
+	for seed := 1; seed <= n; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { f(t, uint64(seed)) })
+	}
+}
+
+// world is one run: the replicas, and everything that was observed.
+type world struct {
+	t           *testing.T
+	store       jobs.Store
+	seed        uint64
+	attempts    int
+	wrongClocks bool
+	expression  string // of the replicas that start from now on
+	replicas    [3]*replica
+	work        sync.WaitGroup
+
+	mu       sync.Mutex
+	calls    []*call
+	versions map[uint64]*version // of the record, by the token that wrote each
+	logged   []logLine
+	faults   []interval // in which a scheduled time need not run on time
+	pauses   []interval
+	triggers []time.Time // that were acknowledged
+	tried    int         // triggers, acknowledged or not
+	saved    uint64      // the highest token whose checkpoint was acknowledged
+	calm     bool        // runs no longer overrun
+}
+
+type interval struct {
+	from, until time.Time
+	what        string
+}
+
+// call is one call of the job's function. Its start and end are true times.
+type call struct {
+	replica     *replica
+	token       uint64
+	scheduledAt time.Time
+	manual      bool
+	attempt     int
+	start, end  time.Time
+	outcome     string // what the function did
+}
+
+// replica is one process.
+type replica struct {
+	*link
+	expression string
+	started    time.Time
+	stop       context.CancelFunc
+	done       chan struct{}
+}
+
+// Run checks one seed on store, inside a synctest bubble. disturb, if not nil, is one of the faults: it
+// disrupts the store itself, and returns when that has recovered.
+func Run(t *testing.T, seed uint64, store jobs.Store, disturb func()) {
+	w := &world{
+		t: t, store: store, seed: seed, attempts: 1 + int(seed%3), wrongClocks: seed%4 == 2,
+		expression: "@every 10s", versions: map[uint64]*version{},
+	}
+	random := rand.New(rand.NewPCG(seed, 0))
+	w.during("start", func() {
+		for i := range w.replicas {
+			w.start(i)
+		}
+	})
+	for range faultCount {
+		time.Sleep(time.Duration(random.Int64N(int64(25 * time.Second))))
+		w.inject(random, disturb)
+	}
+	w.during("repair", func() {
+		for _, r := range w.replicas {
+			r.skew.Store(0)
+		}
+		w.locked(func() { w.calm = true })
+	})
+	time.Sleep(2 * time.Minute)
+	end := time.Now()
+	for i := range w.replicas {
+		w.shutDown(i)
+	}
+	w.work.Wait()
+	if _, err := (&link{store: store, world: w}).Get(t.Context(), jobName+jobrecord.Suffix); err != nil {
+		t.Fatal(err)
+	}
+	w.check(end)
+}
+
+func (w *world) inject(random *rand.Rand, disturb func()) {
+	i, d := random.IntN(len(w.replicas)), time.Duration(random.Int64N(int64(40*time.Second)))
+	if random.IntN(2) == 0 {
+		i = w.awaitHolder(i)
+	}
+	switch kind := random.IntN(12); {
+	case kind == 0:
+		w.during("crash", func() { w.kill(i); time.Sleep(d / 4); w.start(i) })
+	case kind == 1: // at any step of the protocol
+		w.during("crash at a call", func() {
+			w.replicas[i].diesAfter.Store(1 + random.Int64N(16))
+			time.Sleep(longestPeriod)
+			w.kill(i)
+			w.start(i)
+		})
+	case kind == 2:
+		w.during("all replicas down", func() { w.each(w.kill); time.Sleep(d); w.each(w.start) })
+	case kind == 3:
+		w.during("partition", func() { w.cut(d, w.replicas[i]) })
+	case kind == 4:
+		w.during("outage", func() { w.cut(d, w.replicas[:]...) })
+	case kind == 5:
+		w.during("lost responses", func() {
+			w.each(func(i int) { w.replicas[i].lossy.Store(true) })
+			time.Sleep(d)
+			w.each(func(i int) { w.replicas[i].lossy.Store(false) })
+		})
+	case kind == 6:
+		w.expression = []string{"@every 7s", "@every 10s", "*/15 * * * * *"}[random.IntN(3)]
+		w.during("rollout of "+w.expression, func() {
+			w.each(func(i int) { w.shutDown(i); w.start(i); time.Sleep(d / 3) })
+		})
+	case kind == 7:
+		w.during("canary", func() {
+			usual := w.expression
+			w.expression = "@every 7s"
+			w.shutDown(i)
+			w.start(i)
+			time.Sleep(d)
+			w.shutDown(i)
+			w.expression = usual
+			time.Sleep(d)
+			w.start(i)
+		})
+	case kind == 8:
+		w.pause(d, random.IntN(2) == 0)
+	case kind == 9:
+		w.trigger()
+	case w.wrongClocks:
+		skew := []time.Duration{d, -d, time.Hour, -time.Hour}[random.IntN(4)]
+		w.during(fmt.Sprint("clock off by ", skew), func() {
+			w.replicas[i].skew.Store(int64(skew))
+			time.Sleep(time.Minute + d)
+			w.replicas[i].skew.Store(int64(skew / 3600))
+		})
+	case disturb != nil:
+		w.during("store disrupted", disturb)
+	}
+}
+
+func (w *world) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *world) each(f func(i int)) {
+	for i := range w.replicas {
+		f(i)
+	}
+}
+
+func (w *world) during(what string, fault func()) {
+	from := time.Now()
+	fault()
+	w.locked(func() { w.faults = append(w.faults, interval{from, time.Now(), what}) })
+}
+
+// awaitHolder returns the replica that is in a run, or fallback if none starts soon.
+func (w *world) awaitHolder(fallback int) int {
+	for range 100 {
+		holder := -1
+		w.locked(func() {
+			for i, r := range w.replicas {
+				if n := len(w.calls); n > 0 && w.calls[n-1].end.IsZero() && w.calls[n-1].replica == r {
+					holder = i
+				}
+			}
+		})
+		if holder >= 0 {
+			return holder
+		}
+		time.Sleep(150 * time.Millisecond)
+	}
+	return fallback
+}
+
+func (w *world) start(i int) {
+	r := &replica{link: &link{store: w.store, world: w}, expression: w.expression, started: time.Now(), done: make(chan struct{})}
+	if old := w.replicas[i]; old != nil {
+		r.skew.Store(old.skew.Load())
+	}
+	ctx, stop := context.WithCancel(jobrecord.WithClock(context.Background(), r.now))
+	r.stop, w.replicas[i] = stop, r
+	runner := jobs.New(r.asStore(), jobs.Config{Replica: fmt.Sprint("r", i), TTL: ttl, Logger: slog.New(r.link)})
+	runner.Cron(jobName, r.expression, func(ctx context.Context, run *jobs.Run) error { return w.function(ctx, r, run) },
+		jobs.Options{Attempts: w.attempts, Timeout: 35 * time.Second})
+	w.work.Go(func() {
+		defer close(r.done)
+		if err := runner.Run(ctx); err != nil {
+			w.t.Errorf("Run: %v", err)
+		}
+	})
+}
+
+func (w *world) shutDown(i int) {
+	w.replicas[i].stop()
+	<-w.replicas[i].done
+}
+
+func (w *world) kill(i int) {
+	w.replicas[i].dead.Store(true)
+	w.replicas[i].stop()
+}
+
+func (w *world) cut(d time.Duration, replicas ...*replica) {
+	for _, r := range replicas {
+		r.cut.Store(true)
+		defer r.cut.Store(false)
+	}
+	time.Sleep(d)
+}
+
+// operate runs an operator's command until it is acknowledged.
+func (w *world) operate(command func(context.Context, jobs.Store) error) {
+	for command(context.Background(), &link{store: w.store, world: w}) != nil {
+		time.Sleep(time.Second)
+	}
+}
+
+func (w *world) pause(d time.Duration, limited bool) {
+	w.during("pause", func() {
+		limit := time.Duration(0)
+		if limited {
+			limit = d + ttl + time.Second
+		}
+		w.operate(func(ctx context.Context, s jobs.Store) error { return jobs.Pause(ctx, s, jobName, limit) })
+		from := time.Now()
+		time.Sleep(d)
+		w.pauses = append(w.pauses, interval{from: from, until: time.Now()})
+		if limited {
+			time.Sleep(limit - d)
+		} else {
+			w.operate(func(ctx context.Context, s jobs.Store) error { return jobs.Resume(ctx, s, jobName) })
+		}
+	})
+}
+
+func (w *world) trigger() {
+	asked := time.Now()
+	w.operate(func(ctx context.Context, s jobs.Store) error {
+		w.tried++
+		return jobs.Trigger(ctx, s, jobName)
+	})
+	w.triggers = append(w.triggers, asked)
+}
+
+// function is the job. It saves a checkpoint, and then succeeds, fails, panics or overruns.
+func (w *world) function(ctx context.Context, r *replica, run *jobs.Run) error {
+	if r.dead.Load() {
+		return nil
+	}
+	c := &call{replica: r, token: run.Grant.Token, scheduledAt: run.ScheduledAt, manual: run.Manual, attempt: run.Attempt, start: time.Now()}
+	random := rand.New(rand.NewPCG(w.seed, uint64(run.ScheduledAt.Unix())*8+uint64(run.Attempt)))
+	length := time.Duration(random.Int64N(int64(2 * time.Second)))
+	checkpoint, _ := strconv.ParseUint(string(run.LastCheckpoint()), 10, 64)
+	w.locked(func() {
+		w.calls = append(w.calls, c)
+		if checkpoint < w.saved {
+			w.t.Errorf("the run with token %d starts from checkpoint %d, but %d was saved", c.token, checkpoint, w.saved)
+		}
+		if !w.calm && random.IntN(15) == 0 {
+			length *= 25
+		}
+	})
+	finish := func(outcome string) {
+		w.locked(func() { c.end, c.outcome = time.Now(), outcome })
+	}
+	save := func(ctx context.Context) {
+		if run.Checkpoint(ctx, fmt.Append(nil, c.token)) == nil {
+			w.locked(func() { w.saved = max(w.saved, c.token) })
+		}
+	}
+	save(ctx)
+	select {
+	case <-time.After(length):
+	case <-ctx.Done():
+	}
+	switch kind := random.IntN(8); {
+	case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
+		finish(jobrecord.Failed)
+	case ctx.Err() != nil:
+		finish(jobrecord.Interrupted)
+	case kind == 0:
+		finish(jobrecord.Failed)
+		panic("bad row")
+	case kind == 1:
+		finish(jobrecord.Failed)
+		return errors.New("gateway is down")
+	default:
+		finish(jobrecord.Succeeded)
+	}
+	return nil
+}
