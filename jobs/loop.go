@@ -57,7 +57,7 @@ func (j *job) compete(ctx context.Context, failures []int) error {
 	settings := j.leaseJob()
 	if j.kind == jobrecord.KindShards {
 		settings.Owner = ""
-		return lease.Spread(ctx, j.store, settings, lease.Shards{Names: lease.Numbered(j.shards)},
+		return lease.Spread(ctx, j.store, settings, lease.Shards{Names: lease.Numbered(j.shards), Owner: j.config.Replica},
 			func(ctx context.Context, name string, g lease.Grant) error {
 				shard, _ := strconv.Atoi(name)
 				return j.repeat(ctx, &failures[shard], func(attempt int) *Result { return j.runShard(ctx, g, shard, attempt) })

@@ -82,6 +82,9 @@ func TestShards_SpreadFailAndAdvertise(t *testing.T) {
 				t.Errorf("shard %d is at %q, %v; started: %q", shard, url, err, notes)
 			}
 		}
+		if first, err := s.store.Get(t.Context(), "mail/shard/0"); err != nil || !slices.Contains(notes, "0 http://"+first.Owner[:2]) {
+			t.Errorf("the owner %q does not name the replica (%v)", first.Owner, err)
+		}
 		if last := s.wantStatus("mail", "running {0 1 0 0 0}").LastFailure; last.Shard != "2" {
 			t.Errorf("the last failure is %+v, want shard 2", last)
 		}

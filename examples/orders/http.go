@@ -12,10 +12,10 @@ import (
 )
 
 // routes returns the HTTP API of a replica. It needs no lease, so every replica serves it.
-func routes(node *raftlease.Node, jobs *jobs) http.Handler {
+func routes(node *raftlease.Node, worker *worker) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, "Replica %s has processed %d batches. See /leases/, /status and /metrics.\n", node.ID(), jobs.batches.Load())
+		fmt.Fprintf(w, "Replica %s has processed %d batches. See /leases/, /status and /metrics.\n", node.ID(), worker.batches.Load())
 	})
 	// The status page and the probes. They have no authentication: keep them off the public internet.
 	mux.Handle("/leases/", http.StripPrefix("/leases", node.Handler()))
@@ -26,7 +26,7 @@ func routes(node *raftlease.Node, jobs *jobs) http.Handler {
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		writeMetrics(w, append(node.Metrics(), raftlease.Metric{
-			Name: "orders_batches_total", Help: "Batches that this replica has processed.", Counter: true, Value: float64(jobs.batches.Load()),
+			Name: "orders_batches_total", Help: "Batches that this replica has processed.", Counter: true, Value: float64(worker.batches.Load()),
 		}))
 	})
 	return mux

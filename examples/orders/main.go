@@ -1,5 +1,6 @@
 // Orders is a complete service that embeds raftlease. Every replica serves HTTP and metrics. Together
-// the replicas run one poller, one nightly job and four shard workers, and hand them over on SIGTERM.
+// the replicas run a migration, a poller, a nightly job and four shard workers, and hand them over
+// on SIGTERM.
 //
 // To run three replicas on this machine:
 //
@@ -79,11 +80,11 @@ func runReplica(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	jobs := &jobs{store: node, log: slog.With("replica", node.ID()), ttl: *ttl, interval: *interval}
+	worker := &worker{store: node, log: slog.With("replica", node.ID()), ttl: *ttl, interval: *interval}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return serve(ctx, listener, routes(node, jobs)) })
+	group.Go(func() error { return serve(ctx, listener, routes(node, worker)) })
 	group.Go(func() error {
-		err := jobs.run(ctx)
+		err := worker.run(ctx)
 		if *keepServing && node.Err() != nil {
 			slog.Error("the jobs have stopped", "err", err)
 			return nil
