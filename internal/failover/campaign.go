@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A voter that refuses a pre-vote is asked again, because it may be about to lose the leader too.
+// A voter that refuses a pre-vote is asked again, because it may be about to lose the leader too (rule 23).
 // The pause doubles from the first to the last value.
 const (
 	firstAskPause = 2 * time.Millisecond

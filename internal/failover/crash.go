@@ -8,7 +8,7 @@ import (
 
 // When a process crashes, its kernel ends its connections and refuses new ones. A follower that sees
 // both need not wait for the timeout. A proxy that reloads looks the same for a moment, and a needless
-// election restarts every TTL, so two rules limit this shortcut.
+// election restarts every TTL, so two rules limit this shortcut (rules 24 and 25).
 const (
 	// refusalGrace is how long a leader may refuse connections before it counts as crashed.
 	refusalGrace = 32 * time.Millisecond

@@ -7,8 +7,8 @@ import (
 )
 
 // Heartbeats prove little. They are small, they travel in one direction, and they do not use the
-// connection that carries lease calls and quorum checks. A probe tests the rest of the path to a peer.
-// It runs only when there is a doubt: calls or commits have stalled, or another voter has lost the leader.
+// connection that carries lease calls and quorum checks. A probe tests the rest of the path to a peer
+// (rule 26). It runs only when calls or commits have stalled, or when another voter has lost the leader.
 const (
 	// probePadding exceeds a jumbo frame, so that a path that drops large packets fails the probe.
 	probePadding = 10 << 10

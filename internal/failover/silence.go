@@ -84,7 +84,7 @@ func (d *Detector) watchSilence(ctx context.Context) {
 //
 // Messages may be waiting for a process that is short of CPU or was paused, so the deadline is extended
 // by a multiple of the scheduling delay. Only the delay of this very moment counts: a remembered one
-// would make a server that has recovered hold up the next election.
+// would make a server that has recovered hold up the next election (rule 22).
 func (d *Detector) checkSilence() (term uint64, silent bool) {
 	d.mu.Lock()
 	timerDelay := time.Since(d.due)

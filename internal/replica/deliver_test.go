@@ -96,7 +96,7 @@ func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
 	}}
 	r.ctx, r.cancel = context.WithCancel(t.Context())
 	c, trans := r.raftConfig(), newRaftTransport(r)
-	c.TrailingLogs = trailing
+	c.TrailingLogs, r.transport = trailing, trans
 	if err := bootstrap(c, store, leader, []string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 // raft's timers never fire, and it has no call to start an election or to step down. This file does both
 // with messages that it makes up: TimeoutNow, and a heartbeat that names no leader. The heartbeat has no
 // entries and no commit index, so it can only raise the term, end a leadership or clear the known leader.
-// Raft permits each of these at any time.
+// Raft permits each of these at any time (rule 21).
 
 // voteRetryPause is the time before a vote request that has failed is sent again.
 const voteRetryPause = 100 * time.Millisecond

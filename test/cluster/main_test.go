@@ -60,10 +60,7 @@ func TestMain(m *testing.M) {
 	}
 	_ = flag.Set("test.parallel", "2")                             // most tests wait for processes; package test/bubble makes it one
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each process takes a second to end
-	goleak.VerifyTestMain(m,
-		// What raft may leave behind: see bubble.
-		goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*Raft).leadershipTransfer"),
-		goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*Raft).leaderLoop.func2"))
+	goleak.VerifyTestMain(m)
 }
 
 // runNode is a node process: it ends, in good order, when its standard input

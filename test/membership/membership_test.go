@@ -7,15 +7,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/host"
@@ -430,36 +426,5 @@ func TestNode_Break(t *testing.T) {
 		if _, err := c.Follower().Break(ctx, "job"); !errors.Is(err, lease.ErrNotFound) {
 			t.Errorf("break what nobody has: %v, want %v", err, lease.ErrNotFound)
 		}
-	})
-}
-
-// Upstream issue 696: a transfer that is interrupted at the wrong moment leaves
-// raft refusing every entry for ever. A node that comes to lead in that state
-// cannot serve; it stops, so that another leads.
-func TestNode_StopsWhenATransferIsStuck(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
-	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		n := c.Follower()
-		// It takes many attempts to bring it about, so raft's own flag is set.
-		flag := reflect.ValueOf(nodetest.Parts(n).Replica).Elem().FieldByName("raft").Elem().FieldByName("leaderState").FieldByName("leadershipTransferInProgress")
-		atomic.StoreInt32((*int32)(flag.Addr().UnsafePointer()), 1)
-		c.Eventually("it leads, and stops", func() bool {
-			select {
-			case <-n.Done():
-				return true
-			default:
-				ctx, cancel := nodetest.WithTimeout(time.Second)
-				defer cancel()
-				_, _ = c.Leader().Transfer(ctx, n.ID())
-				return false
-			}
-		})
-		if err := n.Err(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-			t.Errorf("it stopped with %v, want what raft said", err)
-		}
-		delete(c.Nodes, n.ID())
-		nodetest.Acquire(t, c.Leader(), "job", "owner")
 	})
 }

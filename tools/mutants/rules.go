@@ -99,4 +99,25 @@ var mutants = []mutant{
 	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", room: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/raftstore/claim.go", "if time.Now().Before(s.claim.from) {", "if false {"),
 	}},
+	{rule: 20, test: "TestTransport_SkipsOnlyAppendsWithoutEntries", room: "internal/replica", patches: []overlay.Patch{
+		patch("internal/replica/idle.go", "if len(req.Entries) > 0 || t.stored", "if t.stored"),
+	}},
+	{rule: 21, test: "TestTransport_ForgettingTheLeaderCommitsNothing", room: "internal/replica", patches: []overlay.Patch{
+		patch("internal/replica/election.go", "anonymous, Term: term}", "anonymous, Term: term, LeaderCommitIndex: t.r.raft.LastIndex()}"),
+	}},
+	{rule: 22, test: "TestAvailability_AfterAStall", room: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/failover/silence.go", "d.cfg.Lag.Allowance(timerDelay)", "max(d.cfg.Lag.OwnExtra(), d.cfg.Lag.Allowance(timerDelay))"),
+	}},
+	{rule: 23, test: "TestDetector_NeedsAMajority", room: "internal/failover", patches: []overlay.Patch{
+		patch("internal/failover/campaign.go", "if !sleep(ctx, pause) {", "if !sleep(ctx, pause) || !granted {"),
+	}},
+	{rule: 24, test: "TestAvailability_ConnectionResets", room: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),
+	}},
+	{rule: 25, test: "TestAvailability_ConnectionResets", room: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/failover/crash.go", "time.Now().Add(falseAlarmPause)", "time.Time{}"),
+	}},
+	{rule: 26, test: "TestAvailability_LargePacketsLost", room: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
+	}},
 }

@@ -1,0 +1,289 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/internal/lag"
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+const timeout = time.Second
+
+// server is the Raft and the Peers of the detector "b", among the voters a, b and c. Its elections never
+// succeed. The tests set its fields between calls of synctest.Wait.
+type server struct {
+	*Detector
+
+	mu        sync.Mutex
+	view      View
+	delay     time.Duration // of the scheduler
+	roundTrip time.Duration
+	grants    bool // the other voters grant pre-votes
+	silent    bool // they do not respond to heartbeats
+	dropLarge bool
+
+	campaigns  []time.Time
+	stepDowns  int
+	heartbeats int
+	changed    chan struct{}
+}
+
+func run(t *testing.T, leads bool, f func(t *testing.T, s *server)) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := []string{"a", "b", "c"}
+		s := &server{view: View{Term: 5, Leads: leads, Voters: voters, Members: voters, Log: Position{5, 10}, Committed: 10}, changed: make(chan struct{})}
+		meter := lag.New(func() { time.Sleep(get(s, &s.delay)) })
+		s.Detector = New(Config{Self: "b", Timeout: timeout, Raft: s, Peers: s, Lag: meter, Logger: hclog.NewNullLogger()})
+		if !leads {
+			s.Heard("a", 5)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { s.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
+		f(t, s)
+	})
+}
+
+func get[T any](s *server, field *T) T {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return *field
+}
+
+func set[T any](s *server, field *T, value T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	*field = value
+}
+
+func (s *server) View() View              { return get(s, &s.view) }
+func (s *server) Change() <-chan struct{} { return get(s, &s.changed) }
+func (s *server) ForgetLeader(uint64)     {}
+
+func (s *server) Campaign(uint64, uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.view.Term++
+	s.campaigns = append(s.campaigns, time.Now())
+}
+
+func (s *server) StepDown(uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.view.Leads = false
+	s.stepDowns++
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+func (s *server) Heartbeat(id string, term uint64) (uint64, error) {
+	s.mu.Lock()
+	s.heartbeats++
+	s.mu.Unlock()
+	if get(s, &s.silent) {
+		return 0, errors.New("timeout")
+	}
+	s.Responded(id)
+	return term, nil
+}
+
+func (s *server) PreVote(string, uint64) (bool, uint64, error) {
+	time.Sleep(get(s, &s.roundTrip))
+	return get(s, &s.grants), 5, nil
+}
+
+func (s *server) Send(_ string, padding int) error {
+	if padding > 0 && get(s, &s.dropLarge) {
+		return errors.New("timeout")
+	}
+	return nil
+}
+
+func (s *server) Ping(context.Context, string) error { return nil }
+
+// ask is a pre-vote request for term 6 from a candidate with the same log.
+func (s *server) ask(candidate string) bool { return s.Detector.PreVote(candidate, 6, Position{5, 10}) }
+
+func sleepPast(d time.Duration) {
+	time.Sleep(d + time.Millisecond)
+	synctest.Wait()
+}
+
+func TestDetector_CampaignsAfterTheTimeoutAndAgainAfterASplitVote(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		began := time.Now()
+		set(s, &s.grants, true)
+		sleepPast(2 * timeout)
+		if got, want := get(s, &s.campaigns), []time.Time{began.Add(timeout), began.Add(2 * timeout)}; !slices.EqualFunc(got, want, time.Time.Equal) {
+			t.Errorf("campaigned at %v, want %v", got, want)
+		}
+	})
+}
+
+func TestDetector_NeedsAMajority(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		sleepPast(time.Minute)
+		if got := get(s, &s.campaigns); len(got) > 0 {
+			t.Fatalf("campaigned at %v without a pre-vote", got)
+		}
+		set(s, &s.grants, true)
+		sleepPast(lastAskPause)
+		if len(get(s, &s.campaigns)) != 1 {
+			t.Error("a voter that has refused is not asked again")
+		}
+	})
+}
+
+func TestDetector_AllowsForTheSchedulingDelayWhileItLasts(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		set(s, &s.delay, 500*time.Millisecond)
+		sleepPast(3 * timeout)
+		if s.Silent() {
+			t.Error("a starved follower suspects its leader")
+		}
+		set(s, &s.delay, 0)
+		sleepPast(timeout)
+		if !s.Silent() {
+			t.Error("a follower that has recovered still trusts its silent leader")
+		}
+	})
+}
+
+func TestDetector_PreVote(t *testing.T) {
+	for name, c := range map[string]struct {
+		silence   time.Duration
+		candidate string
+		log       Position
+		want      bool
+	}{
+		"while the leader is heard":   {0, "c", Position{5, 10}, false},
+		"from the leader itself":      {0, "a", Position{5, 10}, true},
+		"after the timeout":           {timeout, "c", Position{5, 10}, true},
+		"with a shorter log":          {timeout, "c", Position{5, 9}, false},
+		"with a longer but older log": {timeout, "c", Position{4, 20}, false},
+		"with a newer log":            {timeout, "c", Position{6, 2}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, false, func(t *testing.T, s *server) {
+				sleepPast(c.silence)
+				if got := s.Detector.PreVote(c.candidate, 6, c.log); got != c.want {
+					t.Errorf("granted: %t, want %t", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestDetector_LowerIDWinsCrossingRequests(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		set(s, &s.roundTrip, 600*time.Millisecond)
+		set(s, &s.grants, true)
+		sleepPast(timeout)
+		if s.ask("c") {
+			t.Error("b grants c although its own request is in flight")
+		}
+		if !s.ask("a") {
+			t.Error("b refuses a")
+		}
+		sleepPast(600 * time.Millisecond)
+		if len(get(s, &s.campaigns)) > 0 {
+			t.Error("b campaigns against a")
+		}
+	})
+}
+
+func TestDetector_IsNotBlockedByACandidateThatCannotWin(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		sleepPast(timeout)
+		s.ask("c")
+		set(s, &s.grants, true)
+		for range 5 {
+			sleepPast(100 * time.Millisecond)
+			s.ask("c")
+		}
+		if len(get(s, &s.campaigns)) != 1 {
+			t.Error("b keeps deferring to c")
+		}
+	})
+}
+
+func TestDetector_WaitsForASlowVote(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		set(s, &s.grants, true)
+		stored := s.Voting("c")
+		sleepPast(3 * timeout)
+		granted := s.ask("a")
+		stored(true)
+		sleepPast(timeout / 2)
+		if granted || s.ask("a") || len(get(s, &s.campaigns)) > 0 {
+			t.Error("an election that is making progress is restarted")
+		}
+	})
+}
+
+func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
+	run(t, false, func(t *testing.T, s *server) {
+		hear := func(length time.Duration) {
+			for range length / s.interval {
+				s.Heard("a", 5)
+				time.Sleep(s.interval)
+			}
+		}
+		set(s, &s.dropLarge, true)
+		hear(time.Minute)
+		if s.UnreachableLeader() != "" {
+			t.Fatal("an idle follower has sent a large probe")
+		}
+		s.Calling()
+		hear(4 * timeout)
+		if s.UnreachableLeader() != "a" || !s.ask("c") {
+			t.Fatal("the follower still trusts its leader")
+		}
+		set(s, &s.dropLarge, false)
+		hear(timeout)
+		if s.UnreachableLeader() != "" || s.ask("c") {
+			t.Error("the suspicion outlasts its cause")
+		}
+	})
+}
+
+func TestDetector_LeaderStepsDownWithoutAMajority(t *testing.T) {
+	run(t, true, func(t *testing.T, s *server) {
+		sleepPast(time.Minute)
+		if n := get(s, &s.heartbeats); n != 60*3*2 || get(s, &s.stepDowns) > 0 {
+			t.Fatalf("%d heartbeats in a minute, want 3 per second and follower", n)
+		}
+		set(s, &s.silent, true)
+		sleepPast(contactTimeouts*timeout + s.interval)
+		if get(s, &s.stepDowns) != 1 {
+			t.Error("an isolated leader keeps leading")
+		}
+	})
+}
+
+func TestDetector_LeaderThatCannotCommitStepsDownAndHoldsOff(t *testing.T) {
+	run(t, true, func(t *testing.T, s *server) {
+		set(s, &s.dropLarge, true)
+		set(s, &s.grants, true)
+		set(s, &s.view.Log.Index, 11)
+		sleepPast(6 * timeout)
+		if get(s, &s.stepDowns) != 1 || len(get(s, &s.campaigns)) > 0 {
+			t.Fatalf("stepped down %d times and campaigned at %v, want once and never", get(s, &s.stepDowns), get(s, &s.campaigns))
+		}
+		set(s, &s.dropLarge, false)
+		sleepPast(s.interval)
+		if len(get(s, &s.campaigns)) != 1 {
+			t.Error("it holds off although its probes pass again")
+		}
+	})
+}
