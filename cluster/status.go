@@ -72,7 +72,7 @@ type Status struct {
 
 	// Warnings lists what endangers the cluster, as reported by this node and by the members that it
 	// probes. A voter probes all members, and a standby only the voters.
-	Warnings []Warning `json:"warnings,omitempty"`
+	Warnings []Warning `json:"warnings"`
 	// CertificateExpiry is when peers stop accepting the node's certificate, because it or one of its
 	// CA certificates expires. It is zero without TLS, and if a callback supplies the certificate.
 	CertificateExpiry time.Time `json:"certificateExpiry,omitzero"`
@@ -114,6 +114,9 @@ func (s Status) MarshalJSON() ([]byte, error) {
 		fields
 		LastContact *int64 `json:"lastContact,omitempty"`
 	}{fields: fields(s)}
+	if s.Warnings == nil {
+		out.Warnings = []Warning{} // as in the HTTP API
+	}
 	if s.HasContact {
 		ms := s.LastContact.Milliseconds()
 		out.LastContact = &ms

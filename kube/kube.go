@@ -214,7 +214,7 @@ func (r *registry) suits(ctx context.Context, p *pod, d disk) error {
 	}
 	if grace := p.Spec.TerminationGracePeriodSeconds; grace != nil && *grace == 0 {
 		faults = append(faults, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can hand over its vote: "+
-			"remove the field, or set it to the seconds that its jobs need to stop plus 20", p.Metadata.Name))
+			"remove the field, or set it to the seconds that its jobs need to stop plus 25", p.Metadata.Name))
 	}
 	return errors.Join(append(faults, r.lacksRights(ctx, p, d))...)
 }

@@ -130,8 +130,16 @@ func (m *Membership) ask(address string) {
 	ctx, cancel := context.WithTimeout(context.Background(), m.stretch(greetTimeout)/2)
 	defer cancel()
 	if g, err := m.cfg.Calls.Hello(ctx, address, Probe{}); err == nil && g.Cluster == m.Cluster() {
+		m.hear(g.From.Disk)
 		m.learn(ownWord(g, address))
 	}
+}
+
+// hear notes that a server has responded.
+func (m *Membership) hear(disk string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.heard[disk] = time.Now()
 }
 
 // Leaderless reports whether other members or founders are there and none of them serves as leader or follows one.

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -15,11 +14,18 @@ const contactLimit = 2 * time.Second
 // An established leader knows that at once, other nodes after the next round of greetings.
 func (m *Membership) Silent(disk string) time.Duration {
 	r, self := m.part(), m.Self()
+	var contact time.Time
+	if r != nil {
+		contact = r.Contact(disk)
+		if disk != self && disk == r.Leader() {
+			contact = r.Stats().LastContact
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	heard, due := m.heard[disk], m.asked
-	if r != nil && r.Contact(disk).After(heard) {
-		heard = r.Contact(disk)
+	if contact.After(heard) {
+		heard = contact
 	}
 	if r != nil && r.Served() >= contactLimit {
 		due = time.Now().Add(-m.stretch(contactLimit))
@@ -55,27 +61,22 @@ func (m *Membership) Problem(disk string) string {
 	return s.Problem
 }
 
-// checkLink tests the connection over which this node sends lease calls to its leader. Raft
+// noteLink tracks for how long the failure detector has been unable to reach the leader. Raft
 // replication runs in the other direction, so a follower can be up to date and still be useless.
-func (m *Membership) checkLink(ctx context.Context, r *replica.Replica) {
+func (m *Membership) noteLink(r *replica.Replica) {
 	var problem error
-	if leader := r.Leader(); leader != "" && leader != m.Self() {
-		ctx, cancel := context.WithTimeout(ctx, m.stretch(contactLimit))
-		defer cancel()
-		if err := r.Ping(ctx, leader); err != nil && r.Leader() == leader {
-			s := m.Server(leader)
-			m.try("reach the leader", err)
-			problem = fmt.Errorf("it cannot reach its leader %s at %q", s.Node, s.Address)
-		}
+	if leader := r.UnreachableLeader(); leader != "" {
+		s := m.Server(leader)
+		problem = fmt.Errorf("it cannot reach its leader %s at %q", s.Node, s.Address)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.unlinked.note(problem)
 }
 
-// ownProblem returns what checkLink has found more than once in a row. m.mu is held.
+// ownProblem returns what noteLink has found, once it has lasted. m.mu is held.
 func (m *Membership) ownProblem() string {
-	if m.unlinked.length() < greetPause+2*m.stretch(contactLimit) {
+	if m.unlinked.length() < m.stretch(greetPause) {
 		return ""
 	}
 	return m.unlinked.why.Error()

@@ -43,6 +43,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 			lowered = time.Now()
 		}
 		m.try("store the member list", m.remember(r))
+		m.noteLink(r)
 		busy := m.busy(r)
 		if busy || isDue(greeted, m.roundPause(r)) {
 			more, err := m.step(ctx, r)
@@ -152,7 +153,6 @@ func (m *Membership) step(ctx context.Context, r *replica.Replica) (more bool, e
 	if !more && err == nil {
 		m.shedLeadership(ctx, r, answers)
 	}
-	m.checkLink(ctx, r)
 	m.mu.Lock()
 	m.complete = leads && !more && !awaits
 	m.mu.Unlock()

@@ -155,6 +155,9 @@ func (m *Membership) absorb(cluster string, members []Member, answers map[string
 	var known []report
 	for addr, g := range answers {
 		m.isSeenAt(addr, g.Caller)
+		if g.Cluster == "" && listed[g.From.Disk] { // a founder that has yet to learn of the cluster
+			m.hear(g.From.Disk)
+		}
 		if g.Cluster != cluster || cluster == "" {
 			continue
 		}
