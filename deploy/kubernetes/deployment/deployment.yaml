@@ -16,7 +16,7 @@ spec:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: leases
     spec:
       serviceAccountName: orders
-      terminationGracePeriodSeconds: 30    # the time that your jobs need to stop, plus up to 20 s to hand over the vote
+      terminationGracePeriodSeconds: 30    # the time that your jobs need to stop, plus up to 25 s to hand over the vote
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
