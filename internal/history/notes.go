@@ -1,5 +1,7 @@
 package history
 
+//lint:file-ignore S1016 A conversion would tie the stored names to those of Holding and Begun.
+
 import (
 	"bytes"
 	"encoding/gob"
