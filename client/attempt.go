@@ -48,22 +48,20 @@ func (c *Client) assess(ctx context.Context, v call, a attempt) (effect, error) 
 	return effect, err
 }
 
-// bound returns the context of an attempt.
+// bound limits an attempt. A member that is frozen or cut off says nothing, so some of the caller's time is
+// left for another one.
 func (c *Client) bound(ctx context.Context, v call) (context.Context, context.CancelFunc) {
 	if v.waits {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, c.attemptLimit(v, rpc.Timeout(ctx)))
-}
-
-// attemptLimit returns how long an attempt may take if the caller waits for left; 0 means for ever. A member
-// that is frozen or cut off says nothing, so some of the caller's time is left for another one: holders
-// renew within less than AttemptTimeout.
-func (c *Client) attemptLimit(v call, left time.Duration) time.Duration {
-	if left > 0 && c.members.count() > 1 && !v.once && v.only == nil {
-		return min(c.patient, left/2)
+	if v.limit > 0 {
+		return context.WithTimeout(ctx, v.limit)
 	}
-	return c.patient
+	limit := c.patient
+	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !v.once && v.only == nil {
+		limit = min(limit, time.Until(at)/2)
+	}
+	return context.WithTimeout(ctx, limit)
 }
 
 // judge says what err tells of an attempt.

@@ -71,8 +71,7 @@ func (b *backlog) take(m *member) []*renewCall {
 // Cancel implements async.Canceller for a renewal in the backlog, which is then certain not to be sent (G6).
 func (r *renewCall) Cancel(error) {
 	if r.dequeued.CompareAndSwap(false, true) {
-		r.late.Stop()
 		err := rpc.Error(wire.Detail(lease.ErrUnavailable), "not sent: too many calls to this member are in flight")
-		r.repeat(attempt{r.member, err}, lease.Grant{})
+		r.endFirst(renewResult{attempt: attempt{r.member, err}})
 	}
 }

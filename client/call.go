@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +25,10 @@ type call struct {
 	// leaves says that an attempt that was carried out leaves something behind
 	// when a later one is refused: then the refusal is not the whole answer (G6).
 	leaves bool
+
+	// A loop of a hedged renewal chooses its own members and attempt limit. Both are zero for other calls.
+	pick  func() *member
+	limit time.Duration
 }
 
 // String says what is being done to what.
@@ -58,7 +61,7 @@ func (c *Client) repeat(ctx context.Context, v call, send sender, last attempt) 
 	)
 	for ; ; last = (attempt{}) {
 		if last.member == nil {
-			last = c.try(ctx, v, cmp.Or(v.only, c.members.first()), send)
+			last = c.try(ctx, v, c.pick(v), send)
 		}
 		m := last.member
 		effect, err := c.assess(ctx, v, last)
@@ -94,6 +97,17 @@ func (c *Client) repeat(ctx context.Context, v call, send sender, last attempt) 
 			return v.ended(ctx, unknown, err)
 		}
 	}
+}
+
+// pick returns the member for the next attempt.
+func (c *Client) pick(v call) *member {
+	switch {
+	case v.only != nil:
+		return v.only
+	case v.pick != nil:
+		return v.pick()
+	}
+	return c.members.first()
 }
 
 // moveOn lets this call and later ones go on at another member than the one that

@@ -3,6 +3,7 @@ package client
 import (
 	"container/list"
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,23 +37,28 @@ type renewalLink interface {
 }
 
 // renewCall is a renewal in flight. If there is a link to the member, its first attempt uses no goroutine,
-// and nearly always succeeds. Everything else happens in Client.repeat, as for any other call.
+// and nearly always succeeds in time. Everything else happens in Client.hedge.
 type renewCall struct {
 	renewal.Request
-	client   *Client
-	task     *async.Task
-	entry    *list.Element // for Client.unregister
-	deadline time.Time     // of the caller; zero for none
-	done     func(lease.Grant, error)
+	client  *Client
+	task    *async.Task
+	entry   *list.Element // for Client.unregister
+	began   time.Time
+	timeout time.Duration // of the caller; 0 for none
+	plan    hedgePlan
+	done    func(lease.Grant, error)
 
-	// The first attempt.
+	// The first attempt, if it uses a link.
 	member   *member
 	link     renewalLink
 	attempt  *async.Task
-	late     async.Timeout // of attempt
-	answerBy time.Time     // when the client stops waiting for this member
-	dequeued atomic.Bool   // it has left the backlog, to be sent or because it was canceled
+	slow     async.Timeout // until the first hedge is due
 	anchor   lease.Anchor
+	dequeued atomic.Bool // it has left the backlog, to be sent or because it was canceled
+
+	mu    sync.Mutex
+	ended bool             // it has a result
+	first chan renewResult // takes that result; nil unless it was slow
 }
 
 // startRenew is a renewal.StartFunc. A timeout of 0 means that the caller has no deadline.
@@ -66,23 +72,15 @@ func (c *Client) startRenew(t *async.Task, g lease.Grant, ttl, timeout time.Dura
 		done(lease.Grant{}, err)
 		return
 	}
-	now := time.Now()
-	if timeout > 0 {
-		r.deadline = now.Add(timeout)
-	}
-	r.member = c.members.first()
-	r.link, _ = r.member.lease.(renewalLink)
+	r.began, r.timeout, r.plan = time.Now(), timeout, c.planHedges(timeout)
+	m := c.members.first()
+	r.link, _ = m.lease.(renewalLink)
 	if r.link == nil || !r.link.HasRenewalLink() {
-		r.repeat(attempt{}, lease.Grant{})
+		r.continueWith(nil)
 		return
 	}
-	limit := c.attemptLimit(r.call(), timeout)
-	r.answerBy = now.Add(limit)
-	if timeout > 0 && timeout < limit {
-		r.answerBy = r.deadline
-	}
-	r.attempt = t.Child()
-	r.late = c.timeouts.Start(r.attempt, limit)
+	r.member, r.attempt = m, t.Child()
+	r.slow = c.timeouts.Start((*slowRenewal)(r), r.plan.delay)
 	c.backlog.sendInTurn(r)
 }
 
@@ -90,48 +88,117 @@ func (r *renewCall) call() call { return call{what: "renew lease", name: r.Name,
 
 // send sends the first attempt, which has taken a turn.
 func (r *renewCall) send() {
-	left := time.Until(r.answerBy)
+	left := r.plan.attemptLimit()
+	if r.timeout > 0 {
+		left = min(left, r.timeout)
+	}
+	left -= time.Since(r.began)
 	r.anchor = lease.NewAnchor() // before the request can leave (rule 6)
 	r.link.StartRenew(r.attempt, r.Request, max(left-earlyBy(left), 1), r.answered)
 }
 
-// answered takes the result of the first attempt. It runs on the goroutine that reads the link.
+// answered takes the response to the first attempt. It runs on the goroutine that reads the link.
 func (r *renewCall) answered(wantedBy string, err error) {
 	<-r.member.turns[renewTurn]
-	r.late.Stop()
 	switch {
-	case err != nil && rpc.NotSent(err) && r.attempt.Err() == nil: // the link has ended or is full, but HTTP may work
-		r.repeat(attempt{}, lease.Grant{})
-	case err != nil:
-		r.repeat(attempt{r.member, err}, lease.Grant{})
-	case r.client.outage.on.Load(): // its end is logged, and a logger may block
-		r.repeat(attempt{r.member, nil}, r.grant(r.anchor, wantedBy))
+	case err == nil:
+		r.endFirst(renewResult{attempt{r.member, nil}, r.grant(r.anchor, wantedBy)})
+	case rpc.NotSent(err) && r.attempt.Err() == nil: // the link has ended or is full, but HTTP may work
+		r.endFirst(renewResult{})
 	default:
-		r.finish(r.grant(r.anchor, wantedBy), nil)
+		r.endFirst(renewResult{attempt: attempt{r.member, err}})
 	}
 }
 
-// repeat continues on a goroutine, after the first attempt if there was one. g is its result if it succeeded.
-func (r *renewCall) repeat(first attempt, g lease.Grant) {
+// endFirst takes the result of the first attempt. The zero value means that the attempt does not count.
+func (r *renewCall) endFirst(res renewResult) {
+	r.slow.Stop()
+	r.mu.Lock()
+	r.ended = true
+	first := r.first
+	r.mu.Unlock()
+	switch {
+	case first != nil:
+		first <- res
+	case res.member != nil && res.err == nil && !r.client.outage.on.Load(): // the end of an outage is logged, which may block
+		r.finish(res)
+	default:
+		first = make(chan renewResult, 1)
+		first <- res
+		r.continueWith(first)
+	}
+}
+
+// slowRenewal is a renewCall as the target of its timeout.
+type slowRenewal renewCall
+
+// Cancel implements async.Canceller. It starts hedging, and leaves the first attempt running.
+func (s *slowRenewal) Cancel(error) {
+	r := (*renewCall)(s)
+	r.mu.Lock()
+	ended, first := r.ended, make(chan renewResult, 1)
+	if !ended {
+		r.first = first
+	}
+	r.mu.Unlock()
+	if !ended {
+		r.continueWith(first)
+	}
+}
+
+// continueWith does the rest of the call on a goroutine. first takes the result of the first attempt on a
+// link, and is nil if there was none.
+func (r *renewCall) continueWith(first <-chan renewResult) {
 	r.task.Go(func(ctx context.Context) {
 		// The context of a blocking caller has the deadline already, and may have its own cause for it.
 		_, limited := ctx.Deadline()
-		if !limited && !r.deadline.IsZero() {
+		if !limited && r.timeout > 0 {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithDeadline(ctx, r.deadline)
+			ctx, cancel = context.WithDeadline(ctx, r.began.Add(r.timeout))
 			defer cancel()
 		}
-		req := &pb.RenewRequest{Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: durationpb.New(r.TTL)}
-		err := r.client.repeat(ctx, r.call(), func(ctx context.Context, m *member) error {
-			anchor := lease.NewAnchor()
-			resp, err := m.lease.Renew(ctx, req)
-			if err == nil {
-				g = r.grant(anchor, resp.GetWantedBy())
+		members := &picker{members: r.client.members, using: [maxHedges]*member{r.member}}
+		r.finish(r.client.hedge(ctx, r.plan, r.began, func(ctx context.Context, i int) renewResult {
+			var last renewResult
+			if i == 0 && first != nil {
+				last = r.awaitFirst(ctx, first)
+				if last.member == nil {
+					members.forget(0)
+				}
 			}
-			return err
-		}, first)
-		r.finish(g, err)
+			return r.repeat(ctx, last, func() *member { return members.next(i) })
+		}))
 	})
+}
+
+// awaitFirst returns the result of the first attempt, which it cancels at its limit or when ctx ends.
+func (r *renewCall) awaitFirst(ctx context.Context, first <-chan renewResult) renewResult {
+	ctx, cancel := context.WithDeadline(ctx, r.began.Add(r.plan.attemptLimit()))
+	defer cancel()
+	select {
+	case res := <-first:
+		return res
+	case <-ctx.Done():
+		r.attempt.Cancel(context.Cause(ctx))
+		return <-first
+	}
+}
+
+// repeat is one loop of a hedged renewal. last is the result of its first attempt, if that was already made.
+func (r *renewCall) repeat(ctx context.Context, last renewResult, pick func() *member) renewResult {
+	v := r.call()
+	v.pick, v.limit = pick, r.plan.attemptLimit()
+	req := &pb.RenewRequest{Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: durationpb.New(r.TTL)}
+	err := r.client.repeat(ctx, v, func(ctx context.Context, m *member) error {
+		anchor := lease.NewAnchor()
+		resp, err := m.lease.Renew(ctx, req)
+		if err == nil {
+			last.member, last.grant = m, r.grant(anchor, resp.GetWantedBy())
+		}
+		return err
+	}, last.attempt)
+	last.err = err
+	return last
 }
 
 // grant returns the result of a successful attempt that was sent at anchor.
@@ -139,7 +206,7 @@ func (r *renewCall) grant(anchor lease.Anchor, wantedBy string) lease.Grant {
 	return anchor.Grant(r.Name, r.Owner, r.Token, r.TTL, 0).WithWanted(wantedBy)
 }
 
-func (r *renewCall) finish(g lease.Grant, err error) {
+func (r *renewCall) finish(res renewResult) {
 	r.client.unregister(r.entry)
-	r.done(g, err)
+	r.done(res.grant, res.err)
 }

@@ -22,8 +22,8 @@ type timeoutGroup struct {
 	owner   *Timeouts
 	at      time.Time
 	timer   *time.Timer
-	tasks   []*Task // nil for one whose timeout was stopped
-	running int     // tasks that are not nil
+	tasks   []Canceller // nil for one whose timeout was stopped
+	running int         // tasks that are not nil
 }
 
 // Timeout is the timeout of one task.
@@ -34,7 +34,7 @@ type Timeout struct {
 
 // Start cancels t with context.DeadlineExceeded after d, or up to 0.4% earlier, unless the result is
 // stopped first.
-func (ts *Timeouts) Start(t *Task, d time.Duration) Timeout {
+func (ts *Timeouts) Start(t Canceller, d time.Duration) Timeout {
 	at := time.Now().Add(d)
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -77,7 +77,7 @@ func (g *timeoutGroup) expire() {
 }
 
 // close keeps further tasks out of g, and returns those that it has. Timeouts.mu is held.
-func (g *timeoutGroup) close() []*Task {
+func (g *timeoutGroup) close() []Canceller {
 	if g.owner.latest == g {
 		g.owner.latest = nil
 	}

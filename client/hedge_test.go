@@ -1,0 +1,138 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// hedged is a client with a grant, whose members handle renewals as the test says.
+type hedged struct {
+	*client.Client
+	grant   lease.Grant
+	arrived []atomic.Int64 // renewals, by member
+}
+
+// onBothPaths runs test with a client that asks members in the given order, first over HTTP and then with a
+// link to the first member.
+func onBothPaths(t *testing.T, members []func(context.Context) error, test func(t *town, h *hedged)) {
+	for path, links := range map[string]int{"http": 0, "link": 2} {
+		t.Run(path, func(t *testing.T) {
+			inTown(t, func(t *town) {
+				hosts := []string{"a", "b", "c", "d", "e"}[:len(members)]
+				cluster, h := t.cluster("ours", hosts...), &hedged{arrived: make([]atomic.Int64, len(members))}
+				var addrs []string
+				for i, host := range hosts {
+					addrs = append(addrs, at(host))
+					cluster.members[at(host)].intercept = func(ctx context.Context, verb string) error {
+						if verb != "renew" {
+							return nil
+						}
+						h.arrived[i].Add(1)
+						return members[i](ctx)
+					}
+				}
+				h.Client = t.client("client", addrs...)
+				h.DoNotFollow()
+				for h.grant.Token == 0 || cluster.members[addrs[0]].uses("links of clients") < links {
+					g, err := h.Acquire(within(t), "x", "holder", time.Minute)
+					if err != nil {
+						t.Fatal(err)
+					}
+					h.grant = g
+				}
+				test(t, h)
+			})
+		})
+	}
+}
+
+// renew returns how long a renewal took, and how long before its end the attempt that succeeded was sent.
+func (h *hedged) renew(timeout time.Duration) (took, age time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(bg, timeout)
+	defer cancel()
+	began := time.Now()
+	g, err := h.Renew(ctx, h.grant, time.Minute)
+	return time.Since(began), lease.Shorter(time.Minute) - g.Remaining(), err
+}
+
+func respondAfter(d time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		select {
+		case <-time.After(d):
+			return nil
+		case <-ctx.Done():
+			return unknown
+		}
+	}
+}
+
+func unavailable(context.Context) error { return notDone }
+
+// Rule 6: the grant counts from the slow attempt, not from a later one.
+func TestHedge_TakesASlowResponse(t *testing.T) {
+	members := []func(context.Context) error{respondAfter(7 * time.Second), untilCanceled, untilCanceled}
+	onBothPaths(t, members, func(t *town, h *hedged) {
+		took, age, err := h.renew(9 * time.Second)
+		if err != nil || took != 7*time.Second || age != took {
+			t.Errorf("%v after %v, with a grant that is %v old, want success after 7s", err, took, age)
+		}
+		for i := range h.arrived {
+			if n := h.arrived[i].Load(); n != 1 {
+				t.Errorf("member %d got %d renewals, want 1", i, n)
+			}
+		}
+	})
+}
+
+func TestHedge_StaysWithTheMemberThatResponded(t *testing.T) {
+	members := []func(context.Context) error{untilCanceled, unavailable, respondAfter(time.Second)}
+	onBothPaths(t, members, func(t *town, h *hedged) {
+		took, age, err := h.renew(9 * time.Second)
+		if err != nil || took > 4*time.Second+100*time.Millisecond || age != time.Second {
+			t.Errorf("%v after %v, with a grant that is %v old, want success after about 4s and 1s", err, took, age)
+		}
+		took, _, err = h.renew(9 * time.Second)
+		if err != nil || took != time.Second {
+			t.Errorf("next renewal: %v after %v, want success after 1s", err, took)
+		}
+	})
+}
+
+func TestHedge_GetsPastMoreHungMembersThanItWaitsFor(t *testing.T) {
+	var inFlight atomic.Int64
+	hang := func(ctx context.Context) error {
+		if n := inFlight.Add(1); n > 3 {
+			t.Errorf("%d attempts are in flight", n)
+		}
+		defer inFlight.Add(-1)
+		return untilCanceled(ctx)
+	}
+	onBothPaths(t, []func(context.Context) error{hang, hang, hang, hang, respondAfter(0)}, func(t *town, h *hedged) {
+		took, _, err := h.renew(time.Hour)
+		if err != nil || took > 21*time.Second {
+			t.Errorf("%v after %v, want success after four times AttemptTimeout", err, took)
+		}
+	})
+}
+
+// G6: one loop was only refused, but the other may have been executed.
+func TestHedge_ReportsAnUnknownOutcomeOfAnyLoop(t *testing.T) {
+	silent := func(context.Context) error {
+		time.Sleep(3 * time.Second)
+		return unknown
+	}
+	onBothPaths(t, []func(context.Context) error{silent, unavailable}, func(t *town, h *hedged) {
+		for range 10 {
+			if _, _, err := h.renew(2 * time.Second); !errors.Is(err, lease.ErrUnknownOutcome) {
+				t.Errorf("got %v, want ErrUnknownOutcome", err)
+			}
+		}
+		time.Sleep(3 * time.Second)
+	})
+}

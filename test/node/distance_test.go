@@ -1,0 +1,129 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/transport"
+	"github.com/raftlease/raftlease/transport/memnet"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// G9: members and clients are far apart, and every new connection needs a TLS handshake. No job loses its
+// lease when the leader fails, whichever member its client uses and whenever its renewal is due.
+func TestFailover_BetweenDistantHosts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	for name, tc := range map[string]struct {
+		distance time.Duration // one way
+		silent   bool
+	}{
+		"150 ms, killed": {distance: 150 * time.Millisecond},
+		"300 ms, killed": {distance: 300 * time.Millisecond},
+		"300 ms, silent": {distance: 300 * time.Millisecond, silent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+				hosts := append([]string{"client"}, nodetest.ABC...)
+				link := func(host string, l memnet.Link) {
+					for _, other := range hosts {
+						c.Network.SetLink(host, other, l)
+						c.Network.SetLink(other, host, l)
+					}
+				}
+				for _, host := range hosts {
+					link(host, memnet.Link{Delay: func() time.Duration { return tc.distance }})
+				}
+				c.Secret = secure.New()
+				killed := map[string]*atomic.Bool{}
+				for _, id := range nodetest.ABC {
+					killed[id] = new(atomic.Bool)
+					cfg := c.Config(id)
+					on := c.Host(cfg)
+					on.Network = killable{on.Network, killed[id]}
+					n, err := raftlease.OpenOn(cfg, on)
+					if err != nil {
+						t.Fatal(err)
+					}
+					c.Nodes[id] = n
+				}
+				defer c.CloseAll()
+				c.Ready()
+				stop := runDistantJobs(t, c)
+
+				leader, survivor, failed := c.Leader(), c.Follower(), time.Now()
+				if tc.silent {
+					link(leader.ID(), memnet.Link{Cut: true})
+				} else {
+					killed[leader.ID()].Store(true)
+					c.Network.Crash(leader.ID())
+				}
+				nodetest.Acquire(t, survivor, "next", "owner")
+				took := time.Since(failed)
+				time.Sleep(lease.DefaultTTL)
+				stop()
+				if took > 7500*time.Millisecond {
+					t.Errorf("the next grant took %v", took)
+				}
+			})
+		})
+	}
+}
+
+// runDistantJobs runs jobs, each on a client of its own, and returns when all have renewed their leases.
+// stop ends them. The test fails if one has lost its lease.
+func runDistantJobs(t *testing.T, c *nodetest.Cluster) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var jobs sync.WaitGroup
+	var held atomic.Int32
+	const count = 9
+	const margin = 5 * time.Second // as in "raftlease run"
+	for i := range count {
+		addrs := []string{c.Peers[nodetest.ABC[i%3]], c.Peers[nodetest.ABC[(i+1)%3]], c.Peers[nodetest.ABC[(i+2)%3]]}
+		cl := c.Client(client.Config{Addrs: addrs, Secret: c.Secret, Logger: slog.New(slog.DiscardHandler)})
+		// Jobs with different TTLs do not share the ticks of their renewals.
+		job := lease.Job{Name: fmt.Sprint("job ", i), TTL: lease.DefaultTTL + time.Duration(i)*time.Millisecond, Margin: margin, Logger: slog.New(slog.DiscardHandler)}
+		jobs.Go(func() {
+			defer cl.Close()
+			err := lease.Run(ctx, cl, job, func(ctx context.Context, _ lease.Grant) error {
+				held.Add(1)
+				<-ctx.Done()
+				return nil
+			})
+			if ctx.Err() == nil {
+				t.Error(err)
+			}
+		})
+		time.Sleep(500 * time.Millisecond)
+	}
+	c.Eventually("all jobs run", func() bool { return held.Load() == count })
+	time.Sleep(lease.DefaultTTL)
+	return func() {
+		cancel()
+		jobs.Wait()
+	}
+}
+
+// killable is the network of a process that opens no connections once it is killed.
+type killable struct {
+	transport.Network
+	killed *atomic.Bool
+}
+
+func (n killable) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if n.killed.Load() {
+		return nil, net.ErrClosed
+	}
+	return n.Network.Dial(ctx, addr)
+}
