@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // record is the response of a fake name server. It is an error if it has no addresses.
