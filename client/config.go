@@ -46,8 +46,9 @@ type Config struct {
 
 	// AttemptTimeout is how long one member may take to respond before the client tries another;
 	// connecting may take half of it. If several members are known, it is at most half of the time left
-	// in the call's context. It does not apply to AcquireWait, Watch, Handover and SaveSnapshot, which
-	// detect a dead member by pings. Defaults to 5 s.
+	// in the call's context. Renew tries another after at most a third if it knows three, keeps waiting
+	// for up to three members, and takes the first response. AttemptTimeout does not apply to
+	// AcquireWait, Watch, Handover and SaveSnapshot, which detect a dead member by pings. Defaults to 5 s.
 	AttemptTimeout time.Duration
 
 	// Logger receives a message when no member responds, and when one responds again. Defaults to
