@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobrecord"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 func (n *node) Jobs() []jobrecord.Status { return slices.Clone(n.jobs) }
