@@ -103,10 +103,14 @@ func (t *raftTransport) campaign(term, above uint64) {
 	t.becomeFollower(0) // has no effect, and is answered after the vote is stored
 }
 
-// acceptTransfer turns the leader's TimeoutNow into a command that starts the election.
-func (t *raftTransport) acceptTransfer(rpc raft.RPC) raft.RPC {
+// acceptTransfer turns a TimeoutNow into a command that starts the election. The message names no term,
+// so one that is late or repeated is recognized by its sender not being the leader.
+func (t *raftTransport) acceptTransfer(rpc raft.RPC, q *raft.TimeoutNowRequest) raft.RPC {
 	return raft.RPC{Command: localCommand{run: func() {
 		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: anonymous}, nil)
+		if _, leader := t.r.raft.LeaderWithID(); string(leader) != string(q.ID) {
+			return
+		}
 		stored := t.r.detector.Voting(t.r.cfg.Self)
 		t.campaign(t.r.raft.CurrentTerm(), 0)
 		stored(true)

@@ -65,40 +65,58 @@ func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	return r.yield(ctx, term, voters)
 }
 
-// yield hands leadership to the first of the voters that is replicating.
-//
-// raft's own transfer ends at its election timeout, which never comes here, so these are the steps of
-// section 3.10 of Ongaro's dissertation: stop proposing, let the target catch up, and send TimeoutNow.
+// yield hands leadership to the first of the voters that is replicating. Once the target is chosen, the
+// transfer continues even if ctx ends. A second one at the same time would split the vote.
 func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error {
 	if !r.yielding.CompareAndSwap(false, true) {
 		return granter.ErrNotLeader
 	}
-	defer r.yielding.Store(false)
 	to := r.firstToFollow(ctx, term, voters)
 	if to == "" {
+		r.yielding.Store(false)
 		return granter.ErrNotLeader
 	}
-	defer r.proposals.close()()
-	// If the leader's own disk is slow, this wait ends at its limit. The target has received the entries
-	// regardless (see sendEarly), and otherwise it merely loses the election.
-	poll(ctx, followLimit+r.cfg.Lag.Extra(), func() bool {
-		matched, _ := r.transport.progress(to, term)
-		return !r.leadsIn(term) || r.proposals.idle() && matched >= r.raft.LastIndex()
+	steppedDown := make(chan bool, 1)
+	r.transport.work.Go(func() {
+		done := r.transferTo(to, term)
+		r.yielding.Store(false)
+		steppedDown <- done
 	})
-	if !r.leadsIn(term) {
-		return nil
-	}
-	if ctx.Err() != nil {
-		return granter.ErrNotLeader
-	}
-	r.transport.sendTimeoutNow(to)
-	if poll(ctx, transferLimit+2*r.cfg.Lag.Extra(), func() bool { return !r.leadsIn(term) }) {
-		return nil
-	}
-	if ctx.Err() == nil {
-		r.log.Warn("leadership transfer timed out", "to", r.cfg.Server(to).Node, "waited", transferLimit)
+	select {
+	case done := <-steppedDown:
+		if done {
+			return nil
+		}
+	case <-ctx.Done():
 	}
 	return lease.ErrUnknownOutcome
+}
+
+// transferTo makes the voter to start an election, and reports whether term has ended here.
+//
+// raft's own transfer ends at its election timeout, which never comes, so these are the steps of
+// section 3.10 of Ongaro's dissertation: stop proposing, let the target catch up, and send TimeoutNow.
+func (r *Replica) transferTo(to string, term uint64) bool {
+	reopen := r.proposals.close()
+	defer reopen()
+	ended := func() bool { return !r.leadsIn(term) }
+	// If the leader's own disk is slow, this wait ends at its limit. The target has received the entries
+	// regardless (see sendEarly), and otherwise it merely loses the election.
+	poll(r.ctx, followLimit+r.cfg.Lag.Extra(), func() bool {
+		matched, _ := r.transport.progress(to, term)
+		return ended() || r.proposals.idle() && matched >= r.raft.LastIndex()
+	})
+	if ended() {
+		return true
+	}
+	r.transport.sendTimeoutNow(to)
+	if poll(r.ctx, transferLimit+2*r.cfg.Lag.Extra(), ended) {
+		return true
+	}
+	if r.ctx.Err() == nil {
+		r.log.Warn("leadership transfer timed out", "to", r.cfg.Server(to).Node, "waited", transferLimit)
+	}
+	return false
 }
 
 // firstToFollow returns the server that is the first to accept an append at the end of the log, or ""

@@ -113,7 +113,7 @@ func (t *raftTransport) receive() {
 					abortSnapshot()
 				}
 			case *raft.TimeoutNowRequest:
-				rpc = t.acceptTransfer(rpc)
+				rpc = t.acceptTransfer(rpc, q)
 			}
 			waiting = append(waiting, rpc)
 		case command := <-t.local:
