@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 func TestTimeouts_CancelOnTimeUnlessStopped(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 func TestSchedule_CallsOnceAndNeverEarly(t *testing.T) {
