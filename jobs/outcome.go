@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// shutdownGrace is how long a stopping runner keeps trying to record an outcome.
-const shutdownGrace = 5 * time.Second
+// shutdownGrace is how long a stopping runner keeps trying to record an outcome, and how long anyone tries
+// to release a companion lease. It covers an election, and delays a shutdown without a quorum.
+const shutdownGrace = 3 * time.Second
 
 // begin records the start of a run under g. It first records a run of an earlier holder as crashed,
 // and then calls choose, which returns the run to start or nil. begin returns that run, the record and

@@ -76,7 +76,10 @@ func updateRecord(ctx context.Context, store Store, name string, ttl time.Durati
 // withLease calls f under a lease, unless another owner holds it. It hides that the store is a
 // lease.Drainer, because a run must be able to record its outcome while its node closes.
 func withLease(ctx context.Context, store Store, name string, ttl time.Duration, f func(context.Context, lease.Grant) error) error {
-	job := lease.Job{Name: name, TTL: ttl, NoWait: true, RecordFailuresOnly: true, Logger: slog.New(slog.DiscardHandler)}
+	job := lease.Job{
+		Name: name, TTL: ttl, NoWait: true, ReleaseTimeout: shutdownGrace,
+		RecordFailuresOnly: true, Logger: slog.New(slog.DiscardHandler),
+	}
 	var result error
 	called := false
 	err := lease.Run(ctx, struct{ lease.Store }{store}, job, func(ctx context.Context, g lease.Grant) error {
