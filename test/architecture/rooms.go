@@ -34,6 +34,7 @@ const (
 	bbolt    = "go.etcd.io/bbolt"
 	btree    = "github.com/google/btree"
 	connect  = "connectrpc.com/connect"
+	cron     = "github.com/robfig/cron/v3"
 	hclog    = "github.com/hashicorp/go-hclog"
 	msgpack  = "github.com/hashicorp/go-msgpack/v2"
 	protobuf = "google.golang.org/protobuf"
@@ -84,7 +85,9 @@ var Rooms = []Room{
 	{Path: "test/kubernetes", Tree: true, Top: true, May: []string{anyRoom, anyModule}},
 	{Path: "test/compat", Top: true, May: []string{anyRoom, anyModule}},
 	{Path: "examples", Tree: true, Top: true, May: []string{anyRoom, anyModule}},
-	{Path: "integration/prometheus", May: []string{"cluster", "lease", "github.com/prometheus"}},
+	{Path: "test/golden"},
+	{Path: "test/jobmodel", May: []string{"internal/jobrecord", "internal/slotmark", "jobs", "lease"}},
+	{Path: "integration/prometheus", May: []string{"cluster", "jobs", "lease", "github.com/prometheus"}},
 	{Path: "test/architecture", Top: true},
 	{Path: "bench", Top: true},
 	{Path: "test/bubble"},
@@ -92,24 +95,27 @@ var Rooms = []Room{
 	{Path: "test/servers", May: []string{"test/loopback"}},
 	{Path: "spec", Tree: true, Top: true},
 
+	{Path: "envconfig", Never: heavy, May: []string{".", "internal/nodeconfig", "transport/secure", "lease"}},
+	{Path: "internal/nodeconfig", Never: heavy, May: []string{".", "internal/input", "kube", "transport/secure", "lease"}},
+
 	// The core knows no protobuf: internal/service and internal/wire translate.
-	{Path: ".", Never: append([]string{raftBolt}, heavy...), May: []string{
+	{Path: ".", Never: append([]string{raftBolt, cron}, heavy...), May: []string{
 		"internal/access", "internal/backup", "internal/deprecated", "internal/dispatch", "internal/granter", "internal/history", "internal/host", "internal/lag",
-		"internal/legacy", "internal/logqueue", "internal/membership", "internal/monitor", "internal/raftstore", "internal/replica", "internal/service", "internal/state",
+		"internal/legacy", "internal/logqueue", "internal/membership", "internal/monitor", "internal/raftstore", "internal/renewal", "internal/replica", "internal/service", "internal/state",
 		"internal/testhook", "internal/watch", "internal/web", "transport", "transport/rpc", "transport/secure", "cluster", "lease", raft, hclog,
 	}},
 	{Path: "boltstore", Never: heavy, May: []string{".", "internal/raftstore", raftBolt, bbolt}},
 	{Path: "internal/legacy", Never: heavy, May: []string{"internal/raftstore", "internal/state", raft, msgpack}},
 	{Path: "internal/backup", Never: heavy, May: []string{"internal/membership", "internal/raftstore", "internal/replica", "internal/state", raft}},
-	{Path: "internal/web", Never: light, May: []string{"internal/history", "cluster"}},
+	{Path: "internal/web", Never: light, May: []string{"internal/history", "internal/jobrecord", "cluster"}},
 	{Path: "internal/testhook", Never: heavy, May: []string{
 		"internal/dispatch", "internal/membership", "internal/monitor", "internal/raftstore", "internal/replica", "internal/service", "internal/state",
 	}},
 	{Path: "internal/monitor", Never: heavy, May: []string{
-		"internal/clock", "internal/dispatch", "internal/granter", "internal/history", "internal/lag", "internal/membership", "internal/metric", "internal/raftstore",
-		"internal/replica", "internal/state", "cluster",
+		"internal/clock", "internal/dispatch", "internal/granter", "internal/history", "internal/jobrecord", "internal/lag", "internal/membership",
+		"internal/metric", "internal/raftstore", "internal/replica", "internal/state", "cluster", "lease",
 	}},
-	{Path: "internal/dispatch", Never: heavy, May: []string{"internal/async", "internal/clock", "internal/granter", "internal/replica", "lease"}},
+	{Path: "internal/dispatch", Never: heavy, May: []string{"internal/async", "internal/clock", "internal/granter", "internal/renewal", "internal/replica", "lease"}},
 	{Path: "internal/watch", Never: light, May: []string{"internal/granter", "internal/history", "internal/state", "lease"}},
 	{Path: "internal/history", Never: light, May: []string{"internal/state", "lease"}},
 	{Path: "internal/logqueue", Never: light, May: []string{hclog}},
@@ -121,20 +127,24 @@ var Rooms = []Room{
 	{Path: "internal/deprecated", Never: light, May: []string{"cluster", "lease"}},
 	{Path: "internal/service", Never: heavy, May: []string{
 		"internal/access", "internal/async", "internal/deprecated", "internal/dispatch", "internal/granter", "internal/membership", "internal/replica", "internal/state",
-		"internal/wire", "transport", "transport/link", "transport/rpc", generated,
+		"internal/protofield", "internal/wire", "transport", "transport/link", "transport/rpc", generated,
 		"cluster", "lease", connect, protobuf,
 	}},
 	{Path: "internal/votes"},
 	{Path: "internal/membership", Never: heavy, May: []string{"internal/clock", "internal/lag", "internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
 	{Path: "internal/replica", Never: heavy, May: []string{
-		"internal/async", "internal/clock", "internal/granter", "internal/lag", "internal/raftstore", "internal/state", "lease", raft, hclog,
+		"internal/async", "internal/clock", "internal/failover", "internal/granter", "internal/lag", "internal/raftstore", "internal/state", "lease", raft, hclog,
 	}},
+	{Path: "internal/failover", Never: light, May: []string{"internal/clock", "internal/lag", hclog}},
+	{Path: "jobs", Never: light, May: []string{"internal/jobrecord", "internal/slotmark", "lease", cron}},
+	{Path: "internal/jobrecord", Never: light, May: []string{"lease"}},
 	{Path: "client", Tree: true, Never: light, May: []string{
-		"internal/deprecated", "internal/input", "internal/wire", "internal/clock", "transport/rpc", "transport/secure", generated, "cluster", "lease", connect, protobuf,
+		"internal/async", "internal/deprecated", "internal/dnscache", "internal/input", "internal/renewal", "internal/wire", "internal/clock",
+		"transport/rpc", "transport/secure", generated, "cluster", "lease", connect, protobuf,
 	}},
 	{Path: "sqlstore", Tree: true, Never: light, May: []string{"cluster", "lease", "internal/clock"}},
 	{Path: "memstore", Never: light, May: []string{"lease", "internal/clock"}},
-	{Path: "fence", Tree: true, Never: light, May: []string{"lease"}},
+	{Path: "fence", Tree: true, Never: light, May: []string{"internal/fsync", "lease"}},
 	{Path: "bench/load", Never: light, May: []string{"lease"}},
 	{Path: "cluster", Never: light, May: []string{"internal/input"}},
 	{Path: "kube", Never: light, May: []string{"cluster"}},
@@ -142,11 +152,16 @@ var Rooms = []Room{
 
 	{Path: "internal/granter", Never: light, May: []string{"internal/async", "internal/state", "internal/clock", "internal/metric", "lease", hclog}},
 	{Path: "internal/host", Never: heavy, May: []string{"internal/clock", "internal/raftstore", "transport"}},
-	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/clock", "internal/metric", raft, bbolt, hclog, msgpack, unix}},
+	{Path: "internal/raftstore", Never: heavy, May: []string{"internal/clock", "internal/fsync", "internal/metric", raft, bbolt, hclog, msgpack, unix}},
 	{Path: "internal/admission"},
 	{Path: "internal/admission/httplimit", Never: light, May: []string{"internal/admission", generated, connect, protobuf}},
 	{Path: "internal/lag", May: []string{"internal/clock"}},
 	{Path: "internal/async"},
+	{Path: "internal/dnscache"},
+	{Path: "internal/fsync"},
+	{Path: "internal/protofield", May: []string{protobuf}},
+	{Path: "internal/renewal", May: []string{"internal/async"}},
+	{Path: "internal/slotmark"},
 	{Path: "internal/wire", Never: light, May: []string{"lease", generated, connect, protobuf}},
 
 	{Path: "transport", Never: heavy, May: []string{
@@ -155,7 +170,8 @@ var Rooms = []Room{
 	{Path: "transport/link", Never: light, May: []string{"internal/async", "internal/admission"}},
 	{Path: "transport/secure", Never: light, May: []string{"internal/input"}},
 	{Path: "transport/memnet", Never: heavy, May: []string{"transport"}},
-	{Path: "transport/rpc", Never: light, May: []string{"internal/async", "internal/input", "internal/admission", "internal/admission/httplimit", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
+	{Path: "transport/rpc", Never: light, May: []string{"internal/async", "internal/input", "internal/admission", "internal/admission/httplimit",
+		"internal/protofield", "internal/renewal", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
 	{Path: generated, Tree: true, Never: light, May: []string{connect, protobuf}},
 
 	// The pure machine: what it does follows from the log alone. Its own test
@@ -166,6 +182,6 @@ var Rooms = []Room{
 
 	{Path: "lease/leasetest", May: []string{"lease"}},
 	{Path: "cluster/clustertest", May: []string{"cluster"}},
-	{Path: "lease", Never: light, May: []string{"internal/clock"}},
+	{Path: "lease", Never: light, May: []string{"internal/async", "internal/clock", "internal/renewal", "internal/slotmark"}},
 	{Path: "internal/clock", Never: light, May: []string{unix}},
 }
