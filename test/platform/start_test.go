@@ -20,7 +20,14 @@ func TestFounders_FormWithoutAPause(t *testing.T) {
 					time.Sleep(210 * time.Millisecond)
 					p.run(pods[(last+1+i)%3])
 				}
-				time.Sleep(50 * time.Millisecond)
+				began := time.Now()
+				p.acquire("job", time.Minute)
+				if took := time.Since(began); took > 300*time.Millisecond {
+					t.Errorf("the first grant took %v", took)
+				} else {
+					t.Logf("the first grant took %v", took)
+				}
+				time.Sleep(time.Until(began.Add(50 * time.Millisecond)))
 				for _, one := range pods {
 					if s := one.Status(); s.Cluster == "" {
 						t.Errorf("%s is in no cluster: %s", one.name, s.Waiting)
