@@ -20,7 +20,7 @@ func BenchmarkHeld(b *testing.B) {
 	onEveryPath(b, func(b *testing.B, s lease.FullStore) { hold(b, s) })
 }
 
-// The holders' share of BenchmarkHeld.
+// The jobs of BenchmarkHeld on a custom store, for which each renewal needs a goroutine.
 func BenchmarkHolders(b *testing.B) { hold(b, atOnce{}) }
 
 // atOnce is a store that renews at no cost.
