@@ -23,7 +23,7 @@ func TestOutcomes_Memory(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store := memstore.New()
 			defer store.Close()
-			Run(t, seed, store, nil)
+			Run(t, seed, 30, store, nil)
 		})
 	})
 }
@@ -36,7 +36,7 @@ func TestOutcomes_Raft(t *testing.T) {
 		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 			store := c.Client(client.Config{Addrs: slices.Sorted(maps.Values(c.Peers))})
 			defer store.Close()
-			Run(t, seed, store, func() {
+			Run(t, seed, 12, store, func() {
 				leader := c.Leader()
 				c.Lose(c.Network, leader)
 				time.Sleep(5 * time.Second)

@@ -25,7 +25,6 @@ const (
 	jobName       = "report"
 	ttl           = 3 * time.Second
 	longestPeriod = 15 * time.Second
-	faultCount    = 30
 )
 
 // periods has the schedules that a rollout chooses from.
@@ -91,9 +90,9 @@ type replica struct {
 	done       chan struct{}
 }
 
-// Run checks one seed on store, inside a synctest bubble. disturb, if not nil, is one of the faults: it
-// disrupts the store itself, and returns when that has recovered.
-func Run(t *testing.T, seed uint64, store jobs.Store, disturb func()) {
+// Run checks one seed with the given number of faults on store, inside a synctest bubble. disturb, if not
+// nil, is one kind of fault: it disrupts the store itself, and returns when that has recovered.
+func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()) {
 	w := &world{
 		t: t, store: store, seed: seed, attempts: 1 + int(seed%3), wrongClocks: seed%4 == 2,
 		expression: "@every 10s", versions: map[uint64]*version{},
@@ -104,7 +103,7 @@ func Run(t *testing.T, seed uint64, store jobs.Store, disturb func()) {
 			w.start(i)
 		}
 	})
-	for range faultCount {
+	for range faults {
 		time.Sleep(time.Duration(random.Int64N(int64(25 * time.Second))))
 		w.inject(random, disturb)
 	}

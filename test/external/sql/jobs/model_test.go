@@ -38,7 +38,7 @@ func TestOutcomes_SQLite(t *testing.T) {
 			if err := store.Migrate(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			jobmodel.Run(t, seed, store, nil)
+			jobmodel.Run(t, seed, 20, store, nil)
 		})
 	})
 }
