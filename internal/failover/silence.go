@@ -52,11 +52,15 @@ func (d *Detector) beginVote(candidate string) (done func(granted bool)) {
 // trust ends every suspicion except that of a failed probe, and gives the server awaited until a new
 // deadline to send a message. d.mu is held.
 func (d *Detector) trust(leader string, term uint64, awaited string) {
-	if d.silent || d.crashed || leader != d.leader || term != d.term {
+	newLeader := leader != d.leader || term != d.term
+	if d.silent || d.crashed || newLeader {
 		d.broadcast()
 	}
 	d.leader, d.term = leader, term
 	d.silent, d.refused, d.crashed = false, false, false
+	if newLeader {
+		d.deferredUntil = time.Time{} // the election that it waited for is over
+	}
 	d.setDeadline(time.Now().Add(d.cfg.Timeout + d.roundTrips(awaited, 1)))
 }
 
