@@ -206,7 +206,7 @@ func (m *Membership) standings(ctx context.Context, r *replica.Replica, founders
 		if !one.Here && !one.Late {
 			one.Silent = m.Silent(s.Disk) >= silence
 			if registry != nil {
-				one.Lost = gone[s.Disk]
+				one.Lost = gone[s.Disk] || one.Silent && superseded(s, answers[s.Address], m.Cluster())
 			} else if g, ok := answers[s.Address]; ok && g.Cluster == m.Cluster() {
 				_, voter := r.Members().Has(g.From.Disk)
 				one.Lost = !voter
@@ -216,6 +216,12 @@ func (m *Membership) standings(ctx context.Context, r *replica.Replica, founders
 		all = append(all, one)
 	}
 	return all
+}
+
+// superseded reports whether s is a standby whose node has joined again with another disk, according
+// to the response g from its address. The old disk may still exist, so this never applies to a voter.
+func superseded(s Member, g Greeting, cluster string) bool {
+	return !s.Voter && g.Cluster == cluster && g.From.Node == s.Node && g.From.Disk != s.Disk
 }
 
 // staysAway reports whether s is no use to anybody, and may be forgotten.

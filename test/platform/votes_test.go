@@ -102,3 +102,24 @@ func TestRollout_WithNewCredentials(t *testing.T) {
 		p.keeps(g)
 	})
 }
+
+// A database cannot tell that a disk is gone. The old server must not stay a member beside its successor.
+func TestReplacedDisk_IsForgotten(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.add(3)
+		old := p.voters(3)[2]
+		p.forget(old)
+		old.Close()
+		p.add(1, func(one *pod) {
+			one.Move(old.name)
+			one.name, one.cfg.ID = old.name, old.name
+			one.on.Network = old.on.Network
+		})
+		p.await(func() error {
+			if all := p.pods[0].Status().Members; len(all) != 3 || slices.ContainsFunc(all, func(m cluster.Member) bool { return !m.Voter || !m.Up() }) {
+				return fmt.Errorf("members %+v, want three voters that are up", all)
+			}
+			return nil
+		})
+	})
+}
