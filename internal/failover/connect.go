@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -12,6 +13,9 @@ import (
 const (
 	// connectPause is the time between two rounds of keepConnected.
 	connectPause = 5 * time.Second
+	// refreshPause is how long connections that have not ended are left alone. It is shorter than the
+	// transport's idle timeout.
+	refreshPause = 30 * time.Second
 	// maxDistance limits the round trip time for which deadlines allow.
 	maxDistance = time.Second
 )
@@ -32,43 +36,57 @@ func (d *Detector) keepConnected(ctx context.Context) {
 	}
 }
 
-// connectAll connects a voter to the other voters, and a standby to its leader.
+// connectAll pings the leader. A voter also refreshes its connections to the other voters.
 func (d *Detector) connectAll(ctx context.Context) {
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
-	leader, silent := d.leader, d.silent
+	defer d.mu.Unlock()
 	maps.DeleteFunc(d.peers, func(id string, p *peer) bool {
-		return id != leader && !slices.Contains(v.Members, id) && p.probingIn == 0 && p.asking == 0 && p.beatingIn == 0
+		return id != d.leader && !slices.Contains(v.Members, id) && p.probingIn == 0 && p.asking == 0 && p.beatingIn == 0
 	})
-	d.mu.Unlock()
-	switch {
-	case slices.Contains(v.Voters, d.cfg.Self):
-		for _, id := range d.otherVoters(v) {
-			d.work.Go(func() { d.connect(ctx, id, !v.Leads) })
+	for _, id := range v.Members {
+		votes := id != d.cfg.Self && slices.Contains(v.Voters, id) && slices.Contains(v.Voters, d.cfg.Self)
+		switch {
+		case votes && time.Since(d.peer(id).connected) >= refreshPause:
+			d.work.Go(func() { d.connect(ctx, id) })
+		case id == d.leader && !d.silent:
+			d.work.Go(func() { d.ping(ctx, id) })
 		}
-	case leader != "" && !silent:
-		d.work.Go(func() { d.connect(ctx, leader, false) })
 	}
 }
 
-// connect pings a peer. If mayLead is set, it also opens the two Raft connections that a leader needs,
+// connect opens the connection for calls to a voter, and the two Raft connections that a leader needs:
 // one for entries and one for heartbeats.
-func (d *Detector) connect(ctx context.Context, id string, mayLead bool) {
-	ctx, cancel := context.WithTimeout(ctx, connectPause)
-	defer cancel()
-	if !d.measureDistance(ctx, id) {
-		d.mu.Lock()
-		leads, term := id == d.leader, d.term
-		d.mu.Unlock()
-		if leads {
-			d.doubt(id, term)
-		}
+func (d *Detector) connect(ctx context.Context, id string) {
+	if !d.ping(ctx, id) {
 		return
 	}
-	if mayLead {
-		d.work.Go(func() { _ = d.cfg.Peers.Send(id, 0) })
-		_ = d.cfg.Peers.Send(id, 0) // an election opens a connection that is missing
+	second := make(chan error, 1)
+	d.work.Go(func() { second <- d.cfg.Peers.Send(id, 0) })
+	if errors.Join(d.cfg.Peers.Send(id, 0), <-second) == nil {
+		d.setConnected(id, time.Now())
 	}
+}
+
+func (d *Detector) setConnected(id string, at time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.peer(id).connected = at
+}
+
+// ping reports whether a peer responds. If the leader does not, it is probed.
+func (d *Detector) ping(ctx context.Context, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, connectPause)
+	defer cancel()
+	if d.measureDistance(ctx, id) {
+		return true
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if id == d.leader {
+		d.doubt(id, d.term)
+	}
+	return false
 }
 
 // measureDistance pings a peer and reports whether it responded. The first ping may include the time
@@ -87,7 +105,8 @@ func (d *Detector) measureDistance(ctx context.Context, id string) bool {
 	took := max(1, time.Since(sent))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p := d.peer(id); p.distance == 0 || took < p.distance {
+	p := d.peer(id)
+	if p.distance == 0 || took < p.distance {
 		p.distance = took
 	}
 	return true

@@ -26,6 +26,7 @@ func (d *Detector) watchCrashes(ctx context.Context) {
 	for {
 		select {
 		case id := <-d.cfg.Disconnected:
+			d.setConnected(id, time.Time{})
 			term, leads := d.awaitReconnect(id)
 			if leads && d.checkCrash(ctx, id, term, time.Now().After(pausedUntil)) {
 				pausedUntil = time.Now().Add(falseAlarmPause)

@@ -107,6 +107,7 @@ type Detector struct {
 type peer struct {
 	responded time.Time     // when it last responded to this server as its leader
 	distance  time.Duration // the shortest round trip ever measured; 0 if there is none
+	connected time.Time     // when the connections to it were last refreshed; zero if one has ended since
 	asking    int           // pre-vote requests in flight
 
 	// Each of these is a term, or 0 for none.
