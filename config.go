@@ -81,7 +81,8 @@ type Config struct {
 	// least 100 ms. Defaults to 4 s.
 	DiskTimeout time.Duration
 
-	// DrainTimeout limits how long Close waits for running jobs to return. Defaults to 10 s.
+	// DrainTimeout limits how long Close waits for running jobs to return. With a registry, a voter
+	// waits up to 2.5 times as long for its vote to move. Defaults to 10 s.
 	DrainTimeout time.Duration
 
 	// Logger is a *slog.Logger or an hclog.Logger. The node logs changes of leader and membership at

@@ -22,6 +22,7 @@
 //   - A grant lasts for its TTL even if leaders crash, freeze or are partitioned. The holder learns
 //     from its own clock that the grant has ended, before the cluster grants the name again.
 //   - Acknowledged changes survive the loss of any minority of the voters, and a crash of all nodes.
+//   - On a LAN, a responsive majority serves calls within 2.5 s of a leader's failure.
 //
 // # Limits
 //
@@ -33,7 +34,8 @@
 // # Finding your way
 //
 //   - Lifecycle: [Open], [Config], [Node.Ready], [Node.Done], [Node.Close].
-//   - Leases: package lease runs jobs. [Node.Acquire], [Node.Renew] and [Node.Release] are the calls
+//   - Jobs: package jobs runs loops, shards, cron schedules and start-up tasks, with safe defaults.
+//   - Leases: package lease is the lower level. [Node.Acquire], [Node.Renew] and [Node.Release] are the calls
 //     underneath; [Node.Get], [Node.List], [Node.Watch] and [Node.History] read.
 //   - Monitoring: [Node.Handler], [Node.Status], [Node.Health], [Node.Started], [Node.Metrics].
 //   - Administration: [Node.Break], [Node.Handover], [Node.Transfer], [Node.RemoveMember], [Node.SetSecret].

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write what a service gets today to test
 // What a service may get besides the modules of testdata/service.txt.
 const (
 	maxPackages = 275      // compiled, from other modules and the standard library
-	maxBytes    = 14600000 // of the program, stripped, for linux/amd64: 14.1 million at last, 0.6 of them for TLS
+	maxBytes    = 15200000 // of the program, stripped, for linux/amd64; it has 14.8 million, 0.6 of them for TLS
 )
 
 // embedding is a plain service.
