@@ -199,9 +199,9 @@ func TestStatus_IsTheMembersWithTheNamesOfTheProto(t *testing.T) {
 	}{
 		{got, `{"id":"n1","clusterId":"c","address":"h:1","state":"follower","leaderId":"n2","leaderAddress":"h:2","term":3,` +
 			`"appliedIndex":4,"commitIndex":5,"lastIndex":6,"members":[{"id":"n2","address":"h:2","voter":true,"leader":true,"silent":60000}],` +
-			`"leases":7,"nextToken":8,"limits":[{"of":"names","used":1,"most":2}],"owner":"o","waiting":"w","version":"v","lastContact":250}`},
+			`"leases":7,"nextToken":8,"limits":[{"of":"names","used":1,"most":2}],"warnings":[],"owner":"o","waiting":"w","version":"v","lastContact":250}`},
 		{client.Status{}, `{"id":"","clusterId":"","address":"","state":"","leaderId":"","leaderAddress":"","term":0,` +
-			`"appliedIndex":0,"commitIndex":0,"lastIndex":0,"members":null,"leases":0,"nextToken":0,"owner":"","version":""}`},
+			`"appliedIndex":0,"commitIndex":0,"lastIndex":0,"members":null,"leases":0,"nextToken":0,"warnings":[],"owner":"","version":""}`},
 	} {
 		if b, err := json.Marshal(c.s); err != nil || string(b) != c.want {
 			t.Errorf("got\n%s, %v, want\n%s", b, err, c.want)
