@@ -47,18 +47,28 @@ func TestSnapshots_WhatDoesNotFitLeavesTheLogRoom(t *testing.T) {
 	s := mustOpen(t, Directory(filepath.Join(small(t, "12m"), "data")), Options{})
 	var snapshots sync.WaitGroup
 	defer snapshots.Wait()
-	failed := make(chan error)
+	// Each step of a snapshot leaves room for another, which the log must not outgrow before the next step.
+	const entriesPerStep = 6
+	turns := make(chan struct{}, entriesPerStep)
 	snapshots.Go(func() {
-		defer close(failed)
+		defer close(turns)
 		for i := range 50 {
 			sink := create(t, s, uint64(i+1))
-			_, err := sink.Write(make([]byte, 12<<20+i*20_000))
+			var err error
+			for step := 0; err == nil && step <= 12; step++ {
+				for len(turns) < cap(turns) {
+					turns <- struct{}{}
+				}
+				_, err = sink.Write(make([]byte, snapshotStep))
+			}
 			if err = errors.Join(err, sink.Close()); !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("snapshot: got %v, want %v", err, syscall.ENOSPC)
 			}
 		}
 	})
-	for i := uint64(1); ; i++ {
+	i := uint64(0)
+	for range turns {
+		i++
 		e := entry(i)
 		e.Data = make([]byte, 30_000)
 		if err := s.Logs.StoreLog(e); err != nil {
@@ -66,11 +76,6 @@ func TestSnapshots_WhatDoesNotFitLeavesTheLogRoom(t *testing.T) {
 		}
 		if i > 50 {
 			must(t, s.Logs.DeleteRange(i-50, i-50))
-		}
-		select {
-		case <-failed:
-			return
-		default:
 		}
 	}
 }

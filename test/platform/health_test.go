@@ -20,6 +20,7 @@ func TestWaiting_GivesAdvice(t *testing.T) {
 		"the only voter of two replicas is off": func(p *platform) (*pod, *pod) {
 			p.add(2)
 			voter := p.voters(1)[0]
+			time.Sleep(10 * time.Second)
 			p.powerOff(voter)
 			return p.pods[0], voter
 		},

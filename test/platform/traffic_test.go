@@ -128,7 +128,7 @@ func idleTraffic(t *testing.T, members int) (leader, follower, standby traffic) 
 		voters := p.voters(3)
 		standbys := slices.DeleteFunc(slices.Clone(p.pods), func(one *pod) bool { return slices.Contains(voters, one) })
 		time.Sleep(15*time.Second + time.Duration(members)*time.Second/5) // until the hints about new addresses have expired
-		m.disconnect(standbys) // those from their start, which would otherwise be pinged until the idle timeout
+		m.disconnect(standbys)                                            // those from their start, which would otherwise be pinged until the idle timeout
 		time.Sleep(6 * time.Second)
 		rates := m.perSecond()
 		leader, follower = rates[voters[0].name], rates[voters[1].name]
