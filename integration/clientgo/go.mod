@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261226143458-6eb22cf6bd4a
+	github.com/raftlease/raftlease v0.0.0-20261226185105-f8b417c5c778
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
