@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -60,14 +61,18 @@ func (p remoteRafts) Ping(ctx context.Context, id string) error {
 	return err
 }
 
-// sendTimeoutNow asks a voter, in the background, to start an election.
-func (t *raftTransport) sendTimeoutNow(id string) {
+// sendTimeoutNow asks a voter, in the background, to start an election. failed is set if the
+// request fails.
+func (t *raftTransport) sendTimeoutNow(id string) (failed *atomic.Bool) {
+	failed = new(atomic.Bool)
 	t.work.Go(func() {
 		q := &raft.TimeoutNowRequest{RPCHeader: t.header()}
 		if err := t.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), q, &raft.TimeoutNowResponse{}); err != nil {
 			t.r.log.Debug("send TimeoutNow", "err", err)
+			failed.Store(true)
 		}
 	})
+	return failed
 }
 
 // header returns the header of a message from this server.

@@ -14,9 +14,11 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+// No lease is granted while a transfer waits for its target, so these limits add up to less than the
+// bound of a failover (G9).
 const (
-	followLimit   = 500 * time.Millisecond // for the target to respond, and again for it to catch up
-	transferLimit = 2 * time.Second        // for its election
+	followLimit   = 500 * time.Millisecond  // for the target to respond, and again for it to catch up
+	transferLimit = 1500 * time.Millisecond // for its election
 	transferPoll  = 2 * time.Millisecond
 )
 
@@ -100,18 +102,18 @@ func (r *Replica) transferTo(to string, term uint64) bool {
 	reopen := r.proposals.close()
 	defer reopen()
 	ended := func() bool { return !r.leadsIn(term) }
-	// If the leader's own disk is slow, this wait ends at its limit. The target has received the entries
-	// regardless (see sendEarly), and otherwise it merely loses the election.
-	poll(r.ctx, followLimit+r.cfg.Lag.Extra(), func() bool {
+	caughtUp := poll(r.ctx, followLimit+r.cfg.Lag.Extra(), func() bool {
 		matched, _ := r.transport.progress(to, term)
 		return ended() || r.proposals.idle() && matched >= r.raft.LastIndex()
 	})
-	if ended() {
-		return true
+	// Proposals that are still in flight point to the leader's own disk. The target has received them
+	// regardless (see sendEarly), and otherwise it merely loses the election.
+	if ended() || !caughtUp && r.proposals.idle() {
+		return ended()
 	}
-	r.transport.sendTimeoutNow(to)
-	if poll(r.ctx, transferLimit+2*r.cfg.Lag.Extra(), ended) {
-		return true
+	failed := r.transport.sendTimeoutNow(to)
+	if poll(r.ctx, transferLimit+2*r.cfg.Lag.Extra(), func() bool { return ended() || failed.Load() }) {
+		return ended()
 	}
 	if r.ctx.Err() == nil {
 		r.log.Warn("leadership transfer timed out", "to", r.cfg.Server(to).Node, "waited", transferLimit)
