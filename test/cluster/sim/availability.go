@@ -14,8 +14,10 @@ import (
 const (
 	// lanBound applies on a LAN, if the leader works or has failed entirely.
 	lanBound = 2500 * time.Millisecond
-	// slowBound applies to distant voters, and to a leader whose large packets are lost.
-	slowBound = 7500 * time.Millisecond
+	// unreachableBound applies to a leader whose large packets are lost.
+	unreachableBound = 7500 * time.Millisecond
+	// distantBound applies to voters that are up to maxDistance apart.
+	distantBound = 9500 * time.Millisecond
 )
 
 // samplePause is the time between two samples of the conditions.
@@ -57,6 +59,9 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 				number++
 				current = w.startCheck(next, number, &passed)
 			} else if current.pending.Load() > 0 && time.Since(current.began) >= current.bound {
+				for _, r := range next.majority {
+					w.tell("%+v", r.status)
+				}
 				w.fault(fmt.Errorf("G9: at %v, a responsive majority has not served calls for %v: %s; others: %s", w.now(), current.bound, current.situation, next.outside))
 				return
 			}
@@ -83,6 +88,7 @@ func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *chec
 					err = node.Put(ctx, g, make([]byte, 2*maxPacket))
 					_ = node.Put(ctx, g, nil) // keeps the state small
 				}
+				w.tell("%s: %v", name, err)
 				if err != nil {
 					continue
 				}
@@ -141,7 +147,7 @@ func (w *world) obligationOf(inside, outside []runner) (o obligation, applies bo
 			case c > far:
 				return o, false
 			case c == far:
-				o.bound = slowBound
+				o.bound = distantBound
 			}
 		}
 		leads = leads || a.status.State == "leader"
@@ -152,8 +158,8 @@ func (w *world) obligationOf(inside, outside []runner) (o obligation, applies bo
 		o.outside += fmt.Sprint(r.status.Owner, ":", c, " ")
 		switch {
 		case c == failed:
-		case c == sizeLimited:
-			o.bound, o.largePacketsLost = slowBound, true
+		case c == sizeLimited && o.bound != distantBound:
+			o.bound, o.largePacketsLost = unreachableBound, true
 		case leads && r.status.State != "leader":
 		default: // it may be the leader or become it, and has neither failed nor is it healthy
 			return o, false

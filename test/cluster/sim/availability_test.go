@@ -173,7 +173,7 @@ func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.step(func() { w.links(leader, toLeader, !toLeader, memnet.Link{MaxMessage: maxPacket}) })
-			ctx, cancel := context.WithTimeout(t.Context(), slowBound)
+			ctx, cancel := context.WithTimeout(t.Context(), unreachableBound)
 			defer cancel()
 			if toLeader {
 				err = node.Put(ctx, g, large)
@@ -182,6 +182,28 @@ func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 			}
 			if err != nil {
 				t.Errorf("large packets to the leader lost: %t: %v", toLeader, err)
+			}
+		})
+	}
+}
+
+// A transfer pauses all grants, so it must end soon when its target fails.
+func TestAvailability_WhenATransferTargetFails(t *testing.T) {
+	for after := time.Duration(0); after < 4*time.Millisecond; after += 500 * time.Microsecond {
+		scripted(t, 3, func(t *testing.T, w *world) {
+			w.step(nothing)
+			w.mu.Lock()
+			leader := w.leader()
+			target := w.other(leader)
+			w.mu.Unlock()
+			node := leader.process.node()
+			w.work.Go(func() { _, _ = w.ask(leader.process, target.id, 10*time.Millisecond) })
+			time.Sleep(after)
+			w.setLinks(target, memnet.Link{Cut: true})
+			ctx, cancel := context.WithTimeout(t.Context(), lanBound)
+			defer cancel()
+			if _, err := node.Acquire(ctx, "job", "owner", time.Second); err != nil {
+				t.Errorf("the target failed %v into the transfer: %v", after, err)
 			}
 		})
 	}

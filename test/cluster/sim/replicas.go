@@ -87,6 +87,21 @@ func (r *replicas) apply(cluster string, index uint64, e appliedEntry) (began bo
 	return began, r.first(l.apply(index, e))
 }
 
+// leaders returns the number of terms in which an entry was applied. Terms themselves would count too
+// much: a server that has lost an election skips one when it next campaigns.
+func (r *replicas) leaders() (n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range r.clusters {
+		terms := map[uint64]bool{}
+		for _, e := range l.applied {
+			terms[e.term] = true
+		}
+		n += len(terms)
+	}
+	return n
+}
+
 func (l *ledger) apply(index uint64, e appliedEntry) error {
 	for i := e.prev + 1; i < index; i++ {
 		if skipped, ok := l.applied[i]; ok {
