@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -12,6 +13,10 @@ const (
 	firstAskPause = 2 * time.Millisecond
 	lastAskPause  = 250 * time.Millisecond
 )
+
+// turnPause separates the campaigns of the voters, which lose their leader at the same moment. It is
+// longer than an election on a LAN.
+const turnPause = 15 * time.Millisecond
 
 // preVoteAnswer is a voter's latest response to a pre-vote request. A failed request is a refusal.
 type preVoteAnswer struct {
@@ -29,6 +34,7 @@ func (d *Detector) campaign(ctx context.Context) {
 		wants, deferral := d.wantsElection(v), time.Until(d.deferredUntil)
 		d.mu.Unlock()
 		if wants {
+			sleep(ctx, d.untilTurn(v))
 			d.runPreVote(ctx, v)
 			continue
 		}
@@ -45,6 +51,18 @@ func (d *Detector) campaign(ctx context.Context) {
 	}
 }
 
+// untilTurn returns how long this voter lets those with lower IDs go first.
+func (d *Detector) untilTurn(v View) (wait time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, id := range v.Voters {
+		if id < d.cfg.Self && id != d.leader {
+			wait += turnPause
+		}
+	}
+	return wait
+}
+
 // wantsElection reports whether this server should ask for pre-votes now. d.mu is held.
 func (d *Detector) wantsElection(v View) bool {
 	return !v.Leads && !v.Stopping && slices.Contains(v.Voters, d.cfg.Self) &&
@@ -58,9 +76,11 @@ func (d *Detector) runPreVote(ctx context.Context, began View) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan preVoteAnswer)
-	for _, id := range d.otherVoters(began) {
-		d.work.Go(func() { d.askVoter(ctx, id, began.Term+1, answers) })
-	}
+	askAll := sync.OnceFunc(func() {
+		for _, id := range d.otherVoters(began) {
+			d.work.Go(func() { d.askVoter(ctx, id, began.Term+1, answers) })
+		}
+	})
 	latest := map[string]preVoteAnswer{}
 	for {
 		change, raftChange := d.change(), d.cfg.Raft.Change()
@@ -81,6 +101,7 @@ func (d *Detector) runPreVote(ctx context.Context, began View) {
 			return
 		}
 		d.mu.Unlock()
+		askAll()
 		select {
 		case a := <-answers:
 			latest[a.voter] = a

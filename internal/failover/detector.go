@@ -108,13 +108,14 @@ type peer struct {
 	responded time.Time     // when it last responded to this server as its leader
 	distance  time.Duration // the shortest round trip ever measured; 0 if there is none
 	connected time.Time     // when the connections to it were last refreshed; zero if one has ended since
+	tiedUntil time.Time     // until when this server wins the tie of tiedIn
 	asking    int           // pre-vote requests in flight
 
 	// Each of these is a term, or 0 for none.
 	beatingIn     uint64 // of the heartbeat that is in flight
 	probingIn     uint64 // of the probe that is running
 	unreachableIn uint64 // of the probe that is failing
-	tieRefusedIn  uint64 // for which it was last refused a pre-vote to break a tie
+	tiedIn        uint64 // for which its pre-vote request has last crossed one of this server
 	deferredIn    uint64 // for which this server last deferred to it
 }
 

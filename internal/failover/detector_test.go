@@ -123,8 +123,9 @@ func TestDetector_CampaignsAfterTheTimeoutAndAgainAfterASplitVote(t *testing.T) 
 	run(t, false, func(t *testing.T, s *server) {
 		began := time.Now()
 		set(s, &s.grants, true)
-		sleepPast(2 * timeout)
-		if got, want := get(s, &s.campaigns), []time.Time{began.Add(timeout), began.Add(2 * timeout)}; !slices.EqualFunc(got, want, time.Time.Equal) {
+		sleepPast(timeout*3/2 + turnPause)
+		// The second time, it does not know that a has failed and lets it go first.
+		if got, want := get(s, &s.campaigns), []time.Time{began.Add(timeout), began.Add(timeout*3/2 + turnPause)}; !slices.EqualFunc(got, want, time.Time.Equal) {
 			t.Errorf("campaigned at %v, want %v", got, want)
 		}
 	})
@@ -189,8 +190,10 @@ func TestDetector_LowerIDWinsCrossingRequests(t *testing.T) {
 		set(s, &s.roundTrip, 600*time.Millisecond)
 		set(s, &s.grants, true)
 		sleepPast(timeout)
-		if s.ask("c") {
-			t.Error("b grants c although its own request is in flight")
+		for range 2 {
+			if s.ask("c") {
+				t.Error("b grants c although its own request is in flight")
+			}
 		}
 		if !s.ask("a") {
 			t.Error("b refuses a")
@@ -224,7 +227,7 @@ func TestDetector_WaitsForASlowVote(t *testing.T) {
 		sleepPast(3 * timeout)
 		granted := s.ask("a")
 		stored(true)
-		sleepPast(timeout / 2)
+		sleepPast(timeout / 4)
 		if granted || s.ask("a") || len(get(s, &s.campaigns)) > 0 {
 			t.Error("an election that is making progress is restarted")
 		}
@@ -281,7 +284,7 @@ func TestDetector_LeaderThatCannotCommitStepsDownAndHoldsOff(t *testing.T) {
 			t.Fatalf("stepped down %d times and campaigned at %v, want once and never", get(s, &s.stepDowns), get(s, &s.campaigns))
 		}
 		set(s, &s.dropLarge, false)
-		sleepPast(s.interval)
+		sleepPast(s.interval + turnPause)
 		if len(get(s, &s.campaigns)) != 1 {
 			t.Error("it holds off although its probes pass again")
 		}

@@ -10,8 +10,8 @@ import (
 //
 // It grants the pre-vote if it has lost the leader too, and the candidate's log is at least as new as
 // its own. It then defers its own campaign. If two requests cross, the server with the lower ID wins, so
-// elections need no random timeouts. Each of these two rules applies once per candidate and term.
-// Otherwise a candidate that cannot win could block one that can.
+// elections need no random timeouts. Each of these two rules holds for one short period per candidate
+// and term. Otherwise a candidate that cannot win could block one that can.
 func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted bool) {
 	if term == 0 { // a message of Peers.Send
 		return false
@@ -32,8 +32,7 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 	switch {
 	case order < 0:
 		return false
-	case order == 0 && p.asking > 0 && d.cfg.Self < candidate && p.tieRefusedIn != term:
-		p.tieRefusedIn = term
+	case order == 0 && p.asking > 0 && d.cfg.Self < candidate && d.winsTie(candidate, term):
 		return false
 	case p.deferredIn != term:
 		p.deferredIn = term
@@ -41,6 +40,15 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 		d.broadcast()
 	}
 	return true
+}
+
+// winsTie reports whether this server still takes precedence over a candidate in term. d.mu is held.
+func (d *Detector) winsTie(candidate string, term uint64) bool {
+	p := d.peer(candidate)
+	if p.tiedIn != term {
+		p.tiedIn, p.tiedUntil = term, time.Now().Add(d.interval+d.roundTrips(candidate, 2))
+	}
+	return time.Now().Before(p.tiedUntil)
 }
 
 // verifyComplaint tests the paths that another voter may have lost. d.mu is held.

@@ -9,7 +9,7 @@ import (
 func (d *Detector) Heard(leader string, term uint64) {
 	d.mu.Lock()
 	d.heard = time.Now()
-	d.trust(leader, term, leader)
+	d.trust(leader, term, d.cfg.Timeout+d.roundTrips(leader, 1))
 	d.mu.Unlock()
 	if d.callsStalled() {
 		d.doubt(leader, term)
@@ -24,9 +24,9 @@ func (d *Detector) LastHeard() time.Time {
 }
 
 // Voting records that Raft has begun to handle a vote request. The caller reports the outcome to the
-// function that is returned. A granted vote gives the candidate one timeout to win.
+// function that is returned. A granted vote gives the candidate half the timeout to win.
 //
-// That timeout starts when the vote is stored, so slow disks do not restart an election that is
+// That period starts when the vote is stored, so slow disks do not restart an election that is
 // making progress.
 func (d *Detector) Voting(candidate string) (done func(granted bool)) {
 	d.mu.Lock()
@@ -43,15 +43,15 @@ func (d *Detector) beginVote(candidate string) (done func(granted bool)) {
 		defer d.mu.Unlock()
 		d.voting--
 		if granted && d.term == term { // otherwise the winner has been heard already
-			d.trust("", term, candidate)
+			d.trust("", term, d.cfg.Timeout/2+d.roundTrips(candidate, 1))
 		}
 		d.broadcast()
 	}
 }
 
-// trust ends every suspicion except that of a failed probe, and gives the server awaited until a new
-// deadline to send a message. d.mu is held.
-func (d *Detector) trust(leader string, term uint64, awaited string) {
+// trust ends every suspicion except that of a failed probe, and sets a new deadline for the next message
+// of a leader. d.mu is held.
+func (d *Detector) trust(leader string, term uint64, patience time.Duration) {
 	newLeader := leader != d.leader || term != d.term
 	if d.silent || d.crashed || newLeader {
 		d.broadcast()
@@ -61,7 +61,7 @@ func (d *Detector) trust(leader string, term uint64, awaited string) {
 	if newLeader {
 		d.deferredUntil = time.Time{} // the election that it waited for is over
 	}
-	d.setDeadline(time.Now().Add(d.cfg.Timeout + d.roundTrips(awaited, 1)))
+	d.setDeadline(time.Now().Add(patience))
 }
 
 // setDeadline moves the deadline. d.mu is held.

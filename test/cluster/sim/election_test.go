@@ -43,3 +43,26 @@ func TestElection_TheOnlyMemberWaitsForNoTimeout(t *testing.T) {
 		})
 	})
 }
+
+// Followers lose their leader at the same moment, and one term must be enough to replace it.
+func TestElection_DoesNotSplitTheVote(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		scripted(t, nodes, func(t *testing.T, w *world) {
+			w.step(nothing)
+			const failures = 15
+			before := w.term()
+			for range failures {
+				w.mu.Lock()
+				leader := w.leader()
+				w.mu.Unlock()
+				w.setLinks(leader, memnet.Link{Cut: true})
+				time.Sleep(1500 * time.Millisecond)
+				w.setLinks(leader, memnet.Link{})
+				time.Sleep(time.Second)
+			}
+			if terms := w.term() - before; terms != failures {
+				t.Errorf("%d voters: %d failures took %d terms", nodes, failures, terms)
+			}
+		})
+	}
+}
