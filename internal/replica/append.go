@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -63,7 +64,7 @@ func (r *Replica) leadsIn(term uint64) bool {
 func (r *Replica) untilDue(id string, req *raft.AppendEntriesRequest) error {
 	last := req.Entries[len(req.Entries)-1].Index
 	for {
-		due := r.votes(id, req) || last <= r.raft.CommitIndex()
+		due := r.votes(id, req) || last <= r.raft.CommitIndex() && !r.isAdding(id)
 		// Only now: a later leader may have changed the members, or committed another entry there.
 		if !r.leadsIn(req.Term) {
 			return raft.ErrLeadershipLost
@@ -73,6 +74,26 @@ func (r *Replica) untilDue(id string, req *raft.AppendEntriesRequest) error {
 		}
 		time.Sleep(commitLook)
 	}
+}
+
+// isAdding reports whether the addition of a server has yet to commit. Until then the server gets neither
+// entries nor a snapshot. If the leader has just lost its majority for good, the server would be left with
+// an old configuration, and would wait for those voters instead of letting a new cluster form.
+func (r *Replica) isAdding(id string) bool {
+	adding := r.adding.Load()
+	return adding != nil && *adding == id
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+	<-t.started
+	for t.r.isAdding(string(id)) && t.r.leadsIn(q.Term) {
+		time.Sleep(commitLook)
+	}
+	if !t.r.leadsIn(q.Term) {
+		return raft.ErrLeadershipLost
+	}
+	return t.Transport.InstallSnapshot(id, at, q, a, data)
 }
 
 // votes reports whether a server has a vote in the latest configuration. raft sends a

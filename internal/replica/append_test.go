@@ -122,3 +122,35 @@ func TestReplica_AppendsNothingInALaterTerm(t *testing.T) {
 		}
 	})
 }
+
+// snapshotPeer accepts every snapshot.
+type snapshotPeer struct{ Transport }
+
+func (snapshotPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
+	return nil
+}
+
+func TestReplica_SendsNothingBeforeAnAdditionHasCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := leads(t)
+		defer func() { _ = r.raft.Shutdown().Error() }()
+		r.cfg.Transport = snapshotPeer{}
+		trans, term := newRaftTransport(r), r.raft.CurrentTerm()
+		close(trans.started)
+		for what, send := range map[string]func() error{
+			"committed entries": func() error {
+				return r.untilDue("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 1, Term: 1}}})
+			},
+			"a snapshot": func() error {
+				return trans.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{Term: term}, nil, nil)
+			},
+		} {
+			began := time.Now()
+			r.adding.Store(new("n1"))
+			time.AfterFunc(time.Second, func() { r.adding.Store(nil) })
+			if err := send(); err != nil || time.Since(began) < time.Second {
+				t.Errorf("sent %s after %v: %v", what, time.Since(began), err)
+			}
+		}
+	})
+}

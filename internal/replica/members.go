@@ -157,7 +157,11 @@ func (o observed) StoreConfiguration(index uint64, c raft.Configuration) {
 // Add makes a server a member without a vote.
 func (r *Replica) Add(ctx context.Context, id string, basis Members) error {
 	return r.change(ctx, func() raft.IndexFuture {
-		return r.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), basis.Index, changeTimeout)
+		r.adding.Store(&id)
+		defer r.adding.Store(nil)
+		added := r.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), basis.Index, changeTimeout)
+		_ = added.Error() // waits for the outcome, which change reads again
+		return added
 	})
 }
 
