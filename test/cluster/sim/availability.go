@@ -14,7 +14,7 @@ import (
 const (
 	// lanBound applies on a LAN, if the leader works or has failed entirely.
 	lanBound = 2500 * time.Millisecond
-	// unreachableBound applies to a leader whose large packets are lost.
+	// unreachableBound applies to a leader that is heard, but loses large packets or hears nothing.
 	unreachableBound = 7500 * time.Millisecond
 	// distantBound applies to voters that are up to maxDistance apart.
 	distantBound = 9500 * time.Millisecond
@@ -161,6 +161,8 @@ func (w *world) obligationOf(inside, outside []runner) (o obligation, applies bo
 		case c == sizeLimited && o.bound != distantBound:
 			o.bound, o.largePacketsLost = unreachableBound, true
 		case leads && r.status.State != "leader":
+		case c == deaf && o.bound != distantBound:
+			o.bound = unreachableBound
 		default: // it may be the leader or become it, and has neither failed nor is it healthy
 			return o, false
 		}
@@ -176,7 +178,11 @@ func (w *world) conditionFrom(group []runner, r runner) condition {
 	}
 	var seen []condition
 	for _, g := range group {
-		seen = append(seen, max(r.condition, w.pathCondition(g.process.host, r.process.host)))
+		c := max(r.condition, w.pathCondition(g.process.host, r.process.host))
+		if c == failed && w.path(r.process.host, g.process.host).configured != failed {
+			c = deaf
+		}
+		seen = append(seen, c)
 	}
 	if slices.Min(seen) != slices.Max(seen) {
 		return degraded

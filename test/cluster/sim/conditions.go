@@ -17,6 +17,7 @@ const (
 	healthy     condition = iota
 	far                   // a path with a delay of up to maxDistance
 	sizeLimited           // a path that drops large packets
+	deaf                  // the paths to a machine are cut, but not those from it
 	degraded              // slow or lossy, so no bound applies
 	failed                // no message passes
 )
@@ -40,6 +41,7 @@ func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load
 // path is one direction between two hosts.
 type path struct {
 	configured condition // guarded by world.mu
+	reopened   time.Time // when a cut last ended; guarded by world.mu
 	slow, far  busyPeriod
 }
 
@@ -67,6 +69,9 @@ func linkCondition(l memnet.Link) condition {
 // pathCondition returns the condition of the worse direction between two hosts. w.mu is held.
 func (w *world) pathCondition(a, b string) (worst condition) {
 	for _, p := range []*path{w.path(a, b), w.path(b, a)} {
+		if p.configured == failed && time.Since(p.reopened) <= samplePause { // a second failure, between two samples
+			return degraded
+		}
 		worst = max(worst, p.configured)
 		if p.slow.active() {
 			worst = max(worst, degraded)

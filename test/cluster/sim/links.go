@@ -14,6 +14,9 @@ func (w *world) link(from, to string, l memnet.Link) {
 	a, b := w.machines[from], w.machines[to]
 	w.hosts.setClock(b.host, b.clock)
 	path := w.path(a.host, b.host)
+	if path.configured == failed && !l.Cut {
+		path.reopened = time.Now()
+	}
 	path.configured = linkCondition(l)
 	own := l.Delay
 	l.Delay = func() time.Duration {
