@@ -2,7 +2,7 @@ module github.com/raftlease/raftlease/integration/prometheus
 
 go 1.26.0
 
-require github.com/raftlease/raftlease v0.0.0-20261226190549-d68d1c3fff76
+require github.com/raftlease/raftlease v0.0.0-20261226192023-efba08f421fd
 
 require github.com/pandatix/go-abnf v0.5.5 // indirect
 
