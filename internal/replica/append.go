@@ -93,7 +93,11 @@ func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 	if !t.r.leadsIn(q.Term) {
 		return raft.ErrLeadershipLost
 	}
-	return t.Transport.InstallSnapshot(id, at, q, a, data)
+	err := t.Transport.InstallSnapshot(id, at, q, a, data)
+	if err != nil { // as in AppendEntries, an outage must count as one failure
+		t.r.untilAnswers(string(id))
+	}
+	return err
 }
 
 // votes reports whether a server has a vote in the latest configuration. raft sends a

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -207,4 +208,42 @@ func TestAvailability_WhenATransferTargetFails(t *testing.T) {
 			}
 		})
 	}
+}
+
+// G9: raft backs off for up to 10 s after failed snapshots, which must not delay a voter that has returned.
+func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
+	scriptedWith(t, Options{Nodes: 3, SnapshotEvery: snapshotOften}, func(t *testing.T, w *world) {
+		w.step(nothing)
+		w.mu.Lock()
+		leader := w.leader()
+		absent := w.other(leader)
+		w.links(absent, true, true, memnet.Link{MaxMessage: maxPacket})
+		w.mu.Unlock()
+		node := leader.process.node()
+		for i := range 100 { // until every attempt to replicate is a snapshot
+			if err := putLarge(t.Context(), node, fmt.Sprint("write-", i%3)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		w.step(func() {
+			w.connect(absent)
+			w.stop(absent, true)
+		})
+		w.mu.Lock()
+		w.goOn(absent)
+		w.mu.Unlock()
+		time.Sleep(time.Second)
+		if has, want := absent.process.node().Status().CommitIndex, node.Status().CommitIndex; has != want {
+			t.Errorf("a second after its start, it has committed %d of %d entries", has, want)
+		}
+	})
+}
+
+func putLarge(ctx context.Context, node *raftlease.Node, name string) error {
+	g, err := node.Acquire(ctx, name, "writer", time.Second)
+	if err != nil {
+		return err
+	}
+	return node.Put(ctx, g, make([]byte, 2*maxPacket))
 }

@@ -198,7 +198,8 @@ func (h *holder) steadily(ctx context.Context, name string) {
 		term := node.Status().Term
 		next, err := h.store().Renew(ctx, g, ttl)
 		took := w.now() - began
-		if prompts && node.Status().Term == term && node.Status().Leader != "" && took > prompt {
+		// A leader that waits for its disk learns late that it has been replaced, so all nodes are asked.
+		if prompts && took > prompt && uint64(w.term()) == term && node.Status().Leader != "" {
 			w.fault(fmt.Errorf("a renewal of %q through %s took %v, while the leader stayed", name, h.process.name, took))
 		}
 		if err != nil {
