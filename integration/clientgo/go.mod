@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261226192023-efba08f421fd
+	github.com/raftlease/raftlease v0.0.0-20261226192742-825ea99c16ab
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
