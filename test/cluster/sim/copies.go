@@ -35,6 +35,7 @@ func setBack(w *world, m *machine) func() {
 		return nothing
 	}
 	old, owner, had := m.disk.copied(), m.process.node().Owner(), m.process.node().Status().LastIndex
+	original := m.disk
 	w.work.Go(func() {
 		time.Sleep(8 * time.Second)
 		w.mu.Lock()
@@ -42,7 +43,8 @@ func setBack(w *world, m *machine) func() {
 		w.mu.Unlock()
 		time.Sleep(7 * time.Second) // the others hear of it
 		w.mu.Lock()
-		if w.wiped != nil || m.process == nil || m.opening || w.over || !w.mayStartEmpty() {
+		// A copy of a disk that has been replaced meanwhile is no member, and may be admitted as a new one.
+		if w.wiped != nil || m.process == nil || m.opening || w.over || !w.mayStartEmpty() || m.disk != original {
 			w.mu.Unlock()
 			return
 		}

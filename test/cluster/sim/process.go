@@ -143,7 +143,7 @@ func (n *ownNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.dead.Load() || !ok {
 		return nil, net.ErrClosed
 	}
-	if wait := n.hosts.asleep(n.host, host); wait > 0 { // once, and not for each message of the dial
+	for wait := n.hosts.asleep(n.host, host); wait > 0; wait = n.hosts.asleep(n.host, host) { // and not for each message of the dial
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
