@@ -3,7 +3,7 @@
 // rule that nobody misses is either not needed or not tested.
 //
 //	go -C tools run ./mutants
-//	go -C tools run ./mutants -rule 11 -runs 1000
+//	go -C tools run ./mutants -rule 13 -runs 1000
 package main
 
 import (

@@ -64,12 +64,12 @@ var mutants = []mutant{
 		patch("internal/state/apply.go", " && l.Revision == e.Revision {", " {"),
 		patch("internal/granter/renew.go", "if c.TTL <= longestTTL {", "if c.TTL <= s.recorded {"),
 	}},
-	{rule: 11, patches: []overlay.Patch{
+	{rule: 11, test: "TestGrant_OnceLostForEverLost", room: "lease", patches: []overlay.Patch{
 		patch("lease/grant.go", "if now <= seen {", "if false {"),
 		patch("lease/tenure.go", "if t.over != nil {\n\t\treturn 0,", "if false {\n\t\treturn 0,"),
 		patch("lease/tenure.go", "case over != nil:\n", "case false:\n"),
 	}},
-	{rule: 12, patches: []overlay.Patch{
+	{rule: 12, test: "TestGranter_DeposedLeaderExpiresNothing", room: "internal/granter", patches: []overlay.Patch{
 		patch("internal/granter/expire.go", "due = append(due, s)", "s.free()\n\t\t\tg.offer(s)"),
 	}},
 	// The rule matters only when a goroutine is held up between deciding and

@@ -109,7 +109,7 @@ func (w *world) obligation(previous obligation) obligation {
 	defer w.mu.Unlock()
 	all := w.runners()
 	waitsForOldLeases := slices.ContainsFunc(all, func(r runner) bool { return strings.Contains(r.status.Waiting, "previous cluster") })
-	if w.forming || waitsForOldLeases || w.transfers.Load() > 0 {
+	if w.forming || waitsForOldLeases || w.transfers.Load() > 0 || w.failedTransfer.active() {
 		return obligation{}
 	}
 	var found obligation

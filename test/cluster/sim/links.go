@@ -232,13 +232,26 @@ func (w *world) transfer(p *process) {
 	ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 	defer cancel()
 	w.work.Go(func() { w.stare(ctx, p) })
-	w.transfers.Add(1)
-	defer w.transfers.Add(-1)
-	if _, err := p.node().Transfer(ctx, ""); err != nil || w.toss() { // it may fail, as anything here
+	if _, err := w.requestTransfer(ctx, p, ""); err != nil || w.toss() { // it may fail, as anything here
 		return
 	}
 	time.Sleep(time.Duration(w.float() * float64(time.Second)))
-	_, _ = p.node().Transfer(ctx, p.node().ID())
+	_, _ = w.requestTransfer(ctx, p, p.node().ID())
+}
+
+// failedTransferTime is how long a transfer over slow links can pause grants after its caller has left.
+const failedTransferTime = 12 * time.Second
+
+// requestTransfer asks for another leader. The availability check waits for that, because an operator's
+// transfer is no failure of the leader.
+func (w *world) requestTransfer(ctx context.Context, p *process, to string) (leader string, err error) {
+	w.transfers.Add(1)
+	defer w.transfers.Add(-1)
+	leader, err = p.node().Transfer(ctx, to)
+	if err != nil {
+		w.failedTransfer.extend(failedTransferTime)
+	}
+	return leader, err
 }
 
 // ramp returns a delay that grows to at most a second, and when it has. One that

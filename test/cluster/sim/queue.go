@@ -57,9 +57,7 @@ func insist(w *world, _ *machine) func() {
 func (w *world) ask(p *process, to string, most time.Duration) (leader string, err error) {
 	ctx, cancel := context.WithTimeout(p.ctx, most)
 	defer cancel()
-	w.transfers.Add(1)
-	defer w.transfers.Add(-1)
-	leader, err = p.node().Transfer(ctx, to)
+	leader, err = w.requestTransfer(ctx, p, to)
 	w.tell("%s was asked for leader %q: %q, %v", p.name, to, leader, err)
 	return leader, err
 }
