@@ -15,6 +15,8 @@ import (
 const (
 	firstPause = 10 * time.Millisecond
 	lastPause  = 250 * time.Millisecond
+	// changePause follows a change, because a new leader serves a moment after it is known.
+	changePause = 2 * time.Millisecond
 )
 
 // AtLeader calls try with the id of the leader until it is done. Its context ends
@@ -46,9 +48,6 @@ func (r *Replica) repeat(ctx context.Context, choose func(leader) string, try fu
 			return nil
 		}
 		length = pause(ctx, change, length)
-		if now.ctx.Err() != nil { // a new leader serves a moment after it is known
-			length = firstPause
-		}
 	}
 	return fmt.Errorf("%s: %w", r.trouble(), context.Cause(ctx))
 }
@@ -61,6 +60,7 @@ func pause(ctx context.Context, change <-chan struct{}, length time.Duration) ti
 	case <-again.C:
 		return min(2*length, lastPause)
 	case <-change:
+		return changePause
 	case <-ctx.Done():
 	}
 	return length
