@@ -2,7 +2,7 @@ module github.com/raftlease/raftlease/integration/prometheus
 
 go 1.26.0
 
-require github.com/raftlease/raftlease v0.0.0-20261226192742-825ea99c16ab
+require github.com/raftlease/raftlease v0.0.0-20261226195325-d659639cda05
 
 require github.com/pandatix/go-abnf v0.5.5 // indirect
 
