@@ -14,9 +14,7 @@ func AppendEntry(events []Event, index uint64, at time.Time, cmds []state.Comman
 	for i, c := range cmds {
 		if results[i].New {
 			add(Granted, results[i].Lease)
-			if len(c.Data) > 0 {
-				events[len(events)-1].Waited, _ = time.ParseDuration(string(c.Data)) // 0 for what this build cannot read
-			}
+			events[len(events)-1].Waited = c.Waited()
 		}
 		for _, l := range results[i].Ended {
 			switch {
@@ -24,7 +22,7 @@ func AppendEntry(events []Event, index uint64, at time.Time, cmds []state.Comman
 				add(Expired, l)
 			case c.Kind == state.KindBreak:
 				add(Broken, l)
-			case len(c.Data) > 0:
+			case c.HandoverTarget() != "":
 				add(HandedOver, l)
 			default:
 				add(Released, l)

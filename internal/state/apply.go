@@ -38,7 +38,7 @@ func (m *Machine) apply(index, term, decided uint64, c Command) Result {
 	case KindTogether:
 		return Result{Code: OK} // ApplyEntry does what it says
 	}
-	m.next = max(m.next, min(c.Token, maxToken)) // KindEpoch
+	m.next = max(m.next, min(c.MinNextToken(), maxToken)) // KindEpoch
 	return Result{Code: OK, Term: term}
 }
 

@@ -1,9 +1,6 @@
 package state
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Kind names a command. Its number is part of the log format and never changes
 // its meaning.
@@ -41,25 +38,6 @@ type Command struct {
 	Data  []byte
 	Order Order
 	Ends  []End
-}
-
-// outcomes are the outcomes of a release, by their number in the log. Numbers never change.
-var outcomes = []string{"", "succeeded", "failed", "interrupted"}
-
-// WithOutcome returns the release c with the outcome of the holder's work. An unknown outcome is
-// dropped. The number is stored in Order, which every build encodes for every command and ignores
-// in a release, so older members read and apply the entry as before.
-func (c Command) WithOutcome(outcome string) Command {
-	c.Order = Order{Number: uint64(max(slices.Index(outcomes, outcome), 0))}
-	return c
-}
-
-// Outcome returns the outcome of a release, or "" if it has none that this build knows.
-func (c Command) Outcome() string {
-	if c.Kind != KindRelease || c.Order.Number >= uint64(len(outcomes)) {
-		return ""
-	}
-	return outcomes[c.Order.Number]
 }
 
 // Entry is what one log entry carries.

@@ -89,7 +89,7 @@ func (m *Machine) ApplyEntry(index, term uint64, e Entry) []Result {
 		r := m.apply(index, term, e.Term, c)
 		results = append(results, r)
 		if rest := e.Commands[len(results):]; c.Kind == KindTogether && r.Code == OK {
-			results = append(results, m.together(index, term, e.Term, rest[:min(c.Token, uint64(len(rest)))])...)
+			results = append(results, m.together(index, term, e.Term, rest[:min(c.GroupSize(), uint64(len(rest)))])...)
 		}
 	}
 	m.index = index

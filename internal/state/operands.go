@@ -1,0 +1,90 @@
+package state
+
+import (
+	"slices"
+	"time"
+)
+
+// Some kinds of command store their operands in Command.Token, Command.Data or Command.Order, because
+// every build encodes those fields for every kind. The functions in this file name each such use.
+// An accessor returns the zero value for a command of any other kind.
+
+// NewEpoch returns a KindEpoch command that raises the token counter to at least minNextToken.
+func NewEpoch(minNextToken uint64) Command {
+	return Command{Kind: KindEpoch, Token: minNextToken}
+}
+
+// MinNextToken returns the lowest token that a grant may take after the KindEpoch command c.
+func (c Command) MinNextToken() uint64 {
+	if c.Kind != KindEpoch {
+		return 0
+	}
+	return c.Token
+}
+
+// NewTogether returns a KindTogether command that makes the next groupSize commands of its entry atomic.
+func NewTogether(groupSize int) Command {
+	return Command{Kind: KindTogether, Token: uint64(groupSize)}
+}
+
+// GroupSize returns how many commands after the KindTogether command c are applied atomically.
+func (c Command) GroupSize() uint64 {
+	if c.Kind != KindTogether {
+		return 0
+	}
+	return c.Token
+}
+
+// WithWaited returns the acquire c with the time that its owner spent in the wait queue. The time is
+// recorded in the history and does not affect the state.
+func (c Command) WithWaited(waited time.Duration) Command {
+	c.Data = nil
+	if waited > 0 {
+		c.Data = []byte(waited.String())
+	}
+	return c
+}
+
+// Waited returns the time that the owner of an acquire spent in the wait queue, or 0 if the command
+// has none that this build can parse.
+func (c Command) Waited() time.Duration {
+	if c.Kind != KindAcquire || len(c.Data) == 0 {
+		return 0
+	}
+	waited, _ := time.ParseDuration(string(c.Data))
+	return waited
+}
+
+// WithHandoverTarget returns the release c with the owner that the lease is handed over to, or "" for
+// an ordinary release. The target is recorded in the history and does not affect the state.
+func (c Command) WithHandoverTarget(owner string) Command {
+	c.Data = []byte(owner)
+	return c
+}
+
+// HandoverTarget returns the owner that a release hands the lease over to, or "" if there is none.
+func (c Command) HandoverTarget() string {
+	if c.Kind != KindRelease {
+		return ""
+	}
+	return string(c.Data)
+}
+
+// outcomes lists the outcomes of a release by their number in the log. The numbers never change.
+var outcomes = []string{"", "succeeded", "failed", "interrupted"}
+
+// WithOutcome returns the release c with the outcome of the holder's work. An unknown outcome is
+// dropped. The number is stored in Order, which every build encodes for every command and ignores
+// in a release, so older members read and apply the entry as before.
+func (c Command) WithOutcome(outcome string) Command {
+	c.Order = Order{Number: uint64(max(slices.Index(outcomes, outcome), 0))}
+	return c
+}
+
+// Outcome returns the outcome of a release, or "" if it has none that this build knows.
+func (c Command) Outcome() string {
+	if c.Kind != KindRelease || c.Order.Number >= uint64(len(outcomes)) {
+		return ""
+	}
+	return outcomes[c.Order.Number]
+}
