@@ -234,6 +234,8 @@ func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
 		w.goOn(absent)
 		w.mu.Unlock()
 		time.Sleep(time.Second)
+		w.mu.Lock() // the restart has replaced absent.process
+		defer w.mu.Unlock()
 		if has, want := absent.process.node().Status().CommitIndex, node.Status().CommitIndex; has != want {
 			t.Errorf("a second after its start, it has committed %d of %d entries", has, want)
 		}
