@@ -14,7 +14,9 @@ func AppendEntry(events []Event, index uint64, at time.Time, cmds []state.Comman
 	for i, c := range cmds {
 		if results[i].New {
 			add(Granted, results[i].Lease)
-			events[len(events)-1].Waited = c.Waited()
+			if waited := c.WaitedText(); waited != "" {
+				events[len(events)-1].Waited, _ = time.ParseDuration(waited) // 0 if this build cannot parse it
+			}
 		}
 		for _, l := range results[i].Ended {
 			switch {

@@ -45,14 +45,13 @@ func (c Command) WithWaited(waited time.Duration) Command {
 	return c
 }
 
-// Waited returns the time that the owner of an acquire spent in the wait queue, or 0 if the command
-// has none that this build can parse.
-func (c Command) Waited() time.Duration {
-	if c.Kind != KindAcquire || len(c.Data) == 0 {
-		return 0
+// WaitedText returns the time that the owner of an acquire spent in the wait queue, in the format of
+// time.Duration.String, or "" if the owner did not wait.
+func (c Command) WaitedText() string {
+	if c.Kind != KindAcquire {
+		return ""
 	}
-	waited, _ := time.ParseDuration(string(c.Data))
-	return waited
+	return string(c.Data)
 }
 
 // WithHandoverTarget returns the release c with the owner that the lease is handed over to, or "" for

@@ -12,13 +12,12 @@ import (
 func TestOperands_KeepTheirFields(t *testing.T) {
 	type operands struct {
 		minNextToken, groupSize uint64
-		waited                  time.Duration
+		waited                  string
 		handoverTarget          string
 	}
 	acquire := state.Command{Kind: state.KindAcquire}
 	release := state.Command{Kind: state.KindRelease, Token: 7}
 	put := state.Command{Kind: state.KindPut, Token: 7, Data: []byte("1s")}
-	unparsable := state.Command{Kind: state.KindAcquire, Data: []byte("soon")}
 	for name, tc := range map[string]struct {
 		built, stored state.Command
 		want          operands
@@ -28,7 +27,7 @@ func TestOperands_KeepTheirFields(t *testing.T) {
 		"acquire after a wait": {
 			acquire.WithWaited(1500 * time.Millisecond),
 			state.Command{Kind: state.KindAcquire, Data: []byte("1.5s")},
-			operands{waited: 1500 * time.Millisecond},
+			operands{waited: "1.5s"},
 		},
 		"handover": {
 			release.WithHandoverTarget("1s"),
@@ -36,14 +35,13 @@ func TestOperands_KeepTheirFields(t *testing.T) {
 			operands{handoverTarget: "1s"},
 		},
 		"acquire without a wait": {acquire.WithWaited(0), acquire, operands{}},
-		"unparsable wait":        {unparsable, unparsable, operands{}},
 		"another kind":           {put, put, operands{}},
 	} {
 		if !reflect.DeepEqual(tc.built, tc.stored) {
 			t.Errorf("%s: built %+v, want %+v", name, tc.built, tc.stored)
 		}
 		c := tc.stored
-		if got := (operands{c.MinNextToken(), c.GroupSize(), c.Waited(), c.HandoverTarget()}); got != tc.want {
+		if got := (operands{c.MinNextToken(), c.GroupSize(), c.WaitedText(), c.HandoverTarget()}); got != tc.want {
 			t.Errorf("%s: operands are %+v, want %+v", name, got, tc.want)
 		}
 	}
