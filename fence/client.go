@@ -24,7 +24,7 @@ type Transport struct {
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := t.Grant.Check(); err != nil {
 		if r.Body != nil {
-			r.Body.Close() // as every RoundTripper has to
+			r.Body.Close() // required by the RoundTripper contract
 		}
 		return nil, err
 	}

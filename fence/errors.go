@@ -29,8 +29,8 @@ func (e *StaleError) Error() string {
 // Is reports whether target is ErrStale or lease.ErrLost.
 func (e *StaleError) Is(target error) bool { return target == ErrStale || target == lease.ErrLost }
 
-// check refuses names and tokens that no lease has.
-func check(name string, token uint64) error {
+// checkArgs returns a validation error if name or token is not valid for any lease.
+func checkArgs(name string, token uint64) error {
 	var f lease.Faults
 	f.Name(name)
 	f.Token(token)

@@ -23,7 +23,7 @@ type File struct {
 	path   string
 	closed atomic.Bool
 
-	turn    chan struct{} // who has put something into it may use what follows
+	sem     chan struct{} // a cancelable mutex: sending locks it; guards the fields below
 	marks   map[string]uint64
 	unsaved bool // marks may be ahead of the disk
 }
@@ -31,12 +31,12 @@ type File struct {
 // OpenFile opens the marks stored at path, and creates the file if it does not exist. It returns an
 // error if the file is corrupt or cannot be written. The File need not be closed.
 func OpenFile(path string) (*File, error) {
-	f := &File{path: path, turn: make(chan struct{}, 1), marks: map[string]uint64{}}
-	unlock, err := lock(context.Background(), path)
+	f := &File{path: path, sem: make(chan struct{}, 1), marks: map[string]uint64{}}
+	unlock, err := lockFile(context.Background(), path)
 	if err == nil {
 		defer unlock()
 		if err = f.load(); err == nil {
-			err = f.save() // where that does not work, it is better known now
+			err = f.save() // report an unwritable file now, not in the first Raise
 		}
 	}
 	if err != nil {
@@ -45,7 +45,7 @@ func OpenFile(path string) (*File, error) {
 	return f, nil
 }
 
-// load takes in what others have written, if the file is there.
+// load merges in the marks that other processes have written. A missing file is not an error.
 func (f *File) load() error {
 	text, err := os.ReadFile(f.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -69,7 +69,7 @@ func (f *File) parse(text []byte) error {
 		return fmt.Errorf("%w; restore the file, or rewrite it with the token of each lease's latest grant", err)
 	}
 	for name, token := range marks {
-		if err := check(name, token); err != nil {
+		if err := checkArgs(name, token); err != nil {
 			return err
 		}
 		f.marks[name] = max(f.marks[name], token)
@@ -86,12 +86,12 @@ func (f *File) Raise(ctx context.Context, name string, token uint64) (uint64, er
 		return 0, fmt.Errorf("fencing marks %q: %w", f.path, os.ErrClosed)
 	}
 	select {
-	case f.turn <- struct{}{}:
-		defer func() { <-f.turn }()
+	case f.sem <- struct{}{}:
+		defer func() { <-f.sem }()
 	case <-ctx.Done():
 		return 0, fmt.Errorf("lock fencing marks %q: %w", f.path, context.Cause(ctx))
 	}
-	unlock, err := lock(ctx, f.path)
+	unlock, err := lockFile(ctx, f.path)
 	if err != nil {
 		return 0, fmt.Errorf("lock fencing marks %q: %w", f.path, err)
 	}
@@ -111,7 +111,7 @@ func (f *File) Raise(ctx context.Context, name string, token uint64) (uint64, er
 	return f.marks[name], nil
 }
 
-// save puts a new file in place of the old one.
+// save atomically and durably replaces the file.
 func (f *File) save() error {
 	text, err := json.MarshalIndent(f.marks, "", "\t")
 	if err != nil {

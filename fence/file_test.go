@@ -25,11 +25,11 @@ func raise(t testing.TB, m Marks, name string, token, want uint64) {
 	t.Helper()
 	got, err := m.Raise(bg, name, token)
 	if err != nil || got != want {
-		t.Errorf("raise %q to %d: %d, %v, want %d", name, token, got, err, want)
+		t.Errorf("Raise(%q, %d) = %d, %v, want %d", name, token, got, err, want)
 	}
 }
 
-// G7: what was seen before a crash is still seen after it.
+// G7: marks survive a crash.
 func TestFile_RemembersMarks(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	f := openFile(t, path)
@@ -39,14 +39,14 @@ func TestFile_RemembersMarks(t *testing.T) {
 		raise(t, m, "ü/y", 1<<53-1, 1<<53-1)
 		raise(t, m, "x", 9, 9)
 	}
-	// Not closed: that is what a crash leaves.
-	again := openFile(t, path)
-	raise(t, again, "x", 8, 9)
-	raise(t, again, "ü/y", 1, 1<<53-1)
-	raise(t, again, "z", 1, 1)
+	// The first File is not closed, as after a crash.
+	reopened := openFile(t, path)
+	raise(t, reopened, "x", 8, 9)
+	raise(t, reopened, "ü/y", 1, 1<<53-1)
+	raise(t, reopened, "z", 1, 1)
 }
 
-// G7: several processes at one resource share what each has seen.
+// G7: processes that use the same file share their marks.
 func TestFile_SeveralProcesses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	a, b := openFile(t, path), openFile(t, path)
@@ -65,12 +65,12 @@ func TestFile_SeveralProcesses(t *testing.T) {
 	}
 	all.Wait()
 	for i := range 4 {
-		raise(t, a, fmt.Sprint(i), 1, 30) // nobody's was overwritten
+		raise(t, a, fmt.Sprint(i), 1, 30) // no process overwrote another's mark
 	}
 }
 
-// A crash while the file is replaced leaves what was written of the new one beside it.
-func TestFile_CutByACrash(t *testing.T) {
+// A crash during a save leaves a partial temporary file, which is ignored.
+func TestFile_IgnoresPartialSave(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	raise(t, openFile(t, path), "x", 7, 7)
 	if err := os.WriteFile(path+".new", []byte(`{"x": 9, "a long nam`), 0o600); err != nil {
@@ -81,8 +81,8 @@ func TestFile_CutByACrash(t *testing.T) {
 	raise(t, openFile(t, path), "x", 1, 8)
 }
 
-// Damage is refused, not guessed at (G8).
-func TestFile_Damaged(t *testing.T) {
+// G8: a corrupt file is rejected and left unchanged.
+func TestFile_RejectsCorruptFile(t *testing.T) {
 	for _, text := range []string{
 		"", "hello", "null", `{"x": 7`, `{"x": 0}`, `{"": 1}`, `{"x": -1}`, `{"x": 9007199254740992}`, `{"x": 7}` + "\x00\x00",
 	} {
@@ -91,7 +91,7 @@ func TestFile_Damaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := OpenFile(path); err == nil || !strings.Contains(err.Error(), path) {
-			t.Errorf("%q: %v, want that this file is refused", text, err)
+			t.Errorf("%q: got %v, want an error that names the file", text, err)
 		}
 		if kept, _ := os.ReadFile(path); string(kept) != text {
 			t.Errorf("%q was changed to %q", text, kept)
@@ -101,21 +101,21 @@ func TestFile_Damaged(t *testing.T) {
 
 func TestFile_NoSuchDirectory(t *testing.T) {
 	if _, err := OpenFile(filepath.Join(t.TempDir(), "missing", "marks")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%v, want that there is no such directory", err)
+		t.Errorf("got %v, want os.ErrNotExist", err)
 	}
 }
 
-// While the disk fails nothing is admitted, and afterwards nothing was forgotten.
+// While writes fail, no token is accepted. Afterwards, no mark has been forgotten.
 func TestFile_WriteFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	f := openFile(t, path)
 	raise(t, f, "x", 7, 7)
-	if err := os.Mkdir(path+".new", 0o700); err != nil { // in the way of the new file
+	if err := os.Mkdir(path+".new", 0o700); err != nil { // prevents the creation of the temporary file
 		t.Fatal(err)
 	}
 	for _, token := range []uint64{8, 7, 9, 9} {
 		if got, err := f.Raise(bg, "x", token); err == nil {
-			t.Errorf("raise to %d: %d", token, got)
+			t.Errorf("Raise to %d returned %d, want an error", token, got)
 		}
 	}
 	if err := os.Remove(path + ".new"); err != nil {

@@ -33,7 +33,7 @@ func NewGate(marks Marks) *Gate {
 // An operation with a higher token can run between Check and the caller's own operation. Use
 // [Gate.Do] to prevent that.
 func (g *Gate) Check(ctx context.Context, name string, token uint64) error {
-	if err := check(name, token); err != nil {
+	if err := checkArgs(name, token); err != nil {
 		return fmt.Errorf("check fencing token: %w", err)
 	}
 	mark, err := g.marks.Raise(ctx, name, token)
@@ -56,26 +56,26 @@ func (g *Gate) Check(ctx context.Context, name string, token uint64) error {
 // If ctx ends while Do is waiting, it returns the context's cause. Its other errors are those of
 // [Gate.Check].
 func (g *Gate) Do(ctx context.Context, name string, token uint64, act func(context.Context) error) error {
-	if err := check(name, token); err != nil {
+	if err := checkArgs(name, token); err != nil {
 		return fmt.Errorf("check fencing token: %w", err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	l := g.use(name)
-	defer g.leave(name, l)
+	l := g.acquireLane(name)
+	defer g.releaseLane(name, l)
 	if err := l.enter(ctx, name, token, cancel); err != nil {
 		return err
 	}
 	defer l.exit(ctx)
-	// Only here, where no other token can come between the check and the act.
+	// Check only after entering, so that no operation with another token can run between the check and act.
 	if err := g.Check(ctx, name, token); err != nil {
 		return err
 	}
 	return act(ctx)
 }
 
-// use returns the lane of name, which leave gives back.
-func (g *Gate) use(name string) *lane {
+// acquireLane returns the lane for name, creating it if necessary. The caller must call releaseLane.
+func (g *Gate) acquireLane(name string) *lane {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l := g.lanes[name]
@@ -83,14 +83,14 @@ func (g *Gate) use(name string) *lane {
 		l = newLane()
 		g.lanes[name] = l
 	}
-	l.users++
+	l.refs++
 	return l
 }
 
-func (g *Gate) leave(name string, l *lane) {
+func (g *Gate) releaseLane(name string, l *lane) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if l.users--; l.users == 0 {
+	if l.refs--; l.refs == 0 {
 		delete(g.lanes, name)
 	}
 }

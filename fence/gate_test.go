@@ -15,12 +15,12 @@ import (
 
 var bg = context.Background()
 
-// isStale checks that err refuses token because of highest.
-func isStale(t testing.TB, err error, token, highest uint64) {
+// assertStale checks that err rejects token because highest was seen.
+func assertStale(t testing.TB, err error, token, highest uint64) {
 	t.Helper()
 	var s *StaleError
 	if !errors.As(err, &s) || s.Token != token || s.Highest != highest {
-		t.Errorf("%v, want that token %d is stale because of %d", err, token, highest)
+		t.Errorf("got %v, want token %d rejected as lower than %d", err, token, highest)
 		return
 	}
 	if !errors.Is(err, ErrStale) || !errors.Is(err, lease.ErrLost) || errors.Is(err, lease.ErrHeld) {
@@ -28,12 +28,12 @@ func isStale(t testing.TB, err error, token, highest uint64) {
 	}
 }
 
-// G7: a token below the highest seen is refused, for each name by itself.
+// G7: a token below the highest seen is rejected. Each name has its own mark.
 func TestGate_Check(t *testing.T) {
 	g := NewGate(NewMemory())
 	for _, c := range []struct {
 		name           string
-		token, highest uint64 // 0: admitted
+		token, highest uint64 // highest is 0 if the token is accepted
 	}{
 		{"x", 7, 0}, {"x", 7, 0}, {"x", 9, 0}, {"x", 7, 9}, {"x", 8, 9}, {"x", 9, 0},
 		{"y", 1, 0}, {"y", 2, 0}, {"y", 1, 2}, {"x", lease.MaxToken, 0}, {"x", 9, lease.MaxToken},
@@ -42,18 +42,18 @@ func TestGate_Check(t *testing.T) {
 		do := g.Do(bg, c.name, c.token, func(context.Context) error { return nil })
 		for _, err := range []error{check, do} {
 			if c.highest != 0 {
-				isStale(t, err, c.token, c.highest)
+				assertStale(t, err, c.token, c.highest)
 			} else if err != nil {
 				t.Errorf("%q with token %d: %v", c.name, c.token, err)
 			}
 		}
 	}
 	if n := len(g.lanes); n != 0 {
-		t.Errorf("%d lanes are kept", n)
+		t.Errorf("%d lanes leaked", n)
 	}
 }
 
-// G8: what no lease has is refused with the field's name, and raises nothing.
+// G8: an invalid name or token is rejected and raises no mark.
 func TestGate_BadInput(t *testing.T) {
 	m := NewMemory()
 	g := NewGate(m)
@@ -79,7 +79,7 @@ type brokenMarks struct{ err error }
 
 func (b brokenMarks) Raise(context.Context, string, uint64) (uint64, error) { return 0, b.err }
 
-// What is not known is not admitted.
+// A token that cannot be checked is rejected.
 func TestGate_MarksFail(t *testing.T) {
 	broken := errors.New("disk full")
 	g := NewGate(brokenMarks{broken})
@@ -92,7 +92,7 @@ func TestGate_MarksFail(t *testing.T) {
 	}
 }
 
-func TestGate_DoReturnsTheErrorOfTheAct(t *testing.T) {
+func TestGate_DoPropagatesErrorsAndPanics(t *testing.T) {
 	boom := errors.New("boom")
 	g := NewGate(NewMemory())
 	if err := g.Do(bg, "x", 1, func(context.Context) error { return boom }); err != boom {
@@ -101,7 +101,7 @@ func TestGate_DoReturnsTheErrorOfTheAct(t *testing.T) {
 	func() {
 		defer func() {
 			if recover() == nil {
-				t.Error("the panic is gone")
+				t.Error("Do swallowed the panic")
 			}
 		}()
 		_ = g.Do(bg, "x", 1, func(context.Context) error { panic(boom) })
@@ -111,7 +111,7 @@ func TestGate_DoReturnsTheErrorOfTheAct(t *testing.T) {
 	}
 }
 
-// G7: a larger token ends the acts with smaller ones and begins after them.
+// G7: a higher token cancels the operations with lower tokens, and starts after they have returned.
 func TestGate_LargerTokenWaitsForSmallerOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(NewMemory())
@@ -123,7 +123,7 @@ func TestGate_LargerTokenWaitsForSmallerOnes(t *testing.T) {
 			all.Go(func() {
 				err := g.Do(bg, "x", 7, func(ctx context.Context) error {
 					<-ctx.Done()
-					isStale(t, context.Cause(ctx), 7, 8)
+					assertStale(t, context.Cause(ctx), 7, 8)
 					time.Sleep(time.Second) // it takes a while to stop
 					mu.Lock()
 					defer mu.Unlock()
@@ -146,14 +146,14 @@ func TestGate_LargerTokenWaitsForSmallerOnes(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		err := g.Do(bg, "x", 7, func(context.Context) error { t.Error("acted after 8 came"); return nil })
-		isStale(t, err, 7, 8)
+		err := g.Do(bg, "x", 7, func(context.Context) error { t.Error("7 ran after 8 had arrived"); return nil })
+		assertStale(t, err, 7, 8)
 		all.Wait()
 		if returned.Sub(begun) != time.Minute+time.Second || !next.Equal(returned) {
 			t.Errorf("8 began %v after 7 returned, which was after %v", next.Sub(returned), returned.Sub(begun))
 		}
 		if n := len(g.lanes); n != 0 {
-			t.Errorf("%d lanes are kept", n)
+			t.Errorf("%d lanes leaked", n)
 		}
 	})
 }
@@ -169,17 +169,17 @@ func TestGate_WaitingEndsWithTheContext(t *testing.T) {
 			_ = g.Do(bg, "x", 7, func(context.Context) error { <-stuck; return nil })
 		})
 		synctest.Wait()
-		err := g.Do(ctx, "x", 8, func(context.Context) error { t.Error("acted beside 7"); return nil })
+		err := g.Do(ctx, "x", 8, func(context.Context) error { t.Error("8 ran concurrently with 7"); return nil })
 		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v, want that the time was over", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 		close(stuck)
 		all.Wait()
 	})
 }
 
-// Whoever waits is refused as soon as a larger token comes, not only at its turn.
-func TestGate_WaiterIsOvertaken(t *testing.T) {
+// A waiting operation is rejected as soon as a higher token arrives, not when its turn comes.
+func TestGate_HigherTokenRejectsWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(NewMemory())
 		stuck := make(chan struct{})
@@ -190,7 +190,7 @@ func TestGate_WaiterIsOvertaken(t *testing.T) {
 		synctest.Wait()
 		waiter := make(chan error, 1)
 		all.Go(func() {
-			waiter <- g.Do(bg, "x", 8, func(context.Context) error { t.Error("8 acted"); return nil })
+			waiter <- g.Do(bg, "x", 8, func(context.Context) error { t.Error("8 ran after 9 had arrived"); return nil })
 		})
 		synctest.Wait()
 		all.Go(func() {
@@ -201,16 +201,16 @@ func TestGate_WaiterIsOvertaken(t *testing.T) {
 		synctest.Wait()
 		select {
 		case err := <-waiter:
-			isStale(t, err, 8, 9)
+			assertStale(t, err, 8, 9)
 		default:
-			t.Error("8 still waits, and can never act")
+			t.Error("8 is still waiting although it is stale")
 		}
 		close(stuck)
 		all.Wait()
 	})
 }
 
-// slowMarks takes its time before and after.
+// slowMarks pauses before and after each Raise.
 type slowMarks struct {
 	Marks
 	pause func()
@@ -222,9 +222,9 @@ func (s slowMarks) Raise(ctx context.Context, name string, token uint64) (uint64
 	return s.Marks.Raise(ctx, name, token)
 }
 
-// However acts come, a smaller token never begins after a larger one and never
-// runs beside it (G7).
-func TestGate_OrderOfActs(t *testing.T) {
+// G7: in any order of arrival, an operation with a lower token never starts after one with a higher token, and
+// never runs concurrently with it.
+func TestGate_OrdersOperationsByToken(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		tokens := rapid.SliceOfN(rapid.Uint64Range(1, 5), 2, 20).Draw(r, "tokens")
 		pauses := rapid.SliceOfN(rapid.IntRange(0, 5), len(tokens)*4, len(tokens)*4).Draw(r, "pauses")
@@ -240,7 +240,7 @@ func TestGate_OrderOfActs(t *testing.T) {
 			}
 			g := NewGate(slowMarks{NewMemory(), pause})
 			var highest uint64
-			inside := map[uint64]int{}
+			running := map[uint64]int{}
 			var all sync.WaitGroup
 			for _, token := range tokens {
 				all.Go(func() {
@@ -251,16 +251,16 @@ func TestGate_OrderOfActs(t *testing.T) {
 							t.Errorf("%d began after %d", token, highest)
 						}
 						highest = max(highest, token)
-						inside[token]++
-						if len(inside) > 1 {
-							t.Errorf("tokens %v are inside", inside)
+						running[token]++
+						if len(running) > 1 {
+							t.Errorf("tokens %v run concurrently", running)
 						}
 						mu.Unlock()
 						pause()
 						mu.Lock()
 						defer mu.Unlock()
-						if inside[token]--; inside[token] == 0 {
-							delete(inside, token)
+						if running[token]--; running[token] == 0 {
+							delete(running, token)
 						}
 						return nil
 					})
@@ -283,15 +283,15 @@ func TestNewGate_WithoutMarks(t *testing.T) {
 	NewGate(nil)
 }
 
-// At a busy resource some act is always under way.
-func TestGate_ForgetsActsThatHaveReturned(t *testing.T) {
+// A busy resource always has an operation in flight, so its lane is never deleted and must not grow.
+func TestGate_ForgetsFinishedOperations(t *testing.T) {
 	g := NewGate(NewMemory())
 	_ = g.Do(bg, "job", 1, func(context.Context) error {
 		for range 100 {
 			_ = g.Do(bg, "job", 1, func(context.Context) error { return nil })
 		}
-		if n := len(g.lanes["job"].stop); n != 1 {
-			t.Errorf("%d acts are remembered, want 1", n)
+		if n := len(g.lanes["job"].running); n != 1 {
+			t.Errorf("the lane tracks %d operations, want 1", n)
 		}
 		return nil
 	})

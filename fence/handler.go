@@ -34,7 +34,7 @@ func Handler(gate *Gate, name string, next http.Handler) http.Handler {
 // as the URL path, and never from the request's [HeaderName], which would let the client choose.
 func HandlerFunc(gate *Gate, name func(*http.Request) string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		under, token, err := FromHeader(r.Header)
+		requestName, token, err := FromHeader(r.Header)
 		if errors.Is(err, lease.ErrNotFound) {
 			http.Error(w, "missing header "+HeaderName+" or "+HeaderToken, http.StatusPreconditionRequired)
 			return
@@ -43,18 +43,18 @@ func HandlerFunc(gate *Gate, name func(*http.Request) string, next http.Handler)
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		if want := name(r); under != want {
-			http.Error(w, "the request's token is for lease "+strconv.Quote(under)+", want "+strconv.Quote(want),
+		if want := name(r); requestName != want {
+			http.Error(w, "the request's token is for lease "+strconv.Quote(requestName)+", want "+strconv.Quote(want),
 				http.StatusPreconditionFailed)
 			return
 		}
-		began := false
-		err = gate.Do(r.Context(), under, token, func(ctx context.Context) error {
-			began = true
+		served := false
+		err = gate.Do(r.Context(), requestName, token, func(ctx context.Context) error {
+			served = true
 			next.ServeHTTP(w, r.WithContext(ctx))
 			return nil
 		})
-		if began || err == nil {
+		if served || err == nil {
 			return
 		}
 		var stale *StaleError

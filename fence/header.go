@@ -38,8 +38,8 @@ func FromHeader(h http.Header) (name string, token uint64, err error) {
 	} else {
 		f.Name(name)
 	}
-	token, bad := strconv.ParseUint(tokens[0], 10, 64)
-	if bad != nil || len(tokens) > 1 {
+	token, parseErr := strconv.ParseUint(tokens[0], 10, 64)
+	if parseErr != nil || len(tokens) > 1 {
 		f.Add(HeaderToken, tokens[0], "one decimal number")
 	} else {
 		f.Token(token)

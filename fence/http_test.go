@@ -41,7 +41,7 @@ func post(t testing.TB, url string, g lease.Grant) (*http.Response, error) {
 	return r, err
 }
 
-// G7 over HTTP: the token of the client is what the handler compares.
+// G7 over HTTP: the handler checks the token that the client sends.
 func TestHandler_RefusesAStaleToken(t *testing.T) {
 	var served int
 	s := serve(t, NewGate(NewMemory()), &served)
@@ -55,7 +55,7 @@ func TestHandler_RefusesAStaleToken(t *testing.T) {
 		{grant("x/ü y", 7), http.StatusPreconditionFailed, 2},
 		{grant("x/ü y", 9), http.StatusOK, 3},
 		{grant("another", 99), http.StatusPreconditionFailed, 3},
-		{grant("x/ü y", 9), http.StatusOK, 4}, // which 99 did not make stale
+		{grant("x/ü y", 9), http.StatusOK, 4}, // token 99 of another lease did not raise this mark
 	} {
 		r, err := post(t, s.URL, c.grant)
 		if err != nil {
@@ -66,7 +66,7 @@ func TestHandler_RefusesAStaleToken(t *testing.T) {
 		}
 		err = Refused(r)
 		if i == 2 {
-			isStale(t, err, 7, 9)
+			assertStale(t, err, 7, 9)
 		} else if err != nil {
 			t.Errorf("%d: refused: %v", i, err)
 		}
@@ -100,7 +100,7 @@ func TestHandler_BadHeaders(t *testing.T) {
 			t.Errorf("%q, %q: status %d, want %d", c.name, c.token, a.StatusCode, c.status)
 		}
 		if err := Refused(a); err != nil {
-			t.Errorf("%q, %q: %v, want that no token was refused", c.name, c.token, err)
+			t.Errorf("%q, %q: Refused returned %v, want nil", c.name, c.token, err)
 		}
 	}
 	if served != 0 {
@@ -127,8 +127,8 @@ func TestHandler_MarksFail(t *testing.T) {
 	}
 }
 
-// A larger token ends the request that is being served.
-func TestHandler_EndsTheContextOfASmallerToken(t *testing.T) {
+// A higher token cancels the request that is being served.
+func TestHandler_CancelsRequestWithLowerToken(t *testing.T) {
 	inside := make(chan struct{})
 	cause := make(chan error, 1)
 	h := Handler(NewGate(NewMemory()), "x", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -147,27 +147,27 @@ func TestHandler_EndsTheContextOfASmallerToken(t *testing.T) {
 	go func() { defer close(done); serve(7) }()
 	<-inside
 	serve(8)
-	isStale(t, <-cause, 7, 8)
+	assertStale(t, <-cause, 7, 8)
 	<-done
 }
 
-type closeNoter struct {
+type closeRecorder struct {
 	io.Reader
 	closed bool
 }
 
-func (c *closeNoter) Close() error { c.closed = true; return nil }
+func (c *closeRecorder) Close() error { c.closed = true; return nil }
 
-// G4 at the client: a request under a lost grant is not sent.
+// G4 at the client: a request is not sent if its grant is lost.
 func TestTransport_ChecksTheGrant(t *testing.T) {
 	var served int
 	s := serve(t, NewGate(NewMemory()), &served)
 	lost := lease.NewAnchor().Grant("x/ü y", "a", 7, 0, 0)
 	_, err := post(t, s.URL, lost)
 	if !errors.Is(err, lease.ErrLost) || served != 0 {
-		t.Errorf("%v, %d served, want that the lease is lost", err, served)
+		t.Errorf("got %v with %d requests served, want lease.ErrLost and none", err, served)
 	}
-	body := &closeNoter{Reader: strings.NewReader("row")}
+	body := &closeRecorder{Reader: strings.NewReader("row")}
 	r, err := http.NewRequest(http.MethodPost, s.URL, body)
 	if err != nil {
 		t.Fatal(err)

@@ -6,28 +6,28 @@ import (
 	"sync"
 )
 
-// lane puts the acts under one lease into the order of their tokens.
+// lane orders the operations of one lease by their tokens.
 type lane struct {
-	users int // guarded by Gate.mu
+	refs int // guarded by Gate.mu
 
-	changed *sync.Cond                 // its lock guards what follows
-	highest uint64                     // that wanted in
-	inside  uint64                     // the token of the acts that are in
-	stop    map[context.Context]func() // for each act that is in, what ends its context
+	changed      *sync.Cond                 // its lock guards the fields below
+	highest      uint64                     // the highest token that has tried to enter
+	runningToken uint64                     // the token of the running operations
+	running      map[context.Context]func() // the function that cancels each running operation
 }
 
 func newLane() *lane {
-	return &lane{changed: sync.NewCond(&sync.Mutex{}), stop: map[context.Context]func(){}}
+	return &lane{changed: sync.NewCond(&sync.Mutex{}), running: map[context.Context]func(){}}
 }
 
-// enter waits until only acts with the same token are in, and adds one, whose
-// context cancel ends when a larger token comes.
+// enter waits until no operation with another token is running, and then registers the caller's operation. The lane
+// calls cancel when a higher token arrives.
 func (l *lane) enter(ctx context.Context, name string, token uint64, cancel context.CancelCauseFunc) error {
 	l.changed.L.Lock()
 	defer l.changed.L.Unlock()
 	if token > l.highest {
 		l.highest = token
-		for _, stop := range l.stop {
+		for _, stop := range l.running {
 			stop()
 		}
 		l.changed.Broadcast()
@@ -42,9 +42,9 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 		switch {
 		case token < l.highest:
 			return stale()
-		case len(l.stop) == 0 || l.inside == token:
-			l.inside = token
-			l.stop[ctx] = func() { cancel(stale()) }
+		case len(l.running) == 0 || l.runningToken == token:
+			l.runningToken = token
+			l.running[ctx] = func() { cancel(stale()) }
 			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("wait for operations with lower tokens of lease %q: %w", name, context.Cause(ctx))
@@ -53,11 +53,11 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 	}
 }
 
-// exit takes out the act that entered with ctx.
+// exit unregisters the operation that entered with ctx.
 func (l *lane) exit(ctx context.Context) {
 	l.changed.L.Lock()
 	defer l.changed.L.Unlock()
-	if delete(l.stop, ctx); len(l.stop) == 0 {
+	if delete(l.running, ctx); len(l.running) == 0 {
 		l.changed.Broadcast()
 	}
 }

@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// lockPause is the time between two tries: nothing ends a wait in the kernel.
-const lockPause = 2 * time.Millisecond
+// lockRetryInterval is the delay between attempts to take the lock. lockFile polls because a blocking flock cannot be
+// canceled.
+const lockRetryInterval = 2 * time.Millisecond
 
-// lock keeps other processes out of the marks beside path until unlock is called. It
-// waits for them until ctx ends. The lock ends with the process.
-func lock(ctx context.Context, path string) (unlock func(), err error) {
+// lockFile excludes other processes from the marks at path until unlock is called or the process exits. It waits for
+// the lock until ctx ends.
+func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
@@ -29,7 +30,7 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 			return nil, errors.Join(err, f.Close())
 		}
 		select {
-		case <-time.After(lockPause):
+		case <-time.After(lockRetryInterval):
 		case <-ctx.Done():
 			return nil, errors.Join(context.Cause(ctx), f.Close())
 		}

@@ -21,15 +21,15 @@ func TestFile_LockedByAFrozenProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var patient sync.WaitGroup
-	patient.Go(func() { raise(t, f, "job", 1, 1) })
-	for range 2 { // at the file, or behind the patient call
+	var blocked sync.WaitGroup
+	blocked.Go(func() { raise(t, f, "job", 1, 1) })
+	for range 2 { // blocked on the file lock, or behind the call without a deadline
 		ctx, cancel := context.WithTimeout(bg, 10*time.Millisecond)
 		if _, err := f.Raise(ctx, "job", 2); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v, want that the context has ended", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 		cancel()
 	}
 	frozen.Close()
-	patient.Wait()
+	blocked.Wait()
 }

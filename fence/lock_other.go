@@ -4,5 +4,5 @@ package fence
 
 import "context"
 
-// lock does nothing: on this system one process at a time may use a File.
-func lock(context.Context, string) (unlock func(), err error) { return func() {}, nil }
+// lockFile does nothing: on this system one process at a time may use a File.
+func lockFile(context.Context, string) (unlock func(), err error) { return func() {}, nil }

@@ -37,7 +37,7 @@ func (t Table) Create() string {
 // Call Check before tx reads any data that it relies on. After any error, roll back tx. The
 // transaction may be retried unless the error matches [ErrStale].
 func (t Table) Check(ctx context.Context, tx *sql.Tx, name string, token uint64) error {
-	if err := check(name, token); err != nil {
+	if err := checkArgs(name, token); err != nil {
 		return err
 	}
 	if err := t.raise(ctx, tx, name, token); err != nil {

@@ -92,7 +92,7 @@ func TestProcesses_Chaos(t *testing.T) {
 	for _, id := range ids {
 		c.gather(c.run[id])
 	}
-	for _, err := range oracle.Holds(c.holds) {
+	for _, err := range oracle.CheckHolds(c.holds) {
 		t.Error(err)
 	}
 	if c.freezes.believed > 0 {

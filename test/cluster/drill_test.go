@@ -288,7 +288,7 @@ func (d *drill) end() {
 			d.t.Error(err)
 		}
 	}
-	for _, err := range slices.Concat(oracle.Holds(d.load.holds), d.load.wrong) {
+	for _, err := range slices.Concat(oracle.CheckHolds(d.load.holds), d.load.wrong) {
 		d.t.Error(err)
 	}
 }

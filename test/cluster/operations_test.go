@@ -62,7 +62,7 @@ func inRandomOrder(t *testing.T, b *binaries) {
 	defer func() {
 		b.cl.Close()
 		holders.end()
-		for _, err := range slices.Concat(oracle.Holds(holders.holds), holders.wrong) {
+		for _, err := range slices.Concat(oracle.CheckHolds(holders.holds), holders.wrong) {
 			t.Error(err)
 		}
 		t.Logf("%d grants; leases were served at most %v after an operation", holders.count(), s.slowest.Round(time.Millisecond))

@@ -1,5 +1,4 @@
-// Package netns puts the processes of a test on hosts of their own: Linux network
-// namespaces on one switch, between which packets are dropped by nftables. That
-// is what a cut is like in reality: nobody is told, TCP sends again and again.
-// The machine's own network is not touched. It needs root, ip and nft.
+// Package netns runs the processes of a test on separate virtual hosts: Linux network namespaces on one bridge,
+// between which nftables can drop packets. This behaves like a real partition, in which neither side is notified
+// and TCP keeps retransmitting. The machine's own network is not affected. The package needs root, ip and nft.
 package netns

@@ -13,21 +13,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// space is a network namespace. It lives as long as this file is open or a
-// process is in it, so nothing is left behind when a test is killed.
-type space struct{ file *os.File }
+// namespace is a network namespace. It exists only while its file is open or a process runs in it, so a killed test
+// leaves nothing behind.
+type namespace struct{ file *os.File }
 
-func ofThread() (*os.File, error) {
+func openThreadNamespace() (*os.File, error) {
 	return os.Open(fmt.Sprintf("/proc/self/task/%d/ns/net", unix.Gettid()))
 }
 
-// inThread runs f in a goroutine that has an operating system thread for itself
-// and is back in the thread's own namespace afterwards.
-func inThread(f func() error) error {
+// onLockedThread runs f on a dedicated operating system thread, and afterwards restores that thread's namespace.
+func onLockedThread(f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
-		own, err := ofThread()
+		own, err := openThreadNamespace()
 		if err != nil {
 			done <- err
 			return
@@ -35,8 +34,8 @@ func inThread(f func() error) error {
 		defer own.Close()
 		err = f()
 		if back := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); back != nil {
-			done <- errors.Join(err, fmt.Errorf("back to the own namespace: %w", back))
-			return // the thread ends with its goroutine
+			done <- errors.Join(err, fmt.Errorf("restore the thread's network namespace: %w", back))
+			return // the thread stays locked, so it exits with this goroutine
 		}
 		runtime.UnlockOSThread()
 		done <- err
@@ -44,21 +43,21 @@ func inThread(f func() error) error {
 	return <-done
 }
 
-func newSpace() (s *space, err error) {
-	err = inThread(func() error {
+func newNamespace() (s *namespace, err error) {
+	err = onLockedThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("make a network namespace: %w", err)
+			return fmt.Errorf("create a network namespace: %w", err)
 		}
-		file, err := ofThread()
-		s = &space{file}
+		file, err := openThreadNamespace()
+		s = &namespace{file}
 		return err
 	})
 	return s, err
 }
 
-// do runs f in s. Sockets and processes that it makes belong to s.
-func (s *space) do(f func() error) error {
-	return inThread(func() error {
+// do runs f in s. Sockets and processes that f creates belong to s.
+func (s *namespace) do(f func() error) error {
+	return onLockedThread(func() error {
 		if err := unix.Setns(int(s.file.Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter a network namespace: %w", err)
 		}
@@ -67,7 +66,7 @@ func (s *space) do(f func() error) error {
 }
 
 // run runs a program in s.
-func (s *space) run(input, name string, args ...string) error {
+func (s *namespace) run(input, name string, args ...string) error {
 	cmd := exec.Command(name, args...)
 	cmd.Stdin = strings.NewReader(input)
 	var out strings.Builder
@@ -82,35 +81,35 @@ func (s *space) run(input, name string, args ...string) error {
 	return nil
 }
 
-// Net is hosts on one switch, each in a namespace of its own.
+// Net is a set of hosts on one bridge, each in its own namespace.
 type Net struct {
-	hub   *space
-	hosts map[string]*space
-	addrs map[string]string // without a port
+	bridge *namespace
+	hosts  map[string]*namespace
+	addrs  map[string]string // without a port
 }
 
-// rules let nothing in that comes from an address in a set.
-const rules = `table inet cut {
+// firewallRules drop all incoming packets whose source address is in the set "from".
+const firewallRules = `table inet cut {
 	set from { type ipv4_addr; }
 	chain in { type filter hook input priority 0; ip saddr @from drop; }
 }`
 
-// New makes a network with these hosts, or says why this machine or user cannot.
+// New creates a network with the named hosts. It returns an error if this machine or user cannot create one.
 func New(names ...string) (_ *Net, err error) {
-	n := &Net{hosts: map[string]*space{}, addrs: map[string]string{}}
+	n := &Net{hosts: map[string]*namespace{}, addrs: map[string]string{}}
 	defer func() {
 		if err != nil {
 			n.Close()
 		}
 	}()
-	if n.hub, err = newSpace(); err != nil {
+	if n.bridge, err = newNamespace(); err != nil {
 		return nil, err
 	}
-	if err := n.hub.run(setUpHub, "ip", "-batch", "-"); err != nil {
+	if err := n.bridge.run(bridgeSetup, "ip", "-batch", "-"); err != nil {
 		return nil, err
 	}
 	for i, name := range names {
-		if n.hosts[name], err = newSpace(); err != nil {
+		if n.hosts[name], err = newNamespace(); err != nil {
 			return nil, err
 		}
 		n.addrs[name] = fmt.Sprintf("10.0.0.%d", i+1)
@@ -121,47 +120,47 @@ func New(names ...string) (_ *Net, err error) {
 	return n, nil
 }
 
-const setUpHub = `link set lo up
+const bridgeSetup = `link set lo up
 link add switch type bridge
 link set switch up
 addr add 10.0.0.254/24 dev switch
 `
 
-// connect puts a host on the switch.
-func (n *Net) connect(i int, s *space, addr string) error {
+// connect attaches a host to the bridge.
+func (n *Net) connect(i int, s *namespace, addr string) error {
 	port := fmt.Sprintf("port%d", i)
 	at := fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), s.file.Fd())
 	return errors.Join(
-		n.hub.run(fmt.Sprintf(`link add %s type veth peer name eth0 netns %s
+		n.bridge.run(fmt.Sprintf(`link add %s type veth peer name eth0 netns %s
 link set %s master switch up
 `, port, at, port), "ip", "-batch", "-"),
 		s.run(fmt.Sprintf(`link set lo up
 addr add %s/24 dev eth0
 link set eth0 up
 `, addr), "ip", "-batch", "-"),
-		s.run(rules, "nft", "-f", "-"),
+		s.run(firewallRules, "nft", "-f", "-"),
 	)
 }
 
-// Close lets go of the network. It is gone when no process uses it any more.
+// Close releases the network. The kernel removes it when no process uses it any more.
 func (n *Net) Close() {
 	for _, s := range n.hosts {
 		if s != nil {
 			_ = s.file.Close()
 		}
 	}
-	if n.hub != nil {
-		_ = n.hub.file.Close()
+	if n.bridge != nil {
+		_ = n.bridge.file.Close()
 	}
 }
 
-// Addr is the address of a host, without a port.
+// Addr returns the IP address of a host.
 func (n *Net) Addr(host string) string { return n.addrs[host] }
 
 // Start starts a process on a host.
 func (n *Net) Start(host string, cmd *exec.Cmd) error { return n.hosts[host].do(cmd.Start) }
 
-// Cut drops all packets on their way from one host to another, or no longer.
+// Cut starts or stops dropping all packets from one host to another.
 func (n *Net) Cut(from, to string, cut bool) error {
 	verb := "delete"
 	if cut {
@@ -170,9 +169,9 @@ func (n *Net) Cut(from, to string, cut bool) error {
 	return n.hosts[to].run("", "nft", verb, "element", "inet", "cut", "from", "{ "+n.addrs[from]+" }")
 }
 
-// Dial connects from a host, or from the switch when host is empty.
+// Dial connects from a host, or from the bridge if host is empty.
 func (n *Net) Dial(ctx context.Context, host, addr string) (c net.Conn, err error) {
-	err = n.space(host).do(func() error {
+	err = n.namespaceOf(host).do(func() error {
 		var d net.Dialer
 		c, err = d.DialContext(ctx, "tcp", addr)
 		return err
@@ -180,18 +179,18 @@ func (n *Net) Dial(ctx context.Context, host, addr string) (c net.Conn, err erro
 	return c, err
 }
 
-// Listen listens at a host.
+// Listen listens on a host, or on the bridge if host is empty.
 func (n *Net) Listen(host, addr string) (ln net.Listener, err error) {
-	err = n.space(host).do(func() error {
+	err = n.namespaceOf(host).do(func() error {
 		ln, err = net.Listen("tcp", addr)
 		return err
 	})
 	return ln, err
 }
 
-func (n *Net) space(host string) *space {
+func (n *Net) namespaceOf(host string) *namespace {
 	if host == "" {
-		return n.hub
+		return n.bridge
 	}
 	return n.hosts[host]
 }

@@ -9,28 +9,28 @@ import (
 	"os/exec"
 )
 
-// Net is hosts on one switch, each in a namespace of its own.
+// Net is a set of hosts on one bridge, each in its own namespace.
 type Net struct{}
 
-var errNoLinux = errors.New("network namespaces exist on Linux")
+var errNotLinux = errors.New("network namespaces require Linux")
 
-// New says that there are none here.
-func New(...string) (*Net, error) { return nil, errNoLinux }
+// New returns an error, because this system has no network namespaces.
+func New(...string) (*Net, error) { return nil, errNotLinux }
 
 // Close does nothing.
 func (*Net) Close() {}
 
-// Addr returns nothing.
+// Addr returns the empty string.
 func (*Net) Addr(string) string { return "" }
 
 // Start returns an error.
-func (*Net) Start(string, *exec.Cmd) error { return errNoLinux }
+func (*Net) Start(string, *exec.Cmd) error { return errNotLinux }
 
 // Cut returns an error.
-func (*Net) Cut(string, string, bool) error { return errNoLinux }
+func (*Net) Cut(string, string, bool) error { return errNotLinux }
 
 // Dial returns an error.
-func (*Net) Dial(context.Context, string, string) (net.Conn, error) { return nil, errNoLinux }
+func (*Net) Dial(context.Context, string, string) (net.Conn, error) { return nil, errNotLinux }
 
 // Listen returns an error.
-func (*Net) Listen(string, string) (net.Listener, error) { return nil, errNoLinux }
+func (*Net) Listen(string, string) (net.Listener, error) { return nil, errNotLinux }

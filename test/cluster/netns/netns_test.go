@@ -14,14 +14,14 @@ import (
 func open(t *testing.T, hosts ...string) *netns.Net {
 	n, err := netns.New(hosts...)
 	if err != nil {
-		t.Skipf("tests of clusters use relays instead: %v", err)
+		t.Skipf("no network namespaces, so the cluster tests use relays instead: %v", err)
 	}
 	t.Cleanup(n.Close)
 	return n
 }
 
-// within dials, or gives up soon.
-func within(t *testing.T, n *netns.Net, from, addr string, d time.Duration) (net.Conn, error) {
+// dialWithin dials addr from a host with the timeout d.
+func dialWithin(t *testing.T, n *netns.Net, from, addr string, d time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
 	c, err := n.Dial(ctx, from, addr)
@@ -49,7 +49,7 @@ func TestNet_CutsOneWay(t *testing.T) {
 			accepted <- c
 		}
 	}()
-	c, err := within(t, n, "a", addr, time.Minute)
+	c, err := dialWithin(t, n, "a", addr, time.Minute)
 	if err != nil {
 		t.Fatalf("a does not reach b: %v", err)
 	}
@@ -58,35 +58,35 @@ func TestNet_CutsOneWay(t *testing.T) {
 	if err := n.Cut("a", "b", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := within(t, n, "a", addr, 300*time.Millisecond); err == nil {
+	if _, err := dialWithin(t, n, "a", addr, 300*time.Millisecond); err == nil {
 		t.Error("a reaches b over a link that is cut")
 	}
-	if _, err := within(t, n, "c", addr, time.Minute); err != nil {
+	if _, err := dialWithin(t, n, "c", addr, time.Minute); err != nil {
 		t.Errorf("c does not reach b: %v", err)
 	}
-	if _, err := within(t, n, "", addr, time.Minute); err != nil {
+	if _, err := dialWithin(t, n, "", addr, time.Minute); err != nil {
 		t.Errorf("the test does not reach b: %v", err)
 	}
 	if _, err := io.WriteString(c, "x"); err != nil {
-		t.Errorf("the sender was told: %v", err)
+		t.Errorf("the sender noticed the cut: %v", err)
 	}
 	if _, err := io.WriteString(far, "y"); err != nil {
 		t.Error(err)
 	}
 	buf := make([]byte, 1)
 	if _, err := io.ReadFull(c, buf); err != nil || buf[0] != 'y' {
-		t.Errorf("the other way: %q, %v", buf, err)
+		t.Errorf("the other direction: %q, %v", buf, err)
 	}
 	_ = far.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
 	if _, err := far.Read(buf); err == nil {
-		t.Error("something came over a link that is cut")
+		t.Error("data arrived over a link that is cut")
 	}
 	if err := n.Cut("a", "b", false); err != nil {
 		t.Fatal(err)
 	}
 	_ = far.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadFull(far, buf); err != nil || buf[0] != 'x' {
-		t.Errorf("after it was mended: %q, %v", buf, err)
+		t.Errorf("after the cut ended: %q, %v", buf, err)
 	}
 }
 

@@ -11,60 +11,60 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Kind is what an operation does.
+// Kind is the type of an operation.
 type Kind string
 
 // The kinds of operations.
 const (
 	Acquire Kind = "acquire"
-	Wait    Kind = "wait for" // an acquire that blocks; without an answer it leaves no grant
+	Wait    Kind = "wait for" // a blocking acquire; the store releases a grant whose response is not delivered
 	Renew   Kind = "renew"
 	Release Kind = "release"
 	Get     Kind = "get"
 	Put     Kind = "put"
-	Erase   Kind = "erase" // the loss of all disks: the data is gone, and a grant still lasts its time
+	Erase   Kind = "erase" // the loss of all disks: the data is gone, but a grant still lasts until its deadline
 )
 
-// Answer is what the caller of an operation was told.
-type Answer string
+// Result is the outcome of an operation as its caller saw it.
+type Result string
 
-// The answers.
+// The results.
 const (
-	Done    Answer = "done"
-	Refused Answer = "refused" // held, or lost
-	NotDone Answer = "not done"
-	Unknown Answer = "unknown" // none, too, or one that nobody is left to hear
+	Succeeded   Result = "done"
+	Refused     Result = "refused" // the name is held, or the grant is lost
+	NotExecuted Result = "not done"
+	Unknown     Result = "unknown" // also if no response arrived, or the caller died first
 )
 
-// Never is the time of an answer that did not come: the operation may take effect
-// at any time after its call.
+// Never is the return time of an operation without a response. It may take effect at any time after its call.
 const Never = time.Duration(math.MaxInt64)
 
-// Operation is one call at a store, of one name.
+// Operation is one call to a store, for one name.
 type Operation struct {
 	Name         string
 	Kind         Kind
 	Caller       int // calls of one caller do not overlap
 	Call, Return time.Duration
 
-	Owner string        // of the caller; for Get the one that was read, "" for none
-	Token uint64        // of the grant; for an acquire the one that was granted
-	Lasts time.Duration // how long after Call the caller may believe in what it is granted
-	Data  string        // that was put, each time another; for Get what was read
+	Owner    string        // the caller; for Get, the holder that was read, or "" if the name was free
+	Token    uint64        // the grant's token; for an acquire, the token that was granted
+	ValidFor time.Duration // how long after Call the caller may rely on the grant
+	Data     string        // for Put, a unique value; for Get, the value that was read
 
-	Answer      Answer
-	HolderOwner string // who has it instead, of a refused acquire
+	Result      Result
+	HolderOwner string // for a refused acquire, the current holder
 	HolderToken uint64
 }
 
-// String implements fmt.Stringer. It has all that History looks at, so a trace can be judged again.
+// String implements fmt.Stringer. It includes every field that CheckHistory uses, so that a trace can be checked
+// again.
 func (o Operation) String() string {
-	s := fmt.Sprintf("%v-%v %s %s %q token %d: %s", o.Call, o.Return, o.Owner, o.Kind, o.Name, o.Token, o.Answer)
+	s := fmt.Sprintf("%v-%v %s %s %q token %d: %s", o.Call, o.Return, o.Owner, o.Kind, o.Name, o.Token, o.Result)
 	if o.HolderOwner != "" {
 		s += fmt.Sprintf(", held by %s with token %d", o.HolderOwner, o.HolderToken)
 	}
-	if o.Lasts != 0 {
-		s += fmt.Sprintf(", lasts %v", o.Lasts)
+	if o.ValidFor != 0 {
+		s += fmt.Sprintf(", lasts %v", o.ValidFor)
 	}
 	if o.Data != "" {
 		s += fmt.Sprintf(", data %q", o.Data)
@@ -72,59 +72,61 @@ func (o Operation) String() string {
 	return s
 }
 
-// lease is what the model knows of a name.
-type lease struct {
-	token uint64 // the largest there was; of the live grant when exact
-	live  bool
-	exact bool // of a live grant: else its token is larger and nobody has been told
-	owner string
-	until time.Duration // the earliest expiry
-	since time.Duration // of the last expiry: nothing that comes after it was earlier
-	data  string        // it outlives the grant
+// leaseState is the model's state for one name.
+type leaseState struct {
+	token          uint64 // the highest known token; if tokenKnown, that of the live grant
+	live           bool
+	tokenKnown     bool // if false, no caller has seen the live grant's token, which is above token
+	owner          string
+	earliestExpiry time.Duration // the earliest time at which the live grant may expire
+	lastExpiry     time.Duration // the time of the last expiry; no later operation can have returned before it
+	data           string        // outlives the grant
 }
 
-// free is l when its grant is over.
-func (l lease) free() lease { return lease{token: l.token, since: l.since, data: l.data} }
-
-// expired is l when its grant has ended by itself.
-func (l lease) expired() lease {
-	return lease{token: l.token, since: max(l.since, l.until), data: l.data}
+// released returns l after a release of its grant.
+func (l leaseState) released() leaseState {
+	return leaseState{token: l.token, lastExpiry: l.lastExpiry, data: l.data}
 }
 
-// is returns l when its grant can be that of owner with token.
-func (l lease) is(owner string, token uint64) (lease, bool) {
-	if !l.live || l.owner != owner || l.exact && l.token != token || !l.exact && token <= l.token {
+// expired returns l after the expiry of its grant.
+func (l leaseState) expired() leaseState {
+	return leaseState{token: l.token, lastExpiry: max(l.lastExpiry, l.earliestExpiry), data: l.data}
+}
+
+// matchGrant reports whether the live grant can be that of owner with token. If so, it returns l with that token.
+func (l leaseState) matchGrant(owner string, token uint64) (leaseState, bool) {
+	if !l.live || l.owner != owner || l.tokenKnown && l.token != token || !l.tokenKnown && token <= l.token {
 		return l, false
 	}
-	l.token, l.exact = token, true
+	l.token, l.tokenKnown = token, true
 	return l, true
 }
 
-// extended is l with a renewal.
-func (l lease) extended(o Operation) lease {
-	l.until = max(l.until, o.Call+o.Lasts)
+// extended returns l after the renewal o.
+func (l leaseState) extended(o Operation) leaseState {
+	l.earliestExpiry = max(l.earliestExpiry, o.Call+o.ValidFor)
 	return l
 }
 
-// step returns what a name may be after o, whose answer must be possible then;
-// none when it is not.
-func (l lease) step(o Operation) []lease {
-	if o.Return < l.since {
+// step returns the states that can follow l if o executes and has its recorded result. It returns none if that
+// result is impossible in l.
+func (l leaseState) step(o Operation) []leaseState {
+	if o.Return < l.lastExpiry {
 		return nil
 	}
-	after := l.now(o)
-	// An expiry comes out of itself, and not before the time that was promised.
-	// When o took effect is not known, only that it was before it returned.
-	if l.live && o.Return >= l.until {
-		after = append(after, l.expired().now(o)...)
+	after := l.apply(o)
+	// The grant may expire spontaneously, but not before the promised time. All that is known about when o took
+	// effect is that it was before o returned.
+	if l.live && o.Return >= l.earliestExpiry {
+		after = append(after, l.expired().apply(o)...)
 	}
 	return after
 }
 
-// now is step without an expiry.
-func (l lease) now(o Operation) []lease {
-	if o.Answer == NotDone {
-		return []lease{l}
+// apply is like step, but without a preceding expiry.
+func (l leaseState) apply(o Operation) []leaseState {
+	if o.Result == NotExecuted {
+		return []leaseState{l}
 	}
 	switch o.Kind {
 	case Acquire, Wait:
@@ -132,111 +134,112 @@ func (l lease) now(o Operation) []lease {
 	case Renew:
 		return l.renew(o)
 	case Release:
-		if o.Answer == Refused {
-			return nil // never is
+		if o.Result == Refused {
+			return nil // a store never refuses a release
 		}
-		held, mine := l.is(o.Owner, o.Token)
+		held, mine := l.matchGrant(o.Owner, o.Token)
 		switch {
-		case mine && o.Answer == Unknown:
-			return []lease{l, held.free()}
+		case mine && o.Result == Unknown:
+			return []leaseState{l, held.released()}
 		case mine:
-			return []lease{held.free()}
+			return []leaseState{held.released()}
 		}
-		return []lease{l}
+		return []leaseState{l}
 	case Get:
-		if o.Answer != Done {
-			return []lease{l}
+		if o.Result != Succeeded {
+			return []leaseState{l}
 		}
 		if o.Owner == "" {
-			return only(l, !l.live && l.data == o.Data)
+			return stateIf(l, !l.live && l.data == o.Data)
 		}
-		held, ok := l.is(o.Owner, o.Token)
-		return only(held, ok && l.data == o.Data)
+		held, ok := l.matchGrant(o.Owner, o.Token)
+		return stateIf(held, ok && l.data == o.Data)
 	case Put:
 		return l.put(o)
 	case Erase:
 		l.data = ""
-		return []lease{l}
+		return []leaseState{l}
 	}
 	return nil
 }
 
-func (l lease) acquire(o Operation) []lease {
-	granted := lease{token: o.Token, live: true, exact: true, owner: o.Owner, until: o.Call + o.Lasts, since: l.since, data: l.data}
-	switch o.Answer {
-	case Done:
+func (l leaseState) acquire(o Operation) []leaseState {
+	granted := leaseState{token: o.Token, live: true, tokenKnown: true, owner: o.Owner, earliestExpiry: o.Call + o.ValidFor, lastExpiry: l.lastExpiry, data: l.data}
+	switch o.Result {
+	case Succeeded:
 		if l.live {
-			held, mine := l.is(o.Owner, o.Token)
-			return only(held.extended(o), mine)
+			held, mine := l.matchGrant(o.Owner, o.Token)
+			return stateIf(held.extended(o), mine)
 		}
-		return only(granted, o.Token > l.token)
+		return stateIf(granted, o.Token > l.token)
 	case Refused:
 		if o.HolderOwner == "" {
-			return []lease{l} // one that waited and was not served says nothing about one moment
+			return []leaseState{l} // a wait that timed out implies nothing about any particular moment
 		}
-		held, ok := l.is(o.HolderOwner, o.HolderToken)
-		return only(held, ok && o.HolderOwner != o.Owner)
+		held, ok := l.matchGrant(o.HolderOwner, o.HolderToken)
+		return stateIf(held, ok && o.HolderOwner != o.Owner)
 	}
-	granted.token, granted.exact, granted.until = l.token, false, o.unheardUntil()
+	granted.token, granted.tokenKnown, granted.earliestExpiry = l.token, false, o.earliestUnreportedExpiry()
 	switch {
 	case !l.live:
-		return []lease{l, granted}
+		return []leaseState{l, granted}
 	case l.owner == o.Owner:
-		return []lease{l, l.extended(o)}
+		return []leaseState{l, l.extended(o)}
 	}
-	return []lease{l}
+	return []leaseState{l}
 }
 
-// unheardUntil is the earliest end of a grant that an acquire of unknown outcome has begun.
-func (o Operation) unheardUntil() time.Duration {
+// earliestUnreportedExpiry returns the earliest end of a grant that was created by o, an acquire of unknown
+// outcome.
+func (o Operation) earliestUnreportedExpiry() time.Duration {
 	if o.Kind == Wait {
-		return o.Call // it is given back by itself
+		return o.Call // the store releases it automatically
 	}
-	return o.Call + o.Lasts
+	return o.Call + o.ValidFor
 }
 
-func (l lease) renew(o Operation) []lease {
-	held, mine := l.is(o.Owner, o.Token)
+func (l leaseState) renew(o Operation) []leaseState {
+	held, mine := l.matchGrant(o.Owner, o.Token)
 	switch {
-	case o.Answer == Done:
-		return only(held.extended(o), mine)
-	case o.Answer == Refused:
-		return only(l, !mine)
+	case o.Result == Succeeded:
+		return stateIf(held.extended(o), mine)
+	case o.Result == Refused:
+		return stateIf(l, !mine)
 	case mine:
-		return []lease{l, held.extended(o)}
+		return []leaseState{l, held.extended(o)}
 	}
-	return []lease{l}
+	return []leaseState{l}
 }
 
-// put writes for the live grant only (G7).
-func (l lease) put(o Operation) []lease {
-	held, mine := l.is(o.Owner, o.Token)
+// put applies a write, which succeeds only for the live grant (G7).
+func (l leaseState) put(o Operation) []leaseState {
+	held, mine := l.matchGrant(o.Owner, o.Token)
 	held.data = o.Data
 	switch {
-	case o.Answer == Done:
-		return only(held, mine)
-	case o.Answer == Refused:
-		return only(l, !mine)
+	case o.Result == Succeeded:
+		return stateIf(held, mine)
+	case o.Result == Refused:
+		return stateIf(l, !mine)
 	case mine:
-		return []lease{l, held}
+		return []leaseState{l, held}
 	}
-	return []lease{l}
+	return []leaseState{l}
 }
 
-func only(l lease, ok bool) []lease {
+func stateIf(l leaseState, ok bool) []leaseState {
 	if !ok {
 		return nil
 	}
-	return []lease{l}
+	return []leaseState{l}
 }
 
-// model is a name by itself: operations of different names do not touch each
-// other, because tokens are compared within a name only.
+// model describes a single name. Operations on different names are independent, because tokens are compared only
+// within a name.
 var model = (&porcupine.NondeterministicModel{
-	Init: func() []any { return []any{lease{}} },
+	Init: func() []any { return []any{leaseState{}} },
 	Step: func(state, input, _ any) []any {
 		var after []any
-		for _, l := range state.(lease).step(input.(Operation)) {
+		for _, l := range state.(leaseState).step(input.(Operation)) {
 			after = append(after, l)
 		}
 		return after
@@ -244,108 +247,108 @@ var model = (&porcupine.NondeterministicModel{
 	Equal: func(a, b any) bool { return a == b },
 }).ToModel()
 
-// telling returns the operations without those that explain nothing: without the
-// calls that did nothing, and without those of unknown outcome whose effect nobody
-// has seen or another can have had. If some order explains all answers, then one
-// does in which these had none. A search that has to try everything with each of
-// them takes for ever.
-func telling(ops []Operation) []Operation {
+// withoutIrrelevant returns ops without the operations that cannot explain any result: those that were not
+// executed, and those of unknown outcome whose effect was never observed or could equally be that of another
+// operation. If any order explains all results, then so does one in which these had no effect. Each of them would
+// double the search space.
+func withoutIrrelevant(ops []Operation) []Operation {
 	type grant struct {
 		owner string
 		token uint64
 	}
-	released := map[grant]time.Duration{} // when the first call was made that may have released it
+	released := map[grant]time.Duration{} // the start of the first call that may have released each grant
 	for _, o := range ops {
 		g := grant{o.Owner, o.Token}
-		if first, ok := released[g]; o.Kind == Release && o.Answer == Unknown && (!ok || o.Call < first) {
+		if first, ok := released[g]; o.Kind == Release && o.Result == Unknown && (!ok || o.Call < first) {
 			released[g] = o.Call
 		}
 	}
-	told := map[grant]time.Duration{} // when the first call was made that was told of it
+	reported := map[grant]time.Duration{} // the start of the first call that returned each grant
 	for _, o := range ops {
-		if o.Answer == Done && (o.Kind == Acquire || o.Kind == Wait) {
+		if o.Result == Succeeded && (o.Kind == Acquire || o.Kind == Wait) {
 			g := grant{o.Owner, o.Token}
-			if first, ok := told[g]; !ok || o.Call < first {
-				told[g] = o.Call
+			if first, ok := reported[g]; !ok || o.Call < first {
+				reported[g] = o.Call
 			}
 		}
 	}
-	read := map[string]bool{}    // data
-	unheard := map[string]bool{} // owners who have had what they were not told of
+	read := map[string]bool{}               // data that some Get returned
+	hadUnreportedGrant := map[string]bool{} // owners that were seen with a grant that no acquire had returned to them
 	for _, o := range ops {
 		if o.Kind == Get {
 			read[o.Data] = true
 		}
 		g := grant{o.Owner, o.Token}
-		if o.Answer == Refused && o.HolderOwner != "" {
+		if o.Result == Refused && o.HolderOwner != "" {
 			g = grant{o.HolderOwner, o.HolderToken}
 		}
-		if first, ok := told[g]; o.Answer != Unknown && g.token != 0 && (!ok || o.Return < first) {
-			unheard[g.owner] = true
+		if first, ok := reported[g]; o.Result != Unknown && g.token != 0 && (!ok || o.Return < first) {
+			hadUnreportedGrant[g.owner] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(ops), func(o Operation) bool {
 		switch {
-		case o.Answer == NotDone:
+		case o.Result == NotExecuted:
 			return true
-		case o.Answer != Unknown:
+		case o.Result != Unknown:
 			return false
 		case o.Kind == Release:
 			return o.Call > released[grant{o.Owner, o.Token}]
 		case o.Kind == Put:
 			return !read[o.Data]
 		case o.Kind == Acquire || o.Kind == Wait:
-			return !unheard[o.Owner]
+			return !hadUnreportedGrant[o.Owner]
 		}
 		return true
 	})
 }
 
-// withoutSpares returns ops without the acquires of unknown outcome that no order needs. An owner who
-// asks again and again during an outage leaves dozens, and the search tries each subset of them.
+// withoutRedundantAcquires returns ops without the acquires of unknown outcome that no order needs. An owner that
+// retries during an outage leaves dozens of them, and the search would try every subset.
 //
-// No more histories are accepted for it: an acquire that is left out had no effect, which its answer allows.
-// And no fewer: such an acquire is needed only to begin a grant whose token some operation names, so an owner
-// with n tokens needs n at most. If n others can stand in for one that is needed, one of them is free to.
-func withoutSpares(ops []Operation) []Operation {
+// This accepts no additional history: an omitted acquire had no effect, which its result allows. Nor does it reject
+// a valid one: such an acquire is needed only to create a grant whose token some operation mentions, so an owner
+// with n tokens needs at most n. If n others can substitute for a needed acquire, at least one of them is available
+// to do so.
+func withoutRedundantAcquires(ops []Operation) []Operation {
 	tokens := map[string][]uint64{} // by owner
-	named := func(owner string, token uint64) {
+	noteToken := func(owner string, token uint64) {
 		if token != 0 && !slices.Contains(tokens[owner], token) {
 			tokens[owner] = append(tokens[owner], token)
 		}
 	}
 	var rest, unknown, kept []Operation
 	for _, o := range ops {
-		if o.Answer == Unknown && (o.Kind == Acquire || o.Kind == Wait) {
+		if o.Result == Unknown && (o.Kind == Acquire || o.Kind == Wait) {
 			unknown = append(unknown, o)
 			continue
 		}
 		rest = append(rest, o)
-		named(o.Owner, o.Token)
-		named(o.HolderOwner, o.HolderToken)
+		noteToken(o.Owner, o.Token)
+		noteToken(o.HolderOwner, o.HolderToken)
 	}
 	slices.SortStableFunc(unknown, func(a, b Operation) int { return cmp.Compare(a.Call, b.Call) })
 	for _, o := range unknown {
-		standIns := 0
+		substitutes := 0
 		for _, earlier := range kept {
-			if earlier.Owner == o.Owner && earlier.Return >= o.Return && earlier.unheardUntil() <= o.unheardUntil() {
-				standIns++
+			if earlier.Owner == o.Owner && earlier.Return >= o.Return && earlier.earliestUnreportedExpiry() <= o.earliestUnreportedExpiry() {
+				substitutes++
 			}
 		}
-		if standIns < len(tokens[o.Owner]) {
+		if substitutes < len(tokens[o.Owner]) {
 			kept = append(kept, o)
 		}
 	}
 	return append(rest, kept...)
 }
 
-// check searches until end. The search looks at the clock itself: porcupine's limit is a timer, and
-// where nothing is preempted, as in tools/replay, no timer fires during a search.
+// check prunes ops and searches for a valid order until end. The search reads the clock itself, because porcupine's
+// timeout is a timer, and without preemption, as in tools/replay, no timer fires during a search.
 func check(ops []Operation, end time.Time) porcupine.CheckResult {
-	return search(withoutSpares(telling(ops)), end)
+	return search(withoutRedundantAcquires(withoutIrrelevant(ops)), end)
 }
 
-// search is check with all of ops.
+// search is like check, but does not prune ops.
 func search(ops []Operation, end time.Time) porcupine.CheckResult {
 	history := make([]porcupine.Operation, 0, len(ops))
 	for _, o := range ops {
@@ -353,10 +356,10 @@ func search(ops []Operation, end time.Time) porcupine.CheckResult {
 			ClientId: o.Caller, Input: o, Call: int64(o.Call), Return: int64(o.Return),
 		})
 	}
-	late, bounded := false, model
+	timedOut, bounded := false, model
 	bounded.StepContext = nil
 	bounded.Step = func(state, input, output any) (bool, any) {
-		if late = late || !time.Now().Before(end); late {
+		if timedOut = timedOut || !time.Now().Before(end); timedOut {
 			return false, nil
 		}
 		return model.Step(state, input, output)
@@ -364,79 +367,77 @@ func search(ops []Operation, end time.Time) porcupine.CheckResult {
 	switch ok := porcupine.CheckOperations(bounded, history); {
 	case ok:
 		return porcupine.Ok
-	case late:
+	case timedOut:
 		return porcupine.Unknown
 	}
 	return porcupine.Illegal
 }
 
-// unheard returns the grant that an acquire may have had besides its answer, and that nobody
-// believed in.
-func (o Operation) unheard() (_ Operation, may bool) {
+// unreportedAttempt returns, as an operation of unknown outcome, a grant that the acquire o may have received in
+// addition to its result. The caller never learned of such a grant, and so never relied on it.
+func (o Operation) unreportedAttempt() (_ Operation, possible bool) {
 	switch {
-	case o.Kind == Wait && o.Answer == Refused:
-		// It was granted when its caller had given up, and is given back.
+	case o.Kind == Wait && o.Result == Refused:
+		// The lease may have been granted after the caller gave up, and is then released.
 		o.Return = Never
-	case (o.Kind == Acquire || o.Kind == Wait) && (o.Answer == Done || o.Answer == Refused && o.Return-o.Call >= time.Second):
-		// A store that repeats within a call may have lost the answer to an earlier attempt.
-		// When that grant had ended, the name was granted anew, or to another owner.
+	case (o.Kind == Acquire || o.Kind == Wait) && (o.Result == Succeeded || o.Result == Refused && o.Return-o.Call >= time.Second):
+		// A store that retries within a call may have lost the response to an earlier attempt. After that grant
+		// ended, the name was granted again, to the same owner or to another.
 	default:
 		return o, false
 	}
-	o.Kind, o.Answer, o.Token, o.HolderOwner, o.HolderToken = Wait, Unknown, 0, "", 0
+	o.Kind, o.Result, o.Token, o.HolderOwner, o.HolderToken = Wait, Unknown, 0, "", 0
 	return o, true
 }
 
-// waitsTwice returns ops with each wait of unknown outcome once more. A store repeats within a call, and on
-// a link that is cut again and again two attempts may be granted whose answers are both lost.
-func waitsTwice(ops []Operation) []Operation {
-	return slices.Concat(ops, slices.DeleteFunc(slices.Clone(ops), func(o Operation) bool { return o.Kind != Wait || o.Answer != Unknown }))
+// duplicateUnknownWaits returns ops with a second copy of each wait of unknown outcome. A store retries within a
+// call, so on a connection that breaks repeatedly, two attempts may be granted and both responses lost.
+func duplicateUnknownWaits(ops []Operation) []Operation {
+	return slices.Concat(ops, slices.DeleteFunc(slices.Clone(ops), func(o Operation) bool { return o.Kind != Wait || o.Result != Unknown }))
 }
 
-// History returns nil when some order of the operations explains all answers, each
-// between its call and its return, with expiries where they are allowed: no grant
-// was lost, doubled or ended early (G1, G2, G3, G6). What cannot be decided within
-// limit, for one name, is an error, too.
-func History(ops []Operation, limit time.Duration) error {
+// CheckHistory returns nil if ops are linearizable: some order, with each operation placed between its call and its
+// return and with expiries where they are allowed, explains all results. Then no grant was lost, duplicated or
+// ended early (G1, G2, G3, G6). It also returns an error if it cannot decide the history of a name within limit.
+func CheckHistory(ops []Operation, limit time.Duration) error {
 	byName := map[string][]Operation{}
 	for _, o := range ops {
 		byName[o.Name] = append(byName[o.Name], o)
-		if unheard, may := o.unheard(); may {
-			byName[o.Name] = append(byName[o.Name], unheard)
+		if attempt, possible := o.unreportedAttempt(); possible {
+			byName[o.Name] = append(byName[o.Name], attempt)
 		}
 	}
-	var faults []error
+	var errs []error
 	for name, ops := range byName {
 		end := time.Now().Add(limit)
 		result := check(ops, end)
-		if result == porcupine.Illegal { // only now: it is a longer search
-			result = check(waitsTwice(ops), end)
+		if result == porcupine.Illegal { // only as a fallback, because this search takes longer
+			result = check(duplicateUnknownWaits(ops), end)
 		}
 		switch result {
 		case porcupine.Unknown:
-			faults = append(faults, fmt.Errorf("history of %d operations of %q: undecided after %v", len(ops), name, limit))
+			errs = append(errs, fmt.Errorf("history of %d operations of %q: undecided after %v", len(ops), name, limit))
 		case porcupine.Illegal:
-			faults = append(faults, fmt.Errorf("history of %d operations of %q: no order of them explains %w", len(ops), name, first(ops, time.Now().Add(limit))))
+			errs = append(errs, fmt.Errorf("history of %d operations of %q: no order of them explains %w", len(ops), name, firstUnexplained(ops, time.Now().Add(limit))))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// first names the first answer that cannot be explained by what was called until
-// then.
-func first(ops []Operation, end time.Time) error {
+// firstUnexplained returns an error that names the first result that the calls made until then cannot explain.
+func firstUnexplained(ops []Operation, end time.Time) error {
 	slices.SortFunc(ops, func(a, b Operation) int { return cmp.Compare(a.Return, b.Return) })
 	for i, last := range ops {
 		known := slices.Clone(ops[:i+1])
 		for _, o := range ops[i+1:] {
-			if o.Call < last.Return { // it may have had its effect
-				o.Answer, o.Return = Unknown, Never
+			if o.Call < last.Return { // it may already have taken effect
+				o.Result, o.Return = Unknown, Never
 				known = append(known, o)
 			}
 		}
 		if check(known, end) == porcupine.Illegal {
-			return fmt.Errorf("the answer %v", last)
+			return fmt.Errorf("the result %v", last)
 		}
 	}
-	return errors.New("all answers together")
+	return errors.New("all results together")
 }

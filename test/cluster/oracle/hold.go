@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Hold is a time in which a holder believed in its grant.
+// Hold is an interval during which a holder considered its grant valid.
 type Hold struct {
 	Name, Owner string
 	Token       uint64
-	From, To    time.Duration // of the common clock; at both ends the holder believed
+	From, To    time.Duration // on the reference clock; both ends are inclusive
 }
 
 // String implements fmt.Stringer.
@@ -19,57 +19,56 @@ func (h Hold) String() string {
 	return fmt.Sprintf("%s holds %q with token %d from %v to %v", h.Owner, h.Name, h.Token, h.From, h.To)
 }
 
-// Extend adds a look at a grant to holds: to the last of them that is of the same
-// grant, or as a new one.
-func Extend(holds []Hold, look Hold) []Hold {
+// Extend records an observation of a grant. It extends the last hold of that name if it belongs to the same grant,
+// and otherwise appends a new hold.
+func Extend(holds []Hold, observed Hold) []Hold {
 	for i := len(holds) - 1; i >= 0; i-- {
-		if h := &holds[i]; h.Name == look.Name {
-			if h.Owner == look.Owner && h.Token == look.Token {
-				h.To = max(h.To, look.To)
+		if h := &holds[i]; h.Name == observed.Name {
+			if h.Owner == observed.Owner && h.Token == observed.Token {
+				h.To = max(h.To, observed.To)
 				return holds
 			}
 			break
 		}
 	}
-	return append(holds, look)
+	return append(holds, observed)
 }
 
-// Holds returns what is wrong with holds: two of a name that overlap and are not
-// the same grant (G1), and a token that is not larger than that of an earlier hold
-// (G2).
-func Holds(holds []Hold) []error {
-	var faults []error
+// CheckHolds returns an error for each overlap of two different grants of a name (G1), and for each token that is
+// not higher than that of an earlier hold (G2).
+func CheckHolds(holds []Hold) []error {
+	var errs []error
 	byName := map[string][]Hold{}
 	for _, h := range holds {
 		byName[h.Name] = append(byName[h.Name], h)
 	}
 	for _, hs := range byName {
 		slices.SortStableFunc(hs, func(a, b Hold) int { return cmp.Compare(a.From, b.From) })
-		last := hs[0] // the one that is believed the longest
+		last := hs[0] // the hold that ends last
 		for _, h := range hs[1:] {
 			same := h.Token == last.Token && h.Owner == last.Owner
 			if !same && h.From <= last.To {
-				faults = append(faults, fmt.Errorf("G1: overlap of %v: %v, and %v", last.To-h.From, last, h))
+				errs = append(errs, fmt.Errorf("G1: overlap of %v: %v, and %v", last.To-h.From, last, h))
 			}
 			if !same && h.Token <= last.Token {
-				faults = append(faults, fmt.Errorf("G2: token %d after %d: %v, then %v", h.Token, last.Token, last, h))
+				errs = append(errs, fmt.Errorf("G2: token %d after %d: %v, then %v", h.Token, last.Token, last, h))
 			}
 			if h.To > last.To || !same {
 				last = h
 			}
 		}
 	}
-	return faults
+	return errs
 }
 
-// Writes returns what is wrong with the tokens that a resource accepted, in order:
-// one that is smaller than an earlier one (G7).
-func Writes(name string, tokens []uint64) []error {
-	var faults []error
+// CheckWrites takes the tokens that a resource accepted, in order, and returns an error for each that is lower than
+// its predecessor (G7).
+func CheckWrites(name string, tokens []uint64) []error {
+	var errs []error
 	for i := 1; i < len(tokens); i++ {
 		if tokens[i] < tokens[i-1] {
-			faults = append(faults, fmt.Errorf("G7: the resource of %q accepted token %d after %d", name, tokens[i], tokens[i-1]))
+			errs = append(errs, fmt.Errorf("G7: the resource of %q accepted token %d after %d", name, tokens[i], tokens[i-1]))
 		}
 	}
-	return faults
+	return errs
 }

@@ -1,6 +1,6 @@
-// Package relay is a TCP relay for tests: what goes through it in either
-// direction can be held back or delayed, as a network does that loses packets or
-// is slow. Nothing is reset and nothing is lost: TCP would send it again.
+// Package relay is a TCP relay for tests. It can block or delay the traffic in either direction, like a network
+// that loses packets or is slow. It never resets a connection or drops data, because TCP would retransmit lost
+// packets.
 package relay
 
 import (
@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// Direction is one way through a relay. The zero value lets everything pass at
-// once. Safe for concurrent use.
+// Direction controls one direction of a relay. The zero value forwards everything immediately. It is safe for
+// concurrent use.
 type Direction struct {
 	mu      sync.Mutex
 	cut     bool
 	delay   time.Duration
-	changed chan struct{} // closed when cut or delay is set; nil while nobody waits
+	changed chan struct{} // closed when cut or delay is set; nil while there is no waiter
 }
 
-// Cut holds everything back until it is undone.
+// Cut blocks or unblocks all traffic. Blocked data is delivered when the cut ends.
 func (d *Direction) Cut(cut bool) { d.set(func() { d.cut = cut }) }
 
-// Delay lets everything take that long. It holds for what is sent from now on.
+// Delay sets the latency of data that is sent from now on.
 func (d *Direction) Delay(delay time.Duration) { d.set(func() { d.delay = delay }) }
 
 func (d *Direction) set(change func()) {
@@ -37,16 +37,15 @@ func (d *Direction) set(change func()) {
 	}
 }
 
-// lag is how long what arrives now takes.
-func (d *Direction) lag() time.Duration {
+// currentDelay returns the latency of data that arrives now.
+func (d *Direction) currentDelay() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.delay
 }
 
-// closed returns nil when d is not cut, else a channel that is closed when that
-// may have changed.
-func (d *Direction) closed() <-chan struct{} {
+// blocked returns nil if d is not cut, and otherwise a channel that is closed when that may have changed.
+func (d *Direction) blocked() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.cut {
@@ -58,7 +57,7 @@ func (d *Direction) closed() <-chan struct{} {
 	return d.changed
 }
 
-// Relay takes connections and carries what they say to an address, and back.
+// Relay accepts connections and forwards their traffic to and from a target.
 type Relay struct {
 	listener net.Listener
 	dial     func(context.Context) (net.Conn, error)
@@ -66,23 +65,23 @@ type Relay struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	work   sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
-// Start relays the connections of ln to what dial connects to: what they send
-// goes by to, what they get by from. Close ends it, and ln.
+// Start relays each connection that ln accepts to a connection that dial opens. to controls the traffic toward the
+// target, and from the traffic back. Close stops the relay and closes ln.
 func Start(ln net.Listener, dial func(context.Context) (net.Conn, error), to, from *Direction) *Relay {
 	r := &Relay{listener: ln, dial: dial, to: to, from: from}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.work.Go(r.accept)
+	r.wg.Go(r.accept)
 	return r
 }
 
-// Close ends all connections.
+// Close closes the listener and all connections, and waits for the relay's goroutines.
 func (r *Relay) Close() {
 	r.cancel()
 	_ = r.listener.Close()
-	r.work.Wait()
+	r.wg.Wait()
 }
 
 func (r *Relay) accept() {
@@ -92,12 +91,12 @@ func (r *Relay) accept() {
 			return
 		}
 		if err == nil {
-			r.work.Go(func() { r.serve(in) })
+			r.wg.Go(func() { r.serve(in) })
 		}
 	}
 }
 
-// serve relays one connection until either side ends it.
+// serve relays one connection until either side closes it.
 func (r *Relay) serve(in net.Conn) {
 	defer in.Close()
 	ctx, cancel := context.WithCancel(r.ctx)
@@ -115,14 +114,14 @@ func (r *Relay) serve(in net.Conn) {
 	both.Wait()
 }
 
-// chunk is what arrived in one piece.
+// chunk is the data of one read, with the time at which to deliver it.
 type chunk struct {
 	bytes []byte
 	due   time.Time
 }
 
-// pump carries what src says to dst, in order, each piece when it is due. It
-// reads on meanwhile, up to some bound, as the buffers of a network would.
+// pump copies src to dst in order, delivering each chunk when it is due. Meanwhile it reads ahead by a bounded
+// amount, like the buffers of a network.
 func pump(ctx context.Context, dst io.Writer, src io.Reader, d *Direction) {
 	chunks := make(chan chunk, 256)
 	var reading sync.WaitGroup
@@ -134,7 +133,7 @@ func pump(ctx context.Context, dst io.Writer, src io.Reader, d *Direction) {
 			n, err := src.Read(buf)
 			if n > 0 {
 				select {
-				case chunks <- chunk{buf[:n], time.Now().Add(d.lag())}:
+				case chunks <- chunk{buf[:n], time.Now().Add(d.currentDelay())}:
 				case <-ctx.Done():
 					return
 				}
@@ -145,7 +144,7 @@ func pump(ctx context.Context, dst io.Writer, src io.Reader, d *Direction) {
 		}
 	})
 	for c := range chunks {
-		if !pass(ctx, d, c.due) {
+		if !awaitDelivery(ctx, d, c.due) {
 			return
 		}
 		if _, err := dst.Write(c.bytes); err != nil {
@@ -154,9 +153,8 @@ func pump(ctx context.Context, dst io.Writer, src io.Reader, d *Direction) {
 	}
 }
 
-// pass waits until something that is due then may go on. It returns false when
-// ctx ends first.
-func pass(ctx context.Context, d *Direction, due time.Time) bool {
+// awaitDelivery waits until the time due, and then until d is not cut. It returns false if ctx ends first.
+func awaitDelivery(ctx context.Context, d *Direction, due time.Time) bool {
 	timer := time.NewTimer(time.Until(due))
 	defer timer.Stop()
 	select {
@@ -165,7 +163,7 @@ func pass(ctx context.Context, d *Direction, due time.Time) bool {
 		return false
 	}
 	for {
-		changed := d.closed()
+		changed := d.blocked()
 		if changed == nil {
 			return ctx.Err() == nil
 		}

@@ -16,20 +16,19 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// line is a connection through a relay. Both its ends are pipes, so that it works
-// in virtual time as well.
-type line struct {
+// relayedConn is a connection through a relay. Both ends are pipes, so it also works in virtual time.
+type relayedConn struct {
 	near, far net.Conn
 	to, from  relay.Direction
 }
 
-// pipes is a listener for one connection.
-type pipes struct {
+// pipeListener is a listener for one connection.
+type pipeListener struct {
 	conn   chan net.Conn
 	closed chan struct{}
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conn:
 		return c, nil
@@ -37,29 +36,29 @@ func (p *pipes) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 }
-func (p *pipes) Close() error   { close(p.closed); return nil }
-func (p *pipes) Addr() net.Addr { return nil }
+func (p *pipeListener) Close() error   { close(p.closed); return nil }
+func (p *pipeListener) Addr() net.Addr { return nil }
 
-func newLine(t *testing.T) *line {
+func newRelayedConn(t *testing.T) *relayedConn {
 	near, in := net.Pipe()
 	out, far := net.Pipe()
-	p := &pipes{make(chan net.Conn, 1), make(chan struct{})}
+	p := &pipeListener{make(chan net.Conn, 1), make(chan struct{})}
 	p.conn <- in
-	l := &line{near: near, far: far}
+	l := &relayedConn{near: near, far: far}
 	r := relay.Start(p, func(context.Context) (net.Conn, error) { return out, nil }, &l.to, &l.from)
 	t.Cleanup(r.Close)
 	return l
 }
 
-func say(t *testing.T, c net.Conn, what string) {
+func send(t *testing.T, c net.Conn, what string) {
 	t.Helper()
 	if _, err := io.WriteString(c, what); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// hears checks what c gets next, and returns how long that took.
-func hears(t *testing.T, c net.Conn, want string) time.Duration {
+// expect checks the next bytes that c receives, and returns how long they took to arrive.
+func expect(t *testing.T, c net.Conn, want string) time.Duration {
 	t.Helper()
 	began := time.Now()
 	buf := make([]byte, len(want))
@@ -69,86 +68,86 @@ func hears(t *testing.T, c net.Conn, want string) time.Duration {
 	return time.Since(began)
 }
 
-// silent checks that c gets nothing for an hour.
-func silent(t *testing.T, c net.Conn) {
+// expectSilence checks that c receives nothing for an hour.
+func expectSilence(t *testing.T, c net.Conn) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(time.Hour))
 	if n, err := c.Read(make([]byte, 1)); n > 0 || err == nil {
-		t.Error("something came through")
+		t.Error("received data, want none")
 	}
 	_ = c.SetReadDeadline(time.Time{})
 }
 
-func TestRelay_CarriesBothWays(t *testing.T) {
+func TestRelay_ForwardsBothWays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLine(t)
+		l := newRelayedConn(t)
 		for range 3 {
-			say(t, l.near, "there")
-			hears(t, l.far, "there")
-			say(t, l.far, "and back")
-			hears(t, l.near, "and back")
+			send(t, l.near, "there")
+			expect(t, l.far, "there")
+			send(t, l.far, "and back")
+			expect(t, l.near, "and back")
 		}
 	})
 }
 
-// What is said during a cut arrives when it is mended; the other way is free.
+// Data sent during a cut arrives when the cut ends. The other direction is unaffected.
 func TestRelay_CutsOneWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLine(t)
+		l := newRelayedConn(t)
 		l.to.Cut(true)
-		say(t, l.near, "held")
-		silent(t, l.far)
-		say(t, l.far, "free")
-		hears(t, l.near, "free")
-		say(t, l.near, " back")
+		send(t, l.near, "held")
+		expectSilence(t, l.far)
+		send(t, l.far, "free")
+		expect(t, l.near, "free")
+		send(t, l.near, " back")
 		l.to.Cut(false)
-		hears(t, l.far, "held back")
+		expect(t, l.far, "held back")
 	})
 }
 
 func TestRelay_DelaysInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLine(t)
+		l := newRelayedConn(t)
 		l.from.Delay(time.Second)
-		say(t, l.far, "slow ")
+		send(t, l.far, "slow ")
 		synctest.Wait()
 		l.from.Delay(0)
-		say(t, l.far, "and fast")
-		if d := hears(t, l.near, "slow and fast"); d != time.Second {
+		send(t, l.far, "and fast")
+		if d := expect(t, l.near, "slow and fast"); d != time.Second {
 			t.Errorf("took %v, want 1s", d)
 		}
-		say(t, l.near, "now")
-		if d := hears(t, l.far, "now"); d != 0 {
-			t.Errorf("the other way took %v", d)
+		send(t, l.near, "now")
+		if d := expect(t, l.far, "now"); d != 0 {
+			t.Errorf("the other direction took %v", d)
 		}
 	})
 }
 
-// The end of a connection is held back like everything else that is said.
+// A cut delays the closing of a connection just as it delays data.
 func TestRelay_EndsWithEitherSide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLine(t)
+		l := newRelayedConn(t)
 		l.to.Cut(true)
-		say(t, l.near, "held")
+		send(t, l.near, "held")
 		l.near.Close()
-		silent(t, l.far)
+		expectSilence(t, l.far)
 		l.to.Cut(false)
 		if got, err := io.ReadAll(l.far); string(got) != "held" || err != nil {
 			t.Errorf("the other side got %q, %v", got, err)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		l := newLine(t)
+		l := newRelayedConn(t)
 		l.far.Close()
 		if _, err := io.ReadAll(l.near); err != nil {
-			t.Errorf("the other side: %v, want its end", err)
+			t.Errorf("the other side: got %v, want EOF", err)
 		}
 	})
 }
 
 func TestRelay_Close(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pipes{make(chan net.Conn, 1), make(chan struct{})}
+		p := &pipeListener{make(chan net.Conn, 1), make(chan struct{})}
 		near, in := net.Pipe()
 		p.conn <- in
 		var d relay.Direction

@@ -83,7 +83,7 @@ func (w *world) erasures() (ops []oracle.Operation) {
 		}
 		seen[o.Name] = true
 		for _, at := range w.erased {
-			ops = append(ops, oracle.Operation{Name: o.Name, Kind: oracle.Erase, Caller: len(w.ops) + len(ops), Call: at, Return: at, Answer: oracle.Done})
+			ops = append(ops, oracle.Operation{Name: o.Name, Kind: oracle.Erase, Caller: len(w.ops) + len(ops), Call: at, Return: at, Result: oracle.Succeeded})
 		}
 	}
 	return ops

@@ -77,7 +77,7 @@ func (r recorder) AcquireWait(ctx context.Context, name, owner string, ttl time.
 // Renew implements lease.Store.
 func (r recorder) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	o := r.begin(ctx, oracle.Renew, g.Name, g.Owner)
-	o.Token, o.Lasts = g.Token, ttl
+	o.Token, o.ValidFor = g.Token, ttl
 	next, err := r.to.Renew(ctx, g, ttl)
 	r.granted(&o, next, err)
 	return next, err
@@ -127,10 +127,10 @@ func (r recorder) granted(o *call, g lease.Grant, err error) {
 		if !r.process.dead.Load() {
 			r.world.tokens.grant(r.process.era, g.Token)
 		}
-		o.Token, o.Lasts = g.Token, 0 // an answer that is late promises nothing
+		o.Token, o.ValidFor = g.Token, 0 // an answer that is late promises nothing
 		if left := g.Remaining(); left > 0 {
 			// By the holder's clock, which may be fast by its drift.
-			o.Lasts = r.world.now() - o.Call + lease.Shorter(left)
+			o.ValidFor = r.world.now() - o.Call + lease.Shorter(left)
 		}
 	}
 	r.end(o, err)
@@ -145,23 +145,23 @@ func (r recorder) end(o *call, err error) {
 	var held *lease.HeldError
 	switch {
 	case r.process.dead.Load(), errors.Is(err, lease.ErrUnknownOutcome):
-		o.Answer, o.Return = oracle.Unknown, oracle.Never
+		o.Result, o.Return = oracle.Unknown, oracle.Never
 	case err == nil:
-		o.Answer = oracle.Done
+		o.Result = oracle.Succeeded
 	case errors.As(err, &held):
-		o.Answer = oracle.Refused
+		o.Result = oracle.Refused
 		if o.Kind == oracle.Acquire {
 			o.HolderOwner, o.HolderToken = held.Owner, held.Token
 		}
 	case errors.Is(err, lease.ErrLost):
-		o.Answer = oracle.Refused
+		o.Result = oracle.Refused
 	case errors.Is(err, lease.ErrUnavailable), errors.Is(err, lease.ErrClosed):
-		o.Answer = oracle.NotDone
+		o.Result = oracle.NotExecuted
 	default:
 		r.world.fault(fmt.Errorf("%v: an error of no known kind: %w", o.Operation, err))
 		return
 	}
-	if o.Answer == oracle.Unknown && o.Kind == oracle.Get {
+	if o.Result == oracle.Unknown && o.Kind == oracle.Get {
 		return // a read that nobody heard
 	}
 	r.world.did(o.Operation)

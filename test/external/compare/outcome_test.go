@@ -48,7 +48,7 @@ func (s *stage) outcome() outcome {
 			o.refused++
 		}
 	}
-	o.faults = oracle.Holds(o.holds)
+	o.faults = oracle.CheckHolds(o.holds)
 	o.overlap, o.idle = overlap(o.holds), idle(o.holds, s.marked.Sub(s.began))
 	slices.SortFunc(s.granted, time.Time.Compare)
 	for i, at := range s.granted[1:] {
