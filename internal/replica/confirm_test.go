@@ -194,7 +194,6 @@ func TestRound_AsksTheQuickestFirst(t *testing.T) {
 func TestRound_AllocatesNothingAlsoAfterACancelledQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, silent := leads(t), true
-		defer func() { _ = r.raft.Shutdown().Error() }()
 		q := round{until: time.Now().Add(time.Hour), patience: time.NewTimer(0), promises: make(chan uint64, 1)}
 		q.asker = func(done func(uint64, error)) func(*async.Task, string) {
 			return func(t *async.Task, _ string) {

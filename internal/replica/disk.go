@@ -17,8 +17,8 @@ const (
 // every short lease would expire before its grant arrives (upstream issue 503).
 func (r *Replica) DiskIsSlow() {
 	quick := slices.DeleteFunc(r.Members().others(r.cfg.Self), func(id string) bool {
-		took, ok := r.appends.Load(id)
-		return !ok || took.(time.Duration) > quickAppend
+		took, ok := r.shim.LastAppendDuration(id)
+		return !ok || took > quickAppend
 	})
 	if r.raft.State() != raft.Leader || len(quick) == 0 {
 		return

@@ -19,8 +19,4 @@
 //     acquires, and repeat.go retries other calls to the leader.
 //   - Leading: term.go starts and stops granters, confirm.go is the quorum check, ceiling.go keeps
 //     TTLs within the bound in the cluster record, and transfer.go and disk.go transfer leadership.
-//   - The wrapper around Raft's transport, see docs/design/raft-workarounds.md: transport.go and
-//     deliver.go handle incoming messages, and append.go outgoing ones. early.go replicates an entry
-//     while the leader still writes it, and idle.go suppresses appends that carry no news.
-//   - Package failover's access to Raft: election.go for the local server, remote.go for the others.
 package replica

@@ -80,12 +80,6 @@ func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter
 	r.cfg.Peers.Start(t, id, req, done)
 }
 
-// Ping returns nil if the server id answers on the connection that carries operations.
-func (r *Replica) Ping(ctx context.Context, id string) error {
-	_, err := r.cfg.Peers.Confirm(ctx, id)
-	return err
-}
-
 // NextToken returns the token that the next grant takes.
 func (r *Replica) NextToken() uint64 { return r.cfg.Machine.NextToken() }
 

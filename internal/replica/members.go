@@ -105,7 +105,7 @@ func (r *Replica) latestIn(term uint64) func() []raft.Server {
 	var servers []raft.Server
 	var seen uint64
 	return func() []raft.Server {
-		if n := r.changes.Load(); servers == nil || n != seen || n%2 == 1 || !r.leadsIn(term) {
+		if n := r.changes.Load(); servers == nil || n != seen || n%2 == 1 || !r.shim.LeadsIn(term) {
 			servers, seen = r.Members().servers, n
 		}
 		return servers
@@ -157,11 +157,7 @@ func (o observed) StoreConfiguration(index uint64, c raft.Configuration) {
 // Add makes a server a member without a vote.
 func (r *Replica) Add(ctx context.Context, id string, basis Members) error {
 	return r.change(ctx, func() raft.IndexFuture {
-		r.adding.Store(&id)
-		defer r.adding.Store(nil)
-		added := r.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), basis.Index, changeTimeout)
-		_ = added.Error() // waits for the outcome, which change reads again
-		return added
+		return r.shim.AddNonvoter(id, basis.Index, changeTimeout)
 	})
 }
 
@@ -188,18 +184,18 @@ func (r *Replica) Remove(ctx context.Context, id string, basis Members) error {
 
 // change waits for a change until ctx ends. Every change has to pass here, see latestIn.
 func (r *Replica) change(ctx context.Context, propose func() raft.IndexFuture) error {
-	if !r.Serves() || !r.proposals.enter() {
+	if !r.Serves() || !r.shim.BeginProposal() {
 		return granter.ErrNotLeader
 	}
 	if n := r.changes.Load(); n%2 == 1 || !r.changes.CompareAndSwap(n, n+1) {
-		r.proposals.leave()
+		r.shim.EndProposal()
 		return granter.ErrNotLeader
 	}
 	done := make(chan error, 1)
 	r.wg.Go(func() {
 		err := propose().Error() // comes also when this server leads no more
 		r.changes.Add(1)
-		r.proposals.leave()
+		r.shim.EndProposal()
 		done <- err
 	})
 	select {

@@ -15,7 +15,6 @@ import (
 func TestReplica_LatestIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := leads(t)
-		defer func() { _ = r.raft.Shutdown().Error() }()
 		g := granter.New(granter.Config{Term: r.raft.CurrentTerm(), Clock: clock.Monotonic()})
 		defer g.Close()
 		r.leading.Store(g)

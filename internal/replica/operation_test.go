@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/failover"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -39,7 +40,7 @@ func (r *Replica) do(ctx context.Context, req granter.Request) (Result, error) {
 // follower is a replica that knows who leads and has no raft.
 func follower(far *leaderFar) *Replica {
 	r := &Replica{cfg: Config{Self: "a", Peers: far, Holder: clock.System(), Operating: context.Background()}, changed: make(chan struct{})}
-	newRaftTransport(r)
+	r.detector = failover.New(failover.Config{})
 	r.leader = leader{id: "b", ctx: context.Background(), end: func() {}}
 	return r
 }

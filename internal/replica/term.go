@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/raftshim"
 	"github.com/raftlease/raftlease/internal/state"
 )
 
@@ -66,7 +67,7 @@ func (r *Replica) takeOver() (*granter.Granter, error) {
 		Term:    term,
 		Clock:   r.cfg.Granter,
 		Confirm: r.confirmer(term),
-		Log:     raftLog{r.raft, &r.proposals},
+		Log:     raftLog{r.shim},
 		Quota:   r.cfg.Quota,
 		Ended:   r.cfg.Machine.Ended,
 		Metrics: r.metrics,
@@ -157,10 +158,9 @@ func (r *Replica) Use() (use granter.Use, leads bool) {
 }
 
 // raftLog lets a granter append to raft's log.
-type raftLog struct {
-	raft *raft.Raft
-	gate *proposalGate
-}
+type raftLog struct{ shim *raftshim.Server }
+
+var errTransferring = errors.New("leadership transfer in progress")
 
 // appendTimeout is the longest time until an entry is in raft's queue.
 const appendTimeout = 2 * time.Second
@@ -168,12 +168,12 @@ const appendTimeout = 2 * time.Second
 // Append implements granter.Log. Of raft's errors only these two say that
 // nothing was appended.
 func (l raftLog) Append(entry []byte) (wait func() ([]state.Result, error)) {
-	if !l.gate.enter() {
+	if !l.shim.BeginProposal() {
 		return func() ([]state.Result, error) { return nil, errors.Join(granter.ErrNotAppended, errTransferring) }
 	}
-	f := l.raft.Apply(entry, appendTimeout)
+	f := l.shim.Raft().Apply(entry, appendTimeout)
 	return func() ([]state.Result, error) {
-		defer l.gate.leave()
+		defer l.shim.EndProposal()
 		switch err := f.Error(); {
 		case errors.Is(err, raft.ErrNotLeader):
 			return nil, errors.Join(granter.ErrNotAppended, granter.ErrTermOver, err)

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"cmp"
@@ -31,15 +31,15 @@ func (t *raftTransport) holdIdleAppend(f *peer, req *raft.AppendEntriesRequest) 
 	released := make(chan bool, 1)
 	f.held = released
 	t.mu.Unlock()
-	if change := t.r.Change(); t.r.leadsIn(req.Term) {
+	if change := t.cfg.Host.Change(); t.leadsIn(req.Term) {
 		select {
 		case skip = <-released:
 		case <-change:
 		case <-time.After(maxHold - time.Second + clock.UntilTick(time.Second)):
-		case <-t.r.ctx.Done():
+		case <-t.cfg.Running.Done():
 		}
 	}
-	if !t.r.leadsIn(req.Term) {
+	if !t.leadsIn(req.Term) {
 		return false, raft.ErrLeadershipLost
 	}
 	return skip, nil

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"context"
@@ -12,6 +12,12 @@ import (
 // without a vote waits for.
 const commitLook = 2 * time.Millisecond
 
+// While a member is down, the leader pings it with this timeout and this pause between two pings.
+const (
+	pingTimeout    = time.Second
+	pingRetryPause = 50 * time.Millisecond
+)
+
 // AppendEntries implements raft.Transport.
 //
 // After each failure in a row raft pauses for longer before it sends entries again, up to
@@ -21,7 +27,7 @@ const commitLook = 2 * time.Millisecond
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	<-t.started
 	if len(req.Entries) > 0 {
-		if err := t.r.untilDue(string(id), req); err != nil {
+		if err := t.untilDue(string(id), req); err != nil {
 			return err
 		}
 	}
@@ -34,8 +40,8 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, re
 	last := req.PrevLogEntry + uint64(len(req.Entries))
 	switch {
 	case err != nil:
-		t.r.untilAnswers(string(id))
-	case res.Success && last+maxAppendEntries >= t.r.raft.CommitIndex():
+		t.untilAnswers(string(id))
+	case res.Success && last+maxAppendEntries >= t.raft.CommitIndex():
 		t.accepted(f, req)
 	}
 	return err
@@ -45,28 +51,24 @@ func (t *raftTransport) send(id raft.ServerID, at raft.ServerAddress, req *raft.
 	began := time.Now()
 	err := t.Transport.AppendEntries(id, at, req, res)
 	if err == nil {
-		t.r.detector.Responded(string(id))
+		t.detector.Responded(string(id))
 		if len(req.Entries) == 0 { // entries take the time of a disk and of the bandwidth
-			t.r.cfg.Lag.Observe(string(id), time.Since(began))
+			t.cfg.Lag.Observe(string(id), time.Since(began))
 		}
 	}
 	return err
-}
-
-func (r *Replica) leadsIn(term uint64) bool {
-	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term
 }
 
 // untilDue waits until a server may have the entries of req: one without a vote when they
 // are committed, or when it gets its vote. Else the one that is about to lose its vote
 // could have the change before a majority has: it would never stand again, and refuse all
 // who lack the change. They cannot be sent in part, because raft takes an answer for all.
-func (r *Replica) untilDue(id string, req *raft.AppendEntriesRequest) error {
+func (t *raftTransport) untilDue(id string, req *raft.AppendEntriesRequest) error {
 	last := req.Entries[len(req.Entries)-1].Index
 	for {
-		due := r.votes(id, req) || last <= r.raft.CommitIndex() && !r.isAdding(id)
+		due := t.votes(id, req) || last <= t.raft.CommitIndex() && !t.isAdding(id)
 		// Only now: a later leader may have changed the members, or committed another entry there.
-		if !r.leadsIn(req.Term) {
+		if !t.leadsIn(req.Term) {
 			return raft.ErrLeadershipLost
 		}
 		if due {
@@ -79,23 +81,23 @@ func (r *Replica) untilDue(id string, req *raft.AppendEntriesRequest) error {
 // isAdding reports whether the addition of a server has yet to commit. Until then the server gets neither
 // entries nor a snapshot. If the leader has just lost its majority for good, the server would be left with
 // an old configuration, and would wait for those voters instead of letting a new cluster form.
-func (r *Replica) isAdding(id string) bool {
-	adding := r.adding.Load()
+func (t *raftTransport) isAdding(id string) bool {
+	adding := t.adding.Load()
 	return adding != nil && *adding == id
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
 	<-t.started
-	for t.r.isAdding(string(id)) && t.r.leadsIn(q.Term) {
+	for t.isAdding(string(id)) && t.leadsIn(q.Term) {
 		time.Sleep(commitLook)
 	}
-	if !t.r.leadsIn(q.Term) {
+	if !t.leadsIn(q.Term) {
 		return raft.ErrLeadershipLost
 	}
 	err := t.Transport.InstallSnapshot(id, at, q, a, data)
 	if err != nil { // as in AppendEntries, an outage must count as one failure
-		t.r.untilAnswers(string(id))
+		t.untilAnswers(string(id))
 	}
 	return err
 }
@@ -103,39 +105,37 @@ func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 // votes reports whether a server has a vote in the latest configuration. raft sends a
 // change before it uses it itself, so that may be one in req: a change of this term that is
 // not committed has none behind it.
-func (r *Replica) votes(id string, req *raft.AppendEntriesRequest) bool {
-	latest := r.Members()
+func (t *raftTransport) votes(id string, req *raft.AppendEntriesRequest) bool {
+	latest := t.servers()
 	for _, e := range req.Entries {
-		if e.Type == raft.LogConfiguration && e.Term == req.Term && e.Index > r.raft.CommitIndex() {
-			latest = Members{servers: raft.DecodeConfiguration(e.Data).Servers}
+		if e.Type == raft.LogConfiguration && e.Term == req.Term && e.Index > t.raft.CommitIndex() {
+			latest = raft.DecodeConfiguration(e.Data).Servers
 		}
 	}
-	_, voter := latest.Has(id)
+	_, voter := findServer(latest, id)
 	return voter
 }
 
 // untilAnswers waits until a member answers, or this server leads no more.
-func (r *Replica) untilAnswers(id string) {
+func (t *raftTransport) untilAnswers(id string) {
 	for {
-		r.mu.Lock()
-		now := r.leader
-		r.mu.Unlock()
-		if now.id != r.cfg.Self || now.ctx.Err() != nil {
+		leader, leadership := t.cfg.Host.Leadership()
+		if leader != t.cfg.Self || leadership.Err() != nil {
 			return
 		}
-		if member, _ := r.Members().Has(id); !member {
+		if member, _ := findServer(t.servers(), id); !member {
 			return
 		}
-		ctx, cancel := context.WithTimeout(now.ctx, confirmLimit+r.cfg.Lag.Extra())
-		_, err := r.cfg.Peers.Confirm(ctx, id)
+		ctx, cancel := context.WithTimeout(leadership, pingTimeout+t.cfg.Lag.Extra())
+		err := t.cfg.Host.Ping(ctx, id)
 		cancel()
 		if err == nil {
 			return
 		}
-		pause := time.NewTimer(confirmPause)
+		pause := time.NewTimer(pingRetryPause)
 		select {
 		case <-pause.C:
-		case <-now.ctx.Done():
+		case <-leadership.Done():
 		}
 		pause.Stop()
 	}

@@ -1,9 +1,10 @@
-package replica
+package raftshim
 
 import (
 	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -21,35 +22,43 @@ type Transport interface {
 // incoming messages (deliver.go), and connects raft to the failure detector (election.go).
 type raftTransport struct {
 	Transport
-	r         *Replica
+	cfg      Config
+	raft     *raft.Raft
+	detector *failover.Detector
+
 	local     chan localCommand     // to receive, from the failure detector
 	next      chan raft.RPC         // from receive to deliver
 	received  chan raft.RPC         // from there to raft
 	responses chan raft.RPCResponse // from raft to deliver
-	started   chan struct{}         // closed when r.raft is set
+	started   chan struct{}         // closed when t.raft is set
 	ctx       context.Context       // ends when raft has stopped
 	stop      context.CancelFunc
 	work      sync.WaitGroup
+
+	proposals proposalGate
+	yielding  atomic.Bool            // leadership is being handed over
+	adding    atomic.Pointer[string] // the server whose addition is not committed yet; nil for none
+	appends   sync.Map               // by id, how long a member last took to store entries
 
 	mu     sync.Mutex
 	peers  map[raft.ServerID]*peer
 	stored uint64 // the index of the last entry that raft has begun to store
 }
 
-func newRaftTransport(r *Replica) *raftTransport {
+func newRaftTransport(cfg Config) *raftTransport {
 	t := &raftTransport{
-		Transport: r.cfg.Transport, r: r, local: make(chan localCommand), next: make(chan raft.RPC), received: make(chan raft.RPC),
+		Transport: cfg.Transport, cfg: cfg, local: make(chan localCommand), next: make(chan raft.RPC), received: make(chan raft.RPC),
 		responses: make(chan raft.RPCResponse, 1), started: make(chan struct{}), peers: map[raft.ServerID]*peer{},
 	}
-	r.detector = failover.New(failover.Config{
-		Self: r.cfg.Self, Timeout: r.cfg.Timeouts.Silence, Raft: localRaft{t}, Peers: remoteRafts{t},
-		Disconnected: r.cfg.Disconnected, Lag: r.cfg.Lag, Logger: r.log,
+	t.detector = failover.New(failover.Config{
+		Self: cfg.Self, Timeout: cfg.SilenceTimeout, Raft: localRaft{t}, Peers: remoteRafts{t},
+		Disconnected: cfg.Disconnected, Lag: cfg.Lag, Logger: cfg.Logger,
 	})
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t
 }
 
-// start lets messages through, once r.raft is set.
+// start lets messages through, once t.raft is set.
 func (t *raftTransport) start() {
 	close(t.started)
 	t.work.Go(t.receive)
@@ -83,8 +92,8 @@ func (t *raftTransport) receive() {
 			abortSnapshot()
 			term = in
 		}
-		if in == term && in >= t.r.raft.CurrentTerm() {
-			t.r.detector.Heard(string(leader), in)
+		if in == term && in >= t.raft.CurrentTerm() {
+			t.detector.Heard(string(leader), in)
 		}
 	}
 	for {
@@ -135,7 +144,7 @@ func (t *raftTransport) answerHeartbeat(rpc raft.RPC, q *raft.AppendEntriesReque
 	if len(q.Entries) > 0 || q.PrevLogEntry > 0 || q.LeaderCommitIndex > 0 {
 		return false
 	}
-	if _, leader := t.r.raft.LeaderWithID(); string(leader) != string(q.ID) || t.r.raft.CurrentTerm() != q.Term {
+	if _, leader := t.raft.LeaderWithID(); string(leader) != string(q.ID) || t.raft.CurrentTerm() != q.Term {
 		return false
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: anonymous, Term: q.Term, Success: true}, nil)

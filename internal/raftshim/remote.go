@@ -1,23 +1,18 @@
-package replica
+package raftshim
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/raftlease/raftlease/internal/failover"
-	"github.com/raftlease/raftlease/internal/granter"
 )
 
 // remoteRafts implements failover.Peers with ordinary Raft messages, which every release understands.
 type remoteRafts struct{ t *raftTransport }
 
 func (p remoteRafts) Heartbeat(id string, term uint64) (peerTerm uint64, err error) {
-	if !p.t.r.leadsIn(term) {
+	if !p.t.leadsIn(term) {
 		return 0, raft.ErrLeadershipLost // a heartbeat of a former leader would put off the next election
 	}
 	f := p.t.peer(raft.ServerID(id), term)
@@ -32,13 +27,13 @@ func (p remoteRafts) Heartbeat(id string, term uint64) (peerTerm uint64, err err
 
 func (p remoteRafts) PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error) {
 	q := &raft.RequestPreVoteRequest{RPCHeader: p.t.header(), Term: term}
-	q.LastLogTerm, q.LastLogIndex = p.t.r.cfg.Store.Last()
+	q.LastLogTerm, q.LastLogIndex = p.t.cfg.Store.Last()
 	var res raft.RequestPreVoteResponse
 	sent := time.Now()
 	if err := p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), q, &res); err != nil {
 		return false, 0, err
 	}
-	p.t.r.cfg.Lag.Observe(id, time.Since(sent))
+	p.t.cfg.Lag.Observe(id, time.Since(sent))
 	return res.Granted, res.Term, nil
 }
 
@@ -51,12 +46,9 @@ func (p remoteRafts) Send(id string, padding int) error {
 
 func (p remoteRafts) Ping(ctx context.Context, id string) error {
 	sent := time.Now()
-	err := p.t.r.Ping(ctx, id)
-	switch {
-	case err == nil:
-		p.t.r.cfg.Lag.Observe(id, time.Since(sent))
-	case errors.Is(err, granter.ErrNotLeader) && ctx.Err() == nil: // it was not sent
-		return fmt.Errorf("%w: %w", failover.ErrRefused, err)
+	err := p.t.cfg.Host.Ping(ctx, id)
+	if err == nil {
+		p.t.cfg.Lag.Observe(id, time.Since(sent))
 	}
 	return err
 }
@@ -68,7 +60,7 @@ func (t *raftTransport) sendTimeoutNow(id string) (failed *atomic.Bool) {
 	t.work.Go(func() {
 		q := &raft.TimeoutNowRequest{RPCHeader: t.header()}
 		if err := t.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), q, &raft.TimeoutNowResponse{}); err != nil {
-			t.r.log.Debug("send TimeoutNow", "err", err)
+			t.cfg.Logger.Debug("send TimeoutNow", "err", err)
 			failed.Store(true)
 		}
 	})
@@ -77,5 +69,5 @@ func (t *raftTransport) sendTimeoutNow(id string) (failed *atomic.Bool) {
 
 // header returns the header of a message from this server.
 func (t *raftTransport) header() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.r.cfg.Self), Addr: []byte(t.r.cfg.Self)}
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.cfg.Self), Addr: []byte(t.cfg.Self)}
 }

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"fmt"
@@ -34,10 +34,10 @@ func (t *raftTransport) deliverOne(rpc raft.RPC) bool {
 	case *raft.RequestVoteRequest:
 		return t.deliverVote(rpc, *q)
 	case *raft.AppendEntriesRequest:
-		rpc.Command = behind(t.r.snapshotIndex(), *q)
+		rpc.Command = behind(t.snapshotIndex(), *q)
 	case *raft.InstallSnapshotRequest:
-		if t.r.has(q.LastLogIndex, q.LastLogTerm) {
-			t.work.Go(func() { t.r.skip(rpc) })
+		if t.has(q.LastLogIndex, q.LastLogTerm) {
+			t.work.Go(func() { t.skip(rpc) })
 			return true
 		}
 	}
@@ -47,9 +47,9 @@ func (t *raftTransport) deliverOne(rpc raft.RPC) bool {
 	}
 	rpc.RespChan <- a
 	// The log stands on that snapshot, and the machine does not. A start restores it.
-	if a.Error != nil && rpc.Reader != nil && t.r.snapshotIndex() > t.r.raft.AppliedIndex() {
-		if t.r.ctx.Err() == nil { // else Close has ended the restore
-			t.r.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", a.Error))
+	if a.Error != nil && rpc.Reader != nil && t.snapshotIndex() > t.raft.AppliedIndex() {
+		if t.cfg.Running.Err() == nil { // else Close has ended the restore
+			t.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", a.Error))
 		}
 		return false
 	}
@@ -74,8 +74,8 @@ func (t *raftTransport) exchange(rpc raft.RPC) (raft.RPCResponse, bool) {
 }
 
 // snapshotIndex returns that of the newest snapshot, 0 for none.
-func (r *Replica) snapshotIndex() uint64 {
-	if newest, _ := r.cfg.Store.Snapshots.List(); len(newest) > 0 {
+func (t *raftTransport) snapshotIndex() uint64 {
+	if newest, _ := t.cfg.Store.Snapshots.List(); len(newest) > 0 {
 		return newest[0].Index
 	}
 	return 0
@@ -97,16 +97,16 @@ func behind(index uint64, q raft.AppendEntriesRequest) *raft.AppendEntriesReques
 }
 
 // has reports whether this server has the committed entry at index, which is of term, and all before it.
-func (r *Replica) has(index, term uint64) bool {
+func (t *raftTransport) has(index, term uint64) bool {
 	var e raft.Log
-	return r.cfg.Store.Logs.GetLog(index, &e) == nil && e.Term == term || index <= r.snapshotIndex()
+	return t.cfg.Store.Logs.GetLog(index, &e) == nil && e.Term == term || index <= t.snapshotIndex()
 }
 
 // skip answers a snapshot that this server has, which is true in any term. Its sender has missed an answer, or has
 // given up on it long ago. raft would go back to it: to its members, although the log may have later ones (G1), and
 // to its index, and panic over entries that the log has no more.
-func (r *Replica) skip(snapshot raft.RPC) {
+func (t *raftTransport) skip(snapshot raft.RPC) {
 	_, err := io.Copy(io.Discard, snapshot.Reader)
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
-	snapshot.Respond(&raft.InstallSnapshotResponse{RPCHeader: header, Term: r.raft.CurrentTerm(), Success: err == nil}, err)
+	snapshot.Respond(&raft.InstallSnapshotResponse{RPCHeader: header, Term: t.raft.CurrentTerm(), Success: err == nil}, err)
 }

@@ -1,9 +1,10 @@
-package replica
+package raftshim
 
 import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -25,6 +26,8 @@ type scripted struct {
 	commit uint64
 	disk   chan struct{} // has an element while the follower must not write
 	failed chan error
+
+	closeNode context.CancelFunc // ends the follower's Config.Running
 }
 
 func (l *scripted) Consumer() <-chan raft.RPC { return l.sent }
@@ -54,7 +57,7 @@ func (l *scripted) appends(term, prev, prevTerm, last uint64) (taken func() bool
 	for i := prev + 1; i <= last; i++ {
 		e := &raft.Log{Index: i, Term: term}
 		if i == joins {
-			e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(Voters("a", "b", "c", "d"))
+			e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(voters("a", "b", "c", "d"))
 		}
 		q.Entries = append(q.Entries, e)
 	}
@@ -65,7 +68,7 @@ func (l *scripted) appends(term, prev, prevTerm, last uint64) (taken func() bool
 func (l *scripted) installs(term, index uint64) (taken func() bool) {
 	return l.send(raft.RPC{Reader: strings.NewReader("state"), Command: &raft.InstallSnapshotRequest{
 		RPCHeader: fromB, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term,
-		Configuration: raft.EncodeConfiguration(Voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
+		Configuration: raft.EncodeConfiguration(voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
 	}})
 }
 
@@ -82,7 +85,7 @@ func (l heldLog) StoreLogs(entries []*raft.Log) error {
 }
 
 // follows runs "a" on a real store, as a follower that never stands.
-func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
+func follows(t *testing.T, fsm raft.FSM) (*raftTransport, *scripted) {
 	t.Helper()
 	store, err := raftstore.Open(raftstore.Directory(t.TempDir()), raftstore.Options{Node: "a"})
 	if err != nil {
@@ -90,25 +93,25 @@ func follows(t *testing.T, fsm raft.FSM) (*Replica, *scripted) {
 	}
 	leader := &scripted{sent: make(chan raft.RPC), disk: make(chan struct{}, 1), failed: make(chan error, 1)}
 	_, leader.InmemTransport = raft.NewInmemTransport("a")
-	r := &Replica{log: hclog.NewNullLogger(), cfg: Config{
-		Self: "a", Store: store, Transport: leader, Failed: func(err error) { leader.failed <- err },
-		Timeouts: Timeouts{Silence: time.Hour, Commit: time.Second},
-	}}
-	r.ctx, r.cancel = context.WithCancel(t.Context())
-	c, trans := r.raftConfig(), newRaftTransport(r)
-	c.TrailingLogs, r.transport = trailing, trans
-	if err := bootstrap(c, store, leader, []string{"a", "b", "c"}); err != nil {
+	running, cancel := context.WithCancel(t.Context())
+	leader.closeNode = cancel
+	r := newRaftTransport(Config{
+		Self: "a", Store: store, Transport: leader, Host: stubHost{}, Logger: hclog.NewNullLogger(), SilenceTimeout: time.Hour,
+		Failed: func(err error) { leader.failed <- err }, Operating: running, Running: running,
+	})
+	c := raftConfig()
+	c.TrailingLogs = trailing
+	if err := Bootstrap(c, store, leader, voters("a", "b", "c")); err != nil {
 		t.Fatal(err)
 	}
-	if r.raft, err = raft.NewRaft(c, fsm, heldLog{store.Logs, leader.disk}, store.Stable, store.Snapshots, trans); err != nil {
+	if err := r.startRaft(*c, fsm, heldLog{store.Logs, leader.disk}); err != nil {
 		t.Fatal(err)
 	}
-	trans.start()
 	t.Cleanup(func() {
 		if err := errors.Join(r.raft.Shutdown().Error(), store.Close()); err != nil {
 			t.Error(err)
 		}
-		trans.end()
+		r.end()
 	})
 	return r, leader
 }
@@ -175,8 +178,8 @@ func TestReplica_DoesNotGoBackToASnapshot(t *testing.T) {
 			if leader.commit = joins + 1; !leader.appends(3, joins-1, 3, joins+1)() || r.raft.AppliedIndex() != joins+1 {
 				t.Errorf("applied up to %d, want %d", r.raft.AppliedIndex(), joins+1)
 			}
-			if got := r.Members().Voters(); got != 4 {
-				t.Errorf("got %d voters, want 4", got)
+			if got := r.servers(); !slices.Equal(got, voters("a", "b", "c", "d").Servers) {
+				t.Errorf("got the voters %v, want 4", got)
 			}
 		})
 	}
@@ -190,9 +193,9 @@ func (unrestorable) Restore(io.ReadCloser) error { return io.ErrUnexpectedEOF }
 func TestReplica_StopsWhenASnapshotIsNotRestored(t *testing.T) {
 	for _, closes := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			r, leader := follows(t, unrestorable{})
+			_, leader := follows(t, unrestorable{})
 			if closes {
-				r.cancel()
+				leader.closeNode()
 			}
 			if leader.installs(3, 20)() {
 				t.Error("the snapshot was taken")
@@ -246,7 +249,7 @@ func TestReplica_AbortsASupersededSnapshot(t *testing.T) {
 		defer stalled.Close()
 		leader.send(raft.RPC{Reader: stalled, Command: &raft.InstallSnapshotRequest{
 			RPCHeader: fromB, SnapshotVersion: 1, Term: 3, LastLogIndex: 20, LastLogTerm: 3,
-			Configuration: raft.EncodeConfiguration(Voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
+			Configuration: raft.EncodeConfiguration(voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
 		}})
 		taken := false
 		go func() { taken = leader.installs(3, 30)() }()

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"testing"
@@ -10,9 +10,9 @@ import (
 // raft ignores TimeoutNow while it is a candidate, and its own election timeout never comes.
 func TestTransport_CampaignsAgainAfterASplitVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := follows(t, noFSM{})
-		defer r.cancel()
-		local := localRaft{r.transport}
+		r, leader := follows(t, noFSM{})
+		defer leader.closeNode()
+		local := localRaft{r}
 		for range 3 {
 			term := r.raft.CurrentTerm()
 			local.Campaign(term, 0)
@@ -30,7 +30,7 @@ func TestTransport_ForgettingTheLeaderCommitsNothing(t *testing.T) {
 		r, leader := follows(t, noFSM{})
 		leader.commit = 5
 		leader.appends(3, 1, 1, 20)()
-		r.transport.submit(localCommand{run: func() { r.transport.becomeFollower(3) }})
+		r.submit(localCommand{run: func() { r.becomeFollower(3) }})
 		synctest.Wait()
 		if _, id := r.raft.LeaderWithID(); id != "" || r.raft.CurrentTerm() != 3 || r.raft.CommitIndex() != 5 || r.raft.LastIndex() != 20 {
 			t.Errorf("leader %q, term %d, committed %d of %d", id, r.raft.CurrentTerm(), r.raft.CommitIndex(), r.raft.LastIndex())

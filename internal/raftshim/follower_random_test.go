@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"bytes"
@@ -75,19 +75,18 @@ func runHistory(seed uint64) error {
 type randomFollower struct {
 	rng       *rand.Rand
 	disk      *memoryDisk
-	replica   *Replica // nil while it is stopped
-	transport *raftTransport
+	transport *raftTransport // nil while it is stopped
 	leader    *scripted
 	fsm       *concatFSM
 	snapshots sync.WaitGroup
 }
 
 func (f *randomFollower) stop() {
-	if r := f.replica; r != nil {
-		f.replica = nil
+	if r := f.transport; r != nil {
+		f.transport = nil
 		f.snapshots.Wait()
 		_ = r.raft.Shutdown().Error()
-		f.transport.end()
+		r.end()
 		_ = r.cfg.Store.Close()
 	}
 }
@@ -104,21 +103,19 @@ func (f *randomFollower) restart() error {
 	}
 	f.leader, f.fsm = &scripted{sent: make(chan raft.RPC)}, &concatFSM{pause: time.Duration(f.rng.IntN(20)) * time.Millisecond}
 	_, f.leader.InmemTransport = raft.NewInmemTransport("a")
-	r := &Replica{log: hclog.NewNullLogger(), ctx: context.Background(), cfg: Config{
-		Self: "a", Store: store, Transport: f.leader, Failed: func(err error) { panic(err) },
-		Timeouts: Timeouts{Silence: time.Hour, Commit: time.Second},
-	}}
-	c := r.raftConfig()
+	r := newRaftTransport(Config{
+		Self: "a", Store: store, Transport: f.leader, Logger: hclog.NewNullLogger(), SilenceTimeout: time.Hour,
+		Failed: func(err error) { panic(err) }, Running: context.Background(),
+	})
+	c := raftConfig()
 	c.TrailingLogs = f.rng.Uint64N(6)
-	f.transport = newRaftTransport(r)
-	if err = bootstrap(c, store, f.leader, []string{"a", "b", "c"}); err == nil {
-		r.raft, err = raft.NewRaft(c, f.fsm, store.Logs, store.Stable, store.Snapshots, f.transport)
+	if err = Bootstrap(c, store, f.leader, voters("a", "b", "c")); err == nil {
+		err = r.startRaft(*c, f.fsm, store.Logs)
 	}
 	if err != nil {
 		return errors.Join(err, store.Close())
 	}
-	f.transport.start()
-	f.replica = r
+	f.transport = r
 	return nil
 }
 
@@ -127,7 +124,7 @@ func (f *randomFollower) deliver(m leaderMessage) bool { return f.leader.send(m(
 
 // step lets one random event happen to the leaders or to the follower.
 func (f *randomFollower) step(h *leaderHistory) error {
-	rng, node := f.rng, f.replica.raft
+	rng, node := f.rng, f.transport.raft
 	send := func(m leaderMessage) {
 		if h.sent = append(h.sent, m); rng.IntN(4) > 0 { // else it is delayed or lost
 			f.deliver(m)
@@ -191,7 +188,7 @@ func (f *randomFollower) matches(h *leaderHistory) error {
 	f.deliver(h.appendEntries(h.commit, 0))
 	synctest.Wait()
 	state, members := h.upTo(h.commit)
-	got, want := f.replica.Members().servers, raft.DecodeConfiguration(members.Data).Servers
+	got, want := f.transport.servers(), raft.DecodeConfiguration(members.Data).Servers
 	if !bytes.Equal(f.fsm.read(), state) || !slices.Equal(got, want) {
 		return fmt.Errorf("the follower ends with %v and\n%s\nwant %v and\n%s", got, f.fsm.read(), want, state)
 	}
@@ -211,7 +208,7 @@ type leaderHistory struct {
 type leaderMessage func() raft.RPC
 
 func newLeaderHistory(rng *rand.Rand) *leaderHistory {
-	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(Voters("a", "b", "c"))}
+	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(voters("a", "b", "c"))}
 	h := &leaderHistory{rng: rng, term: 1, commit: 1, logs: [][]*raft.Log{{{}, first}}}
 	h.elect()
 	return h
@@ -239,7 +236,7 @@ func (h *leaderHistory) add(kind raft.LogType) {
 	case raft.LogCommand:
 		e.Data = fmt.Appendf(nil, "%d/%d ", e.Index, e.Term)
 	case raft.LogConfiguration:
-		e.Data = raft.EncodeConfiguration(Voters("a", "b", fmt.Sprint(e.Index, "/", e.Term)))
+		e.Data = raft.EncodeConfiguration(voters("a", "b", fmt.Sprint(e.Index, "/", e.Term)))
 	}
 	h.logs[len(h.logs)-1] = append(h.log(), e)
 }

@@ -1,6 +1,7 @@
-package replica
+package raftshim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,20 +30,27 @@ type localCommand struct {
 type localRaft struct{ t *raftTransport }
 
 func (l localRaft) View() failover.View {
-	r := l.t.r
-	members := r.Members()
+	t := l.t
+	servers := t.servers()
 	// raft raises its term before it is elected, so a term that is read later is never too old for Leads.
-	leads := r.raft.State() == raft.Leader
+	leads := t.raft.State() == raft.Leader
 	v := failover.View{
-		Term: r.raft.CurrentTerm(), Stopping: r.cfg.Operating.Err() != nil,
-		Voters: members.VoterIDs(), Members: members.All(), Committed: r.raft.CommitIndex(),
+		Term: t.raft.CurrentTerm(), Stopping: t.cfg.Operating.Err() != nil,
+		Members: make([]string, len(servers)), Committed: t.raft.CommitIndex(),
 	}
-	v.Leads = leads && r.leadsIn(v.Term)
-	v.Log.Term, v.Log.Index = r.cfg.Store.Last()
+	for i, s := range servers {
+		v.Members[i] = string(s.ID)
+		if s.Suffrage == raft.Voter {
+			v.Voters = append(v.Voters, string(s.ID))
+		}
+	}
+	slices.Sort(v.Voters)
+	v.Leads = leads && t.leadsIn(v.Term)
+	v.Log.Term, v.Log.Index = t.cfg.Store.Last()
 	return v
 }
 
-func (l localRaft) Change() <-chan struct{} { return l.t.r.Change() }
+func (l localRaft) Change() <-chan struct{} { return l.t.cfg.Host.Change() }
 
 func (l localRaft) Campaign(term, above uint64) {
 	done := make(chan struct{})
@@ -57,10 +65,10 @@ func (l localRaft) Campaign(term, above uint64) {
 }
 
 func (l localRaft) ForgetLeader(term uint64) {
-	r := l.t.r
+	t := l.t
 	l.t.submit(localCommand{run: func() {
-		_, leader := r.raft.LeaderWithID()
-		if leader != "" && string(leader) != r.cfg.Self && r.detector.Silent() {
+		_, leader := t.raft.LeaderWithID()
+		if leader != "" && string(leader) != t.cfg.Self && t.detector.Silent() {
 			l.t.becomeFollower(term)
 		}
 	}})
@@ -68,7 +76,7 @@ func (l localRaft) ForgetLeader(term uint64) {
 
 func (l localRaft) StepDown(term uint64) {
 	l.t.submit(localCommand{run: func() {
-		if l.t.r.leadsIn(term) {
+		if l.t.leadsIn(term) {
 			l.t.becomeFollower(term)
 		}
 	}})
@@ -89,8 +97,8 @@ func (t *raftTransport) becomeFollower(term uint64) {
 
 // campaign starts an election in a term above both arguments, and waits until raft has stored its vote.
 func (t *raftTransport) campaign(term, above uint64) {
-	state := t.r.raft.State()
-	if state == raft.Leader || t.r.raft.CurrentTerm() != term {
+	state := t.raft.State()
+	if state == raft.Leader || t.raft.CurrentTerm() != term {
 		return
 	}
 	if state == raft.Candidate { // which ignores TimeoutNow, and leaves that state only for a higher term
@@ -108,19 +116,19 @@ func (t *raftTransport) campaign(term, above uint64) {
 func (t *raftTransport) acceptTransfer(rpc raft.RPC, q *raft.TimeoutNowRequest) raft.RPC {
 	return raft.RPC{Command: localCommand{run: func() {
 		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: anonymous}, nil)
-		if _, leader := t.r.raft.LeaderWithID(); string(leader) != string(q.ID) {
+		if _, leader := t.raft.LeaderWithID(); string(leader) != string(q.ID) {
 			return
 		}
-		stored := t.r.detector.Voting(t.r.cfg.Self)
-		t.campaign(t.r.raft.CurrentTerm(), 0)
+		stored := t.detector.Voting(t.cfg.Self)
+		t.campaign(t.raft.CurrentTerm(), 0)
 		stored(true)
 	}}}
 }
 
 // answerPreVote responds with the failure detector's decision, and with this server's own term.
 func (t *raftTransport) answerPreVote(rpc raft.RPC, q *raft.RequestPreVoteRequest) {
-	granted := t.r.detector.PreVote(string(q.ID), q.Term, failover.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
-	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: anonymous, Term: t.r.raft.CurrentTerm(), Granted: granted}, nil)
+	granted := t.detector.PreVote(string(q.ID), q.Term, failover.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
+	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: anonymous, Term: t.raft.CurrentTerm(), Granted: granted}, nil)
 }
 
 // deliverVote passes a vote request to raft, and reports whether raft can go on.
@@ -130,7 +138,7 @@ func (t *raftTransport) answerPreVote(rpc raft.RPC, q *raft.RequestPreVoteReques
 // term and log alone (Ongaro's dissertation, 4.2.2), so the request reaches raft without the candidate's
 // ID. raft remembers its vote by the address.
 func (t *raftTransport) deliverVote(rpc raft.RPC, q raft.RequestVoteRequest) bool {
-	stored := t.r.detector.Voting(string(q.ID))
+	stored := t.detector.Voting(string(q.ID))
 	q.ID = nil
 	a, ok := t.exchange(raft.RPC{Command: &q})
 	vote, _ := a.Response.(*raft.RequestVoteResponse)
@@ -152,10 +160,10 @@ func (t *raftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *
 		}
 		select {
 		case <-time.After(voteRetryPause):
-		case <-t.r.ctx.Done():
+		case <-t.cfg.Running.Done():
 			return err
 		}
-		if _, leader := t.r.raft.LeaderWithID(); leader != "" || t.r.raft.CurrentTerm() != q.Term || t.r.raft.State() != raft.Candidate {
+		if _, leader := t.raft.LeaderWithID(); leader != "" || t.raft.CurrentTerm() != q.Term || t.raft.State() != raft.Candidate {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"slices"
@@ -99,16 +99,16 @@ func (t *raftTransport) sendEarly(entries []*raft.Log) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.peers) == 0 || !t.r.leadsIn(entries[0].Term) { // the first holds while raft starts
+	if len(t.peers) == 0 || !t.leadsIn(entries[0].Term) { // the first holds while raft starts
 		return
 	}
-	for _, s := range t.r.Members().servers {
+	for _, s := range t.servers() {
 		f := t.peers[s.ID]
 		if f == nil || f.next == nil || s.Suffrage != raft.Voter || f.term != entries[0].Term || f.next.PrevLogEntry+1 != entries[0].Index {
 			continue
 		}
 		e := &earlyAppend{req: f.next, over: make(chan struct{})}
-		e.req.Entries, e.req.LeaderCommitIndex = entries, t.r.raft.CommitIndex()
+		e.req.Entries, e.req.LeaderCommitIndex = entries, t.raft.CommitIndex()
 		f.next, f.early = nil, e
 		t.work.Go(func() {
 			defer close(e.over)
@@ -149,7 +149,7 @@ func (t *raftTransport) sendInTurn(f *peer, req *raft.AppendEntriesRequest, res 
 	}
 	t.mu.Unlock()
 	if len(req.Entries) > 0 {
-		t.r.appends.Store(string(f.id), time.Since(began))
+		t.appends.Store(string(f.id), time.Since(began))
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"slices"
@@ -15,9 +15,8 @@ func settledPeer(t *testing.T, f func(trans *raftTransport, far *notingPeer, sen
 	synctest.Test(t, func(t *testing.T) {
 		r, far := leads(t), &notingPeer{}
 		defer func() { _ = r.raft.Shutdown().Error() }()
-		r.cfg.Transport = far
-		trans, term := newRaftTransport(r), r.raft.CurrentTerm()
-		close(trans.started)
+		r.Transport = far
+		trans, term := r, r.raft.CurrentTerm()
 		send := func(entries int) bool {
 			req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10, LeaderCommitIndex: 10}
 			for i := range uint64(entries) {
@@ -57,7 +56,7 @@ func TestTransport_RepeatsTheCommitIndexRarely(t *testing.T) {
 func TestTransport_ResendsTheCommitIndexToARestartedFollower(t *testing.T) {
 	settledPeer(t, func(trans *raftTransport, far *notingPeer, send func(int) bool) {
 		began := time.Now()
-		time.AfterFunc(time.Second, func() { trans.resendCommitIndex(trans.peer("a", trans.r.raft.CurrentTerm())) })
+		time.AfterFunc(time.Second, func() { trans.resendCommitIndex(trans.peer("a", trans.raft.CurrentTerm())) })
 		if !send(0) || len(far.sent) != 1 || time.Since(began) != time.Second {
 			t.Errorf("sent %v after %v, want one append after 1s", far.sent, time.Since(began))
 		}

@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"errors"
@@ -55,8 +55,8 @@ func TestTransport_SendsEarly(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, far := leads(t), &notingPeer{err: c.err}
 				defer func() { _ = r.raft.Shutdown().Error() }()
-				r.cfg.Transport = far
-				trans, term := newRaftTransport(r), r.raft.CurrentTerm()
+				r.Transport = far
+				trans, term := r, r.raft.CurrentTerm()
 				entries := []*raft.Log{{Index: 11, Term: term, Type: c.kind}, {Index: 12, Term: term}}
 				trans.accepted(trans.peer(c.to, term-c.earlier), &raft.AppendEntriesRequest{Term: term - c.earlier, PrevLogEntry: c.has})
 				trans.sendEarly(entries[:1])
@@ -77,8 +77,8 @@ func TestTransport_SendsNothingEarlyAfterAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, far := leads(t), &notingPeer{err: errors.New("it is down")}
 		defer func() { _ = r.raft.Shutdown().Error() }()
-		r.cfg.Transport = far
-		trans, term := newRaftTransport(r), r.raft.CurrentTerm()
+		r.Transport = far
+		trans, term := r, r.raft.CurrentTerm()
 		f, empty := trans.peer("a", term), &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10}
 		trans.accepted(f, empty)
 		_ = trans.sendOnce(f, empty, &raft.AppendEntriesResponse{})
@@ -104,8 +104,8 @@ func TestTransport_OneAppendAtATime(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := leads(t)
 			defer func() { _ = r.raft.Shutdown().Error() }()
-			r.cfg.Transport = slowPeer{}
-			trans, term, began := newRaftTransport(r), r.raft.CurrentTerm(), time.Now()
+			r.Transport = slowPeer{}
+			trans, term, began := r, r.raft.CurrentTerm(), time.Now()
 			f, empty := trans.peer("a", term), &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10}
 			trans.accepted(f, empty)
 			sends := []func(){

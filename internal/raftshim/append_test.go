@@ -1,4 +1,4 @@
-package replica
+package raftshim
 
 import (
 	"errors"
@@ -7,39 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-
-	_ "github.com/raftlease/raftlease/test/bubble"
 )
-
-type noFSM struct{}
-
-func (noFSM) Apply(*raft.Log) any                 { return nil }
-func (noFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
-func (noFSM) Restore(io.ReadCloser) error         { return nil }
-
-// leads returns the replica "a", the only voter, which leads "n1".
-func leads(t *testing.T) *Replica {
-	t.Helper()
-	c := raft.DefaultConfig()
-	c.LocalID, c.Logger = "a", hclog.NewNullLogger()
-	_, trans := raft.NewInmemTransport("a")
-	store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-	if err := raft.BootstrapCluster(c, store, store, snaps, trans, raft.Configuration{Servers: members("a", "n1")}); err != nil {
-		t.Fatal(err)
-	}
-	r := &Replica{ctx: t.Context(), changed: make(chan struct{})}
-	var err error
-	if r.raft, err = raft.NewRaft(c, noFSM{}, store, store, snaps, trans); err != nil {
-		t.Fatal(err)
-	}
-	<-r.raft.LeaderCh()
-	if err := r.raft.Barrier(0).Error(); err != nil {
-		t.Fatal(err)
-	}
-	return r
-}
 
 func TestReplica_AppendsWhenTheyAreDue(t *testing.T) {
 	change := func(ids ...string) []byte {
@@ -134,9 +103,8 @@ func TestReplica_SendsNothingBeforeAnAdditionHasCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := leads(t)
 		defer func() { _ = r.raft.Shutdown().Error() }()
-		r.cfg.Transport = snapshotPeer{}
-		trans, term := newRaftTransport(r), r.raft.CurrentTerm()
-		close(trans.started)
+		r.Transport = snapshotPeer{}
+		trans, term := r, r.raft.CurrentTerm()
 		for what, send := range map[string]func() error{
 			"committed entries": func() error {
 				return r.untilDue("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 1, Term: 1}}})

@@ -1,0 +1,31 @@
+package raftshim
+
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/raftstore"
+)
+
+// Bootstrap writes founders as the first configuration, unless it is empty or the store already has a log or a
+// snapshot. All founders must write the same configuration. Unlike raft.BootstrapCluster, Bootstrap can be repeated
+// after a crash.
+func Bootstrap(conf *raft.Config, disk *raftstore.Store, trans raft.Transport, founders raft.Configuration) error {
+	last, err := disk.Logs.LastIndex()
+	if err != nil || len(founders.Servers) == 0 || last > 0 {
+		return err
+	}
+	snaps, err := disk.Snapshots.List()
+	if err != nil || len(snaps) > 0 {
+		return err
+	}
+	// A crash in the middle of a bootstrap leaves a term without a log, which
+	// raft takes for state. This disk has not voted: raft has never run on it.
+	if has, err := disk.HasState(); err != nil {
+		return err
+	} else if has {
+		if err := disk.Stable.SetUint64([]byte("CurrentTerm"), 0); err != nil {
+			return err
+		}
+	}
+	return raft.BootstrapCluster(conf, disk.Logs, disk.Stable, disk.Snapshots, trans, founders)
+}

@@ -1,0 +1,28 @@
+// Package raftshim runs hashicorp/raft and corrects the library's behavior from the outside, by wrapping its transport
+// and its log store. docs/design/raft-workarounds.md lists each correction with its test. The package knows nothing of
+// leases or of request routing. Its comments call the library "raft" and the algorithm "Raft".
+//
+// # Terms
+//
+//   - An append is an AppendEntries request. A heartbeat is an append without entries, previous entry or commit index.
+//   - An early append carries new entries to a voter while the leader is still writing them to its own disk.
+//   - An idle append has no entries and repeats a commit index that the follower already has.
+//   - A synthetic message is a request or response that this package creates for the local raft. No peer has sent it.
+//   - A local command is a request of the failure detector, such as to start an election. It runs in order with the
+//     incoming messages.
+//
+// # Safety
+//
+// raft must never count an entry as stored on a follower that has not stored it, and must never commit an entry that
+// its leader has not committed. Therefore a synthetic response acknowledges only an append without entries (rule 20 of
+// docs/DESIGN.md), and a synthetic request carries no entries and no commit index (rule 21).
+//
+// # Files
+//
+//   - server.go is the interface, [Server], and bootstrap.go writes a new cluster's first configuration.
+//   - Incoming messages: transport.go queues them, and deliver.go adjusts them and passes them to raft.
+//   - Outgoing messages: append.go decides when a server may receive entries, parallel_append.go sends early appends,
+//     and idle.go holds back idle ones.
+//   - Elections: election.go connects package failover to the local raft, and remote.go to the other servers.
+//     transfer.go transfers leadership.
+package raftshim
