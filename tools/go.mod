@@ -9,6 +9,7 @@ tool (
 )
 
 require (
+	github.com/bufbuild/protocompile v0.14.1
 	golang.org/x/exp v0.0.0-20250911091902-df9299821621
 	golang.org/x/tools v0.51.0
 	google.golang.org/protobuf v1.36.12
