@@ -1,4 +1,4 @@
-# What people type. `make` alone checks and tests.
+# `make` alone runs the static checks and the quick tests.
 .PHONY: all generate check test test-all bench compare demo fuzz sim replay year operations mutants chaos drills hostile busy kubernetes kubernetes-random vuln model release pin compat install-check
 
 FUZZTIME ?= 30s
@@ -9,7 +9,7 @@ all: check test
 generate: ## protobuf code from proto/
 	tools/generate
 
-check: ## formatting, vet, staticcheck, generated code, modules, wording
+check: ## formatting, vet, staticcheck, generated code, modules, the CI workflow, wording
 	tools/check
 
 test: ## the quick tier, which needs only Go
@@ -46,8 +46,8 @@ kubernetes-random: ## OPERATIONS random operations on a real control plane, as r
 hostile: ## floods at full size against three local nodes; renewal p99 must stay under 500 ms
 	go test ./test/hostile -timeout 1h -v -hostile.full
 
-vuln: ## known vulnerabilities in what the module uses; asks vuln.go.dev
-	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+vuln: ## known vulnerabilities in the dependencies; needs access to vuln.go.dev
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./... ./cmd/raftlease/... $(patsubst %,./%/...,$(wildcard integration/*))
 
 drills: ## RUNS clusters lost under load and restored from a backup, and as many recovered from one disk
 	go test ./test/cluster -run TestDrill -timeout 4h -v -drill.runs=$(RUNS)
@@ -66,16 +66,16 @@ operations: ## real processes through STEPS ordinary operations in any order, fr
 	go test ./test/cluster -run 'TestBinary/operations' -timeout 4h -v -operations.steps=$(STEPS) -operations.seed=0 -operations.outages
 
 SEED ?= 1
-replay: ## RUNS simulated clusters from SEED on, each of which does the same again to the last event
+replay: ## RUNS simulated clusters from SEED on, on a deterministic runtime
 	go -C tools run ./replay -seed $(SEED) -runs $(RUNS)
 
-model: ## the models of leases (with spin) and of membership, also within wider bounds; tells what each mutant does
+model: ## the models of leases (with spin) and of membership, also within wider bounds; prints what each mutant does
 	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
 
 release: ## the command for all systems, with checksums and SBOM, in dist/
 	tools/release
 
-pin: ## make the installable modules require this commit's library, and commit; VERSION=v0.2.0 also tags a release
+pin: ## for maintainers, on main: make the installable modules require this commit's library, and commit; VERSION=v0.2.0 also tags a release
 	tools/pin $(VERSION)
 
 compat: ## the API, and upgrades of running clusters, against the released commits

@@ -1,0 +1,74 @@
+# The stages are defined in .ci/run, so that each job can be repeated locally.
+name: CI
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch: # runs the scheduled stages
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  pr:
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - run: .ci/run pr
+
+  main:
+    if: github.event_name == 'push'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: golang:1.26-bookworm
+      # The tests create network namespaces, mounts and cgroups, and wait for orphaned processes to end.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # for the released commits and the pins
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+      - run: git config --system --add safe.directory '*' # the checkout belongs to the runner's user
+      - run: .ci/run main
+
+  scheduled:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 130
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [hostile, mutants, fuzz, vuln]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true # vuln also reports on the standard library
+          cache-dependency-path: "**/go.sum"
+      - run: .ci/run ${{ matrix.stage }}
+      - uses: actions/upload-artifact@v4
+        if: failure() && matrix.stage == 'fuzz'
+        with:
+          name: fuzz-inputs
+          path: "**/testdata/fuzz"
