@@ -7,73 +7,73 @@ import (
 	"strings"
 )
 
-// Check holds g against the table and returns every broken rule, in the order
-// of the packages' paths, each with the chain of imports that breaks it.
-func Check(g Graph, rooms []Room) []string {
-	var broken []string
+// Check returns every violation of the rules in g, sorted by package. Each names the chain of
+// imports that causes it.
+func Check(g Graph, rules []ImportRule) []string {
+	var violations []string
 	for _, pkg := range slices.Sorted(maps.Keys(g)) {
 		if !within(pkg, module) {
 			continue
 		}
-		r := roomOf(pkg, rooms)
+		r := ruleFor(pkg, rules)
 		if r == nil {
-			broken = append(broken, fmt.Sprintf(
-				"room %s is not in the table: add it to Rooms with what it may import", relative(pkg)))
+			violations = append(violations, fmt.Sprintf(
+				"package %s has no rule: add it to ImportRules with what it may import", relative(pkg)))
 			continue
 		}
 		for _, imported := range g[pkg] {
-			if rule := r.breaks(imported, rooms); rule != "" {
-				broken = append(broken, rule+": "+arrows(pkg, imported))
+			if violation := r.violation(imported, rules); violation != "" {
+				violations = append(violations, violation+": "+formatChain(pkg, imported))
 			}
 		}
-		for _, never := range r.Never {
-			if way := g.chain(pkg, func(p string) bool { return within(p, never) }); way != nil {
-				broken = append(broken, fmt.Sprintf("room %s must never reach %s: %s", r.Path, never, arrows(way...)))
+		for _, forbidden := range r.Forbidden {
+			if chain := g.importChain(pkg, func(p string) bool { return within(p, forbidden) }); chain != nil {
+				violations = append(violations, fmt.Sprintf("%s must never reach %s: %s", r.Path, forbidden, formatChain(chain...)))
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// breaks names the rule that an import breaks, "" for none.
-func (r *Room) breaks(imported string, rooms []Room) string {
+// violation describes how an import violates r. It returns "" if the import is allowed.
+func (r *ImportRule) violation(imported string, rules []ImportRule) string {
 	switch {
 	case within(imported, module):
-		other := roomOf(imported, rooms)
+		other := ruleFor(imported, rules)
 		switch {
 		case other == nil:
-			return "" // reported as a package of its own
+			return "" // Check reports the missing rule
 		case other.Path == r.Path:
 			return ""
-		case other.Top:
-			return fmt.Sprintf("no room may import room %s", other.Path)
-		case slices.Contains(r.May, other.Path), slices.Contains(r.May, anyRoom):
+		case other.NotImportable:
+			return fmt.Sprintf("no package may import %s", other.Path)
+		case slices.Contains(r.Allowed, other.Path), slices.Contains(r.Allowed, anyPackage):
 			return ""
 		}
-		return fmt.Sprintf("room %s may not import room %s", r.Path, other.Path)
-	case standard(imported):
-		for _, not := range r.NotStd {
-			if within(imported, not) {
-				return fmt.Sprintf("room %s may not import %s", r.Path, not)
+		return fmt.Sprintf("%s may not import %s", r.Path, other.Path)
+	case isStandard(imported):
+		for _, forbidden := range r.ForbiddenStd {
+			if within(imported, forbidden) {
+				return fmt.Sprintf("%s may not import %s", r.Path, forbidden)
 			}
 		}
 		return ""
 	}
-	for _, may := range r.May {
-		if may == anyModule || within(imported, may) {
+	for _, allowed := range r.Allowed {
+		if allowed == anyModule || within(imported, allowed) {
 			return ""
 		}
 	}
-	return fmt.Sprintf("room %s may not import module of %s", r.Path, imported)
+	return fmt.Sprintf("%s may not import the module of %s", r.Path, imported)
 }
 
-// roomOf returns the room that has the package, the one with the longest path.
-func roomOf(pkg string, rooms []Room) *Room {
+// ruleFor returns the most specific rule that covers pkg, or nil.
+func ruleFor(pkg string, rules []ImportRule) *ImportRule {
 	path := relative(pkg)
-	var best *Room
-	for i := range rooms {
-		r := &rooms[i]
-		if path != r.Path && !(r.Tree && within(path, r.Path)) {
+	var best *ImportRule
+	for i := range rules {
+		r := &rules[i]
+		if path != r.Path && !(r.Recursive && within(path, r.Path)) {
 			continue
 		}
 		if best == nil || len(r.Path) > len(best.Path) {
@@ -83,7 +83,7 @@ func roomOf(pkg string, rooms []Room) *Room {
 	return best
 }
 
-// relative returns the path of a package of the module as the table has it.
+// relative returns the path of pkg relative to the module.
 func relative(pkg string) string {
 	if pkg == module {
 		return "."
@@ -91,4 +91,4 @@ func relative(pkg string) string {
 	return strings.TrimPrefix(pkg, module+"/")
 }
 
-func arrows(chain ...string) string { return strings.Join(chain, " → ") }
+func formatChain(chain ...string) string { return strings.Join(chain, " → ") }

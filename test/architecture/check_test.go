@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// sound is a graph that breaks no rule.
-var sound = Graph{
+// validGraph violates no rule.
+var validGraph = Graph{
 	module:                       {"fmt", module + "/transport", module + "/internal/granter", module + "/lease", raft, hclog},
 	module + "/cmd/raftlease":    {module, module + "/client", "github.com/spf13/cobra"},
 	module + "/cmd/raftlease/ui": {"net/http"},
@@ -28,84 +28,84 @@ var sound = Graph{
 	"example.com/harness/assert": {"testing"},
 }
 
-func TestCheck_PassesASoundGraph(t *testing.T) {
-	for _, rule := range Check(sound, Rooms) {
+func TestCheck_AcceptsValidGraph(t *testing.T) {
+	for _, rule := range Check(validGraph, ImportRules) {
 		t.Error(rule)
 	}
 }
 
 func TestCheck_NamesTheRuleAndTheChain(t *testing.T) {
 	for name, c := range map[string]struct {
-		pkg, imports string // the import that is added, relative to the module where it is of it
+		pkg, imports string // the import that is added; pkg is relative to the module
 		want         string // "~" stands for the module
 	}{
 		"an import upward": {
 			"/lease", module + "/transport",
-			"room lease may not import room transport: ~/lease → ~/transport",
+			"lease may not import transport: ~/lease → ~/transport",
 		},
 		"an import of the root": {
 			"/transport", module,
-			"room transport may not import room .: ~/transport → ~",
+			"transport may not import .: ~/transport → ~",
 		},
-		"an import beside": {
+		"an import of a sibling": {
 			"/transport", module + "/lease",
-			"room transport may not import room lease: ~/transport → ~/lease",
+			"transport may not import lease: ~/transport → ~/lease",
 		},
-		"a room above all, even where any room is allowed": {
+		"a NotImportable package, even with anyPackage": {
 			"/test/cluster", module + "/cmd/raftlease/ui",
-			"no room may import room cmd/raftlease: ~/test/cluster → ~/cmd/raftlease/ui",
+			"no package may import cmd/raftlease: ~/test/cluster → ~/cmd/raftlease/ui",
 		},
-		"a module that is not in the room's list": {
+		"a module that is not in the allowed list": {
 			"/internal/granter", "go.uber.org/zap",
-			"room internal/granter may not import module of go.uber.org/zap: ~/internal/granter → go.uber.org/zap",
+			"internal/granter may not import the module of go.uber.org/zap: ~/internal/granter → go.uber.org/zap",
 		},
 		"a module that only begins like one in the list": {
 			"/internal/clock", unix + "x",
-			"room internal/clock may not import module of golang.org/x/sys/unixx",
+			"internal/clock may not import the module of golang.org/x/sys/unixx",
 		},
-		"chance in the pure machine": {
+		"randomness in the state machine": {
 			"/internal/state", "math/rand/v2",
-			"room internal/state may not import math/rand: ~/internal/state → math/rand/v2",
+			"internal/state may not import math/rand: ~/internal/state → math/rand/v2",
 		},
-		"raft in the pure machine": {
+		"raft in the state machine": {
 			"/internal/state", raft,
-			"room internal/state must never reach github.com/hashicorp/raft: ~/internal/state → github.com/hashicorp/raft",
+			"internal/state must never reach github.com/hashicorp/raft: ~/internal/state → github.com/hashicorp/raft",
 		},
-		"a clock in the pure machine, by way of the vocabulary": {
+		"a clock in the state machine, through package lease": {
 			"/internal/state", module + "/lease",
-			"room internal/state must never reach ~/internal/clock: ~/internal/state → ~/lease → ~/internal/clock",
+			"internal/state must never reach ~/internal/clock: ~/internal/state → ~/lease → ~/internal/clock",
 		},
-		"a test library in a library, by way of another module": {
+		"a test library in a library, through another module": {
 			"", "example.com/harness",
-			"room . must never reach testing: ~ → example.com/harness → example.com/harness/assert → testing",
+			". must never reach testing: ~ → example.com/harness → example.com/harness/assert → testing",
 		},
-		"a test library in a library, by way of a room": {
+		"a test library in a library, through one of our packages": {
 			"/client", module + "/lease/leasetest",
-			"room client must never reach testing: ~/client → ~/lease/leasetest → testing",
+			"client must never reach testing: ~/client → ~/lease/leasetest → testing",
 		},
-		"a command line in a library": {
+		"a CLI library in a library": {
 			"/transport", "github.com/spf13/cobra",
-			"room transport must never reach github.com/spf13: ~/transport → github.com/spf13/cobra",
+			"transport must never reach github.com/spf13: ~/transport → github.com/spf13/cobra",
 		},
 		"raft in the client": {
 			"/transport/rpc", raft,
-			"room client must never reach github.com/hashicorp/raft: ~/client → ~/transport/rpc → github.com/hashicorp/raft",
+			"client must never reach github.com/hashicorp/raft: ~/client → ~/transport/rpc → github.com/hashicorp/raft",
 		},
-		"a room that nobody has put into the table": {
+		"a package without a rule": {
 			"/internal/util", "fmt",
-			"room internal/util is not in the table: add it to Rooms",
+			"package internal/util has no rule: add it to ImportRules",
 		},
-		"a package below a room that is no tree": {
+		"a package below a rule that is not recursive": {
 			"/lease/helper", "fmt",
-			"room lease/helper is not in the table: add it to Rooms",
+			"package lease/helper has no rule: add it to ImportRules",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := maps.Clone(sound)
+			g := maps.Clone(validGraph)
 			pkg := module + c.pkg
 			g[pkg] = append(g[pkg][:len(g[pkg]):len(g[pkg])], c.imports)
 			want := strings.ReplaceAll(c.want, "~", module)
-			broken := Check(g, Rooms)
+			broken := Check(g, ImportRules)
 			for _, rule := range broken {
 				if strings.HasPrefix(rule, want) {
 					return

@@ -1,8 +1,6 @@
-// Package architecture keeps the rooms of raftlease apart: a table says which
-// room may import what, and the tests hold the import graph of the library and the command
-// against it, for every system that is built for.
+// Package architecture enforces the layering of raftlease. A table lists what each package may import, and
+// the tests compare it with the import graph of the library and the command, on every supported system.
+// Imports of test files are ignored, because they never reach a user's binary.
 //
-// It promises that a rule which is broken is named together with the chain of
-// imports that breaks it, and that a new room is noticed. It looks at imports of
-// non-test files only: what a test uses never reaches a user's binary.
+// Further tests check an embedding service's dependencies, and the links, tests and code that the manual cites.
 package architecture

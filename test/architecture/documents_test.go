@@ -11,18 +11,18 @@ import (
 )
 
 var (
-	citedTest  = regexp.MustCompile(`\b(?:Test|Fuzz|Example|Benchmark)[A-Z]\w*_?\w*\b`)
-	writtenOne = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example|Benchmark)\w*)\(`)
-	linked     = regexp.MustCompile(`\]\(([^)]+)\)`)
-	goBlock    = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
-	indent     = regexp.MustCompile(`(?m)^[ \t]+`)
+	citedTest       = regexp.MustCompile(`\b(?:Test|Fuzz|Example|Benchmark)[A-Z]\w*_?\w*\b`)
+	testDeclaration = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example|Benchmark)\w*)\(`)
+	markdownLink    = regexp.MustCompile(`\]\(([^)]+)\)`)
+	goBlock         = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
+	indent          = regexp.MustCompile(`(?m)^[ \t]+`)
 )
 
-// What a document cites as the proof of a promise has to be there.
+// A test that the manual cites as evidence must exist.
 func TestDocuments_CiteTestsThatExist(t *testing.T) {
 	written := map[string]bool{}
 	for _, source := range readAll(t, "_test.go") {
-		for _, m := range writtenOne.FindAllStringSubmatch(source, -1) {
+		for _, m := range testDeclaration.FindAllStringSubmatch(source, -1) {
 			written[m[1]] = true
 		}
 	}
@@ -41,7 +41,7 @@ func TestDocuments_CiteTestsThatExist(t *testing.T) {
 
 func TestDocuments_LinkToFilesThatExist(t *testing.T) {
 	for path, text := range readAll(t, ".md") {
-		for _, m := range linked.FindAllStringSubmatch(text, -1) {
+		for _, m := range markdownLink.FindAllStringSubmatch(text, -1) {
 			target, _, _ := strings.Cut(m[1], "#")
 			if target == "" || strings.Contains(target, "://") {
 				continue
@@ -53,9 +53,9 @@ func TestDocuments_LinkToFilesThatExist(t *testing.T) {
 	}
 }
 
-// The Go code of a document is text of a test or an example, so it compiles, and most
-// of it runs. The commands of documents are run by cmd/raftlease.
-func TestDocuments_GoCodeIsThatOfATest(t *testing.T) {
+// Each Go block in the manual is copied from a test or an example, so it compiles, and most blocks
+// run. The tests of cmd/raftlease run the manual's shell commands.
+func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	var sources []string
 	for _, source := range readAll(t, "_test.go") {
 		sources = append(sources, indent.ReplaceAllString(source, ""))
@@ -75,8 +75,7 @@ func TestDocuments_GoCodeIsThatOfATest(t *testing.T) {
 	}
 }
 
-// readAll returns the contents of all files of the module whose names end so, by
-// path.
+// readAll returns the contents of all files in the repository whose names end in suffix, by path.
 func readAll(t testing.TB, suffix string) map[string]string {
 	t.Helper()
 	files := map[string]string{}

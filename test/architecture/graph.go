@@ -16,16 +16,16 @@ import (
 // paths.
 type Graph map[string][]string
 
-// Load returns the graph of all packages of the library and the command, from the root dir of the tree, and of everything
-// they need, as they are built for the operating system goos.
+// Load returns the graph of the library, the command and their dependencies for the operating system goos.
+// dir is the root of the repository.
 func Load(dir, goos string) (Graph, error) {
 	cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports", "./...", "./cmd/raftlease/...")
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GOOS="+goos, "CGO_ENABLED=0")
-	var out, problems bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &problems
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("go list for %s: %w\n%s", goos, err, problems.Bytes())
+		return nil, fmt.Errorf("go list for %s: %w\n%s", goos, err, stderr.Bytes())
 	}
 	g := Graph{}
 	for d := json.NewDecoder(&out); ; {
@@ -43,26 +43,25 @@ func Load(dir, goos string) (Graph, error) {
 	}
 }
 
-// chain returns the shortest way over imports from one package to one that
-// matches, nil when there is none. Known imports of other modules are not
-// followed.
-func (g Graph) chain(from string, matches func(string) bool) []string {
-	before := map[string]string{from: ""}
+// importChain returns the shortest chain of imports from a package to one that matches, or nil.
+// It does not follow ignoredImports.
+func (g Graph) importChain(from string, matches func(string) bool) []string {
+	importer := map[string]string{from: ""}
 	for queue := []string{from}; len(queue) > 0; queue = queue[1:] {
-		at := queue[0]
-		if at != from && matches(at) {
-			var way []string
-			for ; at != ""; at = before[at] {
-				way = append(way, at)
+		pkg := queue[0]
+		if pkg != from && matches(pkg) {
+			var path []string
+			for ; pkg != ""; pkg = importer[pkg] {
+				path = append(path, pkg)
 			}
-			slices.Reverse(way)
-			return way
+			slices.Reverse(path)
+			return path
 		}
-		for _, next := range g[at] {
-			if _, seen := before[next]; seen || upstream[[2]string{at, next}] != "" {
+		for _, next := range g[pkg] {
+			if _, seen := importer[next]; seen || ignoredImports[[2]string{pkg, next}] != "" {
 				continue
 			}
-			before[next] = at
+			importer[next] = pkg
 			queue = append(queue, next)
 		}
 	}
@@ -72,8 +71,8 @@ func (g Graph) chain(from string, matches func(string) bool) []string {
 // within reports whether path is the package root or one below it.
 func within(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
 
-// standard reports whether path is of the standard library.
-func standard(path string) bool {
+// isStandard reports whether path is in the standard library.
+func isStandard(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return !strings.Contains(first, ".")
 }

@@ -14,16 +14,16 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write what a service gets today to testdata/service.txt")
+var update = flag.Bool("update", false, "write the service's current dependencies to testdata/service.txt")
 
-// What a service may get besides the modules of testdata/service.txt.
+// Limits on an embedding service, in addition to the modules in testdata/service.txt.
 const (
 	maxPackages = 275      // compiled, from other modules and the standard library
 	maxBytes    = 15200000 // of the program, stripped, for linux/amd64; it has 14.8 million, 0.6 of them for TLS
 )
 
-// embedding is a plain service.
-const embedding = `package main
+// serviceSource is the smallest service that embeds a node.
+const serviceSource = `package main
 
 import (
 	"context"
@@ -42,19 +42,19 @@ func main() {
 }
 `
 
-// A service that embeds a node gets few modules, and none that it has no use for. The table
-// has all that "go list -m all" then names, with their lines in go.sum and their packages
-// that are compiled. To take what has changed: go test ./test/architecture -run Service -update
-func TestService_GetsWhatTheTableSays(t *testing.T) {
+// Embedding a node must add few dependencies to a service. The golden file lists every module that
+// "go list -m all" prints, with its number of lines in go.sum and of compiled packages.
+// To accept a change: go test ./test/architecture -run Service -update
+func TestService_DependenciesMatchGoldenFile(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	readFolders(t, "../..")
+	invalidateCacheOnChange(t, "../..")
 	s := newService(t)
 	modules := s.modules()
 	if *update {
-		if err := os.WriteFile("testdata/service.txt", []byte(table(modules)), 0o600); err != nil {
+		if err := os.WriteFile("testdata/service.txt", []byte(formatModules(modules)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -62,22 +62,22 @@ func TestService_GetsWhatTheTableSays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	was := map[string]string{}
+	recorded := map[string]string{}
 	for line := range strings.Lines(string(b)) {
-		was[strings.Fields(line)[0]] = line
+		recorded[strings.Fields(line)[0]] = line
 	}
 	for _, path := range slices.Sorted(maps.Keys(modules)) {
-		switch line := modules[path].line(path); was[path] {
+		switch line := modules[path].line(path); recorded[path] {
 		case line:
 		case "":
-			t.Errorf("a service gets another module, %s, by %s", path, s.way(path, modules[path]))
+			t.Errorf("a service depends on the new module %s, through %s", path, s.dependencyChain(path, modules[path]))
 		default:
-			t.Errorf("a service gets another part of a module, by %s:\n  now %s  was %s", s.way(path, modules[path]), line, was[path])
+			t.Errorf("a service uses a different part of a module, through %s:\n  now %s  was %s", s.dependencyChain(path, modules[path]), line, recorded[path])
 		}
-		delete(was, path)
+		delete(recorded, path)
 	}
-	for path := range was {
-		t.Errorf("a service does not get %s any more: run this test with -update", path)
+	for path := range recorded {
+		t.Errorf("a service does not depend on %s: run this test with -update", path)
 	}
 
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.imports)), func(path string) bool { return s.module[path] == module })
@@ -94,7 +94,7 @@ type service struct {
 	t       testing.TB
 	dir     string
 	imports Graph             // of packages
-	module  map[string]string // of each package that is not of the standard library
+	module  map[string]string // of each package that is not in the standard library
 }
 
 func newService(t testing.TB) *service {
@@ -105,7 +105,7 @@ func newService(t testing.TB) *service {
 	}
 	s := &service{t: t, dir: t.TempDir(), imports: Graph{}, module: map[string]string{}}
 	for name, text := range map[string]string{
-		"main.go": embedding,
+		"main.go": serviceSource,
 		"go.mod":  fmt.Sprintf("module service\n\ngo 1.26.0\n\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, root),
 	} {
 		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
@@ -129,22 +129,22 @@ func (s *service) run(args ...string) []string {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), "GOWORK=off")
-	var out, problems bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &problems
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		s.t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, problems.Bytes())
+		s.t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, stderr.Bytes())
 	}
 	return strings.Split(strings.TrimSpace(out.String()), "\n")
 }
 
-// part is what a service gets of a module: lines in go.sum, and packages.
-type part struct{ sums, packages int }
+// moduleUsage counts a module's lines in the service's go.sum, and its compiled packages.
+type moduleUsage struct{ sums, packages int }
 
-func (p part) line(path string) string {
+func (p moduleUsage) line(path string) string {
 	return fmt.Sprintf("%-55s %d in go.sum, %2d packages\n", path, p.sums, p.packages)
 }
 
-func table(modules map[string]part) string {
+func formatModules(modules map[string]moduleUsage) string {
 	var b strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(modules)) {
 		b.WriteString(modules[path].line(path))
@@ -152,12 +152,12 @@ func table(modules map[string]part) string {
 	return b.String()
 }
 
-// modules returns what the service gets of other modules than the library.
-func (s *service) modules() map[string]part {
+// modules returns the usage of every module other than the library.
+func (s *service) modules() map[string]moduleUsage {
 	s.t.Helper()
-	parts := map[string]part{}
+	parts := map[string]moduleUsage{}
 	for _, path := range s.run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
-		parts[path] = part{}
+		parts[path] = moduleUsage{}
 	}
 	sums, err := os.ReadFile(filepath.Join(s.dir, "go.sum"))
 	if err != nil {
@@ -179,17 +179,17 @@ func (s *service) modules() map[string]part {
 	return parts
 }
 
-// way returns how a module comes into the service: by imports, or by what modules require.
-func (s *service) way(path string, p part) string {
+// dependencyChain returns the imports or module requirements through which the service depends on a module.
+func (s *service) dependencyChain(path string, p moduleUsage) string {
 	if p.packages > 0 {
-		return "imports: " + arrows(s.imports.chain("service", func(pkg string) bool { return s.module[pkg] == path })...)
+		return "imports: " + formatChain(s.imports.importChain("service", func(pkg string) bool { return s.module[pkg] == path })...)
 	}
 	requires := Graph{}
 	for _, line := range s.run("mod", "graph") {
 		from, to, _ := strings.Cut(line, " ")
 		requires[from] = append(requires[from], to)
 	}
-	return "requirements: " + arrows(requires.chain("service", func(m string) bool { return strings.HasPrefix(m, path+"@") })...)
+	return "requirements: " + formatChain(requires.importChain("service", func(m string) bool { return strings.HasPrefix(m, path+"@") })...)
 }
 
 // size returns the length of the program in bytes.

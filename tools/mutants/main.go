@@ -1,6 +1,6 @@
-// Command mutants tests the tests: it leaves out one rule of docs/DESIGN.md,
-// section 8, after another, and demands that simulated clusters or a test notice. A
-// rule that nobody misses is either not needed or not tested.
+// Command mutants tests the tests. It removes each rule of docs/DESIGN.md, section 8, from the code in
+// turn, and requires that a simulation or a test fails. If none does, the rule is either
+// unnecessary or untested.
 //
 //	go -C tools run ./mutants
 //	go -C tools run ./mutants -rule 13 -runs 1000
@@ -26,11 +26,11 @@ import (
 	"github.com/raftlease/raftlease/tools/overlay"
 )
 
-const limit = time.Hour // for the tests of one rule
+const ruleTimeout = time.Hour // for the tests of one rule
 
 var (
-	only = flag.Int("rule", 0, "leave out this rule alone")
-	runs = flag.Int("runs", 400, "simulated clusters, from seed 1 on, after which a missing rule counts as unnoticed")
+	onlyRule = flag.Int("rule", 0, "remove only this rule")
+	runs     = flag.Int("runs", 400, "simulated clusters, from seed 1 on, after which a missing rule counts as unnoticed")
 )
 
 func main() {
@@ -55,15 +55,15 @@ func run(ctx context.Context) error {
 	var mu sync.Mutex
 	var errs []error
 	tried := 0
-	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
+	workers := make(chan struct{}, runtime.GOMAXPROCS(0))
 	for _, m := range mutants {
-		if *only != 0 && *only != m.rule {
+		if *onlyRule != 0 && *onlyRule != m.rule {
 			continue
 		}
 		tried++
-		slots <- struct{}{}
+		workers <- struct{}{}
 		work.Go(func() {
-			defer func() { <-slots }()
+			defer func() { <-workers }()
 			began := time.Now()
 			verdict, err := t.try(ctx, m)
 			mu.Lock()
@@ -77,19 +77,18 @@ func run(ctx context.Context) error {
 	}
 	work.Wait()
 	if tried == 0 {
-		return fmt.Errorf("no rule %d can be left out: see tools/mutants/rules.go", *only)
+		return fmt.Errorf("no rule %d can be removed: see tools/mutants/rules.go", *onlyRule)
 	}
 	return errors.Join(errs...)
 }
 
-// tester runs tests without a rule, and with it.
+// tester runs tests on the mutated and on the intact code.
 type tester struct {
 	dir    string
 	intact func() (string, error) // the binary of the simulation with all rules
 }
 
-// try returns what noticed that the rule of m is missing. That does not count if the
-// same fails with the rule.
+// try returns the test or seed that detects m. A seed does not count if it also fails on the intact code.
 func (t tester) try(ctx context.Context, m mutant) (string, error) {
 	binary, err := build(ctx, t.dir, m)
 	if err != nil {
@@ -100,9 +99,9 @@ func (t tester) try(ctx context.Context, m mutant) (string, error) {
 		if err == nil && strings.Contains(out, "--- FAIL: "+m.test) && !strings.Contains(out, "\npanic: ") {
 			return m.test, nil
 		}
-		return "", unnoticed(out, err)
+		return "", survivorError(out, err)
 	}
-	seed, objection, err := firstObjection(*runs, func(from, runs int) (string, error) { return simulate(ctx, m, binary, from, runs) })
+	seed, violation, err := firstViolation(*runs, func(from, runs int) (string, error) { return simulate(ctx, m, binary, from, runs) })
 	if err != nil {
 		return "", err
 	}
@@ -112,21 +111,21 @@ func (t tester) try(ctx context.Context, m mutant) (string, error) {
 	}
 	out, err := simulate(ctx, m, intact, seed, 1)
 	if err != nil {
-		return "", unnoticed(out, err)
+		return "", survivorError(out, err)
 	}
-	if failure.MatchString(out) {
-		return "", fmt.Errorf("seed %d fails with the rule, too, so mend that first:\n%s", seed, out)
+	if failureLine.MatchString(out) {
+		return "", fmt.Errorf("seed %d fails with the rule, too, so fix that first:\n%s", seed, out)
 	}
-	return fmt.Sprintf("seed %d: %s", seed, objection), nil
+	return fmt.Sprintf("seed %d: %s", seed, violation), nil
 }
 
-// firstObjection returns the first seed up to last at which an oracle objects. A history that is
-// undecided ends the simulation too, but shows nothing: it goes on with the next seed.
-func firstObjection(last int, simulate func(from, runs int) (string, error)) (seed int, objection string, err error) {
+// firstViolation returns the first seed up to last for which a check of the simulation fails. A history
+// whose linearizability check times out also ends the simulation, but is no violation, so the search continues.
+func firstViolation(last int, simulate func(from, runs int) (string, error)) (seed int, violation string, err error) {
 	var out string
 	for seed < last {
 		out, err = simulate(seed+1, last-seed)
-		failures := failure.FindAllStringSubmatch(out, -1)
+		failures := failureLine.FindAllStringSubmatch(out, -1)
 		if err != nil || failures == nil {
 			break
 		}
@@ -136,42 +135,42 @@ func firstObjection(last int, simulate func(from, runs int) (string, error)) (se
 			}
 		}
 	}
-	return 0, "", unnoticed(out, err)
+	return 0, "", survivorError(out, err)
 }
 
-// failure is what an oracle of the simulation says of a run that fails.
-var failure = regexp.MustCompile(`seed (\d+): .* operations: (.*)`)
+// failureLine matches the line that the simulation prints for a failed run.
+var failureLine = regexp.MustCompile(`seed (\d+): .* operations: (.*)`)
 
-func unnoticed(out string, err error) error {
+func survivorError(out string, err error) error {
 	if err != nil {
-		return fmt.Errorf("the tests did not come to an end: %w\n%s", err, out)
+		return fmt.Errorf("the tests did not finish: %w\n%s", err, out)
 	}
 	return fmt.Errorf("no test and no oracle noticed that it is missing:\n%s", out)
 }
 
-// build returns the test binary of m's room without m's rule.
+// build returns the test binary of m's package without m's rule.
 func build(ctx context.Context, dir string, m mutant) (string, error) {
 	dir = filepath.Join(dir, fmt.Sprint(m.rule))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return "", err
 	}
-	root, err := filepath.Abs("..") // of the tools
+	root, err := filepath.Abs("..") // the working directory is tools/
 	if err != nil {
 		return "", err
 	}
-	return overlay.BuildTests(ctx, dir, m.where(), root, m.patches)
+	return overlay.BuildTests(ctx, dir, m.testPackage(), root, m.patches)
 }
 
 func simulate(ctx context.Context, m mutant, binary string, seed, runs int) (string, error) {
 	return test(ctx, m, binary, "-test.run=^TestSimulation$", fmt.Sprint("-sim.seed=", seed), fmt.Sprint("-sim.runs=", runs), "-sim.faults="+m.faults)
 }
 
-// test returns what the tests print. That they fail is no error.
+// test runs the binary and returns its output. A failing test is not an error.
 func test(ctx context.Context, m mutant, binary string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, ruleTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append(args, "-test.timeout=0")...)
-	cmd.Dir = filepath.Join("..", m.where())
+	cmd.Dir = filepath.Join("..", m.testPackage())
 	out, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && ctx.Err() == nil {
 		err = nil

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestFirstObjection_IsNoUndecidedHistory(t *testing.T) {
+func TestFirstViolation_SkipsUndecidedHistories(t *testing.T) {
 	const undecided = "seed 3: 2 holds, 9 operations: history of 5 operations of \"x\": undecided after 30s\n"
 	for _, c := range []struct {
 		from map[int]string // what the simulation prints, by its first seed
@@ -12,7 +12,7 @@ func TestFirstObjection_IsNoUndecidedHistory(t *testing.T) {
 		{map[int]string{1: undecided, 4: "seed 7: 2 holds, 9 operations: overlap\n"}, 7},
 		{map[int]string{1: undecided + "seed 3: 2 holds, 9 operations: overlap\n"}, 3},
 	} {
-		seed, _, err := firstObjection(10, func(from, _ int) (string, error) { return c.from[from], nil })
+		seed, _, err := firstViolation(10, func(from, _ int) (string, error) { return c.from[from], nil })
 		if seed != c.want || (err != nil) != (c.want == 0) {
 			t.Errorf("%v: seed %d, %v, want seed %d", c.from, seed, err, c.want)
 		}

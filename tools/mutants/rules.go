@@ -2,26 +2,26 @@ package main
 
 import "github.com/raftlease/raftlease/tools/overlay"
 
-// mutant leaves out one rule of docs/DESIGN.md, section 8.
+// mutant removes one rule of docs/DESIGN.md, section 8.
 type mutant struct {
 	rule int
 
-	// faults are the kinds that bring the missing rule to light soonest in simulated
-	// clusters; empty for all kinds.
+	// faults lists the kinds of simulated faults that expose the missing rule soonest.
+	// Empty means all kinds.
 	faults string
-	// test is run instead of simulated clusters, which would need hundreds of runs or
-	// more to notice this one. It is in room.
-	test, room string
+	// test, in package pkg, runs instead of the simulation if that would need hundreds of runs
+	// to detect the mutant.
+	test, pkg string
 
 	patches []overlay.Patch
 }
 
-// where is the room of the tests.
-func (m mutant) where() string {
+// testPackage returns the package whose tests must detect m.
+func (m mutant) testPackage() string {
 	if m.test == "" {
 		return "test/cluster"
 	}
-	return m.room
+	return m.pkg
 }
 
 func patch(file, old, new string) overlay.Patch { return overlay.Patch{File: file, Old: old, New: new} }
@@ -42,7 +42,7 @@ var mutants = []mutant{
 		patch("internal/granter/renew.go", "case s.ending:", "case false:"),
 		patch("internal/granter/renew.go", " || s.ending {", " {"),
 	}},
-	// The rule is kept twice, since the deadline moves before the round as well.
+	// The code enforces this rule twice, because the deadline also moves before the quorum check.
 	{rule: 5, patches: []overlay.Patch{
 		patch("internal/granter/renew.go", "\tif c.TTL <= longestTTL {\n\t\ts.extend(g.cfg.Clock(), c.TTL)\n\t}\n", "\tsent := g.cfg.Clock()\n"),
 		patch("internal/granter/renew.go", "!s.is(c.Owner, token) || s.ending {\n\t\t\tc.fail(errChanged) // it was released, broken or expired during the round (rule 5)\n\t\t\treturn\n", "s.is(c.Owner, token) {\n\t\t\ts.extend(sent, c.TTL)\n"),
@@ -53,7 +53,7 @@ var mutants = []mutant{
 	{rule: 7, patches: []overlay.Patch{
 		patch("lease/grant.go", "const MaxDrift = 0.001", "const MaxDrift = 0"),
 	}},
-	// As on systems whose first clock stands still in a suspend.
+	// This simulates a system whose monotonic clock stops during a suspend.
 	{rule: 8, patches: []overlay.Patch{
 		patch("internal/clock/holder.go", "r.Boot-earlier.Boot, r.Wall-earlier.Wall,", "r.Boot-earlier.Boot,"),
 	}},
@@ -64,60 +64,60 @@ var mutants = []mutant{
 		patch("internal/state/apply.go", " && l.Revision == e.Revision {", " {"),
 		patch("internal/granter/renew.go", "if c.TTL <= longestTTL {", "if c.TTL <= s.recorded {"),
 	}},
-	{rule: 11, test: "TestGrant_OnceLostForEverLost", room: "lease", patches: []overlay.Patch{
+	{rule: 11, test: "TestGrant_OnceLostForEverLost", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/grant.go", "if now <= seen {", "if false {"),
 		patch("lease/tenure.go", "if t.over != nil {\n\t\treturn 0,", "if false {\n\t\treturn 0,"),
 		patch("lease/tenure.go", "case over != nil:\n", "case false:\n"),
 	}},
-	{rule: 12, test: "TestGranter_DeposedLeaderExpiresNothing", room: "internal/granter", patches: []overlay.Patch{
+	{rule: 12, test: "TestGranter_DeposedLeaderExpiresNothing", pkg: "internal/granter", patches: []overlay.Patch{
 		patch("internal/granter/expire.go", "due = append(due, s)", "s.free()\n\t\t\tg.offer(s)"),
 	}},
-	// The rule matters only when a goroutine is held up between deciding and
-	// appending, as may happen on a busy machine at any time. So it is held up.
+	// The rule matters only when a goroutine is delayed between deciding and appending, as
+	// can happen on a busy machine. The mutant therefore adds such a delay.
 	{rule: 13, faults: "transfer", patches: []overlay.Patch{
 		patch("internal/state/apply.go", "c.Kind != KindEpoch {", "c.Kind != KindEpoch && c.Kind != KindExpire {"),
 		patch("internal/granter/granter.go", "if e.Term != term {", "if false {"),
 		patch("internal/granter/proposer.go", "\t\"sync\"\n", "\t\"math/rand/v2\"\n\t\"sync\"\n\t\"time\"\n"),
 		patch("internal/granter/proposer.go", "\t\t\tdata := state.EncodeEntry(", "\t\t\ttime.Sleep(rand.N(2 * time.Second))\n\t\t\tdata := state.EncodeEntry("),
 	}},
-	{rule: 14, test: "TestRound_Confirm", room: "internal/replica", patches: []overlay.Patch{
+	{rule: 14, test: "TestRound_Confirm", pkg: "internal/replica", patches: []overlay.Patch{
 		patch("internal/replica/confirm.go", "case s.Suffrage != raft.Voter:", "case false:"),
 	}},
-	{rule: 15, test: "TestRunLoop_AfterAnUnansweredRelease", room: "lease", patches: []overlay.Patch{
+	{rule: 15, test: "TestRunLoop_AfterAnUnansweredRelease", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/acquire.go", "case err == nil && g.Token == a.last:", "case false:"),
 	}},
 	{rule: 16, patches: []overlay.Patch{
 		patch("internal/granter/renew.go", "if c.TTL > s.recorded {", "if false {"),
 	}},
-	{rule: 17, test: "TestAcquire_SameOwnerKeepsTokenAndLongerTTL", room: "internal/state", patches: []overlay.Patch{
+	{rule: 17, test: "TestAcquire_SameOwnerKeepsTokenAndLongerTTL", pkg: "internal/state", patches: []overlay.Patch{
 		patch("internal/state/apply.go", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = c.TTL, index\n"),
 		patch("internal/state/apply.go", "\n\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\n\tl.TTL, l.Revision = c.TTL, index\n"),
 	}},
-	{rule: 18, test: "TestRun_AfterAnUnansweredGiveBack", room: "lease", patches: []overlay.Patch{
+	{rule: 18, test: "TestRun_AfterAnUnansweredGiveBack", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/job.go", "return name + \"/\" + rand.Text()[:8]", "return name + rand.Text()[:0]"),
 	}},
-	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", room: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/raftstore/claim.go", "if time.Now().Before(s.claim.from) {", "if false {"),
 	}},
-	{rule: 20, test: "TestTransport_SkipsOnlyAppendsWithoutEntries", room: "internal/replica", patches: []overlay.Patch{
+	{rule: 20, test: "TestTransport_SkipsOnlyAppendsWithoutEntries", pkg: "internal/replica", patches: []overlay.Patch{
 		patch("internal/replica/idle.go", "if len(req.Entries) > 0 || t.stored", "if t.stored"),
 	}},
-	{rule: 21, test: "TestTransport_ForgettingTheLeaderCommitsNothing", room: "internal/replica", patches: []overlay.Patch{
+	{rule: 21, test: "TestTransport_ForgettingTheLeaderCommitsNothing", pkg: "internal/replica", patches: []overlay.Patch{
 		patch("internal/replica/election.go", "anonymous, Term: term}", "anonymous, Term: term, LeaderCommitIndex: t.r.raft.LastIndex()}"),
 	}},
-	{rule: 22, test: "TestAvailability_AfterAStall", room: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 22, test: "TestAvailability_AfterAStall", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/failover/silence.go", "d.cfg.Lag.Allowance(timerDelay)", "max(d.cfg.Lag.OwnExtra(), d.cfg.Lag.Allowance(timerDelay))"),
 	}},
-	{rule: 23, test: "TestDetector_NeedsAMajority", room: "internal/failover", patches: []overlay.Patch{
+	{rule: 23, test: "TestDetector_NeedsAMajority", pkg: "internal/failover", patches: []overlay.Patch{
 		patch("internal/failover/campaign.go", "if !sleep(ctx, pause) {", "if !sleep(ctx, pause) || !granted {"),
 	}},
-	{rule: 24, test: "TestAvailability_ConnectionResets", room: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 24, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),
 	}},
-	{rule: 25, test: "TestAvailability_ConnectionResets", room: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 25, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/failover/crash.go", "time.Now().Add(falseAlarmPause)", "time.Time{}"),
 	}},
-	{rule: 26, test: "TestAvailability_LargePacketsLost", room: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
 	}},
 }

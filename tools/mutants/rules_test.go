@@ -10,8 +10,8 @@ import (
 	"github.com/raftlease/raftlease/tools/overlay"
 )
 
-// A change of the product has to change the patches with it.
-func TestMutants_Match(t *testing.T) {
+// A change to the patched code must update the patches.
+func TestMutants_PatchesApply(t *testing.T) {
 	for _, m := range mutants {
 		if _, err := overlay.Apply("../..", m.patches); err != nil {
 			t.Errorf("rule %d: %v", m.rule, err)
@@ -19,8 +19,7 @@ func TestMutants_Match(t *testing.T) {
 	}
 }
 
-// Each rule can be left out.
-func TestMutants_AreThoseOfTheDesign(t *testing.T) {
+func TestMutants_CoverEveryRule(t *testing.T) {
 	text, err := os.ReadFile("../../docs/DESIGN.md")
 	if err != nil {
 		t.Fatal(err)

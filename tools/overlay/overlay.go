@@ -1,6 +1,5 @@
-// Package overlay builds this repository's tests with changes in their sources, of
-// the product or of Go itself. Nothing on disk is changed: the go command gets other
-// files in the place of the changed ones.
+// Package overlay builds this repository's tests with patches to its own source or to Go's.
+// It changes no source file: the go command reads patched copies through its -overlay flag.
 package overlay
 
 import (
@@ -13,8 +12,8 @@ import (
 	"strings"
 )
 
-// Patch changes one place of a file. Old has to be there exactly once, so that a
-// patch cannot be forgotten when the file changes.
+// Patch replaces Old with New in File. Old must occur exactly once, so that a patch
+// fails instead of going stale when the file changes.
 type Patch struct{ File, Old, New string }
 
 // Apply returns the changed texts of the files below root, by the names that the
@@ -31,16 +30,16 @@ func Apply(root string, patches []Patch) (map[string]string, error) {
 			text = string(b)
 		}
 		if n := strings.Count(text, p.Old); n != 1 {
-			return nil, fmt.Errorf("%s has %q %d times, want once: change the patch as the file was changed", p.File, p.Old, n)
+			return nil, fmt.Errorf("%s has %q %d times, want once: update the patch to match the file", p.File, p.Old, n)
 		}
 		texts[p.File] = strings.Replace(text, p.Old, p.New, 1)
 	}
 	return texts, nil
 }
 
-// BuildTests builds the tests of a room with patches of files below root. It writes
+// BuildTests builds the tests of pkg with patches to files below root. It writes
 // to dir and returns the path of the test binary.
-func BuildTests(ctx context.Context, dir, room, root string, patches []Patch) (string, error) {
+func BuildTests(ctx context.Context, dir, pkg, root string, patches []Patch) (string, error) {
 	texts, err := Apply(root, patches)
 	if err != nil {
 		return "", err
@@ -61,11 +60,11 @@ func BuildTests(ctx context.Context, dir, room, root string, patches []Patch) (s
 	if err := os.WriteFile(overlay, b, 0o600); err != nil {
 		return "", err
 	}
-	binary := filepath.Join(dir, "room.test")
-	cmd := exec.CommandContext(ctx, "go", "test", "-trimpath", "-overlay", overlay, "-c", "-o", binary, "./"+room)
-	cmd.Dir = ".." // of the tools
+	binary := filepath.Join(dir, "patched.test")
+	cmd := exec.CommandContext(ctx, "go", "test", "-trimpath", "-overlay", overlay, "-c", "-o", binary, "./"+pkg)
+	cmd.Dir = ".." // the working directory is tools/
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the tests of %s: %w: %s", room, err, out)
+		return "", fmt.Errorf("build the tests of %s: %w: %s", pkg, err, out)
 	}
 	return binary, nil
 }

@@ -23,6 +23,6 @@ func TestApply(t *testing.T) {
 		}
 	}
 	if _, err := Apply(root, []Patch{{"b.go", "one", ""}}); err == nil {
-		t.Error("a patch of a missing file was taken")
+		t.Error("a patch of a missing file was accepted")
 	}
 }

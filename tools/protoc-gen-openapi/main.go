@@ -1,6 +1,6 @@
-// Command protoc-gen-openapi describes the services for clients as OpenAPI 3.1, in the JSON that
-// nodes speak (transport/rpc/json.go): it is not the one of protobuf. tools/generate runs it. A
-// stream has no description in OpenAPI.
+// Command protoc-gen-openapi describes the services for clients as OpenAPI 3.1, in the JSON mapping
+// of transport/rpc/json.go, which differs from protobuf's standard one. It omits streaming calls,
+// which OpenAPI cannot describe. tools/generate runs it.
 package main
 
 import (
@@ -19,7 +19,7 @@ func main() {
 		for _, f := range p.Files {
 			for _, s := range f.Services {
 				if f.Generate && s.Desc.Name() != "PeerService" {
-					describe(s, paths, schemas)
+					describeService(s, paths, schemas)
 				}
 			}
 		}
@@ -64,7 +64,7 @@ func document(paths, schemas object) object {
 	}
 }
 
-func describe(s *protogen.Service, paths, schemas object) {
+func describeService(s *protogen.Service, paths, schemas object) {
 	for _, m := range s.Methods {
 		if m.Desc.IsStreamingServer() {
 			continue
@@ -77,7 +77,7 @@ func describe(s *protogen.Service, paths, schemas object) {
 			"operationId": m.GoName, "tags": []string{s.GoName}, "responses": responses,
 			"requestBody": object{"required": true, "content": content(schema(m.Input, schemas))},
 		}
-		paths["/"+string(s.Desc.FullName())+"/"+m.GoName] = object{"post": commented(post, m.Comments)}
+		paths["/"+string(s.Desc.FullName())+"/"+m.GoName] = object{"post": withDescription(post, m.Comments)}
 	}
 }
 
@@ -85,7 +85,7 @@ func content(schema object) object { return object{"application/json": object{"s
 
 func ref(name string) object { return object{"$ref": "#/components/schemas/" + name} }
 
-// schema adds m, and all that it has, to schemas and returns a reference to it.
+// schema adds m and the messages that it contains to schemas and returns a reference to it.
 func schema(m *protogen.Message, schemas object) object {
 	name := m.GoIdent.GoName
 	if schemas[name] != nil {
@@ -93,22 +93,22 @@ func schema(m *protogen.Message, schemas object) object {
 	}
 	properties := object{}
 	s := object{"type": "object", "properties": properties}
-	schemas[name] = commented(s, m.Comments)
+	schemas[name] = withDescription(s, m.Comments)
 	for _, f := range m.Fields {
-		if f.Desc.Name() == "lease" { // its fields stand beside those of m
+		if f.Desc.Name() == "lease" { // its fields are inlined into m
 			s["allOf"] = []any{schema(f.Message, schemas)}
 			continue
 		}
-		v := value(f, schemas)
+		v := fieldSchema(f, schemas)
 		if f.Desc.IsList() {
 			v = object{"type": "array", "items": v}
 		}
-		properties[f.Desc.JSONName()] = commented(v, f.Comments)
+		properties[f.Desc.JSONName()] = withDescription(v, f.Comments)
 	}
 	return ref(name)
 }
 
-func value(f *protogen.Field, schemas object) object {
+func fieldSchema(f *protogen.Field, schemas object) object {
 	switch f.Desc.Kind() {
 	case protoreflect.BoolKind:
 		return object{"type": "boolean"}
@@ -132,8 +132,8 @@ func value(f *protogen.Field, schemas object) object {
 	return object{"type": "integer", "minimum": 0}
 }
 
-// commented adds what the schema says of something.
-func commented(o object, c protogen.CommentSet) object {
+// withDescription adds the comments from the .proto file to o.
+func withDescription(o object, c protogen.CommentSet) object {
 	if text := strings.Join(strings.Fields(string(c.Leading)+" "+string(c.Trailing)), " "); text != "" {
 		o["description"] = text
 	}

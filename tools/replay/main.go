@@ -1,8 +1,7 @@
-// Command replay runs simulated clusters so that a seed does the same again, to
-// the last event. The simulation alone repeats what is done to a cluster; which of
-// two goroutines goes first, and what a select or a map chooses, is up to Go's
-// scheduler. So this builds the tests on a runtime without chance, an overlay that
-// changes nothing on disk, and runs every seed in a process of its own.
+// Command replay runs simulations deterministically, so that a seed repeats every event. On its own,
+// a seed repeats only the faults: Go's runtime still chooses the order of goroutines, select cases
+// and map keys. replay therefore builds the tests with an overlay that removes this randomness from
+// the runtime, and runs each seed in its own process.
 //
 //	go -C tools run ./replay -seed 51 -runs 100
 //	go -C tools run ./replay -seed 51 -twice
@@ -25,9 +24,9 @@ import (
 )
 
 var (
-	seed   = flag.Uint64("seed", 1, "of the first run")
-	runs   = flag.Uint64("runs", 1, "how many")
-	twice  = flag.Bool("twice", false, "run each seed twice, and fail unless it does the same again")
+	seed   = flag.Uint64("seed", 1, "seed of the first run")
+	runs   = flag.Uint64("runs", 1, "number of runs")
+	twice  = flag.Bool("twice", false, "run each seed twice, and fail unless both runs are identical")
 	faults = flag.String("faults", "", "kinds of faults, as for -sim.faults")
 )
 
@@ -57,18 +56,18 @@ func replay() error {
 		}
 		fmt.Println(first)
 		if *twice {
-			if err := again(binary, s, first); err != nil {
+			if err := checkRepeatable(binary, s, first); err != nil {
 				return err
 			}
 		}
 	}
-	fmt.Printf("%d seeds, nothing wrong, %v\n", *runs, time.Since(began).Round(time.Second))
+	fmt.Printf("%d seeds, no failure, %v\n", *runs, time.Since(began).Round(time.Second))
 	return nil
 }
 
-// again runs a seed once more, and a third time if that did something else: what
-// the kernel does to threads is the one thing that is left to chance.
-func again(binary string, seed uint64, first string) error {
+// checkRepeatable runs a seed again, and a third time if the result differs. One deviation is
+// tolerated, because the kernel's scheduling of threads is still random.
+func checkRepeatable(binary string, seed uint64, first string) error {
 	second, err := run(binary, seed)
 	if err != nil || second == first {
 		return err
@@ -78,41 +77,41 @@ func again(binary string, seed uint64, first string) error {
 		return err
 	}
 	if third != first && third != second {
-		return fmt.Errorf("seed %d does not do the same again:\n%s\n%s", seed, second, third)
+		return fmt.Errorf("seed %d is not repeatable:\n%s\n%s", seed, second, third)
 	}
-	fmt.Printf("seed %d did something else in one of three runs: %s\n", seed, second)
+	fmt.Printf("seed %d deviated in one of three runs: %s\n", seed, second)
 	return nil
 }
 
-// build returns the path of the tests, on a Go without chance.
+// build compiles the tests with the deterministic runtime, and returns the path of the binary.
 func build(dir string) (string, error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", fmt.Errorf("go env: %w", err)
 	}
-	ours, err := filepath.Abs("..") // of the tools
+	repository, err := filepath.Abs("..") // the working directory is tools/
 	if err != nil {
 		return "", err
 	}
-	all := append(below(filepath.Join(strings.TrimSpace(string(root)), "src"), patches), below(ours, virtualHolders)...)
+	all := append(resolvePatches(filepath.Join(strings.TrimSpace(string(root)), "src"), runtimePatches), resolvePatches(repository, virtualHolders)...)
 	binary, err := overlay.BuildTests(context.Background(), dir, "test/cluster", "", all)
 	if err != nil {
-		return "", fmt.Errorf("Go 1.26 without chance: %w", err)
+		return "", fmt.Errorf("patch the runtime of Go 1.26: %w", err)
 	}
 	return binary, nil
 }
 
-// virtualHolders leaves clients only the virtual time of day. Simulated nodes are given their clocks,
-// but clients read the machine's, so on a busy machine a seed would do something else.
+// virtualHolders makes clients use only virtual time. Simulated nodes have injected clocks, but
+// clients read the machine's boot clock, which would make a run depend on the machine's load.
 var virtualHolders = []overlay.Patch{{File: "internal/clock/holder.go", Old: "Boot: boottime(), ", New: ""}}
 
-// below returns patches with the whole paths of their files.
-func below(dir string, patches []overlay.Patch) (whole []overlay.Patch) {
+// resolvePatches returns patches with their file names joined to dir.
+func resolvePatches(dir string, patches []overlay.Patch) (resolved []overlay.Patch) {
 	for _, p := range patches {
 		p.File = filepath.Join(dir, p.File)
-		whole = append(whole, p)
+		resolved = append(resolved, p)
 	}
-	return whole
+	return resolved
 }
 
 // runLimit is a hundred times what a seed takes.
@@ -120,17 +119,17 @@ const runLimit = 2 * time.Minute
 
 var summary = regexp.MustCompile(`seed \d+: .*, fingerprint [0-9a-f]+`)
 
-// run runs one seed, and returns what it did in one line.
+// run runs one seed, and returns its summary line.
 func run(binary string, seed uint64) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), runLimit)
 	defer cancel()
-	// Neither where it is nor what its environment says may matter: both lie on the
-	// heap before everything else.
+	// The program's path and environment must be constant, because they are allocated first and
+	// would shift every later heap address.
 	cmd := exec.CommandContext(ctx, "./"+filepath.Base(binary), "-test.run=^TestSimulation$", "-test.v",
-		"-sim.watch=false", // a timer in real time would change who goes first
+		"-sim.watch=false", // a timer in real time would change the order of goroutines
 		"-sim.runs=1", fmt.Sprintf("-sim.seed=%d", seed), "-sim.faults="+*faults)
 	cmd.Dir = filepath.Dir(binary)
-	// Where nothing is preempted a loop keeps the test's own timer from running. The signal prints all stacks.
+	// Without preemption, a loop keeps the test's own timer from running. The signal prints all stacks.
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }, 10*time.Second
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTRACEBACK=all", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
 	out, err := cmd.CombinedOutput()
@@ -139,7 +138,7 @@ func run(binary string, seed uint64) (string, error) {
 	}
 	line := summary.Find(out)
 	if line == nil {
-		return "", errors.New("the test says nothing of what it did")
+		return "", errors.New("the test printed no summary")
 	}
 	return string(line), nil
 }

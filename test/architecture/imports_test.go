@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// The systems that the module is built for; other build tags bring no imports.
+// systems lists the supported operating systems. No other build tag adds imports.
 var systems = []string{"linux", "darwin", "windows"}
 
-func TestRooms_ImportDownwardOnly(t *testing.T) {
-	readFolders(t, "../..")
+func TestImports_FollowTheRules(t *testing.T) {
+	invalidateCacheOnChange(t, "../..")
 	for _, goos := range systems {
 		t.Run(goos, func(t *testing.T) {
 			t.Parallel()
@@ -23,37 +23,37 @@ func TestRooms_ImportDownwardOnly(t *testing.T) {
 			if len(g[module+"/lease"]) == 0 || g["fmt"] == nil {
 				t.Fatalf("the graph of %d packages has no package lease or no standard library", len(g))
 			}
-			for _, rule := range Check(g, Rooms) {
+			for _, rule := range Check(g, ImportRules) {
 				t.Error(rule)
 			}
 		})
 	}
 }
 
-// "Downward" has a meaning only if the table itself has no circle.
-func TestRooms_NameEachOtherWithoutACircle(t *testing.T) {
+// The rules describe layers only if they have no cycle.
+func TestImportRules_HaveNoCycle(t *testing.T) {
 	may, paths := Graph{}, map[string]bool{}
-	for _, r := range Rooms {
+	for _, r := range ImportRules {
 		if paths[r.Path] {
-			t.Errorf("room %s is in the table twice", r.Path)
+			t.Errorf("%s has two rules", r.Path)
 		}
 		paths[r.Path] = true
-		may[r.Path] = r.May
+		may[r.Path] = r.Allowed
 	}
-	for _, r := range Rooms {
-		for _, m := range r.May {
-			if !paths[m] && m != anyRoom && m != anyModule && !strings.Contains(strings.Split(m, "/")[0], ".") {
-				t.Errorf("room %s may import %s, which is neither a room nor another module", r.Path, m)
+	for _, r := range ImportRules {
+		for _, m := range r.Allowed {
+			if !paths[m] && m != anyPackage && m != anyModule && !strings.Contains(strings.Split(m, "/")[0], ".") {
+				t.Errorf("%s may import %s, which has no rule and is not in another module", r.Path, m)
 			}
-			if way := may.chain(m, func(p string) bool { return p == r.Path }); way != nil {
-				t.Errorf("the table has a circle: %s", arrows(slices.Insert(way, 0, r.Path)...))
+			if cycle := may.importChain(m, func(p string) bool { return p == r.Path }); cycle != nil {
+				t.Errorf("the rules have a cycle: %s", formatChain(slices.Insert(cycle, 0, r.Path)...))
 			}
 		}
 	}
 }
 
-// Without it the race detector of Go 1.26 ends a run now and then.
-func TestRooms_TestsInVirtualTimeImportBubble(t *testing.T) {
+// Without test/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
+func TestImports_SynctestRequiresBubble(t *testing.T) {
 	inBubbles, imported := map[string]bool{}, map[string]bool{}
 	for path, source := range readAll(t, "_test.go") {
 		dir := filepath.Dir(path)
@@ -71,9 +71,9 @@ func TestRooms_TestsInVirtualTimeImportBubble(t *testing.T) {
 	}
 }
 
-// readFolders looks at every folder below dir. go list does so in a process of its
-// own, so that "go test" would not see a changed file and show an old result.
-func readFolders(t testing.TB, dir string) {
+// invalidateCacheOnChange reads every directory below dir, which makes them inputs of the cached test
+// result. go test does not track the files that a child process such as go list reads.
+func invalidateCacheOnChange(t testing.TB, dir string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Name() == ".git" {
