@@ -66,7 +66,7 @@ var steps = []func(*raftstore.Store) error{
 	},
 	func(s *raftstore.Store) error { return s.Logs.StoreLogs(entries(80, 90, 2, 40)) }, // replaces a suffix
 	func(s *raftstore.Store) error { return s.Logs.DeleteRange(1, 20) },
-	func(s *raftstore.Store) error { // a snapshot that the log does not lead to
+	func(s *raftstore.Store) error { // a snapshot that the log does not reach
 		sink, err := s.Snapshots.Create(1, 90, 3, raft.Configuration{}, 1, nil)
 		if err != nil {
 			return err

@@ -22,33 +22,33 @@ import (
 
 var flips = flag.Int("flips", 200, "number of single-bit errors to try")
 
-// crashing fails one call, before or after it takes effect, and all later calls.
-type crashing struct {
+// crashingStore fails one call, before or after it takes effect, and all later calls.
+type crashingStore struct {
 	raftstore.BoltStore
-	left *int
+	stepsLeft *int
 }
 
-func (c crashing) do(call func() error) error {
-	if *c.left--; *c.left >= 0 {
+func (c crashingStore) do(call func() error) error {
+	if *c.stepsLeft--; *c.stepsLeft >= 0 {
 		if err := call(); err != nil {
 			return err
 		}
 	}
-	if *c.left--; *c.left < 0 {
+	if *c.stepsLeft--; *c.stepsLeft < 0 {
 		return errors.New("crash")
 	}
 	return nil
 }
 
-func (c crashing) Set(key, value []byte) error {
+func (c crashingStore) Set(key, value []byte) error {
 	return c.do(func() error { return c.BoltStore.Set(key, value) })
 }
 
-func (c crashing) StoreLogs(e []*raft.Log) error {
+func (c crashingStore) StoreLogs(e []*raft.Log) error {
 	return c.do(func() error { return c.BoltStore.StoreLogs(e) })
 }
 
-func (c crashing) DeleteRange(from, to uint64) error {
+func (c crashingStore) DeleteRange(from, to uint64) error {
 	return c.do(func() error { return c.BoltStore.DeleteRange(from, to) })
 }
 
@@ -60,7 +60,7 @@ func TestStore_CrashAtEachCall(t *testing.T) {
 	}
 	s, err := openStore(t.TempDir(), journal)
 	must(t, err)
-	var after [][]string // each step
+	var after [][]string // the contents after each step
 	for _, step := range steps {
 		must(t, step(s))
 		after = append(after, contents(s))
@@ -74,7 +74,7 @@ func TestStore_CrashAtEachCall(t *testing.T) {
 			done = 1
 			s, err = openStore(dir, raftstore.Bolt(func(path string) (raftstore.BoltStore, error) {
 				inner, err := open(path)
-				return crashing{inner, &left}, err
+				return crashingStore{inner, &left}, err
 			}))
 			if err == nil {
 				for done < len(steps) && steps[done](s) == nil {
@@ -94,8 +94,8 @@ func TestStore_CrashAtEachCall(t *testing.T) {
 	}
 }
 
-// filled returns a directory that uses raft-boltdb, with its contents and the bytes of the file.
-func filled(t *testing.T) (dir string, want []string, file []byte) {
+// populatedDir returns a directory that uses raft-boltdb, with its contents and the bytes of the file.
+func populatedDir(t *testing.T) (dir string, want []string, file []byte) {
 	t.Helper()
 	dir = t.TempDir()
 	s, err := openStore(dir, New())
@@ -133,7 +133,7 @@ func refusedOrIntact(t *testing.T, dir string, file []byte, want []string) bool 
 
 // A conversion to the journal that crashes before it removes the file leaves a stale one.
 func TestOpen_IgnoresALeftoverFile(t *testing.T) {
-	dir, _, stale := filled(t)
+	dir, _, stale := populatedDir(t)
 	s, err := openStore(dir, journal)
 	must(t, err, s.Logs.StoreLogs(entries(260, 270, 4, 1)))
 	want := contents(s)
@@ -150,7 +150,7 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: opens a directory for each bit")
 	}
-	dir, want, file := filled(t)
+	dir, want, file := populatedDir(t)
 	seed, refused := rand.Uint64(), 0
 	r := rand.New(rand.NewPCG(seed, 0))
 	for range *flips {
@@ -168,7 +168,7 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 
 // Damage to the page structure can hide the newest entries while every checksum still matches.
 func TestOpen_LostTailIsRefused(t *testing.T) {
-	dir, want, file := filled(t)
+	dir, want, file := populatedDir(t)
 	db, err := bbolt.Open(filepath.Join(dir, boltFile), 0o600, &bbolt.Options{ReadOnly: true})
 	must(t, err)
 	size, root := db.Info().PageSize, 0
@@ -193,7 +193,7 @@ func TestOpen_LostTailIsRefused(t *testing.T) {
 }
 
 func TestOpen_TruncatedOrMissingFileIsRefused(t *testing.T) {
-	dir, want, file := filled(t)
+	dir, want, file := populatedDir(t)
 	for _, length := range []int{0, 100, 5000, 9000} {
 		if !refusedOrIntact(t, dir, file[:length], want) {
 			t.Errorf("a file of %d bytes was accepted", length)

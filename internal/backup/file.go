@@ -14,24 +14,23 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// A file begins with a head: a mark, the number of the format, the length of a description
-// in JSON as 4 bytes, that description, and the SHA-256 of all this. The rest is a state as
-// state.Snapshot writes it, with a sum of its own.
+// A file begins with the magic string, the format version, the length of the JSON header in 4 bytes, that header, and
+// the SHA-256 of all these. The rest is a state as state.Snapshot writes it, with its own checksum.
 const (
-	mark    = "RLBACKUP"
-	format  = 1
-	maxHead = 64 << 10
+	magic         = "RLBACKUP"
+	formatVersion = 1
+	maxHeaderSize = 64 << 10
 )
 
-// Backup is a state and where it is from.
+// Backup is a saved state together with its origin.
 type Backup struct {
-	Saved time.Time // by the clock of the node that did it
-	Node  string    // its id
+	Saved time.Time // by the clock of the node that saved it
+	Node  string    // ID of that node
 	membership.Past
 	State *state.Snapshot
 }
 
-// header is the description in a file.
+// header is the JSON header of a backup file.
 type header struct {
 	Saved      time.Time `json:"Saved"`
 	Node       string    `json:"Node"`
@@ -39,13 +38,13 @@ type header struct {
 	Generation uint64    `json:"Generation"`
 }
 
-// Write writes b to w, in parts of at most 64 KiB.
+// Write writes b to w, in chunks of at most 64 KiB.
 func (b Backup) Write(w io.Writer) error {
 	description, err := json.Marshal(header{Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation})
 	if err != nil {
 		return err
 	}
-	head := append([]byte(mark), format)
+	head := append([]byte(magic), formatVersion)
 	head = binary.BigEndian.AppendUint32(head, uint32(len(description)))
 	head = append(head, description...)
 	sum := sha256.Sum256(head)
@@ -55,25 +54,25 @@ func (b Backup) Write(w io.Writer) error {
 	return b.State.Write(w)
 }
 
-// Read reads a backup from r up to its end. It refuses what is not exactly one: a cut or
-// damaged file, one of something else, and one of a later format.
+// Read reads a backup from r up to EOF. It rejects a file that is truncated, damaged, not a backup, or of a later
+// format.
 func Read(r io.Reader) (b Backup, err error) {
-	head := make([]byte, len(mark)+5)
+	head := make([]byte, len(magic)+5)
 	switch n, err := io.ReadFull(r, head); {
-	case !bytes.HasPrefix([]byte(mark), head[:min(n, len(mark))]) || n == 0:
+	case !bytes.HasPrefix([]byte(magic), head[:min(n, len(magic))]) || n == 0:
 		return b, errors.New("not a raftlease backup file")
 	case err != nil:
-		return b, cut(err)
-	case head[len(mark)] != format:
-		return b, fmt.Errorf("the backup has format %d, but this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(mark)], format)
+		return b, wrapReadError(err)
+	case head[len(magic)] != formatVersion:
+		return b, fmt.Errorf("the backup has format %d, but this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(magic)], formatVersion)
 	}
-	n := binary.BigEndian.Uint32(head[len(mark)+1:])
-	if n > maxHead {
+	n := binary.BigEndian.Uint32(head[len(magic)+1:])
+	if n > maxHeaderSize {
 		return b, errDamaged
 	}
 	rest := make([]byte, n+sha256.Size)
 	if _, err := io.ReadFull(r, rest); err != nil {
-		return b, cut(err)
+		return b, wrapReadError(err)
 	}
 	if sha256.Sum256(append(head, rest[:n]...)) != [sha256.Size]byte(rest[n:]) {
 		return b, errDamaged
@@ -92,7 +91,7 @@ func Read(r io.Reader) (b Backup, err error) {
 
 var errDamaged = errors.New("the backup is corrupt")
 
-func cut(err error) error {
+func wrapReadError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("the backup is truncated")
 	}

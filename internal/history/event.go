@@ -2,32 +2,32 @@ package history
 
 import "time"
 
-// Kind says what happened.
+// Kind is the type of an event.
 type Kind string
 
-// The kinds of events, with the fields of Event that they have besides Kind and At.
+// The kinds of event, with the fields of Event that each sets in addition to Kind and At.
 const (
 	Granted    Kind = "granted"     // Index, Name, Owner, Token, TTL, Waited
-	Released   Kind = "released"    // the same, and Held, of the grant that ended; as do the next three
-	HandedOver Kind = "handed over" // released for an owner whom somebody had chosen
+	Released   Kind = "released"    // as Granted, plus Held, for the grant that ended; so are the next three
+	HandedOver Kind = "handed over" // released in favor of a chosen waiter
 	Expired    Kind = "expired"
 	Broken     Kind = "broken"
 
-	Leader Kind = "leader" // Node, empty for nobody; Was, Term, Gap
-	Lost   Kind = "lost"   // Node: a member is silent
-	Back   Kind = "back"   // Node
+	Leader Kind = "leader" // Node (empty if there is no leader), PreviousLeader, Term, LeaderlessFor
+	Lost   Kind = "lost"   // Node: the member does not respond
+	Back   Kind = "back"   // Node: the member responds again
 
-	// What only the leader knows. It is asked while somebody looks.
-	Waits  Kind = "waits"  // Name, Line
-	Wanted Kind = "wanted" // Name, Owner, to whom the lease is to be handed over, or nobody
-	Silent Kind = "silent" // Name, TTL: the holder does not renew, and that time remains
-	Heard  Kind = "heard"  // Name: it does again
+	// Only the leader knows about these events. The node polls it while a status page is open.
+	Waits  Kind = "waits"  // Name, Waiters
+	Wanted Kind = "wanted" // Name, Owner (the handover target, or empty if there no longer is one)
+	Silent Kind = "silent" // Name, TTL (the remaining time): the holder has stopped renewing
+	Heard  Kind = "heard"  // Name: the holder renews again
 )
 
-// Event is one thing that happened, as this node saw it.
+// Event is one change that this node observed.
 type Event struct {
-	Number uint64    // rises, without gaps
-	At     time.Time // of a change of a lease: by the leader's clock; else by this node's
+	Number uint64    // increases by one with each event
+	At     time.Time // by the leader's clock for a change of a lease, otherwise by this node's
 	Kind   Kind
 
 	Index  uint64 // of the log entry; several events may share one
@@ -35,20 +35,20 @@ type Event struct {
 	Owner  string
 	Token  uint64
 	TTL    time.Duration
-	Held   time.Duration // 0 when this node does not know since when
-	Waited time.Duration // for which Owner had stood in line
-	Line   []string      // owners, the next one first
+	Held   time.Duration // duration of the grant; 0 if this node does not know its start
+	Waited time.Duration // time that Owner spent in the wait queue
+	Line   []string      // waiting owners in queue order
 
 	Outcome string // of Released and HandedOver: succeeded, failed, interrupted or empty
 
 	Node string
-	Was  string // who led before
+	Was  string
 	Term uint64
-	Gap  time.Duration // for which nobody led
+	Gap  time.Duration
 }
 
-// matters reports whether e is kept for longer than routine.
-func (e Event) matters() bool {
+// isNotable reports whether e is retained longer than routine events.
+func (e Event) isNotable() bool {
 	switch e.Kind {
 	case HandedOver, Expired, Broken, Leader, Lost, Back:
 		return true

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// With returns the grants that ended at or after the given time, together with the live grants of
-// name in view, in token order. An empty name selects all leases.
+// MergeLive returns the grants that ended at or after the given time, together with the live grants of name in view, in
+// token order. An empty name selects all leases.
 func (h Holdings) With(view *state.Snapshot, name string, after time.Time) (all []lease.Holding) {
 	for _, g := range h.Ended {
 		if !g.Until.Before(after) {
@@ -22,7 +22,7 @@ func (h Holdings) With(view *state.Snapshot, name string, after time.Time) (all 
 	}
 	for l := range view.All(name) {
 		if name != "" && l.Name != name {
-			break // the name itself comes before those that begin with it
+			break // the name itself sorts before all names that have it as a prefix
 		}
 		if l.Token != 0 {
 			since, waited := h.Live.Of(l.Token)

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Bounds of the grants that are kept when they have ended. Names and owners have at most 255
-// bytes each, so all of them take 2 MiB at most.
+// Limits on the number of ended grants that are retained. Names and owners have at most 255 bytes each, so together
+// they take at most 2 MiB.
 const (
-	keepEnded  = 4096
-	keepOfName = 64 // so that a lease that changes hands each second leaves the others theirs
+	maxEnded        = 4096
+	maxEndedPerName = 64 // so that a lease that changes owner every second does not evict all others
 )
 
 // Holding is one grant that has ended. The times are those of the log entries that began and
@@ -22,7 +22,7 @@ type Holding struct {
 	Owner  string
 	Token  uint64
 	TTL    time.Duration
-	Since  time.Time // zero when that is not known
+	Since  time.Time // zero if unknown
 	Until  time.Time
 	End    Kind // Released, HandedOver, Expired or Broken
 	Waited time.Duration
@@ -30,109 +30,110 @@ type Holding struct {
 	Outcome string // see Event; builds without this field skip it in a snapshot
 }
 
-// Begun is how a live grant began. The state has the rest.
-type Begun struct {
+// GrantStart records the start of a live grant. Its other fields are in the state.
+type GrantStart struct {
 	Token  uint64
-	At     int64 // microseconds since 1970; 0 for not known
+	At     int64 // microseconds since 1970; 0 if unknown
 	Waited int64 // microseconds
 }
 
-// Begins are live grants and some that have ended lately, in the order of their tokens. They are only
-// ever added to, so a snapshot of a million needs no copy. Nobody may change them.
-type Begins []Begun
+// GrantStarts lists the starts of live and some recently ended grants, in token order. It is append-only, so a snapshot
+// of a million grants needs no copy. Callers must not modify it.
+type GrantStarts []GrantStart
 
-// Of returns when the grant with this token began, and how long its owner had waited for it;
-// zero when that is not known.
-func (b Begins) Of(token uint64) (since time.Time, waited time.Duration) {
-	i, found := b.find(token)
-	if !found || b[i].At == 0 {
+// Lookup returns when the grant with this token began and how long its owner had waited, or zero values if it is
+// unknown.
+func (s GrantStarts) Of(token uint64) (since time.Time, waited time.Duration) {
+	i, found := s.find(token)
+	if !found || s[i].At == 0 {
 		return time.Time{}, 0
 	}
-	return time.UnixMicro(b[i].At), time.Duration(b[i].Waited) * time.Microsecond
+	return time.UnixMicro(s[i].At), time.Duration(s[i].Waited) * time.Microsecond
 }
 
-func (b Begins) find(token uint64) (int, bool) {
-	return slices.BinarySearchFunc(b, token, func(one Begun, token uint64) int { return cmp.Compare(one.Token, token) })
+func (s GrantStarts) find(token uint64) (int, bool) {
+	return slices.BinarySearchFunc(s, token, func(one GrantStart, token uint64) int { return cmp.Compare(one.Token, token) })
 }
 
-// without returns a copy of b that lacks the grants at these positions.
-func (b Begins) without(gone []int) Begins {
-	b = slices.Clone(b)
-	for _, i := range gone {
-		b[i].At = 0
+// without returns a copy of s without the grants at the given positions.
+func (s GrantStarts) without(positions []int) GrantStarts {
+	s = slices.Clone(s)
+	for _, i := range positions {
+		s[i].At = 0
 	}
-	return slices.DeleteFunc(b, func(one Begun) bool { return one.At == 0 })
+	return slices.DeleteFunc(s, func(one GrantStart) bool { return one.At == 0 })
 }
 
-// holdings are the grants of the past, and how the live ones began.
-type holdings struct {
-	live   Begins
-	gone   []int      // positions in live of those that have ended
-	ended  *list.List // of Holding, in the order in which they ended
-	ofName map[string][]*list.Element
+// grantLog holds the ended grants and the starts of the live ones.
+type grantLog struct {
+	live           GrantStarts
+	endedPositions []int      // positions in live of grants that have ended
+	ended          *list.List // of Holding, in the order in which they ended
+	endedByName    map[string][]*list.Element
 }
 
-func newHoldings() holdings {
-	return holdings{ended: list.New(), ofName: map[string][]*list.Element{}}
+func newGrantLog() grantLog {
+	return grantLog{ended: list.New(), endedByName: map[string][]*list.Element{}}
 }
 
-func (h *holdings) begin(e Event) {
-	h.live = append(h.live, Begun{e.Token, e.At.UnixMicro(), e.Waited.Microseconds()})
+func (h *grantLog) recordStart(e Event) {
+	h.live = append(h.live, GrantStart{e.Token, e.At.UnixMicro(), e.Waited.Microseconds()})
 }
 
-// end notes the end of a grant, and returns for how long it was held: at least a millisecond, or 0
-// when that is not known.
-func (h *holdings) end(e Event) (held time.Duration) {
+// recordEnd records the end of a grant and returns its duration, which is at least a millisecond, or 0 if its start is
+// unknown.
+func (h *grantLog) recordEnd(e Event) (held time.Duration) {
 	since, waited := h.live.Of(e.Token)
 	if !since.IsZero() {
 		held = max(e.At.Sub(since), time.Millisecond)
 		i, _ := h.live.find(e.Token)
-		if h.gone = append(h.gone, i); len(h.gone) > len(h.live)/2 {
-			h.live, h.gone = h.live.without(h.gone), nil
+		if h.endedPositions = append(h.endedPositions, i); len(h.endedPositions) > len(h.live)/2 {
+			h.live, h.endedPositions = h.live.without(h.endedPositions), nil
 		}
 	}
-	h.keep(Holding{Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL, Since: since, Until: time.UnixMicro(e.At.UnixMicro()), End: e.Kind, Waited: waited, Outcome: e.Outcome})
+	h.addEnded(Holding{Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL, Since: since, Until: time.UnixMicro(e.At.UnixMicro()), End: e.Kind, Waited: waited, Outcome: e.Outcome})
 	return held
 }
 
-func (h *holdings) keep(one Holding) {
-	h.ofName[one.Name] = append(h.ofName[one.Name], h.ended.PushBack(one))
-	if len(h.ofName[one.Name]) > keepOfName {
-		h.forget(one.Name)
+func (h *grantLog) addEnded(one Holding) {
+	h.endedByName[one.Name] = append(h.endedByName[one.Name], h.ended.PushBack(one))
+	if len(h.endedByName[one.Name]) > maxEndedPerName {
+		h.evictOldest(one.Name)
 	}
-	if h.ended.Len() > keepEnded {
-		h.forget(h.ended.Front().Value.(Holding).Name)
+	if h.ended.Len() > maxEnded {
+		h.evictOldest(h.ended.Front().Value.(Holding).Name)
 	}
 }
 
-// forget takes out the oldest of a name.
-func (h *holdings) forget(name string) {
-	all := h.ofName[name]
+// evictOldest removes the oldest ended grant of name.
+func (h *grantLog) evictOldest(name string) {
+	all := h.endedByName[name]
 	h.ended.Remove(all[0])
-	if h.ofName[name] = all[1:]; len(all) == 1 {
-		delete(h.ofName, name)
+	if h.endedByName[name] = all[1:]; len(all) == 1 {
+		delete(h.endedByName, name)
 	}
 }
 
-// Holdings are the grants that a Log knows of, at one moment.
+// Holdings is a snapshot of the grants in a Log.
 type Holdings struct {
-	Ended []Holding // in the order in which they ended
-	Live  Begins
-	gone  []int // positions in Live
+	Ended          []Holding // in the order in which they ended
+	Live           GrantStarts
+	endedPositions []int // positions in Live of grants that have ended
 }
 
-// Holdings returns those of the lease name, or with "" all.
+// Holdings returns the ended grants of the lease name, or of all leases if name is "", and the starts of all live
+// grants.
 func (l *Log) Holdings(name string) Holdings {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := Holdings{Live: l.holdings.live, gone: l.holdings.gone}
+	all := Holdings{Live: l.grants.live, endedPositions: l.grants.endedPositions}
 	if name != "" {
-		for _, e := range l.holdings.ofName[name] {
+		for _, e := range l.grants.endedByName[name] {
 			all.Ended = append(all.Ended, e.Value.(Holding))
 		}
 		return all
 	}
-	for e := l.holdings.ended.Front(); e != nil; e = e.Next() {
+	for e := l.grants.ended.Front(); e != nil; e = e.Next() {
 		all.Ended = append(all.Ended, e.Value.(Holding))
 	}
 	return all

@@ -9,8 +9,8 @@ import (
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// held adds a grant that began and ended so many seconds after noon.
-func held(l *Log, name string, token uint64, from, to int) {
+// addGrant adds a grant that began and ended the given numbers of seconds after noon.
+func addGrant(l *Log, name string, token uint64, from, to int) {
 	l.Add(Event{Kind: Granted, At: noon.Add(time.Duration(from) * time.Second), Name: name, Owner: "x", Token: token, Waited: time.Second})
 	l.Add(Event{Kind: Released, At: noon.Add(time.Duration(to) * time.Second), Name: name, Owner: "x", Token: token})
 }
@@ -22,12 +22,12 @@ func tokens(all []Holding) (tokens []uint64) {
 	return tokens
 }
 
-// A snapshot has everything, and what happens after it goes on from there.
-func TestHoldings_AreTheSameBehindASnapshot(t *testing.T) {
+// A log restored from a snapshot has all grants, and continues like the original.
+func TestHoldings_SurviveSnapshot(t *testing.T) {
 	a, b := New(), New()
-	held(a, "job", 1, 0, 5)
+	addGrant(a, "job", 1, 0, 5)
 	a.Add(Event{Kind: Granted, At: noon.Add(5 * time.Second), Name: "job", Owner: "y", Token: 2, Waited: 3 * time.Second})
-	held(a, "other", 3, 6, 7)
+	addGrant(a, "other", 3, 6, 7)
 	b.Skip(a.Holdings("").Notes())
 	for _, l := range []*Log{a, b} {
 		l.Add(Event{Kind: Expired, At: noon.Add(time.Minute), Name: "job", Owner: "y", Token: 2})
@@ -40,39 +40,39 @@ func TestHoldings_AreTheSameBehindASnapshot(t *testing.T) {
 		}
 	}
 	if one, two := a.Holdings(""), b.Holdings(""); len(one.Ended) != 3 || !reflect.DeepEqual(tokens(one.Ended), tokens(two.Ended)) {
-		t.Errorf("behind a snapshot there are %v, want %v", tokens(two.Ended), tokens(one.Ended))
+		t.Errorf("after a snapshot, the tokens are %v, want %v", tokens(two.Ended), tokens(one.Ended))
 	}
 	b.Skip([]byte("of a later version"))
 	if all := b.Holdings(""); len(all.Ended)+len(all.Live) != 0 {
-		t.Errorf("kept %+v behind a state without a past", all)
+		t.Errorf("kept %+v after unreadable notes", all)
 	}
 }
 
-// A lease that changes hands all the time pushes out nobody else's past, and many leases only the oldest.
+// A lease that changes owner constantly does not evict the history of others. Many leases evict only the oldest grants.
 func TestHoldings_AreBounded(t *testing.T) {
 	l := New()
-	held(l, "quiet", 1, 0, 1)
+	addGrant(l, "quiet", 1, 0, 1)
 	token := uint64(1)
-	for range 2 * keepEnded {
+	for range 2 * maxEnded {
 		token++
-		held(l, "busy", token, 1, 2)
+		addGrant(l, "busy", token, 1, 2)
 	}
-	if quiet, busy := l.Holdings("quiet").Ended, l.Holdings("busy").Ended; len(quiet) != 1 || len(busy) != keepOfName || busy[0].Token != token+1-keepOfName {
-		t.Errorf("%d of the quiet lease and %d of the busy one are kept, want 1 and the latest %d", len(quiet), len(busy), keepOfName)
+	if quiet, busy := l.Holdings("quiet").Ended, l.Holdings("busy").Ended; len(quiet) != 1 || len(busy) != maxEndedPerName || busy[0].Token != token+1-maxEndedPerName {
+		t.Errorf("%d of the quiet lease and %d of the busy one are kept, want 1 and the latest %d", len(quiet), len(busy), maxEndedPerName)
 	}
-	for i := range keepEnded {
+	for i := range maxEnded {
 		token++
-		held(l, fmt.Sprint(i), token, 2, 3)
+		addGrant(l, fmt.Sprint(i), token, 2, 3)
 	}
-	if all := l.Holdings("").Ended; len(all) != keepEnded || all[0].Name != "0" {
-		t.Errorf("%d are kept from %q on, want the latest %d", len(all), all[0].Name, keepEnded)
+	if all := l.Holdings("").Ended; len(all) != maxEnded || all[0].Name != "0" {
+		t.Errorf("%d are kept from %q on, want the latest %d", len(all), all[0].Name, maxEnded)
 	}
-	if n := len(l.holdings.ofName); n != keepEnded {
-		t.Errorf("%d names are kept, want %d", n, keepEnded)
+	if n := len(l.grants.endedByName); n != maxEnded {
+		t.Errorf("%d names are kept, want %d", n, maxEnded)
 	}
 }
 
-func TestBegins_OfManyGrants(t *testing.T) {
+func TestGrantStarts_CompactsEndedGrants(t *testing.T) {
 	l := New()
 	var want []uint64
 	for token := uint64(1); token <= 1000; token++ {
@@ -87,7 +87,7 @@ func TestBegins_OfManyGrants(t *testing.T) {
 		}
 	}
 	all := l.Holdings("")
-	live := restored(all.Notes()).live
+	live := decodeNotes(all.Notes()).live
 	var got []uint64
 	for token := uint64(0); token <= 1001; token++ {
 		if since, _ := live.Of(token); !since.IsZero() {
@@ -95,6 +95,6 @@ func TestBegins_OfManyGrants(t *testing.T) {
 		}
 	}
 	if !reflect.DeepEqual(got, want) || len(all.Live) > 2*len(want) {
-		t.Errorf("live are %v in %d places, want every tenth", got, len(all.Live))
+		t.Errorf("live tokens are %v in %d elements, want every tenth", got, len(all.Live))
 	}
 }

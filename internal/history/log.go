@@ -1,7 +1,6 @@
-// Package history keeps a bounded record of past grants, leaders and missing members, for the status
-// page and Node.History. No decision rests on it. Lease events come from the Raft log, carry the time
-// of the leader that wrote them, and are saved in snapshots. Other events are this node's own
-// observations, by its own clock.
+// Package history keeps a bounded record of past grants, leaders and missing members, for the status page and
+// Node.History. No decision depends on it. Lease events come from the Raft log, carry the time of the leader that wrote
+// them, and are saved in snapshots. Other events are this node's own observations, by its own clock.
 package history
 
 import (
@@ -10,33 +9,33 @@ import (
 	"time"
 )
 
-// Bounds of what is kept.
+// Limits on the number of retained events.
 const (
-	keepRecent = 4096 // events of all kinds
-	keepOlder  = 1000 // events before them that matter
+	maxRecentEvents = 4096 // events of all kinds
+	maxOlderEvents  = 1000 // notable events that precede the recent ones
 )
 
-// Log is the events that a node has seen. Safe for concurrent use.
+// Log holds the events that a node has observed. It is safe for concurrent use.
 type Log struct {
-	began time.Time
+	started time.Time
 
-	mu       sync.Mutex
-	number   uint64 // of the latest event
-	floor    uint64 // all events after this number are in recent
-	full     time.Time
-	recent   Window[Event]
-	older    []Event
-	holdings holdings
-	changed  chan struct{} // closed with the next event; nil while nobody waits
+	mu            sync.Mutex
+	lastNumber    uint64
+	completeAfter uint64 // all events after this number are in recent
+	completeSince time.Time
+	recent        Window[Event]
+	older         []Event
+	grants        grantLog
+	changed       chan struct{} // closed by the next event; nil while no caller waits
 }
 
-// New returns an empty log, which begins now.
+// New returns an empty log that starts now.
 func New() *Log {
 	now := time.Now()
-	return &Log{began: now, full: now, holdings: newHoldings()}
+	return &Log{started: now, completeSince: now, grants: newGrantLog()}
 }
 
-// Add takes in what happened at one moment, which is now unless At is set.
+// Add records events that happened together. An event without At gets the current time.
 func (l *Log) Add(events ...Event) {
 	if len(events) == 0 {
 		return
@@ -45,16 +44,16 @@ func (l *Log) Add(events ...Event) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	for _, e := range events {
-		l.number++
-		e.Number = l.number
+		l.lastNumber++
+		e.Number = l.lastNumber
 		if e.At.IsZero() {
 			e.At = now
 		}
 		switch e.Kind {
 		case Granted:
-			l.holdings.begin(e)
+			l.grants.recordStart(e)
 		case Released, HandedOver, Expired, Broken:
-			e.Held = l.holdings.end(e)
+			e.Held = l.grants.recordEnd(e)
 		}
 		if e.At.After(now) { // the leader's clock is ahead of this one
 			e.At = now
@@ -62,77 +61,77 @@ func (l *Log) Add(events ...Event) {
 		l.recent.Add(e)
 	}
 	l.trim()
-	l.wake()
+	l.notify()
 }
 
-// trim moves what is too old and matters, with what stands in the same log entry, such as
-// the grant to the next holder.
+// trim drops the oldest recent events. A notable event moves to l.older together with the other events of its log
+// entry, such as the grant to the next holder.
 func (l *Log) trim() {
-	for recent := l.recent.All(); len(recent) > keepRecent; recent = l.recent.All() {
+	for recent := l.recent.All(); len(recent) > maxRecentEvents; recent = l.recent.All() {
 		n := 1
 		for first := recent[0]; first.Index > 0 && n < len(recent) && recent[n].Index == first.Index; {
 			n++
 		}
-		if entry := recent[:n]; slices.ContainsFunc(entry, Event.matters) {
+		if entry := recent[:n]; slices.ContainsFunc(entry, Event.isNotable) {
 			l.older = append(l.older, entry...)
 		}
-		l.floor, l.full = recent[n-1].Number, recent[n-1].At
+		l.completeAfter, l.completeSince = recent[n-1].Number, recent[n-1].At
 		l.recent.Drop(n)
 	}
-	if n := len(l.older) - keepOlder; n > 0 {
+	if n := len(l.older) - maxOlderEvents; n > 0 {
 		l.older = slices.Delete(l.older, 0, n)
 	}
 }
 
-func (l *Log) wake() {
+func (l *Log) notify() {
 	if l.changed != nil {
 		close(l.changed)
 		l.changed = nil
 	}
 }
 
-// Skip says that changes of leases were missed: the state was replaced by a snapshot with these
-// notes (Holdings.Notes).
+// Restore records that the state was replaced by a snapshot, so lease events were missed. notes is the snapshot's
+// history, from Holdings.Encode.
 func (l *Log) Skip(notes []byte) {
-	before := restored(notes)
+	before := decodeNotes(notes)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.holdings = before
-	l.older = append(l.older, slices.DeleteFunc(l.recent.All(), func(e Event) bool { return !e.matters() })...)
+	l.grants = before
+	l.older = append(l.older, slices.DeleteFunc(l.recent.All(), func(e Event) bool { return !e.isNotable() })...)
 	l.recent = Window[Event]{}
-	l.number++ // so that whoever has seen everything starts anew, too
-	l.floor, l.full = l.number, time.Now()
+	l.lastNumber++ // so that even an up-to-date reader reloads
+	l.completeAfter, l.completeSince = l.lastNumber, time.Now()
 	l.trim()
-	l.wake()
+	l.notify()
 }
 
-// Since returns the events after a number, and a channel that is closed with the next one.
-// ok is false when some of them are gone: look at the present, then.
+// Since returns the events after the given number, and a channel that the next event closes. ok is false if some of
+// those events have been dropped; the caller must then reload the current state.
 func (l *Log) Since(after uint64) (events []Event, changed <-chan struct{}, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.changed == nil {
 		l.changed = make(chan struct{})
 	}
-	if after < l.floor || after > l.number {
+	if after < l.completeAfter || after > l.lastNumber {
 		return nil, l.changed, false
 	}
 	i, _ := slices.BinarySearchFunc(l.recent.All(), after+1, func(e Event, n uint64) int { return int(int64(e.Number) - int64(n)) })
 	return slices.Clone(l.recent.All()[i:]), l.changed, true
 }
 
-// Past is everything that a Log has kept.
+// Snapshot is a copy of the events that a Log retains.
 type Past struct {
 	Number uint64    // of the latest event
-	Began  time.Time // when the log began
-	Full   time.Time // since when it has routine, too
+	Began  time.Time // when the log was created
+	Full   time.Time // from this time on, Events also has all routine events
 	Events []Event
-	Live   Begins
+	Live   GrantStarts
 }
 
-// Past returns everything that is kept.
+// Snapshot returns all retained events.
 func (l *Log) Past() Past {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Past{Number: l.number, Began: l.began, Full: l.full, Events: slices.Concat(l.older, l.recent.All()), Live: l.holdings.live}
+	return Past{Number: l.lastNumber, Began: l.started, Full: l.completeSince, Events: slices.Concat(l.older, l.recent.All()), Live: l.grants.live}
 }

@@ -17,7 +17,7 @@ func numbers(events []Event) (all []uint64) {
 	return all
 }
 
-func TestLog_SinceGoesOnWhereItStopped(t *testing.T) {
+func TestLog_SinceResumesAfterNumber(t *testing.T) {
 	l := New()
 	l.Add(Event{Kind: Lost, Node: "a"}, Event{Kind: Back, Node: "a"})
 	events, changed, ok := l.Since(1)
@@ -26,7 +26,7 @@ func TestLog_SinceGoesOnWhereItStopped(t *testing.T) {
 	}
 	select {
 	case <-changed:
-		t.Error("something changed")
+		t.Error("the channel was closed without an event")
 	default:
 	}
 	l.Add(Event{Kind: Lost, Node: "b"})
@@ -35,11 +35,11 @@ func TestLog_SinceGoesOnWhereItStopped(t *testing.T) {
 		t.Errorf("after 3: %v, %v, want nothing", events, ok)
 	}
 	if _, _, ok = l.Since(4); ok {
-		t.Error("a number that was never given is known")
+		t.Error("Since accepted a future event number")
 	}
 }
 
-func TestLog_TellsHowLongAGrantWasHeld(t *testing.T) {
+func TestLog_ReportsGrantDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New()
 		l.Add(Event{Kind: Granted, Name: "x", Token: 7})
@@ -55,41 +55,41 @@ func TestLog_TellsHowLongAGrantWasHeld(t *testing.T) {
 	})
 }
 
-// What matters outlives routine, with the grant that stands in the same log entry.
-func TestLog_KeepsWhatMattersForLonger(t *testing.T) {
+// A notable event outlives routine events, and so does the grant in the same log entry.
+func TestLog_RetainsNotableEventsLonger(t *testing.T) {
 	l := New()
 	l.Add(Event{Kind: Expired, Index: 1, Name: "x", Token: 1}, Event{Kind: Granted, Index: 1, Name: "x", Token: 2})
-	for i := range keepRecent {
+	for i := range maxRecentEvents {
 		l.Add(Event{Kind: Granted, Index: uint64(i + 2), Name: fmt.Sprint(i), Token: uint64(i + 3)})
 	}
 	p := l.Past()
-	if got := numbers(p.Events[:3]); !reflect.DeepEqual(got, []uint64{1, 2, 3}) || len(p.Events) != keepRecent+2 {
-		t.Errorf("%d events from %v on, want the expiry and its grant before %d others", len(p.Events), got, keepRecent)
+	if got := numbers(p.Events[:3]); !reflect.DeepEqual(got, []uint64{1, 2, 3}) || len(p.Events) != maxRecentEvents+2 {
+		t.Errorf("%d events from %v on, want the expiry and its grant before %d others", len(p.Events), got, maxRecentEvents)
 	}
 	if _, _, ok := l.Since(1); ok {
-		t.Error("nothing was forgotten after event 1")
+		t.Error("Since(1) succeeded although events were dropped")
 	}
-	for i := range 2 * keepRecent {
-		l.Add(Event{Kind: Broken, Index: uint64(i + keepRecent + 2)})
+	for i := range 2 * maxRecentEvents {
+		l.Add(Event{Kind: Broken, Index: uint64(i + maxRecentEvents + 2)})
 	}
-	if n := len(l.Past().Events); n != keepRecent+keepOlder {
-		t.Errorf("%d events are kept, want %d", n, keepRecent+keepOlder)
+	if n := len(l.Past().Events); n != maxRecentEvents+maxOlderEvents {
+		t.Errorf("%d events are kept, want %d", n, maxRecentEvents+maxOlderEvents)
 	}
 }
 
-// Who follows has to look at the present when changes were missed.
-func TestLog_Skip(t *testing.T) {
+// A reader must reload the current state after events were missed.
+func TestLog_RestoreInvalidatesReaders(t *testing.T) {
 	l := New()
 	l.Add(Event{Kind: Granted, Token: 1}, Event{Kind: Granted, Token: 2}, Event{Kind: Lost, Node: "a"})
 	l.Skip(nil)
 	if _, _, ok := l.Since(3); ok {
-		t.Error("nobody is told that changes were missed")
+		t.Error("Since did not report the missed events")
 	}
 	p := l.Past()
 	if len(p.Events) != 1 || p.Events[0].Kind != Lost || len(p.Live) != 0 {
-		t.Errorf("kept: %+v, want the loss alone", p)
+		t.Errorf("kept: %+v, want only the lost member", p)
 	}
 	if _, _, ok := l.Since(p.Number); !ok {
-		t.Error("who has looked at the present cannot go on")
+		t.Error("Since failed for a reader that has reloaded")
 	}
 }

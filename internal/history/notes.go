@@ -31,7 +31,7 @@ type (
 	}
 )
 
-// Notes returns h for a snapshot.
+// Encode returns h as the notes of a state snapshot.
 func (h Holdings) Notes() []byte {
 	notes := storedNotes{Live: make([]storedBegun, len(h.Live))}
 	for _, one := range h.Ended {
@@ -43,24 +43,25 @@ func (h Holdings) Notes() []byte {
 	for i, one := range h.Live {
 		notes.Live[i] = storedBegun{Token: one.Token, At: one.At, Waited: one.Waited}
 	}
-	for _, i := range h.gone {
+	for _, i := range h.endedPositions {
 		notes.Live[i].At = 0
 	}
 	notes.Live = slices.DeleteFunc(notes.Live, func(one storedBegun) bool { return one.At == 0 })
 	var b bytes.Buffer
-	_ = gob.NewEncoder(&b).Encode(notes) // which cannot fail for these types
+	_ = gob.NewEncoder(&b).Encode(notes) // cannot fail for these types
 	return b.Bytes()
 }
 
-// restored returns what is in notes. What it cannot read is forgotten: nothing rests on it.
-func restored(notes []byte) holdings {
-	h := newHoldings()
+// decodeNotes decodes the result of Holdings.Encode. It ignores unreadable notes, because no decision depends on the
+// history.
+func decodeNotes(notes []byte) grantLog {
+	h := newGrantLog()
 	var all storedNotes
 	if gob.NewDecoder(bytes.NewReader(notes)).Decode(&all) != nil {
 		return h
 	}
 	for _, one := range all.Ended {
-		h.keep(Holding{
+		h.addEnded(Holding{
 			Name: one.Name, Owner: one.Owner, Token: one.Token, TTL: one.TTL, Since: one.Since, Until: one.Until,
 			End: one.End, Waited: one.Waited, Outcome: one.Outcome,
 		})
@@ -68,7 +69,7 @@ func restored(notes []byte) holdings {
 	h.live = slices.Grow(h.live, len(all.Live))
 	for _, one := range all.Live {
 		if one.At != 0 {
-			h.live = append(h.live, Begun{Token: one.Token, At: one.At, Waited: one.Waited})
+			h.live = append(h.live, GrantStart{Token: one.Token, At: one.At, Waited: one.Waited})
 		}
 	}
 	return h

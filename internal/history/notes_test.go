@@ -8,10 +8,10 @@ import (
 	"github.com/raftlease/raftlease/test/golden"
 )
 
-// gob's bytes depend on what the process has encoded before, so the test compares what is read: from
-// the file of a release, and from this build, which uses the same types in both directions.
+// gob's bytes depend on what the process has encoded before, so the test compares decoded values. It decodes the file
+// of a release, and the output of this build, which uses the same types in both directions.
 func TestGolden_Notes(t *testing.T) {
-	want := Holdings{Live: Begins{{Token: 9, At: 10, Waited: 11}}}
+	want := Holdings{Live: GrantStarts{{Token: 9, At: 10, Waited: 11}}}
 	for i, end := range []Kind{Released, HandedOver, Expired, Broken} {
 		want.Ended = append(want.Ended, Holding{
 			Name: "job", Owner: "a", Token: uint64(i + 1), TTL: time.Minute, Since: noon, Until: noon.Add(time.Hour),

@@ -2,25 +2,25 @@ package history
 
 import "slices"
 
-// Window is the latest of a long row of values. It uses the room of dropped ones again: a slice that
-// is cut at its front allocates each value five times over. The zero value is empty.
+// Window holds the most recent values of a long sequence. It reuses the space of dropped values, whereas a slice that
+// is resliced at the front allocates five times the size of each value. The zero value is empty.
 type Window[T any] struct {
-	room  []T
-	first int
+	values []T
+	first  int
 }
 
-// All returns the values, the oldest first. The slice is good until the next change.
-func (w *Window[T]) All() []T { return w.room[w.first:] }
+// All returns the values, oldest first. The slice is valid until the next change.
+func (w *Window[T]) All() []T { return w.values[w.first:] }
 
 // Add adds v at the end.
 func (w *Window[T]) Add(v T) {
-	if len(w.room) == cap(w.room) && w.first > len(w.room)/4 {
-		w.room, w.first = slices.Delete(w.room, 0, w.first), 0
+	if len(w.values) == cap(w.values) && w.first > len(w.values)/4 {
+		w.values, w.first = slices.Delete(w.values, 0, w.first), 0
 	}
-	w.room = append(w.room, v)
+	w.values = append(w.values, v)
 }
 
-// Drop takes the oldest n away.
+// Drop removes the oldest n values.
 func (w *Window[T]) Drop(n int) {
 	clear(w.All()[:n])
 	w.first += n

@@ -51,8 +51,8 @@ func (d *decoder) string() string { return string(d.bytes()) }
 
 func (d *decoder) session() session { return session{d.string(), d.string(), d.number()} }
 
-// end returns an error unless all bytes were read without one.
-func (d *decoder) end() error {
+// finish returns an error if a read failed or bytes are left over.
+func (d *decoder) finish() error {
 	if len(d.b) > 0 {
 		d.fail()
 	}

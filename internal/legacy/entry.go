@@ -23,16 +23,16 @@ const (
 	kindEpoch
 )
 
-// maxList is the maximum number of commands in an entry, and of grants in an Expire, in both formats.
-const maxList = 1 << 14
+// maxListLen is the maximum number of commands in an entry, and of grants in an Expire, in both formats.
+const maxListLen = 1 << 14
 
 // session is the process that held a grant for its embedded service. The zero value is none.
 type session struct {
-	node, disk  string
-	incarnation uint64
+	node, directory string
+	incarnation     uint64
 }
 
-func (s session) sameDisk(t session) bool { return s.node == t.node && s.disk == t.disk }
+func (s session) sameDirectory(t session) bool { return s.node == t.node && s.directory == t.directory }
 
 // translateEntry returns a format 1 entry in the current format, and applies it to the state.
 func (m *migration) translateEntry(e *raft.Log) ([]byte, error) {
@@ -41,22 +41,23 @@ func (m *migration) translateEntry(e *raft.Log) ([]byte, error) {
 		return nil, errMalformed
 	}
 	entry := state.Entry{Term: d.number()}
-	for range d.count(maxList) {
-		commands, holder := m.command(d)
+	for range d.count(maxListLen) {
+		commands, holder := m.readCommand(d)
 		for _, c := range commands {
 			r := m.machine.ApplyEntry(e.Index, e.Term, state.Entry{Term: entry.Term, Commands: []state.Command{c}})[0]
-			m.track(c, r, holder)
+			m.trackSessions(c, r, holder)
 		}
 		entry.Commands = append(entry.Commands, commands...)
 	}
-	if err := d.end(); err != nil || len(entry.Commands) > maxList {
+	if err := d.finish(); err != nil || len(entry.Commands) > maxListLen {
 		return nil, errMalformed
 	}
 	return state.EncodeEntry(entry), nil
 }
 
-// command reads one command and returns its equivalents, with the session of an Acquire.
-func (m *migration) command(d *decoder) (_ []state.Command, holder session) {
+// readCommand reads one format 1 command and returns the equivalent current commands. For an Acquire it also returns
+// the session.
+func (m *migration) readCommand(d *decoder) (_ []state.Command, holder session) {
 	var c state.Command
 	switch d.number() {
 	case kindAcquire:
@@ -70,7 +71,7 @@ func (m *migration) command(d *decoder) (_ []state.Command, holder session) {
 		c = state.Command{Kind: state.KindRelease, Name: d.string(), Owner: d.string(), Token: d.number()}
 	case kindExpire:
 		c.Kind = state.KindExpire
-		for range d.count(maxList) {
+		for range d.count(maxListLen) {
 			c.Ends = append(c.Ends, state.End{Name: d.string(), Token: d.number(), Revision: d.number()})
 		}
 	case kindPut:
@@ -88,23 +89,23 @@ func (m *migration) command(d *decoder) (_ []state.Command, holder session) {
 	return []state.Command{c}, holder
 }
 
-// reclaim returns the Expire commands that end the grants of earlier processes on the disk of s.
+// reclaim returns the Expire commands that end the grants of earlier processes in the data directory of s.
 func (m *migration) reclaim(s session) (commands []state.Command) {
 	var ends []state.End
 	for _, name := range slices.Sorted(maps.Keys(m.sessions)) {
-		if holder := m.sessions[name]; holder.sameDisk(s) && holder.incarnation < s.incarnation {
+		if holder := m.sessions[name]; holder.sameDirectory(s) && holder.incarnation < s.incarnation {
 			l, _ := m.machine.Get(name)
 			ends = append(ends, state.End{Name: name, Token: l.Token, Revision: l.Revision})
 		}
 	}
-	for part := range slices.Chunk(ends, maxList) {
+	for part := range slices.Chunk(ends, maxListLen) {
 		commands = append(commands, state.Command{Kind: state.KindExpire, Ends: part})
 	}
 	return commands
 }
 
-// track follows the sessions of the grants by the rules of the first release.
-func (m *migration) track(c state.Command, r state.Result, holder session) {
+// trackSessions updates the sessions of the grants by the rules of the first release.
+func (m *migration) trackSessions(c state.Command, r state.Result, holder session) {
 	for _, l := range r.Ended {
 		delete(m.sessions, l.Name)
 	}
@@ -112,7 +113,7 @@ func (m *migration) track(c state.Command, r state.Result, holder session) {
 		return
 	}
 	switch before := m.sessions[c.Name]; {
-	case holder == session{}, !r.New && !before.sameDisk(holder): // no single process holds it
+	case holder == session{}, !r.New && !before.sameDirectory(holder): // no single process holds it
 		delete(m.sessions, c.Name)
 	case r.New, holder.incarnation > before.incarnation:
 		m.sessions[c.Name] = holder

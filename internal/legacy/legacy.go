@@ -66,7 +66,7 @@ func convert(old raftstore.Legacy) (raftstore.Migrated, error) {
 		Cluster: id.Cluster, Member: id.Member, Servers: map[string]raftstore.Server{},
 	}
 	for node := range id.Founders {
-		m.Identity.Founders = append(m.Identity.Founders, m.server(node, id.Peers[node]))
+		m.Identity.Founders = append(m.Identity.Founders, m.addServer(node, id.Peers[node]))
 	}
 	slices.Sort(m.Identity.Founders)
 	for _, key := range []string{"CurrentTerm", "raftlease/vote", "raftlease/promised"} { // each begins with a term
@@ -87,8 +87,8 @@ func serverID(cluster, node string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// server records the address of a node, and returns its server ID.
-func (m *migration) server(node, address string) string {
+// addServer records the address of a node, and returns its server ID.
+func (m *migration) addServer(node, address string) string {
 	id := serverID(m.Identity.Cluster, node)
 	if id != m.Identity.Disk {
 		m.Identity.Servers[id] = raftstore.Server{Disk: id, Node: node, Address: address}
@@ -96,10 +96,10 @@ func (m *migration) server(node, address string) string {
 	return id
 }
 
-// configuration translates the members. Their addresses move from the log to the identity.
-func (m *migration) configuration(old raft.Configuration) (c raft.Configuration) {
+// translateConfiguration translates the members. Their addresses move from the log to the identity.
+func (m *migration) translateConfiguration(old raft.Configuration) (c raft.Configuration) {
 	for _, s := range old.Servers {
-		id := m.server(string(s.ID), string(s.Address))
+		id := m.addServer(string(s.ID), string(s.Address))
 		c.Servers = append(c.Servers, raft.Server{Suffrage: s.Suffrage, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 	}
 	return c
@@ -146,11 +146,11 @@ func (m *migration) translate(e *raft.Log) (err error) {
 		if err := codec.NewDecoderBytes(e.Data, &codec.MsgpackHandle{}).Decode(&c); err != nil {
 			return err
 		}
-		c = m.configuration(c)
+		c = m.translateConfiguration(c)
 		e.Data = raft.EncodeConfiguration(c)
 		if e.Index == 1 {
-			// A leader that has applied nothing takes its cluster for a new one, and moves the token
-			// counter. A snapshot of the first entry, which is always committed, prevents that.
+			// A leader that has applied nothing treats its cluster as new, and moves the token counter. A snapshot of
+			// the first entry, which is always committed, prevents that.
 			meta := raft.SnapshotMeta{Index: 1, Term: e.Term, Configuration: c, ConfigurationIndex: 1}
 			return m.startFrom(meta, state.Assemble(m.Identity.Cluster, 1, 1, nil))
 		}

@@ -53,7 +53,7 @@ func (m *migration) loadSnapshot(dir string) error {
 	}
 	s, err := m.decodeSnapshot(b)
 	if err == nil {
-		newest.Configuration, newest.Peers = m.configuration(newest.Configuration), nil
+		newest.Configuration, newest.Peers = m.translateConfiguration(newest.Configuration), nil
 		err = m.startFrom(newest, s)
 	}
 	if err != nil {
@@ -62,8 +62,8 @@ func (m *migration) loadSnapshot(dir string) error {
 	return nil
 }
 
-// decodeSnapshot reads a format 1 state: a header and the records, each behind its length, and then
-// the SHA-256 of all that.
+// decodeSnapshot reads a format 1 state: a header and the records, each prefixed with its length, followed by the
+// SHA-256 of all of them.
 func (m *migration) decodeSnapshot(b []byte) (*state.Snapshot, error) {
 	end := len(b) - sha256.Size
 	if end < len(snapshotHeader) || !bytes.HasPrefix(b, []byte(snapshotHeader)) {
@@ -90,10 +90,10 @@ func (m *migration) decodeSnapshot(b []byte) (*state.Snapshot, error) {
 		if flags&flagData != 0 {
 			l.Data, l.DataToken = d.bytes(), d.number()
 		}
-		if err := d.end(); err != nil {
+		if err := d.finish(); err != nil {
 			return nil, err
 		}
 		records = append(records, l)
 	}
-	return state.Assemble(cluster, index, next, records), errors.Join(header.end(), parts.end())
+	return state.Assemble(cluster, index, next, records), errors.Join(header.finish(), parts.finish())
 }

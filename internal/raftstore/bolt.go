@@ -21,12 +21,12 @@ import (
 const (
 	boltFile = "raft-boltdb.db"
 
-	// boltKey is a random id, stored in the table and in boltFile. The log and the vote are in
-	// boltFile exactly while the table has this record, so one atomic write of the table commits a
-	// conversion in either direction. Without the record the file is a leftover.
+	// boltKey is the key of a random ID that is stored in both the table and boltFile. The log and the vote are in
+	// boltFile exactly while the table has this record, so one atomic write of the table commits a conversion in either
+	// direction. Without the record the file is a leftover.
 	boltKey = "boltdb"
 
-	// redoKey is a record in the table with changes that boltFile may have only in part.
+	// redoKey is the key of a table record with changes that may be only partly applied to boltFile.
 	redoKey = "redo"
 )
 
@@ -47,12 +47,12 @@ func (b *boltVolume) load(records Records) error {
 	if b.id == nil {
 		return nil
 	}
-	records[identityKey] = withFormat(records[identityKey], boltFormat, format)
-	if _, err := identityIn(records); err != nil {
+	records[identityKey] = withFormat(records[identityKey], boltFormat, currentFormat)
+	if _, err := decodeIdentity(records); err != nil {
 		return err
 	}
-	if err := addChanges(b.redo, records[redoKey]); err != nil {
-		return damage("the redo record: %w", err)
+	if err := decodeChanges(b.redo, records[redoKey]); err != nil {
+		return damagef("the redo record: %w", err)
 	}
 	delete(records, boltKey)
 	delete(records, redoKey)
@@ -64,10 +64,10 @@ func (b *boltVolume) load(records Records) error {
 	return nil
 }
 
-// toJournal moves the log and the vote to the table, if boltFile has them, and removes that file.
-func (b *boltVolume) toJournal(records Records) error {
+// convertToJournal moves the log and the vote to the table, if boltFile has them, and removes that file.
+func (b *boltVolume) convertToJournal(records Records) error {
 	if b.id != nil {
-		moved, _ := split(records)
+		moved, _ := splitRecords(records)
 		moved[identityKey], moved[boltKey], moved[redoKey] = records[identityKey], nil, nil
 		if err := b.volume.Write(moved); err != nil {
 			return err
@@ -90,15 +90,15 @@ func (b *boltVolume) attach(open func(path string) (BoltStore, error), records R
 		return err
 	}
 	if b.id != nil {
-		return b.finish(b.redo)
+		return b.finishRedo(b.redo)
 	}
 	b.id = []byte(randomID())
-	moved, _ := split(records)
-	commit := Records{boltKey: b.id, identityKey: withFormat(withFormat(records[identityKey], oldest, format), format, boltFormat)}
+	moved, _ := splitRecords(records)
+	commit := Records{boltKey: b.id, identityKey: withFormat(withFormat(records[identityKey], oldestFormat, currentFormat), currentFormat, boltFormat)}
 	for key := range moved {
 		commit[key] = nil
 	}
-	moved[raftKey] = records[raftKey] // even an empty vote is stored, so that a missing one is damage
+	moved[voteKey] = records[voteKey] // even an empty vote is stored, so that a missing one is damage
 	if err := errors.Join(b.apply(moved), b.store.Set([]byte(boltKey), b.id), fsync.Dir(filepath.Dir(b.path))); err != nil {
 		return err
 	}
@@ -112,7 +112,8 @@ func removeIfPresent(path string) error {
 	return nil
 }
 
-// withFormat returns a stored identity with the format to, if it has the format from.
+// withFormat returns the stored identity with its format changed from one value to another. It returns an identity of
+// any other format unchanged.
 func withFormat(stored []byte, from, to int) []byte {
 	var id Identity
 	if json.Unmarshal(stored, &id) != nil || id.Format != from {
@@ -123,11 +124,11 @@ func withFormat(stored []byte, from, to int) []byte {
 	return b
 }
 
-// split separates the records that belong in boltFile from those that belong in the table.
-func split(all Records) (inBolt, inTable Records) {
+// splitRecords separates the records that belong in boltFile from those that belong in the table.
+func splitRecords(all Records) (inBolt, inTable Records) {
 	inBolt, inTable = Records{}, Records{}
 	for key, value := range all {
-		if key == raftKey || strings.HasPrefix(key, entryKey) {
+		if key == voteKey || strings.HasPrefix(key, entryKeyPrefix) {
 			inBolt[key] = value
 		} else {
 			inTable[key] = value
@@ -140,28 +141,28 @@ func split(all Records) (inBolt, inTable Records) {
 // more than one, such as a snapshot together with the log that continues it, is first stored in the
 // table as a whole, and repeated from there after a crash.
 func (b *boltVolume) Write(changes Records) error {
-	inBolt, inTable := split(changes)
+	inBolt, inTable := splitRecords(changes)
 	if id := inTable[identityKey]; id != nil {
-		inTable[identityKey] = withFormat(id, format, boltFormat)
+		inTable[identityKey] = withFormat(id, currentFormat, boltFormat)
 	}
-	calls, err := b.calls(inBolt)
+	calls, err := b.transactionsFor(inBolt)
 	switch {
 	case err != nil:
 		return err
 	case len(calls) == 0:
 		return b.volume.Write(inTable)
 	case len(calls) == 1 && len(inTable) == 0:
-		return b.run(calls)
+		return b.runTransactions(calls)
 	}
 	inTable[redoKey] = appendChanges(nil, inBolt)
 	if err := b.volume.Write(inTable); err != nil {
 		return err
 	}
-	return b.finish(inBolt)
+	return b.finishRedo(inBolt)
 }
 
-// finish applies the changes of the redo record, and removes the record.
-func (b *boltVolume) finish(redo Records) error {
+// finishRedo applies the changes of the redo record, and removes the record.
+func (b *boltVolume) finishRedo(redo Records) error {
 	if len(redo) == 0 {
 		return nil
 	}
@@ -172,27 +173,27 @@ func (b *boltVolume) finish(redo Records) error {
 }
 
 func (b *boltVolume) apply(changes Records) error {
-	calls, err := b.calls(changes)
+	calls, err := b.transactionsFor(changes)
 	if err != nil {
 		return err
 	}
-	return b.run(calls)
+	return b.runTransactions(calls)
 }
 
-// calls returns the raft-boltdb transactions that make these changes.
-func (b *boltVolume) calls(changes Records) (calls []func() error, err error) {
+// transactionsFor returns the raft-boltdb transactions that make these changes.
+func (b *boltVolume) transactionsFor(changes Records) (calls []func() error, err error) {
 	var entries []*raft.Log
 	var deleted [][2]uint64
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		value := changes[key]
-		if key == raftKey {
-			calls = append(calls, func() error { return b.store.Set([]byte(key), record(key, value)) })
+		if key == voteKey {
+			calls = append(calls, func() error { return b.store.Set([]byte(key), encodeRecord(key, value)) })
 			continue
 		}
-		index, err := strconv.ParseUint(strings.TrimPrefix(key, entryKey), 10, 64)
+		index, err := strconv.ParseUint(strings.TrimPrefix(key, entryKeyPrefix), 10, 64)
 		switch {
 		case err != nil:
-			return nil, damage("invalid key %q", key)
+			return nil, damagef("invalid key %q", key)
 		case value != nil:
 			e, err := withChecksum(index, value)
 			if err != nil {
@@ -214,8 +215,8 @@ func (b *boltVolume) calls(changes Records) (calls []func() error, err error) {
 	return calls, nil
 }
 
-// run makes the calls in order. Like table.commit, it turns a fault in bbolt's memory map into an error.
-func (b *boltVolume) run(calls []func() error) (err error) {
+// runTransactions runs the calls in order. Like table.commit, it turns a fault in bbolt's memory map into an error.
+func (b *boltVolume) runTransactions(calls []func() error) (err error) {
 	b.growing.Lock()
 	defer b.growing.Unlock()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))

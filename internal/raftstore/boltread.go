@@ -25,7 +25,7 @@ func readBoltStore(f *os.File, entry func(*raft.Log) error) (conf Records, err e
 		return nil, err
 	}
 	conf = Records{}
-	_, err = readBuckets(f, info.Size(), buckets{
+	_, err = readBuckets(f, info.Size(), bucketReaders{
 		confBucket: func(key, value []byte) error {
 			conf[string(key)] = value
 			return nil
@@ -33,25 +33,25 @@ func readBoltStore(f *os.File, entry func(*raft.Log) error) (conf Records, err e
 		logsBucket: func(key, value []byte) error {
 			var e raft.Log
 			if len(key) != 8 || codec.NewDecoderBytes(value, &codec.MsgpackHandle{}).Decode(&e) != nil || e.Index != binary.BigEndian.Uint64(key) {
-				return damage("cannot decode log entry %x", key)
+				return damagef("cannot decode log entry %x", key)
 			}
 			return entry(&e)
 		},
 	})
 	if errors.Is(err, io.EOF) {
-		return nil, damage("%w", err)
+		return nil, damagef("%w", err)
 	}
 	return conf, err
 }
 
-// withChecksum returns the stored entry as raft-boltdb keeps it. raft-boltdb has no checksums, so
-// ours goes in front of the entry's extensions.
+// withChecksum converts a stored entry to the form in which raft-boltdb keeps it. raft-boltdb has no checksums, so one
+// is prepended to the entry's extensions.
 func withChecksum(index uint64, stored []byte) (*raft.Log, error) {
 	e := &raft.Log{Index: index}
-	if err := decode(stored, e); err != nil {
-		return nil, damage("log entry %d: %w", index, err)
+	if err := decodeEntry(stored, e); err != nil {
+		return nil, damagef("log entry %d: %w", index, err)
 	}
-	e.Extensions = append(binary.BigEndian.AppendUint32(nil, checksum(keyOf(index), stored)), e.Extensions...)
+	e.Extensions = append(binary.BigEndian.AppendUint32(nil, checksum(entryKey(index), stored)), e.Extensions...)
 	return e, nil
 }
 
@@ -60,31 +60,31 @@ func withChecksum(index uint64, stored []byte) (*raft.Log, error) {
 func addBoltFile(records Records, path string, id []byte) error {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return damage("the file is missing")
+		return damagef("the file is missing")
 	} else if err != nil {
 		return err
 	}
 	defer f.Close()
 	conf, err := readBoltStore(f, func(e *raft.Log) error {
 		if len(e.Extensions) < 4 {
-			return damage("log entry %d has no checksum", e.Index)
+			return damagef("log entry %d has no checksum", e.Index)
 		}
-		key, sum := keyOf(e.Index), binary.BigEndian.Uint32(e.Extensions)
+		key, sum := entryKey(e.Index), binary.BigEndian.Uint32(e.Extensions)
 		e.Extensions = e.Extensions[4:]
-		if records[key] = encode(e); checksum(key, records[key]) != sum {
-			return damage("checksum mismatch in log entry %d", e.Index)
+		if records[key] = encodeEntry(e); checksum(key, records[key]) != sum {
+			return damagef("checksum mismatch in log entry %d", e.Index)
 		}
 		return nil
 	})
-	switch vote := conf[raftKey]; {
+	switch vote := conf[voteKey]; {
 	case err != nil:
 		return err
 	case string(conf[boltKey]) != string(id):
-		return damage("the file does not belong to this %s", dbFile)
-	case len(vote) < 4 || checksum(raftKey, vote[4:]) != binary.BigEndian.Uint32(vote):
-		return damage("checksum mismatch in the vote")
+		return damagef("the file does not belong to this %s", dbFile)
+	case len(vote) < 4 || checksum(voteKey, vote[4:]) != binary.BigEndian.Uint32(vote):
+		return damagef("checksum mismatch in the vote")
 	case len(vote) > 4:
-		records[raftKey] = vote[4:]
+		records[voteKey] = vote[4:]
 	}
 	return nil
 }

@@ -9,35 +9,35 @@ import (
 )
 
 const (
-	claimKey = "lock" // the record that has the Volume.Lock of the process that uses the disk
+	claimKey = "lock" // key of the record with the Volume.Lock of the process that uses the disk
 
-	// All versions have to agree on the first two.
-	claimLasts = 9 * time.Second  // from the beginning of a write that succeeded
-	claimWait  = 10 * time.Second // claimLasts, and more than clocks drift
-	claimIdle  = 2 * time.Second  // without a write, after which one is made for the claim's sake
-	claimLimit = 15               // write limits for that one
+	// All versions must agree on claimDuration and claimWait.
+	claimDuration      = 9 * time.Second  // counted from the start of a successful write
+	claimWait          = 10 * time.Second // claimDuration plus a margin for clock drift
+	claimRenewAfter    = 2 * time.Second  // time without a write after which the store writes just to renew the claim
+	claimRenewTimeouts = 15               // timeout of that write, in multiples of the write timeout
 )
 
 // claim is a process's lease on its disk (G3, rule 19).
 //
-// A volume can be attached to another host while its process still runs. The lock of a file does not
-// reach that far, and the old process learns of the move only by writing. That is enough for raft, but
-// a confirm round writes nothing: the old process could confirm a term that the new one has voted to end.
+// A volume can be attached to another host while its process still runs. A file lock does not work across hosts, and
+// the old process learns of the move only by writing. That is enough for raft, but a quorum check writes nothing: the
+// old process could confirm a term that the new one has voted to end.
 //
-// A write that succeeds began before the move. So the old process confirms only for claimLasts after such
-// a beginning, on a clock that is never slow, and the new one waits longer than that before raft starts.
-// It need not wait if the record is gone, which Close sees to, or names the lock that it holds itself.
-// It replaces the record only after the wait, so a restart cannot shorten the wait.
+// A successful write began before the move. So the old process confirms terms only for claimDuration after the start of
+// such a write, on a clock that is never slow, and the new process waits longer than that before raft starts. It need
+// not wait if Close has removed the record, or if the record names the lock that the new process now holds. It replaces
+// the record only after the wait, so a restart cannot shorten the wait.
 type claim struct {
-	clock clock.Holder
-	from  time.Time // when that of another process is over; zero for none
+	clock     clock.Holder
+	notBefore time.Time // when the claim of the previous process has expired; zero if there is none
 
 	mu           sync.Mutex
-	made         bool
-	began, ended clock.Reading // of the last write that succeeded
+	held         bool
+	began, ended clock.Reading // times of the last successful write
 }
 
-// extend runs write, and makes the claim last if it succeeds. One call at a time.
+// extend runs write, and extends the claim if it succeeds. Calls must not overlap.
 func (c *claim) extend(write func() error) error {
 	began := c.clock.Now()
 	if err := write(); err != nil {
@@ -49,26 +49,27 @@ func (c *claim) extend(write func() error) error {
 	return nil
 }
 
-// idle reports whether the claim needs a write. The pause is shorter after a write that took long, because
-// the disk is slow or the process was stopped: little of the claim is left then. That limit is rounded to the
-// nearest tick, so that the next write can take all of writeLimit and still end half a second before the claim.
-func (c *claim) idle() bool {
+// needsRenewal reports whether the claim needs a write. The interval is shorter after a write that took long because
+// the disk was slow or the process was paused, since little of the claim is left then. That limit is rounded to the
+// nearest tick, so that the next write can take all of defaultWriteTimeout and still end half a second before the claim
+// expires.
+func (c *claim) needsRenewal() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock.Now()
-	return c.made && (now.Since(c.ended) >= claimIdle || now.Since(c.began) >= 2*claimIdle-lookEvery/2)
+	return c.held && (now.Since(c.ended) >= claimRenewAfter || now.Since(c.began) >= 2*claimRenewAfter-checkInterval/2)
 }
 
-func (c *claim) lasts() bool {
+func (c *claim) valid() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.made && c.clock.Now().Since(c.began) < claimLasts
+	return c.held && c.clock.Now().Since(c.began) < claimDuration
 }
 
-func (c *claim) set(made bool) (was bool) {
+func (c *claim) setHeld(held bool) (was bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	was, c.made = c.made, made
+	was, c.held = c.held, held
 	return was
 }
 
@@ -83,53 +84,53 @@ func (v claimedVolume) Write(r Records) error {
 	return v.claim.extend(func() error { return v.Volume.Write(r) })
 }
 
-// Claimable returns nil unless a process on another host may still take the disk for its own.
-// That ends ten seconds after Open.
+// CheckClaimable returns an error while a process on another host may still hold a claim on the disk, which is for at
+// most ten seconds after Open.
 func (s *Store) Claimable() error {
-	if time.Now().Before(s.claim.from) {
+	if time.Now().Before(s.claim.notBefore) {
 		return fmt.Errorf("the data directory was not closed by its last process, which may still be running on another host: "+
 			"the node continues %v after its start", claimWait)
 	}
 	return nil
 }
 
-// Claim records that this process uses the disk, until Close. It has to succeed before raft starts,
-// and fails while Claimable does.
+// Claim records that this process uses the disk, until Close. It must succeed before raft starts, and fails as long as
+// CheckClaimable does.
 func (s *Store) Claim() error {
 	if err := s.Claimable(); err != nil {
 		return err
 	}
-	if err := s.guard.write("claim the data directory", s.writeClaim); err != nil {
+	if err := s.watchdog.write("claim the data directory", s.writeClaim); err != nil {
 		return err
 	}
-	s.claim.set(true)
+	s.claim.setHeld(true)
 	return nil
 }
 
-// Claimed reports whether it is certain that no later process has run raft on this disk. It does not
-// wait for the disk.
-func (s *Store) Claimed() bool { return s.guard.broken() == nil && s.claim.lasts() }
+// HoldsClaim reports whether it is certain that no later process has run raft on this disk. It does not wait for the
+// disk.
+func (s *Store) Claimed() bool { return s.watchdog.failure() == nil && s.claim.valid() }
 
 func (s *Store) writeClaim() error { return s.vol.Write(Records{claimKey: []byte(s.vol.Lock())}) }
 
-// keepClaim extends the claim while nothing else is written. Nobody waits for this write, so it may take
-// longer than others: a short stall of storage that all nodes share is not to stop them.
-func (s *Store) keepClaim() {
+// renewClaim extends the claim while nothing else is written. No caller waits for this write, so it has a longer
+// timeout than others: a short stall of storage that all nodes share must not stop them.
+func (s *Store) renewClaim() {
 	const what = "renew the claim on the data directory"
-	if !s.claim.idle() {
+	if !s.claim.needsRenewal() {
 		return
 	}
-	_ = s.guard.tryFor(claimLimit, what, func() error {
+	_ = s.watchdog.tryFor(claimRenewTimeouts, what, func() error {
 		if err := s.writeClaim(); err != nil {
-			return s.guard.fail(fmt.Errorf("%s: %w", what, err)) // before the next write has its turn
+			return s.watchdog.fail(fmt.Errorf("%s: %w", what, err)) // before the next write can start
 		}
 		return nil
 	})
 }
 
-// release ends the claim. If that cannot be written, the next process may have to wait.
-func (s *Store) release() {
-	if s.claim.set(false) {
-		_ = s.guard.write("release the data directory", func() error { return s.vol.Write(Records{claimKey: nil}) })
+// releaseClaim ends the claim. If the write fails, the next process may have to wait.
+func (s *Store) releaseClaim() {
+	if s.claim.setHeld(false) {
+		_ = s.watchdog.write("release the data directory", func() error { return s.vol.Write(Records{claimKey: nil}) })
 	}
 }

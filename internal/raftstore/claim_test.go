@@ -12,17 +12,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// movedTo returns the disk as a process finds it that holds this lock.
-func (m *memory) movedTo(lock string) *memory {
+// movedTo returns a copy of the disk as seen by a process that holds the given lock.
+func (m *memoryDisk) movedTo(lock string) *memoryDisk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &memory{records: maps.Clone(m.records), files: maps.Clone(m.files), lock: lock}
+	return &memoryDisk{records: maps.Clone(m.records), files: maps.Clone(m.files), lock: lock}
 }
 
-// G3: two processes never have a claim at once, however late the first one learns of the move.
+// G3: two processes never hold a claim at the same time, however late the first one learns of the move.
 func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &memory{lock: "a"}
+		disk := &memoryDisk{lock: "a"}
 		old := mustOpen(t, disk, Options{WriteLimit: time.Hour})
 		if old.Claimed() {
 			t.Error("claimed before Claim")
@@ -33,15 +33,15 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 				t.Fatal("an idle process has lost its claim")
 			}
 		}
-		// A write is done before the move and answered long after it. The next one hangs.
-		answer := make(chan struct{})
-		defer close(answer)
+		// One write reaches the disk before the move but returns long after it. The next one hangs.
+		unblock := make(chan struct{})
+		defer close(unblock)
 		synctest.Wait()
-		must(t, old.guard.try("", func() error { disk.before = func(string) error { <-answer; return nil }; return nil }))
+		must(t, old.watchdog.try("", func() error { disk.beforeWrite = func(string) error { <-unblock; return nil }; return nil }))
 		go old.SetIdentity(old.Identity())
 		next := mustOpen(t, disk.movedTo("b"), Options{})
 		time.Sleep(5 * time.Second)
-		answer <- struct{}{}
+		unblock <- struct{}{}
 		for next.Claim() != nil {
 			time.Sleep(time.Millisecond)
 		}
@@ -51,34 +51,34 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 	})
 }
 
-func TestClaim_WhoWaits(t *testing.T) {
+func TestClaim_WaitsOnlyAfterUncleanMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		check := func(when string, disk *memory, waits bool) {
+		check := func(when string, disk *memoryDisk, waits bool) {
 			s := mustOpen(t, disk, Options{})
 			if err := s.Claim(); (err != nil) != waits {
 				t.Errorf("%s: got %v, want a wait: %v", when, err, waits)
 			}
 			mustClose(t, s)
 		}
-		disk := &memory{lock: "a"}
+		disk := &memoryDisk{lock: "a"}
 		s := mustOpen(t, disk, Options{})
 		must(t, s.Claim())
 		check("on the same host after a crash", disk.movedTo("a"), false)
 		moved := disk.movedTo("b")
 		check("on another host", moved, true)
-		check("there once more", moved, true)
+		check("on the other host again", moved, true)
 		recovered := mustOpen(t, moved, Options{})
 		must(t, recovered.Reset(NewIdentity("n1"), raft.Configuration{}, 1, func(io.Writer) error { return nil }), recovered.Close())
-		check("there after Reset", moved, true)
+		check("on the other host after Reset", moved, true)
 		mustClose(t, s)
 		check("on another host after Close", disk.movedTo("b"), false)
 	})
 }
 
-func TestClaim_AnIdleProcessNoticesThatItCannotWrite(t *testing.T) {
+func TestClaim_IdleProcessDetectsWriteFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		disk := &memory{lock: "a", before: func(string) error {
+		disk := &memoryDisk{lock: "a", beforeWrite: func(string) error {
 			if time.Since(began) > 0 {
 				return os.ErrPermission
 			}
@@ -87,7 +87,7 @@ func TestClaim_AnIdleProcessNoticesThatItCannotWrite(t *testing.T) {
 		failed := make(chan error, 1)
 		s := mustOpen(t, disk, Options{Failed: func(err error) { failed <- err }})
 		must(t, s.Claim())
-		if err := <-failed; !errors.Is(err, ErrDisk) || s.Claimed() || time.Since(began) > claimIdle+lookEvery {
+		if err := <-failed; !errors.Is(err, ErrDisk) || s.Claimed() || time.Since(began) > claimRenewAfter+checkInterval {
 			t.Errorf("got %v after %v, claimed: %v", err, time.Since(began), s.Claimed())
 		}
 	})
@@ -105,25 +105,25 @@ func TestDirectory_Lock(t *testing.T) {
 	}
 }
 
-// slowClaim returns a claimed store whose writes take almost as long as they may.
-func slowClaim(t *testing.T) *Store {
-	s := mustOpen(t, &memory{lock: "a", before: func(string) error { time.Sleep(writeLimit - 90*time.Millisecond); return nil }}, Options{})
+// openSlowClaimed returns a claimed store whose writes take almost the whole timeout.
+func openSlowClaimed(t *testing.T) *Store {
+	s := mustOpen(t, &memoryDisk{lock: "a", beforeWrite: func(string) error { time.Sleep(defaultWriteTimeout - 90*time.Millisecond); return nil }}, Options{})
 	must(t, s.Claim())
 	return s
 }
 
-// Close waits for the write under way and for its own. Neither hangs.
+// Close waits for the write in flight and then for its own, and neither counts as hung.
 func TestClaim_CloseOnASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := slowClaim(t)
-		time.Sleep(claimIdle + lookEvery)
+		s := openSlowClaimed(t)
+		time.Sleep(claimRenewAfter + checkInterval)
 		mustClose(t, s)
 	})
 }
 
-func TestClaim_LastsOnASlowDisk(t *testing.T) {
+func TestClaim_StaysValidOnSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := slowClaim(t)
+		s := openSlowClaimed(t)
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(50 * time.Millisecond) {
 			if !s.Claimed() {
 				t.Fatalf("no claim after %v", time.Since(began))
@@ -132,45 +132,45 @@ func TestClaim_LastsOnASlowDisk(t *testing.T) {
 	})
 }
 
-// The ticks may fall anywhere after a write of raft.
+// The store's ticks may have any phase relative to raft's last write.
 func TestClaim_IsRenewedWithTimeToSpare(t *testing.T) {
-	for phase := time.Duration(0); phase < lookEvery; phase += 100 * time.Millisecond {
+	for phase := time.Duration(0); phase < checkInterval; phase += 100 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(phase)
 			writes := make(chan time.Time, 8)
-			s := mustOpen(t, &memory{lock: "a", before: func(string) error {
+			s := mustOpen(t, &memoryDisk{lock: "a", beforeWrite: func(string) error {
 				writes <- time.Now()
-				time.Sleep(writeLimit - 100*time.Millisecond)
+				time.Sleep(defaultWriteTimeout - 100*time.Millisecond)
 				return nil
 			}}, Options{})
 			must(t, s.Claim())
 			first, second := <-writes, <-writes
-			if spare := claimLasts - writeLimit - second.Sub(first); spare < 100*time.Millisecond {
+			if spare := claimDuration - defaultWriteTimeout - second.Sub(first); spare < 100*time.Millisecond {
 				t.Errorf("phase %v: the slowest write would end %v before the claim", phase, spare)
 			}
 		})
 	}
 }
 
-func TestClaim_AStallEndsTheDiskOnlyIfAWriteWaits(t *testing.T) {
+func TestClaim_StallFailsEarlyOnlyWithQueuedWrite(t *testing.T) {
 	for _, c := range []struct {
 		stall         time.Duration
 		writes, fails bool
 	}{{30 * time.Second, false, false}, {30 * time.Second, true, true}, {2 * time.Minute, false, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			s := mustOpen(t, &memory{lock: "a", before: func(string) error {
+			s := mustOpen(t, &memoryDisk{lock: "a", beforeWrite: func(string) error {
 				if time.Since(began) > 0 {
 					time.Sleep(c.stall - time.Since(began))
 				}
 				return nil
 			}}, Options{})
 			must(t, s.Claim())
-			if time.Sleep(claimLasts); s.Claimed() {
+			if time.Sleep(claimDuration); s.Claimed() {
 				t.Errorf("%+v: claimed during the stall", c)
 			}
 			if c.writes {
-				if err := s.SetIdentity(s.Identity()); !errors.Is(err, ErrDisk) || time.Since(began) > claimLasts+writeLimit {
+				if err := s.SetIdentity(s.Identity()); !errors.Is(err, ErrDisk) || time.Since(began) > claimDuration+defaultWriteTimeout {
 					t.Errorf("%+v: got %v after %v", c, err, time.Since(began))
 				}
 			}

@@ -15,14 +15,14 @@ const damagedDir = "damaged"
 // ErrDamaged means that stored data is missing or corrupt. Open reports it as an ErrDisk too.
 var ErrDamaged = errors.New("corruption detected")
 
-// damage returns an ErrDamaged with these details.
-func damage(format string, args ...any) error {
+// damagef returns an ErrDamaged with the formatted details.
+func damagef(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrDamaged}, args...)...)
 }
 
-// damaged adds the next step to an error about damage. Emptying the directory is safe only while other
-// nodes have the state: a cluster that starts anew would grant leases that are still held.
-func damaged(err error) error {
+// withDamageAdvice marks err as damage and adds the operator's next step. Emptying the directory is safe only while
+// other nodes have the state: a cluster that starts over would grant leases that are still held.
+func withDamageAdvice(err error) error {
 	return Mark(ErrDisk, Mark(ErrDamaged, fmt.Errorf("%w; if other nodes have the cluster's state, start this node with an empty directory to rejoin them; "+
 		"otherwise restore a backup, or wait for the longest TTL in use before you start over without the data", err)))
 }
@@ -33,7 +33,7 @@ func checkUnused(dir string) error {
 	for _, name := range []string{journalFile, boltFile, snapshotDir} {
 		// In this order, because another process may be creating the directory.
 		if exists(filepath.Join(dir, name)) && !exists(filepath.Join(dir, dbFile)) {
-			return damage("the file is missing, but %s exists", name)
+			return damagef("the file is missing, but %s exists", name)
 		}
 	}
 	return nil
@@ -58,7 +58,7 @@ func (d Directory) SetAside() (string, error) {
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("move the damaged files of %s: %w", d, advise(err))
+		return "", fmt.Errorf("move the damaged files of %s: %w", d, withAdvice(err))
 	}
 	return aside, nil
 }

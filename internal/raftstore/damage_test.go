@@ -14,9 +14,9 @@ import (
 
 var flips = flag.Int("flips", 100, "how many single bits of a data directory are damaged in turn")
 
-// filled makes a directory with a log, a vote and two snapshots, whose table has
-// pages of all kinds and whose journal has frames, and returns the paths of its files.
-func filled(t testing.TB) (dir string, files []string) {
+// populatedDir creates a directory with a log, a vote and two snapshots, and returns the paths of its files. Its table
+// has pages of all kinds, and its journal has frames.
+func populatedDir(t testing.TB) (dir string, files []string) {
 	t.Helper()
 	dir = t.TempDir()
 	s := mustOpen(t, Directory(dir), Options{})
@@ -24,12 +24,12 @@ func filled(t testing.TB) (dir string, files []string) {
 		must(t, s.Logs.StoreLogs(entries(i, i+29)))
 	}
 	mustClose(t, s)
-	s = mustOpen(t, Directory(dir), Options{}) // what is in the journal comes into the table
+	s = mustOpen(t, Directory(dir), Options{}) // moves the journal's content to the table
 	must(t, s.Logs.DeleteRange(590, 600), s.Logs.StoreLogs(entries(590, 599)), voteFor(s.Stable, 4, "n2"))
 	takeSnapshot(t, s, 200, strings.Repeat("older ", 1000))
 	takeSnapshot(t, s, 500, strings.Repeat("newer ", 1000))
 	must(t, s.Logs.DeleteRange(1, 150))
-	for range rand.IntN(2) { // the last write is on either of the first two pages
+	for range rand.IntN(2) { // so that either meta page can be the newest
 		must(t, s.Stable.SetUint64([]byte(keyCurrentTerm), 4))
 	}
 	must(t, s.Stable.SetUint64([]byte(keyCurrentTerm), 5))
@@ -39,10 +39,10 @@ func filled(t testing.TB) (dir string, files []string) {
 	return dir, append([]string{filepath.Join(dir, dbFile), filepath.Join(dir, journalFile)}, files...)
 }
 
-// whole checks that s has all that filled wrote.
-func whole(t testing.TB, s *Store) {
+// checkPopulated checks that s has everything that populatedDir wrote.
+func checkPopulated(t testing.TB, s *Store) {
 	t.Helper()
-	span(t, s.Logs, 151, 599)
+	checkLogRange(t, s.Logs, 151, 599)
 	for i := uint64(151); i < 600; i++ {
 		var e raft.Log
 		if err := s.Logs.GetLog(i, &e); err != nil || e.Term != 1 || string(e.Data) != "x" {
@@ -59,13 +59,12 @@ func whole(t testing.TB, s *Store) {
 	}
 }
 
-// G5: one flipped bit, wherever it is, is refused in words that say what to do, or
-// has no effect.
+// G5: a flipped bit anywhere either has no effect or is refused with an error that names the next step.
 func TestOpen_OneFlippedBit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	dir, files := filled(t)
+	dir, files := populatedDir(t)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -79,7 +78,7 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 	harmless := 0
 	for range *flips {
 		bit := r.IntN(total * 8)
-		if r.IntN(2) == 0 { // pages begin with what leads to all others
+		if r.IntN(2) == 0 { // the start of a page leads to all other bytes
 			bit = bit/(4096*8)*(4096*8) + r.IntN(100*8)
 		}
 		where := ""
@@ -101,10 +100,10 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 			continue
 		}
 		harmless++
-		whole(t, s)
+		checkPopulated(t, s)
 		must(t, s.Logs.StoreLogs(entries(600, 700)), s.Logs.DeleteRange(600, 700), s.Close())
-		s = mustOpen(t, Directory(dir), Options{}) // it can be written to as well
-		whole(t, s)
+		s = mustOpen(t, Directory(dir), Options{}) // it is still writable
+		checkPopulated(t, s)
 		mustClose(t, s)
 		if t.Failed() {
 			return

@@ -21,15 +21,14 @@ const (
 	lockTimeout = 500 * time.Millisecond
 )
 
-// Directory is a Disk in a directory of the file system. The files raft.db and journal in it
-// have the records, except those that a LogStore keeps in raft-boltdb.db. raft.db is locked while a
-// process has it open.
+// Directory is a Disk in a file system directory. The files raft.db and journal hold the records, except those that a
+// LogStore keeps in raft-boltdb.db. raft.db is locked while a process has it open.
 type Directory string
 
 // String implements Disk.
 func (d Directory) String() string { return "data directory " + string(d) }
 
-// Missing reports whether no node has ever had d.
+// Missing reports whether no node has ever used d.
 func (d Directory) Missing() bool {
 	_, err := os.Stat(filepath.Join(string(d), dbFile))
 	return errors.Is(err, fs.ErrNotExist) && checkUnused(string(d)) == nil
@@ -45,16 +44,16 @@ func (d Directory) Open(fresh Records) (Volume, Records, error) {
 		if b.id == nil {
 			return b.volume, nil
 		}
-		return &inspected{b.volume, func() error { return b.toJournal(records) }}, nil
+		return &lazyConversionVolume{b.volume, func() error { return b.convertToJournal(records) }}, nil
 	})
 }
 
-// open locks the directory and reads all its records. If this build supports their format, choose
-// returns the volume that takes the writes. ownerOf says who receives new files.
+// open locks the directory and reads all its records. If this build supports their format, choose returns the volume
+// that receives the writes. ownerOf returns the owner for new files.
 func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose func(*boltVolume, Records) (Volume, error)) (Volume, Records, error) {
-	dir, err := filepath.Abs(string(d)) // the process may go elsewhere
+	dir, err := filepath.Abs(string(d)) // the working directory may change later
 	if err != nil {
-		return nil, nil, advise(err)
+		return nil, nil, withAdvice(err)
 	}
 	owner := ownerOf(dir)
 	err = makeDir(dir, owner)
@@ -62,36 +61,36 @@ func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose f
 		err = keepPrivate(dir)
 	}
 	if err != nil {
-		return nil, nil, advise(err)
+		return nil, nil, withAdvice(err)
 	}
 	t, records, err := openTable(filepath.Join(dir, dbFile), fresh)
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, nil, errInUse
 	case err != nil:
-		return nil, nil, advise(fmt.Errorf("file %s: %w", dbFile, err))
+		return nil, nil, withAdvice(fmt.Errorf("file %s: %w", dbFile, err))
 	}
 	if t.journal, err = openJournal(filepath.Join(dir, journalFile), records); err != nil {
-		return nil, nil, errors.Join(advise(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
+		return nil, nil, errors.Join(withAdvice(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
 	}
-	b := &boltVolume{volume: &volume{table: t, snapshots: filepath.Join(dir, snapshotDir), lock: lockOf(t.file), owner: owner}, path: filepath.Join(dir, boltFile)}
+	b := &boltVolume{volume: &volume{table: t, snapshotPath: filepath.Join(dir, snapshotDir), lock: lockName(t.file), owner: owner}, path: filepath.Join(dir, boltFile)}
 	var v Volume = b.volume
-	err = errors.Join(owner.give(t.path), owner.give(t.journal.file.Name()), makeDir(b.snapshots, owner)) // after the table: see checkUnused
+	err = errors.Join(owner.chown(t.path), owner.chown(t.journal.file.Name()), makeDir(b.snapshotPath, owner)) // after the table: see checkUnused
 	if err != nil {
-		return nil, nil, errors.Join(advise(err), b.Close())
+		return nil, nil, errors.Join(withAdvice(err), b.Close())
 	}
 	if err = b.load(records); err == nil {
-		if _, unsupported := identityIn(records); unsupported == nil { // else the Store refuses it
+		if _, unsupported := decodeIdentity(records); unsupported == nil { // otherwise the Store rejects the format
 			v, err = choose(b, records)
 		}
 	}
 	if err != nil {
-		return nil, nil, errors.Join(advise(fmt.Errorf("file %s: %w", boltFile, err)), b.Close())
+		return nil, nil, errors.Join(withAdvice(fmt.Errorf("file %s: %w", boltFile, err)), b.Close())
 	}
 	return v, records, nil
 }
 
-// makeDir makes a directory and its parents, so that they are there after a crash.
+// makeDir durably creates a directory and its parents.
 func makeDir(path string, o *owner) error {
 	if s, err := os.Stat(path); err == nil && s.IsDir() {
 		return nil
@@ -104,9 +103,9 @@ func makeDir(path string, o *owner) error {
 	err := os.Mkdir(path, 0o700)
 	switch {
 	case err == nil:
-		err = o.give(path)
+		err = o.chown(path)
 	case errors.Is(err, fs.ErrExist):
-		err = danglingLink(path)
+		err = checkLinkTarget(path)
 	}
 	if err != nil {
 		return err
@@ -114,8 +113,8 @@ func makeDir(path string, o *owner) error {
 	return fsync.Dir(filepath.Dir(path))
 }
 
-// advise says what to do about a directory that cannot be opened.
-func advise(err error) error {
+// withAdvice classifies an error from opening a directory, and adds the operator's next step.
+func withAdvice(err error) error {
 	var advice string
 	switch {
 	case errors.Is(err, ErrVersion), errors.Is(err, ErrDirectory):
@@ -127,7 +126,7 @@ func advise(err error) error {
 	case errors.Is(err, syscall.ENOSPC):
 		advice = "free up space on this file system"
 	case errors.Is(err, ErrDamaged):
-		return damaged(err)
+		return withDamageAdvice(err)
 	default:
 		return Mark(ErrDisk, err)
 	}

@@ -15,16 +15,16 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// As good as a read-only file system, also for root: nothing can be made there.
-func TestDirectory_ThatCannotBeMadeIsRefused(t *testing.T) {
+// A path through a regular file stands in for a read-only file system, because even root cannot create it.
+func TestDirectory_UncreatablePathIsRefused(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	must(t, os.WriteFile(file, nil, 0o600))
-	refused(t, Directory(file), "not a directory", "choose a path")
-	refused(t, Directory(filepath.Join(file, "below")), "not a directory", "choose a path")
+	checkOpenFails(t, Directory(file), "not a directory", "choose a path")
+	checkOpenFails(t, Directory(filepath.Join(file, "below")), "not a directory", "choose a path")
 }
 
-// G8: whoever cannot open a directory is told what to do. Root may write
-// anywhere, so the errors are those of the system, not its deeds.
+// G8: an error from opening a directory names the next step. The test constructs the errors, because root may write
+// anywhere.
 func TestDirectory_Advice(t *testing.T) {
 	for errno, want := range map[syscall.Errno]string{
 		syscall.EROFS:  "writable",
@@ -33,23 +33,23 @@ func TestDirectory_Advice(t *testing.T) {
 		syscall.ENOSPC: "free up space",
 	} {
 		err := fmt.Errorf("file %s: %w", dbFile, &fs.PathError{Op: "open", Path: dbFile, Err: errno})
-		if got := advise(err).Error(); !strings.Contains(got, want) {
+		if got := withAdvice(err).Error(); !strings.Contains(got, want) {
 			t.Errorf("advice for %v: got %q, want %q in it", err, got, want)
 		}
 	}
 }
 
-// Case 10: two handles of one directory, as two processes have.
+// Case 10: the directory is opened twice, as by two processes.
 func TestDirectory_InUseIsRefused(t *testing.T) {
 	dir := Directory(t.TempDir())
 	s := mustOpen(t, dir, Options{})
-	refused(t, dir, "in use by another process", "stop it")
+	checkOpenFails(t, dir, "in use by another process", "stop it")
 	mustClose(t, s)
 	mustOpen(t, dir, Options{})
 }
 
-// Case 10: several make the same directory at once. One has it, and the others are told so.
-func TestDirectory_MadeBySeveralAtOnce(t *testing.T) {
+// Case 10: several callers create the same directory at once. One opens it, and the others get ErrDirectory.
+func TestDirectory_ConcurrentCreation(t *testing.T) {
 	root := t.TempDir()
 	var all sync.WaitGroup
 	for i := range 30 {
@@ -69,7 +69,7 @@ func TestDirectory_MadeBySeveralAtOnce(t *testing.T) {
 			}
 			wg.Wait()
 			if len(opened) != 1 {
-				t.Errorf("%d have directory %s", len(opened), dir)
+				t.Errorf("%d stores opened directory %s, want 1", len(opened), dir)
 			}
 			for range len(opened) {
 				if err := (<-opened).Close(); err != nil {
@@ -81,7 +81,7 @@ func TestDirectory_MadeBySeveralAtOnce(t *testing.T) {
 	all.Wait()
 }
 
-// A lost vote must not be taken for a vote that was never given.
+// A lost vote must not be mistaken for a vote that was never cast.
 func TestDirectory_DamageIsRefused(t *testing.T) {
 	cut := func(size int64) func(string) error {
 		return func(dir string) error { return os.Truncate(filepath.Join(dir, dbFile), size) }
@@ -92,15 +92,15 @@ func TestDirectory_DamageIsRefused(t *testing.T) {
 	}{
 		"the table is gone":  {func(dir string) error { return os.Remove(filepath.Join(dir, dbFile)) }, "the file is missing, but journal exists"},
 		"the table is empty": {cut(0), "the file is empty"},
-		"cut off early":      {cut(5000), dbFile},
-		"cut off late":       {cut(40_000), dbFile},
-		"none of ours": {func(dir string) error {
+		"truncated early":    {cut(5000), dbFile},
+		"truncated late":     {cut(40_000), dbFile},
+		"not a database": {func(dir string) error {
 			return os.WriteFile(filepath.Join(dir, dbFile), []byte(strings.Repeat("not a database ", 5000)), 0o600)
 		}, dbFile},
-		"the journal is gone":    {func(dir string) error { return os.Remove(filepath.Join(dir, journalFile)) }, "file journal: corruption detected: the file is missing"},
-		"the journal is cut off": {func(dir string) error { return os.Truncate(filepath.Join(dir, journalFile), journalSize) }, "the file has 524288 bytes"},
+		"the journal is gone":      {func(dir string) error { return os.Remove(filepath.Join(dir, journalFile)) }, "file journal: corruption detected: the file is missing"},
+		"the journal is truncated": {func(dir string) error { return os.Truncate(filepath.Join(dir, journalFile), journalSize) }, "the file has 524288 bytes"},
 		"the journal of another directory": {func(dir string) error {
-			other, _ := filled(t)
+			other, _ := populatedDir(t)
 			return os.Rename(filepath.Join(other, journalFile), filepath.Join(dir, journalFile))
 		}, "does not belong to this raft.db"},
 		"an old table beside its journal": {func(dir string) error {
@@ -112,10 +112,10 @@ func TestDirectory_DamageIsRefused(t *testing.T) {
 		}, "the file is newer than raft.db"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, _ := filled(t)
+			dir, _ := populatedDir(t)
 			must(t, c.damage(dir))
 			before, _ := os.ReadFile(filepath.Join(dir, dbFile))
-			refused(t, Directory(dir), c.says, "with an empty directory")
+			checkOpenFails(t, Directory(dir), c.says, "with an empty directory")
 			if after, _ := os.ReadFile(filepath.Join(dir, dbFile)); string(after) != string(before) {
 				t.Error("the refused file was changed")
 			}
@@ -124,7 +124,7 @@ func TestDirectory_DamageIsRefused(t *testing.T) {
 }
 
 // A service may change its working directory while its node runs.
-func TestDirectory_RelativePathStaysWhereItWas(t *testing.T) {
+func TestStore_RelativePathSurvivesChdir(t *testing.T) {
 	t.Chdir(t.TempDir())
 	s := mustOpen(t, Directory("data"), Options{})
 	t.Chdir(t.TempDir())
@@ -135,8 +135,8 @@ func TestDirectory_RelativePathStaysWhereItWas(t *testing.T) {
 	}
 }
 
-// The first format was raft-boltdb's, with two tables.
-func TestDirectory_OfAnEarlierVersionIsRefused(t *testing.T) {
+// The first release used raft-boltdb's format, with two buckets.
+func TestDirectory_LegacyFormatIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	db, err := bbolt.Open(filepath.Join(dir, dbFile), 0o600, &bbolt.Options{NoFreelistSync: true})
 	must(t, err, db.Update(func(tx *bbolt.Tx) error {
@@ -144,11 +144,10 @@ func TestDirectory_OfAnEarlierVersionIsRefused(t *testing.T) {
 		_, err2 := tx.CreateBucket([]byte("conf"))
 		return errors.Join(err, err2)
 	}), db.Close())
-	refused(t, Directory(dir), "format of the first release", "start a node on it")
+	checkOpenFails(t, Directory(dir), "format of the first release", "start a node on it")
 }
 
-// A node that goes on in a directory that is gone would acknowledge what no restart
-// finds.
+// A node that continued without its directory would acknowledge writes that a restart cannot find.
 func TestDirectory_DeletedOrReplacedUnderARunningNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -161,16 +160,16 @@ func TestDirectory_DeletedOrReplacedUnderARunningNode(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, told := filepath.Join(t.TempDir(), "data"), make(chan error, 1)
-			s := mustOpen(t, Directory(dir), Options{Failed: func(err error) { told <- err }})
+			dir, failures := filepath.Join(t.TempDir(), "data"), make(chan error, 1)
+			s := mustOpen(t, Directory(dir), Options{Failed: func(err error) { failures <- err }})
 			must(t, change(dir))
 			select {
-			case err := <-told:
+			case err := <-failures:
 				if !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), "deleted or replaced") {
-					t.Errorf("told %v, want %v with the reason", err, ErrDisk)
+					t.Errorf("OnFailure got %v, want %v with the reason", err, ErrDisk)
 				}
 			case <-time.After(5 * time.Second):
-				t.Fatal("nobody was told within 5s")
+				t.Fatal("OnFailure was not called within 5s")
 			}
 			if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) {
 				t.Errorf("append: got %v, want %v", err, ErrDisk)
@@ -179,10 +178,9 @@ func TestDirectory_DeletedOrReplacedUnderARunningNode(t *testing.T) {
 	}
 }
 
-// bbolt reads its file as memory: where that ends it faults, which would end the
-// process.
-func TestDirectory_TableIsCutOffUnderARunningNode(t *testing.T) {
-	dir, _ := filled(t)
+// bbolt maps its file into memory, so reading past the truncated end faults and would crash the process.
+func TestDirectory_TableTruncatedWhileOpen(t *testing.T) {
+	dir, _ := populatedDir(t)
 	s := mustOpen(t, Directory(dir), Options{})
 	must(t, os.Truncate(filepath.Join(dir, dbFile), 4096))
 	if err := s.Logs.StoreLogs(entries(600, 700)); !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), dbFile) {
@@ -192,7 +190,7 @@ func TestDirectory_TableIsCutOffUnderARunningNode(t *testing.T) {
 }
 
 // The process may change its working directory later.
-func TestDirectory_StaysWhereItWasOpened(t *testing.T) {
+func TestDirectory_RelativePathSurvivesChdir(t *testing.T) {
 	t.Chdir(t.TempDir())
 	v, _, err := Directory("data").Open(Records{"identity": []byte("x")})
 	must(t, err)

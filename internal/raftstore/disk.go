@@ -5,40 +5,35 @@ import (
 	"io"
 )
 
-// Disk is the place that a Store lives in. Directory is the one for real use; the
-// simulation has its own.
+// Disk is the storage beneath a Store. Directory is the real implementation, and the simulation has its own.
 type Disk interface {
-	fmt.Stringer // names the place in errors
+	fmt.Stringer // names the disk in errors
 
-	// Open takes the disk for this process and returns all its records. A new disk
-	// gets fresh with its first write, so that there is never one without.
+	// Open locks the disk for this process and returns all its records. A new disk is created atomically with the
+	// records in fresh, so no disk exists without them.
 	Open(fresh Records) (Volume, Records, error)
 }
 
-// Volume is a disk that this process has: a table of records, and files for
-// snapshots. Write and Append are durable when they return. They are called one at
-// a time, and no more once one of them has hung or Write has failed.
+// Volume is an open Disk: a table of records, and files for snapshots. Write and Append are durable when they return.
+// The Store calls them one at a time, and never again after one of them has hung or Write has failed.
 type Volume interface {
-	// Write changes the table. A crash leaves all of the changes or none.
+	// Write changes the table atomically: a crash leaves all of the changes or none.
 	Write(Records) error
 
-	// Append adds data to a file, which it makes when it is missing. A crash leaves
-	// any part of data.
+	// Append appends data to a file, which it creates if necessary. A crash may leave any part of data.
 	Append(file string, data []byte) error
 	Files() ([]string, error)
-	Read(file string) (io.ReadCloser, error) // fs.ErrNotExist if it is gone
+	Read(file string) (io.ReadCloser, error) // fs.ErrNotExist if the file is missing
 	Remove(file string) error
 
-	// Check returns an error when the disk is no longer there, or another one is in
-	// its place.
+	// Check returns an error if the disk has disappeared or has been replaced.
 	Check() error
 
-	// Lock names the lock that Open took. Of two processes that get the same name, the first
-	// had ended or closed the disk. Never empty.
+	// Lock returns a non-empty name for the lock that Open acquired. If two processes get the same name, the first had
+	// exited or closed the disk before the second opened it.
 	Lock() string
 
-	// Close gives the disk back. It waits for a write that hangs, so that this one has
-	// no effect on whoever has the disk next.
+	// Close unlocks the disk. It waits for a hung write, so that the write cannot affect the disk's next user.
 	Close() error
 }
 

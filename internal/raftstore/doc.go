@@ -19,14 +19,15 @@
 // table with atomic writes plus files for snapshots. A record is an entry of that table. [Directory]
 // is the real implementation, and the simulation has its own.
 //
-//   - The store: store.go, log.go, stable.go (the vote), identity.go, snapshots.go, sink.go (writes a
-//     snapshot) and reset.go (replaces the state for a restore). guard.go serializes the writes and
-//     gives each a timeout, claim.go keeps the claim, and level.go numbers the format levels.
+//   - The store: store.go, monitor.go (periodic checks and callbacks), log.go, stable.go (the vote),
+//     identity.go, snapshots.go, snapshot_sink.go and reset.go (replaces the state for a restore).
+//     watchdog.go serializes the writes and gives each a timeout, claim.go keeps the claim, and
+//     format_level.go numbers the format levels.
 //   - The interfaces between the layers: disk.go.
-//   - The directory: directory.go, volume.go, table.go (bbolt), journal.go (the write-ahead file in
-//     front of bbolt), watermark.go (detects lost frames), pages.go (verifies a bbolt file before bbolt
-//     reads it), damage.go (reports damage and sets damaged files aside), private.go (file permissions),
-//     owner.go (file owners) and link.go (symbolic links).
+//   - The directory: directory.go, volume.go, table.go (bbolt), journal.go (the write-ahead file in front
+//     of bbolt), watermark.go (detects lost frames), boltverify.go (verifies a bbolt file before bbolt
+//     reads it), damage.go (reports damage and sets damaged files aside), permissions.go, owner.go (file
+//     owners) and symlink.go.
 //   - The raft-boltdb log store: logstore.go, bolt.go and boltread.go.
 //   - Migration from the first release: legacy.go, together with package legacy.
 package raftstore

@@ -2,24 +2,23 @@ package raftstore
 
 import "errors"
 
-// The kinds of fault of a data directory that no restart cures.
+// The kinds of data directory error that a restart does not fix.
 var (
-	// ErrDisk says that the disk has hung or failed, is full or damaged. It is what every
-	// write returns from then on.
+	// ErrDisk reports that the disk has hung or failed, or is full or damaged. Every later write returns it.
 	ErrDisk = errors.New("disk failed")
-	// ErrDirectory says that another process has the directory, or that it is a copy.
+	// ErrDirectory reports that another process uses the directory, or that the directory is a copy.
 	ErrDirectory = errors.New("data directory does not belong to this node")
-	// ErrVersion says that another version of raftlease has written what is to be read.
+	// ErrVersion reports that the data was written by an incompatible version of raftlease.
 	ErrVersion = errors.New("format not supported by this version of raftlease")
 )
 
-// Mark returns err as an error that is kind, too. Its text stays: it says more.
-func Mark(kind, err error) error { return marked{err, kind} }
+// Mark returns an error that has the text of err and matches both err and kind in errors.Is.
+func Mark(kind, err error) error { return markedError{err, kind} }
 
-type marked struct {
+type markedError struct {
 	error
 	kind error
 }
 
-// Unwrap lets errors.Is find both.
-func (m marked) Unwrap() []error { return []error{m.error, m.kind} }
+// Unwrap returns the error and its kind.
+func (m markedError) Unwrap() []error { return []error{m.error, m.kind} }

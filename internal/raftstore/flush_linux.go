@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flush makes what was written to a file durable. Its times need not be.
+// flush syncs the file's data, but not its timestamps.
 func flush(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) }
 
-// byPages has what is read of a file cached in single pages. Linux caches a large read or write
-// in large pieces (folios), and each small write and each flush then works through a whole piece.
-func byPages(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) } // only advice
+// avoidLargeFolios makes Linux cache reads of f in single pages. Otherwise it caches a large read or write in large
+// folios, and every small write and every flush then processes a whole folio.
+func avoidLargeFolios(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) } // only a hint

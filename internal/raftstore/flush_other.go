@@ -4,8 +4,8 @@ package raftstore
 
 import "os"
 
-// flush makes what was written to a file durable.
+// flush syncs the file to disk.
 func flush(f *os.File) error { return f.Sync() }
 
-// byPages is needed on Linux only.
-func byPages(*os.File) {}
+// avoidLargeFolios is needed only on Linux.
+func avoidLargeFolios(*os.File) {}

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// small returns a new file system of this size.
-func small(t *testing.T, size string) string {
+// mountTmpfs mounts a new file system of the given size and returns its path.
+func mountTmpfs(t *testing.T, size string) string {
 	t.Helper()
 	volume := t.TempDir()
 	if err := syscall.Mount("none", volume, "tmpfs", 0, "size="+size); err != nil {
@@ -21,15 +21,15 @@ func small(t *testing.T, size string) string {
 	return volume
 }
 
-// A first start without room leaves nothing in the way of the next one.
-func TestDirectory_FirstStartWithoutRoom(t *testing.T) {
-	volume := small(t, "8k")
+// A first start on a full disk leaves nothing behind that would block the next start.
+func TestDirectory_FirstStartOnFullDisk(t *testing.T) {
+	volume := mountTmpfs(t, "8k")
 	dir := Directory(filepath.Join(volume, "data"))
 	for range 2 {
 		if _, err := Open(dir, Options{Node: "n1"}); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("got %v, want %v", err, syscall.ENOSPC)
 		}
-		refused(t, dir, "free up space")
+		checkOpenFails(t, dir, "free up space")
 	}
 	if out, err := exec.Command("mount", "-o", "remount,size=4m", volume).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -38,28 +38,28 @@ func TestDirectory_FirstStartWithoutRoom(t *testing.T) {
 	must(t, s.Logs.StoreLog(entry(1)), s.Close())
 }
 
-// A snapshot that does not fit fills the disk, again and again. The log is written
-// meanwhile, in the room that it has: else nodes with disks of one size would all stop.
-func TestSnapshots_WhatDoesNotFitLeavesTheLogRoom(t *testing.T) {
+// A snapshot that does not fit fills the disk repeatedly. The log must remain writable meanwhile, or all nodes with
+// disks of the same size would stop.
+func TestSnapshots_OversizedSnapshotLeavesSpaceForLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	s := mustOpen(t, Directory(filepath.Join(small(t, "12m"), "data")), Options{})
+	s := mustOpen(t, Directory(filepath.Join(mountTmpfs(t, "12m"), "data")), Options{})
 	var snapshots sync.WaitGroup
 	defer snapshots.Wait()
-	// Each step of a snapshot leaves room for another, which the log must not outgrow before the next step.
+	// Each chunk of a snapshot leaves space for another, which the log must not outgrow before the next chunk.
 	const entriesPerStep = 6
 	turns := make(chan struct{}, entriesPerStep)
 	snapshots.Go(func() {
 		defer close(turns)
 		for i := range 50 {
-			sink := create(t, s, uint64(i+1))
+			sink := createSink(t, s, uint64(i+1))
 			var err error
 			for step := 0; err == nil && step <= 12; step++ {
 				for len(turns) < cap(turns) {
 					turns <- struct{}{}
 				}
-				_, err = sink.Write(make([]byte, snapshotStep))
+				_, err = sink.Write(make([]byte, snapshotChunkSize))
 			}
 			if err = errors.Join(err, sink.Close()); !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("snapshot: got %v, want %v", err, syscall.ENOSPC)
@@ -80,21 +80,20 @@ func TestSnapshots_WhatDoesNotFitLeavesTheLogRoom(t *testing.T) {
 	}
 }
 
-// A record, with those on its page that are written again, has room beside a file that
-// takes all there is.
-func TestDirectory_AppendLeavesRoomForRecords(t *testing.T) {
-	v, _, err := Directory(filepath.Join(small(t, "32m"), "data")).Open(Records{identityKey: nil})
+// A file that takes all available space still leaves enough for a record and the rewrite of its page.
+func TestDirectory_AppendLeavesSpaceForRecords(t *testing.T) {
+	v, _, err := Directory(filepath.Join(mountTmpfs(t, "32m"), "data")).Open(Records{identityKey: nil})
 	must(t, err)
 	t.Cleanup(func() { must(t, v.Close()) })
 	for round := range 6 {
 		for step := 0; ; step++ {
-			if err := v.Append("snapshot", make([]byte, snapshotStep)); err != nil {
+			if err := v.Append("snapshot", make([]byte, snapshotChunkSize)); err != nil {
 				if !errors.Is(err, syscall.ENOSPC) || step == 0 {
 					t.Errorf("round %d, step %d: got %v", round, step, err)
 				}
 				break
 			}
-			must(t, v.Write(Records{fmt.Sprint(round, step): make([]byte, snapshotStep/4)}))
+			must(t, v.Write(Records{fmt.Sprint(round, step): make([]byte, snapshotChunkSize/4)}))
 		}
 		must(t, v.Remove("snapshot"))
 	}

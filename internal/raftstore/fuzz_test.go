@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Whatever a file has, reading it ends with records or an error. The first pages get
-// their checksums again, so that damage behind them is reached.
+// Reading any file yields records or an error. The meta pages get valid checksums again, so that the fuzzer reaches the
+// damage beyond them.
 func FuzzPages(f *testing.F) {
 	dir := f.TempDir()
 	s := mustOpen(f, Directory(dir), Options{})
@@ -28,27 +28,27 @@ func FuzzPages(f *testing.F) {
 		b := bytes.Clone(seed)
 		copy(b[int(at)%len(b):], change)
 		for page := 0; page <= 4096; page += 4096 {
-			m := b[page+pageHead : page+pageHead+metaSize]
+			m := b[page+pageHeaderSize : page+pageHeaderSize+metaSize]
 			sum := fnv.New64a()
 			sum.Write(m[:metaSize-8])
 			native.PutUint64(m[metaSize-8:], sum.Sum64())
 		}
 		n := 0
-		_, err := readBuckets(bytes.NewReader(b), int64(len(b)), buckets{bucket: func(_, _ []byte) error { n++; return nil }})
+		_, err := readBuckets(bytes.NewReader(b), int64(len(b)), bucketReaders{tableBucket: func(_, _ []byte) error { n++; return nil }})
 		if err == nil && n == 0 {
 			t.Error("got no records and no error")
 		}
 	})
 }
 
-// What is read as an entry is written as the same bytes.
+// Any bytes that decode as an entry encode to the same bytes.
 func FuzzEntry(f *testing.F) {
-	f.Add(encode(entry(1)))
-	f.Add(encode(&raft.Log{Extensions: []byte("more")}))
+	f.Add(encodeEntry(entry(1)))
+	f.Add(encodeEntry(&raft.Log{Extensions: []byte("more")}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var e raft.Log
-		if err := decode(b, &e); err == nil && !bytes.Equal(encode(&e), b) {
-			t.Errorf("%x was read as %+v, which is written as %x", b, e, encode(&e))
+		if err := decodeEntry(b, &e); err == nil && !bytes.Equal(encodeEntry(&e), b) {
+			t.Errorf("%x was read as %+v, which is written as %x", b, e, encodeEntry(&e))
 		}
 	})
 }

@@ -22,7 +22,7 @@ func TestGolden_Identity(t *testing.T) {
 }
 
 func TestGolden_Vote(t *testing.T) {
-	golden.JSON(t, "vote.json", ballot{Term: 3, VoteTerm: 2, Candidate: []byte("server-b"), Promised: 4})
+	golden.JSON(t, "vote.json", voteState{Term: 3, VoteTerm: 2, Candidate: []byte("server-b"), Promised: 4})
 }
 
 func TestGolden_Snapshots(t *testing.T) {
@@ -36,8 +36,8 @@ func TestGolden_KeysAndLogEntry(t *testing.T) {
 	e := raft.Log{Index: 7, Term: 2, Type: raft.LogConfiguration, Data: []byte("data"), Extensions: []byte("more"), AppendedAt: time.Unix(1, 2)}
 	golden.AllSet(t, e)
 	golden.JSON(t, "keys.json", map[string]string{
-		"files": dbFile + " " + journalFile + " " + boltFile + " " + snapshotDir, "bucket": bucket,
-		"identity": identityKey, "vote": raftKey, "snapshots": snapshotsKey, "claim": claimKey, "seal": sealKey,
-		"journal": journalKey, "boltdb": boltKey, "redo": redoKey, keyOf(e.Index): hex.EncodeToString(encode(&e)),
+		"files": dbFile + " " + journalFile + " " + boltFile + " " + snapshotDir, "bucket": tableBucket,
+		"identity": identityKey, "vote": voteKey, "snapshots": snapshotsKey, "claim": claimKey, "seal": sealKey,
+		"journal": journalKey, "boltdb": boltKey, "redo": redoKey, entryKey(e.Index): hex.EncodeToString(encodeEntry(&e)),
 	})
 }

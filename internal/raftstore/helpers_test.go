@@ -17,29 +17,29 @@ import (
 
 var errIO = errors.New("input/output error")
 
-// memory is a Disk in memory, whose writes can fail or hang.
-type memory struct {
+// memoryDisk is a Disk in memory, whose writes can fail or hang.
+type memoryDisk struct {
 	mu      sync.Mutex
 	records Records
 	files   map[string][]byte
-	wrote   []string // keys, and "n bytes" of a file
+	wrote   []string // the written keys, and "n bytes" for each append to a file
 
-	lock   string
-	before func(what string) error // called before something is written
+	lock        string
+	beforeWrite func(what string) error
 }
 
-func (*memory) String() string { return "memory" }
+func (*memoryDisk) String() string { return "memory" }
 
-func (m *memory) Open(fresh Records) (Volume, Records, error) {
+func (m *memoryDisk) Open(fresh Records) (Volume, Records, error) {
 	if m.records == nil {
 		m.records, m.files = maps.Clone(fresh), map[string][]byte{}
 	}
 	return m, maps.Clone(m.records), nil
 }
 
-func (m *memory) write(what string) error {
-	if m.before != nil {
-		if err := m.before(what); err != nil {
+func (m *memoryDisk) write(what string) error {
+	if m.beforeWrite != nil {
+		if err := m.beforeWrite(what); err != nil {
 			return err
 		}
 	}
@@ -49,7 +49,7 @@ func (m *memory) write(what string) error {
 	return nil
 }
 
-func (m *memory) Write(r Records) error {
+func (m *memoryDisk) Write(r Records) error {
 	for _, key := range slices.Sorted(maps.Keys(r)) {
 		if err := m.write(key); err != nil {
 			return err
@@ -62,7 +62,7 @@ func (m *memory) Write(r Records) error {
 	return nil
 }
 
-func (m *memory) Append(file string, data []byte) error {
+func (m *memoryDisk) Append(file string, data []byte) error {
 	if err := m.write(fmt.Sprintf("%d bytes", len(data))); err != nil {
 		return err
 	}
@@ -72,13 +72,13 @@ func (m *memory) Append(file string, data []byte) error {
 	return nil
 }
 
-func (m *memory) Files() ([]string, error) {
+func (m *memoryDisk) Files() ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Sorted(maps.Keys(m.files)), nil
 }
 
-func (m *memory) Read(file string) (io.ReadCloser, error) {
+func (m *memoryDisk) Read(file string) (io.ReadCloser, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, ok := m.files[file]; !ok {
@@ -87,16 +87,16 @@ func (m *memory) Read(file string) (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(m.files[file])), nil
 }
 
-func (m *memory) Remove(file string) error {
+func (m *memoryDisk) Remove(file string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.files, file)
 	return nil
 }
 
-func (m *memory) Lock() string { return m.lock }
-func (m *memory) Check() error { return nil }
-func (m *memory) Close() error { return nil }
+func (m *memoryDisk) Lock() string { return m.lock }
+func (m *memoryDisk) Check() error { return nil }
+func (m *memoryDisk) Close() error { return nil }
 
 func mustOpen(t testing.TB, d Disk, o Options) *Store {
 	t.Helper()
@@ -125,15 +125,15 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// refused checks that Open refuses d with a text that says these things.
-func refused(t testing.TB, d Disk, says ...string) {
+// checkOpenFails checks that Open refuses d with an error that contains all the given texts.
+func checkOpenFails(t testing.TB, d Disk, wantTexts ...string) {
 	t.Helper()
 	s, err := Open(d, Options{Node: "n1"})
 	if err == nil {
 		mustClose(t, s)
-		t.Fatalf("open %s: got nil, want an error that says %q", d, says)
+		t.Fatalf("open %s: got nil, want an error that says %q", d, wantTexts)
 	}
-	for _, part := range append(says, d.String()) {
+	for _, part := range append(wantTexts, d.String()) {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("error: got %q, want %q in it", err, part)
 		}
@@ -150,8 +150,8 @@ func entries(from, to uint64) []*raft.Log {
 	return all
 }
 
-// span checks which entries a log has.
-func span(t testing.TB, l raft.LogStore, first, last uint64) {
+// checkLogRange checks the first and last index of a log.
+func checkLogRange(t testing.TB, l raft.LogStore, first, last uint64) {
 	t.Helper()
 	f, err := l.FirstIndex()
 	to, err2 := l.LastIndex()

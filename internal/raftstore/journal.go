@@ -20,67 +20,65 @@ import (
 const (
 	journalFile = "journal"
 
-	// journalKey is the key of a record in the table: the id of the journal, and the number
-	// of its first frame that the table does not have.
+	// journalKey is the key of a table record with the journal's ID and the number of the first frame that is not yet
+	// in the table.
 	journalKey = "journal"
 
-	journalSize = 512 << 10 // of each copy
-	frameHead   = 16        // number 8, length 4, checksum 4
+	journalSize     = 512 << 10 // size of each copy
+	frameHeaderSize = 16        // 8 bytes of frame number, 4 of length and 4 of checksum
 )
 
-// journal takes what is written to the table, with one flush for each write; bbolt needs two,
-// one behind the other. When it is full, all of its changes go to the table at once, and it
-// begins anew.
+// journal is a write-ahead file in front of the table. It needs one flush per write, whereas bbolt needs two
+// consecutive ones. When the journal is full, all its changes move to the table in one transaction, and it starts over.
 //
-// There are two copies of each frame, which one flush makes durable, so one of them may be damaged.
-// A frame of which neither is whole was torn by a crash and never acknowledged, unless the
-// watermark (watermark.go) shows that it was flushed.
+// Each frame has two copies, which one flush makes durable, so one of them may be damaged. A frame without an intact
+// copy was torn by a crash and never acknowledged, unless the watermark (watermark.go) shows that it was flushed.
 type journal struct {
-	file    *os.File
-	id      [8]byte // random, and the beginning of each copy: that of another directory is refused
-	next    uint64  // number of the next frame
-	end     int     // of the frames in each copy
-	changes Records // by all frames that the table does not have
-	frame   []byte  // reused
+	file      *os.File
+	id        [8]byte // random; starts each copy, so that another directory's journal is rejected
+	nextFrame uint64  // number of the next frame
+	offset    int     // offset of the next frame in each copy
+	changes   Records // merged changes of all frames that are not yet in the table
+	frame     []byte  // reused buffer
 
-	watermark uint64 // as last written; 0 if the file has none
-	flushed   uint64 // the watermark that is known to be durable
+	watermark        uint64 // as last written; 0 if the file has none
+	flushedWatermark uint64 // the watermark that is known to be durable
 }
 
-// openJournal opens the file at path, and adds its changes to the records of the table. It
-// makes the file when the table knows of none. The first write after that goes to the table.
+// openJournal opens the file at path, and applies its changes to the table's records. It creates the file if the table
+// refers to no journal. The first write after opening goes to the table.
 func openJournal(path string, records Records) (*journal, error) {
-	j := &journal{next: 1, end: journalSize, changes: Records{}}
-	known, watermark := records[journalKey], records[watermarkKey]
+	j := &journal{nextFrame: 1, offset: journalSize, changes: Records{}}
+	position, watermark := records[journalKey], records[watermarkKey]
 	delete(records, journalKey)
 	delete(records, watermarkKey)
-	if known == nil {
+	if position == nil {
 		if hasFrames(path) {
-			return nil, damage("the file has writes, but %s knows of no journal", dbFile)
+			return nil, damagef("the file has writes, but %s knows of no journal", dbFile)
 		}
 		_, _ = rand.Read(j.id[:]) // never fails (crypto/rand)
-		return j, j.make(path)
+		return j, j.create(path)
 	}
-	if len(known) != len(j.id)+8 {
-		return nil, damage("the journal position in the database has an invalid length of %d bytes", len(known))
+	if len(position) != len(j.id)+8 {
+		return nil, damagef("the journal position in the database has an invalid length of %d bytes", len(position))
 	}
-	j.next = binary.BigEndian.Uint64(known[copy(j.id[:], known):])
+	j.nextFrame = binary.BigEndian.Uint64(position[copy(j.id[:], position):])
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, damage("the file is missing")
+		return nil, damagef("the file is missing")
 	}
 	if err != nil {
 		return nil, err
 	}
-	byPages(f)
+	avoidLargeFolios(f)
 	j.file = f
-	least := uint64(0)
-	if number, ok := bytes.CutPrefix(watermark, known); ok && len(number) == 8 {
-		least = binary.BigEndian.Uint64(number)
+	minWatermark := uint64(0)
+	if number, ok := bytes.CutPrefix(watermark, position); ok && len(number) == 8 {
+		minWatermark = binary.BigEndian.Uint64(number)
 	}
-	err = j.read(least)
+	err = j.replay(minWatermark)
 	if err == nil {
-		err = j.flush() // a process that crashed may have left what was read in the page cache only
+		err = j.flush() // a crashed process may have left these frames only in the page cache
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -97,13 +95,13 @@ func openJournal(path string, records Records) (*journal, error) {
 // before its first frame is written, so an interrupted first start leaves none.
 func hasFrames(path string) bool {
 	var j journal
-	b, _ := os.ReadFile(path) // journal.make reports a file that cannot be opened
-	_, payload := j.frameIn(b[copy(j.id[:], b):])
+	b, _ := os.ReadFile(path) // journal.create reports a file that cannot be opened
+	_, payload := j.decodeFrame(b[copy(j.id[:], b):])
 	return payload != nil
 }
 
-// make makes the file, with all the room that it will ever need.
-func (j *journal) make(path string) error {
+// create creates the file at its full size.
+func (j *journal) create(path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
@@ -111,9 +109,9 @@ func (j *journal) make(path string) error {
 	b := make([]byte, 2*journalSize)
 	copy(b, j.id[:])
 	copy(b[journalSize:], j.id[:])
-	j.watermark, j.flushed = j.next, j.next
-	copy(b[watermarkAt:], j.encodeWatermark(j.watermark))
-	for page := range slices.Chunk(b, os.Getpagesize()) { // see byPages
+	j.watermark, j.flushedWatermark = j.nextFrame, j.nextFrame
+	copy(b[watermarkOffset:], j.encodeWatermark(j.watermark))
+	for page := range slices.Chunk(b, os.Getpagesize()) { // see avoidLargeFolios
 		if _, err = f.Write(page); err != nil {
 			break
 		}
@@ -125,53 +123,53 @@ func (j *journal) make(path string) error {
 	return nil
 }
 
-// read reads the frames from number next on. For least, see checkComplete.
-func (j *journal) read(least uint64) error {
+// replay reads the frames from number j.nextFrame on. For minWatermark, see checkComplete.
+func (j *journal) replay(minWatermark uint64) error {
 	b, err := io.ReadAll(io.LimitReader(j.file, 2*journalSize+1))
 	if err != nil {
 		return err
 	}
 	if len(b) != 2*journalSize {
-		return damage("the file has %d bytes, want %d", len(b), 2*journalSize)
+		return damagef("the file has %d bytes, want %d", len(b), 2*journalSize)
 	}
 	if string(b[:8]) != string(j.id[:]) && string(b[journalSize:][:8]) != string(j.id[:]) {
-		return damage("the file does not belong to this %s", dbFile)
+		return damagef("the file does not belong to this %s", dbFile)
 	}
 	for _, c := range [][]byte{b[:journalSize], b[journalSize:]} {
-		if first, payload := j.frameIn(c[len(j.id):]); payload != nil && first > j.next {
-			return damage("the file is newer than %s", dbFile)
+		if first, payload := j.decodeFrame(c[len(j.id):]); payload != nil && first > j.nextFrame {
+			return damagef("the file is newer than %s", dbFile)
 		}
 	}
 	for at := len(j.id); ; {
-		payload := j.find(b, at)
-		at = min(at+frameHead+len(payload), journalSize)
-		j.next++ // also that of a frame that was cut off: a part of it may be on the disk
+		payload := j.findFrame(b, at)
+		at = min(at+frameHeaderSize+len(payload), journalSize)
+		j.nextFrame++ // also skips the number of a torn frame, because part of it may be on disk
 		if payload == nil {
-			return j.checkComplete(b, j.next-1, least)
+			return j.checkComplete(b, j.nextFrame-1, minWatermark)
 		}
-		if err := addChanges(j.changes, payload); err != nil {
-			return damage("frame %d: %w", j.next-1, err)
+		if err := decodeChanges(j.changes, payload); err != nil {
+			return damagef("frame %d: %w", j.nextFrame-1, err)
 		}
 	}
 }
 
-// find returns the payload of the next frame, which begins at this place in either copy. It
-// returns nil when neither is whole.
-func (j *journal) find(b []byte, at int) []byte {
-	for _, c := range [][]byte{b[at:journalSize], b[journalSize+at:]} {
-		if number, payload := j.frameIn(c); number == j.next && payload != nil {
+// findFrame returns the payload of the next frame, which starts at the given offset in both copies. It returns nil if
+// neither copy is intact.
+func (j *journal) findFrame(b []byte, offset int) []byte {
+	for _, c := range [][]byte{b[offset:journalSize], b[journalSize+offset:]} {
+		if number, payload := j.decodeFrame(c); number == j.nextFrame && payload != nil {
 			return payload
 		}
 	}
 	return nil
 }
 
-// frameIn reads the frame at the beginning of b. The payload is nil when it is not whole.
-func (j *journal) frameIn(b []byte) (number uint64, payload []byte) {
-	if len(b) < frameHead {
+// decodeFrame decodes the frame at the start of b. The payload is nil if the frame is not intact.
+func (j *journal) decodeFrame(b []byte) (number uint64, payload []byte) {
+	if len(b) < frameHeaderSize {
 		return 0, nil
 	}
-	head, b := b[:frameHead], b[frameHead:]
+	head, b := b[:frameHeaderSize], b[frameHeaderSize:]
 	length := min(uint64(binary.BigEndian.Uint32(head[8:])), uint64(len(b)))
 	if j.checksum(head[:12], b[:length]) == binary.BigEndian.Uint32(head[12:]) {
 		payload = b[:length]
@@ -183,42 +181,42 @@ func (j *journal) checksum(head, payload []byte) uint32 {
 	return crc32.Update(crc32.Update(crc32.Checksum(j.id[:], castagnoli), castagnoli, head), castagnoli, payload)
 }
 
-// write adds changes, durably. It returns false when there is no room for them: then they go
-// to the table, with those that the journal has, and begin is called.
+// write appends changes durably. It returns false if they do not fit. The caller then commits them to the table
+// together with j.changes, and calls reset.
 func (j *journal) write(changes Records) (bool, error) {
-	b := appendChanges(append(j.frame[:0], make([]byte, frameHead)...), changes)
+	b := appendChanges(append(j.frame[:0], make([]byte, frameHeaderSize)...), changes)
 	j.frame = b
-	if j.end+len(b) > watermarkAt {
+	if j.offset+len(b) > watermarkOffset {
 		return false, nil
 	}
-	binary.BigEndian.PutUint64(b, j.next)
-	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-frameHead))
-	binary.BigEndian.PutUint32(b[12:], j.checksum(b[:12], b[frameHead:]))
+	binary.BigEndian.PutUint64(b, j.nextFrame)
+	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-frameHeaderSize))
+	binary.BigEndian.PutUint32(b[12:], j.checksum(b[:12], b[frameHeaderSize:]))
 	for _, begin := range []int{0, journalSize} {
-		if _, err := j.file.WriteAt(b, int64(begin+j.end)); err != nil {
+		if _, err := j.file.WriteAt(b, int64(begin+j.offset)); err != nil {
 			return false, err
 		}
 	}
 	if err := j.flush(); err != nil {
 		return false, err
 	}
-	j.end += len(b)
-	j.next++
+	j.offset += len(b)
+	j.nextFrame++
 	maps.Copy(j.changes, changes)
-	return true, j.setWatermark(j.next)
+	return true, j.setWatermark(j.nextFrame)
 }
 
 func (j *journal) flush() error {
 	if err := flush(j.file); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
-	j.flushed = j.watermark
+	j.flushedWatermark = j.watermark
 	return nil
 }
 
-// changeHead is what stands before a key and its value: their lengths. That of a value is one
-// more, so that 0 removes the record.
-const changeHead = 8
+// changeHeaderSize is the size of the two lengths that precede a key and its value. The value's length is stored plus
+// one, so that 0 can mean a deletion.
+const changeHeaderSize = 8
 
 func appendChanges(b []byte, changes Records) []byte {
 	for key, value := range changes {
@@ -233,14 +231,14 @@ func appendChanges(b []byte, changes Records) []byte {
 	return b
 }
 
-// addChanges adds those in b to changes.
-func addChanges(changes Records, b []byte) error {
+// decodeChanges adds the changes encoded in b to changes.
+func decodeChanges(changes Records, b []byte) error {
 	for len(b) > 0 {
-		if len(b) < changeHead {
+		if len(b) < changeHeaderSize {
 			return errors.New("truncated change")
 		}
 		key, length := uint64(binary.BigEndian.Uint32(b)), uint64(binary.BigEndian.Uint32(b[4:]))
-		b = b[changeHead:]
+		b = b[changeHeaderSize:]
 		end := key + max(length, 1) - 1
 		if end > uint64(len(b)) {
 			return errors.New("truncated change")
@@ -253,8 +251,8 @@ func addChanges(changes Records, b []byte) error {
 	return nil
 }
 
-// begin is called when the table has all changes.
-func (j *journal) begin() {
-	j.end = len(j.id)
+// reset empties the journal after the table has received all its changes.
+func (j *journal) reset() {
+	j.offset = len(j.id)
 	clear(j.changes)
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// G5: the power fails during a write. Any of its sectors are on the disk, in any order. All
-// before it is there, and it is there as a whole or not at all.
-func TestJournal_AWriteIsCutOff(t *testing.T) {
+// G5: the power fails during a write, and any subset of its sectors reaches the disk. All earlier writes survive, and
+// the torn one is either complete or absent.
+func TestJournal_TornWriteIsAtomic(t *testing.T) {
 	const sector = 512
 	dir := t.TempDir()
 	path := filepath.Join(dir, journalFile)
@@ -18,20 +18,20 @@ func TestJournal_AWriteIsCutOff(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
-	last, came := uint64(30), 0
+	last, survived := uint64(30), 0
 	for round := range 30 {
 		before, err := os.ReadFile(path)
 		must(t, err, s.Logs.StoreLogs(entries(last+1, last+20)))
 		after, err := os.ReadFile(path)
 		must(t, err)
 		mustClose(t, s)
-		whole := r.IntN(4) // in a quarter of the rounds one copy is whole
+		whole := r.IntN(4) // in a quarter of the rounds, one copy is intact
 		for at := 0; at < len(after); at += sector {
 			if r.IntN(2) == 0 && (whole > 0 || at < journalSize) {
 				copy(after[at:at+sector], before[at:at+sector])
 			}
 		}
-		copy(after[watermarkAt:journalSize], before[watermarkAt:]) // it is written after the flush
+		copy(after[watermarkOffset:journalSize], before[watermarkOffset:]) // it is written after the flush
 		must(t, os.WriteFile(path, after, 0o600))
 		s = mustOpen(t, Directory(dir), Options{})
 		end, err := s.Logs.LastIndex()
@@ -40,28 +40,28 @@ func TestJournal_AWriteIsCutOff(t *testing.T) {
 			t.Fatalf("round %d: the log ends with %d, want %d or %d", round, end, last, last+20)
 		}
 		if whole == 0 && end == last {
-			t.Fatalf("round %d: a whole copy was not taken", round)
+			t.Fatalf("round %d: the intact copy was not read", round)
 		}
 		if end > last {
-			came++
+			survived++
 		}
 		last = end
-		span(t, s.Logs, 1, last)
-		if round%2 == 0 { // what is in the journal goes to the table, or stays for the next start
+		checkLogRange(t, s.Logs, 1, last)
+		if round%2 == 0 { // either move the journal's content to the table, or leave it for the next start
 			must(t, s.SetIdentity(s.Identity()))
 		} else {
 			mustClose(t, s)
 			s = mustOpen(t, Directory(dir), Options{})
-			span(t, s.Logs, 1, last)
+			checkLogRange(t, s.Logs, 1, last)
 			must(t, s.SetIdentity(s.Identity()))
 		}
 	}
-	if came < 3 || came > 27 {
-		t.Errorf("%d of 30 writes came about, which tests little", came)
+	if survived < 3 || survived > 27 {
+		t.Errorf("%d of 30 writes survived, so the test covers too little", survived)
 	}
 }
 
-// A frame of which both copies are damaged is missed when others follow.
+// A frame with two damaged copies is detected if later frames exist.
 func TestJournal_AMissingFrameIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, Directory(dir), Options{})
@@ -75,20 +75,20 @@ func TestJournal_AMissingFrameIsRefused(t *testing.T) {
 	b[200] ^= 1
 	b[journalSize+200] ^= 1
 	must(t, os.WriteFile(path, b, 0o600))
-	refused(t, Directory(dir), "file journal", "with an empty directory")
+	checkOpenFails(t, Directory(dir), "file journal", "with an empty directory")
 }
 
-// Whatever is read as changes is written as the same ones.
+// Any bytes that decode as changes survive a round trip.
 func FuzzChanges(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(appendChanges(nil, Records{"a": []byte("b"), "c": nil, "d": {}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		changes := Records{}
-		if err := addChanges(changes, b); err != nil {
+		if err := decodeChanges(changes, b); err != nil {
 			return
 		}
 		again := Records{}
-		must(t, addChanges(again, appendChanges(nil, changes)))
+		must(t, decodeChanges(again, appendChanges(nil, changes)))
 		if len(again) != len(changes) {
 			t.Errorf("%d changes were read, %d of them again", len(changes), len(again))
 		}

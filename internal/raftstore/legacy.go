@@ -26,11 +26,11 @@ type Legacy struct {
 	Snapshots string      // the path of raft.FileSnapshotStore's directory
 }
 
-// Migrated is what replaces a Legacy.
+// Migrated is the content that replaces a Legacy.
 type Migrated struct {
 	Identity Identity
 
-	// Term is the highest term that the server has seen. It counts as voted in that term.
+	// Term is the highest term that the server has seen. The server is treated as having voted in that term.
 	Term uint64
 
 	Snapshot raft.SnapshotMeta // Index is 0 for none
@@ -38,15 +38,15 @@ type Migrated struct {
 	Log      []*raft.Log
 }
 
-// Migrate replaces a directory of the first release by what convert makes of it. The original is
-// not written to. The new snapshot and table are made durable beside it, and one rename then puts
-// the table in the place of raft.db. The next Open removes the old snapshots.
+// Migrate replaces a directory of the first release with the result of convert. It does not write to the original
+// files. The new snapshot and table are made durable beside them, and one rename then replaces raft.db. The next Open
+// removes the old snapshots.
 func (d Directory) Migrate(convert func(Legacy) (Migrated, error)) error {
 	switch err := d.migrate(convert); {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return fmt.Errorf("migrate %s: %w", d, errInUse)
 	case err != nil:
-		return fmt.Errorf("migrate %s: %w", d, advise(err))
+		return fmt.Errorf("migrate %s: %w", d, withAdvice(err))
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 			return nil
 		})
 		// A process that held the lock before may have migrated the directory, and written to it since.
-		if sameFile(old.file) != nil {
+		if checkSameFile(old.file) != nil {
 			return errInUse
 		}
 		if err == nil && readOnly {
@@ -94,7 +94,7 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 		return err
 	}
 	defer os.Remove(next)
-	if runtime.GOOS == "windows" { // which cannot replace an open file
+	if runtime.GOOS == "windows" { // Windows cannot replace an open file
 		_ = old.db.Close()
 	}
 	if err := os.Rename(next, old.path); err != nil {
@@ -105,18 +105,18 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 
 // store writes the snapshot file durably, and returns the records of the table.
 func (m Migrated) store(snapshots string) (Records, error) {
-	m.Identity.Format = format
-	records, err := m.Identity.record()
+	m.Identity.Format = currentFormat
+	records, err := m.Identity.encode()
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range m.Log {
-		records[keyOf(e.Index)] = encode(e)
+		records[entryKey(e.Index)] = encodeEntry(e)
 	}
 	if m.Term > 0 {
 		// No candidate has this name, so the server gives no second vote in Term.
-		vote := ballot{Term: m.Term, VoteTerm: m.Term, Candidate: []byte("migrated"), Promised: m.Term}
-		if records[raftKey], err = json.Marshal(vote); err != nil {
+		vote := voteState{Term: m.Term, VoteTerm: m.Term, Candidate: []byte("migrated"), Promised: m.Term}
+		if records[voteKey], err = json.Marshal(vote); err != nil {
 			return nil, err
 		}
 	}

@@ -4,9 +4,9 @@ package raftstore
 
 import "os"
 
-// lockOf names the lock of f by the name of the host and the path of the file. If it cannot tell,
-// the name is like no other.
-func lockOf(f *os.File) string {
+// lockName identifies the lock on f by the host name and the file's path. If the host name is unavailable, it returns a
+// unique name.
+func lockName(f *os.File) string {
 	host, err := os.Hostname()
 	if err != nil {
 		return randomID()

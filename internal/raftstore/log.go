@@ -10,13 +10,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entryKey begins the keys of log entries. Their order is that of the indexes, and
-// the other records stand right behind the newest entry, so that an append writes
-// one place of the table.
-const entryKey = "entry "
+// entryKeyPrefix starts the keys of log entries. The keys sort by index, and the other records sort right after the
+// newest entry, so that an append touches only one part of the table.
+const entryKeyPrefix = "entry "
 
-func keyOf(index uint64) string {
-	key := []byte(entryKey + "00000000000000000000")
+func entryKey(index uint64) string {
+	key := []byte(entryKeyPrefix + "00000000000000000000")
 	for i := len(key) - 1; index > 0; i, index = i-1, index/10 {
 		key[i] += byte(index % 10)
 	}
@@ -24,33 +23,32 @@ func keyOf(index uint64) string {
 }
 
 const (
-	entryCost = 128     // what an entry takes beside its data, in memory and on disk
-	growth    = 1 << 20 // after so many bytes it is looked whether a snapshot is due
+	entryOverhead      = 128     // bytes that an entry takes in addition to its data, in memory and on disk
+	snapshotCheckBytes = 1 << 20 // log growth after which the store checks whether a snapshot is due
 )
 
-// log is raft's log. All of it is in memory as well, since it is bounded in bytes
-// (Options.Snapshot): after the start nothing is read from the disk, where an
-// entry may be damaged or unreadable in the meantime. raft would send a damaged
-// one to the others, and panics on one that it cannot read (processLogs).
-type log struct {
-	vol   Volume
-	guard *guard
-	grown chan struct{} // gets a value when the log has grown
+// raftLog implements raft.LogStore. The whole log is also kept in memory, since its size is bounded
+// (Options.TakeSnapshot). Nothing is read from disk after startup, because an entry may have become damaged or
+// unreadable there. raft would replicate a damaged entry, and panics on one that it cannot read (processLogs).
+type raftLog struct {
+	vol      Volume
+	watchdog *writeWatchdog
+	grown    chan struct{} // signaled when the log has grown by snapshotCheckBytes
 
-	mu      sync.RWMutex
-	first   uint64 // index of entries[0]
-	entries []raft.Log
-	fresh   int // bytes since grown got a value
+	mu            sync.RWMutex
+	first         uint64 // index of entries[0]
+	entries       []raft.Log
+	appendedBytes int // bytes appended since grown was last signaled
 }
 
-// newLog returns the log in records.
-func newLog(vol Volume, g *guard, records Records) (*log, error) {
-	l := &log{vol: vol, guard: g, grown: make(chan struct{}, 1)}
+// newRaftLog decodes the log from records.
+func newRaftLog(vol Volume, watchdog *writeWatchdog, records Records) (*raftLog, error) {
+	l := &raftLog{vol: vol, watchdog: watchdog, grown: make(chan struct{}, 1)}
 	n := uint64(0)
 	for key := range records {
-		if strings.HasPrefix(key, entryKey) {
-			if n++; l.first == 0 || key < keyOf(l.first) {
-				if _, err := fmt.Sscanf(key, entryKey+"%d", &l.first); err != nil {
+		if strings.HasPrefix(key, entryKeyPrefix) {
+			if n++; l.first == 0 || key < entryKey(l.first) {
+				if _, err := fmt.Sscanf(key, entryKeyPrefix+"%d", &l.first); err != nil {
 					return nil, fmt.Errorf("record %q: %w", key, err)
 				}
 			}
@@ -58,7 +56,7 @@ func newLog(vol Volume, g *guard, records Records) (*log, error) {
 	}
 	for i := range n {
 		e := raft.Log{Index: l.first + i}
-		if err := decode(records[keyOf(e.Index)], &e); err != nil {
+		if err := decodeEntry(records[entryKey(e.Index)], &e); err != nil {
 			return nil, fmt.Errorf("log entry %d of %d to %d: %w", e.Index, l.first, l.first+n-1, err)
 		}
 		l.entries = append(l.entries, e)
@@ -66,8 +64,8 @@ func newLog(vol Volume, g *guard, records Records) (*log, error) {
 	return l, nil
 }
 
-// encode returns an entry without its index: term, time, type, extensions, data.
-func encode(e *raft.Log) []byte {
+// encodeEntry encodes the term, time, type, extensions and data of e. The index is in the key.
+func encodeEntry(e *raft.Log) []byte {
 	b := make([]byte, 0, 21+len(e.Extensions)+len(e.Data))
 	b = binary.BigEndian.AppendUint64(b, e.Term)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.AppendedAt.UnixNano()))
@@ -76,7 +74,7 @@ func encode(e *raft.Log) []byte {
 	return append(append(b, e.Extensions...), e.Data...)
 }
 
-func decode(b []byte, e *raft.Log) error {
+func decodeEntry(b []byte, e *raft.Log) error {
 	if len(b) < 21 || uint64(len(b)-21) < uint64(binary.BigEndian.Uint32(b[17:])) {
 		return fmt.Errorf("truncated to %d bytes", len(b))
 	}
@@ -92,11 +90,11 @@ func decode(b []byte, e *raft.Log) error {
 	return nil
 }
 
-// end returns the index behind the last entry. l.mu is held.
-func (l *log) end() uint64 { return l.first + uint64(len(l.entries)) }
+// nextIndex returns the index after the last entry. The caller holds l.mu.
+func (l *raftLog) nextIndex() uint64 { return l.first + uint64(len(l.entries)) }
 
 // FirstIndex implements raft.LogStore.
-func (l *log) FirstIndex() (uint64, error) {
+func (l *raftLog) FirstIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if len(l.entries) == 0 {
@@ -106,20 +104,20 @@ func (l *log) FirstIndex() (uint64, error) {
 }
 
 // LastIndex implements raft.LogStore.
-func (l *log) LastIndex() (uint64, error) {
+func (l *raftLog) LastIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if len(l.entries) == 0 {
 		return 0, nil
 	}
-	return l.end() - 1, nil
+	return l.nextIndex() - 1, nil
 }
 
 // GetLog implements raft.LogStore.
-func (l *log) GetLog(index uint64, e *raft.Log) error {
+func (l *raftLog) GetLog(index uint64, e *raft.Log) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if index < l.first || index >= l.end() {
+	if index < l.first || index >= l.nextIndex() {
 		return raft.ErrLogNotFound
 	}
 	*e = l.entries[index-l.first]
@@ -127,32 +125,32 @@ func (l *log) GetLog(index uint64, e *raft.Log) error {
 }
 
 // StoreLog implements raft.LogStore.
-func (l *log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+func (l *raftLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs implements raft.LogStore. Entries that the new ones do not continue go
-// in the same write: those behind a snapshot that was installed, above all.
-func (l *log) StoreLogs(entries []*raft.Log) error {
+// StoreLogs implements raft.LogStore. The same write deletes any existing entries that the new ones do not continue, in
+// particular those that precede an installed snapshot.
+func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	return l.guard.write("append to the log", func() error {
+	return l.watchdog.write("append to the log", func() error {
 		changes := Records{}
 		next := entries[0].Index
 		l.mu.RLock()
-		first, end := l.first, l.end()
+		first, end := l.first, l.nextIndex()
 		l.mu.RUnlock()
 		keep := uint64(0)
 		if next >= first && next <= end {
 			keep = next - first
 		}
 		for i := first + keep; i < end; i++ {
-			changes[keyOf(i)] = nil
+			changes[entryKey(i)] = nil
 		}
 		for i, e := range entries {
 			if e.Index != next+uint64(i) {
 				return fmt.Errorf("entry %d follows entry %d", e.Index, next+uint64(i)-1)
 			}
-			changes[keyOf(e.Index)] = encode(e)
+			changes[entryKey(e.Index)] = encodeEntry(e)
 		}
 		if err := l.vol.Write(changes); err != nil {
 			return err
@@ -162,10 +160,10 @@ func (l *log) StoreLogs(entries []*raft.Log) error {
 		l.first, l.entries = next-keep, l.entries[:keep]
 		for _, e := range entries {
 			l.entries = append(l.entries, *e)
-			l.fresh += len(e.Data) + entryCost
+			l.appendedBytes += len(e.Data) + entryOverhead
 		}
-		if l.fresh >= growth {
-			l.fresh = 0
+		if l.appendedBytes >= snapshotCheckBytes {
+			l.appendedBytes = 0
 			select {
 			case l.grown <- struct{}{}:
 			default:
@@ -176,10 +174,10 @@ func (l *log) StoreLogs(entries []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore. raft removes entries at either end.
-func (l *log) DeleteRange(from, to uint64) error {
-	return l.guard.write("truncate the log", func() error {
+func (l *raftLog) DeleteRange(from, to uint64) error {
+	return l.watchdog.write("truncate the log", func() error {
 		l.mu.RLock()
-		first, end := l.first, l.end()
+		first, end := l.first, l.nextIndex()
 		l.mu.RUnlock()
 		from, to := max(from, first), min(to+1, end)
 		switch {
@@ -190,7 +188,7 @@ func (l *log) DeleteRange(from, to uint64) error {
 		}
 		changes := Records{}
 		for i := from; i < to; i++ {
-			changes[keyOf(i)] = nil
+			changes[entryKey(i)] = nil
 		}
 		if err := l.vol.Write(changes); err != nil {
 			return err
@@ -202,26 +200,27 @@ func (l *log) DeleteRange(from, to uint64) error {
 			l.entries = l.entries[:from-first]
 			return nil
 		}
-		clear(l.entries[:to-first]) // their data; the array goes with the next growth
+		clear(l.entries[:to-first]) // frees their data; the next reallocation frees the array
 		l.first, l.entries = to, l.entries[to-first:]
 		return nil
 	})
 }
 
-// has reports whether the log leads to what s is a snapshot of.
-func (l *log) has(s snapshot) bool {
+// reaches reports whether the log contains the last entry of snapshot s.
+func (l *raftLog) reaches(s snapshot) bool {
 	var e raft.Log
 	return l.GetLog(s.Index, &e) == nil && e.Term == s.Term
 }
 
-// follow returns what makes the log one that goes on from a snapshot, and a function
-// that does the same in memory. Nothing, if the log leads to it. A log that does not
-// may have entries that the cluster never committed. raft leaves them in place, and
-// from then on refuses all that follows the snapshot (upstream issue 697). So they
-// give way to one entry that stands for the last in the snapshot. Those behind it stay in
-// memory alone, where raft looks for them until the leader's replace them.
-func (l *log) follow(s snapshot) (Records, func()) {
-	has := l.has(s)
+// alignWith returns the changes that make the log continue from snapshot s, and a function that applies them in memory.
+// Both are empty if the log reaches s or starts after it.
+//
+// Any other log may have entries that the cluster never committed. raft leaves them in place, and then rejects
+// everything that follows the snapshot (upstream issue 697). They are therefore replaced by one placeholder for the
+// snapshot's last entry. Entries after that one stay only in memory, where raft looks for them until the leader's
+// entries replace them.
+func (l *raftLog) alignWith(s snapshot) (Records, func()) {
+	has := l.reaches(s)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if has || len(l.entries) > 0 && s.Index < l.first {
@@ -230,11 +229,11 @@ func (l *log) follow(s snapshot) (Records, func()) {
 	changes, entries := Records{}, []raft.Log{{Index: s.Index, Term: s.Term, Type: raft.LogNoop}}
 	for i := range l.entries {
 		e := l.entries[i]
-		if changes[keyOf(e.Index)] = nil; e.Index > s.Index {
+		if changes[entryKey(e.Index)] = nil; e.Index > s.Index {
 			entries = append(entries, e)
 		}
 	}
-	changes[keyOf(s.Index)] = encode(&entries[0])
+	changes[entryKey(s.Index)] = encodeEntry(&entries[0])
 	return changes, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -242,13 +241,13 @@ func (l *log) follow(s snapshot) (Records, func()) {
 	}
 }
 
-// since returns how many entries there are behind index, and their size.
-func (l *log) since(index uint64) (count uint64, size int64) {
+// sizeAfter returns the number and the total size of the entries after index.
+func (l *raftLog) sizeAfter(index uint64) (count uint64, size int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for i := len(l.entries) - 1; i >= 0 && l.entries[i].Index > index; i-- {
 		count++
-		size += int64(len(l.entries[i].Data)) + entryCost
+		size += int64(len(l.entries[i].Data)) + entryOverhead
 	}
 	return count, size
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestLog_IsReadBackAsItWasWritten(t *testing.T) {
+func TestLog_RoundTrip(t *testing.T) {
 	dir := Directory(t.TempDir())
 	s := mustOpen(t, dir, Options{})
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
@@ -25,7 +25,7 @@ func TestLog_IsReadBackAsItWasWritten(t *testing.T) {
 	must(t, s.Logs.StoreLogs(want), s.Logs.StoreLogs(nil))
 	mustClose(t, s)
 	s = mustOpen(t, dir, Options{})
-	span(t, s.Logs, 7, 9)
+	checkLogRange(t, s.Logs, 7, 9)
 	for _, w := range want {
 		var got raft.Log
 		if err := s.Logs.GetLog(w.Index, &got); err != nil {
@@ -43,14 +43,14 @@ func TestLog_IsReadBackAsItWasWritten(t *testing.T) {
 	}
 }
 
-// After a snapshot that was installed raft goes on behind it, and leaves older
-// entries in place. They go with the first new one, so that the log has no gap.
+// After installing a snapshot, raft appends after it and leaves older entries in place. The first such append deletes
+// them, so that the log has no gap.
 func TestLog_HasNoGaps(t *testing.T) {
-	s := mustOpen(t, &memory{}, Options{})
+	s := mustOpen(t, &memoryDisk{}, Options{})
 	must(t, s.Logs.StoreLogs(entries(1, 5)), s.Logs.StoreLogs(entries(9, 10)))
-	span(t, s.Logs, 9, 10)
-	must(t, s.Logs.StoreLogs(entries(10, 12))) // again, as after a conflict
-	span(t, s.Logs, 9, 12)
+	checkLogRange(t, s.Logs, 9, 10)
+	must(t, s.Logs.StoreLogs(entries(10, 12))) // overwrites, as after a conflict
+	checkLogRange(t, s.Logs, 9, 12)
 	if err := s.Logs.StoreLogs([]*raft.Log{entry(13), entry(15)}); err == nil {
 		t.Error("entries 13 and 15 in one call: got nil, want an error")
 	}
@@ -58,31 +58,30 @@ func TestLog_HasNoGaps(t *testing.T) {
 
 func TestLog_DeleteRange(t *testing.T) {
 	for name, c := range map[string]struct{ from, to, first, last uint64 }{
-		"old entries":     {1, 4, 5, 10},
-		"new entries":     {8, 10, 1, 7},
-		"all":             {1, 10, 0, 0},
-		"more than there": {0, 99, 0, 0},
-		"what is gone":    {11, 12, 1, 10},
+		"old entries":      {1, 4, 5, 10},
+		"new entries":      {8, 10, 1, 7},
+		"all":              {1, 10, 0, 0},
+		"beyond both ends": {0, 99, 0, 0},
+		"missing entries":  {11, 12, 1, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := &memory{}
+			disk := &memoryDisk{}
 			s := mustOpen(t, disk, Options{})
 			must(t, s.Logs.StoreLogs(entries(1, 10)), s.Logs.DeleteRange(c.from, c.to))
-			span(t, s.Logs, c.first, c.last)
+			checkLogRange(t, s.Logs, c.first, c.last)
 			mustClose(t, s)
 			s = mustOpen(t, disk, Options{})
-			span(t, s.Logs, c.first, c.last)
+			checkLogRange(t, s.Logs, c.first, c.last)
 		})
 	}
-	if s := mustOpen(t, &memory{}, Options{}); s.Logs.StoreLogs(entries(1, 10)) != nil || s.Logs.DeleteRange(3, 5) == nil {
+	if s := mustOpen(t, &memoryDisk{}, Options{}); s.Logs.StoreLogs(entries(1, 10)) != nil || s.Logs.DeleteRange(3, 5) == nil {
 		t.Error("a range in the middle: got nil, want an error")
 	}
 }
 
 var rounds = flag.Int("rounds", 15, "how often a random table is closed and read again")
 
-// Whatever is written in whatever order and size, the file is read as what it has,
-// and is never taken for damaged.
+// After writes of any order and size, the file reads back correctly and is never reported as damaged.
 func TestTable_AgreesWithAModel(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -97,11 +96,11 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 			switch n := r.IntN(10); {
 			case n == 0 && next > first: // the log is compacted
 				for to := first + r.Uint64N(next-first+1); first < to; first++ {
-					changes[keyOf(first)] = nil
+					changes[entryKey(first)] = nil
 				}
 			case n == 1 && next > first: // a conflict
 				for to := next - r.Uint64N(min(20, next-first)+1); next > to; next-- {
-					changes[keyOf(next-1)] = nil
+					changes[entryKey(next-1)] = nil
 				}
 			default:
 				for range r.IntN(200) {
@@ -109,7 +108,7 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 					if r.IntN(50) == 0 {
 						size = r.IntN(70_000)
 					}
-					changes[keyOf(next)] = bytes.Repeat([]byte{byte(next)}, size)
+					changes[entryKey(next)] = bytes.Repeat([]byte{byte(next)}, size)
 					next++
 				}
 			}
@@ -122,7 +121,7 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 		vol, got, err = dir.Open(nil)
 		must(t, err)
 		if !maps.EqualFunc(got, want, func(a, b []byte) bool { return slices.Equal(a, b) }) {
-			t.Fatalf("got %d records, want %d, or others", len(got), len(want))
+			t.Fatalf("got %d records, want %d with the same values", len(got), len(want))
 		}
 	}
 	mustClose(t, vol)
@@ -131,7 +130,7 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 // The keys are part of the format on disk.
 func TestLog_Keys(t *testing.T) {
 	for index, want := range map[uint64]string{1090: "entry 00000000000000001090", 1<<64 - 1: "entry 18446744073709551615"} {
-		if got := keyOf(index); got != want {
+		if got := entryKey(index); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -32,33 +32,33 @@ func (l LogStore) String() string {
 
 // In returns the Disk that uses this log store in dir. Opening it converts a directory that
 // uses the other log store.
-func (l LogStore) In(dir Directory) Disk { return converting{dir, l} }
+func (l LogStore) In(dir Directory) Disk { return convertingDisk{dir, l} }
 
-type converting struct {
+type convertingDisk struct {
 	Directory
 	to LogStore
 }
 
 // Open implements Disk.
-func (c converting) Open(fresh Records) (Volume, Records, error) {
+func (c convertingDisk) Open(fresh Records) (Volume, Records, error) {
 	keepOwner := func(string) *owner { return nil } // a node owns what it creates
 	return c.open(fresh, keepOwner, func(b *boltVolume, records Records) (Volume, error) {
 		if c.to.open != nil {
 			return b, b.attach(c.to.open, records)
 		}
-		return b.volume, b.toJournal(records)
+		return b.volume, b.convertToJournal(records)
 	})
 }
 
-// inspected is a directory that uses raft-boltdb, opened by a tool that has no log store setting.
-// It stays as it is until the first write, which converts it to the journal.
-type inspected struct {
+// lazyConversionVolume is a directory that uses raft-boltdb, opened by a tool that has no log store setting. It is
+// unchanged until the first write, which converts it to the journal.
+type lazyConversionVolume struct {
 	*volume
 	convert func() error // nil once it has succeeded
 }
 
 // Write implements Volume.
-func (v *inspected) Write(changes Records) error {
+func (v *lazyConversionVolume) Write(changes Records) error {
 	if v.convert != nil {
 		if err := v.convert(); err != nil {
 			return err

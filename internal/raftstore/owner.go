@@ -35,9 +35,9 @@ func ownerFor(dir string) *owner {
 	return nil
 }
 
-// give hands path to o if it exists and belongs to root. It does not follow a symbolic link,
-// because the directory's owner could point one at any file.
-func (o *owner) give(path string) error {
+// chown transfers path to o if it exists and belongs to root. It does not follow a symbolic link, because the
+// directory's owner could point one at any file.
+func (o *owner) chown(path string) error {
 	var s syscall.Stat_t
 	if o == nil || syscall.Lstat(path, &s) != nil || s.Uid != 0 {
 		return nil

@@ -7,6 +7,6 @@ type owner struct{}
 
 func ownerFor(string) *owner { return nil }
 
-func (*owner) give(string) error { return nil }
+func (*owner) chown(string) error { return nil }
 
 func ownerAdvice(error) string { return "" }

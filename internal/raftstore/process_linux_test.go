@@ -13,16 +13,15 @@ import (
 	"time"
 )
 
-// TestMain lets the test binary be a process that writes all the time, for
-// TestStore_APausedProcessDoesNotBlameItsDisk.
+// TestMain lets the test binary act as a child process that writes continuously.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv("RAFTSTORE_WRITE"); dir != "" {
-		write(dir)
+		writeForever(dir)
 	}
 	os.Exit(m.Run())
 }
 
-func write(dir string) {
+func writeForever(dir string) {
 	s, err := Open(Directory(dir), Options{Node: "n1", WriteLimit: time.Second, Failed: func(err error) {
 		fmt.Println("failed:", err)
 		os.Exit(1)
@@ -36,7 +35,7 @@ func write(dir string) {
 	os.Exit(1)
 }
 
-// A machine that is suspended, or a debugger: the disk has not been late.
+// A pause, as in a suspended machine or a debugger, is not a write timeout.
 func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -49,9 +48,9 @@ func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
 	lines := bufio.NewScanner(out)
 	for range 3 {
-		for range 3 { // it writes, and went on after the last pause
+		for range 3 { // it is writing, also after the previous pause
 			if !lines.Scan() || lines.Text()[:5] != "wrote" {
-				t.Fatalf("got %q, want it to write on", lines.Text())
+				t.Fatalf("got %q, want the process to keep writing", lines.Text())
 			}
 		}
 		must(t, cmd.Process.Signal(syscall.SIGSTOP))
@@ -59,12 +58,11 @@ func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 		must(t, cmd.Process.Signal(syscall.SIGCONT))
 	}
 	if !lines.Scan() || lines.Text()[:5] != "wrote" {
-		t.Errorf("got %q, want it to write on", lines.Text())
+		t.Errorf("got %q, want the process to keep writing", lines.Text())
 	}
 }
 
-// A directory that was made just now has to be there after a power cut, and so has
-// each one above it.
+// A newly created directory and each of its new parents must survive a power failure.
 func TestDirectory_NewNamesAreFlushed(t *testing.T) {
 	root := t.TempDir()
 	trace := filepath.Join(root, "trace")
@@ -86,7 +84,7 @@ func TestDirectory_NewNamesAreFlushed(t *testing.T) {
 	must(t, err)
 	for _, dir := range []string{root, filepath.Join(root, "not"), filepath.Join(root, "not", "made")} {
 		if !strings.Contains(string(b), "<"+dir+">") {
-			t.Errorf("%s was not flushed; what was:\n%s", dir, b)
+			t.Errorf("%s was not flushed; trace:\n%s", dir, b)
 		}
 	}
 }

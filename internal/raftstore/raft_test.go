@@ -14,46 +14,46 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// counter is a state machine whose state is how many entries it has seen.
-type counter struct{ applied []byte }
+// countingFSM is a state machine that counts the applied entries.
+type countingFSM struct{ applied []byte }
 
-func (c *counter) Apply(*raft.Log) any                 { c.applied = append(c.applied, 'x'); return nil }
-func (c *counter) Snapshot() (raft.FSMSnapshot, error) { return state(c.applied), nil }
-func (c *counter) Restore(r io.ReadCloser) (err error) {
+func (c *countingFSM) Apply(*raft.Log) any                 { c.applied = append(c.applied, 'x'); return nil }
+func (c *countingFSM) Snapshot() (raft.FSMSnapshot, error) { return fsmSnapshot(c.applied), nil }
+func (c *countingFSM) Restore(r io.ReadCloser) (err error) {
 	c.applied, err = io.ReadAll(r)
 	return errors.Join(err, r.Close())
 }
 
-type state []byte
+type fsmSnapshot []byte
 
-func (s state) Persist(sink raft.SnapshotSink) error {
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if _, err := sink.Write(s); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
 }
-func (state) Release() {}
+func (fsmSnapshot) Release() {}
 
-// others is a member that asks node n1 for its vote.
-type others struct {
+// fakePeer sends RPCs to node n1 on behalf of the other members.
+type fakePeer struct {
 	*raft.InmemTransport
 	n1 *raft.InmemTransport
 }
 
-func newOthers() others {
+func newFakePeer() fakePeer {
 	addr, n1 := raft.NewInmemTransport("n1")
 	other, asking := raft.NewInmemTransport("b")
 	asking.Connect(addr, n1)
 	n1.Connect(other, asking)
-	return others{asking, n1}
+	return fakePeer{asking, n1}
 }
 
-func (o others) conf() raft.Configuration {
+func (o fakePeer) conf() raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}, {ID: "b", Address: "b"}, {ID: "c", Address: "c"}}}
 }
 
-// ask asks for a vote as one who has the newest log. No answer is none.
-func (o others) ask(candidate string, term uint64) (granted bool) {
+// requestVote requests a vote for a candidate with the newest log. No response counts as a refusal.
+func (o fakePeer) requestVote(candidate string, term uint64) (granted bool) {
 	var resp raft.RequestVoteResponse
 	_ = o.RequestVote("n1", "n1", &raft.RequestVoteRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate)},
@@ -62,8 +62,7 @@ func (o others) ask(candidate string, term uint64) (granted bool) {
 	return resp.Granted
 }
 
-// newRaft runs raft over s as node n1. With other members it never stands for
-// election itself.
+// newRaft runs raft over s as node n1. If there are other members, it never starts an election.
 func newRaft(t testing.TB, s *Store, fsm raft.FSM, trans raft.Transport, conf raft.Configuration) *raft.Raft {
 	t.Helper()
 	c := raft.DefaultConfig()
@@ -81,14 +80,13 @@ func newRaft(t testing.TB, s *Store, fsm raft.FSM, trans raft.Transport, conf ra
 	return r
 }
 
-// raft itself, restarted over a Store, keeps its vote: it gives it again to the
-// same candidate and to no other in that term; and the promise is known before
-// anything is asked.
+// After a restart, raft repeats its vote for the same candidate and refuses others in that term. The promised term is
+// available before the first request.
 func TestStore_RaftKeepsItsVoteAcrossARestart(t *testing.T) {
-	dir, o := Directory(t.TempDir()), newOthers()
+	dir, o := Directory(t.TempDir()), newFakePeer()
 	s := mustOpen(t, dir, Options{})
-	r := newRaft(t, s, &counter{}, o.n1, o.conf())
-	if !o.ask("b", 5) || o.ask("c", 5) {
+	r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+	if !o.requestVote("b", 5) || o.requestVote("c", 5) {
 		t.Error("term 5: want the vote for b and not for c")
 	}
 	must(t, r.Shutdown().Error(), s.Close())
@@ -97,37 +95,37 @@ func TestStore_RaftKeepsItsVoteAcrossARestart(t *testing.T) {
 	if got := s.Stable.Promised(); got != 5 {
 		t.Errorf("promised after the restart: got %d, want 5", got)
 	}
-	r = newRaft(t, s, &counter{}, o.n1, o.conf())
-	if o.ask("c", 5) || !o.ask("b", 5) {
+	r = newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+	if o.requestVote("c", 5) || !o.requestVote("b", 5) {
 		t.Error("term 5 after the restart: want the vote for b and not for c")
 	}
-	if !o.ask("c", 6) || s.Stable.Promised() != 6 {
+	if !o.requestVote("c", 6) || s.Stable.Promised() != 6 {
 		t.Errorf("term 6: want the vote for c and promised 6, got promised %d", s.Stable.Promised())
 	}
 	must(t, r.Shutdown().Error(), s.Close())
 }
 
-// Case 28: the disk fails or hangs when another member asks for a vote. raft gives
-// none and does not panic, also not when a hung disk wakes after Close.
-func TestStore_RaftOutlivesADiskThatFailsAtALeaderChange(t *testing.T) {
+// Case 28: the disk fails or hangs when another member requests a vote. raft refuses the vote and does not panic, even
+// if the hung disk recovers after Close.
+func TestStore_RaftSurvivesDiskFailureDuringVote(t *testing.T) {
 	for _, what := range []string{"fails", "hangs"} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk, o, told := &memory{}, newOthers(), make(chan error, 9)
-				s := mustOpen(t, disk, Options{Failed: func(err error) { told <- err }})
-				r := newRaft(t, s, &counter{}, o.n1, o.conf())
+				disk, o, failures := &memoryDisk{}, newFakePeer(), make(chan error, 9)
+				s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
+				r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
 				wake := func() {}
 				if what == "hangs" {
-					gate := hanging(disk)
+					gate := blockWrites(disk)
 					wake = func() { close(gate) }
 				} else {
-					disk.before = func(string) error { return errIO }
+					disk.beforeWrite = func(string) error { return errIO }
 				}
-				if o.ask("b", 5) {
-					t.Error("the vote was given, and it is on no disk")
+				if o.requestVote("b", 5) {
+					t.Error("the vote was granted but not stored")
 				}
-				if err := <-told; !errors.Is(err, ErrDisk) {
-					t.Errorf("told %v, want %v", err, ErrDisk)
+				if err := <-failures; !errors.Is(err, ErrDisk) {
+					t.Errorf("OnFailure got %v, want %v", err, ErrDisk)
 				}
 				must(t, r.Shutdown().Error())
 				if err := s.Close(); errors.Is(err, ErrDisk) != (what == "hangs") {
@@ -142,13 +140,12 @@ func TestStore_RaftOutlivesADiskThatFailsAtALeaderChange(t *testing.T) {
 	}
 }
 
-// Upstream issue 697: a member has entries of a leader that never committed them, and
-// gets a snapshot of the next one. It has to go on from there, also when it starts
-// again, and to keep nothing that the cluster does not have.
-func TestStore_RaftGoesOnFromASnapshotThatItsLogDoesNotLeadTo(t *testing.T) {
-	dir, o := Directory(t.TempDir()), newOthers()
+// Upstream issue 697: a member has uncommitted entries of one leader and receives a snapshot from the next. It must
+// continue from the snapshot, also after a restart, and keep no entry that the cluster lacks.
+func TestStore_RaftContinuesFromSnapshotAfterDivergedLog(t *testing.T) {
+	dir, o := Directory(t.TempDir()), newFakePeer()
 	s := mustOpen(t, dir, Options{})
-	r := newRaft(t, s, &counter{}, o.n1, o.conf())
+	r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b"), Addr: []byte("b")}
 	appended := func(term, prev, prevTerm uint64, count int) bool {
 		t.Helper()
@@ -169,26 +166,25 @@ func TestStore_RaftGoesOnFromASnapshotThatItsLogDoesNotLeadTo(t *testing.T) {
 		Configuration: raft.EncodeConfiguration(o.conf()), ConfigurationIndex: 1, Size: 5,
 	}, &resp, strings.NewReader("state")))
 	if !resp.Success || !appended(3, 20, 3, 5) {
-		t.Errorf("snapshot taken %t, and then entry 21 refused", resp.Success)
+		t.Errorf("snapshot installed: %t; want it and entry 21 accepted", resp.Success)
 	}
 	must(t, r.Shutdown().Error(), s.Close())
 	s = mustOpen(t, dir, Options{})
-	span(t, s.Logs, 20, 25)
-	r = newRaft(t, s, &counter{}, o.n1, o.conf())
+	checkLogRange(t, s.Logs, 20, 25)
+	r = newRaft(t, s, &countingFSM{}, o.n1, o.conf())
 	if !appended(3, 25, 3, 1) {
 		t.Error("after a restart entry 26 was refused")
 	}
 	must(t, r.Shutdown().Error(), s.Close())
 }
 
-// A snapshot is asked for when the log has grown, so that the log is bounded. And it
-// leaves enough of it: when the newest one is damaged, the one before and the log
-// lead to the same state.
+// The store requests snapshots to bound the log. It retains enough entries that, if the newest snapshot is damaged, the
+// previous one and the log yield the same state.
 func TestStore_RaftStartsFromTheOlderSnapshotAndTheLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	disk := &memory{}
+	disk := &memoryDisk{}
 	_, trans := raft.NewInmemTransport("n1")
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
 	var r atomic.Pointer[raft.Raft]
@@ -199,18 +195,18 @@ func TestStore_RaftStartsFromTheOlderSnapshotAndTheLog(t *testing.T) {
 			t.Error(err)
 		}
 	}})
-	fsm := &counter{}
+	fsm := &countingFSM{}
 	r.Store(newRaft(t, s, fsm, trans, conf))
 	<-r.Load().LeaderCh()
 	largest := int64(0)
 	for s.snaps.newest().Index < 800 {
 		must(t, r.Load().Apply(make([]byte, 60_000), time.Minute).Error())
-		_, size := s.log.since(0)
+		_, size := s.log.sizeAfter(0)
 		largest = max(largest, size)
 	}
 	must(t, r.Load().Shutdown().Error(), s.Close())
-	if largest > 6*logSize {
-		t.Errorf("the log had %d bytes, want at most %d", largest, 6*logSize)
+	if largest > 6*snapshotLogSize {
+		t.Errorf("the log had %d bytes, want at most %d", largest, 6*snapshotLogSize)
 	}
 	newest := s.snaps.newest()
 	disk.files[newest.ID][7] ^= 1
@@ -218,7 +214,7 @@ func TestStore_RaftStartsFromTheOlderSnapshotAndTheLog(t *testing.T) {
 	if got := s.snaps.newest(); got.Index >= newest.Index || got.Index == 0 {
 		t.Fatalf("newest snapshot: got index %d, want one before %d", got.Index, newest.Index)
 	}
-	again := &counter{}
+	again := &countingFSM{}
 	r.Store(newRaft(t, s, again, trans, conf))
 	<-r.Load().LeaderCh()
 	must(t, r.Load().Barrier(time.Minute).Error())

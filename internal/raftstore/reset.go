@@ -8,11 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Reset makes this disk that of another server, id, with a state as if raft had taken a
-// snapshot of it at index, in term 1. All else that was on the disk is gone, except the claim
-// of a process that may still renew leases on another host. That is one
-// write: an error or a crash before it leaves the disk as it was. raft must not run, and
-// nothing but Close may follow.
+// Reset gives the disk the identity id and a state, stored as a raft snapshot at index in term 1. It discards
+// everything else except the claim of a process that may still renew leases on another host. The change is one write,
+// so an error or a crash before it leaves the disk unchanged. raft must not be running, and only Close may be called
+// afterwards.
 func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, state func(io.Writer) error) error {
 	if _, last := s.Last(); index <= last {
 		return errors.New("the state is not newer than the one in the data directory")
@@ -21,27 +20,27 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 	if err != nil {
 		return err
 	}
-	k := created.(*sink)
-	if err := state(k); err != nil {
-		return errors.Join(err, k.Cancel())
+	sink := created.(*snapshotSink)
+	if err := state(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
 	}
-	if err := k.flush(); err != nil {
+	if err := sink.flush(); err != nil {
 		return err
 	}
-	vote, err := json.Marshal(ballot{Term: 1, Promised: 1})
+	vote, err := json.Marshal(voteState{Term: 1, Promised: 1})
 	if err != nil {
-		return errors.Join(err, k.Cancel())
+		return errors.Join(err, sink.Cancel())
 	}
-	changes, err := id.record()
+	changes, err := id.encode()
 	if err != nil {
-		return errors.Join(err, k.Cancel())
+		return errors.Join(err, sink.Cancel())
 	}
-	return s.guard.write("replace the state", func() error {
-		entries, _ := s.log.follow(k.snapshot) // all that are older give way
+	return s.watchdog.write("replace the state", func() error {
+		entries, _ := s.log.alignWith(sink.snapshot) // deletes all older entries
 		for key, value := range entries {
 			changes[key] = value
 		}
-		changes[raftKey] = vote
-		return s.snaps.keep([]snapshot{k.snapshot}, changes)
+		changes[voteKey] = vote
+		return s.snaps.commitList([]snapshot{sink.snapshot}, changes)
 	})
 }

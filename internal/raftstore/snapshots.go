@@ -23,14 +23,14 @@ const (
 )
 
 var (
-	errGone  = errors.New("the file is missing")
-	errEnded = errors.New("the node is stopping")
+	errFileMissing = errors.New("the file is missing")
+	errStopping    = errors.New("the node is stopping")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// snapshot is a complete one: its file has so many bytes with this checksum. The keys of
-// raft.SnapshotMeta are raft's own file format, and a golden file pins them.
+// snapshot describes a complete snapshot file, including its size and checksum. The keys of raft.SnapshotMeta are
+// raft's own file format, and a golden file pins them.
 type snapshot struct {
 	raft.SnapshotMeta
 	Sum uint32 `json:"Sum"`
@@ -38,53 +38,52 @@ type snapshot struct {
 	damaged bool
 }
 
-// snapshots is raft's snapshot store. A file holds the state alone; what it is of,
-// and that it is complete, stands in a record of the table. So it counts from one
-// write on, and a file without a record is a leftover.
-type snapshots struct {
-	vol      Volume
-	guard    *guard
-	entries  *log
-	readable func(io.Reader) error
-	log      hclog.Logger
-	begun    atomic.Int64 // keeps the ids of one millisecond apart
-	ended    atomic.Bool  // none is written or read any more
+// snapshotStore implements raft.SnapshotStore. A file holds only the state. A table record holds its metadata and marks
+// it as complete, so one write commits a snapshot, and a file without a record is a leftover.
+type snapshotStore struct {
+	vol           Volume
+	watchdog      *writeWatchdog
+	entries       *raftLog
+	checkReadable func(io.Reader) error
+	logger        hclog.Logger
+	created       atomic.Int64 // makes IDs within one millisecond unique
+	aborted       atomic.Bool  // no snapshot may be written or read any more
 
 	mu   sync.Mutex
 	kept []snapshot // newest first
 }
 
-// load reads the list in records and removes leftovers. If the newest snapshot is
-// damaged, the one before will do when the log leads from there to the same entry.
-func (s *snapshots) load(records Records) error {
+// load reads the list in records and removes leftover files. If the newest snapshot is damaged, it falls back to the
+// previous one, provided that the log covers the difference.
+func (s *snapshotStore) load(records Records) error {
 	if b := records[snapshotsKey]; b != nil {
 		if err := json.Unmarshal(b, &s.kept); err != nil {
-			return damaged(fmt.Errorf("list of snapshots: %w", err))
+			return withDamageAdvice(fmt.Errorf("list of snapshots: %w", err))
 		}
 	}
 	if len(s.kept) == 0 {
-		return s.clean()
+		return s.removeLeftovers()
 	}
-	err := s.check(s.kept[0])
+	err := s.verify(s.kept[0])
 	if errors.Is(err, ErrDamaged) {
 		older := s.kept[1:]
-		if len(older) == 0 || !s.entries.has(older[0]) || !s.entries.has(s.kept[0]) {
-			return damaged(fmt.Errorf("%w, and the log does not reach back to an older snapshot", err))
+		if len(older) == 0 || !s.entries.reaches(older[0]) || !s.entries.reaches(s.kept[0]) {
+			return withDamageAdvice(fmt.Errorf("%w, and the log does not reach back to an older snapshot", err))
 		}
-		s.log.Warn("snapshot is corrupt, recovering from the previous snapshot and the log", "err", err)
-		if err = s.check(older[0]); err == nil {
-			err = s.keep(older, nil)
+		s.logger.Warn("snapshot is corrupt, recovering from the previous snapshot and the log", "err", err)
+		if err = s.verify(older[0]); err == nil {
+			err = s.commitList(older, nil)
 		}
 	}
 	if err != nil {
-		return advise(err)
+		return withAdvice(err)
 	}
-	return s.clean()
+	return s.removeLeftovers()
 }
 
-// check reads a whole snapshot.
-func (s *snapshots) check(of snapshot) error {
-	r, err := s.open(of)
+// verify reads a whole snapshot to check its size and checksum.
+func (s *snapshotStore) verify(snap snapshot) error {
+	r, err := s.open(snap)
 	if err != nil {
 		return err
 	}
@@ -92,23 +91,23 @@ func (s *snapshots) check(of snapshot) error {
 	return errors.Join(err, r.Close())
 }
 
-// look notices that somebody deleted the newest snapshot: the node could not start
-// any more.
-func (s *snapshots) look() {
-	_ = s.guard.try("check the newest snapshot", func() error {
+// checkNewestExists marks the newest snapshot as damaged if its file was deleted, because the node could not restart
+// without it.
+func (s *snapshotStore) checkNewestExists() {
+	_ = s.watchdog.try("check the newest snapshot", func() error {
 		newest := s.newest()
 		files, err := s.vol.Files()
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(files, newest.ID) {
 			if newest.ID != "" && !newest.damaged {
-				s.log.Warn("taking a new snapshot", "err", s.damage(newest, errGone))
+				s.logger.Warn("taking a new snapshot", "err", s.markDamaged(newest, errFileMissing))
 			}
 		}
 		return nil
 	})
 }
 
-// clean removes the files that are no snapshot.
-func (s *snapshots) clean() error {
+// removeLeftovers removes the files that belong to no listed snapshot.
+func (s *snapshotStore) removeLeftovers() error {
 	files, err := s.vol.Files()
 	for _, file := range files {
 		if !s.has(file) {
@@ -118,16 +117,16 @@ func (s *snapshots) clean() error {
 	return err
 }
 
-// remove removes a file. One that stays goes at the next start.
-func (s *snapshots) remove(file string) {
-	if err := s.guard.try("remove snapshot", func() error { return s.vol.Remove(file) }); err != nil {
-		s.log.Warn("cannot remove snapshot", "err", err)
+// remove deletes a file. If that fails, the next start deletes it.
+func (s *snapshotStore) remove(file string) {
+	if err := s.watchdog.try("remove snapshot", func() error { return s.vol.Remove(file) }); err != nil {
+		s.logger.Warn("cannot remove snapshot", "err", err)
 	}
 }
 
-// keep makes kept the list, in one write with other changes. It is called in the
-// guard's turn, or before there is anybody else.
-func (s *snapshots) keep(kept []snapshot, changes Records) error {
+// commitList stores kept as the list of snapshots, in one write with the other changes. It must be called within a
+// watchdog write, or before the store is shared.
+func (s *snapshotStore) commitList(kept []snapshot, changes Records) error {
 	b, err := json.Marshal(kept)
 	if err != nil {
 		return err
@@ -143,27 +142,27 @@ func (s *snapshots) keep(kept []snapshot, changes Records) error {
 	return nil
 }
 
-func (s *snapshots) list() []snapshot {
+func (s *snapshotStore) list() []snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.kept
 }
 
-func (s *snapshots) has(id string) bool {
+func (s *snapshotStore) has(id string) bool {
 	return slices.ContainsFunc(s.list(), func(k snapshot) bool { return k.ID == id })
 }
 
-// newest returns the newest snapshot, the zero value when there is none.
-func (s *snapshots) newest() snapshot {
+// newest returns the newest snapshot, or the zero value if there is none.
+func (s *snapshotStore) newest() snapshot {
 	if kept := s.list(); len(kept) > 0 {
 		return kept[0]
 	}
 	return snapshot{}
 }
 
-// List implements raft.SnapshotStore. It tells of the newest one only: raft would
-// start from an older one also if the log does not reach back to it.
-func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+// List implements raft.SnapshotStore. It returns only the newest snapshot, because raft would start from an older one
+// even if the log does not reach back to it.
+func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	if n := s.newest(); n.ID != "" {
 		return []*raft.SnapshotMeta{&n.SnapshotMeta}, nil
 	}
@@ -171,7 +170,7 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 }
 
 // Open implements raft.SnapshotStore.
-func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	for _, k := range s.list() {
 		if k.ID == id {
 			r, err := s.open(k)
@@ -181,63 +180,63 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, fmt.Errorf("snapshot %s no longer exists", id)
 }
 
-func (s *snapshots) open(of snapshot) (io.ReadCloser, error) {
-	f, err := s.vol.Read(of.ID)
+func (s *snapshotStore) open(snap snapshot) (io.ReadCloser, error) {
+	f, err := s.vol.Read(snap.ID)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, s.damage(of, errGone)
-	case err != nil: // too many open files, or no permission: that says nothing of the file
-		return nil, fmt.Errorf("snapshot %s: %w", of.ID, err)
+		return nil, s.markDamaged(snap, errFileMissing)
+	case err != nil: // for example too many open files or no permission, which does not mean damage
+		return nil, fmt.Errorf("snapshot %s: %w", snap.ID, err)
 	}
-	return &checked{ReadCloser: f, s: s, of: of, left: of.Size}, nil
+	return &verifyingReader{ReadCloser: f, store: s, snap: snap, remaining: snap.Size}, nil
 }
 
-// damage remembers that a snapshot cannot be read, for which a new one is the cure.
-func (s *snapshots) damage(of snapshot, err error) error {
+// markDamaged records that a snapshot is unreadable, so that the store requests a new one.
+func (s *snapshotStore) markDamaged(snap snapshot, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept = slices.Clone(s.kept)
 	for i := range s.kept {
-		s.kept[i].damaged = s.kept[i].damaged || s.kept[i].ID == of.ID
+		s.kept[i].damaged = s.kept[i].damaged || s.kept[i].ID == snap.ID
 	}
-	return fmt.Errorf("snapshot %s: %w", of.ID, damage("%w", err))
+	return fmt.Errorf("snapshot %s: %w", snap.ID, damagef("%w", err))
 }
 
-// checked reads a snapshot and returns its last bytes only if all were right. So
-// nobody who needs all of it takes a damaged one.
-type checked struct {
+// verifyingReader reads a snapshot and withholds its last bytes unless the size and checksum match. A caller that needs
+// the whole snapshot therefore never accepts a damaged one.
+type verifyingReader struct {
 	io.ReadCloser
-	s    *snapshots
-	of   snapshot
-	left int64
-	sum  uint32
+	store     *snapshotStore
+	snap      snapshot
+	remaining int64
+	sum       uint32
 }
 
 // Read implements io.Reader.
-func (c *checked) Read(p []byte) (int, error) {
-	if c.s.ended.Load() {
-		return 0, errEnded
+func (r *verifyingReader) Read(p []byte) (int, error) {
+	if r.store.aborted.Load() {
+		return 0, errStopping
 	}
-	n, err := c.ReadCloser.Read(p)
-	c.s.guard.read.Add(int64(n))
-	c.left -= int64(n)
-	c.sum = crc32.Update(c.sum, castagnoli, p[:n])
+	n, err := r.ReadCloser.Read(p)
+	r.store.watchdog.snapshotBytesRead.Add(int64(n))
+	r.remaining -= int64(n)
+	r.sum = crc32.Update(r.sum, castagnoli, p[:n])
 	switch {
 	case err != nil && err != io.EOF:
-		return 0, c.s.damage(c.of, err)
-	case c.left < 0, c.left > 0 && err == io.EOF, c.left == 0 && c.sum != c.of.Sum:
-		return 0, c.s.damage(c.of, errors.New("size or checksum mismatch"))
+		return 0, r.store.markDamaged(r.snap, err)
+	case r.remaining < 0, r.remaining > 0 && err == io.EOF, r.remaining == 0 && r.sum != r.snap.Sum:
+		return 0, r.store.markDamaged(r.snap, errors.New("size or checksum mismatch"))
 	}
 	return n, err
 }
 
 // Create implements raft.SnapshotStore.
-func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	if err := s.guard.broken(); err != nil {
+func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	if err := s.watchdog.failure(); err != nil {
 		return nil, err
 	}
-	return &sink{s: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
-		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()+s.begun.Add(1)),
+	return &snapshotSink{store: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
+		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()+s.created.Add(1)),
 		Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
 	}}}, nil
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func create(t testing.TB, s *Store, index uint64) raft.SnapshotSink {
+func createSink(t testing.TB, s *Store, index uint64) raft.SnapshotSink {
 	t.Helper()
 	sink, err := s.Snapshots.Create(1, index, 1, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}}}, 1, nil)
 	if err != nil {
@@ -28,12 +28,12 @@ func create(t testing.TB, s *Store, index uint64) raft.SnapshotSink {
 
 func takeSnapshot(t testing.TB, s *Store, index uint64, state string) {
 	t.Helper()
-	sink := create(t, s, index)
+	sink := createSink(t, s, index)
 	_, err := io.WriteString(sink, state)
 	must(t, err, sink.Close())
 }
 
-// newestSnapshot reads the snapshot that raft would start from; 0 for none.
+// newestSnapshot reads the snapshot that raft would start from. The index is 0 if there is none.
 func newestSnapshot(t testing.TB, s *Store) (index uint64, state string) {
 	t.Helper()
 	list, err := s.Snapshots.List()
@@ -63,10 +63,10 @@ func TestSnapshots_TheNewestIsReadBackAndTwoAreKept(t *testing.T) {
 			}
 		}
 	}
-	late := create(t, s, 2) // begun before the one at 3
+	late := createSink(t, s, 2) // as if started before the one at index 3
 	for range 2 {
 		if late.Close() == nil {
-			t.Error("a snapshot that was overtaken was closed as the newest")
+			t.Error("a snapshot that was superseded was closed as the newest")
 		}
 	}
 	must(t, late.Cancel())
@@ -80,13 +80,13 @@ func TestSnapshots_TheNewestIsReadBackAndTwoAreKept(t *testing.T) {
 	}
 }
 
-// A log that shares a slow disk with a snapshot waits for one step of it, not for all.
-func TestSnapshots_AreWrittenInStepsBetweenTheLogsWrites(t *testing.T) {
+// An append that shares a slow disk with a snapshot waits for only one chunk of it.
+func TestSnapshots_ChunksInterleaveWithAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const perMB = 33 * time.Millisecond
-		disk := &memory{}
+		disk := &memoryDisk{}
 		s := mustOpen(t, disk, Options{})
-		disk.before = func(what string) error {
+		disk.beforeWrite = func(what string) error {
 			if strings.HasSuffix(what, "bytes") {
 				time.Sleep(perMB)
 			}
@@ -94,7 +94,7 @@ func TestSnapshots_AreWrittenInStepsBetweenTheLogsWrites(t *testing.T) {
 		}
 		written := make(chan error)
 		go func() {
-			sink := create(t, s, 5)
+			sink := createSink(t, s, 5)
 			_, err := sink.Write(make([]byte, 40<<20))
 			written <- errors.Join(err, sink.Close())
 		}()
@@ -118,14 +118,13 @@ func TestSnapshots_AreWrittenInStepsBetweenTheLogsWrites(t *testing.T) {
 	})
 }
 
-// A snapshot that does not fit, or was given up, leaves nothing that takes up room.
-// The disk is good for everything else.
-func TestSnapshots_WhatDoesNotFitIsRemoved(t *testing.T) {
-	disk := &memory{}
+// A snapshot that does not fit or is canceled leaves no file, and the disk remains usable.
+func TestSnapshots_FailedOrCanceledFileIsRemoved(t *testing.T) {
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	takeSnapshot(t, s, 1, "good")
 	free := 3
-	disk.before = func(what string) error {
+	disk.beforeWrite = func(what string) error {
 		if strings.HasSuffix(what, "bytes") {
 			if free--; free < 0 {
 				return errIO
@@ -133,17 +132,17 @@ func TestSnapshots_WhatDoesNotFitIsRemoved(t *testing.T) {
 		}
 		return nil
 	}
-	sink := create(t, s, 2)
+	sink := createSink(t, s, 2)
 	if _, err := sink.Write(make([]byte, 9<<20)); !errors.Is(err, errIO) || errors.Is(err, ErrDisk) {
-		t.Errorf("write: got %v, want %v and a disk that lives on", err, errIO)
+		t.Errorf("write: got %v, want %v and a usable disk", err, errIO)
 	}
 	if err := sink.Close(); !errors.Is(err, errIO) {
 		t.Errorf("close: got %v, want %v", err, errIO)
 	}
-	disk.before = nil
-	given := create(t, s, 3)
-	_, err := given.Write(make([]byte, 2<<20))
-	must(t, err, given.Cancel(), s.Logs.StoreLog(entry(1)))
+	disk.beforeWrite = nil
+	canceled := createSink(t, s, 3)
+	_, err := canceled.Write(make([]byte, 2<<20))
+	must(t, err, canceled.Cancel(), s.Logs.StoreLog(entry(1)))
 	if got, state := newestSnapshot(t, s); got != 1 || state != "good" || len(disk.files) != 1 {
 		t.Errorf("got snapshot %d (%q) and %d files, want the good one alone", got, state, len(disk.files))
 	}
@@ -151,8 +150,8 @@ func TestSnapshots_WhatDoesNotFitIsRemoved(t *testing.T) {
 
 // Case 25: a state of a newer format, from a leader that runs a newer version, does
 // not replace one that this build can read.
-func TestSnapshots_WhatCannotBeReadReplacesNothing(t *testing.T) {
-	disk := &memory{}
+func TestSnapshots_UnreadableStateReplacesNothing(t *testing.T) {
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{Readable: func(r io.Reader) error {
 		if b, err := io.ReadAll(r); err != nil || !bytes.HasPrefix(b, []byte("v1")) {
 			return errors.New("unknown version")
@@ -160,7 +159,7 @@ func TestSnapshots_WhatCannotBeReadReplacesNothing(t *testing.T) {
 		return nil
 	}})
 	takeSnapshot(t, s, 7, "v1 old")
-	sink := create(t, s, 9)
+	sink := createSink(t, s, 9)
 	if _, err := io.WriteString(sink, "v2"); err != nil || sink.Close() == nil {
 		t.Errorf("a newer state: got %v, want an error of Close", err)
 	}
@@ -169,12 +168,12 @@ func TestSnapshots_WhatCannotBeReadReplacesNothing(t *testing.T) {
 	}
 }
 
-// A crash while a snapshot is written leaves a file that is no snapshot.
+// A crash while a snapshot is being written leaves an incomplete file.
 func TestSnapshots_LeftoversAreRemovedAtOpen(t *testing.T) {
-	disk := &memory{}
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	takeSnapshot(t, s, 1, "good")
-	_, err := create(t, s, 2).Write(make([]byte, 2<<20))
+	_, err := createSink(t, s, 2).Write(make([]byte, 2<<20))
 	must(t, err)
 	s = mustOpen(t, disk, Options{})
 	if got, _ := newestSnapshot(t, s); got != 1 || len(disk.files) != 1 {
@@ -183,15 +182,15 @@ func TestSnapshots_LeftoversAreRemovedAtOpen(t *testing.T) {
 }
 
 func TestSnapshots_Damage(t *testing.T) {
-	damages := map[string]func(*memory, string){
-		"a flipped bit": func(m *memory, id string) { m.files[id][3] ^= 4 },
-		"cut off":       func(m *memory, id string) { m.files[id] = m.files[id][:3] },
-		"longer":        func(m *memory, id string) { m.files[id] = append(m.files[id], 0) },
-		"missing":       func(m *memory, id string) { delete(m.files, id) },
+	damages := map[string]func(*memoryDisk, string){
+		"a flipped bit": func(m *memoryDisk, id string) { m.files[id][3] ^= 4 },
+		"truncated":     func(m *memoryDisk, id string) { m.files[id] = m.files[id][:3] },
+		"longer":        func(m *memoryDisk, id string) { m.files[id] = append(m.files[id], 0) },
+		"missing":       func(m *memoryDisk, id string) { delete(m.files, id) },
 	}
 	for name, damage := range damages {
 		t.Run(name+"/the log reaches back", func(t *testing.T) {
-			disk := &memory{}
+			disk := &memoryDisk{}
 			s := mustOpen(t, disk, Options{})
 			must(t, s.Logs.StoreLogs(entries(1, 10)))
 			takeSnapshot(t, s, 4, "older")
@@ -203,9 +202,9 @@ func TestSnapshots_Damage(t *testing.T) {
 				t.Errorf("got snapshot %d (%q) of %d, want the older one alone", got, state, len(disk.files))
 			}
 		})
-		t.Run(name+"/it does not", func(t *testing.T) {
+		t.Run(name+"/the log does not reach back", func(t *testing.T) {
 			for _, log := range [][]*raft.Log{entries(6, 10), entries(1, 7), nil} {
-				disk := &memory{}
+				disk := &memoryDisk{}
 				s := mustOpen(t, disk, Options{})
 				must(t, s.Logs.StoreLogs(log))
 				takeSnapshot(t, s, 4, "older")
@@ -213,17 +212,16 @@ func TestSnapshots_Damage(t *testing.T) {
 				id := s.snaps.newest().ID
 				damage(disk, id)
 				before := maps.Clone(disk.records)
-				refused(t, disk, id, "with an empty directory")
+				checkOpenFails(t, disk, id, "with an empty directory")
 				if !slices.Equal(slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(disk.records))) {
 					t.Error("the refused disk was changed")
 				}
 			}
 		})
-		// A leader that finds its snapshot damaged when a member needs it sends nothing
-		// of use, and takes a new one.
+		// A leader that finds its snapshot damaged when a member needs it never sends all of it, and takes a new one.
 		t.Run(name+"/on a running node", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk := &memory{}
+				disk := &memoryDisk{}
 				var s *Store
 				s = mustOpen(t, disk, Options{Snapshot: func(uint64) { takeSnapshot(t, s, 8, "again") }})
 				takeSnapshot(t, s, 4, "older")
@@ -250,7 +248,7 @@ func TestSnapshots_Damage(t *testing.T) {
 	}
 }
 
-// Somebody tidies up. The node could go on, and not start again.
+// An operator deletes the snapshots. The node could continue, but without a new snapshot it could not restart.
 func TestSnapshots_DeletedUnderARunningNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -280,20 +278,20 @@ func TestSnapshots_DeletedUnderARunningNode(t *testing.T) {
 	}
 }
 
-// odd is a disk on which files behave in other ways.
-type odd struct {
-	*memory
+// faultyFilesDisk is a disk on which reading and removing files can be intercepted.
+type faultyFilesDisk struct {
+	*memoryDisk
 	read   func(io.Reader) (io.Reader, error)
 	remove error
 }
 
-func (o *odd) Open(fresh Records) (Volume, Records, error) {
-	_, r, err := o.memory.Open(fresh)
+func (o *faultyFilesDisk) Open(fresh Records) (Volume, Records, error) {
+	_, r, err := o.memoryDisk.Open(fresh)
 	return o, r, err
 }
 
-func (o *odd) Read(file string) (io.ReadCloser, error) {
-	f, err := o.memory.Read(file)
+func (o *faultyFilesDisk) Read(file string) (io.ReadCloser, error) {
+	f, err := o.memoryDisk.Read(file)
 	if o.read == nil || err != nil {
 		return f, err
 	}
@@ -301,12 +299,14 @@ func (o *odd) Read(file string) (io.ReadCloser, error) {
 	return io.NopCloser(r), err
 }
 
-func (o *odd) Remove(file string) error { return errors.Join(o.remove, o.memory.Remove(file)) }
+func (o *faultyFilesDisk) Remove(file string) error {
+	return errors.Join(o.remove, o.memoryDisk.Remove(file))
+}
 
-// A service that runs out of file descriptors is not told to throw its data away.
-func TestSnapshots_ThatCannotBeOpenedAreNotDamaged(t *testing.T) {
+// A service that runs out of file descriptors is not advised to discard its data.
+func TestSnapshots_OpenErrorIsNotDamage(t *testing.T) {
 	for errno, says := range map[syscall.Errno]string{syscall.EMFILE: "too many open files", syscall.EACCES: "make it writable"} {
-		disk := &odd{memory: &memory{}}
+		disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}}
 		s := mustOpen(t, disk, Options{})
 		takeSnapshot(t, s, 1, "good")
 		disk.read = func(io.Reader) (io.Reader, error) { return nil, errno }
@@ -320,36 +320,37 @@ func TestSnapshots_ThatCannotBeOpenedAreNotDamaged(t *testing.T) {
 	}
 }
 
-func TestSnapshots_ALeftoverThatStaysIsNoReasonNotToStart(t *testing.T) {
-	disk := &odd{memory: &memory{}, remove: syscall.EBUSY}
+func TestSnapshots_UndeletableLeftoverDoesNotBlockOpen(t *testing.T) {
+	disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}, remove: syscall.EBUSY}
 	mustOpen(t, disk, Options{})
 	disk.files["leftover"] = []byte("x")
 	mustOpen(t, disk, Options{})
 }
 
-// trickle delivers ten bytes in a second.
-type trickle struct{ io.Reader }
+// slowReader delivers ten bytes per second.
+type slowReader struct{ io.Reader }
 
-func (r trickle) Read(p []byte) (int, error) {
+func (r slowReader) Read(p []byte) (int, error) {
 	time.Sleep(time.Second)
 	return r.Reader.Read(p[:10])
 }
 
-// A large state on a slow disk takes longer to read than a disk may hang.
+// Reading a large state from a slow disk may take longer than the timeout of Open.
 func TestSnapshots_ReadSlowlyAtOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &odd{memory: &memory{}}
+		disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}}
 		s := mustOpen(t, disk, Options{})
 		takeSnapshot(t, s, 1, strings.Repeat("0123456789", 200))
 		mustClose(t, s)
-		disk.read = func(r io.Reader) (io.Reader, error) { return trickle{r}, nil }
+		disk.read = func(r io.Reader) (io.Reader, error) { return slowReader{r}, nil }
 		mustClose(t, mustOpen(t, disk, Options{}))
 	})
 }
 
-// G5: entries behind a snapshot that the log does not lead to were never committed. Neither a start nor a recovery finds them.
+// G5: entries after a snapshot that the log does not reach were never committed. Neither a restart nor a recovery may
+// find them.
 func TestSnapshots_LeaveNoFormerLeadersEntriesOnDisk(t *testing.T) {
-	disk := &memory{}
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	must(t, s.Logs.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 2}, {Index: 3, Term: 2}}))
 	takeSnapshot(t, s, 2, "of term 1")
@@ -359,10 +360,10 @@ func TestSnapshots_LeaveNoFormerLeadersEntriesOnDisk(t *testing.T) {
 	}
 }
 
-// G8: whatever their terms and times, the newest snapshot is that of the highest index, and each has a file of its own.
-func TestSnapshots_OfOddTermsAndTimes(t *testing.T) {
+// G8: the newest snapshot is the one with the highest index, whatever the terms and times, and each has its own file.
+func TestSnapshots_NewestIsChosenByIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := mustOpen(t, &memory{}, Options{})
+		s := mustOpen(t, &memoryDisk{}, Options{})
 		high, err := s.Snapshots.Create(1, 1, 7, raft.Configuration{}, 1, nil)
 		must(t, err, high.Close())
 		takeSnapshot(t, s, 2, "one")
@@ -373,12 +374,12 @@ func TestSnapshots_OfOddTermsAndTimes(t *testing.T) {
 	})
 }
 
-// G5: a snapshot that was overtaken does not stand in for a damaged later one: the log does not lead on from it.
-func TestSnapshots_AnEarlierOneReplacesNoDamagedOne(t *testing.T) {
-	s := mustOpen(t, &memory{}, Options{})
-	late := create(t, s, 2)
+// G5: a superseded snapshot cannot replace a damaged later one, because the log does not continue from it.
+func TestSnapshots_SupersededDoesNotReplaceDamaged(t *testing.T) {
+	s := mustOpen(t, &memoryDisk{}, Options{})
+	late := createSink(t, s, 2)
 	takeSnapshot(t, s, 9, "state")
-	_ = s.snaps.damage(s.snaps.newest(), errGone)
+	_ = s.snaps.markDamaged(s.snaps.newest(), errFileMissing)
 	if err := late.Close(); err == nil || s.snaps.newest().Index != 9 {
 		t.Errorf("got %v, and the newest is at %d; want an error, and 9", err, s.snaps.newest().Index)
 	}

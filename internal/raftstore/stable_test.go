@@ -36,34 +36,34 @@ func TestStable_VoteIsReadBackAfterReopen(t *testing.T) {
 	checkVote(t, mustOpen(t, dir, Options{}).Stable, 2, "c")
 }
 
-// raft stores a vote by two calls. A crash between them leaves the earlier vote
-// whole: never the new term with the old candidate (raft persistVote).
+// raft stores a vote in two calls. A crash between them leaves the earlier vote intact, never the new term with the old
+// candidate (raft persistVote).
 func TestStable_CrashBetweenTheTwoWritesLeavesTheEarlierVote(t *testing.T) {
-	disk := &memory{}
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	must(t, voteFor(s.Stable, 3, "b"), s.Stable.SetUint64([]byte(keyLastVoteTerm), 4))
 	checkVote(t, s.Stable, 3, "b")
 	checkVote(t, mustOpen(t, disk, Options{}).Stable, 3, "b")
 }
 
-// A confirm round must not read an older promise once a vote may be answered, so
-// it is raised before the write.
+// A quorum check must not read an older promise once a vote may have been granted, so the promise is raised before the
+// write.
 func TestStable_PromiseIsRaisedBeforeTheWrite(t *testing.T) {
-	disk := &memory{}
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	var seen []uint64
-	disk.before = func(string) error { seen = append(seen, s.Stable.Promised()); return nil }
+	disk.beforeWrite = func(string) error { seen = append(seen, s.Stable.Promised()); return nil }
 	must(t, s.Stable.SetUint64([]byte(keyCurrentTerm), 5), voteFor(s.Stable, 6, "b"))
 	if len(seen) != 2 || seen[0] != 5 || seen[1] != 6 {
 		t.Errorf("promised at the writes: got %v, want [5 6]", seen)
 	}
 	if err := s.Stable.SetUint64([]byte(keyLastVoteTerm), 8); err != nil || s.Stable.Promised() != 8 {
-		t.Errorf("a vote begun: got %v and promised %d, want 8", err, s.Stable.Promised())
+		t.Errorf("after the vote's term: got %v and promised %d, want 8", err, s.Stable.Promised())
 	}
 }
 
-// Also when a term goes backwards in raft (upstream issue 695).
-func TestStable_PromiseNeverFallsAlsoAfterReopen(t *testing.T) {
+// The promise holds even if raft's term goes backwards (upstream issue 695).
+func TestStable_PromiseNeverDecreases(t *testing.T) {
 	term := func(n uint64) func(raft.StableStore) error {
 		return func(s raft.StableStore) error { return s.SetUint64([]byte(keyCurrentTerm), n) }
 	}
@@ -77,7 +77,7 @@ func TestStable_PromiseNeverFallsAlsoAfterReopen(t *testing.T) {
 		"vote, vote": {vote(9), vote(4)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := &memory{}
+			disk := &memoryDisk{}
 			s := mustOpen(t, disk, Options{})
 			must(t, c[0](s.Stable), c[1](s.Stable))
 			if got := s.Stable.Promised(); got != 9 {
@@ -90,17 +90,17 @@ func TestStable_PromiseNeverFallsAlsoAfterReopen(t *testing.T) {
 	}
 }
 
-// raft panics on a term that is not stored. The vote that follows is refused, and
-// so is everything else, so that forgetting the term does no harm.
-func TestStable_FailedTermIsNoErrorAndTheVoteIsRefused(t *testing.T) {
-	disk := &memory{}
+// raft panics if a term is not stored. The following vote and all other writes fail instead, so forgetting the term is
+// harmless.
+func TestStable_FailedTermWriteFailsLaterWrites(t *testing.T) {
+	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	must(t, voteFor(s.Stable, 3, "b"))
-	disk.before = func(string) error { return errIO }
+	disk.beforeWrite = func(string) error { return errIO }
 	if err := s.Stable.SetUint64([]byte(keyCurrentTerm), 4); err != nil || s.Stable.Promised() != 4 {
 		t.Errorf("term: got %v and promised %d, want nil and 4", err, s.Stable.Promised())
 	}
-	disk.before = nil // it works again, and is not trusted
+	disk.beforeWrite = nil // the disk recovers, but the store no longer trusts it
 	if err := voteFor(s.Stable, 4, "c"); !errors.Is(err, ErrDisk) || !errors.Is(err, errIO) {
 		t.Errorf("vote: got %v, want %v because of %v", err, ErrDisk, errIO)
 	}
@@ -111,7 +111,7 @@ func TestStable_FailedTermIsNoErrorAndTheVoteIsRefused(t *testing.T) {
 }
 
 func TestStable_OtherValuesAreRefused(t *testing.T) {
-	s := mustOpen(t, &memory{}, Options{}).Stable
+	s := mustOpen(t, &memoryDisk{}, Options{}).Stable
 	_, err := s.Get([]byte("k"))
 	_, err2 := s.GetUint64([]byte("k"))
 	for _, err := range []error{err, err2, s.Set([]byte("k"), nil), s.SetUint64([]byte("k"), 1), s.Set([]byte(keyLastVoteCand), []byte("b"))} {

@@ -20,94 +20,90 @@ import (
 )
 
 const (
-	writeLimit = 4 * time.Second
-	openLimit  = 15 // write limits: all that is kept is read
-	lookEvery  = time.Second
-	retryPause = 5 * time.Second // after a snapshot that failed
+	defaultWriteTimeout = 4 * time.Second
+	openTimeouts        = 15 // multiples of the write timeout, because Open reads all stored data
+	checkInterval       = time.Second
+	snapshotRetryDelay  = 5 * time.Second // after a failed snapshot
 
-	// A snapshot is due when the log behind the last one has reached logSize, or a
-	// quarter of that snapshot's size if this is more: a large state is not to be
-	// written again for every few changes.
-	logSize      = 8 << 20
-	leastEntries = 256 // kept behind a snapshot for members that lag
+	// A snapshot is due when the log after the last one has reached snapshotLogSize, or a quarter of that snapshot's
+	// size if that is more, so that a large state is not rewritten for a few changes.
+	snapshotLogSize    = 8 << 20
+	minTrailingEntries = 256 // retained before a snapshot for lagging members
 )
 
-// Options for Open. The callbacks may be nil. Each runs on a goroutine of the
-// store's that Close waits for, so none may wait for Close.
+// Options configures Open. The callbacks may be nil. Each runs on a goroutine that Close waits for, so none may wait
+// for Close.
 type Options struct {
-	Node       string        // the node's id, for people; it may change. "" for the last one
-	WriteLimit time.Duration // longest time one write may take. Defaults to 4 s
-	// Extra returns how much longer a write may take because this process waits for a processor. May be nil.
+	Node       string        // the node's configured ID, which may change; "" keeps the stored one
+	WriteLimit time.Duration // maximum duration of one write; defaults to 4 s
+	// ExtraTimeout returns how much longer a write may take because of this process's scheduling delay.
 	Extra  func() time.Duration
-	Logger hclog.Logger // Defaults to none
-	Clock  clock.Holder // times the claim on the disk. Defaults to the system's
+	Logger hclog.Logger // defaults to no logging
+	Clock  clock.Holder // times the claim on the disk; defaults to the system clock
 
-	// Failed is called once, when the disk has failed, hung or disappeared. The node
-	// has to stop.
+	// OnFailure is called once, when the disk has failed, hung or disappeared. The node must stop.
 	Failed func(error)
 
-	// Slow is called when several writes in a row took longer than half a second: a
-	// leader should hand leadership over.
+	// OnSlow is called when consecutive writes took longer than half a second. A leader should then transfer
+	// leadership.
 	Slow func()
 
-	// Snapshot is called when the log has grown or the newest snapshot is damaged, and
-	// again some time later if that is still so. It has to take a snapshot that leaves
-	// so many entries in the log: they reach back to the snapshot before, which can
-	// then stand in for a damaged one.
+	// TakeSnapshot is called when the log has grown or the newest snapshot is damaged, and again later if that is still
+	// so. It must take a snapshot that leaves the given number of entries in the log. They reach back to the previous
+	// snapshot, which can then replace a damaged one.
 	Snapshot func(trailing uint64)
 
-	// Readable reports whether this build can read a state. It is asked of a snapshot
-	// that was received, before that one replaces the last good one.
+	// CheckReadable returns an error if this build cannot read a state. It is called for a received snapshot, before
+	// that replaces the last good one.
 	Readable func(io.Reader) error
 }
 
-// Store is an opened disk. Its methods are safe for concurrent use.
+// Store is an open Disk. Its methods are safe for concurrent use.
 type Store struct {
-	Logs      raft.LogStore // all in memory: it needs no cache
+	Logs      raft.LogStore // served from memory, so it needs no cache
 	Stable    *Stable
 	Snapshots raft.SnapshotStore
 
-	disk  Disk
-	vol   Volume
-	guard *guard
-	claim claim
-	log   *log
-	snaps *snapshots
+	disk     Disk
+	vol      Volume
+	watchdog *writeWatchdog
+	claim    claim
+	log      *raftLog
+	snaps    *snapshotStore
 
 	mu sync.Mutex
 	id Identity
 
 	background sync.WaitGroup
-	over       atomic.Bool
+	closing    atomic.Bool
 	closed     chan struct{}
 }
 
-// Open takes the disk, checks all that is on it and whose it is, and raises its
-// incarnation, which the first SetIdentity stores: a start that is refused leaves no
-// trace. A disk in use and a damaged one are refused, and left as they were. On a disk
-// that delivers nothing it gives up after 15 write limits; the disk then stays taken
-// until it answers or the process ends.
+// Open locks the disk, verifies its content and identity, and increments the incarnation. The first SetIdentity stores
+// the new incarnation, so a refused start leaves no trace. A disk that is in use or damaged is refused and left
+// unchanged. If the disk makes no progress for 15 write timeouts, Open gives up; the disk then stays locked until it
+// responds or the process exits.
 func Open(disk Disk, o Options) (*Store, error) {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
 	if o.WriteLimit == 0 {
-		o.WriteLimit = writeLimit
+		o.WriteLimit = defaultWriteTimeout
 	}
 	if o.Clock == nil {
 		o.Clock = clock.System()
 	}
-	s := &Store{disk: disk, claim: claim{clock: o.Clock}, guard: newGuard(o.WriteLimit, o.Extra), closed: make(chan struct{})}
+	s := &Store{disk: disk, claim: claim{clock: o.Clock}, watchdog: newWriteWatchdog(o.WriteLimit, o.Extra), closed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- s.open(o) }()
-	limit := openLimit * o.WriteLimit
-	err := await(done, limit)
-	for read := int64(0); err == errLate && s.guard.read.Load() > read; { // a large state on a slow disk
-		read = s.guard.read.Load()
-		err = await(done, limit)
+	limit := openTimeouts * o.WriteLimit
+	err := waitWithTimeout(done, limit)
+	for read := int64(0); err == errTimeout && s.watchdog.snapshotBytesRead.Load() > read; { // a large state on a slow disk
+		read = s.watchdog.snapshotBytesRead.Load()
+		err = waitWithTimeout(done, limit)
 	}
-	if err == errLate {
-		err = s.guard.fail(fmt.Errorf("timed out after %v: check whether the disk is hung", limit))
+	if err == errTimeout {
+		err = s.watchdog.fail(fmt.Errorf("timed out after %v: check whether the disk is hung", limit))
 		go func() {
 			if <-done == nil {
 				_ = s.vol.Close()
@@ -117,12 +113,12 @@ func Open(disk Disk, o Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", disk, err)
 	}
-	s.start(o)
+	s.startMonitors(o)
 	return s, nil
 }
 
 func (s *Store) open(o Options) error {
-	fresh, err := NewIdentity(o.Node).record()
+	fresh, err := NewIdentity(o.Node).encode()
 	if err != nil {
 		return err
 	}
@@ -131,13 +127,13 @@ func (s *Store) open(o Options) error {
 		return err
 	}
 	s.vol = claimedVolume{vol, &s.claim}
-	if id, err := identityIn(records); err == nil && id.GivenUp {
-		if records, err = empty(vol, records, fresh); err != nil {
+	if id, err := decodeIdentity(records); err == nil && id.GivenUp {
+		if records, err = replaceRecords(vol, records, fresh); err != nil {
 			return errors.Join(err, vol.Close())
 		}
 	}
 	if lock := records[claimKey]; lock != nil && string(lock) != vol.Lock() {
-		s.claim.from = time.Now().Add(claimWait)
+		s.claim.notBefore = time.Now().Add(claimWait)
 	}
 	if err := s.load(records, o); err != nil {
 		return errors.Join(err, vol.Close())
@@ -147,20 +143,20 @@ func (s *Store) open(o Options) error {
 
 func (s *Store) load(records Records, o Options) error {
 	var err error
-	if s.id, err = identityIn(records); err != nil {
+	if s.id, err = decodeIdentity(records); err != nil {
 		return err
 	}
 	s.id.Node = cmp.Or(o.Node, s.id.Node)
-	if s.log, err = newLog(s.vol, s.guard, records); err != nil {
-		return damaged(err)
+	if s.log, err = newRaftLog(s.vol, s.watchdog, records); err != nil {
+		return withDamageAdvice(err)
 	}
 	s.Stable, err = newStable(records, func(r Records) error {
-		return s.guard.write("store vote", func() error { return s.vol.Write(r) })
+		return s.watchdog.write("store vote", func() error { return s.vol.Write(r) })
 	})
 	if err != nil {
-		return damaged(err)
+		return withDamageAdvice(err)
 	}
-	s.snaps = &snapshots{vol: s.vol, guard: s.guard, entries: s.log, readable: o.Readable, log: o.Logger.Named("snapshot")}
+	s.snaps = &snapshotStore{vol: s.vol, watchdog: s.watchdog, entries: s.log, checkReadable: o.Readable, logger: o.Logger.Named("snapshot")}
 	if err := s.snaps.load(records); err != nil {
 		return err
 	}
@@ -169,31 +165,31 @@ func (s *Store) load(records Records, o Options) error {
 	return nil
 }
 
-// start begins to watch the disk.
-func (s *Store) start(o Options) {
+// startMonitors starts the goroutines that watch the disk and call the callbacks.
+func (s *Store) startMonitors(o Options) {
 	s.background.Go(func() {
 		select {
-		case <-s.guard.dead:
+		case <-s.watchdog.failed:
 			if o.Failed != nil {
-				o.Failed(s.guard.broken())
+				o.Failed(s.watchdog.failure())
 			}
 		case <-s.closed:
 		}
 	})
-	s.repeat(nil, func() {
-		if err := s.guard.try("check the data directory", s.vol.Check); err != nil {
-			_ = s.guard.fail(err)
+	s.runPeriodically(nil, func() {
+		if err := s.watchdog.try("check the data directory", s.vol.Check); err != nil {
+			_ = s.watchdog.fail(err)
 		}
-		s.keepClaim()
-		s.snaps.look()
+		s.renewClaim()
+		s.snaps.checkNewestExists()
 	})
 	if o.Slow != nil {
 		s.background.Go(func() {
 			for {
 				select {
-				case <-s.guard.slowed:
+				case <-s.watchdog.slowed:
 					o.Slow()
-				case <-s.guard.dead:
+				case <-s.watchdog.failed:
 					return
 				case <-s.closed:
 					return
@@ -202,35 +198,34 @@ func (s *Store) start(o Options) {
 		})
 	}
 	if o.Snapshot != nil {
-		var again time.Time
-		s.repeat(s.log.grown, func() {
-			trailing, due := s.due()
-			if !due || time.Now().Before(again) {
+		var retryAt time.Time
+		s.runPeriodically(s.log.grown, func() {
+			trailing, due := s.snapshotDue()
+			if !due || time.Now().Before(retryAt) {
 				return
 			}
 			last := s.snaps.newest().ID
 			o.Snapshot(trailing)
-			if s.snaps.newest().ID == last { // perhaps it did not fit, and the next will not
-				again = time.Now().Add(retryPause)
+			if s.snaps.newest().ID == last { // the disk may be too full, so back off
+				retryAt = time.Now().Add(snapshotRetryDelay)
 			}
 		})
 	}
 }
 
-// repeat calls f every second, and at each value from soon, until the store is
-// closed or the disk dead.
-func (s *Store) repeat(soon <-chan struct{}, f func()) {
+// runPeriodically calls f every second and whenever wake is signaled, until the store is closed or has failed.
+func (s *Store) runPeriodically(wake <-chan struct{}, f func()) {
 	s.background.Go(func() {
-		tick := time.NewTimer(clock.UntilTick(lookEvery))
+		tick := time.NewTimer(clock.UntilTick(checkInterval))
 		defer tick.Stop()
-		for !s.over.Load() { // a tick that is due must not win against Close, which waits for one write only
+		for !s.closing.Load() { // a pending tick must not win against Close, which waits for only one write
 			select {
 			case <-tick.C:
-				tick.Reset(clock.UntilTick(lookEvery))
+				tick.Reset(clock.UntilTick(checkInterval))
 				f()
-			case <-soon:
+			case <-wake:
 				f()
-			case <-s.guard.dead:
+			case <-s.watchdog.failed:
 				return
 			case <-s.closed:
 				return
@@ -239,38 +234,36 @@ func (s *Store) repeat(soon <-chan struct{}, f func()) {
 	})
 }
 
-// due reports whether it is time for a snapshot, and how many entries it should
-// leave: some more than those behind the last one, because others arrive until it is
-// written.
-func (s *Store) due() (trailing uint64, due bool) {
+// snapshotDue reports whether a snapshot is due, and how many entries it should leave in the log. That is somewhat more
+// than the entries since the last snapshot, because more arrive while it is written.
+func (s *Store) snapshotDue() (trailing uint64, due bool) {
 	newest := s.snaps.newest()
-	count, size := s.log.since(newest.Index)
-	return max(count+count/2, leastEntries), newest.damaged || size >= max(logSize, newest.Size/4)
+	count, size := s.log.sizeAfter(newest.Index)
+	return max(count+count/2, minTrailingEntries), newest.damaged || size >= max(snapshotLogSize, newest.Size/4)
 }
 
-// Metrics returns how long writes took, with the time in which they waited for others, and
-// how large the log and the newest snapshot are, in bytes.
+// Metrics returns the durations of writes, including their time in the queue, and the sizes of the log and the newest
+// snapshot in bytes.
 func (s *Store) Metrics() (writes *metric.Histogram, log, snapshot int64) {
-	_, log = s.log.since(0)
-	return s.guard.took, log, s.snaps.newest().Size
+	_, log = s.log.sizeAfter(0)
+	return s.watchdog.durations, log, s.snaps.newest().Size
 }
 
-// Identity returns whose disk this is.
+// Identity returns a copy of the server's identity.
 func (s *Store) Identity() Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id.clone()
 }
 
-// SetIdentity stores id durably, with the format that this version writes. One call at
-// a time.
+// SetIdentity stores id durably, with the format that this version writes. Calls must not overlap.
 func (s *Store) SetIdentity(id Identity) error {
-	id.Format = format
-	r, err := id.record()
+	id.Format = currentFormat
+	r, err := id.encode()
 	if err != nil {
 		return err
 	}
-	if err := s.guard.write("store identity", func() error { return s.vol.Write(r) }); err != nil {
+	if err := s.watchdog.write("store identity", func() error { return s.vol.Write(r) }); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -279,9 +272,8 @@ func (s *Store) SetIdentity(id Identity) error {
 	return nil
 }
 
-// empty replaces all records by fresh. Files that no record lists are removed when the
-// snapshots are loaded.
-func empty(vol Volume, records, fresh Records) (Records, error) {
+// replaceRecords replaces all records with fresh. Files that no record lists are removed when the snapshots are loaded.
+func replaceRecords(vol Volume, records, fresh Records) (Records, error) {
 	all := maps.Clone(fresh)
 	for key := range records {
 		if fresh[key] == nil {
@@ -291,7 +283,7 @@ func empty(vol Volume, records, fresh Records) (Records, error) {
 	return fresh, vol.Write(all)
 }
 
-// Last returns the last entry that is in the log or in a snapshot.
+// LastEntry returns the term and index of the last entry in the log or in a snapshot.
 func (s *Store) Last() (term, index uint64) {
 	newest := s.snaps.newest()
 	term, index = newest.Term, newest.Index
@@ -307,32 +299,32 @@ func (s *Store) HasState() (bool, error) {
 	return raft.HasExistingState(s.Logs, s.Stable, s.Snapshots)
 }
 
-// EndSnapshots gives up those that are being written, or read for another member, and
-// all later ones. raft does not stop before they have ended, which may take minutes.
-func (s *Store) EndSnapshots() { s.snaps.ended.Store(true) }
+// AbortSnapshots aborts the snapshots that are being written or sent to another member, and rejects later ones. raft
+// does not shut down until they have ended, which could otherwise take minutes.
+func (s *Store) EndSnapshots() { s.snaps.aborted.Store(true) }
 
-// Close gives the disk back. Writes under way end first; if they hang, the disk
-// stays taken until it answers or the process ends. Closing again does nothing.
+// Close unlocks the disk after the writes in flight have ended. If they hang, the disk stays locked until it responds
+// or the process exits. Close is idempotent.
 func (s *Store) Close() error {
-	if !s.over.CompareAndSwap(false, true) {
+	if !s.closing.CompareAndSwap(false, true) {
 		return nil
 	}
 	close(s.closed)
-	quiet, done := make(chan error), make(chan error, 1)
+	monitorsDone, done := make(chan error), make(chan error, 1)
 	go func() {
 		s.background.Wait()
-		close(quiet)
-		s.release()
-		done <- s.guard.last(s.vol.Close)
+		close(monitorsDone)
+		s.releaseClaim()
+		done <- s.watchdog.closeWith(s.vol.Close)
 	}()
-	err := await(quiet, s.guard.limit)
-	if err == nil { // the release is a write with a limit of its own
-		err = await(done, s.guard.limit)
+	err := waitWithTimeout(monitorsDone, s.watchdog.timeout)
+	if err == nil { // releasing the claim is a write with its own timeout
+		err = waitWithTimeout(done, s.watchdog.timeout)
 	}
-	if err != errLate {
+	if err != errTimeout {
 		return err
 	}
-	return fmt.Errorf("close %s: %w: timed out after %v", s.disk, ErrDisk, s.guard.limit)
+	return fmt.Errorf("close %s: %w: timed out after %v", s.disk, ErrDisk, s.watchdog.timeout)
 }
 
 func randomID() string {

@@ -21,35 +21,34 @@ import (
 	"github.com/raftlease/raftlease/internal/fsync"
 )
 
-// bucket is the only one in the file.
-const bucket = "raftlease"
+// tableBucket is the only bucket in the file.
+const tableBucket = "raftlease"
 
-// sealKey is the key of a record about all others: the number of the write that it
-// came with, and the sum of their weights. A damaged page number may lead to pages
-// that are in order and out of date; then one of the two is wrong.
+// sealKey is the key of the seal, a checksum over the whole table. It holds the ID of the transaction that wrote it and
+// the sum of sealWeight over all other records. A damaged page number may lead to pages that are valid but outdated;
+// one of the two values is then wrong.
 const sealKey = "seal"
 
-// newSuffix is that of a file until all is in it.
-const newSuffix = ".new-*"
+// tempSuffix is the name pattern of a database file that is not complete yet.
+const tempSuffix = ".new-*"
 
-// table keeps records in a bbolt file. They are read once, at the start.
+// table keeps records in a bbolt file. They are read once, at startup.
 type table struct {
 	path string
 	file *os.File
 	db   *bbolt.DB
-	sum  uint64 // of all weights
+	sum  uint64 // sum of sealWeight over all records
 
-	journal *journal // nil while the file is made
+	journal *journal // nil while the file is being created
 
 	stuck atomic.Bool // a write ended in a fault and left bbolt locked
 
-	// growing is held while the file may grow, and while a snapshot looks whether it leaves room for
-	// that: then the disk may be full for a moment.
+	// growing is held while the file may grow, and while a snapshot tests for free space, which may fill the disk for a
+	// moment.
 	growing sync.Mutex
 }
 
-// openTable opens the file at path, which it makes with the records in fresh when
-// it is missing.
+// openTable opens the file at path. If it is missing, it is created with the records in fresh.
 func openTable(path string, fresh Records) (*table, Records, error) {
 	switch s, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -58,14 +57,14 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 		}
 	case err != nil:
 		return nil, nil, err
-	case s.Size() == 0: // bbolt would take it for a new one
-		return nil, nil, damage("the file is empty")
+	case s.Size() == 0: // bbolt would initialize it as a new database
+		return nil, nil, damagef("the file is empty")
 	}
-	// Reading needs the lock, and bbolt to read no more than the first pages.
+	// Verifying the file requires the lock. In read-only mode bbolt takes it and reads only the first pages.
 	t := &table{path: path}
 	if err := t.open(true); err != nil {
 		if !errors.Is(err, bolterrors.ErrTimeout) && !errors.As(err, new(syscall.Errno)) {
-			err = damage("%w", err)
+			err = damagef("%w", err)
 		}
 		return nil, nil, err
 	}
@@ -80,7 +79,7 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	if err := t.db.View(func(x *bbolt.Tx) error { now = x.ID(); return nil }); err != nil || uint64(now) != tx {
 		return nil, nil, errors.Join(Mark(ErrDirectory, errors.New("another process wrote to the file while it was being opened")), err, t.db.Close())
 	}
-	leftovers, _ := filepath.Glob(path + newSuffix)
+	leftovers, _ := filepath.Glob(path + tempSuffix)
 	for _, l := range leftovers {
 		_ = os.Remove(l)
 	}
@@ -105,8 +104,8 @@ func (t *table) open(readOnly bool) error {
 	return err
 }
 
-// makeTable makes a file that is there with all of fresh or not at all, however it
-// is interrupted, also when two processes do it at once.
+// makeTable atomically creates the database file with the records in fresh. It tolerates crashes and concurrent
+// processes.
 func makeTable(path string, fresh Records) error {
 	if err := checkUnused(filepath.Dir(path)); err != nil {
 		return err
@@ -117,8 +116,8 @@ func makeTable(path string, fresh Records) error {
 	}
 	defer os.Remove(next)
 	if err := os.Link(next, path); err != nil {
-		// Another process may have been faster, and have removed this file as a leftover. Else
-		// it is a file system without links.
+		// Either another process created the file first, and may have removed this one as a leftover, or the file
+		// system has no hard links.
 		if _, err := os.Stat(path); err != nil {
 			if err := os.Rename(next, path); err != nil {
 				return err
@@ -130,7 +129,7 @@ func makeTable(path string, fresh Records) error {
 
 // writeTable writes records durably to a temporary file in dir, and returns its path.
 func writeTable(dir string, records Records) (path string, err error) {
-	f, err := os.CreateTemp(dir, dbFile+newSuffix)
+	f, err := os.CreateTemp(dir, dbFile+tempSuffix)
 	if err != nil {
 		return "", err
 	}
@@ -151,15 +150,15 @@ func checksum(key string, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, value)
 }
 
-// record returns a value as it is stored: behind its checksum.
-func record(key string, value []byte) []byte {
+// encodeRecord returns value as it is stored, prefixed with its checksum.
+func encodeRecord(key string, value []byte) []byte {
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(value)), checksum(key, value))
 	return append(b, value...)
 }
 
-// weight is what a record adds to the seal. Plain checksums would not do: two that
-// change in the same bits can have the same sum.
-func weight(r []byte) uint64 {
+// sealWeight returns a stored record's contribution to the seal. A plain sum of checksums is not enough, because two
+// checksums that change in the same bits can keep their sum.
+func sealWeight(r []byte) uint64 {
 	if r == nil {
 		return 0
 	}
@@ -167,21 +166,21 @@ func weight(r []byte) uint64 {
 	return sum*sum + 1
 }
 
-// read returns all records and the number of the last write.
+// read returns all records and the ID of the last transaction.
 func (t *table) read() (Records, uint64, error) {
 	info, err := t.file.Stat()
 	if err != nil {
 		return nil, 0, err
 	}
 	records := Records{}
-	tx, err := readBuckets(t.file, info.Size(), buckets{bucket: func(key, b []byte) error {
+	tx, err := readBuckets(t.file, info.Size(), bucketReaders{tableBucket: func(key, b []byte) error {
 		k := string(key)
 		if len(b) < 4 || checksum(k, b[4:]) != binary.BigEndian.Uint32(b) {
-			return damage("checksum mismatch in %s", k)
+			return damagef("checksum mismatch in %s", k)
 		}
 		records[k] = b[4:]
 		if k != sealKey {
-			t.sum += weight(b)
+			t.sum += sealWeight(b)
 		}
 		return nil
 	}})
@@ -189,13 +188,13 @@ func (t *table) read() (Records, uint64, error) {
 		return nil, 0, err
 	}
 	if seal := records[sealKey]; !slices.Equal(seal, t.seal(tx)) {
-		return nil, 0, damage("the last write is missing or incomplete")
+		return nil, 0, damagef("the last write is missing or incomplete")
 	}
 	delete(records, sealKey)
 	return records, tx, nil
 }
 
-// seal returns the record about all others, as it is after write number tx.
+// seal returns the value of the seal after transaction tx.
 func (t *table) seal(tx uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, tx), t.sum)
 }
@@ -218,16 +217,16 @@ func (t *table) Write(changes Records) error {
 	if err := t.commit(all); err != nil {
 		return err
 	}
-	t.journal.begin()
+	t.journal.reset()
 	return nil
 }
 
-// commit changes the file itself.
+// commit writes changes to the bbolt file, bypassing the journal.
 func (t *table) commit(changes Records) (err error) {
 	t.growing.Lock()
 	defer t.growing.Unlock()
-	// bbolt reads the file as memory. What the disk cannot deliver any more, or was cut
-	// off, is a fault then, and what was damaged since the start may be a panic.
+	// bbolt maps the file into memory. A part that is unreadable or truncated then causes a fault, and damage since
+	// startup may cause a panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
@@ -239,47 +238,47 @@ func (t *table) commit(changes Records) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := t.change(tx, changes); err != nil {
+	if err := t.applyChanges(tx, changes); err != nil {
 		return errors.Join(err, tx.Rollback())
 	}
 	return tx.Commit()
 }
 
-func (t *table) change(tx *bbolt.Tx, changes Records) error {
-	b, err := tx.CreateBucketIfNotExists([]byte(bucket))
+func (t *table) applyChanges(tx *bbolt.Tx, changes Records) error {
+	b, err := tx.CreateBucketIfNotExists([]byte(tableBucket))
 	if err != nil {
 		return err
 	}
-	b.FillPercent = 0.9 // entries come in order
+	b.FillPercent = 0.9 // entries are appended in key order
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		k, value := []byte(key), changes[key]
-		t.sum -= weight(b.Get(k))
+		t.sum -= sealWeight(b.Get(k))
 		if value == nil {
 			err = b.Delete(k)
 		} else {
-			r := record(key, value)
-			t.sum += weight(r)
+			r := encodeRecord(key, value)
+			t.sum += sealWeight(r)
 			err = b.Put(k, r)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return b.Put([]byte(sealKey), record(sealKey, t.seal(uint64(tx.ID()))))
+	return b.Put([]byte(sealKey), encodeRecord(sealKey, t.seal(uint64(tx.ID()))))
 }
 
 // Check implements Volume.
 func (t *table) Check() error {
 	for _, f := range []*os.File{t.file, t.journal.file} {
-		if err := sameFile(f); err != nil {
+		if err := checkSameFile(f); err != nil {
 			return fmt.Errorf("file %s was deleted or replaced while the node was running: %w", f.Name(), err)
 		}
 	}
 	return nil
 }
 
-// sameFile returns an error unless f is still the file at the path by which it was opened.
-func sameFile(f *os.File) error {
+// checkSameFile returns an error unless f is still the file at the path by which it was opened.
+func checkSameFile(f *os.File) error {
 	opened, err := f.Stat()
 	info, err2 := os.Stat(f.Name())
 	if err = errors.Join(err, err2); err == nil && !os.SameFile(info, opened) {

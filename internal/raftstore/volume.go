@@ -13,9 +13,9 @@ import (
 // volume is an open Directory.
 type volume struct {
 	*table
-	snapshots string
-	lock      string
-	owner     *owner // of new files
+	snapshotPath string
+	lock         string
+	owner        *owner // of new files
 }
 
 // Lock implements Volume.
@@ -23,7 +23,7 @@ func (v *volume) Lock() string { return v.lock }
 
 // Files implements Volume.
 func (v *volume) Files() ([]string, error) {
-	entries, err := os.ReadDir(v.snapshots)
+	entries, err := os.ReadDir(v.snapshotPath)
 	var names []string
 	for _, e := range entries {
 		names = append(names, e.Name())
@@ -31,46 +31,45 @@ func (v *volume) Files() ([]string, error) {
 	return names, err
 }
 
-// Append implements Volume. It fails while there is still room for as much again, so
-// that the records can be written until the file is removed.
+// Append implements Volume. It fails unless there is space for twice the data, so that records can still be written
+// until the file is removed.
 func (v *volume) Append(name string, data []byte) error {
-	f, err := v.create(name)
+	f, err := v.openForAppend(name)
 	if err != nil {
 		return err
 	}
-	before, err := v.appendTo(f, data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil || before > 0 {
+	oldSize, err := v.appendTo(f, data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil || oldSize > 0 {
 		return err
 	}
-	return errors.Join(v.owner.give(f.Name()), fsync.Dir(v.snapshots))
+	return errors.Join(v.owner.chown(f.Name()), fsync.Dir(v.snapshotPath))
 }
 
-// appendTo writes data at the end of f, which was before, if there is room for it twice.
-func (v *volume) appendTo(f *os.File, data []byte) (before int64, err error) {
-	before, err = f.Seek(0, io.SeekEnd)
+// appendTo appends data to f if there is space for it twice, and returns the previous size of f.
+func (v *volume) appendTo(f *os.File, data []byte) (oldSize int64, err error) {
+	oldSize, err = f.Seek(0, io.SeekEnd)
 	if err != nil {
-		return before, err
+		return oldSize, err
 	}
 	v.growing.Lock()
 	defer v.growing.Unlock()
-	after := before
+	newSize := oldSize
 	if _, err = f.Write(data); err == nil {
-		if _, err = f.Write(data); err == nil { // which never gets to the disk
-			after += int64(len(data))
+		if _, err = f.Write(data); err == nil { // only tests for space; truncated before it reaches the disk
+			newSize += int64(len(data))
 		}
 	}
-	return before, errors.Join(err, f.Truncate(after))
+	return oldSize, errors.Join(err, f.Truncate(newSize))
 }
 
-// create opens a file to append to. Somebody may have deleted the directory of the
-// snapshots alone.
-func (v *volume) create(name string) (*os.File, error) {
+// openForAppend opens or creates a snapshot file. It recreates the snapshot directory if only that was deleted.
+func (v *volume) openForAppend(name string) (*os.File, error) {
 	open := func() (*os.File, error) {
-		return os.OpenFile(filepath.Join(v.snapshots, name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		return os.OpenFile(filepath.Join(v.snapshotPath, name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	}
 	f, err := open()
 	if errors.Is(err, fs.ErrNotExist) && v.Check() == nil {
-		if err := makeDir(v.snapshots, v.owner); err != nil {
+		if err := makeDir(v.snapshotPath, v.owner); err != nil {
 			return nil, err
 		}
 		return open()
@@ -80,8 +79,8 @@ func (v *volume) create(name string) (*os.File, error) {
 
 // Read implements Volume.
 func (v *volume) Read(name string) (io.ReadCloser, error) {
-	return os.Open(filepath.Join(v.snapshots, name))
+	return os.Open(filepath.Join(v.snapshotPath, name))
 }
 
 // Remove implements Volume.
-func (v *volume) Remove(name string) error { return os.RemoveAll(filepath.Join(v.snapshots, name)) }
+func (v *volume) Remove(name string) error { return os.RemoveAll(filepath.Join(v.snapshotPath, name)) }

@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// The watermark is a frame number, stored at the end of the journal's first copy. Every frame below it
-// was flushed. It tells lost frames from frames that were never written, which look the same.
+// The watermark is a frame number, stored at the end of the journal's first copy. Every frame below it was flushed. It
+// distinguishes lost frames from frames that were never written, which look the same.
 //
-// It is written after a frame's flush and before the write is acknowledged, and the next flush makes it
-// durable. So it is never ahead of the disk, and a crash cannot cause a refusal. It is exact after a
-// process has crashed, and at most one write behind after a power failure.
+// It is written after a frame's flush and before the write is acknowledged, and the next flush makes it durable. So it
+// is never ahead of the disk, and a crash cannot cause a refusal. It is exact after a process has crashed, and at most
+// one write behind after a power failure.
 //
 // One damaged range that covers both copies of a frame also covers the watermark, which lies between them.
 const (
-	watermarkSize = 12 // number 8, checksum 4
-	watermarkAt   = journalSize - watermarkSize
+	watermarkSize   = 12 // 8 bytes of frame number and 4 of checksum
+	watermarkOffset = journalSize - watermarkSize
 
 	// watermarkKey is a record in the table: a copy of the journalKey record, then a watermark that was
 	// durable when the table was written. Releases without watermarks keep this record but change the
@@ -31,7 +31,7 @@ func (j *journal) encodeWatermark(number uint64) []byte {
 
 // setWatermark writes the watermark, without a flush.
 func (j *journal) setWatermark(number uint64) error {
-	_, err := j.file.WriteAt(j.encodeWatermark(number), watermarkAt)
+	_, err := j.file.WriteAt(j.encodeWatermark(number), watermarkOffset)
 	if err == nil {
 		j.watermark = number
 	}
@@ -49,42 +49,42 @@ func (j *journal) position() (Records, error) {
 			return nil, err
 		}
 	}
-	position := binary.BigEndian.AppendUint64(j.id[:], j.next)
-	return Records{journalKey: position, watermarkKey: binary.BigEndian.AppendUint64(slices.Clone(position), j.flushed)}, nil
+	position := binary.BigEndian.AppendUint64(j.id[:], j.nextFrame)
+	return Records{journalKey: position, watermarkKey: binary.BigEndian.AppendUint64(slices.Clone(position), j.flushedWatermark)}, nil
 }
 
-// checkComplete returns an error unless a crash explains why the frames in file end before number
-// missing. least is the lowest watermark that the table allows, or 0 if it expects none.
-func (j *journal) checkComplete(file []byte, missing, least uint64) error {
-	if least == 0 {
+// checkComplete returns an error unless a crash explains why the frames in file end before number missing. minWatermark
+// is the lowest watermark that the table allows, or 0 if it expects none.
+func (j *journal) checkComplete(file []byte, missing, minWatermark uint64) error {
+	if minWatermark == 0 {
 		return j.checkWithoutWatermark(file, missing)
 	}
-	stored := file[watermarkAt:journalSize]
+	stored := file[watermarkOffset:journalSize]
 	j.watermark = binary.BigEndian.Uint64(stored)
 	switch {
 	case !bytes.Equal(stored, j.encodeWatermark(j.watermark)):
-		return damage("the count of its frames is invalid, so writes may be lost")
+		return damagef("the count of its frames is invalid, so writes may be lost")
 	case j.watermark > missing:
-		return damage("both copies of frame %d are invalid", missing)
-	case j.watermark < least:
-		return damage("the file is older than %s", dbFile)
+		return damagef("both copies of frame %d are invalid", missing)
+	case j.watermark < minWatermark:
+		return damagef("the file is older than %s", dbFile)
 	}
 	return nil
 }
 
-// checkWithoutWatermark is checkComplete for the journal of an earlier release. The ID of the second
-// copy also lies between the two copies of every frame, and no crash leaves a frame behind a torn one.
+// checkWithoutWatermark is checkComplete for the journal of an earlier release. The ID of the second copy also lies
+// between the two copies of every frame, and no crash leaves a frame after a torn one.
 func (j *journal) checkWithoutWatermark(file []byte, missing uint64) error {
 	if !bytes.HasPrefix(file[journalSize:], j.id[:]) {
-		return damage("the beginning of the second copy is invalid, so writes may be lost")
+		return damagef("the beginning of the second copy is invalid, so writes may be lost")
 	}
-	for rest := file; len(rest) >= frameHead; rest = rest[1:] {
+	for rest := file; len(rest) >= frameHeaderSize; rest = rest[1:] {
 		number := binary.BigEndian.Uint64(rest)
-		if number <= missing || number > missing+journalSize/frameHead {
+		if number <= missing || number > missing+journalSize/frameHeaderSize {
 			continue
 		}
-		if _, payload := j.frameIn(rest); payload != nil {
-			return damage("both copies of frame %d are invalid", missing)
+		if _, payload := j.decodeFrame(rest); payload != nil {
+			return damagef("both copies of frame %d are invalid", missing)
 		}
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 
 const block = 4096
 
-// journaled returns a directory whose journal has entries 2 to 200, in about four blocks of each copy.
-func journaled(t *testing.T) (dir string, file []byte) {
+// dirWithFrames returns a directory whose journal has entries 2 to 200, in about four blocks of each copy.
+func dirWithFrames(t *testing.T) (dir string, file []byte) {
 	dir = t.TempDir()
 	s := mustOpen(t, Directory(dir), Options{})
 	for i := uint64(1); i <= 200; i++ {
@@ -27,14 +27,14 @@ func journaled(t *testing.T) (dir string, file []byte) {
 	return dir, file
 }
 
-// dropWatermark makes the directory one that a release without watermarks has written to last.
+// dropWatermark makes the directory look as if a release without watermarks had written to it last.
 func dropWatermark(t *testing.T, dir string, file []byte) {
 	table, records, err := openTable(filepath.Join(dir, dbFile), nil)
 	must(t, err)
 	stale := bytes.Clone(records[watermarkKey])
 	stale[15]--
 	must(t, table.Write(Records{watermarkKey: stale}), table.Close())
-	clear(file[watermarkAt:journalSize])
+	clear(file[watermarkOffset:journalSize])
 }
 
 // opensWith reports whether dir opens with file as its journal, in which these ranges are zeroed.
@@ -61,8 +61,8 @@ func opensWith(t *testing.T, dir string, file []byte, zeroed ...[2]int) bool {
 }
 
 func TestJournal_LostFramesAreNeverATornWrite(t *testing.T) {
-	dir, file := journaled(t)
-	end := len(bytes.TrimRight(file[:watermarkAt], "\x00"))
+	dir, file := dirWithFrames(t)
+	end := len(bytes.TrimRight(file[:watermarkOffset], "\x00"))
 	for _, at := range []int{8, 100, block, 2 * block, end / block * block, end - 1} {
 		for _, zeroed := range [][][2]int{
 			{{at, 2 * journalSize}},
@@ -73,7 +73,7 @@ func TestJournal_LostFramesAreNeverATornWrite(t *testing.T) {
 				t.Errorf("zeroed %v: not refused", zeroed)
 			}
 		}
-		for _, oneCopy := range [][2]int{{0, at}, {at, watermarkAt}, {journalSize, journalSize + at}, {journalSize + at, 2 * journalSize}} {
+		for _, oneCopy := range [][2]int{{0, at}, {at, watermarkOffset}, {journalSize, journalSize + at}, {journalSize + at, 2 * journalSize}} {
 			if !opensWith(t, dir, file, oneCopy) {
 				t.Errorf("zeroed %v: the other copy was not read", oneCopy)
 			}
@@ -81,8 +81,8 @@ func TestJournal_LostFramesAreNeverATornWrite(t *testing.T) {
 	}
 }
 
-func TestJournal_OfAReleaseWithoutWatermarks(t *testing.T) {
-	dir, file := journaled(t)
+func TestJournal_UpgradesReleaseWithoutWatermarks(t *testing.T) {
+	dir, file := dirWithFrames(t)
 	dropWatermark(t, dir, file)
 	if opensWith(t, dir, file, [2]int{block, 2 * journalSize}) {
 		t.Error("a zeroed end was not refused")
@@ -97,29 +97,29 @@ func TestJournal_OfAReleaseWithoutWatermarks(t *testing.T) {
 	must(t, s.SetIdentity(s.Identity()), s.Close())
 	upgraded, err := os.ReadFile(filepath.Join(dir, journalFile))
 	must(t, err)
-	if !opensWith(t, dir, upgraded) || opensWith(t, dir, upgraded, [2]int{watermarkAt, journalSize}) {
+	if !opensWith(t, dir, upgraded) || opensWith(t, dir, upgraded, [2]int{watermarkOffset, journalSize}) {
 		t.Error("the first write has not made the watermark mandatory")
 	}
 }
 
-// A copy of a running node's directory can have the files of different moments.
+// A copy of a running node's directory can have files from different moments.
 func TestJournal_OlderThanTheTableIsRefused(t *testing.T) {
-	dir, old := journaled(t)
+	dir, old := dirWithFrames(t)
 	for i := uint64(201); i < 205; i += 2 {
 		s := mustOpen(t, Directory(dir), Options{})
 		must(t, s.Logs.StoreLog(entry(i)), s.Logs.StoreLog(entry(i+1)), s.Close())
 	}
 	must(t, os.WriteFile(filepath.Join(dir, journalFile), old, 0o600))
-	refused(t, Directory(dir), "the file is older than raft.db")
+	checkOpenFails(t, Directory(dir), "the file is older than raft.db")
 }
 
 func TestJournal_IsNotOverwrittenForANewTable(t *testing.T) {
-	dir, file := journaled(t)
+	dir, file := dirWithFrames(t)
 	unused := t.TempDir()
 	mustClose(t, mustOpen(t, Directory(unused), Options{}))
 	mustClose(t, mustOpen(t, Directory(unused), Options{})) // a first start that wrote nothing is no damage
 	must(t, os.Rename(filepath.Join(unused, dbFile), filepath.Join(dir, dbFile)))
-	refused(t, Directory(dir), "knows of no journal")
+	checkOpenFails(t, Directory(dir), "knows of no journal")
 	after, err := os.ReadFile(filepath.Join(dir, journalFile))
 	if err != nil || !bytes.Equal(after, file) {
 		t.Errorf("the journal has changed (%v)", err)
@@ -127,10 +127,10 @@ func TestJournal_IsNotOverwrittenForANewTable(t *testing.T) {
 }
 
 func TestGolden_Watermark(t *testing.T) {
-	j := journal{id: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}, next: 9, watermark: 9, flushed: 8}
+	j := journal{id: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}, nextFrame: 9, watermark: 9, flushedWatermark: 8}
 	position, err := j.position()
 	must(t, err)
 	golden.JSON(t, "watermark.json", map[string]string{
-		watermarkKey: hex.EncodeToString(position[watermarkKey]), strconv.Itoa(watermarkAt): hex.EncodeToString(j.encodeWatermark(9)),
+		watermarkKey: hex.EncodeToString(position[watermarkKey]), strconv.Itoa(watermarkOffset): hex.EncodeToString(j.encodeWatermark(9)),
 	})
 }

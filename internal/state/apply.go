@@ -6,18 +6,17 @@ import (
 	"slices"
 )
 
-// apply carries out one command that was decided in the term decided and stands
-// in a log entry of the term term. m.mu is held.
+// apply executes one command that was decided in decidedTerm and stored in a log entry of entryTerm. The caller holds
+// m.mu.
 //
-// The two differ when a leader is deposed and elected again between deciding a
-// command and appending it. Another leader may have renewed grants in between,
-// which an Expire would end (rule 13). So every command is void, and the callers
-// repeat their requests.
-func (m *Machine) apply(index, term, decided uint64, c Command) Result {
-	if decided != term && c.Kind != KindEpoch {
+// The two terms differ when a leader is deposed and elected again between deciding a command and appending it. Another
+// leader may have renewed grants in between, which an Expire would end (rule 13). Every such command is therefore
+// Stale, and the callers retry their requests.
+func (m *Machine) apply(index, entryTerm, decidedTerm uint64, c Command) Result {
+	if decidedTerm != entryTerm && c.Kind != KindEpoch {
 		return Result{Code: Stale}
 	}
-	if f := c.faults(); f != nil {
+	if f := c.validate(); f != nil {
 		return Result{Code: Rejected, Faults: f}
 	}
 	switch c.Kind {
@@ -36,18 +35,18 @@ func (m *Machine) apply(index, term, decided uint64, c Command) Result {
 	case KindShorten:
 		return m.shorten(c)
 	case KindTogether:
-		return Result{Code: OK} // ApplyEntry does what it says
+		return Result{Code: OK} // ApplyEntry applies the group
 	}
-	m.next = max(m.next, min(c.MinNextToken(), maxToken)) // KindEpoch
-	return Result{Code: OK, Term: term}
+	m.nextToken = max(m.nextToken, min(c.MinNextToken(), maxToken)) // KindEpoch
+	return Result{Code: OK, Term: entryTerm}
 }
 
-// together carries out cmds if none of them is refused. Else the state stays as it was,
-// and the first refusal is the outcome of each.
-func (m *Machine) together(index, term, decided uint64, cmds []Command) []Result {
-	before, results := m.view(), make([]Result, len(cmds))
+// applyAtomically executes cmds if all of them succeed. Otherwise the state is unchanged, and the first failure is the
+// result of every command.
+func (m *Machine) applyAtomically(index, entryTerm, decidedTerm uint64, cmds []Command) []Result {
+	before, results := m.clone(), make([]Result, len(cmds))
 	for i, c := range cmds {
-		results[i] = m.apply(index, term, decided, c)
+		results[i] = m.apply(index, entryTerm, decidedTerm, c)
 		if results[i].Code != OK {
 			m.contents = before
 			return slices.Repeat(results[i:i+1], len(cmds))
@@ -56,39 +55,38 @@ func (m *Machine) together(index, term, decided uint64, cmds []Command) []Result
 	return results
 }
 
-// faults are the limits that c breaks. The names of an Expire are not checked: one
-// that breaks the limits names no grant.
-func (c Command) faults() (f Faults) {
+// validate returns the limits that c violates. The names in an Expire are not checked, because an invalid name matches
+// no grant.
+func (c Command) validate() (f Faults) {
 	switch c.Kind {
 	case KindAcquire, KindRenew, KindRelease:
-		f.identifier("name", c.Name)
-		f.identifier("owner", c.Owner)
+		f.checkIdentifier("name", c.Name)
+		f.checkIdentifier("owner", c.Owner)
 	case KindPut, KindBreak, KindShorten:
-		f.identifier("name", c.Name)
+		f.checkIdentifier("name", c.Name)
 	case KindExpire, KindEpoch, KindTogether:
 	default:
 		f.add("kind", fmt.Sprint(c.Kind), fmt.Sprintf("%d to %d", KindAcquire, kindEnd-1))
 	}
 	if c.Kind == KindRenew || c.Kind == KindRelease || c.Kind == KindPut {
-		f.token(c.Token)
+		f.checkToken(c.Token)
 	}
 	if c.Kind == KindAcquire || c.Kind == KindRenew || c.Kind == KindShorten {
-		f.ttl(c.TTL)
+		f.checkTTL(c.TTL)
 	}
 	if c.Kind == KindPut {
-		f.data(c.Data)
+		f.checkData(c.Data)
 	}
 	return f
 }
 
-// acquire grants a free name with the next token. To the owner that has the
-// name already it records a refresh: same token, and the larger ttl, because the
-// recorded ttl has to cover the longest promise that may be outstanding (G3). To
-// anybody else it is Held. When the tokens are used up a free name is Rejected
-// (G2); a held one can still be refreshed.
+// acquire grants a free name with the next token. For the current owner it records a renewal with the same token and
+// the larger TTL, because the recorded TTL must cover the longest promise that may be outstanding (G3). For any other
+// owner the result is Held. When the tokens are exhausted, a free name is Rejected (G2), but a held one can still be
+// renewed.
 func (m *Machine) acquire(index uint64, c Command) Result {
 	old := m.get(c.Name)
-	if !old.held() && m.next > maxToken {
+	if !old.held() && m.nextToken > maxToken {
 		var f Faults
 		f.add("next token", "exhausted", "at most 2^53-1: no new lease can be granted, but held leases can be renewed")
 		return Result{Code: Rejected, Faults: f}
@@ -99,47 +97,46 @@ func (m *Machine) acquire(index uint64, c Command) Result {
 	case old.held():
 		l := *old
 		l.TTL, l.Revision = max(l.TTL, c.TTL), index
-		return m.replace(&l)
+		return m.update(&l)
 	}
-	l := Lease{Name: c.Name, Owner: c.Owner, Token: m.next, TTL: c.TTL, Revision: index}
+	l := Lease{Name: c.Name, Owner: c.Owner, Token: m.nextToken, TTL: c.TTL, Revision: index}
 	if old != nil {
 		l.Data, l.DataToken = old.Data, old.DataToken
 	}
-	m.next++
-	m.live++
-	r := m.replace(&l)
+	m.nextToken++
+	m.liveGrants++
+	r := m.update(&l)
 	r.New = true
 	return r
 }
 
-// renew records a refresh of exactly this grant: the larger ttl and a new
-// revision, so that an expiry decided before it does not fire.
+// renew records a renewal of the named grant. It keeps the larger TTL and sets a new revision, so that an expiry
+// decided earlier has no effect.
 func (m *Machine) renew(index uint64, c Command) Result {
 	old := m.get(c.Name)
-	if !old.is(c.Token) || old.Owner != c.Owner {
+	if !old.hasToken(c.Token) || old.Owner != c.Owner {
 		return notLive(old)
 	}
 	l := *old
 	l.TTL, l.Revision = max(l.TTL, c.TTL), index
-	return m.replace(&l)
+	return m.update(&l)
 }
 
-// release frees exactly this grant; of any other it is NotLive without effect.
+// release ends the named grant. If that grant is not live, the result is NotLive.
 func (m *Machine) release(index uint64, c Command) Result {
 	old := m.get(c.Name)
-	if !old.is(c.Token) || old.Owner != c.Owner {
+	if !old.hasToken(c.Token) || old.Owner != c.Owner {
 		return notLive(old)
 	}
-	return m.end(index, old)
+	return m.endGrant(index, old)
 }
 
-// expire frees those of the named grants that were neither ended nor refreshed
-// since they were named.
+// expire ends each named grant that has been neither ended nor renewed since the command was decided.
 func (m *Machine) expire(index uint64, c Command) Result {
 	var ended []Lease
 	for _, e := range c.Ends {
 		l := m.get(e.Name)
-		if l.is(e.Token) && l.Revision == e.Revision {
+		if l.hasToken(e.Token) && l.Revision == e.Revision {
 			ended = append(ended, m.free(index, l))
 		}
 	}
@@ -147,12 +144,12 @@ func (m *Machine) expire(index uint64, c Command) Result {
 	return Result{Code: OK, Ended: ended}
 }
 
-// put writes the data of the lease, for the live token only (G7). Empty data
-// removes it. A refresh it is not: the revision stays. What comes behind a later put
-// of the same writer was carried out or given up before that one, and has no effect.
+// put writes the lease's data, which only the live token may do (G7). Empty data removes it. A put is not a renewal, so
+// the revision stays. A put that arrives after a later put of the same writer has no effect: it was either executed or
+// abandoned before the later one.
 func (m *Machine) put(c Command) Result {
 	old := m.get(c.Name)
-	if !old.is(c.Token) {
+	if !old.hasToken(c.Token) {
 		return notLive(old)
 	}
 	if c.Order.before(old.Written) {
@@ -163,44 +160,44 @@ func (m *Machine) put(c Command) Result {
 	if len(c.Data) > 0 {
 		l.Data, l.DataToken = c.Data, c.Token
 	}
-	return m.replace(&l)
+	return m.update(&l)
 }
 
-// breakLease frees the name whoever has it, or this grant of it. It is the operator's verb: the
-// holder is not asked, and G3 does not hold for it.
+// breakLease ends the grant with the command's token, or any live grant if the token is 0. It is an operator's command
+// that does not wait for the holder, so G3 does not apply.
 func (m *Machine) breakLease(index uint64, c Command) Result {
 	old := m.get(c.Name)
-	if !old.held() || c.Token != 0 && !old.is(c.Token) {
+	if !old.held() || c.Token != 0 && !old.hasToken(c.Token) {
 		return notLive(old)
 	}
-	return m.end(index, old)
+	return m.endGrant(index, old)
 }
 
-// replace makes l the record of its name.
-func (m *Machine) replace(l *Lease) Result {
-	m.keep(l)
+// update stores l and returns it as a successful result.
+func (m *Machine) update(l *Lease) Result {
+	m.store(l)
 	return Result{Code: OK, Lease: *l}
 }
 
-// end frees the live grant of l as the one effect of a command.
-func (m *Machine) end(index uint64, l *Lease) Result {
+// endGrant frees l and returns the result of a command that has only this effect.
+func (m *Machine) endGrant(index uint64, l *Lease) Result {
 	ended := m.free(index, l)
 	return Result{Code: OK, Lease: ended, Ended: []Lease{ended}}
 }
 
-// free ends the live grant of l and returns it. Data stays for the next holder;
-// a record without any leaves the state.
+// free ends the live grant of l and returns it. The data stays for the next holder, and a record without data is
+// deleted.
 func (m *Machine) free(index uint64, l *Lease) Lease {
-	m.live--
+	m.liveGrants--
 	if len(l.Data) == 0 {
 		m.leases.Delete(l)
 	} else {
-		m.keep(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
+		m.store(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
 	}
 	return *l
 }
 
-// notLive is the outcome of a command for a grant that is not l's.
+// notLive returns the result of a command whose grant is not the live grant of l.
 func notLive(l *Lease) Result {
 	r := Result{Code: NotLive}
 	if l.held() {

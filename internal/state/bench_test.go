@@ -14,13 +14,13 @@ import (
 
 const million = 1_000_000
 
-// big returns a machine with a million leases and its snapshot, made once.
-var big = sync.OnceValue(func() []byte {
+// largeSnapshot returns the encoded snapshot of a million leases, which it builds once.
+var largeSnapshot = sync.OnceValue(func() []byte {
 	m := state.New("c1")
 	var cmds []state.Command
 	index := uint64(0)
 	for i := range million {
-		cmds = append(cmds, acquire(bigName(i), "node-1/12", 10*time.Second))
+		cmds = append(cmds, acquire(spreadName(i), "node-1/12", 10*time.Second))
 		if len(cmds) == 500 {
 			index++
 			m.ApplyEntry(index, term, state.Entry{Term: term, Commands: cmds})
@@ -34,12 +34,12 @@ var big = sync.OnceValue(func() []byte {
 	return b.Bytes()
 })
 
-// bigName spreads consecutive numbers over the whole range.
-func bigName(i int) string { return fmt.Sprintf("jobs/%08x/run", uint32(i)*2654435761) }
+// spreadName returns a lease name for i. Consecutive numbers are spread over the whole key range.
+func spreadName(i int) string { return fmt.Sprintf("jobs/%08x/run", uint32(i)*2654435761) }
 
-func bigMachine(b *testing.B) *state.Machine {
+func largeMachine(b *testing.B) *state.Machine {
 	b.Helper()
-	m := restored(b, big())
+	m := restoreMachine(b, largeSnapshot())
 	if m.Live() != million {
 		b.Fatalf("%d leases", m.Live())
 	}
@@ -47,14 +47,13 @@ func bigMachine(b *testing.B) *state.Machine {
 	return m
 }
 
-// renewals returns entries of 100 commands each that refresh leases all over
-// the state.
+// renewals returns entries of 100 commands each that renew leases all over the state.
 func renewals(m *state.Machine, entries int) [][]byte {
 	var out [][]byte
 	for e := range entries {
 		var cmds []state.Command
 		for i := range 100 {
-			l, _ := m.Get(bigName((e*100 + i) % million))
+			l, _ := m.Get(spreadName((e*100 + i) % million))
 			cmds = append(cmds, renew(l, time.Minute))
 		}
 		out = append(out, encode(cmds...))
@@ -70,17 +69,17 @@ func BenchmarkApply(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			m := state.New("c1")
 			if c.leases == million {
-				m = bigMachine(b)
+				m = largeMachine(b)
 			} else {
 				for i := range c.leases {
-					do(b, m, acquire(bigName(i), "node-1/12", time.Minute))
+					applyOne(b, m, acquire(spreadName(i), "node-1/12", time.Minute))
 				}
 			}
 			var entries [][]byte
 			for e := range 1000 {
 				var cmds []state.Command
-				for i := range 50 { // a release and a grant each
-					l, ok := m.Get(bigName((e*50 + i) % c.leases))
+				for i := range 50 { // a break and a grant each
+					l, ok := m.Get(spreadName((e*50 + i) % c.leases))
 					if !ok {
 						b.Fatal("no lease")
 					}
@@ -101,11 +100,10 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkSnapshot_HoldUp measures what a snapshot of a million leases costs
-// the applies: taking it, and the first entries after it, against the same
-// entries without one.
+// BenchmarkSnapshot_HoldUp measures how much a snapshot of a million leases delays the next entry, compared with
+// applying the same entry without a snapshot.
 func BenchmarkSnapshot_HoldUp(b *testing.B) {
-	m := bigMachine(b)
+	m := largeMachine(b)
 	entries := renewals(m, 2000)
 	for _, with := range []bool{false, true} {
 		b.Run(fmt.Sprintf("snapshot %v", with), func(b *testing.B) {
@@ -130,15 +128,15 @@ func BenchmarkSnapshot_HoldUp(b *testing.B) {
 }
 
 func BenchmarkSnapshot_Take(b *testing.B) {
-	m := bigMachine(b)
+	m := largeMachine(b)
 	for b.Loop() {
 		m.Snapshot()
 	}
 }
 
 func BenchmarkSnapshot_Write(b *testing.B) {
-	m := bigMachine(b)
-	b.SetBytes(int64(len(big())))
+	m := largeMachine(b)
+	b.SetBytes(int64(len(largeSnapshot())))
 	for b.Loop() {
 		if err := m.Snapshot().Write(io.Discard); err != nil {
 			b.Fatal(err)
@@ -147,18 +145,18 @@ func BenchmarkSnapshot_Write(b *testing.B) {
 }
 
 func BenchmarkRestore(b *testing.B) {
-	b.SetBytes(int64(len(big())))
+	b.SetBytes(int64(len(largeSnapshot())))
 	for b.Loop() {
-		restored(b, big())
+		restoreMachine(b, largeSnapshot())
 	}
 }
 
 func BenchmarkRead(b *testing.B) {
-	m := bigMachine(b)
+	m := largeMachine(b)
 	b.Run("Get", func(b *testing.B) {
 		i := 0
 		for b.Loop() {
-			if _, ok := m.Get(bigName(i % million)); !ok {
+			if _, ok := m.Get(spreadName(i % million)); !ok {
 				b.Fatal("no lease")
 			}
 			i++
@@ -183,7 +181,7 @@ func BenchmarkRead(b *testing.B) {
 func BenchmarkEntry(b *testing.B) {
 	var cmds []state.Command
 	for i := range 100 {
-		cmds = append(cmds, acquire(bigName(i), "node-1/12", time.Minute))
+		cmds = append(cmds, acquire(spreadName(i), "node-1/12", time.Minute))
 	}
 	entry := encode(cmds...)
 	b.Run("Encode 100", func(b *testing.B) {

@@ -6,29 +6,28 @@ import "time"
 // its meaning.
 type Kind uint8
 
-// The commands, with the fields that each needs. What each does is said at the
-// method of Machine that has its name.
+// The kinds of command, with the fields that each uses. Machine's method for each kind describes its effect, and
+// operands.go has the accessors named here.
 const (
-	KindAcquire  Kind = 1 + iota // Name, Owner, TTL; Data, how long the owner has waited, is for people and changes nothing
+	KindAcquire  Kind = 1 + iota // Name, Owner, TTL; WaitedText (in Data) is only for the history
 	KindRenew                    // Name, Owner, Token, TTL
-	KindRelease                  // Name, Owner, Token; Data (the target of a handover) and Order (see WithOutcome) are only for the history
-	KindExpire                   // Ends
+	KindRelease                  // Name, Owner, Token; HandoverTarget (in Data) and Outcome (in Order) are only for the history
+	KindExpire                   // ExpireTargets
 	KindPut                      // Name, Token, Order, Data
-	KindBreak                    // Name; Token, 0 for whichever is live
-	KindEpoch                    // Token, the least that the next grant may take; its result is the term of the log entry
-	KindTogether                 // Token: so many of the commands behind it, in the same entry, are carried out all or none
+	KindBreak                    // Name; Token, or 0 for any live grant
+	KindEpoch                    // MinNextToken (in Token); the result has the term of the log entry
+	KindTogether                 // GroupSize (in Token): that many following commands of the entry are applied atomically
 	kindEnd
 )
 
-// End names one grant that a granter wants to end: it takes effect only while
-// the grant's revision is still the same.
+// ExpireTarget names a grant that the granter wants to expire. The grant ends only if its revision is unchanged.
 type End struct {
 	Name     string
 	Token    uint64
-	Revision uint64 // log index of the grant's last grant or recorded refresh
+	Revision uint64 // log index of the grant or of its last recorded renewal
 }
 
-// Command is one change of the state. Only the fields named at its Kind count.
+// Command is one change of the state. Only the fields listed at its Kind are meaningful.
 type Command struct {
 	Kind  Kind
 	Name  string
@@ -40,45 +39,44 @@ type Command struct {
 	Ends  []End
 }
 
-// Entry is what one log entry carries.
+// Entry is the content of one log entry.
 type Entry struct {
-	// Term is the raft term in which the commands were decided. In an entry of
-	// any other term all of them but Epoch are Stale: what a leader decided that
-	// was deposed before it could append it never happens.
+	// Term is the raft term in which the commands were decided. In a log entry of any other term, all commands except
+	// Epoch are Stale, so the decisions of a leader that was deposed before it appended them never take effect.
 	Term     uint64
 	Commands []Command
 }
 
-// Order numbers what one process writes with its grants. An attempt that it gave up
-// may arrive behind its later writes. The zero Order is none.
+// Order numbers the data writes of one process, because an attempt that the process abandoned may arrive after its
+// later writes. The zero value means that the write is unordered.
 type Order struct {
-	Writer uint64 // random
-	Number uint64 // rises
+	Writer uint64 // random ID of the process
+	Number uint64 // increases with each write
 }
 
-// before reports whether the writer of o has written later since.
+// before reports whether last is a later write of the same writer.
 func (o Order) before(last Order) bool { return o.Writer == last.Writer && o.Number < last.Number }
 
 // Code is the outcome of a command.
 type Code uint8
 
-// Outcomes. Every command has one; none is an error of the machine.
+// The result codes. Every command has one, and none means that the machine has failed.
 const (
-	OK       Code = 1 + iota // done; Lease is the state after it (for an ending: the grant that ended)
+	OK       Code = 1 + iota // Lease is the record after the command, or the grant that the command ended
 	Held                     // acquire refused; Lease is the live grant
 	NotLive                  // the named grant is not live: no effect; Lease is the live grant, if any
 	Stale                    // decided in another term: no effect
-	Rejected                 // the command's fields break the limits, or the tokens are used up: no effect; Faults says which
+	Rejected                 // no effect: a field violates the limits, or the tokens are exhausted; see Faults
 )
 
-// Result is the outcome of one command, by position in its entry.
+// Result is the outcome of one command.
 type Result struct {
 	Code   Code
 	Lease  Lease   // see Code; zero when there is none
 	New    bool    // acquire: a new grant (a new token), not an extension
 	Term   uint64  // epoch: term of the log entry
 	Ended  []Lease // expire, release, break: the grants that ended, in byte order of name
-	Faults Faults  // Rejected
+	Faults Faults  // the reasons for Rejected
 }
 
 // Lease is the record of one name.
@@ -86,9 +84,9 @@ type Lease struct {
 	Name      string
 	Owner     string        // "" when free (the record then only keeps Data)
 	Token     uint64        // of the live grant; 0 when free
-	TTL       time.Duration // the longest that was granted or recorded since the grant began
-	Revision  uint64        // log index of the last grant or recorded refresh; when free, of the end
-	Written   Order         // of the last put of the live grant
+	TTL       time.Duration // the longest TTL granted or recorded since the grant began
+	Revision  uint64        // log index of the grant or its last recorded renewal; when free, of the grant's end
+	Written   Order         // order of the live grant's last put
 	Data      []byte        // outlives the grant
 	DataToken uint64        // the token that wrote Data
 }

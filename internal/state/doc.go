@@ -19,9 +19,10 @@
 //
 // # Files
 //
-// machine.go holds the state. command.go defines the commands, apply.go executes them, and limits.go
-// validates them. entry.go encodes and decodes log entries, snapshot.go writes snapshots, restore.go
-// reads them, and format.go has the shared decoder. legacy.go serves the migration from the first release.
+// machine.go holds the state. command.go and operands.go define the commands, apply.go executes them,
+// and limits.go validates them. entry.go encodes and decodes log entries, snapshot.go writes snapshots,
+// restore.go reads them, and format.go has the shared decoder. legacy.go serves the migration from the
+// first release.
 //
 // # Formats
 //

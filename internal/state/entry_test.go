@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// goldenCommands has every kind, with and without what may be missing.
+// goldenCommands returns commands with and without their optional fields.
 func goldenCommands() []state.Command {
 	report := state.Lease{Name: "report", Owner: "node-1/300", Token: 1, Revision: 3}
 	queue := state.Lease{Name: "queue/ä", Owner: "b", Token: 2}
@@ -30,22 +30,22 @@ func goldenCommands() []state.Command {
 		put(state.Lease{Name: "data only", Token: 3}, "\x00kept\xff"),
 		put(report, strings.Repeat("x", 200)),
 		put(queue, ""),
-		ordered(put(queue, "in order"), 1<<63, 7),
+		withOrder(put(queue, "in order"), 1<<63, 7),
 		release(state.Lease{Name: "data only", Owner: "b", Token: 3}),
 		acquire("broken", "b", time.Second),
 		breakLease("broken"),
 		expire(state.Lease{Name: "nobody", Token: 1 << 40, Revision: 1 << 50}, report),
 		{Kind: state.KindExpire},
-		acquire("", "b", -1), // Rejected, but it has to travel
+		acquire("", "b", -1), // Rejected, but it must still be encodable
 	}
 }
 
 func TestEntry_GoldenBytes(t *testing.T) {
-	isGolden(t, "entry-v3.hex", goldenCommands()...)
-	isGolden(t, "together-v3.hex", together(2), acquire("one", "b", time.Second), acquire("two", "b", time.Second))
+	checkGolden(t, "entry-v3.hex", goldenCommands()...)
+	checkGolden(t, "together-v3.hex", together(2), acquire("one", "b", time.Second), acquire("two", "b", time.Second))
 }
 
-func isGolden(t *testing.T, file string, cmds ...state.Command) {
+func checkGolden(t *testing.T, file string, cmds ...state.Command) {
 	t.Helper()
 	e := state.Entry{Term: 300, Commands: cmds}
 	got := state.EncodeEntry(e)
@@ -57,10 +57,10 @@ func isGolden(t *testing.T, file string, cmds ...state.Command) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, "decoded entry", decoded, e)
+	checkEqual(t, "decoded entry", decoded, e)
 }
 
-func TestEntry_DecodesToWhatWasEncoded(t *testing.T) {
+func TestEntry_RoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cmds := make([]state.Command, rapid.IntRange(0, 5).Draw(t, "commands"))
 		size := 0
@@ -125,12 +125,12 @@ func TestEntry_MalformedIsRefusedWithNothingApplied(t *testing.T) { // G8
 		newer bool
 	}{
 		{"empty", nil, 0, "format is missing", false},
-		{"format of the past", []byte{2, term, 0}, 0, "start with an empty data directory", false},
-		{"format of the future", []byte{4, term, 0}, 0, "format is 4, want 3: a newer version", true},
+		{"older format", []byte{2, term, 0}, 0, "start with an empty data directory", false},
+		{"newer format", []byte{4, term, 0}, 0, "format is 4, want 3: a newer version", true},
 		{"no term", []byte{3}, 1, "term is missing", false},
 		{"no count", []byte{3, term}, 2, "commands is missing", false},
 		{"kind 0", append(entry(2, good[3:]...), 0), int64(len(good)), "kind is 0", false},
-		{"kind of the future", append(entry(2, good[3:]...), 9), int64(len(good)), "kind is 9", true},
+		{"newer kind", append(entry(2, good[3:]...), 9), int64(len(good)), "kind is 9", true},
 		{"more commands than bytes", entry(3, slices.Repeat(epoch, 2)...), 21, "kind is missing", false},
 		{"fewer commands than there are", entry(1, slices.Repeat(epoch, 2)...), 12, "trailing bytes", false},
 		{"too many commands", append(binary.AppendUvarint([]byte{3, term}, 1<<14+1), bytes.Repeat(epoch, 1<<14+1)...), 2, "at most 16384", false},
@@ -143,7 +143,7 @@ func TestEntry_MalformedIsRefusedWithNothingApplied(t *testing.T) { // G8
 		{"name of 257 bytes", append(entry(1, 6, 0x81, 2), make([]byte, 257)...), 4, "name has 257 bytes", false},
 		{"name longer than any memory", append(entry(1, 6), huge...), 4, "at most 256", false},
 		{"data of 64 KiB and 2 bytes", append(entry(1, 5, 1, 'x', 0, 1, 0, 0, 0, 0x82, 0x80, 4), make([]byte, 1<<16+2)...), 11, "data has 65538 bytes", false},
-		{"name cut off", entry(1, 6, 5, 'x'), 5, "name is missing", false},
+		{"truncated name", entry(1, 6, 5, 'x'), 5, "name is missing", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := state.New("c1")
@@ -160,12 +160,12 @@ func TestEntry_MalformedIsRefusedWithNothingApplied(t *testing.T) { // G8
 			if !strings.Contains(fe.Error(), "log entry, byte ") || !strings.Contains(fe.Error(), fe.Why) {
 				t.Fatalf("text of the error: got %q", fe)
 			}
-			same(t, "hash", m.Hash(), before)
+			checkEqual(t, "hash", m.Hash(), before)
 		})
 	}
 }
 
-func TestEntry_EveryCutIsRefused(t *testing.T) { // G8
+func TestEntry_EveryTruncationIsRefused(t *testing.T) { // G8
 	b := encode(goldenCommands()...)
 	for n := range b {
 		if e, err := state.DecodeEntry(b[:n]); err == nil {
@@ -174,9 +174,9 @@ func TestEntry_EveryCutIsRefused(t *testing.T) { // G8
 	}
 }
 
-// What can be written can be read: no argument of a caller may put an entry into
-// the log at which every replica stops.
-func TestEntry_OversizeFieldsTravelCutAndStayRejected(t *testing.T) { // G8
+// Everything that can be written can be read. Otherwise a caller's argument could put an entry into the log that stops
+// every replica.
+func TestEntry_OversizedFieldsAreTruncatedAndRejected(t *testing.T) { // G8
 	long := strings.Repeat("x", 1<<20)
 	l := state.Lease{Name: long, Owner: long, Token: 1}
 	m := state.New("c1")
@@ -188,15 +188,15 @@ func TestEntry_OversizeFieldsTravelCutAndStayRejected(t *testing.T) { // G8
 		if got := len(encode(c)); got > 64<<10+600 {
 			t.Fatalf("kind %d: encoded %d bytes", c.Kind, got)
 		}
-		if r := do(t, m, c); r.Code != state.Rejected {
+		if r := applyOne(t, m, c); r.Code != state.Rejected {
 			t.Fatalf("kind %d: got %+v, want Rejected", c.Kind, r)
 		}
 	}
-	same(t, "ended by a name too long", len(do(t, m, expire(state.Lease{Name: long, Token: live.Token, Revision: live.Revision})).Ended), 0)
-	holds(t, m, live)
+	checkEqual(t, "ended by a name too long", len(applyOne(t, m, expire(state.Lease{Name: long, Token: live.Token, Revision: live.Revision})).Ended), 0)
+	checkRecord(t, m, live)
 }
 
-func TestEncodeEntry_PanicsAtWhatABatcherMustNotDo(t *testing.T) {
+func TestEncodeEntry_PanicsOnInvalidEntry(t *testing.T) {
 	full := slices.Repeat([]state.Command{{Kind: state.KindEpoch}}, 1<<14)
 	if e, err := state.DecodeEntry(encode(full...)); err != nil || len(e.Commands) != len(full) {
 		t.Fatalf("16384 commands: got %d, %v", len(e.Commands), err)
@@ -227,7 +227,7 @@ func TestDecodeEntry_GarbageAllocatesLittle(t *testing.T) { // G8
 		"many commands":    append([]byte{3, term, 0xff, 0x7f}, make([]byte, 20000)...),
 		"many ends":        append([]byte{3, term, 1, 4, 0, 0, 0, 0, 0, 0, 0, 0xff, 0x7f}, make([]byte, 100)...),
 		"enormous numbers": append([]byte{3, term, 1, 4, 0, 0, 0, 0, 0, 0, 0}, binary.AppendUvarint(nil, 1<<62)...),
-		"data that is not": {3, term, 1, 5, 1, 'x', 0, 1, 0, 0, 0, 0xff, 0xff, 3},
+		"missing data":     {3, term, 1, 5, 1, 'x', 0, 1, 0, 0, 0, 0xff, 0xff, 3},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -263,7 +263,7 @@ func FuzzDecodeEntry(f *testing.F) {
 			apply(t, m, goldenCommands()...)
 			apply(t, m, e.Commands...)
 		}
-		if one.Hash() != two.Hash() || restored(t, snapshotBytes(t, one)).Hash() != one.Hash() {
+		if one.Hash() != two.Hash() || restoreMachine(t, snapshotBytes(t, one)).Hash() != one.Hash() {
 			t.Fatalf("machines differ after %+v", e)
 		}
 	})

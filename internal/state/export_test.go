@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Apply is ApplyEntry for an entry as it stands in the log.
+// Apply decodes and applies an encoded entry.
 func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	e, err := DecodeEntry(entry)
 	if err != nil {
@@ -14,7 +14,7 @@ func (m *Machine) Apply(index, term uint64, entry []byte) ([]Result, error) {
 	return m.ApplyEntry(index, term, e), nil
 }
 
-// Restore is Replace with a snapshot that is read from r up to its end.
+// Restore reads a snapshot from r and replaces the state with it.
 func (m *Machine) Restore(r io.Reader) error {
 	s, err := ReadSnapshot(r)
 	if err != nil {
@@ -28,4 +28,4 @@ func (m *Machine) Hash() [32]byte             { return m.Snapshot().Hash() }
 func (m *Machine) ClusterID() string          { return m.Snapshot().clusterID }
 
 // SkipTokens raises the next token by n.
-func (s *Snapshot) SkipTokens(n uint64) { s.next += n }
+func (s *Snapshot) SkipTokens(n uint64) { s.nextToken += n }

@@ -8,13 +8,12 @@ import (
 	"slices"
 )
 
-// FormatError says that a log entry or a snapshot is not understood by this
-// build. Nothing of it was applied.
+// FormatError reports that this build cannot decode a log entry or a snapshot. No part of it was applied.
 type FormatError struct {
 	What   string // "log entry" or "snapshot"
-	Offset int64  // of the byte at fault
+	Offset int64  // position of the invalid byte
 	Why    string // the field, its value and what is allowed
-	Newer  bool   // it has the mark of a format or a command that this build does not know
+	Newer  bool   // the format version or command kind is newer than this build knows
 }
 
 // Error implements error.
@@ -22,69 +21,67 @@ func (e *FormatError) Error() string {
 	return fmt.Sprintf("%s, byte %d: %s", e.What, e.Offset, e.Why)
 }
 
-// decoder takes the primitives of both formats from r. The first error sticks:
-// everything after it reads as zero. What it allocates depends on what it has
-// read, and not on what that says about itself.
+// decoder reads the primitives of both formats from r. After the first error, every read returns zero. It never trusts
+// a length in the input beyond a fixed limit when it allocates.
 type decoder struct {
-	what string
-	r    interface {
+	subject string
+	r       interface {
 		io.Reader
 		io.ByteReader
 	}
-	off int64
-	buf []byte
-	err error
+	offset int64
+	buf    []byte
+	err    error
 }
 
-// fail records a fault of the byte at offset at.
-func (d *decoder) fail(at int64, why string) { d.refuse(&FormatError{Offset: at, Why: why}) }
+// fail records a format error at offset at.
+func (d *decoder) fail(at int64, why string) { d.reject(&FormatError{Offset: at, Why: why}) }
 
-func (d *decoder) refuse(e *FormatError) {
+func (d *decoder) reject(e *FormatError) {
 	if d.err == nil {
-		e.What = d.what
+		e.What = d.subject
 		d.err = e
 	}
 }
 
-// failed records an error of r in a field that begins at offset at.
-func (d *decoder) failed(at int64, field string, err error) {
+// failRead records a read error in a field that begins at offset at.
+func (d *decoder) failRead(at int64, field string, err error) {
 	switch {
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		d.fail(at, field+" is missing: the data is truncated")
 	case d.err == nil:
-		d.err = fmt.Errorf("read %s: %w", d.what, err)
+		d.err = fmt.Errorf("read %s: %w", d.subject, err)
 	}
 }
 
-// take returns the next n bytes, which are valid until the next call; nil on an
-// error.
-func (d *decoder) take(field string, n int) []byte {
+// read returns the next n bytes, or nil after an error. They are valid until the next call.
+func (d *decoder) read(field string, n int) []byte {
 	if d.err != nil {
 		return nil
 	}
 	d.buf = slices.Grow(d.buf[:0], n)[:n]
 	if _, err := io.ReadFull(d.r, d.buf); err != nil {
-		d.failed(d.off, field, err)
+		d.failRead(d.offset, field, err)
 		return nil
 	}
-	d.off += int64(n)
+	d.offset += int64(n)
 	return d.buf
 }
 
-// uvarint takes a number in its shortest form.
+// uvarint reads a number, which must be in its shortest form.
 func (d *decoder) uvarint(field string) (v uint64) {
-	at := d.off
+	at := d.offset
 	for shift := 0; d.err == nil; shift += 7 {
 		b, err := d.r.ReadByte()
 		switch {
 		case err != nil:
-			d.failed(at, field, err)
+			d.failRead(at, field, err)
 		case shift == 63 && b > 1:
 			d.fail(at, field+" is larger than 64 bits")
 		case shift > 0 && b == 0:
 			d.fail(at, field+" is padded, want the shortest form")
 		}
-		d.off++
+		d.offset++
 		v |= uint64(b&0x7f) << shift
 		if b < 0x80 && d.err == nil {
 			return v
@@ -93,9 +90,9 @@ func (d *decoder) uvarint(field string) (v uint64) {
 	return 0
 }
 
-// number takes a number of at most limit.
+// number reads a number of at most limit.
 func (d *decoder) number(field string, limit int) int {
-	at := d.off
+	at := d.offset
 	n := d.uvarint(field)
 	if n > uint64(limit) {
 		d.fail(at, fmt.Sprintf("%s is %d, want at most %d", field, n, limit))
@@ -104,23 +101,23 @@ func (d *decoder) number(field string, limit int) int {
 	return int(n)
 }
 
-// bytes takes a length of at most limit and that many bytes, as take does.
+// bytes reads a length of at most limit and that many bytes. They are valid until the next call.
 func (d *decoder) bytes(field string, limit int) []byte {
-	at := d.off
+	at := d.offset
 	n := d.uvarint(field)
 	if n > uint64(limit) {
 		d.fail(at, fmt.Sprintf("%s has %d bytes, want at most %d", field, n, limit))
 		return nil
 	}
-	return d.take(field, int(n))
+	return d.read(field, int(n))
 }
 
 func (d *decoder) string(field string, limit int) string { return string(d.bytes(field, limit)) }
 
-// format takes the number of the format, which has to be want.
-func (d *decoder) format(want byte) {
-	at := d.off
-	b := d.take("format", 1)
+// expectFormat reads the format version, which must be want.
+func (d *decoder) expectFormat(want byte) {
+	at := d.offset
+	b := d.read("format", 1)
 	if d.err != nil || b[0] == want {
 		return
 	}
@@ -128,22 +125,22 @@ func (d *decoder) format(want byte) {
 	if b[0] > want {
 		why = "a newer version of raftlease wrote it: run that version"
 	}
-	d.refuse(&FormatError{Offset: at, Why: fmt.Sprintf("format is %d, want %d: %s", b[0], want, why), Newer: b[0] > want})
+	d.reject(&FormatError{Offset: at, Why: fmt.Sprintf("format is %d, want %d: %s", b[0], want, why), Newer: b[0] > want})
 }
 
-// end refuses what is left.
-func (d *decoder) end() error {
+// finish rejects trailing bytes and returns the first error.
+func (d *decoder) finish() error {
 	if d.err == nil {
 		if _, err := d.r.ReadByte(); err == nil {
-			d.fail(d.off, "unexpected trailing bytes")
+			d.fail(d.offset, "unexpected trailing bytes")
 		} else if err != io.EOF {
-			d.failed(d.off, "end", err)
+			d.failRead(d.offset, "end", err)
 		}
 	}
 	return d.err
 }
 
-// appendString appends s, cut to limit bytes.
+// appendString appends s, truncated to limit bytes.
 func appendString[T string | []byte](b []byte, s T, limit int) []byte {
 	s = s[:min(len(s), limit)]
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)

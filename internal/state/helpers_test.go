@@ -19,7 +19,7 @@ import (
 // a new format gets a new version and new files beside the old ones.
 var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 
-const term = 7 // of every entry that does not say otherwise
+const term = 7 // the default term of entries
 
 // TestMain lets the test binary be one of the processes of
 // TestReplay_SameBytesInThreeProcesses.
@@ -30,13 +30,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// tester is what testing and rapid have in common.
+// tester is the subset of methods that testing and rapid share.
 type tester interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
-// apply puts cmds into one entry behind the last one and returns the results.
+// apply applies cmds as the next entry and returns the results.
 func apply(t testing.TB, m *state.Machine, cmds ...state.Command) []state.Result {
 	t.Helper()
 	results, err := m.Apply(m.Index()+1, term, encode(cmds...))
@@ -49,13 +49,13 @@ func apply(t testing.TB, m *state.Machine, cmds ...state.Command) []state.Result
 	return results
 }
 
-// encode packs cmds into an entry that was decided in term.
+// encode encodes cmds as an entry that was decided in term.
 func encode(cmds ...state.Command) []byte {
 	return state.EncodeEntry(state.Entry{Term: term, Commands: cmds})
 }
 
-// do applies an entry with one command.
-func do(t testing.TB, m *state.Machine, c state.Command) state.Result {
+// applyOne applies an entry with one command.
+func applyOne(t testing.TB, m *state.Machine, c state.Command) state.Result {
 	t.Helper()
 	return apply(t, m, c)[0]
 }
@@ -63,7 +63,7 @@ func do(t testing.TB, m *state.Machine, c state.Command) state.Result {
 // grant acquires a free name and returns the lease.
 func grant(t testing.TB, m *state.Machine, name, owner string) state.Lease {
 	t.Helper()
-	r := do(t, m, acquire(name, owner, 10*time.Second))
+	r := applyOne(t, m, acquire(name, owner, 10*time.Second))
 	if r.Code != state.OK || !r.New {
 		t.Fatalf("acquire of free %q: got %+v, want a new grant", name, r)
 	}
@@ -102,24 +102,24 @@ func together(n int) state.Command {
 	return state.Command{Kind: state.KindTogether, Token: uint64(n)}
 }
 
-// holds fails unless the record of want's name is want.
-func holds(t testing.TB, m *state.Machine, want state.Lease) {
+// checkRecord fails the test unless m has the record want.
+func checkRecord(t testing.TB, m *state.Machine, want state.Lease) {
 	t.Helper()
 	if got, _ := m.Get(want.Name); !reflect.DeepEqual(got, want) {
 		t.Fatalf("record of %q: got %+v, want %+v", want.Name, got, want)
 	}
 }
 
-// gone fails if name has a record.
-func gone(t testing.TB, m *state.Machine, name string) {
+// checkNoRecord fails the test if name has a record.
+func checkNoRecord(t testing.TB, m *state.Machine, name string) {
 	t.Helper()
 	if got, ok := m.Get(name); ok {
 		t.Fatalf("record of %q: got %+v, want none", name, got)
 	}
 }
 
-// same fails unless got is exactly want.
-func same(t testing.TB, what string, got, want any) {
+// checkEqual fails the test unless got is deeply equal to want.
+func checkEqual(t testing.TB, what string, got, want any) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
 		t.Fatalf("%s: got %+v, want %+v", what, got, want)
@@ -142,10 +142,10 @@ func machineOf(t testing.TB, s *state.Snapshot) *state.Machine {
 	if err := s.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	return restored(t, b.Bytes())
+	return restoreMachine(t, b.Bytes())
 }
 
-func restored(t tester, snapshot []byte) *state.Machine {
+func restoreMachine(t tester, snapshot []byte) *state.Machine {
 	t.Helper()
 	m := state.New("")
 	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
@@ -154,8 +154,8 @@ func restored(t tester, snapshot []byte) *state.Machine {
 	return m
 }
 
-// golden returns the bytes in a file of testdata, which -update sets to got
-// before. The file is hexadecimal, so that a change can be read.
+// golden returns the bytes of a file in testdata. With -update, it first writes got to that file. The file is
+// hexadecimal, so that diffs are readable.
 func golden(t testing.TB, name string, got []byte) []byte {
 	t.Helper()
 	path := filepath.Join("testdata", name)

@@ -10,26 +10,25 @@ func (k Kind) known() bool { return k > 0 && k < kindEnd || k == KindShorten }
 // does not validate them; ReadSnapshot does, when it reads what Write has written.
 func Assemble(clusterID string, index, nextToken uint64, records []Lease) *Snapshot {
 	s := &Snapshot{contents: newContents(clusterID)}
-	s.index, s.next = index, nextToken
+	s.index, s.nextToken = index, nextToken
 	for _, l := range records {
-		s.keep(&l)
+		s.store(&l)
 		if l.held() {
-			s.live++
+			s.liveGrants++
 		}
 	}
 	return s
 }
 
-// shorten lowers the recorded TTL of exactly this grant, and keeps its revision. Only a migrated
-// log has this command. Dropping it there would be unsafe: members whose snapshots precede it would
-// record a longer TTL than the others, and as leaders confirm renewals that their successor does
-// not wait for (G3).
+// shorten lowers the recorded TTL of the named grant, and keeps its revision. Only a migrated log has this command.
+// Dropping it there would be unsafe: members whose snapshots precede it would record a longer TTL than the others, and
+// as leaders confirm renewals that their successor does not wait for (G3).
 func (m *Machine) shorten(c Command) Result {
 	old := m.get(c.Name)
-	if !old.is(c.Token) {
+	if !old.hasToken(c.Token) {
 		return notLive(old)
 	}
 	l := *old
 	l.TTL = min(l.TTL, c.TTL)
-	return m.replace(&l)
+	return m.update(&l)
 }

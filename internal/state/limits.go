@@ -7,10 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of what the state holds. They are part of the log format: builds that
-// disagree about them would disagree about what was granted. So they are
-// constants of this package, the same as or wider than what package lease
-// allows, and no check depends on tables that change with Go or Unicode.
+// The limits of the state are part of the log format, because builds that disagreed about them would disagree about
+// what was granted. They are therefore constants of this package, at least as wide as those of package lease, and no
+// check depends on tables that change with Go or Unicode.
 const (
 	maxName  = 255       // bytes, for names and owners
 	maxData  = 64 << 10  // bytes
@@ -19,10 +18,10 @@ const (
 	maxTTL   = 10 * 365 * 24 * time.Hour
 )
 
-// Fault is one field that breaks the limits.
+// Fault describes one field that violates the limits.
 type Fault struct{ Field, Value, Allowed string }
 
-// Faults are all that is wrong with a command. nil means nothing.
+// Faults lists the validation errors of a command. It is nil for a valid command.
 type Faults []Fault
 
 // String implements fmt.Stringer.
@@ -36,10 +35,9 @@ func (f Faults) String() string {
 
 func (f *Faults) add(field, value, allowed string) { *f = append(*f, Fault{field, value, allowed}) }
 
-// identifier checks s for what a store can hold and compare for ever. Space
-// characters other than U+0020 are left to the callers' checks: which ones
-// there are depends on the version of Unicode.
-func (f *Faults) identifier(field, s string) {
+// checkIdentifier checks that s is a name or owner that every version can store and compare. Space characters other
+// than U+0020 are left to the callers, because their set depends on the Unicode version.
+func (f *Faults) checkIdentifier(field, s string) {
 	switch {
 	case s == "":
 		f.add(field, "empty", "1 to 255 bytes")
@@ -54,10 +52,10 @@ func (f *Faults) identifier(field, s string) {
 	}
 }
 
-// isControl is unicode.IsControl: Unicode promises that this set never changes.
+// isControl is equivalent to unicode.IsControl. Unicode guarantees that this set never changes.
 func isControl(r rune) bool { return r < 0x20 || r >= 0x7f && r < 0xa0 }
 
-func (f *Faults) ttl(d time.Duration) {
+func (f *Faults) checkTTL(d time.Duration) {
 	switch {
 	case d < minTTL || d > maxTTL:
 		f.add("ttl", d.String(), "1 ms to 10 years")
@@ -66,13 +64,13 @@ func (f *Faults) ttl(d time.Duration) {
 	}
 }
 
-func (f *Faults) token(t uint64) {
+func (f *Faults) checkToken(t uint64) {
 	if t == 0 || t > maxToken {
 		f.add("token", strconv.FormatUint(t, 10), "1 to 2^53-1")
 	}
 }
 
-func (f *Faults) data(b []byte) {
+func (f *Faults) checkData(b []byte) {
 	if len(b) > maxData {
 		f.add("data", "too long", "at most 65536 bytes")
 	}

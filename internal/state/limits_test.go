@@ -53,13 +53,13 @@ func TestCommands_BeyondTheLimitsAreRejectedWithoutEffect(t *testing.T) { // G8
 		t.Run(c.why, func(t *testing.T) {
 			m := state.New("c1")
 			l := grant(t, m, "job", "a")
-			r := do(t, m, c.cmd)
+			r := applyOne(t, m, c.cmd)
 			if r.Code != state.Rejected || !strings.Contains(r.Faults.String(), c.why) {
 				t.Fatalf("got %+v, want Rejected because %s", r, c.why)
 			}
-			same(t, "the rest of the result", r, state.Result{Code: state.Rejected, Faults: r.Faults})
-			same(t, "records", m.List(""), []state.Lease{l})
-			same(t, "next token", m.NextToken(), uint64(2))
+			checkEqual(t, "the rest of the result", r, state.Result{Code: state.Rejected, Faults: r.Faults})
+			checkEqual(t, "records", m.List(""), []state.Lease{l})
+			checkEqual(t, "next token", m.NextToken(), uint64(2))
 		})
 	}
 }
@@ -81,24 +81,24 @@ func TestCommands_AtTheLimitsAreAccepted(t *testing.T) {
 		acquire("in side", "\u00a0~", time.Second),
 	} {
 		m := state.New("c1")
-		r := do(t, m, c)
+		r := applyOne(t, m, c)
 		if r.Code != state.OK {
 			t.Fatalf("%+v: got %+v, want OK", c, r)
 		}
-		holds(t, restored(t, snapshotBytes(t, m)), r.Lease)
+		checkRecord(t, restoreMachine(t, snapshotBytes(t, m)), r.Lease)
 	}
 }
 
 // The state accepts everything that package lease accepts. What it accepts is
 // part of the log format: when lease gets wider, the state must not follow
 // without a new entry format.
-func TestLimits_ThoseOfPackageLeaseFit(t *testing.T) {
-	same(t, "lease.MaxNameLen", lease.MaxNameLen, 255)
-	same(t, "lease.MaxDataLen", lease.MaxDataLen, 64<<10)
-	same(t, "lease.MaxToken", uint64(lease.MaxToken), uint64(1<<53-1))
+func TestLimits_MatchPackageLease(t *testing.T) {
+	checkEqual(t, "lease.MaxNameLen", lease.MaxNameLen, 255)
+	checkEqual(t, "lease.MaxDataLen", lease.MaxDataLen, 64<<10)
+	checkEqual(t, "lease.MaxToken", uint64(lease.MaxToken), uint64(1<<53-1))
 	for r := rune(0); r < 0x3100; r++ {
 		name := "a" + string(r) + "b"
-		got := do(t, state.New("c1"), acquire(name, "a", time.Second)).Code
+		got := applyOne(t, state.New("c1"), acquire(name, "a", time.Second)).Code
 		if want := lease.CheckName(name) == nil; (got == state.OK) != want {
 			t.Fatalf("name %q: accepted by the state %v, by package lease %v", name, got == state.OK, want)
 		}

@@ -7,69 +7,65 @@ import (
 	"github.com/google/btree"
 )
 
-// Machine is the replicated state. One goroutine at a time may apply and
-// restore; all other methods are safe for concurrent use with it and with each
-// other. Data is shared with what the methods get and return: nobody may change it.
+// Machine is the replicated state. Only one goroutine at a time may call ApplyEntry and Replace; all other methods are
+// safe for concurrent use. Data slices are shared with arguments and results, and must not be modified.
 type Machine struct {
 	mu sync.RWMutex // guards contents
 	contents
 }
 
-// nodeSize is half of the most leases in a node of the tree. A node is copied when it
-// is written for the first time after a view was taken.
-const nodeSize = 32
+// btreeDegree is half the maximum number of leases in a tree node. A node is copied on its first write after a
+// snapshot.
+const btreeDegree = 32
 
-// contents are what a Machine holds and a Snapshot is a view of.
+// contents is the state that a Machine holds and a Snapshot captures.
 type contents struct {
-	clusterID string
-	index     uint64 // of the last applied entry
-	next      uint64 // token of the next grant; maxToken+1 when all are used up
-	live      int    // grants
-	data      int    // bytes of data
-	// leases are in byte order of their names, and immutable. A clone of the tree
-	// costs nothing: what is written afterwards is copied first, node by node, so that
-	// a snapshot of a million leases holds nobody up.
+	clusterID  string
+	index      uint64 // of the last applied entry
+	nextToken  uint64 // token of the next grant; maxToken+1 when the tokens are exhausted
+	liveGrants int
+	dataBytes  int // total size of all lease data
+	// leases holds immutable records in byte order of their names. Cloning the tree takes constant time, because nodes
+	// are copied on write, so a snapshot of a million leases blocks no caller.
 	leases *btree.BTreeG[*Lease]
 }
 
 func newContents(clusterID string) contents {
 	byName := func(a, b *Lease) bool { return a.Name < b.Name }
-	return contents{clusterID: clusterID, next: 1, leases: btree.NewG(nodeSize, byName)}
+	return contents{clusterID: clusterID, nextToken: 1, leases: btree.NewG(btreeDegree, byName)}
 }
 
-// keep makes l the record of its name.
-func (c *contents) keep(l *Lease) {
-	c.data += len(l.Data)
+// store inserts or replaces the record l.
+func (c *contents) store(l *Lease) {
+	c.dataBytes += len(l.Data)
 	if old, replaced := c.leases.ReplaceOrInsert(l); replaced {
-		c.data -= len(old.Data)
+		c.dataBytes -= len(old.Data)
 	}
 }
 
-// get returns nil when there is no such lease.
+// get returns the record of name, or nil if there is none.
 func (c *contents) get(name string) *Lease {
 	l, _ := c.leases.Get(&Lease{Name: name})
 	return l
 }
 
-// record is get for callers outside, who get a copy.
-func (c *contents) record(name string) (Lease, bool) {
+// lookup returns a copy of the record of name, for callers outside the package.
+func (c *contents) lookup(name string) (Lease, bool) {
 	if l := c.get(name); l != nil {
 		return *l, true
 	}
 	return Lease{}, false
 }
 
-// view returns the present contents. Neither they nor c are changed by what is later
-// written to the other.
-func (c *contents) view() contents {
+// clone returns a copy-on-write copy of c. Later writes to one do not affect the other.
+func (c *contents) clone() contents {
 	v := *c
 	v.leases = c.leases.Clone()
 	return v
 }
 
-// New returns the empty state of a cluster. With the id "" it takes the id of
-// the first snapshot it restores. It panics when the id is longer than 255
-// bytes.
+// New returns the empty state of a cluster. If clusterID is "", the machine adopts the ID of the first snapshot that it
+// restores. New panics if the ID is longer than 255 bytes.
 func New(clusterID string) *Machine {
 	if len(clusterID) > maxName {
 		panic(fmt.Sprintf("state.New: cluster id has %d bytes, want at most %d", len(clusterID), maxName))
@@ -77,9 +73,8 @@ func New(clusterID string) *Machine {
 	return &Machine{contents: newContents(clusterID)}
 }
 
-// ApplyEntry carries out the commands of one log entry, in order, and returns their
-// outcomes by position. index is that of the entry and larger than every earlier
-// one, term is the entry's own (raft.Log.Term).
+// ApplyEntry executes the commands of one log entry in order, and returns one result for each. index is the entry's log
+// index, which must be larger than every earlier one, and term is its raft.Log.Term.
 func (m *Machine) ApplyEntry(index, term uint64, e Entry) []Result {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,60 +84,56 @@ func (m *Machine) ApplyEntry(index, term uint64, e Entry) []Result {
 		r := m.apply(index, term, e.Term, c)
 		results = append(results, r)
 		if rest := e.Commands[len(results):]; c.Kind == KindTogether && r.Code == OK {
-			results = append(results, m.together(index, term, e.Term, rest[:min(c.GroupSize(), uint64(len(rest)))])...)
+			results = append(results, m.applyAtomically(index, term, e.Term, rest[:min(c.GroupSize(), uint64(len(rest)))])...)
 		}
 	}
 	m.index = index
 	return results
 }
 
-// Get returns the record of name; false when the name is free and has no data.
+// Get returns the record of name. It returns false if the name is free and has no data.
 func (m *Machine) Get(name string) (Lease, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.record(name)
+	return m.lookup(name)
 }
 
-// Live returns the number of grants.
+// Live returns the number of live grants.
 func (m *Machine) Live() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.live
+	return m.liveGrants
 }
 
-// Size returns how many names have a record, and how many bytes of data they keep.
+// Size returns the number of records and the total size of their data in bytes.
 func (m *Machine) Size() (names, data int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.leases.Len(), m.data
+	return m.leases.Len(), m.dataBytes
 }
 
-// NextToken returns the token that the next grant takes; 2^53 when all are used
-// up.
+// NextToken returns the token of the next grant, or 2^53 if the tokens are exhausted.
 func (m *Machine) NextToken() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.next
+	return m.nextToken
 }
 
-// Index returns the index of the last entry applied, here or before the
-// snapshot was taken that was restored; 0 when there is none.
+// Index returns the index of the last applied entry, which may come from a restored snapshot. It is 0 for a new state.
 func (m *Machine) Index() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.index
 }
 
-// Snapshot returns a view of the present state. It takes no time that depends
-// on the size of the state, and later applies do not change it.
+// Snapshot returns a view of the current state in constant time. Later entries do not change it.
 func (m *Machine) Snapshot() *Snapshot {
-	m.mu.Lock() // not RLock: a view marks the tree as shared
+	m.mu.Lock() // not RLock, because cloning marks the tree as shared
 	defer m.mu.Unlock()
-	return &Snapshot{contents: m.view()}
+	return &Snapshot{contents: m.clone()}
 }
 
-// Replace replaces the state by s. A snapshot of another cluster is refused, and the
-// state unchanged then.
+// Replace replaces the state with s. It rejects a snapshot of another cluster and leaves the state unchanged.
 func (m *Machine) Replace(s *Snapshot) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,12 +141,12 @@ func (m *Machine) Replace(s *Snapshot) error {
 		return fmt.Errorf("cluster ID of the snapshot is %q, want %q: use a snapshot of this cluster",
 			s.clusterID, m.clusterID)
 	}
-	m.contents = s.view()
+	m.contents = s.clone()
 	return nil
 }
 
 // held reports whether l has a live grant. l may be nil.
 func (l *Lease) held() bool { return l != nil && l.Token != 0 }
 
-// is reports whether l has the live grant with this token. l may be nil.
-func (l *Lease) is(token uint64) bool { return l.held() && l.Token == token }
+// hasToken reports whether l has a live grant with this token. l may be nil.
+func (l *Lease) hasToken(token uint64) bool { return l.held() && l.Token == token }

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// What the package may use. Nothing of it knows the time, chance, the machine it
-// runs on, or tables that differ between versions of Go.
+// The packages and the names of package time that the state may use. None of them depends on the clock, randomness, the
+// host, or tables that differ between Go versions.
 var (
 	pureImports = []string{
 		"bufio", "bytes", "cmp", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash", "io", "iter",
@@ -22,7 +22,7 @@ var (
 	pureTime = []string{"Duration", "Millisecond", "Hour"}
 )
 
-func TestSource_HasNoClockNoChanceAndNoOrderOfMaps(t *testing.T) {
+func TestSource_UsesNoClockRandomnessOrMaps(t *testing.T) {
 	names, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestSource_HasNoClockNoChanceAndNoOrderOfMaps(t *testing.T) {
 			}
 		}
 		ast.Inspect(f, func(n ast.Node) bool {
-			if why := impure(n); why != "" {
+			if why := impurityOf(n); why != "" {
 				t.Errorf("%s: %s", fset.Position(n.Pos()), why)
 			}
 			return true
@@ -54,7 +54,7 @@ func TestSource_HasNoClockNoChanceAndNoOrderOfMaps(t *testing.T) {
 	}
 }
 
-func impure(n ast.Node) string {
+func impurityOf(n ast.Node) string {
 	switch n := n.(type) {
 	case *ast.MapType:
 		return "a map, whose order differs between runs"

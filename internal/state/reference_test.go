@@ -14,24 +14,23 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// reference is the state written down a second time, as plainly as it can be,
-// for commands within the limits.
+// reference is a second, deliberately simple implementation of the state, for commands within the limits.
 type reference struct {
-	last   uint64 // token
-	leases map[string]state.Lease
+	lastToken uint64
+	leases    map[string]state.Lease
 }
 
 func newReference() *reference { return &reference{leases: map[string]state.Lease{}} }
 
-// entry returns the outcomes of the commands of one entry.
-func (r *reference) entry(index, term uint64, cmds []state.Command) (all []state.Result) {
+// applyEntry returns the results of the commands of one entry.
+func (r *reference) applyEntry(index, term uint64, cmds []state.Command) (all []state.Result) {
 	for len(all) < len(cmds) {
 		c := cmds[len(all)]
 		all = append(all, r.apply(index, term, c))
 		if c.Kind != state.KindTogether {
 			continue
 		}
-		before := reference{r.last, maps.Clone(r.leases)}
+		before := reference{r.lastToken, maps.Clone(r.leases)}
 		var group []state.Result
 		for _, c := range cmds[len(all):min(len(cmds), len(all)+int(c.Token))] {
 			group = append(group, r.apply(index, term, c))
@@ -46,7 +45,7 @@ func (r *reference) entry(index, term uint64, cmds []state.Command) (all []state
 }
 
 func (r *reference) apply(index, term uint64, c state.Command) state.Result {
-	if broken(c) {
+	if violatesLimits(c) {
 		return state.Result{Code: state.Rejected}
 	}
 	l, there := r.leases[c.Name]
@@ -73,8 +72,8 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 			l.Revision = index
 			return done()
 		}
-		r.last++
-		l = state.Lease{Name: c.Name, Owner: c.Owner, Token: r.last, TTL: c.TTL, Revision: index,
+		r.lastToken++
+		l = state.Lease{Name: c.Name, Owner: c.Owner, Token: r.lastToken, TTL: c.TTL, Revision: index,
 			Data: l.Data, DataToken: l.DataToken}
 		res := done()
 		res.New = true
@@ -118,7 +117,7 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 	case state.KindTogether:
 		return state.Result{Code: state.OK}
 	case state.KindEpoch:
-		r.last = max(r.last, max(1, min(c.Token, 1<<53-1))-1)
+		r.lastToken = max(r.lastToken, max(1, min(c.Token, 1<<53-1))-1)
 		return state.Result{Code: state.OK, Term: term}
 	}
 	return state.Result{}
@@ -145,13 +144,13 @@ func sorted(ls []state.Lease) []state.Lease {
 	return ls
 }
 
-// drawn makes rapid throw the dice of anyStep.
-type drawn struct{ *rapid.T }
+// rapidSource is a randomSource that draws from rapid.
+type rapidSource struct{ *rapid.T }
 
-func (d drawn) IntN(n int) int { return rapid.IntRange(0, n-1).Draw(d.T, "die") }
+func (d rapidSource) IntN(n int) int { return rapid.IntRange(0, n-1).Draw(d.T, "die") }
 
-func TestMachine_DoesWhatTheReferenceDoes(t *testing.T) { // G1, G2, G3, G8
-	rapid.Check(t, doesWhatTheReferenceDoes)
+func TestMachine_MatchesReference(t *testing.T) { // G1, G2, G3, G8
+	rapid.Check(t, checkAgainstReference)
 }
 
 // FuzzMachine lets the fuzzer choose the commands, terms, gaps and snapshots.
@@ -164,19 +163,19 @@ func FuzzMachine(f *testing.F) { // G1, G2, G3, G8
 		}
 		f.Add(seed)
 	}
-	f.Fuzz(rapid.MakeFuzz(doesWhatTheReferenceDoes))
+	f.Fuzz(rapid.MakeFuzz(checkAgainstReference))
 }
 
-func doesWhatTheReferenceDoes(t *rapid.T) {
+func checkAgainstReference(t *rapid.T) {
 	m, ref := state.New("c1"), newReference()
 	index, now, newest := uint64(0), uint64(1), uint64(0)
-	promised := map[uint64]time.Duration{} // the longest ttl that was answered, by token
+	promised := map[uint64]time.Duration{} // the longest TTL that was confirmed, by token
 	t.Repeat(map[string]func(*rapid.T){
 		"apply an entry": func(t *rapid.T) {
 			index += uint64(rapid.IntRange(1, 3).Draw(t, "gap"))
 			var cmds []state.Command
 			for range rapid.IntRange(1, 6).Draw(t, "commands") {
-				cmds = append(cmds, anyStep(drawn{t}, m, now))
+				cmds = append(cmds, randomCommand(rapidSource{t}, m, now))
 			}
 			e := state.Entry{Term: now, Commands: cmds}
 			if rapid.IntRange(0, 9).Draw(t, "late") == 0 {
@@ -188,7 +187,7 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 			}
 			var want []state.Result
 			if e.Term == now {
-				want = ref.entry(index, now, cmds)
+				want = ref.applyEntry(index, now, cmds)
 			}
 			for i, c := range cmds {
 				switch {
@@ -217,7 +216,7 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 		},
 		"change the term": func(*rapid.T) { now++ },
 		"restore a snapshot": func(t *rapid.T) {
-			m = restored(t, snapshotBytes(t, m))
+			m = restoreMachine(t, snapshotBytes(t, m))
 		},
 		"apply garbage": func(t *rapid.T) {
 			if _, err := m.Apply(index+1, now, []byte{1, 1}); err == nil {
@@ -232,7 +231,7 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 				}
 				data += len(l.Data)
 				if recorded, _ := m.Get(l.Name); recorded.TTL < promised[l.Token] {
-					t.Fatalf("G3: a take-over restarts %v of %q, promised were %v", recorded.TTL, l.Name, promised[l.Token])
+					t.Fatalf("G3: a new leader would wait %v for %q, but %v was promised", recorded.TTL, l.Name, promised[l.Token])
 				}
 			}
 			if got, want := m.List(""), ref.list(); !reflect.DeepEqual(got, want) {
@@ -241,28 +240,27 @@ func doesWhatTheReferenceDoes(t *rapid.T) {
 			if names, bytes := m.Size(); names != len(ref.leases) || bytes != data {
 				t.Fatalf("%d names with %d bytes of data, want %d with %d", names, bytes, len(ref.leases), data)
 			}
-			if m.Live() != live || m.NextToken() != ref.last+1 || m.Index() != index || m.ClusterID() != "c1" {
+			if m.Live() != live || m.NextToken() != ref.lastToken+1 || m.Index() != index || m.ClusterID() != "c1" {
 				t.Fatalf("live %d, next token %d, index %d of %q, want %d, %d, %d of c1",
-					m.Live(), m.NextToken(), m.Index(), m.ClusterID(), live, ref.last+1, index)
+					m.Live(), m.NextToken(), m.Index(), m.ClusterID(), live, ref.lastToken+1, index)
 			}
 		},
 	})
 }
 
-// die is a source of choices.
-type die interface{ IntN(n int) int }
+// randomSource is a source of random choices.
+type randomSource interface{ IntN(n int) int }
 
 const badTTL = time.Second + 1
 
-// broken reports whether c breaks the limits in one of the ways of anyStep.
-func broken(c state.Command) bool { return c.Name == " " || c.TTL == badTTL }
+// violatesLimits reports whether c is one of the invalid commands that randomCommand generates.
+func violatesLimits(c state.Command) bool { return c.Name == " " || c.TTL == badTTL }
 
-// anyStep returns a command that mostly fits the present state and is mostly
-// within the limits, so that all outcomes happen.
-func anyStep(d die, m *state.Machine, term uint64) state.Command {
+// randomCommand returns a command that usually fits the current state and the limits, so that all result codes occur.
+func randomCommand(d randomSource, m *state.Machine, term uint64) state.Command {
 	pick := func(list ...string) string { return list[d.IntN(len(list))] }
 	seldom := func() bool { return d.IntN(12) == 11 }
-	aim := func() state.Lease {
+	pickLease := func() state.Lease {
 		l, _ := m.Get(pick("a", "a/b", "a/c", "b", "ö", "job"))
 		if l.Token == 0 || seldom() {
 			l.Name, l.Token = pick("a", "a/b", "b"), uint64(1+d.IntN(30))
@@ -272,7 +270,7 @@ func anyStep(d die, m *state.Machine, term uint64) state.Command {
 		}
 		return l
 	}
-	l := aim()
+	l := pickLease()
 	c := state.Command{Kind: state.Kind(1 + d.IntN(9)), Name: l.Name}
 	ttl := time.Duration(1+d.IntN(20)) * time.Second
 	if d.IntN(150) == 0 {
@@ -289,7 +287,7 @@ func anyStep(d die, m *state.Machine, term uint64) state.Command {
 	case state.KindPut:
 		return put(l, pick("", "1", "22", "333"))
 	case state.KindBreak:
-		c.Token = l.Token * uint64(d.IntN(2)) // or any
+		c.Token = l.Token * uint64(d.IntN(2)) // 0 means any grant
 		return c
 	case state.KindEpoch:
 		return state.Command{Kind: state.KindEpoch, Token: uint64(d.IntN(100))}
@@ -298,7 +296,7 @@ func anyStep(d die, m *state.Machine, term uint64) state.Command {
 	case state.KindExpire:
 		c = expire(l)
 		for range d.IntN(3) {
-			c.Ends = append(c.Ends, expire(aim()).Ends...)
+			c.Ends = append(c.Ends, expire(pickLease()).Ends...)
 		}
 		return c
 	}

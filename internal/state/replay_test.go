@@ -15,14 +15,14 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// logEntry is one entry of a log that a test makes up.
+// logEntry is one entry of a generated log.
 type logEntry struct {
 	Index, Term uint64
 	Data        []byte
 }
 
-// anyLog returns a log of about n commands that fit one another.
-func anyLog(t testing.TB, seed uint64, n int) []logEntry {
+// randomLog returns a log of about n commands, each of which fits the state before it.
+func randomLog(t testing.TB, seed uint64, n int) []logEntry {
 	t.Helper()
 	t.Logf("seed %d", seed)
 	d := rand.New(rand.NewPCG(seed, 1))
@@ -40,8 +40,8 @@ func anyLog(t testing.TB, seed uint64, n int) []logEntry {
 			decided-- // appended too late
 		}
 		for range 1 + d.IntN(100) {
-			cmds = append(cmds, anyStep(d, m, e.Term))
-			// The next command shall fit what this one does.
+			cmds = append(cmds, randomCommand(d, m, e.Term))
+			// Apply it now, so that the next command fits the resulting state.
 			m.ApplyEntry(e.Index, e.Term, state.Entry{Term: decided, Commands: cmds[len(cmds)-1:]})
 		}
 		e.Data = state.EncodeEntry(state.Entry{Term: decided, Commands: cmds})
@@ -60,11 +60,10 @@ func replay(t testing.TB, m *state.Machine, log []logEntry) {
 	}
 }
 
-// One machine applies the whole log. One is restored from the first one's
-// snapshots, the third from its own, both at random points, so that every
-// snapshot and the entries behind it have to come to the whole.
+// One machine applies the whole log. At random points, the second is restored from the first one's snapshots and the
+// third from its own. Every snapshot plus the entries after it must therefore equal the whole log.
 func TestMachines_AgreeOver100000Commands(t *testing.T) { // G1, G2, G8
-	log := anyLog(t, 20, 100_000)
+	log := randomLog(t, 20, 100_000)
 	d := rand.New(rand.NewPCG(20, 2))
 	whole, second, third := state.New("c1"), state.New("c1"), state.New("c1")
 	codes := map[state.Code]int{}
@@ -75,8 +74,8 @@ func TestMachines_AgreeOver100000Commands(t *testing.T) { // G1, G2, G8
 			t.Fatal(err)
 		}
 		switch d.IntN(10) {
-		case 0: // the second one missed the entry and is sent a snapshot
-			second = restored(t, snapshotBytes(t, whole))
+		case 0: // the second machine misses the entry and receives a snapshot
+			second = restoreMachine(t, snapshotBytes(t, whole))
 			restores++
 		default:
 			replay(t, second, []logEntry{e})
@@ -85,9 +84,9 @@ func TestMachines_AgreeOver100000Commands(t *testing.T) { // G1, G2, G8
 		if err != nil {
 			t.Fatal(err)
 		}
-		same(t, "results", got, want)
+		checkEqual(t, "results", got, want)
 		if d.IntN(10) == 0 {
-			third = restored(t, snapshotBytes(t, third))
+			third = restoreMachine(t, snapshotBytes(t, third))
 			restores++
 		}
 		for _, r := range want {
@@ -106,8 +105,8 @@ func TestMachines_AgreeOver100000Commands(t *testing.T) { // G1, G2, G8
 			}
 		}
 	}
-	same(t, "second hash", second.Hash(), whole.Hash())
-	same(t, "third hash", third.Hash(), whole.Hash())
+	checkEqual(t, "second hash", second.Hash(), whole.Hash())
+	checkEqual(t, "third hash", third.Hash(), whole.Hash())
 	for code := state.OK; code <= state.Rejected; code++ {
 		if codes[code] < 50 {
 			t.Errorf("outcome %d happened %d times: the log proves little", code, codes[code])
@@ -144,7 +143,7 @@ func replayInChild(stdin io.Reader, stdout io.Writer) (exit int) {
 }
 
 func TestReplay_SameBytesInThreeProcesses(t *testing.T) { // case 26
-	log := anyLog(t, 26, 10_000)
+	log := randomLog(t, 26, 10_000)
 	var input bytes.Buffer
 	if err := gob.NewEncoder(&input).Encode(log); err != nil {
 		t.Fatal(err)

@@ -14,34 +14,34 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// The parts of a snapshot, written down by hand.
+// These functions build the parts of a snapshot independently of the encoder.
 
-func num(v uint64) []byte  { return binary.AppendUvarint(nil, v) }
-func str(s string) []byte  { return append(num(uint64(len(s))), s...) }
-func head(b []byte) []byte { return append([]byte("RLSTATE\x03"), b...) }
+func num(v uint64) []byte       { return binary.AppendUvarint(nil, v) }
+func str(s string) []byte       { return append(num(uint64(len(s))), s...) }
+func withMagic(b []byte) []byte { return append([]byte("RLSTATE\x03"), b...) }
 
-func sealed(parts ...[]byte) []byte {
+func withChecksum(parts ...[]byte) []byte {
 	b := slices.Concat(parts...)
 	sum := sha256.Sum256(b)
 	return append(b, sum[:]...)
 }
 
 func header(records uint64) []byte {
-	return head(slices.Concat(str("c1"), num(100), num(50), num(records)))
+	return withMagic(slices.Concat(str("c1"), num(100), num(50), num(records)))
 }
 
 func record(name string, flags byte, revision uint64, rest ...[]byte) []byte {
 	return slices.Concat(str(name), []byte{flags}, num(revision), slices.Concat(rest...))
 }
 
-var unwritten = []byte{0, 0} // no order of a put
+var noOrder = []byte{0, 0} // the zero Order
 
 func heldRecord(name string, token uint64) []byte {
-	return record(name, 1, 9, str("owner"), num(token), num(1000), unwritten)
+	return record(name, 1, 9, str("owner"), num(token), num(1000), noOrder)
 }
 
-// refused fails unless m refuses b with a *FormatError and stays as it is.
-func refused(t testing.TB, m *state.Machine, b []byte) *state.FormatError {
+// checkRestoreFails fails the test unless m rejects b with a *FormatError and is unchanged.
+func checkRestoreFails(t testing.TB, m *state.Machine, b []byte) *state.FormatError {
 	t.Helper()
 	before := m.Hash()
 	err := m.Restore(bytes.NewReader(b))
@@ -55,89 +55,89 @@ func refused(t testing.TB, m *state.Machine, b []byte) *state.FormatError {
 	return fe
 }
 
-func TestRestore_EveryCutAndEveryFlippedBitIsRefused(t *testing.T) { // case 25
+func TestRestore_RejectsEveryTruncationAndFlippedBit(t *testing.T) { // case 25
 	b := snapshotBytes(t, goldenMachine(t))
 	m := state.New("")
 	grant(t, m, "job", "a")
 	for n := range b {
-		refused(t, m, b[:n])
+		checkRestoreFails(t, m, b[:n])
 	}
 	for i := range b {
 		for bit := range 8 {
 			damaged := slices.Clone(b)
 			damaged[i] ^= 1 << bit
-			refused(t, m, damaged)
+			checkRestoreFails(t, m, damaged)
 		}
 	}
-	refused(t, m, append(slices.Clone(b), 0))
-	refused(t, m, append(slices.Clone(b), b...))
+	checkRestoreFails(t, m, append(slices.Clone(b), 0))
+	checkRestoreFails(t, m, append(slices.Clone(b), b...))
 	if err := m.Restore(bytes.NewReader(b)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// All of these have a right checksum: the rule itself has to refuse them.
-func TestRestore_RefusesWhatNoStateWrites(t *testing.T) { // case 25, G2, G8
+// All of these have a correct checksum, so the validation itself must reject them.
+func TestRestore_RejectsInvalidContent(t *testing.T) { // case 25, G2, G8
 	held, long := heldRecord("a", 1), strings.Repeat("x", 256)
 	for _, c := range []struct {
 		why string
 		b   []byte
-		at  int64 // -1: not looked at
+		at  int64 // -1 to skip the check
 	}{
-		{"not a raftlease snapshot", sealed([]byte("NOTHING\x01"), nil), 0},
-		{"a newer version", sealed([]byte("RLSTATE\x04"), nil), 7},
-		{"start with an empty data directory", sealed([]byte("RLSTATE\x01"), nil), 7},
+		{"not a raftlease snapshot", withChecksum([]byte("NOTHING\x01"), nil), 0},
+		{"a newer version", withChecksum([]byte("RLSTATE\x04"), nil), 7},
+		{"start with an empty data directory", withChecksum([]byte("RLSTATE\x01"), nil), 7},
 		{"data is truncated", header(0), 14},
 		{"data is truncated", slices.Concat(header(2), held), 29},
-		{"trailing bytes", append(sealed(header(1), held), 'x'), -1},
-		{"checksum mismatch", sealed(header(0), held), 14},
-		{"name has 1099511627776 bytes", sealed(header(1), num(1<<40)), 14},
-		{"name is padded", sealed(header(1), []byte{0x81, 0}), 14},
-		{"name is larger than 64", sealed(header(1), bytes.Repeat([]byte{0xff}, 11)), 14},
-		{"cluster id has 256 bytes", sealed(head(slices.Concat(str(long), num(1), num(1), num(0)))), -1},
-		{"next token is 0", sealed(head(slices.Concat(str("c"), num(1), num(0), num(0)))), 11},
-		{"next token is 9007199254740993", sealed(head(slices.Concat(str("c"), num(1), num(1<<53+1), num(0)))), 11},
-		{"byte order", sealed(header(2), heldRecord("b", 1), heldRecord("a", 2)), -1},
-		{"byte order", sealed(header(2), heldRecord("a", 1), heldRecord("a", 2)), -1},
-		{"duplicate token", sealed(header(3), heldRecord("a", 7), heldRecord("b", 3), heldRecord("c", 7)), -1},
-		{"name is empty", sealed(header(1), heldRecord("", 1)), -1},
-		{"name has 256 bytes", sealed(header(1), heldRecord(long, 1)), -1},
-		{"no control", sealed(header(1), heldRecord("a\n", 1)), -1},
-		{"valid UTF-8", sealed(header(1), heldRecord("\xff", 1)), -1},
-		{"flags is 0", sealed(header(1), record("a", 0, 9)), 14},
-		{"flags is 4, want at most 3", sealed(header(1), record("a", 4, 9)), 16},
-		{"flags is 9, want at most 3", sealed(header(1), record("a", 9, 9, str("o"), num(1), num(1), unwritten)), 16},
-		{"revision is 101", sealed(header(1), record("a", 1, 101, str("o"), num(1), num(1), unwritten)), 14},
-		{"owner is empty", sealed(header(1), record("a", 1, 9, str(""), num(1), num(1), unwritten)), 14},
-		{"owner has 256 bytes", sealed(header(1), record("a", 1, 9, str(long), num(1), num(1), unwritten)), -1},
-		{"token is 0", sealed(header(1), heldRecord("a", 0)), 14},
-		{"token is 50", sealed(header(1), heldRecord("a", 50)), 14},
-		{"ttl is 0 ms", sealed(header(1), record("a", 1, 9, str("o"), num(1), num(0), unwritten)), 14},
-		{"ttl is 315360000001 ms", sealed(header(1), record("a", 1, 9, str("o"), num(1), num(315360000001), unwritten)), 14},
-		{"ttl is 18446744073709551615 ms", sealed(header(1), record("a", 1, 9, str("o"), num(1), num(1<<64-1), unwritten)), 14},
-		{"data is 0 bytes", sealed(header(1), record("a", 2, 9, str(""), num(1))), 14},
-		{"data token is 0", sealed(header(1), record("a", 2, 9, str("x"), num(0))), 14},
-		{"data token is 50", sealed(header(1), record("a", 2, 9, str("x"), num(50))), 14},
-		{"data is 1 bytes of token 5", sealed(header(1), record("a", 3, 9, str("o"), num(4), num(1), unwritten, str("x"), num(5))), 14},
-		{"data has 65537 bytes", sealed(header(1), record("a", 2, 9, str(strings.Repeat("x", 1<<16+1)), num(1))), -1},
-		{"checksum mismatch", sealed(header(1), record("a", 2, 9, str("x"), num(1), []byte{0})), -1},
+		{"trailing bytes", append(withChecksum(header(1), held), 'x'), -1},
+		{"checksum mismatch", withChecksum(header(0), held), 14},
+		{"name has 1099511627776 bytes", withChecksum(header(1), num(1<<40)), 14},
+		{"name is padded", withChecksum(header(1), []byte{0x81, 0}), 14},
+		{"name is larger than 64", withChecksum(header(1), bytes.Repeat([]byte{0xff}, 11)), 14},
+		{"cluster id has 256 bytes", withChecksum(withMagic(slices.Concat(str(long), num(1), num(1), num(0)))), -1},
+		{"next token is 0", withChecksum(withMagic(slices.Concat(str("c"), num(1), num(0), num(0)))), 11},
+		{"next token is 9007199254740993", withChecksum(withMagic(slices.Concat(str("c"), num(1), num(1<<53+1), num(0)))), 11},
+		{"byte order", withChecksum(header(2), heldRecord("b", 1), heldRecord("a", 2)), -1},
+		{"byte order", withChecksum(header(2), heldRecord("a", 1), heldRecord("a", 2)), -1},
+		{"duplicate token", withChecksum(header(3), heldRecord("a", 7), heldRecord("b", 3), heldRecord("c", 7)), -1},
+		{"name is empty", withChecksum(header(1), heldRecord("", 1)), -1},
+		{"name has 256 bytes", withChecksum(header(1), heldRecord(long, 1)), -1},
+		{"no control", withChecksum(header(1), heldRecord("a\n", 1)), -1},
+		{"valid UTF-8", withChecksum(header(1), heldRecord("\xff", 1)), -1},
+		{"flags is 0", withChecksum(header(1), record("a", 0, 9)), 14},
+		{"flags is 4, want at most 3", withChecksum(header(1), record("a", 4, 9)), 16},
+		{"flags is 9, want at most 3", withChecksum(header(1), record("a", 9, 9, str("o"), num(1), num(1), noOrder)), 16},
+		{"revision is 101", withChecksum(header(1), record("a", 1, 101, str("o"), num(1), num(1), noOrder)), 14},
+		{"owner is empty", withChecksum(header(1), record("a", 1, 9, str(""), num(1), num(1), noOrder)), 14},
+		{"owner has 256 bytes", withChecksum(header(1), record("a", 1, 9, str(long), num(1), num(1), noOrder)), -1},
+		{"token is 0", withChecksum(header(1), heldRecord("a", 0)), 14},
+		{"token is 50", withChecksum(header(1), heldRecord("a", 50)), 14},
+		{"ttl is 0 ms", withChecksum(header(1), record("a", 1, 9, str("o"), num(1), num(0), noOrder)), 14},
+		{"ttl is 315360000001 ms", withChecksum(header(1), record("a", 1, 9, str("o"), num(1), num(315360000001), noOrder)), 14},
+		{"ttl is 18446744073709551615 ms", withChecksum(header(1), record("a", 1, 9, str("o"), num(1), num(1<<64-1), noOrder)), 14},
+		{"data is 0 bytes", withChecksum(header(1), record("a", 2, 9, str(""), num(1))), 14},
+		{"data token is 0", withChecksum(header(1), record("a", 2, 9, str("x"), num(0))), 14},
+		{"data token is 50", withChecksum(header(1), record("a", 2, 9, str("x"), num(50))), 14},
+		{"data is 1 bytes of token 5", withChecksum(header(1), record("a", 3, 9, str("o"), num(4), num(1), noOrder, str("x"), num(5))), 14},
+		{"data has 65537 bytes", withChecksum(header(1), record("a", 2, 9, str(strings.Repeat("x", 1<<16+1)), num(1))), -1},
+		{"checksum mismatch", withChecksum(header(1), record("a", 2, 9, str("x"), num(1), []byte{0})), -1},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			fe := refused(t, goldenMachine(t), c.b)
+			fe := checkRestoreFails(t, goldenMachine(t), c.b)
 			if !strings.Contains(fe.Why, c.why) || c.at >= 0 && fe.Offset != c.at || fe.Newer != (c.why == "a newer version") {
 				t.Fatalf("got %#v, want %q at %d", fe, c.why, c.at)
 			}
 		})
 	}
-	good := sealed(header(2), held, record("b", 3, 100, str("o"), num(49), num(1), unwritten, str("x"), num(49)))
-	same(t, "what these are variations of", snapshotBytes(t, restored(t, good)), good)
+	good := withChecksum(header(2), held, record("b", 3, 100, str("o"), num(49), num(1), noOrder, str("x"), num(49)))
+	checkEqual(t, "the valid snapshot", snapshotBytes(t, restoreMachine(t, good)), good)
 }
 
 func TestRestore_GarbageAllocatesLittle(t *testing.T) { // G8
 	for name, b := range map[string][]byte{
-		"records that are not":   sealed(header(1 << 62)),
-		"a long part that stops": sealed(header(1), num(64<<10)),
-		"an enormous part":       sealed(header(1), num(1<<62)),
+		"missing records":        withChecksum(header(1 << 62)),
+		"a long truncated field": withChecksum(header(1), num(64<<10)),
+		"an enormous field":      withChecksum(header(1), num(1<<62)),
 	} {
 		m := state.New("")
 		var before, after runtime.MemStats
@@ -160,22 +160,22 @@ func FuzzRestore(f *testing.F) {
 	f.Add(bytes.Replace(body, []byte("RLSTATE\x03"), []byte("RLSTATE\x04"), 1), true)
 	f.Add(body[:bits.Len(uint(len(body)))*20], true)
 	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
-		if seal { // so that more than the checksum is tried
-			b = sealed(b)
+		if seal { // to get past the checksum
+			b = withChecksum(b)
 		}
 		m := state.New("")
 		if err := m.Restore(bytes.NewReader(b)); err != nil {
-			refused(t, m, b)
+			checkRestoreFails(t, m, b)
 			return
 		}
 		if again := snapshotBytes(t, m); !bytes.Equal(again, b) {
 			t.Fatalf("not canonical: %x is written as %x", b, again)
 		}
 		for _, l := range m.List("") {
-			do(t, m, renew(l, l.TTL))
+			applyOne(t, m, renew(l, l.TTL))
 		}
 		apply(t, m, goldenCommands()...)
-		if restored(t, snapshotBytes(t, m)).Hash() != m.Hash() {
+		if restoreMachine(t, snapshotBytes(t, m)).Hash() != m.Hash() {
 			t.Fatal("a state that was restored does not restore")
 		}
 	})

@@ -26,35 +26,35 @@ const (
 type Snapshot struct {
 	contents
 
-	// Notes stand behind the state when it is written, and are no part of it: what people want
-	// to know of the past. Replicas may have different ones.
+	// Notes is the encoded history (package history). It is written after the state but is not part of it, so it may
+	// differ between replicas.
 	Notes []byte
 }
 
 // Index returns the index of the last entry in the snapshot.
 func (s *Snapshot) Index() uint64 { return s.index }
 
-// Live returns the number of grants.
-func (s *Snapshot) Live() int { return s.live }
+// Live returns the number of live grants.
+func (s *Snapshot) Live() int { return s.liveGrants }
 
-// Size returns how many names have a record, and how many bytes of data they keep.
-func (s *Snapshot) Size() (names, data int) { return s.leases.Len(), s.data }
+// Size returns the number of records and the total size of their data in bytes.
+func (s *Snapshot) Size() (names, data int) { return s.leases.Len(), s.dataBytes }
 
-// Get is Machine.Get at that index.
-func (s *Snapshot) Get(name string) (Lease, bool) { return s.record(name) }
+// Get is like Machine.Get, at the snapshot's index.
+func (s *Snapshot) Get(name string) (Lease, bool) { return s.lookup(name) }
 
-// NextToken is Machine.NextToken at that index.
-func (s *Snapshot) NextToken() uint64 { return s.next }
+// NextToken is like Machine.NextToken, at the snapshot's index.
+func (s *Snapshot) NextToken() uint64 { return s.nextToken }
 
-// Successor returns the state with which the cluster begins that follows that of s, at
-// index of its log. Data stays, and so does the counter of tokens. No grant does: after s
-// was taken another owner may have been granted the name, or the same one anew (G1, G2).
+// Successor returns the initial state, at the given log index, of a cluster that replaces the cluster of s. It keeps
+// the data and the token counter. It drops all grants, because any name may have been granted again since s was taken
+// (G1, G2).
 func (s *Snapshot) Successor(clusterID string, index uint64) *Snapshot {
 	n := &Snapshot{contents: newContents(clusterID)}
-	n.index, n.next = index, s.next
+	n.index, n.nextToken = index, s.nextToken
 	for l := range s.All("") {
 		if len(l.Data) > 0 {
-			n.keep(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
+			n.store(&Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken})
 		}
 	}
 	return n
@@ -64,7 +64,7 @@ func (s *Snapshot) Successor(clusterID string, index uint64) *Snapshot {
 // names.
 func (s *Snapshot) All(prefix string) iter.Seq[Lease] { return s.After(prefix, "") }
 
-// After is All from the first name behind last on.
+// After is like All, but starts at the first name after last.
 func (s *Snapshot) After(prefix, last string) iter.Seq[Lease] {
 	return func(yield func(Lease) bool) {
 		s.leases.AscendGreaterOrEqual(&Lease{Name: max(prefix, last)}, func(l *Lease) bool {
@@ -73,7 +73,7 @@ func (s *Snapshot) After(prefix, last string) iter.Seq[Lease] {
 	}
 }
 
-// Longest returns the longest ttl of all live grants, 0 for none.
+// LongestTTL returns the longest TTL of all live grants, or 0 if there are none.
 func (s *Snapshot) Longest() (ttl time.Duration) {
 	s.leases.Ascend(func(l *Lease) bool {
 		if l.held() {
@@ -84,18 +84,18 @@ func (s *Snapshot) Longest() (ttl time.Duration) {
 	return ttl
 }
 
-// Hash returns a hash of the whole state, which Write writes behind it. Replicas at the same index have the same.
+// Hash returns the hash of the whole state, which Write appends to it. It is equal on replicas at the same index.
 func (s *Snapshot) Hash() (sum [sha256.Size]byte) {
 	h := sha256.New()
-	_ = s.write(h) // which does not fail
+	_ = s.writeState(h) // writing to a hash cannot fail
 	h.Sum(sum[:0])
 	return sum
 }
 
-// Write writes the state to w, and the Notes if there are any. Equal states write equal bytes.
+// Write writes the state to w, followed by the Notes if there are any. Equal states produce equal bytes.
 func (s *Snapshot) Write(w io.Writer) error {
 	h := sha256.New()
-	err := s.write(io.MultiWriter(w, h))
+	err := s.writeState(io.MultiWriter(w, h))
 	if err == nil {
 		_, err = w.Write(h.Sum(nil))
 	}
@@ -113,13 +113,13 @@ func (s *Snapshot) Write(w io.Writer) error {
 	return nil
 }
 
-// write writes everything but the hash.
-func (s *Snapshot) write(w io.Writer) error {
+// writeState writes the state without its hash and the notes.
+func (s *Snapshot) writeState(w io.Writer) error {
 	b := bufio.NewWriterSize(w, 64<<10)
 	part := append([]byte(snapshotMagic), snapshotFormat)
 	part = appendString(part, s.clusterID, maxName)
 	part = binary.AppendUvarint(part, s.index)
-	part = binary.AppendUvarint(part, s.next)
+	part = binary.AppendUvarint(part, s.nextToken)
 	part = binary.AppendUvarint(part, uint64(s.leases.Len()))
 	b.Write(part) // b keeps the first error for Flush
 	s.leases.Ascend(func(l *Lease) bool {

@@ -35,19 +35,19 @@ func TestSnapshot_GoldenBytes(t *testing.T) {
 	if !bytes.Equal(got, want) {
 		t.Fatalf("snapshot changed: got\n%x, want\n%x", got, want)
 	}
-	r := restored(t, want)
-	same(t, "records", r.List(""), m.List(""))
-	same(t, "next token", r.NextToken(), m.NextToken())
-	same(t, "index", r.Index(), m.Index())
-	same(t, "live grants", r.Live(), m.Live())
-	same(t, "cluster id", r.ClusterID(), "cluster-1")
+	r := restoreMachine(t, want)
+	checkEqual(t, "records", r.List(""), m.List(""))
+	checkEqual(t, "next token", r.NextToken(), m.NextToken())
+	checkEqual(t, "index", r.Index(), m.Index())
+	checkEqual(t, "live grants", r.Live(), m.Live())
+	checkEqual(t, "cluster id", r.ClusterID(), "cluster-1")
 	hash := m.Hash()
-	same(t, "hash at the end", want[len(want)-32:], hash[:])
-	same(t, "bytes", snapshotBytes(t, r), want)
+	checkEqual(t, "hash at the end", want[len(want)-32:], hash[:])
+	checkEqual(t, "bytes", snapshotBytes(t, r), want)
 }
 
-func TestSnapshot_OfTheEmptyState(t *testing.T) {
-	m := restored(t, snapshotBytes(t, state.New("")))
+func TestSnapshot_EmptyState(t *testing.T) {
+	m := restoreMachine(t, snapshotBytes(t, state.New("")))
 	if m.NextToken() != 1 || m.Index() != 0 || m.Live() != 0 || len(m.List("")) != 0 {
 		t.Fatalf("got next token %d, index %d, %d live", m.NextToken(), m.Index(), m.Live())
 	}
@@ -91,16 +91,16 @@ func TestSnapshot_LaterAppliesDoNotChangeIt(t *testing.T) {
 	s := m.Snapshot()
 	before := s.Hash()
 	apply(t, m, acquire("a", "x", time.Hour), put(first[0], "x"), breakLease("b"), acquire("d", "x", time.Second))
-	same(t, "hash", s.Hash(), before)
-	same(t, "records", slices.Collect(s.All("")), first)
-	same(t, "index", s.Index(), uint64(3))
+	checkEqual(t, "hash", s.Hash(), before)
+	checkEqual(t, "records", slices.Collect(s.All("")), first)
+	checkEqual(t, "index", s.Index(), uint64(3))
 	for l := range s.All("") {
-		same(t, "first of an iteration that stops", l.Name, "a")
+		checkEqual(t, "first of an iteration that stops", l.Name, "a")
 		break
 	}
 }
 
-func TestRestore_OfAnotherClusterIsRefused(t *testing.T) {
+func TestRestore_RejectsAnotherCluster(t *testing.T) {
 	b := snapshotBytes(t, goldenMachine(t))
 	m := state.New("cluster-2")
 	grant(t, m, "job", "a")
@@ -109,7 +109,7 @@ func TestRestore_OfAnotherClusterIsRefused(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), `"cluster-1"`) || !strings.Contains(err.Error(), `"cluster-2"`) {
 		t.Fatalf("got %v, want an error that names both clusters", err)
 	}
-	same(t, "hash", m.Hash(), before)
+	checkEqual(t, "hash", m.Hash(), before)
 }
 
 func TestClusterID_TooLongPanics(t *testing.T) {
@@ -123,7 +123,7 @@ func TestClusterID_TooLongPanics(t *testing.T) {
 	state.New(long)
 }
 
-// failingWriter takes left bytes and then fails.
+// failingWriter accepts left bytes and then fails.
 type failingWriter struct{ left int }
 
 var errDisk = errors.New("disk is full")
@@ -147,7 +147,7 @@ func TestWrite_ReportsTheWritersError(t *testing.T) {
 	whole := len(snapshotBytes(t, m))
 	for _, left := range []int{0, 1, 100 << 10, whole - 40, whole - 1} {
 		if err := m.Snapshot().Write(&failingWriter{left}); !errors.Is(err, errDisk) {
-			t.Fatalf("room for %d of %d: got %v", left, whole, err)
+			t.Fatalf("space for %d of %d bytes: got %v", left, whole, err)
 		}
 	}
 	if err := m.Snapshot().Write(&failingWriter{whole}); err != nil {
@@ -169,7 +169,7 @@ func TestRestore_ReportsTheReadersError(t *testing.T) {
 	}
 }
 
-// Notes are behind the state, and a state is the same with and without them.
+// Notes follow the state and do not change its hash.
 func TestSnapshot_Notes(t *testing.T) {
 	s := goldenMachine(t).Snapshot()
 	var bare, noted bytes.Buffer
@@ -183,18 +183,18 @@ func TestSnapshot_Notes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, "notes", got.Notes, s.Notes)
-	same(t, "hash", got.Hash(), s.Hash())
+	checkEqual(t, "notes", got.Notes, s.Notes)
+	checkEqual(t, "hash", got.Hash(), s.Hash())
 	for _, cut := range []int{1, 7, 9, 100_000, noted.Len() - bare.Len() - 1} { // case 25
 		if _, err := state.ReadSnapshot(bytes.NewReader(noted.Bytes()[:bare.Len()+cut])); err == nil {
-			t.Errorf("the first %d bytes behind the state were taken for notes", cut)
+			t.Errorf("the first %d bytes after the state were accepted as notes", cut)
 		}
 	}
 	for _, at := range []int{bare.Len(), bare.Len() + 20, noted.Len() - 1} {
 		damaged := bytes.Clone(noted.Bytes())
 		damaged[at] ^= 1
 		if _, err := state.ReadSnapshot(bytes.NewReader(damaged)); err == nil {
-			t.Errorf("byte %d is damaged, and nobody notices", at)
+			t.Errorf("damage in byte %d was not detected", at)
 		}
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-func TestMachine_ACommandCountsOnlyInTheTermThatDecidedIt(t *testing.T) { // rule 13, case 1
+func TestMachine_CommandOfAnotherTermIsStale(t *testing.T) { // rule 13, case 1
 	for _, c := range []struct {
 		name        string
 		decided, at uint64
 		void        bool
 	}{
-		{"in the same term it counts", 7, 7, false},
-		{"of an earlier term it is void", 6, 7, true},
-		{"of a later term it is void", 8, 7, true},
+		{"the same term", 7, 7, false},
+		{"an earlier term is stale", 6, 7, true},
+		{"a later term is stale", 8, 7, true},
 	} {
 		for _, cmd := range []func(state.Lease) state.Command{
 			func(l state.Lease) state.Command { return expire(l) },
@@ -38,7 +38,7 @@ func TestMachine_ACommandCountsOnlyInTheTermThatDecidedIt(t *testing.T) { // rul
 					t.Errorf("state changed: got %v, want %v", changed, !c.void)
 				}
 				if c.void {
-					same(t, "result", r, state.Result{Code: state.Stale})
+					checkEqual(t, "result", r, state.Result{Code: state.Stale})
 				} else if r.Code != state.OK {
 					t.Errorf("got %+v, want OK", r)
 				}
@@ -47,7 +47,7 @@ func TestMachine_ACommandCountsOnlyInTheTermThatDecidedIt(t *testing.T) { // rul
 	}
 }
 
-func TestExpire_NeverEndsWhatWasRefreshedSince(t *testing.T) { // rule 10, G3
+func TestExpire_NeverEndsRenewedGrant(t *testing.T) { // rule 10, G3
 	for _, c := range []struct {
 		name    string
 		refresh func(state.Lease) state.Command
@@ -59,10 +59,10 @@ func TestExpire_NeverEndsWhatWasRefreshedSince(t *testing.T) { // rule 10, G3
 		t.Run(c.name, func(t *testing.T) {
 			m := state.New("c1")
 			l := grant(t, m, "job", "a")
-			refreshed := do(t, m, c.refresh(l)).Lease
-			same(t, "result", do(t, m, expire(l)), state.Result{Code: state.OK})
-			holds(t, m, refreshed)
-			same(t, "with the new revision", do(t, m, expire(refreshed)).Ended, []state.Lease{refreshed})
+			refreshed := applyOne(t, m, c.refresh(l)).Lease
+			checkEqual(t, "result", applyOne(t, m, expire(l)), state.Result{Code: state.OK})
+			checkRecord(t, m, refreshed)
+			checkEqual(t, "with the new revision", applyOne(t, m, expire(refreshed)).Ended, []state.Lease{refreshed})
 		})
 	}
 }
@@ -70,39 +70,38 @@ func TestExpire_NeverEndsWhatWasRefreshedSince(t *testing.T) { // rule 10, G3
 func TestExpire_NeverEndsAnotherGrant(t *testing.T) { // rule 9, case 2
 	m := state.New("c1")
 	old := grant(t, m, "job", "a")
-	do(t, m, release(old))
-	// Within one entry old and new grant have the same revision: the token
-	// alone tells them apart.
+	applyOne(t, m, release(old))
+	// Within one entry, the old and the new grant have the same revision, so only the token distinguishes them.
 	rs := apply(t, m, acquire("job", "a", time.Second), breakLease("job"), acquire("job", "b", time.Second))
 	first, second := rs[0].Lease, rs[2].Lease
-	same(t, "revision", second.Revision, first.Revision)
-	same(t, "expiry of the grants before", do(t, m, expire(old, first)), state.Result{Code: state.OK})
-	holds(t, m, second)
+	checkEqual(t, "revision", second.Revision, first.Revision)
+	checkEqual(t, "expiry of earlier grants", applyOne(t, m, expire(old, first)), state.Result{Code: state.OK})
+	checkRecord(t, m, second)
 }
 
 func TestExpire_DataDoesNotProtectAGrant(t *testing.T) {
 	m := state.New("c1")
 	l := grant(t, m, "job", "a")
-	do(t, m, put(l, "x"))
-	same(t, "ended", len(do(t, m, expire(l)).Ended), 1)
+	applyOne(t, m, put(l, "x"))
+	checkEqual(t, "ended", len(applyOne(t, m, expire(l)).Ended), 1)
 }
 
-func TestExpire_EndsEachOnItsOwnInOrderOfName(t *testing.T) {
+func TestExpire_EndsTargetsIndependentlyInNameOrder(t *testing.T) {
 	m := state.New("c1")
 	a, b, c := grant(t, m, "a", "x"), grant(t, m, "b", "x"), grant(t, m, "c", "x")
 	stale := b
 	stale.Revision++
 	unknown := state.Lease{Name: "nobody", Token: 1, Revision: 1}
-	r := do(t, m, expire(c, stale, unknown, a, a, state.Lease{Name: "\xff"}))
-	same(t, "result", r, state.Result{Code: state.OK, Ended: []state.Lease{a, c}})
-	holds(t, m, b)
-	same(t, "live grants", m.Live(), 1)
-	// A free record is no grant, whatever the numbers say.
-	do(t, m, put(b, "x"))
-	do(t, m, release(b))
+	r := applyOne(t, m, expire(c, stale, unknown, a, a, state.Lease{Name: "\xff"}))
+	checkEqual(t, "result", r, state.Result{Code: state.OK, Ended: []state.Lease{a, c}})
+	checkRecord(t, m, b)
+	checkEqual(t, "live grants", m.Live(), 1)
+	// A free record is not a grant, even if token and revision match.
+	applyOne(t, m, put(b, "x"))
+	applyOne(t, m, release(b))
 	free, _ := m.Get("b")
-	same(t, "of a free record", do(t, m, expire(free)), state.Result{Code: state.OK})
-	holds(t, m, free)
+	checkEqual(t, "of a free record", applyOne(t, m, expire(free)), state.Result{Code: state.OK})
+	checkRecord(t, m, free)
 }
 
 func TestExpire_WaiterInTheSameEntryIsGranted(t *testing.T) {
@@ -110,27 +109,27 @@ func TestExpire_WaiterInTheSameEntryIsGranted(t *testing.T) {
 	l := grant(t, m, "job", "a")
 	rs := apply(t, m, expire(l), acquire("job", "b", time.Second))
 	if !rs[1].New || rs[1].Lease.Token <= l.Token {
-		t.Fatalf("acquire behind the expiry: got %+v, want a new grant", rs[1])
+		t.Fatalf("acquire after the expiry: got %+v, want a new grant", rs[1])
 	}
 }
 
-func TestBreak_OfOneGrantEndsNoOther(t *testing.T) {
+func TestBreak_WithTokenEndsOnlyThatGrant(t *testing.T) {
 	m := state.New("c1")
 	old := grant(t, m, "job", "a")
-	do(t, m, release(old))
+	applyOne(t, m, release(old))
 	l := grant(t, m, "job", "b")
 	hit := breakLease("job")
 	hit.Token = old.Token
-	same(t, "of the grant before", do(t, m, hit), state.Result{Code: state.NotLive, Lease: l})
+	checkEqual(t, "of the previous grant", applyOne(t, m, hit), state.Result{Code: state.NotLive, Lease: l})
 	hit.Token = l.Token
-	same(t, "of the live grant", do(t, m, hit), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
+	checkEqual(t, "of the live grant", applyOne(t, m, hit), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
 }
 
-func TestBreak_FreesWhoeverHolds(t *testing.T) {
+func TestBreak_WithoutTokenEndsAnyGrant(t *testing.T) {
 	m := state.New("c1")
 	l := grant(t, m, "job", "a")
-	same(t, "result", do(t, m, breakLease("job")), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
-	gone(t, m, "job")
-	same(t, "again", do(t, m, breakLease("job")), state.Result{Code: state.NotLive})
-	same(t, "live grants", m.Live(), 0)
+	checkEqual(t, "result", applyOne(t, m, breakLease("job")), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
+	checkNoRecord(t, m, "job")
+	checkEqual(t, "again", applyOne(t, m, breakLease("job")), state.Result{Code: state.NotLive})
+	checkEqual(t, "live grants", m.Live(), 0)
 }

@@ -14,31 +14,30 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// later is how far the log of a cluster begins behind the state that it has from another
-// one: more than that one can have written since. So watchers and clients who remember an
-// index notice that what they know is old.
-const later = 1 << 40
+// indexGap is the distance between the index of a restored state and the first index of the new cluster. It exceeds
+// anything that the old cluster can have written since, so watchers and clients that remember an index notice that it
+// is outdated.
+const indexGap = 1 << 40
 
-// Begin makes disk that of a server which begins a new cluster with the state of b, when
-// its node starts. wait is for how long after that a grant of the last one may still be
-// believed. Everything else on the disk is gone; an error leaves it as it was.
+// StartCluster resets disk so that its node starts a new cluster with the state of b. wait is how long after that start
+// a holder may still rely on a grant of the old cluster. All other content of the disk is discarded. After an error,
+// the disk is unchanged.
 func (b Backup) Begin(disk *raftstore.Store, wait time.Duration) error {
-	index := b.State.Index() + later
+	index := b.State.Index() + indexGap
 	id := membership.Successor(b.Past, index, wait)
 	return disk.Reset(id, replica.Voters(id.Disk), index, func(w io.Writer) error {
 		return b.State.Successor(id.Cluster, index).Write(w)
 	})
 }
 
-// Empty reports whether nothing but an identity is on the disk.
+// IsEmpty reports whether disk holds only an identity, and no cluster or raft state.
 func Empty(disk *raftstore.Store) bool {
 	has, err := disk.HasState()
 	return err == nil && !has && disk.Identity().Cluster == ""
 }
 
-// Of returns the state of a disk whose node is stopped, with all entries of its log. The
-// last of them may never have been committed: then somebody was told that what they do is
-// perhaps done (G6), and it is done.
+// FromStore returns the state of a stopped node, with all entries of its log applied. The last entries may never have
+// been committed. Applying them is safe, because their callers were told at most that the outcome is unknown (G6).
 func Of(disk *raftstore.Store) (b Backup, err error) {
 	id := disk.Identity()
 	b = Backup{Node: id.Node, Past: membership.PastOf(id)}
@@ -51,7 +50,7 @@ func Of(disk *raftstore.Store) (b Backup, err error) {
 		return b, err
 	}
 	next := uint64(1)
-	for _, s := range snapshots { // one at most
+	for _, s := range snapshots { // at most one
 		_, r, err := disk.Snapshots.Open(s.ID)
 		if err != nil {
 			return b, err

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// manyNames returns a log that grants, changes and ends leases of many names.
-func manyNames(entries int) []logEntry {
+// logWithManyNames returns a log that grants, changes and ends leases of many names.
+func logWithManyNames(entries int) []logEntry {
 	d := rand.New(rand.NewPCG(5, 1))
 	m := state.New("c1")
 	var log []logEntry
@@ -39,8 +39,8 @@ func manyNames(entries int) []logEntry {
 
 // Snapshots and reads are taken while entries are applied. Each snapshot must be
 // the state at exactly its index.
-func TestMachine_ReadersAndSnapshotsBesideOneWriter(t *testing.T) {
-	log := manyNames(250)
+func TestMachine_ConcurrentReadersAndSnapshots(t *testing.T) {
+	log := logWithManyNames(250)
 	m := state.New("c1")
 	replay(t, m, log[:50])
 	stop := make(chan struct{})
@@ -124,17 +124,17 @@ func TestList_ByPrefixInByteOrder(t *testing.T) {
 		for _, l := range m.List(prefix) {
 			got = append(got, l.Name)
 		}
-		same(t, "List of "+prefix, strings.Join(got, " "), want)
+		checkEqual(t, "List of "+prefix, strings.Join(got, " "), want)
 	}
 }
 
-func TestSnapshot_AfterGoesOnBehindAName(t *testing.T) {
+func TestSnapshot_AfterResumesAfterName(t *testing.T) {
 	m := state.New("c1")
 	for _, name := range []string{"a", "b", "b/1", "b/2", "b/3", "c"} {
 		grant(t, m, name, "x")
 	}
-	do(t, m, put(state.Lease{Name: "b/2", Token: 4}, "data"))
-	do(t, m, breakLease("b/2")) // the record stays, for its data
+	applyOne(t, m, put(state.Lease{Name: "b/2", Token: 4}, "data"))
+	applyOne(t, m, breakLease("b/2")) // the record stays because it has data
 	for _, c := range []struct{ prefix, last, want string }{
 		{"", "", "a b b/1 b/2 b/3 c"}, {"", "b/1", "b/2 b/3 c"}, {"b/", "", "b/1 b/2 b/3"}, {"b/", "b/1", "b/2 b/3"},
 		{"b/", "b/1x", "b/2 b/3"}, {"b/", "b/3", ""}, {"b/", "a", "b/1 b/2 b/3"}, {"b/", "c", ""}, {"", "c", ""},
@@ -143,6 +143,6 @@ func TestSnapshot_AfterGoesOnBehindAName(t *testing.T) {
 		for l := range m.Snapshot().After(c.prefix, c.last) {
 			got = append(got, l.Name)
 		}
-		same(t, c.prefix+" after "+c.last, strings.Join(got, " "), c.want)
+		checkEqual(t, c.prefix+" after "+c.last, strings.Join(got, " "), c.want)
 	}
 }

@@ -13,16 +13,16 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// hanging makes writes to disk wait until the channel is closed.
-func hanging(disk *memory) chan struct{} {
+// blockWrites makes writes to disk wait until the returned channel is closed.
+func blockWrites(disk *memoryDisk) chan struct{} {
 	gate := make(chan struct{})
-	disk.before = func(string) error { <-gate; return nil }
+	disk.beforeWrite = func(string) error { <-gate; return nil }
 	return gate
 }
 
-// Case 28: a write that hangs is given up after the limit, whatever it writes; later
-// ones are not even tried, and the node is told once.
-func TestStore_HungWriteIsTheLast(t *testing.T) {
+// Case 28: any kind of write that hangs fails after the timeout. Later writes are not attempted, and OnFailure is
+// called once.
+func TestStore_HungWriteStopsAllWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		write func(*Store) error
 		want  error // raft panics if a term is not stored
@@ -39,23 +39,23 @@ func TestStore_HungWriteIsTheLast(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk, told := &memory{}, make(chan error, 9)
-				s := mustOpen(t, disk, Options{WriteLimit: time.Second, Failed: func(err error) { told <- err }})
+				disk, failures := &memoryDisk{}, make(chan error, 9)
+				s := mustOpen(t, disk, Options{WriteLimit: time.Second, Failed: func(err error) { failures <- err }})
 				must(t, s.Logs.StoreLog(entry(1)))
 				before := slices.Clone(disk.wrote)
-				gate, begin := hanging(disk), time.Now()
+				gate, begin := blockWrites(disk), time.Now()
 				if err := c.write(s); !errors.Is(err, c.want) || time.Since(begin) != time.Second {
 					t.Errorf("got %v after %v, want %v after 1s", err, time.Since(begin), c.want)
 				}
-				close(gate) // it works again, and is not trusted
+				close(gate) // the disk recovers, but the store no longer trusts it
 				for range 3 {
 					if err := s.Logs.StoreLog(entry(2)); !errors.Is(err, ErrDisk) {
 						t.Errorf("later append: got %v, want %v", err, ErrDisk)
 					}
 				}
 				synctest.Wait()
-				if len(told) != 1 || !errors.Is(<-told, ErrDisk) || len(disk.wrote) > len(before)+1 {
-					t.Errorf("told %d times and wrote %q, want once and one write", len(told)+1, disk.wrote[len(before):])
+				if len(failures) != 1 || !errors.Is(<-failures, ErrDisk) || len(disk.wrote) > len(before)+1 {
+					t.Errorf("called back %d times and wrote %q, want once and one write", len(failures)+1, disk.wrote[len(before):])
 				}
 				mustClose(t, s)
 			})
@@ -63,66 +63,65 @@ func TestStore_HungWriteIsTheLast(t *testing.T) {
 	}
 }
 
-func TestStore_FailedWriteIsTheLast(t *testing.T) {
+func TestStore_FailedWriteStopsAllWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk, told := &memory{}, make(chan error, 9)
-		s := mustOpen(t, disk, Options{Failed: func(err error) { told <- err }})
-		disk.before = func(string) error { return errIO }
+		disk, failures := &memoryDisk{}, make(chan error, 9)
+		s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
+		disk.beforeWrite = func(string) error { return errIO }
 		if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) || !errors.Is(err, errIO) {
 			t.Errorf("got %v, want %v with %v", err, ErrDisk, errIO)
 		}
-		disk.before = nil
+		disk.beforeWrite = nil
 		if err := errors.Join(s.Logs.StoreLog(entry(1)), s.Logs.DeleteRange(1, 1)); !errors.Is(err, ErrDisk) {
 			t.Errorf("later write: got %v, want %v", err, ErrDisk)
 		}
 		synctest.Wait()
-		span(t, s.Logs, 0, 0)
-		if len(told) != 1 {
-			t.Errorf("told %d times, want once", len(told))
+		checkLogRange(t, s.Logs, 0, 0)
+		if len(failures) != 1 {
+			t.Errorf("called back %d times, want once", len(failures))
 		}
 		mustClose(t, s)
 	})
 }
 
-// A process that was stopped for a minute, with a write under way, finds that one
-// tick has come: that is all that a ticker keeps. The disk answers then, and was
-// not late.
-func TestCount_APauseIsOneTick(t *testing.T) {
+// A process that was paused for a minute during a write sees only one tick, because a ticker keeps no more. The write
+// then completes and must not count as late.
+func TestWaitTicks_PauseCountsAsOneTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tick, done := make(chan time.Time), make(chan error)
 		go func() {
-			for range ticks - 2 {
+			for range ticksPerTimeout - 2 {
 				time.Sleep(100 * time.Millisecond)
 				tick <- time.Now()
 			}
-			time.Sleep(time.Minute) // the process is stopped
+			time.Sleep(time.Minute) // the process is paused
 			tick <- time.Now()
 			done <- nil
 		}()
-		if err := count(done, tick); err != nil {
+		if err := waitTicks(done, tick); err != nil {
 			t.Errorf("got %v, want nil", err)
 		}
 	})
 }
 
-// A leader whose disk is slow has to know it.
+// A leader must learn that its disk is slow.
 func TestStore_SlowWritesAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		takes []time.Duration
 		want  int
 	}{
-		"two in a row": {[]time.Duration{600, 1300}, 1},
-		"now and then": {[]time.Duration{600, 10, 1300, 10}, 0},
-		"for long":     {[]time.Duration{600, 600, 600, 600}, 2},
-		"then fast":    {[]time.Duration{600, 600, 1}, 1},
+		"two in a row":    {[]time.Duration{600, 1300}, 1},
+		"not consecutive": {[]time.Duration{600, 10, 1300, 10}, 0},
+		"four in a row":   {[]time.Duration{600, 600, 600, 600}, 2},
+		"then fast":       {[]time.Duration{600, 600, 1}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk, slow := &memory{}, 0
+				disk, slow := &memoryDisk{}, 0
 				s := mustOpen(t, disk, Options{Slow: func() { slow++ }})
 				for i, d := range c.takes {
-					disk.before = func(key string) error {
-						if key != raftKey {
+					disk.beforeWrite = func(key string) error {
+						if key != voteKey {
 							time.Sleep(d * time.Millisecond)
 						}
 						return nil
@@ -132,20 +131,19 @@ func TestStore_SlowWritesAreReported(t *testing.T) {
 				synctest.Wait()
 				mustClose(t, s)
 				if slow != c.want {
-					t.Errorf("told %d times, want %d", slow, c.want)
+					t.Errorf("called back %d times, want %d", slow, c.want)
 				}
 			})
 		})
 	}
 }
 
-// A disk with a flush of 1.3 s answers each write within the limit of 4 s, also when
-// several come at once.
-func TestStore_WaitingForOtherWritesIsNoHang(t *testing.T) {
+// A disk with a flush time of 1.3 s completes each write within the timeout of 4 s, even if several are queued.
+func TestStore_TimeoutExcludesQueueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk, told := &memory{}, make(chan error, 1)
-		s := mustOpen(t, disk, Options{Failed: func(err error) { told <- err }})
-		disk.before = func(string) error { time.Sleep(1300 * time.Millisecond); return nil }
+		disk, failures := &memoryDisk{}, make(chan error, 1)
+		s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
+		disk.beforeWrite = func(string) error { time.Sleep(1300 * time.Millisecond); return nil }
 		var wg sync.WaitGroup
 		for range 5 {
 			wg.Go(func() { takeSnapshot(t, s, 1, "state") })
@@ -154,30 +152,29 @@ func TestStore_WaitingForOtherWritesIsNoHang(t *testing.T) {
 		must(t, s.Logs.StoreLog(entry(1)))
 		wg.Wait()
 		mustClose(t, s)
-		if len(told) > 0 {
-			t.Errorf("told %v, want nothing", <-told)
+		if len(failures) > 0 {
+			t.Errorf("OnFailure got %v, want nothing", <-failures)
 		}
 	})
 }
 
-// A write that hangs and wakes up after Close must not meet the next one to have the
-// disk.
+// A hung write that resumes after Close must not affect the disk's next user.
 func TestStore_CloseWaitsForEveryWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &hung{memory: &memory{}, open: awake(), close: awake()}
+		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: closedChan(), close: closedChan()}
 		s := mustOpen(t, disk, Options{WriteLimit: time.Second})
-		gate := hanging(disk.memory)
-		sink := create(t, s, 1)
+		gate := blockWrites(disk.memoryDisk)
+		sink := createSink(t, s, 1)
 		if err := sink.Close(); !errors.Is(err, ErrDisk) {
 			t.Errorf("snapshot: got %v, want %v", err, ErrDisk)
 		}
 		if err := s.Close(); !errors.Is(err, ErrDisk) || disk.closed > 0 {
-			t.Errorf("close: got %v and %d closed, want %v and the disk still taken", err, disk.closed, ErrDisk)
+			t.Errorf("close: got %v and %d closed, want %v and the disk still locked", err, disk.closed, ErrDisk)
 		}
 		close(gate)
 		synctest.Wait()
 		if disk.closed != 1 {
-			t.Errorf("when it woke: closed %d times, want once", disk.closed)
+			t.Errorf("after the disk recovered: closed %d times, want once", disk.closed)
 		}
 		wrote := len(disk.wrote)
 		if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) || len(disk.wrote) > wrote {

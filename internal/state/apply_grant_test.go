@@ -12,23 +12,23 @@ func TestAcquire_FreeNameGetsTheNextToken(t *testing.T) { // G2
 	if got := m.NextToken(); got != 1 {
 		t.Fatalf("next token of a new state: got %d, want 1", got)
 	}
-	r := do(t, m, acquire("job", "a", 10*time.Second))
+	r := applyOne(t, m, acquire("job", "a", 10*time.Second))
 	want := state.Lease{Name: "job", Owner: "a", Token: 1, TTL: 10 * time.Second, Revision: 1}
-	same(t, "result", r, state.Result{Code: state.OK, Lease: want, New: true})
-	holds(t, m, want)
+	checkEqual(t, "result", r, state.Result{Code: state.OK, Lease: want, New: true})
+	checkRecord(t, m, want)
 	if l := grant(t, m, "other", "a"); l.Token != 2 {
 		t.Fatalf("token of the second grant: got %d, want 2: the counter is for all names", l.Token)
 	}
-	same(t, "live grants", m.Live(), 2)
+	checkEqual(t, "live grants", m.Live(), 2)
 }
 
 func TestAcquire_HeldByAnotherIsHeldWithoutEffect(t *testing.T) { // G1
 	m := state.New("c1")
 	l := grant(t, m, "job", "a")
-	r := do(t, m, acquire("job", "b", time.Minute))
-	same(t, "result", r, state.Result{Code: state.Held, Lease: l})
-	holds(t, m, l)
-	same(t, "next token", m.NextToken(), l.Token+1)
+	r := applyOne(t, m, acquire("job", "b", time.Minute))
+	checkEqual(t, "result", r, state.Result{Code: state.Held, Lease: l})
+	checkRecord(t, m, l)
+	checkEqual(t, "next token", m.NextToken(), l.Token+1)
 }
 
 func TestAcquire_TwoInOneEntryMakeOneGrant(t *testing.T) { // G1
@@ -49,13 +49,13 @@ func TestAcquire_SameOwnerKeepsTokenAndLongerTTL(t *testing.T) { // G3
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := state.New("c1")
-			l := do(t, m, acquire("job", "a", c.old)).Lease
-			r := do(t, m, acquire("job", "a", c.ttl))
+			l := applyOne(t, m, acquire("job", "a", c.old)).Lease
+			r := applyOne(t, m, acquire("job", "a", c.ttl))
 			l.TTL, l.Revision = c.wants, 2
-			same(t, "acquire", r, state.Result{Code: state.OK, Lease: l})
-			holds(t, m, l)
-			same(t, "next token", m.NextToken(), uint64(2))
-			same(t, "live grants", m.Live(), 1)
+			checkEqual(t, "acquire", r, state.Result{Code: state.OK, Lease: l})
+			checkRecord(t, m, l)
+			checkEqual(t, "next token", m.NextToken(), uint64(2))
+			checkEqual(t, "live grants", m.Live(), 1)
 		})
 	}
 }
@@ -64,10 +64,10 @@ func TestRenew_GrowsTTLAndRevision(t *testing.T) { // G3
 	m := state.New("c1")
 	l := grant(t, m, "job", "a")
 	l.TTL, l.Revision = time.Minute, 2
-	same(t, "longer", do(t, m, renew(l, time.Minute)), state.Result{Code: state.OK, Lease: l})
+	checkEqual(t, "longer", applyOne(t, m, renew(l, time.Minute)), state.Result{Code: state.OK, Lease: l})
 	l.Revision = 3
-	same(t, "shorter", do(t, m, renew(l, time.Second)), state.Result{Code: state.OK, Lease: l})
-	holds(t, m, l)
+	checkEqual(t, "shorter", applyOne(t, m, renew(l, time.Second)), state.Result{Code: state.OK, Lease: l})
+	checkRecord(t, m, l)
 }
 
 func TestRenewReleasePut_NeedExactlyTheLiveGrant(t *testing.T) { // G1, G7
@@ -93,9 +93,9 @@ func TestRenewReleasePut_NeedExactlyTheLiveGrant(t *testing.T) { // G1, G7
 		{"break of a free name", breakLease("free"), state.Lease{}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			same(t, "result", do(t, m, c.cmd), state.Result{Code: state.NotLive, Lease: c.live})
-			holds(t, m, l)
-			same(t, "records", len(m.List("")), 1)
+			checkEqual(t, "result", applyOne(t, m, c.cmd), state.Result{Code: state.NotLive, Lease: c.live})
+			checkRecord(t, m, l)
+			checkEqual(t, "records", len(m.List("")), 1)
 		})
 	}
 }
@@ -103,14 +103,14 @@ func TestRenewReleasePut_NeedExactlyTheLiveGrant(t *testing.T) { // G1, G7
 func TestRelease_FreesExactlyThatGrant(t *testing.T) {
 	m := state.New("c1")
 	l, other := grant(t, m, "job", "a"), grant(t, m, "other", "a")
-	same(t, "result", do(t, m, release(l)), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
-	gone(t, m, "job")
-	holds(t, m, other)
-	same(t, "live grants", m.Live(), 1)
-	same(t, "again", do(t, m, release(l)), state.Result{Code: state.NotLive})
+	checkEqual(t, "result", applyOne(t, m, release(l)), state.Result{Code: state.OK, Lease: l, Ended: []state.Lease{l}})
+	checkNoRecord(t, m, "job")
+	checkRecord(t, m, other)
+	checkEqual(t, "live grants", m.Live(), 1)
+	checkEqual(t, "again", applyOne(t, m, release(l)), state.Result{Code: state.NotLive})
 }
 
-func TestTokens_RiseOverReleaseExpireAndBreak(t *testing.T) { // G2, case 11
+func TestTokens_IncreaseAcrossReleaseExpireAndBreak(t *testing.T) { // G2, case 11
 	m := state.New("c1")
 	last := uint64(0)
 	for i, end := range []func(state.Lease) state.Command{
@@ -118,14 +118,14 @@ func TestTokens_RiseOverReleaseExpireAndBreak(t *testing.T) { // G2, case 11
 		func(l state.Lease) state.Command { return expire(l) },
 		func(l state.Lease) state.Command { return breakLease(l.Name) },
 	} {
-		r := do(t, m, acquire("job", "a", time.Second))
+		r := applyOne(t, m, acquire("job", "a", time.Second))
 		if !r.New || r.Lease.Token <= last {
 			t.Fatalf("grant %d: got %+v, want a token above %d", i, r, last)
 		}
 		last = r.Lease.Token
-		same(t, "ended", do(t, m, end(r.Lease)).Ended, []state.Lease{r.Lease})
-		gone(t, m, "job")
-		m = restored(t, snapshotBytes(t, m))
+		checkEqual(t, "ended", applyOne(t, m, end(r.Lease)).Ended, []state.Lease{r.Lease})
+		checkNoRecord(t, m, "job")
+		m = restoreMachine(t, snapshotBytes(t, m))
 	}
 }
 
@@ -139,40 +139,39 @@ func TestAcquire_RejectedWhenTokensAreUsedUp(t *testing.T) { // G2
 	if last.Token != 1<<53-1 {
 		t.Fatalf("last token: got %d, want 2^53-1", last.Token)
 	}
-	same(t, "renew with the last token", do(t, m, renew(last, time.Second)).Code, state.OK)
+	checkEqual(t, "renew with the last token", applyOne(t, m, renew(last, time.Second)).Code, state.OK)
 	for range 2 {
-		r := do(t, m, acquire("more", "a", time.Second))
+		r := applyOne(t, m, acquire("more", "a", time.Second))
 		if r.Code != state.Rejected || r.Faults == nil {
 			t.Fatalf("acquire without tokens: got %+v, want Rejected", r)
 		}
 	}
-	gone(t, m, "more")
-	same(t, "acquire of the owner", do(t, m, acquire("job", "a", time.Second)).Code, state.OK)
-	same(t, "acquire of another", do(t, m, acquire("job", "b", time.Second)).Code, state.Held)
-	same(t, "renew", do(t, m, renew(l, time.Second)).Code, state.OK)
-	same(t, "next token", m.NextToken(), uint64(1<<53))
-	m = restored(t, snapshotBytes(t, m))
-	same(t, "next token after restore", m.NextToken(), uint64(1<<53))
+	checkNoRecord(t, m, "more")
+	checkEqual(t, "acquire of the owner", applyOne(t, m, acquire("job", "a", time.Second)).Code, state.OK)
+	checkEqual(t, "acquire of another", applyOne(t, m, acquire("job", "b", time.Second)).Code, state.Held)
+	checkEqual(t, "renew", applyOne(t, m, renew(l, time.Second)).Code, state.OK)
+	checkEqual(t, "next token", m.NextToken(), uint64(1<<53))
+	m = restoreMachine(t, snapshotBytes(t, m))
+	checkEqual(t, "next token after restore", m.NextToken(), uint64(1<<53))
 }
 
-func TestEpoch_AnswersTheTermOfTheEntry(t *testing.T) {
+func TestEpoch_ReturnsTheTermOfTheEntry(t *testing.T) {
 	m := state.New("c1")
 	rs, err := m.Apply(5, 42, encode(state.Command{Kind: state.KindEpoch}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, "results", rs, []state.Result{{Code: state.OK, Term: 42}})
-	same(t, "index", m.Index(), uint64(5))
+	checkEqual(t, "results", rs, []state.Result{{Code: state.OK, Term: 42}})
+	checkEqual(t, "index", m.Index(), uint64(5))
 }
 
-// G2: a cluster that follows one which was lost begins above its tokens, and no later
-// leader goes back.
+// G2: a cluster that replaces a lost one starts above its tokens, and no later leader lowers the counter.
 func TestEpoch_RaisesTheNextToken(t *testing.T) {
 	m := state.New("c1")
 	for _, c := range []struct{ token, next uint64 }{{0, 1}, {1000, 1000}, {5, 1000}, {1 << 60, 1<<53 - 1}} {
 		if _, err := m.Apply(m.Index()+1, 1, encode(state.Command{Kind: state.KindEpoch, Token: c.token})); err != nil {
 			t.Fatal(err)
 		}
-		same(t, "next token", m.NextToken(), c.next)
+		checkEqual(t, "next token", m.NextToken(), c.next)
 	}
 }

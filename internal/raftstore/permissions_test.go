@@ -27,13 +27,13 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	state := filepath.Join(snapshotDir, s.snaps.newest().ID)
 	must(t, s.Close(), os.Chmod(dir, 0o777), os.Chmod(filepath.Join(dir, state), 0o666))
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
-	expect("open to all", map[string]fs.FileMode{"": 0o700, state: 0o600})
+	expect("world-writable", map[string]fs.FileMode{"": 0o700, state: 0o600})
 
 	must(t, os.Chmod(dir, 0o777|fs.ModeSticky))
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
 	expect("shared on purpose", map[string]fs.FileMode{"": 0o777})
 
-	// Whoever names a directory that has something else in it finds that as it was.
+	// A directory that also has other content keeps its mode, and so does that content.
 	must(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o600))
 	for _, name := range []string{"", dbFile, snapshotDir, "other"} {
 		must(t, os.Chmod(filepath.Join(dir, name), 0o755))
@@ -44,7 +44,7 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	for mode, want := range map[fs.FileMode]bool{0o755: false, 0o777: true, 0o777 | fs.ModeSticky: false} {
 		must(t, os.Chmod(dir, mode))
 		if got := OpenToAll(dir); got != want {
-			t.Errorf("mode %v: open to all is %v, want %v", mode, got, want)
+			t.Errorf("mode %v: world-writable is %v, want %v", mode, got, want)
 		}
 	}
 }

@@ -46,9 +46,9 @@ func (d Directory) RestoreTarget() (Directory, error) {
 	return d, nil
 }
 
-// danglingLink returns an error if path is a symbolic link to nothing. A node does not create the
-// target: it may be on a volume that is not mounted, and the node would start without its state.
-func danglingLink(path string) error {
+// checkLinkTarget returns an error if path is a dangling symbolic link. A node does not create the target: it may be on
+// a volume that is not mounted, and the node would start without its state.
+func checkLinkTarget(path string) error {
 	target, err := os.Readlink(path)
 	if err != nil {
 		return nil

@@ -13,25 +13,25 @@ func TestTogether_AllAreGrantedOrNone(t *testing.T) { // G1, G2
 	rs := apply(t, m, together(3), acquire("a", "me", time.Second), acquire("b", "me", time.Second), acquire("c", "me", time.Second),
 		acquire("behind", "me", time.Second))
 	for _, r := range rs[1:4] {
-		same(t, "outcome beside a held name", r, state.Result{Code: state.Held, Lease: theirs})
+		checkEqual(t, "outcome beside a held name", r, state.Result{Code: state.Held, Lease: theirs})
 	}
-	gone(t, m, "a")
-	gone(t, m, "c")
-	holds(t, m, theirs)
-	same(t, "token of the command behind them", rs[4].Lease.Token, theirs.Token+1) // none was used up
-	same(t, "live grants", m.Live(), 2)
+	checkNoRecord(t, m, "a")
+	checkNoRecord(t, m, "c")
+	checkRecord(t, m, theirs)
+	checkEqual(t, "token of the command after the group", rs[4].Lease.Token, theirs.Token+1) // no token was consumed
+	checkEqual(t, "live grants", m.Live(), 2)
 
-	do(t, m, release(theirs))
+	applyOne(t, m, release(theirs))
 	rs = apply(t, m, together(3), acquire("a", "me", time.Second), acquire("b", "me", time.Second), acquire("c", "me", time.Second))
 	for i, r := range rs[1:] {
 		if r.Code != state.OK || !r.New || r.Lease.Token != theirs.Token+2+uint64(i) {
 			t.Errorf("acquire %d of free names: got %+v, want a grant with the next token", i, r)
 		}
-		holds(t, m, r.Lease)
+		checkRecord(t, m, r.Lease)
 	}
 }
 
-func TestTogether_WhatTheOwnerHasIsKept(t *testing.T) { // G6
+func TestTogether_KeepsOwnersExistingGrants(t *testing.T) { // G6
 	m := state.New("c1")
 	mine := grant(t, m, "a", "me")
 	rs := apply(t, m, together(2), acquire("a", "me", time.Minute), acquire("b", "me", time.Minute))
@@ -40,15 +40,15 @@ func TestTogether_WhatTheOwnerHasIsKept(t *testing.T) { // G6
 	}
 	again := apply(t, m, together(2), acquire("a", "me", time.Minute), acquire("b", "me", time.Minute))
 	for i := 1; i < 3; i++ {
-		same(t, "token after a repetition", again[i].Lease.Token, rs[i].Lease.Token)
+		checkEqual(t, "token after a repetition", again[i].Lease.Token, rs[i].Lease.Token)
 	}
 	theirs := grant(t, m, "c", "other")
 	apply(t, m, together(2), acquire("a", "me", time.Hour), acquire("c", "me", time.Hour))
-	holds(t, m, again[1].Lease) // refused together, it was not extended either
-	holds(t, m, theirs)
+	checkRecord(t, m, again[1].Lease) // the group failed, so the grant was not extended
+	checkRecord(t, m, theirs)
 }
 
-func TestTogether_OfAnotherTermOrWithLessBehindIt(t *testing.T) {
+func TestTogether_StaleTermOrShortGroup(t *testing.T) {
 	m := state.New("c1")
 	rs, err := m.Apply(1, term+1, encode(together(1), acquire("a", "me", time.Second)))
 	if err != nil || rs[0].Code != state.Stale || rs[1].Code != state.Stale {
@@ -58,5 +58,5 @@ func TestTogether_OfAnotherTermOrWithLessBehindIt(t *testing.T) {
 	if rs[1].Code != state.Rejected || rs[2].Code != state.Rejected {
 		t.Fatalf("got %+v, want both rejected: G8", rs)
 	}
-	gone(t, m, "a")
+	checkNoRecord(t, m, "a")
 }

@@ -5,5 +5,5 @@ package raftstore
 // keepPrivate does nothing on a system without Unix file modes.
 func keepPrivate(string) error { return nil }
 
-// OpenToAll is false there.
+// IsWorldWritable returns false on a system without Unix file modes.
 func OpenToAll(string) bool { return false }

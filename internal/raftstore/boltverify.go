@@ -1,0 +1,227 @@
+package raftstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"math"
+	"slices"
+)
+
+// boltFileVerifier reads and validates a bbolt file page by page. bbolt itself checks only the start of a file. On
+// damage further in, it returns wrong data, or panics or faults, sometimes on its own goroutines where the caller
+// cannot recover (in freepages). bbolt therefore gets a file only after all its pages have been verified. The layout is
+// that of bbolt's file version 2 (its package internal/common).
+type boltFileVerifier struct {
+	file      io.ReaderAt
+	pageSize  uint64
+	pageCount uint64          // the first page that was never used
+	seen      map[uint64]bool // pages that are already referenced
+	lastKey   []byte          // the key read last, for checking the order
+	leafFlags uint32          // expected flags of leaf elements: 1 for buckets, 0 for records
+	visitLeaf func(key, value []byte) error
+}
+
+const (
+	pageHeaderSize    = 16 // bytes: page ID 8, kind 2, count 2, overflow pages 4
+	bucketHeaderSize  = 16 // bytes: root page 8, sequence 8
+	elementHeaderSize = 16 // leaf: flags 4, position 4, key size 4, value size 4; branch: position 4, key size 4, page 8
+
+	kindBranch, kindLeaf, kindMeta, kindFreelist = 1, 2, 4, 16
+
+	noFreelist = math.MaxUint64 // in a meta page, in place of the page number
+	longCount  = math.MaxUint16 // in a freelist page: the count is its first element
+
+	metaSize    = 64
+	metaMagic   = 0xED0CDAED
+	metaVersion = 2
+)
+
+// metaPage holds the fields of a meta page that the verifier uses.
+type metaPage struct{ pageSize, root, freelist, pageCount, tx uint64 }
+
+var native = binary.NativeEndian
+
+// readMeta reads one of the two meta pages, which bbolt writes alternately. Both must be valid, because bbolt would
+// silently fall back to the other one and could lose the last write.
+func (v *boltFileVerifier) readMeta(id uint64) (metaPage, error) {
+	b := make([]byte, pageHeaderSize+metaSize)
+	if _, err := v.file.ReadAt(b, int64(id*v.pageSize)); err != nil {
+		return metaPage{}, fmt.Errorf("page %d: %w", id, err)
+	}
+	head, b := b[:pageHeaderSize], b[pageHeaderSize:]
+	sum := fnv.New64a()
+	sum.Write(b[:metaSize-8])
+	if native.Uint64(head) != id || native.Uint16(head[8:]) != kindMeta || native.Uint32(b) != metaMagic ||
+		native.Uint32(b[4:]) != metaVersion || native.Uint64(b[metaSize-8:]) != sum.Sum64() {
+		return metaPage{}, damagef("invalid page %d", id)
+	}
+	return metaPage{uint64(native.Uint32(b[8:])), native.Uint64(b[16:]), native.Uint64(b[32:]), native.Uint64(b[40:]), native.Uint64(b[48:])}, nil
+}
+
+// bucketReaders maps bucket names to the functions that receive their records.
+type bucketReaders map[string]func(key, value []byte) error
+
+// readBuckets reads a file that has exactly the wanted buckets, each in key order, and returns the ID of the last
+// transaction.
+func readBuckets(file io.ReaderAt, length int64, want bucketReaders) (tx uint64, err error) {
+	v := &boltFileVerifier{file: file, seen: map[uint64]bool{}}
+	first, err := v.readMeta(0)
+	if err != nil {
+		return 0, err
+	}
+	v.pageSize = first.pageSize
+	second, err := v.readMeta(1)
+	if err != nil {
+		return 0, err
+	}
+	newest, older := first, second
+	if second.tx > first.tx {
+		newest, older = second, first
+	}
+	if newest.tx != older.tx+1 || newest.pageSize != older.pageSize || newest.pageCount > uint64(length)/v.pageSize {
+		return 0, damagef("the meta pages do not match each other or the file size of %d bytes", length)
+	}
+	v.pageCount, v.leafFlags = newest.pageCount, 1
+	found := Records{}
+	v.visitLeaf = func(key, value []byte) error {
+		found[string(key)] = value
+		return nil
+	}
+	if _, err := v.readTree(newest.root); err != nil {
+		return 0, err
+	}
+	if want[tableBucket] != nil && len(found) == 2 && found[confBucket] != nil && found[logsBucket] != nil {
+		return 0, ErrLegacy
+	}
+	for name := range found {
+		if want[name] == nil {
+			return 0, damagef("unexpected bucket %q", name)
+		}
+	}
+	for name, f := range want {
+		v.lastKey, v.leafFlags, v.visitLeaf = nil, 0, f
+		switch b := found[name]; {
+		case len(b) < bucketHeaderSize:
+			err = damagef("missing bucket %q", name)
+		case native.Uint64(b) != 0:
+			_, err = v.readTree(native.Uint64(b))
+		case len(b) != bucketHeaderSize+pageHeaderSize || native.Uint16(b[bucketHeaderSize+8:]) != kindLeaf || native.Uint16(b[bucketHeaderSize+10:]) != 0: // not empty
+			_, err = v.readElements(0, b[bucketHeaderSize:]) // a small bucket is stored inline
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	if newest.freelist != noFreelist {
+		err = v.checkFreelist(newest.freelist)
+	}
+	return newest.tx, err
+}
+
+// checkFreelist verifies that no free page is in use. A damaged page number can lead to an outdated page whose records
+// all have correct checksums; such a page is on the free list. bbolt would also overwrite a live page that a damaged
+// list names.
+func (v *boltFileVerifier) checkFreelist(id uint64) error {
+	b, err := v.readPage(id)
+	if err != nil {
+		return err
+	}
+	count, ids := uint64(native.Uint16(b[10:])), b[pageHeaderSize:]
+	if count == longCount {
+		count, ids = native.Uint64(ids), ids[8:]
+	}
+	if native.Uint16(b[8:]) != kindFreelist || count > uint64(len(ids)/8) {
+		return damagef("invalid page %d", id)
+	}
+	for i := range count {
+		free := native.Uint64(ids[8*i:])
+		if free < 2 || free >= v.pageCount || v.seen[free] {
+			return damagef("free page %d is in use or does not exist", free)
+		}
+		v.seen[free] = true
+	}
+	return nil
+}
+
+// readTree reads a page and its descendants, and returns its first key.
+func (v *boltFileVerifier) readTree(id uint64) ([]byte, error) {
+	b, err := v.readPage(id)
+	if err != nil {
+		return nil, err
+	}
+	return v.readElements(id, b)
+}
+
+// readPage returns the bytes of a page with its overflow pages, and marks them as in use.
+func (v *boltFileVerifier) readPage(id uint64) ([]byte, error) {
+	if id < 2 || id >= v.pageCount {
+		return nil, damagef("page %d is out of range", id)
+	}
+	head := make([]byte, pageHeaderSize)
+	if _, err := v.file.ReadAt(head, int64(id*v.pageSize)); err != nil {
+		return nil, fmt.Errorf("page %d: %w", id, err)
+	}
+	overflow := uint64(native.Uint32(head[12:]))
+	if native.Uint64(head) != id || id+overflow >= v.pageCount {
+		return nil, damagef("invalid page %d", id)
+	}
+	for i := id; i <= id+overflow; i++ {
+		if v.seen[i] {
+			return nil, damagef("page %d is referenced twice", i)
+		}
+		v.seen[i] = true
+	}
+	b := make([]byte, (overflow+1)*v.pageSize)
+	if _, err := v.file.ReadAt(b, int64(id*v.pageSize)); err != nil {
+		return nil, fmt.Errorf("page %d: %w", id, err)
+	}
+	return b, nil
+}
+
+// readElements reads the elements of a branch or leaf page, and returns its first key.
+func (v *boltFileVerifier) readElements(id uint64, b []byte) (first []byte, err error) {
+	if len(b) < pageHeaderSize {
+		return nil, damagef("invalid page %d", id)
+	}
+	kind, count := native.Uint16(b[8:]), int(native.Uint16(b[10:]))
+	if kind != kindBranch && kind != kindLeaf || count == 0 || pageHeaderSize+count*elementHeaderSize > len(b) {
+		return nil, damagef("invalid page %d", id)
+	}
+	for i := range count {
+		e := b[pageHeaderSize+i*elementHeaderSize:]
+		at, keySize, valueSize := e, uint64(native.Uint32(e[4:])), uint64(0)
+		if kind == kindLeaf {
+			at, keySize, valueSize = e[4:], uint64(native.Uint32(e[8:])), uint64(native.Uint32(e[12:]))
+		}
+		begin := uint64(native.Uint32(at))
+		// The first key follows the last element, which exposes a damaged count.
+		if keySize == 0 || begin < elementHeaderSize || i == 0 && begin != uint64(count*elementHeaderSize) || begin+keySize+valueSize > uint64(len(e)) {
+			return nil, damagef("page %d, invalid element %d", id, i)
+		}
+		key, value := e[begin:begin+keySize:begin+keySize], e[begin+keySize:begin+keySize+valueSize:begin+keySize+valueSize]
+		if i == 0 {
+			first = key
+		}
+		if kind == kindBranch {
+			childKey, err := v.readTree(native.Uint64(e[8:]))
+			if err == nil && !slices.Equal(childKey, key) {
+				err = damagef("page %d, the key of element %d does not match its child page", id, i)
+			}
+			if err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if native.Uint32(e) != v.leafFlags || bytes.Compare(key, v.lastKey) <= 0 {
+			return nil, damagef("page %d, invalid element %d", id, i)
+		}
+		v.lastKey = key
+		if err := v.visitLeaf(key, value); err != nil {
+			return nil, err
+		}
+	}
+	return first, nil
+}
