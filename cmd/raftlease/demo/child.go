@@ -22,26 +22,25 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// child is one process of the demo: a worker, and the node that it works on unless
-// that is a SQL table.
+// child is one process of the demo: a worker together with its node, or a worker on the SQL table.
 type child struct {
-	orders  *json.Decoder
-	network network
+	commands *json.Decoder
+	network  network
 
 	mu  sync.Mutex // guards out
 	out *json.Encoder
 }
 
-// look is how often a child looks at the state of its node.
-const look = 50 * time.Millisecond
+// pollInterval is how often a child reads its node's state, and how often the director checks a condition.
+const pollInterval = 50 * time.Millisecond
 
 // Child runs one child process of the demo. It reads its configuration and commands from in,
 // writes reports to out, and writes its node's warnings to log. It blocks until ctx ends, its store
 // closes, or in reaches EOF because the parent has exited. Usually [Run] kills it first.
 func Child(ctx context.Context, in io.Reader, out, log io.Writer) error {
-	c := &child{orders: json.NewDecoder(in), out: json.NewEncoder(out)}
-	var p part
-	if err := c.orders.Decode(&p); err != nil {
+	c := &child{commands: json.NewDecoder(in), out: json.NewEncoder(out)}
+	var p childConfig
+	if err := c.commands.Decode(&p); err != nil {
 		return fmt.Errorf("read the configuration from stdin: %w; this command is internal, run \"raftlease demo\" instead", err)
 	}
 	if p.Table != "" {
@@ -50,13 +49,13 @@ func Child(ctx context.Context, in io.Reader, out, log io.Writer) error {
 	return c.workOnNode(ctx, p, log)
 }
 
-func (c *child) workOnNode(ctx context.Context, p part, log io.Writer) error {
-	on := host.Machine(p.Dir)
-	c.network.machine, on.Network = on.Network, &c.network
+func (c *child) workOnNode(ctx context.Context, p childConfig, log io.Writer) error {
+	machine := host.Machine(p.Dir)
+	c.network.machine, machine.Network = machine.Network, &c.network
 	n, err := raftlease.OpenOn(raftlease.Config{
 		ID: p.ID, Dir: p.Dir, Listen: p.Peers[p.ID], Cluster: raftlease.Founders(slices.Collect(maps.Values(p.Peers))...),
 		Logger: hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn}),
-	}, on)
+	}, machine)
 	if err != nil {
 		return err
 	}
@@ -70,11 +69,11 @@ func (c *child) workOnNode(ctx context.Context, p part, log io.Writer) error {
 	defer state.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	state.Go(func() { c.tellState(ctx, n) })
+	state.Go(func() { c.reportStateChanges(ctx, n) })
 	return errors.Join(c.work(ctx, n, p.ID), n.Err())
 }
 
-func (c *child) workOnTable(ctx context.Context, p part) error {
+func (c *child) workOnTable(ctx context.Context, p childConfig) error {
 	db, err := sql.Open("sqlite", "file:"+p.Table+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)")
 	if err != nil {
 		return err
@@ -90,9 +89,9 @@ func (c *child) workOnTable(ctx context.Context, p part) error {
 	return c.work(ctx, store, p.ID)
 }
 
-// tellState reports the state of the node whenever it changes.
-func (c *child) tellState(ctx context.Context, n *raftlease.Node) {
-	ticks := time.NewTicker(look)
+// reportStateChanges reports the state of the node whenever it changes.
+func (c *child) reportStateChanges(ctx context.Context, n *raftlease.Node) {
+	ticks := time.NewTicker(pollInterval)
 	defer ticks.Stop()
 	var last report
 	for ctx.Err() == nil {
@@ -109,44 +108,44 @@ func (c *child) tellState(ctx context.Context, n *raftlease.Node) {
 	}
 }
 
-// work competes for the lease until ctx, the store or the orders end. id begins the name of
-// the owner, for whoever looks.
+// work competes for the lease until ctx ends, the store closes or stdin ends. id is the readable prefix of the
+// owner.
 func (c *child) work(ctx context.Context, store lease.Store, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	go func() { // ends with the orders, at the latest with the process
-		cancel(fmt.Errorf("read commands from the parent process: %w", c.obey()))
+	go func() { // ends with stdin, or with the process
+		cancel(fmt.Errorf("read commands from the parent process: %w", c.executeCommands()))
 	}()
-	job := lease.Job{Name: leaseName, Owner: fmt.Sprintf("%s/%d", id, os.Getpid()), TTL: ttl, Events: c.event}
-	return errors.Join(lease.RunLoop(ctx, store, job, c.hold), context.Cause(ctx))
+	job := lease.Job{Name: leaseName, Owner: fmt.Sprintf("%s/%d", id, os.Getpid()), TTL: ttl, Events: c.reportHoldEvent}
+	return errors.Join(lease.RunLoop(ctx, store, job, c.runJob), context.Cause(ctx))
 }
 
-// obey carries out orders until there are no more.
-func (c *child) obey() error {
+// executeCommands executes the director's commands until stdin ends.
+func (c *child) executeCommands() error {
 	for {
-		var o order
-		if err := c.orders.Decode(&o); err != nil {
+		var o childCommand
+		if err := c.commands.Decode(&o); err != nil {
 			return err
 		}
 		switch o.Do {
-		case orderCut:
-			c.network.cut.Lock()
-		case orderHeal:
-			c.network.cut.Unlock()
-		case orderLate: // as a worker does that was frozen between its check and its act (G7)
+		case commandPartition:
+			c.network.partition.Lock()
+		case commandHeal:
+			c.network.partition.Unlock()
+		case commandStaleWrite: // like a worker that was frozen between its check and its write (G7)
 			c.report(report{Kind: reportWrite, At: now(), Token: o.Token, Late: true})
 		}
 	}
 }
 
-// hold is the job: it writes to the resource at every tick, under the token of
-// its grant, and looks at the grant right before.
-func (c *child) hold(ctx context.Context, g lease.Grant) error {
-	c.report(report{Kind: reportHeld, At: now(), Token: g.Token, Until: deadline(g)})
-	ticks := time.NewTicker(tick)
+// runJob writes to the resource at every tick, with the token of its grant. It checks the grant before each
+// write.
+func (c *child) runJob(ctx context.Context, g lease.Grant) error {
+	c.report(report{Kind: reportHeld, At: now(), Token: g.Token, Until: sharedDeadline(g)})
+	ticks := time.NewTicker(writeInterval)
 	defer ticks.Stop()
 	for {
-		at := now() // before the check, so that it holds for this moment
+		at := now() // read before the check, so that the check covers this time
 		err := g.Check()
 		if err == nil {
 			c.report(report{Kind: reportWrite, At: at, Token: g.Token})
@@ -166,11 +165,11 @@ func (c *child) hold(ctx context.Context, g lease.Grant) error {
 	}
 }
 
-// event reports what happens to the hold beside the job.
-func (c *child) event(e lease.HoldEvent) {
+// reportHoldEvent reports renewals and jeopardy.
+func (c *child) reportHoldEvent(e lease.HoldEvent) {
 	switch e.Kind {
 	case lease.HoldRenewed:
-		c.report(report{Kind: reportRenewed, Token: e.Grant.Token, Until: deadline(e.Grant)})
+		c.report(report{Kind: reportRenewed, Token: e.Grant.Token, Until: sharedDeadline(e.Grant)})
 	case lease.HoldJeopardy:
 		c.report(report{Kind: reportJeopardy, Token: e.Grant.Token, Left: e.Remaining})
 	}
@@ -179,19 +178,19 @@ func (c *child) event(e lease.HoldEvent) {
 func (c *child) report(r report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_ = c.out.Encode(r) // without a reader the orders have ended too
+	_ = c.out.Encode(r) // if the parent has exited, the end of stdin stops the child
 }
 
-// blur is how much earlier than it is a deadline may be reported.
-const blur = time.Millisecond
+// deadlineTolerance is the most by which a reported deadline may precede the real one.
+const deadlineTolerance = time.Millisecond
 
-// deadline returns the reading of now at which g is over, or one up to blur
-// before: two clocks are read, and the process may be held up in between.
-func deadline(g lease.Grant) time.Duration {
+// sharedDeadline returns the deadline of g on the clock of now, at most deadlineTolerance early. The error
+// arises because it reads two clocks, and the process may be descheduled in between.
+func sharedDeadline(g lease.Grant) time.Duration {
 	for {
 		before := now()
 		left := g.Remaining()
-		if now()-before < blur {
+		if now()-before < deadlineTolerance {
 			return before + left
 		}
 	}

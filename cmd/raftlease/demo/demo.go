@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// idleTell is how often the ticks are told when nothing else happens.
-const idleTell = 5 * time.Second
+// idleReportInterval is how often the job's writes are reported after the scenarios.
+const idleReportInterval = 5 * time.Second
 
 // Config configures [Run]. Out is required.
 type Config struct {
@@ -36,7 +36,7 @@ var ErrBroken = errors.New("a guarantee was violated")
 //
 // Run starts the current executable with the argument [Command], which must call [Child].
 func Run(ctx context.Context, cfg Config) (err error) {
-	if freeze == nil {
+	if freezeSignal == nil {
 		return fmt.Errorf("the demo freezes processes with SIGSTOP, which %s does not support; run it on Linux or another Unix system", runtime.GOOS)
 	}
 	dir, err := os.MkdirTemp("", "raftlease-demo-")
@@ -44,10 +44,10 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	say := &narrator{out: cfg.Out, json: cfg.JSON, color: cfg.Color, start: now()}
+	narration := &narrator{out: cfg.Out, json: cfg.JSON, color: cfg.Color, start: now()}
 	d := &director{
-		dir: dir, say: say, attributes: cfg.Attributes, peers: map[string]string{}, listeners: map[string]*os.File{},
-		reports: make(chan spoken, 4096), cluster: newGroup(true), table: newGroup(false), pages: newPages(),
+		dir: dir, narrator: narration, attributes: cfg.Attributes, peers: map[string]string{}, listeners: map[string]*os.File{},
+		reports: make(chan childReport, 4096), cluster: newGroup(true), table: newGroup(false), pages: newPageProxy(),
 	}
 	defer d.close()
 	page := ""
@@ -55,36 +55,36 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		defer d.pages.serve(cfg.Page)()
 		page = "http://" + cfg.Page.Addr().String()
 	}
-	say.opening(dir, page)
-	for _, play := range []func(context.Context) error{d.prologue, d.crash, d.freeze, d.isolate} {
-		if err := play(ctx); err != nil {
-			say.flush()
+	narration.printOpening(dir, page)
+	for _, step := range []func(context.Context) error{d.startAll, d.runCrash, d.runFreeze, d.runPartition} {
+		if err := step(ctx); err != nil {
+			narration.flush()
 			return err
 		}
 	}
-	say.verdict(d.verdict())
+	narration.printChecks(d.runChecks())
 	if !cfg.Once {
 		if err := d.idle(ctx); err != nil {
 			return err
 		}
 	}
-	if lost := broken(d.verdict()); len(lost) > 0 {
-		return fmt.Errorf("%w: %s", ErrBroken, strings.Join(lost, "; "))
+	if failed := failedChecks(d.runChecks()); len(failed) > 0 {
+		return fmt.Errorf("%w: %s", ErrBroken, strings.Join(failed, "; "))
 	}
-	return say.err
+	return narration.err
 }
 
-// verdict is that of the cluster, and of the table beside it.
-func (d *director) verdict() []check {
-	return append(d.cluster.ledger.verdict(), d.table.ledger.onTable())
+// runChecks checks the guarantees on the cluster and on the SQL table.
+func (d *director) runChecks() []check {
+	return append(d.cluster.ledger.checkAll(), d.table.ledger.checkSQLFreeze())
 }
 
-// idle lets the job tick until ctx ends.
+// idle lets the job run until ctx ends.
 func (d *director) idle(ctx context.Context) error {
-	d.say.say("idle", "", 0, "The job keeps running. Press Ctrl-C to stop the demo.")
+	d.narrator.announce("idle", "", 0, "The job keeps running. Press Ctrl-C to stop the demo.")
 	for ctx.Err() == nil {
-		err := d.let(ctx, idleTell)
-		d.say.flush()
+		err := d.runFor(ctx, idleReportInterval)
+		d.narrator.flush()
 		if err != nil && ctx.Err() == nil {
 			return err
 		}

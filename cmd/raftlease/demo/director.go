@@ -16,50 +16,48 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// The piece that is played.
+// The parameters of the demo's job.
 const (
-	leaseName = "demo/job"
-	ttl       = 3 * time.Second
-	tick      = 250 * time.Millisecond
-	patience  = 60 * time.Second // for anything that has to happen
+	leaseName     = "demo/job"
+	ttl           = 3 * time.Second
+	writeInterval = 250 * time.Millisecond
+	stepTimeout   = 60 * time.Second // for each step of a scenario
 )
 
 var (
-	nodes        = []string{"a", "b", "c"}
-	tableWorkers = []string{"x", "y"}
+	nodeIDs      = []string{"a", "b", "c"}
+	sqlWorkerIDs = []string{"x", "y"}
 )
 
-// group is the workers that compete for one lease: those of the three nodes, or
-// those of the SQL table.
+// group is a set of workers that compete for one lease, either on the three nodes or on the SQL table.
 type group struct {
-	members map[string]*process // the last that was started of each
-	gate    *fence.Gate         // of the resource that they write to
-	ledger  ledger
-	told    bool // what happens to them is told
+	members  map[string]*process // the most recent process for each ID
+	gate     *fence.Gate         // fences the resource that the workers write to
+	ledger   ledger
+	narrated bool // whether the narrator prints the group's events
 }
 
-func newGroup(told bool) *group {
-	return &group{members: map[string]*process{}, gate: fence.NewGate(fence.NewMemory()), told: told}
+func newGroup(narrated bool) *group {
+	return &group{members: map[string]*process{}, gate: fence.NewGate(fence.NewMemory()), narrated: narrated}
 }
 
-// director plays the acts. It is one goroutine: all reports of the children go
-// through take.
+// director runs the scenarios. It runs in one goroutine, and handleReport processes all reports of the children.
 type director struct {
 	dir        string
-	say        *narrator
-	attributes *syscall.SysProcAttr // of the children
+	narrator   *narrator
+	attributes *syscall.SysProcAttr // for the child processes
 	peers      map[string]string
-	listeners  map[string]*os.File // of the nodes, also while they are dead
+	listeners  map[string]*os.File // by node; they stay open while the node is dead
 
-	processes []*process // all that were ever started
+	processes []*process // every child that was started
 	running   sync.WaitGroup
-	reports   chan spoken
+	reports   chan childReport
 
 	cluster, table *group
-	pages          *pages
+	pages          *pageProxy
 
-	jeopardy uint64 // the token whose jeopardy was told
-	fault    error  // of a child that nobody disturbed
+	jeopardyToken uint64 // the last token whose jeopardy was printed
+	failure       error  // an unexpected failure of a child or of the resource
 }
 
 // listen opens the port of a node.
@@ -76,115 +74,115 @@ func (d *director) listen(id string) error {
 
 // startNode starts a node on its data directory.
 func (d *director) startNode(id string) error {
-	return d.launch(d.cluster, part{ID: id, Dir: filepath.Join(d.dir, id), Peers: d.peers}, d.listeners[id])
+	return d.launch(d.cluster, childConfig{ID: id, Dir: filepath.Join(d.dir, id), Peers: d.peers}, d.listeners[id])
 }
 
-// until takes what is said until ok, which has to happen in time.
-func (d *director) until(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("timed out after %v waiting until %s", patience, what))
+// waitUntil handles reports until ok returns true. It fails after stepTimeout, with what as the description.
+func (d *director) waitUntil(ctx context.Context, what string, ok func() bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, fmt.Errorf("timed out after %v waiting until %s", stepTimeout, what))
 	defer cancel()
-	again := time.NewTicker(look)
-	defer again.Stop()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
 	for !ok() {
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case s := <-d.reports:
-			d.take(ctx, s)
+			d.handleReport(ctx, s)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := errors.Join(d.fault, d.say.err); err != nil {
+		if err := errors.Join(d.failure, d.narrator.err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// let goes on for a while.
-func (d *director) let(ctx context.Context, pass time.Duration) error {
-	over := now() + pass
-	return d.until(ctx, "the pause ends", func() bool { return now() >= over })
+// runFor handles reports for the given time.
+func (d *director) runFor(ctx context.Context, duration time.Duration) error {
+	end := now() + duration
+	return d.waitUntil(ctx, "the pause ends", func() bool { return now() >= end })
 }
 
-// take takes in a report.
-func (d *director) take(ctx context.Context, s spoken) {
-	p, g := s.by, s.by.group
+// handleReport records a child's report in the ledger, and narrates it.
+func (d *director) handleReport(ctx context.Context, s childReport) {
+	p, g := s.sender, s.sender.group
 	if p.killed && (s.Kind == reportWrite || s.Kind == reportState) {
-		return // it is told already that this has ended
+		return // the narrator has already reported the kill
 	}
-	say := func(event, format string, args ...any) {
-		if g.told {
-			d.say.say(event, p.node, s.Token, format, args...)
+	announce := func(event, format string, args ...any) {
+		if g.narrated {
+			d.narrator.announce(event, p.node, s.Token, format, args...)
 		}
 	}
 	switch s.Kind {
 	case reportHeld:
 		g.ledger.tenures = append(g.ledger.tenures, tenure{node: p.node, token: s.Token, from: s.At, until: s.Until})
-		say("held", "acquired the lease")
+		announce("held", "acquired the lease")
 	case reportRenewed:
 		if t := g.ledger.find(p.node, s.Token); t != nil {
 			t.until = max(t.until, s.Until)
 		}
 	case reportJeopardy:
-		if g.told && d.jeopardy != s.Token {
-			d.jeopardy = s.Token
-			say("jeopardy", "could not renew the lease; it expires in %v", ms(s.Left))
+		if g.narrated && d.jeopardyToken != s.Token {
+			d.jeopardyToken = s.Token
+			announce("jeopardy", "could not renew the lease; it expires in %v", roundToMillisecond(s.Left))
 		}
 	case reportEnded:
 		if t := g.ledger.find(p.node, s.Token); t != nil {
 			t.ended = s.At
 		}
-		say("ended", "stopped the job: %s", s.Why)
+		announce("ended", "stopped the job: %s", s.Why)
 	case reportWrite:
-		d.write(ctx, s)
+		d.handleWrite(ctx, s)
 	case reportPage:
-		d.pages.opens(p.node, s.Addr)
+		d.pages.addNode(p.node, s.Addr)
 	case reportState:
 		led, leads := p.state.State == "leader", s.State == "leader"
 		p.state = s.report
 		if leads && !led {
-			say("state", "became the leader in term %d", s.Term)
+			announce("state", "became the leader in term %d", s.Term)
 		} else if led && !leads {
-			say("state", "is no longer the leader")
+			announce("state", "is no longer the leader")
 		}
 	case reportExited:
 		if !p.killed {
-			d.fault = fmt.Errorf("node %s exited unexpectedly: %s\n%s", p.node, s.Why, p.log.String())
+			d.failure = fmt.Errorf("node %s exited unexpectedly: %s\n%s", p.node, s.Why, p.log.String())
 		}
 	}
 }
 
-// write is the resource: it compares tokens (G7).
-func (d *director) write(ctx context.Context, s spoken) {
-	id, g := s.by.node, s.by.group
+// handleWrite acts as the shared resource, which rejects stale tokens (G7).
+func (d *director) handleWrite(ctx context.Context, s childReport) {
+	id, g := s.sender.node, s.sender.group
 	err := g.gate.Check(ctx, leaseName, s.Token)
 	if err != nil && !errors.Is(err, lease.ErrLost) {
-		d.fault = fmt.Errorf("write to the resource: %w", err)
+		d.failure = fmt.Errorf("write to the resource: %w", err)
 		return
 	}
-	g.ledger.writes = append(g.ledger.writes, written{id, s.Token, s.At, err == nil, s.Late})
+	g.ledger.writes = append(g.ledger.writes, resourceWrite{id, s.Token, s.At, err == nil, s.Late})
 	switch {
-	case !g.told:
+	case !g.narrated:
 	case err != nil:
-		d.say.say("refused", id, s.Token, "write rejected by the resource: %v", err)
+		d.narrator.announce("refused", id, s.Token, "write rejected by the resource: %v", err)
 	case s.Late:
-		d.say.say("accepted", id, s.Token, "stale write accepted by the resource")
-	case g == d.cluster: // two jobs that tick are more than anybody reads
-		d.say.ticked(id, s.Token)
+		d.narrator.announce("accepted", id, s.Token, "stale write accepted by the resource")
+	case g == d.cluster: // the writes of both jobs would clutter the output
+		d.narrator.countWrite(id, s.Token)
 	}
 }
 
-// holder is the last tenure on the cluster, if its holder is known to be at work.
-func (d *director) holder() (tenure, bool) {
+// activeHolder returns the cluster's latest tenure, and whether its holder is known to be working.
+func (d *director) activeHolder() (tenure, bool) {
 	t, ok := d.cluster.ledger.last()
 	if !ok || t.ended != 0 || d.cluster.members[t.node].killed {
 		return t, false
 	}
-	return t, slices.ContainsFunc(d.cluster.ledger.writes, func(w written) bool { return w.token == t.token && w.good })
+	return t, slices.ContainsFunc(d.cluster.ledger.writes, func(w resourceWrite) bool { return w.token == t.token && w.accepted })
 }
 
-// ready reports whether all nodes follow one leader among them, which it returns.
-func (d *director) ready() (leader string, ok bool) {
+// agreedLeader returns the leader, and whether all nodes follow it.
+func (d *director) agreedLeader() (leader string, ok bool) {
 	for _, p := range d.cluster.members {
 		if p.killed || p.state.Leader == "" || leader != "" && p.state.Leader != leader {
 			return "", false
@@ -195,7 +193,7 @@ func (d *director) ready() (leader string, ok bool) {
 	return leader, lead != nil && lead.state.State == "leader"
 }
 
-// close kills all children, which is how they are used to end.
+// close kills all children and waits for them. They have no graceful shutdown.
 func (d *director) close() {
 	for _, p := range d.processes {
 		p.kill()
@@ -204,7 +202,7 @@ func (d *director) close() {
 		d.running.Wait()
 		close(d.reports)
 	}()
-	for range d.reports { // until all have exited
+	for range d.reports { // drain until all have exited
 	}
 	for _, ln := range d.listeners {
 		ln.Close()

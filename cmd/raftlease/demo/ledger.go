@@ -8,16 +8,16 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// tenure is one grant by its holder's own account, in readings of now.
+// tenure is one grant as its holder reported it. Its times are readings of now.
 type tenure struct {
 	node  string
 	token uint64
-	from  time.Duration // the holder began to act
-	until time.Duration // it may act, after its last renewal
-	ended time.Duration // it stopped; 0 while it has not
+	from  time.Duration // when the holder started its job
+	until time.Duration // the deadline after its last renewal
+	ended time.Duration // when it stopped; 0 while it is running
 }
 
-// end is when the holder's belief ended.
+// end returns when the holder stopped, or its deadline if that is earlier.
 func (t tenure) end() time.Duration {
 	if t.ended != 0 {
 		return min(t.ended, t.until)
@@ -25,35 +25,35 @@ func (t tenure) end() time.Duration {
 	return t.until
 }
 
-// renewed is when the holder sent its last renewal, or the acquire.
-func (t tenure) renewed() time.Duration { return t.until - lease.Shorter(ttl) }
+// lastRenewal returns when the holder sent its last renewal, or its acquire.
+func (t tenure) lastRenewal() time.Duration { return t.until - lease.Shorter(ttl) }
 
-// written is one write that the resource has seen.
-type written struct {
-	node  string
-	token uint64
-	at    time.Duration // by the writer's account, before it looked at its grant
-	good  bool          // the resource accepted it
-	late  bool          // the writer did not look at its grant
+// resourceWrite is one write that the resource received.
+type resourceWrite struct {
+	node     string
+	token    uint64
+	at       time.Duration // read by the writer before it checked its grant
+	accepted bool          // the resource accepted it
+	stale    bool          // the writer deliberately skipped the check
 }
 
-// takeover is how an act passed the lease on.
+// takeover records how long the lease took to pass to another worker in one scenario.
 type takeover struct {
-	act  string
-	took time.Duration // since the last renewal
+	scenario string
+	took     time.Duration // since the last renewal
 }
 
-// ledger is all that was said about who holds the lease and who wrote. The
-// checks are made of it alone.
+// ledger records everything that the workers reported about grants and writes. It is the only input of the
+// checks.
 type ledger struct {
 	tenures   []tenure // in the order of the reports
-	writes    []written
+	writes    []resourceWrite
 	takeovers []takeover
 
-	noticed  time.Duration // how long the frozen holder, once thawed, took to notice
-	thawed   bool          // noticed is set
-	restored uint64        // the next token that the crashed node knew when it was back
-	known    uint64        // the largest token before
+	detectionDelay         time.Duration // how long the frozen holder took to detect the expiry after resuming
+	resumed                bool          // detectionDelay is set
+	nextTokenAfterRestart  uint64        // the crashed node's next token after it caught up
+	lastTokenBeforeRestart uint64        // the largest token granted before it restarted
 }
 
 func (l *ledger) find(node string, token uint64) *tenure {
@@ -65,7 +65,7 @@ func (l *ledger) find(node string, token uint64) *tenure {
 	return nil
 }
 
-// last is the tenure that began last.
+// last returns the tenure that began last.
 func (l *ledger) last() (tenure, bool) {
 	if len(l.tenures) == 0 {
 		return tenure{}, false
@@ -73,7 +73,7 @@ func (l *ledger) last() (tenure, bool) {
 	return l.inOrder()[len(l.tenures)-1], true
 }
 
-// inOrder returns the tenures by their beginnings.
+// inOrder returns the tenures sorted by their start.
 func (l *ledger) inOrder() []tenure {
 	ts := slices.Clone(l.tenures)
 	slices.SortFunc(ts, func(a, b tenure) int { return cmp.Compare(a.from, b.from) })

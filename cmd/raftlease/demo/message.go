@@ -2,53 +2,52 @@ package demo
 
 import "time"
 
-// part is what one child does: the first JSON document on its stdin.
-type part struct {
+// childConfig is the first JSON document on a child's stdin.
+type childConfig struct {
 	ID    string
-	Dir   string            // of a node's data
-	Peers map[string]string // of a node
-	Table string            // the file of a SQL table, which is then the store; no node is opened
+	Dir   string            // the node's data directory
+	Peers map[string]string // the addresses of all nodes, by ID
+	Table string            // a SQLite file; if set, the child uses it as the store and opens no node
 }
 
-// order is what the demo tells a child after that. When stdin ends, the child does.
-type order struct {
+// childCommand is each further JSON document on a child's stdin. The child exits when stdin ends.
+type childCommand struct {
 	Do    string
-	Token uint64 // orderLate
+	Token uint64 // for commandStaleWrite
 }
 
 const (
-	orderLate = "late" // write under Token without a look at the grant
-	orderCut  = "cut"  // let no byte over the network, either way
-	orderHeal = "heal" // undo orderCut
+	commandStaleWrite = "late" // write with Token, without checking the grant
+	commandPartition  = "cut"  // block all network traffic in both directions
+	commandHeal       = "heal" // undo commandPartition
 )
 
-// report is what a child says: a JSON document on its stdout. Times are readings of
-// now.
+// report is a JSON document on a child's stdout. Its times are readings of now.
 type report struct {
 	Kind string
 	At   time.Duration
 	Why  string
 
-	State     string // reportState, as are the next three
+	State     string // this and the next three fields are for reportState
 	Leader    string
 	Term      uint64
 	NextToken uint64
 
-	Addr string // reportPage
+	Addr string // for reportPage
 
 	Token uint64        // of the worker's grant
-	Until time.Duration // how long the holder may act
-	Left  time.Duration // reportJeopardy
-	Late  bool          // reportWrite: without a look at the grant
+	Until time.Duration // the holder's deadline
+	Left  time.Duration // for reportJeopardy: the time until the deadline
+	Late  bool          // for reportWrite: the worker did not check its grant
 }
 
 const (
-	reportPage     = "page"     // the status page of the node is open
-	reportState    = "state"    // of the node, when it changed
+	reportPage     = "page"     // the node's status page is listening
+	reportState    = "state"    // the node's state changed
 	reportHeld     = "held"     // the worker was granted the lease
 	reportRenewed  = "renewed"  // its deadline moved
-	reportJeopardy = "jeopardy" // a renewal did not work
+	reportJeopardy = "jeopardy" // a renewal failed
 	reportEnded    = "ended"    // the worker stopped
 	reportWrite    = "write"    // the worker writes to the resource
-	reportExited   = "exited"   // made by the demo itself
+	reportExited   = "exited"   // the child exited; the director generates this report
 )

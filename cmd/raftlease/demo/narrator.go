@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// line is one thing that happened.
-type line struct {
+// outputEvent is one line of the demo's output.
+type outputEvent struct {
 	Time  float64 `json:"time"` // in seconds since the start
 	Act   int     `json:"act"`
 	Event string  `json:"event"`
@@ -17,25 +17,25 @@ type line struct {
 	Token uint64  `json:"token,omitempty"`
 	Ticks int     `json:"ticks,omitempty"`
 	Text  string  `json:"text"`
-	Page  string  `json:"page,omitempty"` // of the opening: where to see it live
+	Page  string  `json:"page,omitempty"` // in the opening event: the URL of the status page
 
-	Checks []check `json:"checks,omitempty"` // of the verdict
+	Checks []check `json:"checks,omitempty"` // in the verdict event
 	Held   *bool   `json:"held,omitempty"`
 }
 
-// narrator tells what happens, to people or as JSON lines.
+// narrator prints the demo's events, as text or as JSON lines.
 type narrator struct {
-	out   io.Writer
-	json  bool
-	color bool
-	start time.Duration
-	act   int
-	err   error // of the first write that did not work
+	out      io.Writer
+	json     bool
+	color    bool
+	start    time.Duration
+	scenario int
+	err      error // the first write error
 
-	ticks line // accepted and not told yet
+	pendingWrites outputEvent // accepted writes that have not been printed yet
 }
 
-// Colours of a terminal.
+// ANSI color codes.
 const (
 	bold   = "1"
 	dim    = "2"
@@ -45,27 +45,27 @@ const (
 )
 
 var (
-	colours = map[string]string{"a": "1;36", "b": "1;35", "c": "1;34"}
-	accents = map[string]string{
+	nodeColors  = map[string]string{"a": "1;36", "b": "1;35", "c": "1;34"}
+	eventColors = map[string]string{
 		"killed": red, "frozen": red, "cut": red, "thawed": green, "healed": green, "started": green,
 		"held": bold, "refused": yellow, "ended": yellow, "ticks": dim, "state": dim,
 	}
 )
 
-func (n *narrator) paint(text, color string) string {
+func (n *narrator) colorize(text, color string) string {
 	if !n.color || color == "" {
 		return text
 	}
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
-// tell shows l as JSON, or as text for people.
-func (n *narrator) tell(l line, text string) {
+// printLine prints l in JSON mode, and text otherwise.
+func (n *narrator) printLine(l outputEvent, text string) {
 	if n.json {
-		l.Time, l.Act = float64((now()-n.start).Milliseconds())/1000, n.act
+		l.Time, l.Act = float64((now()-n.start).Milliseconds())/1000, n.scenario
 		b, err := json.Marshal(l)
 		if err != nil {
-			panic("demo: " + err.Error()) // a line has nothing that JSON has not
+			panic("demo: " + err.Error()) // unreachable: every field can be encoded
 		}
 		text = string(b)
 	}
@@ -74,55 +74,55 @@ func (n *narrator) tell(l line, text string) {
 	}
 }
 
-// opening says what will be shown.
-func (n *narrator) opening(dir, page string) {
-	see := ""
+// printOpening introduces the demo.
+func (n *narrator) printOpening(dir, page string) {
+	pageLine := ""
 	if page != "" {
-		see = "Status page: " + n.paint(page, bold) + "\n"
+		pageLine = "Status page: " + n.colorize(page, bold) + "\n"
 	}
-	n.tell(line{Event: "opening", Page: page, Text: fmt.Sprintf("three nodes on loopback, TTL %v, data in %s", ttl, dir)},
-		n.paint("raftlease demo", bold)+
+	n.printLine(outputEvent{Event: "opening", Page: page, Text: fmt.Sprintf("three nodes on loopback, TTL %v, data in %s", ttl, dir)},
+		n.colorize("raftlease demo", bold)+
 			fmt.Sprintf("\nNodes a, b and c are separate processes that compete for one lease with a TTL of %v.\n", ttl)+
-			fmt.Sprintf("The holder runs a job that writes to a shared resource every %v, with its fencing token.\n", tick)+see+
-			n.paint("Data is in "+dir+" and is deleted on exit. Press Ctrl-C to stop.", dim)+"\n\n"+
-			n.paint("    time  node             token  event", dim))
+			fmt.Sprintf("The holder runs a job that writes to a shared resource every %v, with its fencing token.\n", writeInterval)+pageLine+
+			n.colorize("Data is in "+dir+" and is deleted on exit. Press Ctrl-C to stop.", dim)+"\n\n"+
+			n.colorize("    time  node             token  event", dim))
 }
 
-// heading begins an act.
-func (n *narrator) heading(act int, title, why string) {
+// printHeading begins a scenario.
+func (n *narrator) printHeading(scenario int, title, why string) {
 	n.flush()
-	n.act = act
-	n.tell(line{Event: "act", Text: title},
-		n.paint(fmt.Sprintf("\n%d. %s", act, title), bold)+"\n"+n.paint("   "+why, dim))
+	n.scenario = scenario
+	n.printLine(outputEvent{Event: "act", Text: title},
+		n.colorize(fmt.Sprintf("\n%d. %s", scenario, title), bold)+"\n"+n.colorize("   "+why, dim))
 }
 
-// say tells one thing. node and token may be missing.
-func (n *narrator) say(event, node string, token uint64, format string, args ...any) {
+// announce prints one event. node may be empty, and token may be zero.
+func (n *narrator) announce(event, node string, token uint64, format string, args ...any) {
 	n.flush()
-	n.happened(line{Event: event, Node: node, Token: token, Text: fmt.Sprintf(format, args...)})
+	n.printEvent(outputEvent{Event: event, Node: node, Token: token, Text: fmt.Sprintf(format, args...)})
 }
 
-func (n *narrator) happened(l line) {
+func (n *narrator) printEvent(l outputEvent) {
 	token := ""
 	if l.Token != 0 {
 		token = fmt.Sprint(l.Token)
 	}
-	n.tell(l, fmt.Sprintf("%s  %s  %16s  %s", n.paint(fmt.Sprintf("%8.3f", (now()-n.start).Seconds()), dim),
-		n.paint(fmt.Sprintf("%4s", l.Node), colours[l.Node]), token, n.paint(l.Text, accents[l.Event])))
+	n.printLine(l, fmt.Sprintf("%s  %s  %16s  %s", n.colorize(fmt.Sprintf("%8.3f", (now()-n.start).Seconds()), dim),
+		n.colorize(fmt.Sprintf("%4s", l.Node), nodeColors[l.Node]), token, n.colorize(l.Text, eventColors[l.Event])))
 }
 
-// ticked counts a tick, to be told with the next thing that happens.
-func (n *narrator) ticked(node string, token uint64) {
-	if n.ticks.Node != node || n.ticks.Token != token {
+// countWrite counts an accepted write. The count is printed before the next event.
+func (n *narrator) countWrite(node string, token uint64) {
+	if n.pendingWrites.Node != node || n.pendingWrites.Token != token {
 		n.flush()
 	}
-	n.ticks = line{Event: "ticks", Node: node, Token: token, Ticks: n.ticks.Ticks + 1}
+	n.pendingWrites = outputEvent{Event: "ticks", Node: node, Token: token, Ticks: n.pendingWrites.Ticks + 1}
 }
 
-// flush tells the ticks that were counted.
+// flush prints the number of writes that countWrite has counted.
 func (n *narrator) flush() {
-	l := n.ticks
-	n.ticks = line{}
+	l := n.pendingWrites
+	n.pendingWrites = outputEvent{}
 	switch l.Ticks {
 	case 0:
 		return
@@ -131,29 +131,29 @@ func (n *narrator) flush() {
 	default:
 		l.Text = fmt.Sprintf("wrote to the resource %d times", l.Ticks)
 	}
-	n.happened(l)
+	n.printEvent(l)
 }
 
-// verdict shows the checks.
-func (n *narrator) verdict(checks []check) {
+// printChecks prints the results of the checks.
+func (n *narrator) printChecks(checks []check) {
 	n.flush()
-	held := len(broken(checks)) == 0
+	passed := len(failedChecks(checks)) == 0
 	text, color := "All checks passed.", green
-	if !held {
+	if !passed {
 		text, color = "A GUARANTEE WAS VIOLATED.", red
 	}
 	width := 0
 	for _, c := range checks {
-		width = max(width, len(c.What))
+		width = max(width, len(c.Description))
 	}
 	var all strings.Builder
-	all.WriteString(n.paint("\nChecks", bold) + n.paint(" (docs/DESIGN.md defines the numbered guarantees)", dim) + "\n")
+	all.WriteString(n.colorize("\nChecks", bold) + n.colorize(" (docs/DESIGN.md defines the numbered guarantees)", dim) + "\n")
 	for _, c := range checks {
-		mark := n.paint("PASS", "1;"+green)
-		if !c.Held {
-			mark = n.paint("FAIL", "1;"+red)
+		mark := n.colorize("PASS", "1;"+green)
+		if !c.Passed {
+			mark = n.colorize("FAIL", "1;"+red)
 		}
-		fmt.Fprintf(&all, "  %s  %-3s  %-*s  %s\n", mark, c.Promise, width, c.What, n.paint(c.Evidence, dim))
+		fmt.Fprintf(&all, "  %s  %-3s  %-*s  %s\n", mark, c.Guarantee, width, c.Description, n.colorize(c.Evidence, dim))
 	}
-	n.tell(line{Event: "verdict", Checks: checks, Held: &held, Text: text}, all.String()+"\n"+n.paint(text, "1;"+color))
+	n.printLine(outputEvent{Event: "verdict", Checks: checks, Held: &passed, Text: text}, all.String()+"\n"+n.colorize(text, "1;"+color))
 }

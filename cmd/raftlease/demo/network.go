@@ -10,20 +10,18 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// listenerFD is the descriptor at which a child finds its listener: the first
-// after stdin, stdout and stderr.
+// listenerFD is the file descriptor of a child's listener: the first after stdin, stdout and stderr.
 const listenerFD = 3
 
-// network is the machine's network as one node uses it, which the node can be cut
-// off from. Nothing is torn down then, as in a network that drops packets: bytes
-// wait on either side, and go on when the cut is healed.
+// network wraps the machine's network so that a node can be partitioned. As in a network that drops packets, a
+// partition closes no connection: data waits on both sides, and flows again when the partition heals.
 type network struct {
-	machine transport.Network
-	cut     sync.RWMutex // write-locked while the node is cut off
+	machine   transport.Network
+	partition sync.RWMutex // write-locked during a partition
 }
 
-// Listen returns the listener that the demo has made. The demo keeps it open, so
-// that nobody else gets the port while the node is dead.
+// Listen returns the listener that the director created. The director keeps it open, so that no other process
+// gets the port while the node is dead.
 func (n *network) Listen(string) (net.Listener, error) {
 	ln, err := net.FileListener(os.NewFile(listenerFD, "listener"))
 	if err != nil {
@@ -53,29 +51,29 @@ func (l listener) Accept() (net.Conn, error) {
 	return l.network.attach(conn), nil
 }
 
-// attach returns the node's end of conn. It is a pipe, so that closing it and its
-// deadlines work during a cut too. What ends one direction ends both.
+// attach returns the node's end of conn. It is a pipe, so that Close and deadlines also work during a partition.
+// When either direction ends, both do.
 func (n *network) attach(conn net.Conn) net.Conn {
 	node, far := net.Pipe()
-	carry := func(dst, src net.Conn) {
+	relay := func(dst, src net.Conn) {
 		defer dst.Close()
 		defer src.Close()
-		_, _ = io.Copy(dst, passing{src, n}) // both ends notice an error themselves
+		_, _ = io.Copy(dst, gatedReader{src, n}) // both ends notice an error themselves
 	}
-	go carry(conn, far)
-	go carry(far, conn)
+	go relay(conn, far)
+	go relay(far, conn)
 	return node
 }
 
-// passing holds back what it has read while the node is cut off.
-type passing struct {
+// gatedReader holds back the data that it has read during a partition.
+type gatedReader struct {
 	io.Reader
 	network *network
 }
 
-func (p passing) Read(b []byte) (int, error) {
+func (p gatedReader) Read(b []byte) (int, error) {
 	k, err := p.Reader.Read(b)
-	p.network.cut.RLock()
-	defer p.network.cut.RUnlock()
+	p.network.partition.RLock()
+	defer p.network.partition.RUnlock()
 	return k, err
 }

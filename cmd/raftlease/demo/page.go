@@ -15,37 +15,39 @@ import (
 	"github.com/raftlease/raftlease"
 )
 
-// pages shows the status page of one node at an address that stays the same: of a node
-// that nobody has disturbed. Safe for concurrent use.
-type pages struct {
-	mu      sync.Mutex
-	addrs   map[string]string // by node
-	away    map[string]bool   // nodes that are dead, frozen or cut off
-	shown   string            // whose page it is; "" when that is to be chosen
-	ctx     context.Context   // ends when that node is disturbed
-	disturb context.CancelFunc
+// pageProxy serves the status page of one node at a fixed address. It picks a node that is not dead, frozen or
+// partitioned. It is safe for concurrent use.
+type pageProxy struct {
+	mu          sync.Mutex
+	addrs       map[string]string // by node
+	unavailable map[string]bool   // nodes that are dead, frozen or partitioned
+	shown       string            // the node being served; "" until one is chosen
+	ctx         context.Context   // ends when that node becomes unavailable
+	cancel      context.CancelFunc
 }
 
-func newPages() *pages { return &pages{addrs: map[string]string{}, away: map[string]bool{}} }
+func newPageProxy() *pageProxy {
+	return &pageProxy{addrs: map[string]string{}, unavailable: map[string]bool{}}
+}
 
-// serve shows the page on ln until stop is called.
-func (p *pages) serve(ln net.Listener) (stop func()) {
+// serve serves the page on ln until stop is called.
+func (p *pageProxy) serve(ln net.Listener) (stop func()) {
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(&url.URL{Scheme: "http", Host: r.In.Context().Value(target{}).(string)})
+			r.SetURL(&url.URL{Scheme: "http", Host: r.In.Context().Value(targetKey{}).(string)})
 		},
-		ErrorLog:     log.New(io.Discard, "", 0), // the page tries again by itself
+		ErrorLog:     log.New(io.Discard, "", 0), // the page reconnects by itself
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 	}
 	s := &http.Server{ErrorLog: proxy.ErrorLog, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		addr, disturbed := p.choose()
+		addr, nodeCtx := p.chooseNode()
 		if addr == "" {
 			http.Error(w, "no node has started yet; reload this page in a moment", http.StatusServiceUnavailable)
 			return
 		}
-		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), target{}, addr))
+		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), targetKey{}, addr))
 		defer cancel()
-		defer context.AfterFunc(disturbed, cancel)()
+		defer context.AfterFunc(nodeCtx, cancel)()
 		proxy.ServeHTTP(w, r.WithContext(ctx))
 	})}
 	var serving sync.WaitGroup
@@ -56,45 +58,45 @@ func (p *pages) serve(ln net.Listener) (stop func()) {
 	}
 }
 
-// target is the key of the address to which a request goes.
-type target struct{}
+// targetKey is the context key for the address to which a request is proxied.
+type targetKey struct{}
 
-func (p *pages) choose() (addr string, disturbed context.Context) {
+func (p *pageProxy) chooseNode() (addr string, nodeCtx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, node := range slices.Sorted(maps.Keys(p.addrs)) {
-		if p.shown == "" && !p.away[node] {
+		if p.shown == "" && !p.unavailable[node] {
 			p.shown = node
-			p.ctx, p.disturb = context.WithCancel(context.Background())
+			p.ctx, p.cancel = context.WithCancel(context.Background())
 		}
 	}
 	return p.addrs[p.shown], p.ctx
 }
 
-// opens says where the page of a node that has started is.
-func (p *pages) opens(node, addr string) {
+// addNode records the address of the page of a node that has started.
+func (p *pageProxy) addNode(node, addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.addrs[node] = addr
-	delete(p.away, node)
+	delete(p.unavailable, node)
 }
 
-// leaves says that a node is about to be disturbed.
-func (p *pages) leaves(node string) {
+// markUnavailable records that a node is about to be killed, frozen or partitioned.
+func (p *pageProxy) markUnavailable(node string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.away[node] = true
+	p.unavailable[node] = true
 	if p.shown == node {
 		p.shown = ""
-		p.disturb()
+		p.cancel()
 	}
 }
 
-// returns takes leaves back.
-func (p *pages) returns(node string) {
+// markAvailable undoes markUnavailable.
+func (p *pageProxy) markAvailable(node string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.away, node)
+	delete(p.unavailable, node)
 }
 
 // openPage serves the page of a child's node until stop is called.

@@ -12,33 +12,33 @@ import (
 // Command is the name of the hidden subcommand that calls [Child].
 const Command = "demo-node"
 
-// process is a child.
+// process is the director's handle of a child.
 type process struct {
 	node   string
 	group  *group
 	cmd    *exec.Cmd
 	stdin  *json.Encoder
-	log    strings.Builder // may be read when it has exited
+	log    strings.Builder // may be read only after the child has exited
 	killed bool            // by the demo
-	state  report          // the last of its node
+	state  report          // the last reportState of its node
 }
 
-// spoken is a report with who said it.
-type spoken struct {
-	by *process
+// childReport is a report together with its sender.
+type childReport struct {
+	sender *process
 	report
 }
 
-// launch starts a child of a group, with a listener if its part is a node. All its
-// reports go to the director, and a reportExited behind them.
-func (d *director) launch(g *group, p part, listener *os.File) error {
+// launch starts a child in group g. listener is nil unless the child runs a node. The child's reports go to the
+// director, followed by a reportExited.
+func (d *director) launch(g *group, p childConfig, listener *os.File) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	c := &process{node: p.ID, group: g, cmd: exec.Command(exe, Command)}
 	c.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "RAFTLEASE_") // it would set flags
+		return strings.HasPrefix(v, "RAFTLEASE_") // these variables would set flags
 	})
 	c.cmd.SysProcAttr = d.attributes
 	c.cmd.Stderr = &c.log
@@ -57,12 +57,12 @@ func (d *director) launch(g *group, p part, listener *os.File) error {
 		return fmt.Errorf("start node %s: %w", p.ID, err)
 	}
 	d.running.Go(func() {
-		said := json.NewDecoder(out)
-		for r := (report{}); said.Decode(&r) == nil; r = (report{}) {
-			d.reports <- spoken{c, r}
+		decoder := json.NewDecoder(out)
+		for r := (report{}); decoder.Decode(&r) == nil; r = (report{}) {
+			d.reports <- childReport{c, r}
 		}
-		c.kill() // it has exited, or talks nonsense
-		d.reports <- spoken{c, report{Kind: reportExited, Why: fmt.Sprint(c.cmd.Wait())}}
+		c.kill() // it has exited, or its output is invalid
+		d.reports <- childReport{c, report{Kind: reportExited, Why: fmt.Sprint(c.cmd.Wait())}}
 	})
 	c.stdin = json.NewEncoder(in)
 	d.processes = append(d.processes, c)
@@ -70,9 +70,9 @@ func (d *director) launch(g *group, p part, listener *os.File) error {
 	return c.stdin.Encode(p)
 }
 
-// order tells the child something. A pipe has room for all that is told to a frozen
-// one.
-func (c *process) order(o order) { _ = c.stdin.Encode(o) } // that it has exited is reported
+// send sends a command to the child. It does not block for a frozen child, because all commands fit into the
+// pipe.
+func (c *process) send(o childCommand) { _ = c.stdin.Encode(o) } // an exit is reported separately
 
-// kill ends the child as a crash would, frozen or not.
-func (c *process) kill() { _ = c.cmd.Process.Kill() } // it has exited otherwise
+// kill ends the child as a crash would, even if it is frozen.
+func (c *process) kill() { _ = c.cmd.Process.Kill() } // fails only if it has exited

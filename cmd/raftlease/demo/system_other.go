@@ -7,6 +7,6 @@ import (
 	"time"
 )
 
-var freeze, thaw os.Signal // nil: Run refuses to begin
+var freezeSignal, resumeSignal os.Signal // nil, so Run returns an error
 
 func now() time.Duration { return 0 }

@@ -9,11 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The signals that freeze and thaw a process.
-var freeze, thaw os.Signal = unix.SIGSTOP, unix.SIGCONT
+// The signals that freeze and resume a process.
+var freezeSignal, resumeSignal os.Signal = unix.SIGSTOP, unix.SIGCONT
 
-// now is a clock that all processes of this machine share. The times of day may
-// jump meanwhile; this one does not.
+// now reads a monotonic clock that all processes of this machine share. Unlike the wall clock, it never jumps.
 func now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {

@@ -10,22 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// keeperVariable tells a process that it is the keeper, and the number of its end of
-// the link.
+// keeperVariable marks a process as the keeper. Its value is the file descriptor of the socket to the front.
 const keeperVariable = "RAFTLEASE_KEEPER_LINK"
 
-// The messages that are not numbers of signals.
+// Each message between the front and the keeper is one byte: a signal number, or one of these.
 const (
-	begin = 0   // the keeper asks whether the program may begin, and the front agrees
-	over  = 255 // the keeper says that the program has ended
+	msgBegin  = 0   // the keeper asks whether the program may start, and the front confirms
+	msgExited = 255 // the keeper reports that the program has exited
 
-	// The keeper's note is the bytes from this message up to the next begin. It is UTF-8, which has
-	// neither this byte nor over.
-	noteFollows = 254
+	// The keeper's note is the bytes from this message up to the next msgBegin. It is UTF-8, which contains
+	// neither this byte nor msgExited.
+	msgNote = 254
 )
 
-// passed are the signals that the front passes on.
-var passed = []os.Signal{
+// forwardedSignals are the signals that the front forwards to the keeper.
+var forwardedSignals = []os.Signal{
 	unix.SIGINT, unix.SIGQUIT, unix.SIGTSTP, unix.SIGWINCH, // see fromTerminal
 	unix.SIGTERM, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2, unix.SIGCONT,
 }
@@ -41,82 +40,83 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	if fd, err := strconv.Atoi(os.Getenv(keeperVariable)); err == nil {
 		return newKeeper(fd)
 	}
-	if err := adopt(); err != nil {
+	if err := becomeSubreaper(); err != nil {
 		return nil, err
 	}
 	signals := make(chan os.Signal, 16)
-	for _, s := range passed {
-		if !signal.Ignored(s) { // as nohup has it
+	for _, s := range forwardedSignals {
+		if !signal.Ignored(s) { // respect nohup
 			signal.Notify(signals, s)
 		}
 	}
 	f := front{}
 	f.tree.spareChildren()
-	if f.terminal, _ = os.Open("/dev/tty"); f.terminal != nil { // else there is none
+	if f.terminal, _ = os.Open("/dev/tty"); f.terminal != nil {
 		f.modes, _ = unix.IoctlGetTermios(int(f.terminal.Fd()), unix.TCGETS)
 	}
 	keeper, err := f.startKeeper()
 	if err != nil {
 		return nil, fmt.Errorf("start the lease-keeper process: %w", err)
 	}
-	end := f.run(signals, keeper)
-	if end.Signaled() || end.ExitStatus() == killed || end.ExitStatus() > 128 {
+	status := f.run(signals, keeper)
+	if status.Signaled() || status.ExitStatus() == killed || status.ExitStatus() > 128 {
 		f.restoreTerminal()
 	}
 	switch {
-	case end.Signaled():
-		fmt.Fprintf(os.Stderr, "raftlease: the lease-keeper process, which renews the lease, was terminated by a signal (%v); the program is not running\n", end.Signal())
-		if f.began && !f.over {
+	case status.Signaled():
+		fmt.Fprintf(os.Stderr, "raftlease: the lease-keeper process, which renews the lease, was terminated by a signal (%v); the program is not running\n", status.Signal())
+		if f.started && !f.exited {
 			orphaned(f.note)
 		}
 		os.Exit(killed)
-	case f.endedBy(end.ExitStatus()):
-		if os.Getpid() == 1 { // of a container, which no signal ends
-			os.Exit(128 + int(f.asked))
+	case f.endedByStopSignal(status.ExitStatus()):
+		if os.Getpid() == 1 { // in a container; the kernel does not deliver the signal to PID 1
+			os.Exit(128 + int(f.stopSignal))
 		}
-		signal.Reset(f.asked)
-		_ = unix.Kill(os.Getpid(), f.asked) // so that a shell ends its loop, and systemd sees a stop and no failure
+		signal.Reset(f.stopSignal)
+		_ = unix.Kill(os.Getpid(), f.stopSignal) // so that a shell ends its loop, and systemd sees a stop and no failure
 		select {}
 	}
-	os.Exit(end.ExitStatus())
+	os.Exit(status.ExitStatus())
 	return nil, nil
 }
 
-// front is the process that the user has started.
+// front is the process that the user started.
 type front struct {
-	tree     tree
-	link     *os.File // to the keeper
-	terminal *os.File
-	modes    *unix.Termios // of the terminal at the start
-	began    bool          // the program has
-	over     bool          // the program has ended
-	asked    unix.Signal   // to end: by Ctrl-C, SIGTERM or SIGHUP; 0 if not
-	note     []byte        // of Keeper.BeginWithNote; not nil from noteFollows on
+	tree       processTree
+	conn       *os.File // the socket to the keeper
+	terminal   *os.File
+	modes      *unix.Termios // the terminal's modes at the start
+	started    bool          // the program has started
+	exited     bool          // the program has exited
+	stopSignal unix.Signal   // the last Ctrl-C, SIGTERM or SIGHUP, or 0
+	note       []byte        // from Keeper.BeginWithNote; not nil after msgNote
 }
 
-// endedBy reports whether asked has ended the program, or the wait for its lease, with the exit
-// code of the keeper.
-func (f *front) endedBy(code int) bool {
-	waited := !f.began && (f.asked == unix.SIGINT || code != 0)
-	return f.asked != 0 && (waited || code == 128+int(f.asked))
+// endedByStopSignal reports whether the keeper's exit code means that stopSignal ended the program or the wait
+// for its lease.
+func (f *front) endedByStopSignal(code int) bool {
+	waited := !f.started && (f.stopSignal == unix.SIGINT || code != 0)
+	return f.stopSignal != 0 && (waited || code == 128+int(f.stopSignal))
 }
 
-// run returns how the keeper ended, when nothing is left of it and of the program.
+// run relays signals and messages until the keeper and all of the program have exited. It returns the keeper's
+// status.
 func (f *front) run(signals <-chan os.Signal, keeper int) unix.WaitStatus {
 	ended := make(chan unix.WaitStatus, 1)
 	go func() {
 		ended <- f.tree.reap(keeper, func(unix.Signal) {}, func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) })
 	}()
-	messages := readMessages(f.link)
+	messages := readMessages(f.conn)
 	for {
 		select {
 		case s := <-signals:
-			f.signal(s.(syscall.Signal))
+			f.handleSignal(s.(syscall.Signal))
 		case m, ok := <-messages:
 			if ok {
-				f.message(m)
+				f.handleMessage(m)
 			} else {
-				messages = nil // the keeper is ending
+				messages = nil // the keeper is exiting
 			}
 		case end := <-ended:
 			return end
@@ -133,12 +133,12 @@ func (f *front) startKeeper() (pid int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	f.link = os.NewFile(uintptr(ends[0]), "link")
+	f.conn = os.NewFile(uintptr(ends[0]), "link")
 	defer unix.Close(ends[1])
 	if _, err := unix.FcntlInt(uintptr(ends[1]), unix.F_SETFD, 0); err != nil {
 		return 0, err
 	}
-	// Its name is another one, so that killall does not meet both.
+	// The keeper has a different name, so that "killall raftlease" does not hit both processes.
 	p, err := os.StartProcess(program, append([]string{keeperName}, os.Args[1:]...), &os.ProcAttr{
 		Env:   append(os.Environ(), keeperVariable+"="+strconv.Itoa(ends[1])),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
@@ -150,37 +150,36 @@ func (f *front) startKeeper() (pid int, err error) {
 	return p.Pid, nil
 }
 
-// signal passes a signal on, unless the program has got it too. Before the program
-// has begun Ctrl-Z stops this process alone; the keeper then does not begin.
-func (f *front) signal(s unix.Signal) {
+// handleSignal forwards a signal, unless the program has received it too. Before the program has started, Ctrl-Z
+// suspends only this process, and the keeper then does not start the program.
+func (f *front) handleSignal(s unix.Signal) {
 	terminal := f.fromTerminal(s)
 	if terminal && s == unix.SIGINT || s == unix.SIGTERM || s == unix.SIGHUP {
-		f.asked = s
+		f.stopSignal = s
 	}
 	switch {
-	case !f.began && s == unix.SIGTSTP:
-		if continuable() {
-			stop()
+	case !f.started && s == unix.SIGTSTP:
+		if canBeResumed() {
+			suspendSelf()
 		}
-	case !f.began || f.over || !terminal:
+	case !f.started || f.exited || !terminal:
 		f.send(byte(s))
 	}
 }
 
-// fromTerminal reports whether s is taken for a key or a new size of the terminal,
-// which sends them to the program as well. Nothing tells a signal that somebody sends
-// to this process alone while it is in the foreground.
+// fromTerminal reports whether s presumably came from a key press or a resize, which the terminal also sends to
+// the program. A signal that is sent to this process alone while it is in the foreground looks the same.
 func (f *front) fromTerminal(s unix.Signal) bool {
 	switch s {
 	case unix.SIGINT, unix.SIGQUIT, unix.SIGTSTP, unix.SIGWINCH:
-		return f.foreground()
+		return f.inForeground()
 	}
 	return false
 }
 
-// foreground reports whether the group of this process has the terminal. A group from outside of
-// a container has the number 0 here, and the program is not in it.
-func (f *front) foreground() bool {
+// inForeground reports whether this process's group is the terminal's foreground group. A group outside the
+// container has the ID 0 here, and does not include the program.
+func (f *front) inForeground() bool {
 	if f.terminal == nil {
 		return false
 	}
@@ -188,32 +187,32 @@ func (f *front) foreground() bool {
 	return err == nil && group != 0 && group == unix.Getpgrp()
 }
 
-// restoreTerminal undoes what an editor has done to the terminal, which was killed.
+// restoreTerminal restores the terminal modes, which a killed program such as an editor may have left changed.
 func (f *front) restoreTerminal() {
-	if f.modes != nil && f.foreground() {
-		_ = unix.IoctlSetTermios(int(f.terminal.Fd()), unix.TCSETS, f.modes) // the terminal is gone otherwise
+	if f.modes != nil && f.inForeground() {
+		_ = unix.IoctlSetTermios(int(f.terminal.Fd()), unix.TCSETS, f.modes) // fails only if the terminal is gone
 	}
 }
 
-// message carries out a message of the keeper: the program is about to begin, has ended,
-// or was stopped by a signal.
-func (f *front) message(m byte) {
+// handleMessage handles a message from the keeper: the program is about to start, has exited, or was suspended
+// by a signal.
+func (f *front) handleMessage(m byte) {
 	switch s := unix.Signal(m); {
-	case m == begin:
-		f.began = true
-		f.send(begin)
-	case m == noteFollows:
+	case m == msgBegin:
+		f.started = true
+		f.send(msgBegin)
+	case m == msgNote:
 		f.note = []byte{}
-	case f.note != nil && !f.began:
+	case f.note != nil && !f.started:
 		f.note = append(f.note, m)
-	case m == over:
-		f.over = true
-		if f.asked != 0 && f.asked != unix.SIGHUP { // which the program may have taken as a reload
-			f.send(byte(f.asked))
+	case m == msgExited:
+		f.exited = true
+		if f.stopSignal != 0 && f.stopSignal != unix.SIGHUP { // the program may have treated SIGHUP as a reload
+			f.send(byte(f.stopSignal))
 		}
-	case continuable():
-		stop()
-	case s == unix.SIGTTIN || s == unix.SIGTTOU: // as the kernel does with a group that nobody can continue
+	case canBeResumed():
+		suspendSelf()
+	case s == unix.SIGTTIN || s == unix.SIGTTOU: // as the kernel does for an orphaned process group
 		f.send(byte(unix.SIGHUP))
 		f.send(byte(unix.SIGCONT))
 	case s == unix.SIGTSTP:
@@ -221,15 +220,15 @@ func (f *front) message(m byte) {
 	}
 }
 
-func (f *front) send(m byte) { _, _ = f.link.Write([]byte{m}) } // the keeper has ended otherwise
+func (f *front) send(m byte) { _, _ = f.conn.Write([]byte{m}) } // fails only if the keeper has exited
 
-func stop() { _ = unix.Kill(os.Getpid(), unix.SIGSTOP) } // returns when this process is continued
+func suspendSelf() { _ = unix.Kill(os.Getpid(), unix.SIGSTOP) } // returns on SIGCONT
 
-// continuable reports whether a shell can continue this process: the kernel stops no
-// group of which no member has a parent in another group of its session.
-func continuable() bool {
-	self, err := readProcess(strconv.Itoa(os.Getpid()))
-	for p := self; err == nil && p.session == self.session; p, err = readProcess(strconv.Itoa(p.parent)) {
+// canBeResumed reports whether a shell can resume this process. The kernel does not suspend an orphaned process
+// group, in which no member has a parent in another group of the same session.
+func canBeResumed() bool {
+	self, err := readProcessStat(strconv.Itoa(os.Getpid()))
+	for p := self; err == nil && p.session == self.session; p, err = readProcessStat(strconv.Itoa(p.parent)) {
 		if p.group != self.group {
 			return true
 		}
@@ -237,14 +236,13 @@ func continuable() bool {
 	return false
 }
 
-// readMessages returns the messages from the other end of a link. They end with the
-// process there.
-func readMessages(link *os.File) <-chan byte {
+// readMessages returns the messages from the other end of conn. The channel closes when that process exits.
+func readMessages(conn *os.File) <-chan byte {
 	messages := make(chan byte)
 	go func() {
 		defer close(messages)
 		m := make([]byte, 1)
-		for n, err := link.Read(m); n == 1 && err == nil; n, err = link.Read(m) {
+		for n, err := conn.Read(m); n == 1 && err == nil; n, err = conn.Read(m) {
 			messages <- m[0]
 		}
 	}()

@@ -7,15 +7,15 @@ import (
 	"syscall"
 )
 
-// passed are the signals that are for the program.
-var passed = []os.Signal{os.Interrupt, syscall.SIGTERM}
+// forwardedSignals are the signals that are meant for the program.
+var forwardedSignals = []os.Signal{os.Interrupt, syscall.SIGTERM}
 
 // Attributes returns nil: this system has no process groups.
 func Attributes() *syscall.SysProcAttr { return nil }
 
-// signalGroup ends p: there are no signals here.
+// signalGroup kills p, because this system has no signals.
 func signalGroup(p *os.Process, _ os.Signal) error {
-	_ = p.Kill() // it has ended otherwise
+	_ = p.Kill() // fails only if it has exited
 	return nil
 }
 

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// passed are the signals that are for the program.
-var passed = []os.Signal{
+// forwardedSignals are the signals that are meant for the program.
+var forwardedSignals = []os.Signal{
 	syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
 }
 
@@ -16,7 +16,7 @@ var passed = []os.Signal{
 func Attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func signalGroup(p *os.Process, s os.Signal) error {
-	_ = syscall.Kill(-p.Pid, s.(syscall.Signal)) // nobody is left otherwise
+	_ = syscall.Kill(-p.Pid, s.(syscall.Signal)) // fails if the group has exited
 	return nil
 }
 

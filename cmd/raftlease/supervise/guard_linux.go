@@ -11,8 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guardVariable tells a process that it is a guard, and the number of its end of the
-// link.
+// guardVariable marks a process as a guard. Its value is the file descriptor of the pipe from the keeper.
 const guardVariable = "RAFTLEASE_GUARD_LINK"
 
 const guardName = "lease-guard"
@@ -25,29 +24,29 @@ func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	orders, link, err := os.Pipe()
+	readEnd, writeEnd, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer orders.Close()
+	defer readEnd.Close()
 	cmd.Args = append([]string{guardName, cmd.Path}, cmd.Args...)
 	cmd.Path = self
-	cmd.ExtraFiles = []*os.File{orders}
+	cmd.ExtraFiles = []*os.File{readEnd}
 	cmd.Env = append(cmd.Env, guardVariable+"=3") // the first of the extra files
 	job, err := newJob(k, cmd)
 	if err != nil {
-		link.Close()
+		writeEnd.Close()
 		return nil, err
 	}
-	job.guard = link
+	job.guard = writeEnd
 	return job, nil
 }
 
-// waitGuard waits until the guard has ended, which it does when nothing is left of its
-// program. If somebody has killed it, its program cannot be told from the others any
-// more: then this process ends, and with it all of them.
+// waitGuard waits for the guard, which exits after its program and all descendants. If the guard was killed, its
+// program's processes can no longer be distinguished from the others. This process then kills itself, which ends
+// all programs.
 func (j *Job) waitGuard() int {
-	_ = j.cmd.Wait() // the state tells
+	_ = j.cmd.Wait() // ProcessState has the result
 	if end := j.cmd.ProcessState.Sys().(syscall.WaitStatus); !end.Signaled() {
 		return end.ExitStatus()
 	}
@@ -64,34 +63,33 @@ func Guard() {
 	}
 	os.Unsetenv(guardVariable)
 	unix.CloseOnExec(fd)
-	os.Exit(guard(os.NewFile(uintptr(fd), "link"), &exec.Cmd{
+	os.Exit(runGuard(os.NewFile(uintptr(fd), "link"), &exec.Cmd{
 		Path: os.Args[1], Args: os.Args[2:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, SysProcAttr: Attributes(),
 	}))
 }
 
-// guard runs a program and carries out the orders of the keeper. When the keeper is gone
-// it kills the program.
-func guard(link *os.File, cmd *exec.Cmd) int {
-	_ = os.WriteFile("/proc/self/comm", []byte(guardName), 0) // so that killall does not meet it
-	runtime.LockOSThread()                                    // the program dies with it
-	catch()
-	err := adopt()
+// runGuard runs a program and relays the keeper's signals to it. It kills the program when the keeper exits.
+func runGuard(conn *os.File, cmd *exec.Cmd) int {
+	_ = os.WriteFile("/proc/self/comm", []byte(guardName), 0) // so that "killall raftlease" does not hit it
+	runtime.LockOSThread()                                    // the program dies when this thread exits
+	discardSignals()
+	err := becomeSubreaper()
 	if err == nil {
-		cmd, err = start(cmd)
+		cmd, err = startOrUseShell(cmd)
 	}
-	complain := func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) }
+	reportError := func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) }
 	if err != nil {
-		complain(err)
-		return 126 // as a shell has it
+		reportError(err)
+		return 126 // a shell's code for a program that cannot be executed
 	}
-	var t tree
+	var t processTree
 	go func() {
-		for m := range readMessages(link) {
+		for m := range readMessages(conn) {
 			if err := t.deliver(cmd.Process, syscall.Signal(m)); err != nil {
-				complain(err)
+				reportError(err)
 			}
 		}
-		_ = t.signalAll(unix.SIGKILL) // reap complains
+		_ = t.signalAll(unix.SIGKILL) // reap reports errors
 	}()
-	return exitCode(t.reap(cmd.Process.Pid, func(unix.Signal) {}, complain))
+	return exitCode(t.reap(cmd.Process.Pid, func(unix.Signal) {}, reportError))
 }

@@ -18,47 +18,47 @@ const keeperName = "lease-keeper"
 // Keeper represents the keeper process, which starts and stops the program. [SplitWithNote]
 // returns it.
 type Keeper struct {
-	link    *os.File // to the front
-	signals chan os.Signal
-	agreed  chan struct{}
-	group   int // of the program; 0 for one of its own
+	conn           *os.File // the socket to the front
+	signals        chan os.Signal
+	beginConfirmed chan struct{}
+	group          int // the process group for the program; 0 creates a new one
 }
 
 func newKeeper(fd int) (*Keeper, error) {
 	os.Unsetenv(keeperVariable)
 	unix.CloseOnExec(fd)
-	if err := adopt(); err != nil {
+	if err := becomeSubreaper(); err != nil {
 		return nil, err
 	}
-	_ = os.WriteFile("/proc/self/comm", []byte(keeperName), 0) // which is for people only
-	k := &Keeper{link: os.NewFile(uintptr(fd), "link"), signals: make(chan os.Signal), agreed: make(chan struct{}, 1)}
+	_ = os.WriteFile("/proc/self/comm", []byte(keeperName), 0) // only for display, as in ps
+	k := &Keeper{conn: os.NewFile(uintptr(fd), "link"), signals: make(chan os.Signal), beginConfirmed: make(chan struct{}, 1)}
 	if terminal, err := os.Open("/dev/tty"); err == nil {
 		terminal.Close()
 		if k.group, err = unix.Getpgid(os.Getppid()); err != nil {
 			return nil, err
 		}
 	}
-	catch()                     // only the front gives orders
-	signal.Ignore(unix.SIGTTOU) // or a message would stop it
-	go k.listen()
+	discardSignals()            // the keeper acts only on signals that the front forwards
+	signal.Ignore(unix.SIGTTOU) // or writing to the terminal could suspend it
+	go k.receiveMessages()
 	return k, nil
 }
 
-// catch keeps signals from ending this process, also that of a message which nobody reads any
-// more. They are not ignored, because a program would inherit that.
-func catch() {
-	for _, s := range append(passed, unix.SIGTTIN, unix.SIGPIPE) {
+// discardSignals keeps signals from terminating this process, including the SIGPIPE of a closed stderr. It
+// catches them instead of ignoring them, because a program would inherit ignored signals.
+func discardSignals() {
+	for _, s := range append(forwardedSignals, unix.SIGTTIN, unix.SIGPIPE) {
 		if !signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
 }
 
-// listen takes the orders of the front until that is gone.
-func (k *Keeper) listen() {
-	for m := range readMessages(k.link) {
-		if m == begin {
-			k.agreed <- struct{}{}
+// receiveMessages handles the front's messages until the front exits.
+func (k *Keeper) receiveMessages() {
+	for m := range readMessages(k.conn) {
+		if m == msgBegin {
+			k.beginConfirmed <- struct{}{}
 		} else {
 			k.signals <- syscall.Signal(m)
 		}
@@ -70,11 +70,11 @@ func (k *Keeper) listen() {
 // the front. It returns an error if ctx ends first or the front has already exited. The front stores
 // note, which must be UTF-8 without NUL, for the callback of [SplitWithNote].
 func (k *Keeper) BeginWithNote(ctx context.Context, note []byte) error {
-	if _, err := k.link.Write(slices.Concat([]byte{noteFollows}, note, []byte{begin})); err != nil {
+	if _, err := k.conn.Write(slices.Concat([]byte{msgNote}, note, []byte{msgBegin})); err != nil {
 		return fmt.Errorf("the parent raftlease process has exited: %w", err)
 	}
 	select {
-	case <-k.agreed:
+	case <-k.beginConfirmed:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -84,15 +84,15 @@ func (k *Keeper) BeginWithNote(ctx context.Context, note []byte) error {
 // End reports to the front that the program has exited. From then on [Keeper.Signals] also delivers
 // the terminal's signals, such as Ctrl-C. If the user has already asked the program to stop, with
 // Ctrl-C or SIGTERM, that signal is delivered now, even if it was delivered before.
-func (k *Keeper) End() { _, _ = k.link.Write([]byte{over}) } // the front is gone otherwise
+func (k *Keeper) End() { _, _ = k.conn.Write([]byte{msgExited}) } // fails only if the front has exited
 
 // Job is a running program and all its descendants.
 type Job struct {
 	keeper *Keeper
 	cmd    *exec.Cmd
-	tree   tree
+	tree   processTree
 	timer  *killTimer
-	guard  *os.File // takes the orders for the program, if that is apart; else nil
+	guard  *os.File // the pipe to the guard for a job from StartApart, otherwise nil
 }
 
 // Start starts cmd, whose standard streams must be files. Linux kills the program when the calling
@@ -100,7 +100,7 @@ type Job struct {
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: k.group, Pdeathsig: syscall.SIGKILL}
 	caught := make(chan os.Signal, 1)
-	signal.Notify(caught, unix.SIGTTOU) // while the program is born
+	signal.Notify(caught, unix.SIGTTOU) // so that the program does not inherit the ignored signal
 	defer signal.Ignore(unix.SIGTTOU)
 	return newJob(k, cmd)
 }
@@ -110,7 +110,7 @@ func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cmd, err = start(cmd); err != nil {
+	if cmd, err = startOrUseShell(cmd); err != nil {
 		timer.remove()
 		return nil, err
 	}
@@ -125,8 +125,8 @@ func (j *Job) Forward(s os.Signal) error {
 	if j.guard != nil || s != unix.SIGTERM {
 		return j.Signal(s)
 	}
-	j.tree.termLater.Store(true)
-	_ = j.cmd.Process.Signal(s) // it has ended otherwise
+	j.tree.termPending.Store(true)
+	_ = j.cmd.Process.Signal(s) // fails only if it has exited
 	return j.tree.signalAll(unix.SIGCONT)
 }
 
@@ -136,8 +136,8 @@ func (j *Job) Forward(s os.Signal) error {
 // must come from [Keeper.Start].
 func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
 	j.tree.grace.Store(&grace)
-	j.tree.termLater.Store(true)
-	_ = j.cmd.Process.Signal(s) // it has ended otherwise
+	j.tree.termPending.Store(true)
+	_ = j.cmd.Process.Signal(s) // fails only if it has exited
 	time.AfterFunc(grace, func() { _ = j.cmd.Process.Kill() })
 	return j.tree.signalAll(unix.SIGCONT)
 }
@@ -149,20 +149,19 @@ func (j *Job) Signal(s os.Signal) error {
 	if j.guard == nil {
 		return j.tree.deliver(j.cmd.Process, s.(syscall.Signal))
 	}
-	_, _ = j.guard.Write([]byte{byte(s.(syscall.Signal))}) // it has ended otherwise
-	_ = j.cmd.Process.Signal(unix.SIGCONT)                 // a stopped one takes no orders
+	_, _ = j.guard.Write([]byte{byte(s.(syscall.Signal))}) // fails only if the guard has exited
+	_ = j.cmd.Process.Signal(unix.SIGCONT)                 // a suspended guard reads no messages
 	return nil
 }
 
-// deliver sends s to the program p below this process, and to the others there if s is
-// for them, too.
-func (t *tree) deliver(p *os.Process, s unix.Signal) error {
+// deliver sends s to the program p. SIGTERM, SIGKILL and SIGCONT go to all descendants of this process.
+func (t *processTree) deliver(p *os.Process, s unix.Signal) error {
 	if s != unix.SIGTERM && s != unix.SIGKILL && s != unix.SIGCONT {
-		_ = p.Signal(s) // it has ended otherwise
+		_ = p.Signal(s) // fails only if it has exited
 		return nil
 	}
 	err := t.signalAll(s)
-	if s == unix.SIGTERM { // which a stopped process does not see
+	if s == unix.SIGTERM { // a suspended process does not handle SIGTERM
 		_ = t.signalAll(unix.SIGCONT)
 	}
 	return err
@@ -185,28 +184,28 @@ func (j *Job) Close() {
 // Wait blocks until the program and all its descendants have exited. Descendants that outlive the
 // program are killed, unless the job was sent SIGTERM: then they may run until SIGKILL is sent.
 // Wait returns the program's exit code, or 128 plus the number of the signal that terminated it.
-// It calls complain when a process cannot be signaled.
-func (j *Job) Wait(complain func(error)) int {
+// It calls reportError when a process cannot be signaled.
+func (j *Job) Wait(reportError func(error)) int {
 	if j.guard != nil {
 		return j.waitGuard()
 	}
-	end := j.tree.reap(j.cmd.Process.Pid, j.changed, complain)
+	status := j.tree.reap(j.cmd.Process.Pid, j.reportStateChange, reportError)
 	_ = j.cmd.Process.Release()
-	return exitCode(end)
+	return exitCode(status)
 }
 
-func exitCode(end unix.WaitStatus) int {
-	if end.Signaled() {
-		return 128 + int(end.Signal())
+func exitCode(status unix.WaitStatus) int {
+	if status.Signaled() {
+		return 128 + int(status.Signal())
 	}
-	return end.ExitStatus()
+	return status.ExitStatus()
 }
 
-// changed tells the front that the program was stopped or continued.
-func (j *Job) changed(s unix.Signal) {
+// reportStateChange notifies the front that the program was suspended or resumed.
+func (j *Job) reportStateChange(s unix.Signal) {
 	if s == unix.SIGCONT {
-		_ = unix.Kill(os.Getppid(), s) // a stopped front reads no messages
+		_ = unix.Kill(os.Getppid(), s) // a suspended front reads no messages
 	} else {
-		_, _ = j.keeper.link.Write([]byte{byte(s)}) // the front is gone otherwise
+		_, _ = j.keeper.conn.Write([]byte{byte(s)}) // fails only if the front has exited
 	}
 }

@@ -19,8 +19,8 @@ type Keeper struct{ signals chan os.Signal }
 // no second process, ignores its arguments and never fails.
 func SplitWithNote(int, func([]byte)) (*Keeper, error) {
 	k := &Keeper{signals: make(chan os.Signal, 16)}
-	signal.Notify(k.signals, passed...)
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a message that nobody reads ends nothing
+	signal.Notify(k.signals, forwardedSignals...)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed stderr must not end this process
 	return k, nil
 }
 
@@ -33,13 +33,13 @@ func (k *Keeper) End() {}
 // Job is a running program with its process group.
 type Job struct {
 	cmd   *exec.Cmd
-	ended atomic.Bool // Wait has returned, so the number of the group may be reused
+	ended atomic.Bool // Wait has returned, so the group ID may be reused
 }
 
 // Start starts cmd, in its own process group if the system has process groups.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
 	cmd.SysProcAttr = Attributes()
-	cmd, err := start(cmd)
+	cmd, err := startOrUseShell(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (j *Job) Forward(s os.Signal) error {
 	if !IsReload(s) {
 		return j.Signal(s)
 	}
-	_ = j.cmd.Process.Signal(s) // it has ended otherwise
+	_ = j.cmd.Process.Signal(s) // fails only if it has exited
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (j *Job) Forward(s os.Signal) error {
 func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
 	time.AfterFunc(grace, func() {
 		if !j.ended.Load() {
-			_ = j.Signal(os.Kill) // it has ended otherwise
+			_ = j.Signal(os.Kill) // fails only if it has exited
 		}
 	})
 	return j.Signal(s)
@@ -85,8 +85,8 @@ func (j *Job) Close() {}
 
 // Wait blocks until the program exits, and then kills the rest of its process group. It returns the
 // program's exit code, or 128 plus the number of the signal that terminated it.
-func (j *Job) Wait(complain func(error)) int {
-	_ = j.cmd.Wait() // the state tells
+func (j *Job) Wait(reportError func(error)) int {
+	_ = j.cmd.Wait() // ProcessState has the result
 	_ = j.Signal(os.Kill)
 	j.ended.Store(true)
 	return exitCode(j.cmd.ProcessState)

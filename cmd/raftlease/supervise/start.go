@@ -10,7 +10,7 @@ import (
 // RunFor runs cmd without supervision and waits for it to exit. After limit it kills the process,
 // but not its descendants. The error is that of [exec.Cmd.Run].
 func RunFor(cmd *exec.Cmd, limit time.Duration) error {
-	cmd, err := start(cmd)
+	cmd, err := startOrUseShell(cmd)
 	if err != nil {
 		return err
 	}
@@ -18,9 +18,9 @@ func RunFor(cmd *exec.Cmd, limit time.Duration) error {
 	return cmd.Wait()
 }
 
-// start starts cmd and returns it. As under env, a file that the kernel cannot execute is
-// a script without "#!": then the command that is returned is its shell.
-func start(cmd *exec.Cmd) (*exec.Cmd, error) {
+// startOrUseShell starts cmd and returns it. Like env, it treats a file that the kernel cannot execute as a
+// script without "#!", and then returns the command of the shell that runs it.
+func startOrUseShell(cmd *exec.Cmd) (*exec.Cmd, error) {
 	if err := cmd.Start(); !errors.Is(err, syscall.ENOEXEC) {
 		return cmd, err
 	}

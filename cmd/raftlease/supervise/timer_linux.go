@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// killTimer is a timer in the kernel that kills this process, also when it is
-// stopped, frozen or was suspended.
+// killTimer is a kernel timer that kills this process, even if the process is stopped or frozen. It also counts
+// the time for which the machine is suspended.
 type killTimer struct{ id int32 }
 
-// event is struct sigevent, 64 bytes. Its zero value but for the signal asks for a
-// signal to this process.
-type event struct {
+// sigevent is the kernel's 64-byte struct sigevent. With only signal set, it requests a signal to this process.
+type sigevent struct {
 	value  uintptr
 	signal int32
 	notify int32
@@ -22,7 +21,7 @@ type event struct {
 }
 
 func newKillTimer() (*killTimer, error) {
-	t, e := &killTimer{}, event{signal: int32(unix.SIGKILL)}
+	t, e := &killTimer{}, sigevent{signal: int32(unix.SIGKILL)}
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&e)), uintptr(unsafe.Pointer(&t.id)))
 	if errno != 0 {
 		return nil, fmt.Errorf("create the kill timer: %w", errno)
@@ -30,8 +29,7 @@ func newKillTimer() (*killTimer, error) {
 	return t, nil
 }
 
-// set lets the timer fire after d, instead of when it was to fire before; never if d
-// is 0.
+// set makes the timer fire after d, replacing the previous timeout. A d of 0 disarms it.
 func (t *killTimer) set(d time.Duration) {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}
 	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t.id), 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0)
@@ -40,5 +38,5 @@ func (t *killTimer) set(d time.Duration) {
 	}
 }
 
-// remove gives t back to the kernel. It does not fire any more.
+// remove deletes the timer, which then never fires.
 func (t *killTimer) remove() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t.id), 0, 0) }

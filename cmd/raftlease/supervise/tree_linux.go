@@ -13,16 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is what /proc says of a process.
-type process struct{ pid, parent, group, session int }
+// processStat holds the IDs from /proc/PID/stat.
+type processStat struct{ pid, parent, group, session int }
 
-func readProcess(pid string) (process, error) {
+func readProcessStat(pid string) (processStat, error) {
 	text, err := os.ReadFile("/proc/" + pid + "/stat")
 	if err != nil {
-		return process{}, err
+		return processStat{}, err
 	}
-	// The name in parentheses may have any characters.
-	var p process
+	// The name in parentheses may contain any character.
+	var p processStat
 	var state string
 	_, err = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &state, &p.parent, &p.group, &p.session)
 	if err == nil {
@@ -31,31 +31,31 @@ func readProcess(pid string) (process, error) {
 	return p, err
 }
 
-// tree is the processes below this one.
-type tree struct {
-	// foreign are the children that were there before the program. They are left alone, with all
-	// below them: a shell that becomes this process by exec leaves it its children, such as
-	// the reader of "> >(logger)". Only the caller of reap may use a tree that has some.
-	foreign []int
+// processTree is the descendants of this process.
+type processTree struct {
+	// inherited lists the children that existed before the program. They and their descendants are left alone. A
+	// shell that execs this process leaves it its children, such as the reader of "> >(logger)". If the list is
+	// not empty, only the caller of reap may use the tree.
+	inherited []int
 
-	termed, killed atomic.Bool // SIGTERM and SIGKILL were sent to all
-	termLater      atomic.Bool // SIGTERM was sent to the program alone; the others get it when that exits
+	termSent, killSent atomic.Bool // the signal was sent to all descendants
+	termPending        atomic.Bool // SIGTERM was sent to the program alone; the others get it when that exits
 
 	grace atomic.Pointer[time.Duration] // from that later SIGTERM to SIGKILL; nil if the caller sends SIGKILL
 }
 
-// spareChildren makes the children that this process has now foreign.
-func (t *tree) spareChildren() {
-	all, _ := t.descendants() // none is spared otherwise
+// spareChildren marks the current children of this process as inherited.
+func (t *processTree) spareChildren() {
+	all, _ := t.descendants() // after an error, none is spared
 	for _, pid := range all {
-		if p, err := readProcess(strconv.Itoa(pid)); err == nil && p.parent == os.Getpid() {
-			t.foreign = append(t.foreign, pid)
+		if p, err := readProcessStat(strconv.Itoa(pid)); err == nil && p.parent == os.Getpid() {
+			t.inherited = append(t.inherited, pid)
 		}
 	}
 }
 
 // descendants returns the processes of t, parents first.
-func (t *tree) descendants() ([]int, error) {
+func (t *processTree) descendants() ([]int, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, err
@@ -70,7 +70,8 @@ func (t *tree) descendants() ([]int, error) {
 		if name[0] < '0' || name[0] > '9' {
 			continue
 		}
-		if p, err := readProcess(name); err == nil && !slices.Contains(t.foreign, p.pid) { // with an error it has just ended
+		// An error means that it has just exited.
+		if p, err := readProcessStat(name); err == nil && !slices.Contains(t.inherited, p.pid) {
 			children[p.parent] = append(children[p.parent], p.pid)
 		}
 	}
@@ -81,10 +82,9 @@ func (t *tree) descendants() ([]int, error) {
 	return all[1:], nil
 }
 
-// adopt makes this process the parent of all descendants whose parents end, so that
-// none gets away.
-func adopt() error {
-	if _, err := readProcess(strconv.Itoa(os.Getpid())); err != nil {
+// becomeSubreaper makes this process the parent of all orphaned descendants, so that none escapes.
+func becomeSubreaper() error {
+	if _, err := readProcessStat(strconv.Itoa(os.Getpid())); err != nil {
 		return fmt.Errorf("read /proc, which is needed to track the program's processes: %w", err)
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
@@ -93,13 +93,13 @@ func adopt() error {
 	return nil
 }
 
-// signalAll sends s to all descendants. It returns why one did not get it.
-func (t *tree) signalAll(s unix.Signal) error {
+// signalAll sends s to all descendants. It returns an error if one of them could not be signaled.
+func (t *processTree) signalAll(s unix.Signal) error {
 	switch s {
 	case unix.SIGTERM:
-		t.termed.Store(true)
+		t.termSent.Store(true)
 	case unix.SIGKILL:
-		t.killed.Store(true)
+		t.killSent.Store(true)
 	}
 	all, err := t.descendants()
 	for _, pid := range all {
@@ -112,12 +112,12 @@ func (t *tree) signalAll(s unix.Signal) error {
 
 // killAfter kills all descendants after d. Once cancel has returned it kills nothing, so that the
 // next program is safe.
-func (t *tree) killAfter(d time.Duration, complain func(error)) (cancel func()) {
+func (t *processTree) killAfter(d time.Duration, reportError func(error)) (cancel func()) {
 	done := make(chan struct{})
 	timer := time.AfterFunc(d, func() {
 		defer close(done)
 		if err := t.signalAll(unix.SIGKILL); err != nil {
-			complain(err)
+			reportError(err)
 		}
 	})
 	return func() {
@@ -127,52 +127,50 @@ func (t *tree) killAfter(d time.Duration, complain func(error)) (cancel func()) 
 	}
 }
 
-// reap waits until no descendant is left, and returns how the child with the number
-// pid ended. When that child ends, the others are killed; but after SIGTERM they have
-// their time until SIGKILL, because a script ends at once while its worker cleans up.
-// changed is called with the signal that stopped the child, and with SIGCONT when it
-// goes on.
+// reap waits until no descendant is left, and returns the status of the child pid. When that child exits, the
+// others are killed. After SIGTERM they may instead run until SIGKILL, because a script exits at once while its
+// worker cleans up. reap calls changed with the signal that suspends the child, and with SIGCONT when it
+// resumes.
 //
-// A process that is born while the others are killed is seen later: its parent dies,
-// so it becomes a child of this process before the parent is reaped here, and every
-// reaping is followed by another look.
-func (t *tree) reap(pid int, changed func(unix.Signal), complain func(error)) unix.WaitStatus {
-	var end unix.WaitStatus
-	for ended := false; ; {
+// A process that is forked while the others are being killed is found later. Its parent dies, so it becomes a
+// child of this process before that parent is reaped, and another scan follows every reaped process.
+func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(error)) unix.WaitStatus {
+	var result unix.WaitStatus
+	for exited := false; ; {
 		var status unix.WaitStatus
 		child, err := unix.Wait4(-1, &status, unix.WUNTRACED|unix.WCONTINUED, nil)
 		switch {
 		case err == unix.EINTR:
 			continue
 		case err != nil: // ECHILD
-			return end
+			return result
 		case child == pid && status.Stopped():
 			changed(status.StopSignal())
 		case child == pid && status.Continued():
 			changed(unix.SIGCONT)
 		case child == pid:
-			end, ended = status, true
+			result, exited = status, true
 		}
-		if i := slices.Index(t.foreign, child); i >= 0 && (status.Exited() || status.Signaled()) {
-			t.foreign = slices.Delete(t.foreign, i, i+1) // the program may get its number
+		if i := slices.Index(t.inherited, child); i >= 0 && (status.Exited() || status.Signaled()) {
+			t.inherited = slices.Delete(t.inherited, i, i+1) // the program may reuse its PID
 		}
-		if ended && t.termLater.Load() && !t.termed.Load() {
+		if exited && t.termPending.Load() && !t.termSent.Load() {
 			if err := t.signalAll(unix.SIGTERM); err != nil {
-				complain(err)
+				reportError(err)
 			}
 			if grace := t.grace.Load(); grace != nil {
-				defer t.killAfter(*grace, complain)()
+				defer t.killAfter(*grace, reportError)()
 			}
 		}
-		if !ended || t.termed.Load() && !t.killed.Load() {
+		if !exited || t.termSent.Load() && !t.killSent.Load() {
 			continue
 		}
 		if err := t.signalAll(unix.SIGKILL); err != nil {
-			complain(err)
+			reportError(err)
 		}
-		if len(t.foreign) > 0 { // then there are children for as long as those live
+		if len(t.inherited) > 0 { // Wait4 does not return ECHILD while an inherited child lives
 			if left, err := t.descendants(); err == nil && len(left) == 0 {
-				return end
+				return result
 			}
 		}
 	}

@@ -1,0 +1,158 @@
+package demo
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+const (
+	takeoverSlack     = 3 * time.Second // how long after the TTL a takeover may happen
+	maxDetectionDelay = time.Second     // for a resumed holder to detect the expiry
+)
+
+// check is the result of checking one guarantee.
+type check struct {
+	Guarantee   string `json:"promise"`
+	Description string `json:"what"`
+	Passed      bool   `json:"held"`
+	Evidence    string `json:"evidence"`
+}
+
+// checkAll checks the guarantees of a cluster.
+func (l *ledger) checkAll() []check {
+	return []check{l.checkExclusion(), l.checkTokenOrder(), l.checkTakeoverTime(), l.checkExpiryDetection(), l.checkDurability(), l.checkFencing()}
+}
+
+// failedChecks describes the checks that failed.
+func failedChecks(checks []check) []string {
+	var names []string
+	for _, c := range checks {
+		if !c.Passed {
+			names = append(names, c.Guarantee+" "+c.Description+" ("+c.Evidence+")")
+		}
+	}
+	return names
+}
+
+// checkExclusion checks that no two reported tenures overlap, and that each write was made during its tenure.
+func (l *ledger) checkExclusion() check {
+	c := check{Guarantee: "G1", Description: "one holder at a time"}
+	tenures := l.inOrder()
+	for i, t := range tenures {
+		for _, earlier := range tenures[:i] {
+			if earlier.end() > t.from {
+				c.Evidence = fmt.Sprintf("%s still held token %d for another %v when %s started with token %d",
+					earlier.node, earlier.token, roundToMillisecond(earlier.end()-t.from), t.node, t.token)
+				return c
+			}
+		}
+	}
+	writes := 0
+	for _, w := range l.writes {
+		if w.stale || !w.accepted {
+			continue
+		}
+		writes++
+		if t := l.find(w.node, w.token); t == nil || w.at < t.from || w.at > t.end()+deadlineTolerance {
+			c.Evidence = fmt.Sprintf("%s wrote with token %d outside its grant", w.node, w.token)
+			return c
+		}
+	}
+	c.Passed = len(tenures) > 0 && writes > 0
+	c.Evidence = fmt.Sprintf("%d grants, %d writes, no overlap", len(tenures), writes)
+	return c
+}
+
+// checkTokenOrder checks that every grant has a larger token than all earlier ones, and that the resource
+// accepted no token lower than an earlier one.
+func (l *ledger) checkTokenOrder() check {
+	c := check{Guarantee: "G2", Description: "every grant has a higher token"}
+	var highest uint64
+	var seen []string
+	for _, t := range l.inOrder() {
+		if t.token <= highest {
+			c.Evidence = fmt.Sprintf("%s was granted token %d after token %d", t.node, t.token, highest)
+			return c
+		}
+		highest = t.token
+		seen = append(seen, fmt.Sprint(t.token))
+	}
+	highest = 0
+	for _, w := range l.writes {
+		if w.accepted && w.token < highest {
+			c.Evidence = fmt.Sprintf("token %d was accepted after token %d", w.token, highest)
+			return c
+		}
+		if w.accepted {
+			highest = w.token
+		}
+	}
+	c.Passed = len(seen) > 0
+	c.Evidence = strings.Join(seen, " < ")
+	return c
+}
+
+// checkTakeoverTime checks that a grant lasts for its TTL, and not much longer.
+func (l *ledger) checkTakeoverTime() check {
+	c := check{Guarantee: "G3", Description: fmt.Sprintf("takeover %v to %v after the last renewal", ttl, ttl+takeoverSlack)}
+	c.Passed = len(l.takeovers) > 0
+	var seen []string
+	for _, t := range l.takeovers {
+		c.Passed = c.Passed && t.took >= ttl && t.took <= ttl+takeoverSlack
+		seen = append(seen, fmt.Sprintf("%s %v", t.scenario, roundToMillisecond(t.took)))
+	}
+	c.Evidence = strings.Join(seen, ", ")
+	return c
+}
+
+// checkExpiryDetection checks that a frozen holder detects by itself that its grant has ended.
+func (l *ledger) checkExpiryDetection() check {
+	c := check{Guarantee: "G4", Description: "the holder detects expiry by itself", Evidence: "no frozen holder was resumed"}
+	if l.resumed {
+		c.Passed = l.detectionDelay <= maxDetectionDelay
+		c.Evidence = fmt.Sprintf("%v after resuming", roundToMillisecond(l.detectionDelay))
+	}
+	return c
+}
+
+// checkDurability checks that a killed node recovers the acknowledged state.
+func (l *ledger) checkDurability() check {
+	return check{
+		Guarantee: "G5", Description: "a killed node recovers its state", Passed: l.lastTokenBeforeRestart > 0 && l.nextTokenAfterRestart > l.lastTokenBeforeRestart,
+		Evidence: fmt.Sprintf("last token %d, next token %d", l.lastTokenBeforeRestart, l.nextTokenAfterRestart),
+	}
+}
+
+// checkFencing checks that the resource rejected every write with a stale token.
+func (l *ledger) checkFencing() check {
+	c := check{Guarantee: "G7", Description: "the resource rejects a stale token"}
+	stale := 0
+	for _, w := range l.writes {
+		if w.stale && w.accepted {
+			c.Evidence = fmt.Sprintf("a stale write with token %d was accepted", w.token)
+			return c
+		}
+		if w.stale {
+			stale++
+		}
+	}
+	c.Passed = stale > 0
+	c.Evidence = fmt.Sprintf("%d stale write rejected", stale)
+	return c
+}
+
+// checkSQLFreeze summarizes the checks of the freeze on the SQL table.
+func (l *ledger) checkSQLFreeze() check {
+	c := check{Guarantee: "SQL", Description: "the same freeze with a SQL table", Evidence: "no holder was frozen"}
+	if len(l.takeovers) == 0 || !l.resumed {
+		return c
+	}
+	fencing := l.checkFencing()
+	c.Passed = l.checkExclusion().Passed && l.checkTakeoverTime().Passed && l.checkExpiryDetection().Passed && fencing.Passed
+	c.Evidence = fmt.Sprintf("takeover in %v, expiry detected in %v, %s", roundToMillisecond(l.takeovers[0].took), roundToMillisecond(l.detectionDelay), fencing.Evidence)
+	return c
+}
+
+// roundToMillisecond rounds d for display.
+func roundToMillisecond(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
