@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// lastTry is how long the try may take that follows a wait.
-const lastTry = 900 * time.Millisecond
+// finalAttemptTimeout limits the single attempt that follows a wait.
+const finalAttemptTimeout = 900 * time.Millisecond
 
 func (c *cli) acquireCommand() *cobra.Command {
 	var owner string
@@ -29,11 +29,11 @@ The lease expires after its TTL unless it is renewed. This command does not rene
   raftlease acquire nightly-report --owner "$HOSTNAME/$$" --ttl 30s --wait 5m
   token=$(raftlease acquire nightly-report --owner "$HOSTNAME/$$" -o json | jq .token)`,
 		Args: cobra.ExactArgs(1),
-		RunE: asks(c, c.open, nil, func(ctx context.Context, to store, args []string) error {
+		RunE: withBackend(c, c.open, nil, func(ctx context.Context, backend store, args []string) error {
 			if err := checkAcquire(args[0], owner, ttl, wait); err != nil {
 				return err
 			}
-			g, err := c.acquire(ctx, to, args[0], owner, ttl, wait)
+			g, err := c.acquire(ctx, backend, args[0], owner, ttl, wait)
 			if err != nil {
 				return err
 			}
@@ -57,27 +57,27 @@ func checkAcquire(name, owner string, ttl, wait time.Duration) error {
 
 // acquire tries once, or waits. It returns only a grant that has time left.
 //
-// A single try follows a wait that has timed out, because only its response says who holds the
-// lease, and it finds a grant whose response was lost. One also follows a grant that has expired on
-// its way here: the same owner extends it.
-func (c *cli) acquire(ctx context.Context, to store, name, owner string, ttl, wait time.Duration) (lease.Grant, error) {
+// A single attempt follows a wait that has timed out, because only its response names the holder, and because it
+// recovers a grant whose response was lost. A grant that expired in transit is also requested again, which
+// extends it for the same owner.
+func (c *cli) acquire(ctx context.Context, backend store, name, owner string, ttl, wait time.Duration) (lease.Grant, error) {
 	limit := c.timeout
 	if wait > 0 {
-		waiting, cancel := c.timed(ctx, wait)
+		waitCtx, cancel := c.withTimeout(ctx, wait)
 		defer cancel()
-		g, err := acquireWait(waiting, to, name, owner, ttl)
-		for err == nil && g.Remaining() <= 0 && waiting.Err() == nil {
-			g, err = acquireWait(waiting, to, name, owner, ttl)
+		g, err := acquireWait(waitCtx, backend, name, owner, ttl)
+		for err == nil && g.Remaining() <= 0 && waitCtx.Err() == nil {
+			g, err = acquireWait(waitCtx, backend, name, owner, ttl)
 		}
-		if err == nil && g.Remaining() > 0 || err != nil && (waiting.Err() == nil || ctx.Err() != nil || errors.Is(err, lease.ErrInvalid)) {
+		if err == nil && g.Remaining() > 0 || err != nil && (waitCtx.Err() == nil || ctx.Err() != nil || errors.Is(err, lease.ErrInvalid)) {
 			return g, err
 		}
-		limit = min(limit, lastTry)
+		limit = min(limit, finalAttemptTimeout)
 	}
-	ctx, cancel := c.timed(ctx, limit)
+	ctx, cancel := c.withTimeout(ctx, limit)
 	defer cancel()
 	for {
-		g, err := to.Acquire(ctx, name, owner, ttl)
+		g, err := backend.Acquire(ctx, name, owner, ttl)
 		if err != nil || g.Remaining() > 0 {
 			return g, err
 		}
@@ -87,31 +87,30 @@ func (c *cli) acquire(ctx context.Context, to store, name, owner string, ttl, wa
 	}
 }
 
-// acquireWait waits in line where the store has one, and else asks again and
-// again until ctx ends.
-func acquireWait(ctx context.Context, to store, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	if w, ok := to.(lease.Waiter); ok {
+// acquireWait joins the store's wait queue. If the store has none, it polls until ctx ends.
+func acquireWait(ctx context.Context, backend store, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	if w, ok := backend.(lease.Waiter); ok {
 		return w.AcquireWait(ctx, name, owner, ttl)
 	}
-	var hint <-chan struct{}
+	var released <-chan struct{}
 	for {
-		g, err := to.Acquire(ctx, name, owner, ttl)
-		pause := time.Second
+		g, err := backend.Acquire(ctx, name, owner, ttl)
+		delay := time.Second
 		var held *lease.HeldError
 		switch {
 		case errors.As(err, &held):
-			pause = min(max(held.Remaining, 50*time.Millisecond), pause)
-			if n, ok := to.(lease.Notifier); ok && hint == nil {
+			delay = min(max(held.Remaining, 50*time.Millisecond), delay)
+			if n, ok := backend.(lease.Notifier); ok && released == nil {
 				var stop func()
-				hint, stop = n.Released(name)
+				released, stop = n.Released(name)
 				defer stop()
 			}
 		case !errors.Is(err, lease.ErrUnavailable):
 			return g, err
 		}
 		select {
-		case <-time.After(pause):
-		case <-hint:
+		case <-time.After(delay):
+		case <-released:
 		case <-ctx.Done():
 			return g, err
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// lateStore answers its first acquire with a grant that has already expired.
+// lateStore responds to its first acquire with a grant that has already expired.
 type lateStore struct {
 	store
 	calls int

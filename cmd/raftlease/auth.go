@@ -19,7 +19,7 @@ func (c *cli) authCommand() *cobra.Command {
 		Short:   "Test access rules",
 		Example: "  raftlease auth check billing/eu --as billing --rules rules",
 		Args:    cobra.ArbitraryArgs,
-		RunE:    c.onlyCommands,
+		RunE:    c.runGroup,
 	}
 	cmd.AddCommand(c.authCheckCommand())
 	return cmd
@@ -51,7 +51,7 @@ The exit code is 0 if the call is allowed, and 77 if it is denied.`,
 		Example: `  raftlease auth check billing/eu --as billing --rules rules
   raftlease auth check billing/eu --as reports --to read --rules rules`,
 		Args: cobra.ExactArgs(1),
-		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
+		RunE: c.withSignals(func(_ context.Context, _ *cobra.Command, args []string) error {
 			var f lease.Faults
 			f.Name(args[0])
 			if client != "" && !secure.IsName(client) {
@@ -87,6 +87,6 @@ The exit code is 0 if the call is allowed, and 77 if it is denied.`,
 	flags.StringVar(&client, "as", "", "name of the client (default: a client without a name)")
 	flags.StringVar(&to, "to", "hold", "right to check: hold or read")
 	flags.StringVar(&path, "rules", "", "`file` of access rules")
-	variable(flags, "rules")
+	bindVariables(flags, "rules")
 	return cmd
 }

@@ -14,42 +14,42 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-const someRules = "# client may leases\nbilling hold billing\nreports read billing\n"
+const sampleRules = "# client may leases\nbilling hold billing\nreports read billing\n"
 
 func TestCommand_AuthCheck(t *testing.T) {
-	env := map[string]string{"RAFTLEASE_RULES": keep(t, "rules", someRules, 0o600)}
+	env := map[string]string{"RAFTLEASE_RULES": writeTempFile(t, "rules", sampleRules, 0o600)}
 	for _, c := range []struct {
-		args string
-		code int
-		says string
+		args     string
+		code     int
+		wantText string
 	}{
-		{"billing/eu --as billing", exitDone, `client "billing" may hold "billing/eu": line 2 lets it hold "billing" and everything below it`},
+		{"billing/eu --as billing", exitOK, `client "billing" may hold "billing/eu": line 2 lets it hold "billing" and everything below it`},
 		{"billings --as billing", exitDenied, "no rule covers this name"},
 		{"billing --as reports", exitDenied, "line 3 allows only read access"},
-		{"billing --as reports --to read", exitDone, "line 3"},
+		{"billing --as reports --to read", exitOK, "line 3"},
 		{"billing", exitDenied, "a client without a name may not hold"},
 	} {
-		r := command(t, env, append([]string{"auth", "check"}, strings.Fields(c.args)...)...).want(t, c.code)
-		if !strings.Contains(r.out, c.says) || strings.Count(r.out, "\n") != 1 || r.err != "" {
-			t.Errorf("%s: got %q, %q, want a sentence with %q", c.args, r.out, r.err, c.says)
+		r := runCLI(t, env, append([]string{"auth", "check"}, strings.Fields(c.args)...)...).want(t, c.code)
+		if !strings.Contains(r.out, c.wantText) || strings.Count(r.out, "\n") != 1 || r.err != "" {
+			t.Errorf("%s: got %q, %q, want a sentence with %q", c.args, r.out, r.err, c.wantText)
 		}
 	}
-	if got := command(t, env, "auth", "check", "x", "--as", "billing", "-o", "json").want(t, exitDenied).json(t); got["allowed"] != false || got["why"] == "" {
+	if got := runCLI(t, env, "auth", "check", "x", "--as", "billing", "-o", "json").want(t, exitDenied).json(t); got["allowed"] != false || got["why"] == "" {
 		t.Errorf("as JSON: %v", got)
 	}
-	command(t, env, "auth", "check", "x", "--as", "Billing").want(t, exitUsage, "--as is", "lower-case")
-	command(t, env, "auth", "check", "x", "--to", "write").want(t, exitUsage, "--to is", "hold or read")
-	command(t, nil, "auth", "check", "x").want(t, exitUsage, "--rules")
-	command(t, nil, "auth", "check", "x", "--rules", keep(t, "rules", "billing holds x", 0o600)).want(t, exitUsage, "line 1: right is")
+	runCLI(t, env, "auth", "check", "x", "--as", "Billing").want(t, exitUsage, "--as is", "lower-case")
+	runCLI(t, env, "auth", "check", "x", "--to", "write").want(t, exitUsage, "--to is", "hold or read")
+	runCLI(t, nil, "auth", "check", "x").want(t, exitUsage, "--rules")
+	runCLI(t, nil, "auth", "check", "x", "--rules", writeTempFile(t, "rules", "billing holds x", 0o600)).want(t, exitUsage, "line 1: right is")
 }
 
-// A node as a process: it holds clients to its rules, and takes over others while it runs.
-func TestCommand_Rules(t *testing.T) {
+// A node process enforces its access rules, and reloads them while it runs.
+func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 	t.Parallel()
-	nodes := command(t, nil, "secret").want(t, exitDone).out
-	secret, rules, addr := keep(t, "secret", nodes, 0o600), keep(t, "rules", someRules, 0o600), loopback.Addr(t)
+	nodeSecret := runCLI(t, nil, "secret").want(t, exitOK).out
+	secret, rules, addr := writeTempFile(t, "secret", nodeSecret, 0o600), writeTempFile(t, "rules", sampleRules, 0o600), loopback.Addr(t)
 	page := loopback.Addr(t)
-	cmd := start(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
+	cmd := newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
 		"--secret-file", secret, "--rules", rules, "--http", page)
 	var logs strings.Builder
 	cmd.Stderr = &logs
@@ -63,24 +63,24 @@ func TestCommand_Rules(t *testing.T) {
 		}
 	}()
 	as := func(args ...string) map[string]string {
-		made := command(t, nil, append([]string{"secret", "--secret-file", secret}, args...)...).want(t, exitDone).out
-		return map[string]string{"RAFTLEASE_ADDR": addr, secretVariable: made}
+		derived := runCLI(t, nil, append([]string{"secret", "--secret-file", secret}, args...)...).want(t, exitOK).out
+		return map[string]string{"RAFTLEASE_ADDR": addr, secretVariable: derived}
 	}
 	billing, reports, operator := as("--client", "billing"), as("--client", "reports"), as("--operator")
-	token := command(t, billing, "--timeout", "30s", "acquire", "billing/eu", "--owner", "x", "-o", "json").want(t, exitDone).json(t)["token"]
-	command(t, billing, "acquire", "reports", "--owner", "x").want(t, exitDenied,
+	token := runCLI(t, billing, "--timeout", "30s", "acquire", "billing/eu", "--owner", "x", "-o", "json").want(t, exitOK).json(t)["token"]
+	runCLI(t, billing, "acquire", "reports", "--owner", "x").want(t, exitDenied,
 		`not allowed: caller is client "billing", want a client that the access rules allow to hold "reports"`, "auth check")
-	command(t, operator, "acquire", "reports", "--owner", "x").want(t, exitDone)
-	command(t, reports, "release", "billing/eu", "--owner", "x", "--token", fmt.Sprintf("%.0f", token)).want(t, exitDenied)
-	if out := command(t, reports, "ls").want(t, exitDone).out; !strings.Contains(out, "billing/eu") || strings.Contains(out, "reports") {
+	runCLI(t, operator, "acquire", "reports", "--owner", "x").want(t, exitOK)
+	runCLI(t, reports, "release", "billing/eu", "--owner", "x", "--token", fmt.Sprintf("%.0f", token)).want(t, exitDenied)
+	if out := runCLI(t, reports, "ls").want(t, exitOK).out; !strings.Contains(out, "billing/eu") || strings.Contains(out, "reports") {
 		t.Errorf("client reports sees\n%s", out)
 	}
 
-	status := func(says string) {
+	status := func(wantText string) {
 		t.Helper()
-		for began := time.Now(); !strings.Contains(command(t, operator, "cluster", "status").out, says); {
-			if time.Since(began) > patience {
-				t.Fatalf("the status does not say %q", says)
+		for began := time.Now(); !strings.Contains(runCLI(t, operator, "cluster", "status").out, wantText); {
+			if time.Since(began) > hangTimeout {
+				t.Fatalf("the status lacks %q", wantText)
 			}
 			<-time.After(50 * time.Millisecond)
 		}
@@ -89,24 +89,24 @@ func TestCommand_Rules(t *testing.T) {
 		t.Fatal(err)
 	}
 	status("a could not reload its access rules and uses the previous ones: " + rules + ": line 1: right is")
-	command(t, billing, "get", "billing/eu").want(t, exitDone)
+	runCLI(t, billing, "get", "billing/eu").want(t, exitOK)
 	if err := os.WriteFile(rules, []byte("reports hold reports"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); command(t, billing, "get", "billing/eu").code != exitDenied; {
-		if time.Since(began) > patience {
-			t.Fatal("the new rules do not count")
+	for began := time.Now(); runCLI(t, billing, "get", "billing/eu").code != exitDenied; {
+		if time.Since(began) > hangTimeout {
+			t.Fatal("the new rules did not take effect")
 		}
 		<-time.After(50 * time.Millisecond)
 	}
 	if res, err := http.Get("http://" + page + "/"); err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
-		t.Errorf("the page on its own host: %v, %v", res, err)
+		t.Errorf("GET the status page from localhost: %v, %v", res, err)
 	}
 }
 
-// Who looks from another host proves no name. Probes say nothing of leases.
-func TestNode_PageWithRules(t *testing.T) {
-	h := hereOnly(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+// Visitors of the status page are not authenticated, so with access rules only localhost may see it.
+func TestLocalhostOnly_RejectsOtherHosts(t *testing.T) {
+	h := localhostOnly(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	for _, c := range []struct {
 		from, host string
 		code       int
@@ -116,27 +116,27 @@ func TestNode_PageWithRules(t *testing.T) {
 		{"[::1]:5", "[::1]:7480", http.StatusNoContent},
 		{"10.0.0.7:5", "127.0.0.1:7480", http.StatusForbidden},
 		{"", "localhost", http.StatusForbidden},
-		{"127.0.0.1:5", "web.example:7480", http.StatusForbidden}, // whose owner made it lead here
+		{"127.0.0.1:5", "web.example:7480", http.StatusForbidden}, // DNS rebinding
 		{"127.0.0.1:5", "web.example", http.StatusForbidden},
 	} {
 		r := httptest.NewRequest("GET", "/", nil)
 		r.RemoteAddr, r.Host = c.from, c.host
-		said := httptest.NewRecorder()
-		if h.ServeHTTP(said, r); said.Code != c.code {
-			t.Errorf("from %q to %q: got %d, want %d", c.from, c.host, said.Code, c.code)
+		response := httptest.NewRecorder()
+		if h.ServeHTTP(response, r); response.Code != c.code {
+			t.Errorf("from %q to %q: got %d, want %d", c.from, c.host, response.Code, c.code)
 		}
 	}
 }
 
 func TestStatus_DifferentRules(t *testing.T) {
-	member := func(id, rules string) seen {
-		return seen{client.Member{ID: id}, answer{Status: &client.Status{Rules: rules}}}
+	member := func(id, rules string) memberReport {
+		return memberReport{client.Member{ID: id}, memberResponse{Status: &client.Status{Rules: rules}}}
 	}
-	if got := rulesOf([]seen{member("a", "1f"), member("b", "1f"), {Member: client.Member{ID: "c"}}}); got != "" {
+	if got := describeRuleProblems([]memberReport{member("a", "1f"), member("b", "1f"), {Member: client.Member{ID: "c"}}}); got != "" {
 		t.Errorf("the same rules: %s", got)
 	}
 	want := "warning: the members have different access rules; use the same file on all of them (c: none; a, b: 1f)\n"
-	if got := rulesOf([]seen{member("a", "1f"), member("b", "1f"), member("c", "")}); got != want {
+	if got := describeRuleProblems([]memberReport{member("a", "1f"), member("b", "1f"), member("c", "")}); got != want {
 		t.Errorf("got %s", got)
 	}
 }

@@ -38,19 +38,19 @@ far. A lease that cannot be released expires after --ttl.`,
   raftlease bench --workers 256 --duration 1m -o json
   raftlease bench --store sqlite:leases.db --workers 1`,
 		Args: cobra.NoArgs,
-		RunE: asks(c, c.open, nil, func(ctx context.Context, to store, _ []string) error {
+		RunE: withBackend(c, c.open, nil, func(ctx context.Context, backend store, _ []string) error {
 			config.Timeout = c.timeout
 			if err := config.Validate(workers); err != nil {
 				return err
 			}
-			c.sizePool(to)
+			c.sizePool(backend)
 			holders, run := make([]load.Holder, workers), rand.Text()[:8]
 			for i := range holders {
-				holders[i] = load.NewHolder(to, fmt.Sprintf("bench/%s/%d", run, i), ttl)
+				holders[i] = load.NewHolder(backend, fmt.Sprintf("bench/%s/%d", run, i), ttl)
 			}
 			r, err := c.bench(ctx, config, holders)
 			if errors.Is(err, lease.ErrHeld) {
-				err = plainError{fmt.Errorf("%w; concurrent benchmarks each need their own --prefix", err)}
+				err = localError{fmt.Errorf("%w; concurrent benchmarks each need their own --prefix", err)}
 			}
 			if r.Calls() == 0 {
 				return err
@@ -67,16 +67,16 @@ far. A lease that cannot be released expires after --ttl.`,
 	return cmd
 }
 
-// sizePool keeps the connections to a table open. With the two that database/sql keeps, a run
-// would measure how long it takes to connect.
-func (c *cli) sizePool(to store) {
-	t, ok := to.(table)
+// sizePool keeps the connections to a SQL store open. With the two idle connections that database/sql keeps by
+// default, a run would measure how long it takes to connect.
+func (c *cli) sizePool(backend store) {
+	t, ok := backend.(tableStore)
 	if !ok {
 		return
 	}
 	n := benchConnections
 	if t.Dialect().String() == "sqlite" {
-		n = 1 // there is one writer at a time, and the others would poll for its lock
+		n = 1 // SQLite has one writer at a time, and the others would poll for its lock
 	}
 	t.db.SetMaxOpenConns(n)
 	t.db.SetMaxIdleConns(n)
@@ -97,8 +97,8 @@ func (c *cli) bench(ctx context.Context, config load.Config, holders []load.Hold
 
 func (c *cli) showBench(r load.Result) error {
 	return c.show(r, func(w io.Writer) {
-		row(w, "CALL", "COUNT", "P50 MS", "P99 MS", "MAX MS")
-		kind := func(name string, l load.Latency) { row(w, name, l.Calls, l.P50, l.P99, l.Max) }
+		writeRow(w, "CALL", "COUNT", "P50 MS", "P99 MS", "MAX MS")
+		kind := func(name string, l load.Latency) { writeRow(w, name, l.Calls, l.P50, l.P99, l.Max) }
 		kind("acquire", r.Acquire)
 		kind("renew", r.Renew)
 		kind("release", r.Release)

@@ -27,19 +27,19 @@ With --token, only that grant is ended. Exit code 74 then means that it has alre
 ended.`,
 		Example: "  raftlease get nightly-report\n  raftlease cluster break nightly-report --token 4119 --yes",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
 			if !yes {
 				return usageError{errors.New("--yes is required: breaking a lease can leave two holders running at once, so first check that the current holder has stopped")}
 			}
-			was, err := to.BreakGrant(ctx, args[0], token)
+			broken, err := backend.BreakGrant(ctx, args[0], token)
 			if errors.Is(err, lease.ErrNotFound) {
-				return explainFree(ctx, to, args[0], err)
+				return explainFree(ctx, backend, args[0], err)
 			}
 			if err != nil {
 				return err
 			}
-			return c.show(viewGrant(lease.Grant{Name: was.Name, Owner: was.Owner, Token: was.Token}), func(w io.Writer) {
-				fmt.Fprintf(w, "Broke lease %q, which was held by %q with token %d.\n", was.Name, was.Owner, was.Token)
+			return c.show(viewGrant(lease.Grant{Name: broken.Name, Owner: broken.Owner, Token: broken.Token}), func(w io.Writer) {
+				fmt.Fprintf(w, "Broke lease %q, which was held by %q with token %d.\n", broken.Name, broken.Owner, broken.Token)
 			})
 		}),
 	}

@@ -19,7 +19,7 @@ func (c *cli) clusterCommand() *cobra.Command {
   raftlease cluster remove d
   raftlease cluster transfer b`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.onlyCommands,
+		RunE: c.runGroup,
 	}
 	cmd.AddCommand(c.statusCommand(), c.healthCommand(), c.removeCommand(), c.goneCommand(), c.transferCommand(), c.breakCommand(), c.recoverCommand())
 	cmd.AddCommand(c.addCommand(), c.promoteCommand())
@@ -34,23 +34,23 @@ func (c *cli) removeCommand() *cobra.Command {
 held until they expire.`,
 		Example: "  raftlease cluster remove d",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
-			now, err := to.Status(ctx, "")
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
+			status, err := backend.Status(ctx, "")
 			if err != nil {
 				return err
 			}
 			var ids []string
-			for _, m := range now.Members {
+			for _, m := range status.Members {
 				ids = append(ids, m.ID, m.Server)
 			}
 			if !slices.Contains(ids, args[0]) {
-				return plainError{fmt.Errorf("%q is not a member of the cluster; list the members with: raftlease cluster status", args[0])}
+				return localError{fmt.Errorf("%q is not a member of the cluster; list the members with: raftlease cluster status", args[0])}
 			}
-			if err := to.RemoveMember(ctx, args[0]); err != nil {
+			if err := backend.RemoveMember(ctx, args[0]); err != nil {
 				return err
 			}
 			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) {
-				fmt.Fprintf(w, "Removed %s from the cluster.\n", line(args[0]))
+				fmt.Fprintf(w, "Removed %s from the cluster.\n", escapeLine(args[0]))
 			})
 		}),
 	}
@@ -64,13 +64,13 @@ func (c *cli) transferCommand() *cobra.Command {
 their leases.`,
 		Example: "  raftlease cluster transfer\n  raftlease cluster transfer b",
 		Args:    cobra.MaximumNArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
-			leader, err := to.Transfer(ctx, optional(args))
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
+			leader, err := backend.Transfer(ctx, optionalArg(args))
 			if err != nil {
 				return err
 			}
 			return c.show(map[string]string{"leaderId": leader}, func(w io.Writer) {
-				fmt.Fprintf(w, "Member %s is now the leader.\n", line(leader))
+				fmt.Fprintf(w, "Member %s is now the leader.\n", escapeLine(leader))
 			})
 		}),
 	}

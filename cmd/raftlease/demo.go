@@ -12,8 +12,8 @@ import (
 )
 
 func (c *cli) demoCommand() *cobra.Command {
-	var once, lines bool
-	page := "127.0.0.1:0"
+	var once, jsonLines bool
+	pageAddr := "127.0.0.1:0"
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Watch a job survive a crash, a freeze and a network partition",
@@ -29,44 +29,44 @@ Otherwise it runs until Ctrl-C. On exit it stops its processes and deletes its f
 		Example: `  raftlease demo
   raftlease demo --once --json | jq -r 'select(.event == "verdict").text'`,
 		Args: cobra.NoArgs,
-		RunE: c.does(func(ctx context.Context, _ *cobra.Command, _ []string) error {
-			ln, err := listenHTTP(page)
+		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			ln, err := listenHTTP(pageAddr)
 			if err != nil {
 				return err
 			}
 			defer ln.Close()
 			err = demo.Run(ctx, demo.Config{
-				Page: ln, Once: once, JSON: lines || c.output == "json", Color: c.colored(), Out: c.out, Attributes: supervise.Attributes(),
+				Page: ln, Once: once, JSON: jsonLines || c.output == "json", Color: c.useColor(), Out: c.out, Attributes: supervise.Attributes(),
 			})
 			if err != nil {
-				return plainError{err}
+				return localError{err}
 			}
 			return nil
 		}),
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "exit after the checks")
-	cmd.Flags().StringVar(&page, "http", page, "host:port of the status page; port 0 picks a free one")
-	cmd.Flags().BoolVar(&lines, "json", false, "print JSON lines, like -o json")
+	cmd.Flags().StringVar(&pageAddr, "http", pageAddr, "host:port of the status page; port 0 picks a free one")
+	cmd.Flags().BoolVar(&jsonLines, "json", false, "print JSON lines, like -o json")
 	return cmd
 }
 
-// demoNodeCommand is the command of the demo's own processes.
+// demoNodeCommand is the hidden command that the demo's child processes run.
 func (c *cli) demoNodeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    demo.Command,
 		Hidden: true,
 		Args:   cobra.NoArgs,
-		RunE: c.does(func(ctx context.Context, _ *cobra.Command, _ []string) error {
+		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, _ []string) error {
 			if err := demo.Child(ctx, c.in, c.out, c.err); err != nil {
-				return plainError{err}
+				return localError{err}
 			}
 			return nil
 		}),
 	}
 }
 
-// colored reports whether stdout is a terminal whose user wants colours.
-func (c *cli) colored() bool {
+// useColor reports whether stdout is a terminal and the environment allows colors.
+func (c *cli) useColor() bool {
 	if none, ok := c.env("NO_COLOR"); ok && none != "" {
 		return false
 	}

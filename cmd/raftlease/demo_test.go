@@ -7,11 +7,10 @@ import (
 	"testing"
 )
 
-// The demo, as a newcomer starts it: every act takes place, every check holds, and
-// nothing is left behind.
+// The demo, started as a newcomer would start it, runs every scenario, passes every check and leaves no files.
 func TestCommand_Demo(t *testing.T) {
 	t.Parallel()
-	cmd := start(t, "demo", "--once", "--json")
+	cmd := newProcess(t, "demo", "--once", "--json")
 	dir := t.TempDir()
 	cmd.Env = append(cmd.Env, "TMPDIR="+dir)
 	var out, errs strings.Builder
@@ -36,7 +35,7 @@ func TestCommand_Demo(t *testing.T) {
 		}
 	}
 	if got, want := strings.Join(held, " "), "G1 G2 G3 G4 G5 G7 SQL"; got != want {
-		t.Errorf("held: %s, want %s\n%s", got, want, out.String())
+		t.Errorf("passed checks: %s, want %s\n%s", got, want, out.String())
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)

@@ -17,30 +17,30 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// deprecatedNodeFlags adds the hidden flags of the first release. The node logs the deprecation.
-func deprecatedNodeFlags(flags *pflag.FlagSet, cfg *raftlease.Config) {
-	flags.Var((*peers)(&cfg.Peers), "peers", "deprecated: use --cluster founders:host:port,…")
+// addDeprecatedNodeFlags adds the hidden flags of the first release. The node logs the deprecation.
+func addDeprecatedNodeFlags(flags *pflag.FlagSet, cfg *raftlease.Config) {
+	flags.Var((*peersFlag)(&cfg.Peers), "peers", "deprecated: use --cluster founders:host:port,…")
 	flags.StringVar(&cfg.Join, "join", "", "deprecated: use the same --cluster as the other nodes")
 	flags.StringVar(&cfg.Advertise, "advertise", "", "deprecated: a node learns its own address")
 	for _, name := range []string{"peers", "join", "advertise"} {
-		variable(flags, name)
+		bindVariables(flags, name)
 		flags.Lookup(name).Hidden = true
 	}
 }
 
-// clusterUnlessDeprecated is clusterAt, except that --peers or --join may take the place of --cluster.
-func clusterUnlessDeprecated(text string, cfg raftlease.Config) (raftlease.Cluster, io.Closer, error) {
+// parseClusterOrDeprecated is like parseCluster, but accepts --peers or --join instead of --cluster.
+func parseClusterOrDeprecated(text string, cfg raftlease.Config) (raftlease.Cluster, io.Closer, error) {
 	if text == "" && (len(cfg.Peers) > 0 || cfg.Join != "") {
 		return raftlease.Cluster{}, io.NopCloser(nil), nil
 	}
-	return clusterAt(text)
+	return parseCluster(text)
 }
 
-// peers is id=host:port,… as a pflag.Value.
-type peers map[string]string
+// peersFlag is the value of --peers, in the form id=host:port,….
+type peersFlag map[string]string
 
 // String implements pflag.Value.
-func (p *peers) String() string {
+func (p *peersFlag) String() string {
 	var parts []string
 	for _, id := range slices.Sorted(maps.Keys(*p)) {
 		parts = append(parts, id+"="+(*p)[id])
@@ -49,8 +49,8 @@ func (p *peers) String() string {
 }
 
 // Set implements pflag.Value.
-func (p *peers) Set(text string) error {
-	set := peers{}
+func (p *peersFlag) Set(text string) error {
+	set := peersFlag{}
 	for part := range strings.SplitSeq(text, ",") {
 		id, addr, ok := strings.Cut(part, "=")
 		if id = strings.TrimSpace(id); !ok {
@@ -66,7 +66,7 @@ func (p *peers) Set(text string) error {
 }
 
 // Type implements pflag.Value.
-func (p *peers) Type() string { return "id=addr,…" }
+func (p *peersFlag) Type() string { return "id=addr,…" }
 
 // The commands do not use cobra's Deprecated field: its notice goes to stdout, where -o json
 // promises nothing but JSON.
@@ -79,13 +79,13 @@ func (c *cli) addCommand() *cobra.Command {
 		Example: "  raftlease cluster add d 127.0.0.1:7403",
 		Hidden:  true,
 		Args:    cobra.ExactArgs(2),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
 			fmt.Fprintln(c.err, `raftlease: "cluster add" is deprecated: a node joins when it starts, and --cluster determines whether it becomes a voter`)
-			if err := to.AddMember(ctx, args[0], args[1]); err != nil {
+			if err := backend.AddMember(ctx, args[0], args[1]); err != nil {
 				return err
 			}
 			return c.show(map[string]string{"id": args[0], "address": args[1]}, func(w io.Writer) {
-				fmt.Fprintf(w, "Node %s at %s will join the cluster when it starts.\n", line(args[0]), line(args[1]))
+				fmt.Fprintf(w, "Node %s at %s will join the cluster when it starts.\n", escapeLine(args[0]), escapeLine(args[1]))
 			})
 		}),
 	}
@@ -99,12 +99,12 @@ func (c *cli) promoteCommand() *cobra.Command {
 		Example: "  raftlease cluster promote d",
 		Hidden:  true,
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
 			fmt.Fprintln(c.err, `raftlease: "cluster promote" is deprecated: the leader promotes members according to --cluster`)
-			if err := to.Promote(ctx, args[0]); err != nil {
+			if err := backend.Promote(ctx, args[0]); err != nil {
 				return err
 			}
-			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "Member %s is a voter.\n", line(args[0])) })
+			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "Member %s is a voter.\n", escapeLine(args[0])) })
 		}),
 	}
 }

@@ -7,15 +7,15 @@ import (
 )
 
 func TestDeprecated_ClusterAddAndPromote(t *testing.T) {
-	addr := oneNode(t)
+	addr := openSingleNode(t)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
-	if got := command(t, env, "cluster", "add", "d", "d.example:7400", "-o", "json").want(t, exitDone, "deprecated").json(t); got["id"] != "d" || got["address"] != "d.example:7400" {
+	if got := runCLI(t, env, "cluster", "add", "d", "d.example:7400", "-o", "json").want(t, exitOK, "deprecated").json(t); got["id"] != "d" || got["address"] != "d.example:7400" {
 		t.Errorf("cluster add: %v", got)
 	}
-	command(t, env, "cluster", "add", "d", addr).want(t, exitUsage, `member "a" has this one`)
-	command(t, env, "cluster", "add", "d", ":7400").want(t, exitUsage, "ADDRESS")
-	command(t, env, "cluster", "promote", "a").want(t, exitDone, "deprecated")
-	command(t, env, "cluster", "promote", "d").want(t, exitUsage, "start that node first")
+	runCLI(t, env, "cluster", "add", "d", addr).want(t, exitUsage, `member "a" has this one`)
+	runCLI(t, env, "cluster", "add", "d", ":7400").want(t, exitUsage, "ADDRESS")
+	runCLI(t, env, "cluster", "promote", "a").want(t, exitOK, "deprecated")
+	runCLI(t, env, "cluster", "promote", "d").want(t, exitUsage, "start that node first")
 
 	for _, c := range []struct {
 		route, body string
@@ -46,6 +46,6 @@ func TestNode_RefusesBadClusterAndLogStoreFlags(t *testing.T) {
 		"--advertise is":                 {"--cluster", "alone", "--advertise", "0.0.0.0:1"},
 		`"bolt", want journal or boltdb`: {"--cluster", "alone", "--log-store", "bolt"},
 	} {
-		command(t, nil, append([]string{"node", "--id", "a", "--dir", t.TempDir()}, args...)...).want(t, exitUsage, want)
+		runCLI(t, nil, append([]string{"node", "--id", "a", "--dir", t.TempDir()}, args...)...).want(t, exitUsage, want)
 	}
 }

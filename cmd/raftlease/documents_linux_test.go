@@ -13,28 +13,28 @@ import (
 )
 
 var (
-	commands = regexp.MustCompile("(?ms)^```(sh|console|ini|cron)\n(.*?)^```$")
-	unit     = regexp.MustCompile(`\]\((?:\.\./)+(deploy/[^)]*\.service)\)`) // that a page links to
-	indented = regexp.MustCompile(`(?m)^    (?:\$ )?((?:raftlease|curl) .*)`)
-	inline   = regexp.MustCompile("`raftlease ([a-z][^`]*)`")
+	commandBlock    = regexp.MustCompile("(?ms)^```(sh|console|ini|cron)\n(.*?)^```$")
+	unitLink        = regexp.MustCompile(`\]\((?:\.\./)+(deploy/[^)]*\.service)\)`) // a systemd unit that a page links to
+	indentedCommand = regexp.MustCompile(`(?m)^    (?:\$ )?((?:raftlease|curl) .*)`)
+	inlineCommand   = regexp.MustCompile("`raftlease ([a-z][^`]*)`")
 
-	// elsewhere are commands that a page has besides: the demo (TestCommand_Demo), one
-	// for a database (test/external/sql), and those of people who work on raftlease, which
-	// .ci/run has or which take hours.
-	elsewhere = regexp.MustCompile(`^(go run ./cmd/raftlease demo|\$ raftlease sql check|go test|go -C|make|cd) `)
+	// testedElsewhere matches the commands that this test skips: the demo (see TestCommand_Demo), a command that
+	// needs a database (see test/external/sql), and contributors' commands, which .ci/run covers or which take
+	// hours.
+	testedElsewhere = regexp.MustCompile(`^(go run ./cmd/raftlease demo|\$ raftlease sql check|go test|go -C|make|cd) `)
 )
 
-// The commands of the documents, as they are written but for addresses and
-// directories. They print what the page shows below them.
+// The commands in the documents run as written, apart from addresses and directories, and print what the page
+// shows below them.
 func TestDocuments_CommandsWork(t *testing.T) {
 	found := 0
-	for path, text := range pages(t) {
-		for _, m := range indented.FindAllStringSubmatch(commands.ReplaceAllString(text, ""), -1) {
-			if !strings.HasPrefix(m[1], "raftlease cluster gone ") { // which needs lost disks
+	for path, text := range readDocuments(t) {
+		for _, m := range indentedCommand.FindAllStringSubmatch(commandBlock.ReplaceAllString(text, ""), -1) {
+			if !strings.HasPrefix(m[1], "raftlease cluster gone ") { // needs lost disks
 				t.Errorf("%s: %q is not run: put it into a block of sh or console", path, m[1])
 			}
 		}
-		if link := unit.FindStringSubmatch(text); link != nil { // its nodes are there for the whole page
+		if link := unitLink.FindStringSubmatch(text); link != nil { // the unit's nodes run for the whole page
 			file, err := os.ReadFile("../../" + link[1])
 			if err != nil {
 				t.Fatal(err)
@@ -42,8 +42,8 @@ func TestDocuments_CommandsWork(t *testing.T) {
 			text = "```ini\n" + string(file) + "```\n```sh\nraftlease ls --timeout 1m\n```\n" + text
 		}
 		var blocks [][]string
-		for _, m := range commands.FindAllStringSubmatch(text, -1) {
-			if !elsewhere.MatchString(m[2]) {
+		for _, m := range commandBlock.FindAllStringSubmatch(text, -1) {
+			if !testedElsewhere.MatchString(m[2]) {
 				blocks = append(blocks, m[1:])
 			}
 		}
@@ -61,27 +61,27 @@ func TestDocuments_CommandsWork(t *testing.T) {
 					t.Fatalf("go install: %v\n%s", err, out)
 				}
 			} else {
-				s.feed(s.local.Replace("PATH=/usr/local/bin/:$PATH"))
+				s.send(s.localize.Replace("PATH=/usr/local/bin/:$PATH"))
 			}
 			for _, b := range blocks {
-				s.block(b[0], b[1])
+				s.runBlock(b[0], b[1])
 			}
-			s.end()
+			s.finish()
 		})
 	}
 	if found < 5 {
-		t.Errorf("%d blocks of commands", found)
+		t.Errorf("found only %d command blocks", found)
 	}
 }
 
-// The commands in the running text and in tables exist, and have these flags.
-func TestDocuments_CommandsAreUnderstood(t *testing.T) {
+// The commands in running text and in tables exist, and have the flags that they are shown with.
+func TestDocuments_InlineCommandsParse(t *testing.T) {
 	found := 0
-	for path, text := range pages(t) {
-		for _, m := range inline.FindAllStringSubmatch(text, -1) {
+	for path, text := range readDocuments(t) {
+		for _, m := range inlineCommand.FindAllStringSubmatch(text, -1) {
 			found++
-			c := &cli{variables: map[string]string{}}
-			cmd, args, err := c.root().Find(strings.Fields(m[1]))
+			c := &cli{flagVariables: map[string]string{}}
+			cmd, args, err := c.rootCommand().Find(strings.Fields(m[1]))
 			if err == nil {
 				err = cmd.ParseFlags(args)
 			}
@@ -95,8 +95,8 @@ func TestDocuments_CommandsAreUnderstood(t *testing.T) {
 	}
 }
 
-// pages returns the texts of README.md and docs, by path.
-func pages(t testing.TB) map[string]string {
+// readDocuments returns the texts of README.md and docs, by path.
+func readDocuments(t testing.TB) map[string]string {
 	t.Helper()
 	paths := []string{"../../README.md"}
 	for _, pattern := range []string{"../../docs/*.md", "../../docs/*/*.md"} {

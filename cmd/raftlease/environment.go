@@ -12,22 +12,22 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// annotated is the annotation of a flag that a variable can set.
-const annotated = "raftlease_variable"
+// variableAnnotation is the pflag annotation that holds the name of a flag's environment variable.
+const variableAnnotation = "raftlease_variable"
 
-// variable lets these flags also be set by RAFTLEASE_ and their name.
-func variable(flags *pflag.FlagSet, names ...string) {
+// bindVariables lets an environment variable set each of the named flags: RAFTLEASE_LOG_LEVEL for --log-level.
+func bindVariables(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		v := nodeconfig.Variable(name)
-		if err := flags.SetAnnotation(name, annotated, []string{v}); err != nil {
+		if err := flags.SetAnnotation(name, variableAnnotation, []string{v}); err != nil {
 			panic("variable: " + err.Error())
 		}
 		flags.Lookup(name).Usage += " [" + v + "]"
 	}
 }
 
-// settingFlags adds a flag and a variable for each setting. The current value of its target is the default.
-func settingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
+// addSettingFlags adds a flag and a variable for each setting. The current value of its target is the default.
+func addSettingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
 	for _, s := range settings {
 		switch target := s.Target.(type) {
 		case *string:
@@ -40,19 +40,19 @@ func settingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
 			flags.Uint64Var(target, s.Name, *target, s.Usage)
 		}
 		f := flags.Lookup(s.Name)
-		f.Value = normalized{f.Value, s.Normalize}
-		variable(flags, s.Name)
+		f.Value = normalizedValue{f.Value, s.Normalize}
+		bindVariables(flags, s.Name)
 	}
 }
 
-// fromEnvironment sets the flags of cmd that were not given from variables. An
-// empty variable is none. Of a cluster and a table the one that was given is meant.
-func (c *cli) fromEnvironment(cmd *cobra.Command) error {
-	where := cmd.Flags().Changed("addr") || cmd.Flags().Changed("store")
+// applyEnvironment sets the flags of cmd that are not on the command line from their variables. An empty
+// variable counts as unset. If the command line has --addr or --store, the variables of both are ignored.
+func (c *cli) applyEnvironment(cmd *cobra.Command) error {
+	storeGiven := cmd.Flags().Changed("addr") || cmd.Flags().Changed("store")
 	var errs []error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		names := f.Annotations[annotated]
-		if len(names) == 0 || f.Changed || where && (f.Name == "addr" || f.Name == "store") {
+		names := f.Annotations[variableAnnotation]
+		if len(names) == 0 || f.Changed || storeGiven && (f.Name == "addr" || f.Name == "store") {
 			return
 		}
 		value, ok := nodeconfig.Lookup(c.env, names[0])
@@ -64,29 +64,30 @@ func (c *cli) fromEnvironment(cmd *cobra.Command) error {
 			return
 		}
 		f.Changed = true
-		c.variables[f.Name] = names[0]
+		c.flagVariables[f.Name] = names[0]
 	})
 	return errors.Join(errs...)
 }
 
-// inWordsOfFlags replaces the names of fields in a *lease.InvalidError by the names
-// of the flags, variables and arguments of cmd.
-func (c *cli) inWordsOfFlags(cmd *cobra.Command, err error) error {
+// translateFieldNames replaces the Go field names in a *lease.InvalidError with the corresponding flags,
+// variables and arguments of cmd.
+func (c *cli) translateFieldNames(cmd *cobra.Command, err error) error {
 	var invalid *lease.InvalidError
 	if !errors.As(err, &invalid) {
 		return err
 	}
-	told := &lease.InvalidError{}
+	translated := &lease.InvalidError{}
 	for _, f := range invalid.Faults {
-		f.Field, f.Allowed = c.inWords(cmd, f.Field), fieldsAsFlags.Replace(f.Allowed)
-		told.Faults = append(told.Faults, f)
+		f.Field, f.Allowed = c.describeField(cmd, f.Field), fieldsAsFlags.Replace(f.Allowed)
+		translated.Faults = append(translated.Faults, f)
 	}
-	return told
+	return translated
 }
 
 var fieldsAsFlags = strings.NewReplacer("set Secret ", "use --secret-file with a secret ", "or Insecure ", "or --insecure ")
 
-func (c *cli) inWords(cmd *cobra.Command, field string) string {
+// describeField returns the flag, variable or argument through which the user set a configuration field.
+func (c *cli) describeField(cmd *cobra.Command, field string) string {
 	name, part, _ := strings.Cut(field, "[")
 	name = nodeconfig.SettingOf(name)
 	switch {
@@ -103,8 +104,8 @@ func (c *cli) inWords(cmd *cobra.Command, field string) string {
 		part = " " + strings.TrimSuffix(part, "]")
 	}
 	switch flag := cmd.Flags().Lookup(name); {
-	case c.variables[name] != "":
-		return "variable " + c.variables[name] + part
+	case c.flagVariables[name] != "":
+		return "variable " + c.flagVariables[name] + part
 	case flag != nil:
 		return "--" + name + part
 	}

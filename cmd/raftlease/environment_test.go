@@ -11,23 +11,23 @@ import (
 	"github.com/raftlease/raftlease/envconfig"
 )
 
-// A variable that is added to the command alone would be ignored by services without a word.
+// Services would silently ignore a variable that was added only to the command.
 func TestNode_SharesItsVariablesWithEnvconfig(t *testing.T) {
-	root := (&cli{}).root()
+	root := (&cli{}).rootCommand()
 	node, _, err := root.Find([]string{"node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	unread := map[string]bool{}
 	collect := func(f *pflag.Flag) {
-		for _, name := range f.Annotations[annotated] {
+		for _, name := range f.Annotations[variableAnnotation] {
 			unread[name] = true
 		}
 	}
 	node.LocalFlags().VisitAll(collect)
-	credentials := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(proof).flags(credentials)
-	credentials.VisitAll(collect)
+	credentialFlags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(credentials).addFlags(credentialFlags)
+	credentialFlags.VisitAll(collect)
 
 	loader := envconfig.Loader{LookupEnv: func(name string) (string, bool) {
 		delete(unread, name)

@@ -15,10 +15,10 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Exit codes. Those from 64 to 78 are of sysexits.h, where their meaning comes close;
-// those from 124 on are as timeout and shells have them.
+// Exit codes. Those from 64 to 78 are the closest matches in sysexits.h. Those from 124 up follow timeout(1) and
+// the shells.
 const (
-	exitDone        = 0
+	exitOK          = 0
 	exitFailed      = 1
 	exitUsage       = 2
 	exitUnavailable = 69
@@ -31,29 +31,29 @@ const (
 	exitNotFound    = 127
 )
 
-// usageError is an error of the command line.
+// usageError reports an invalid command line.
 type usageError struct{ error }
 
-// plainError is a fault of this process, such as a node that cannot start. Its exit
-// code is 1, also where it wraps an error that a cluster answers with.
-type plainError struct{ error }
+// localError reports a failure of this process, such as a node that cannot start. Its exit code is 1, even if it
+// wraps an error from a cluster.
+type localError struct{ error }
 
-// codedError is an error with an exit code of its own.
-type codedError struct {
+// exitCodeError is an error with an explicit exit code.
+type exitCodeError struct {
 	error
 	code int
 }
 
-// exitCode is the exit code of an error. An unknown outcome goes before the errors
-// that may have led to it.
+// exitCode returns the exit code for err. An unknown outcome takes precedence over the errors that may have
+// caused it.
 func exitCode(err error) int {
 	var usage usageError
-	var plain plainError
-	var coded codedError
+	var plain localError
+	var coded exitCodeError
 	var status exitStatus
 	switch {
 	case err == nil:
-		return exitDone
+		return exitOK
 	case errors.As(err, &usage), errors.Is(err, lease.ErrInvalid):
 		return exitUsage
 	case errors.As(err, &plain):
@@ -78,27 +78,27 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// complain says on stderr what went wrong and what to do about it. With -o json a
-// command that has shown nothing also says it on stdout; run leaves that to its program.
-func (c *cli) complain(cmd *cobra.Command, err error) {
-	if c.output == "json" && !c.shown && cmd.Name() != "run" {
-		_ = c.show(map[string]any{"error": errorJSON(err)}, nil) // stderr has it, too
+// reportError prints err and the next step on stderr. With -o json, a command that has printed no document also
+// prints the error on stdout. The run command does not, because its stdout belongs to the program.
+func (c *cli) reportError(cmd *cobra.Command, err error) {
+	if c.output == "json" && !c.resultPrinted && cmd.Name() != "run" {
+		_ = c.show(map[string]any{"error": errorJSON(err)}, nil) // the error also goes to stderr
 	}
-	fmt.Fprintf(c.err, "raftlease: %s\n", say(err))
+	fmt.Fprintf(c.err, "raftlease: %s\n", errorText(err))
 	if advice := c.advice(cmd, err); advice != "" {
-		fmt.Fprintln(c.err, hide(advice))
+		fmt.Fprintln(c.err, redact(advice))
 	}
 }
 
-// say returns the text of err.
-func say(err error) string { return hide(sayOnce(err.Error())) }
+// errorText returns the message of err, without repetitions and secrets.
+func errorText(err error) string { return redact(dropRepeats(err.Error())) }
 
-// hide takes secrets and passwords out of a text that may quote an argument in the wrong place.
-func hide(text string) string {
+// redact removes secrets and passwords from a message, which may quote a misplaced argument.
+func redact(text string) string {
 	const example = "://user:password@"
 	parts := strings.Split(secure.Hide(text), example)
 	for i := range parts {
-		for _, password := range passwords {
+		for _, password := range passwordPatterns {
 			parts[i] = password.ReplaceAllString(parts[i], "${1}…${2}")
 		}
 	}
@@ -107,20 +107,21 @@ func hide(text string) string {
 
 const databaseScheme = `(?i:postgres|postgresql|mysql|mariadb|sqlserver)://`
 
-// passwords match one, with what comes before and after it as groups.
-var passwords = []*regexp.Regexp{
-	regexp.MustCompile(`("[^"\s]*` + databaseScheme + `)(?:[^"\\]|\\.)*(")`), // all of it: it may be cut short before its @
-	regexp.MustCompile(`(` + databaseScheme + `[^:/\s…]*:)[^@\n]*(@)`),       // with spaces
+// passwordPatterns each match a password. Groups 1 and 2 are the text before and after it.
+var passwordPatterns = []*regexp.Regexp{
+	// A whole quoted URL, which may be truncated before its @.
+	regexp.MustCompile(`("[^"\s]*` + databaseScheme + `)(?:[^"\\]|\\.)*(")`),
+	regexp.MustCompile(`(` + databaseScheme + `[^:/\s…]*:)[^@\n]*(@)`), // a password with spaces
 	regexp.MustCompile(`(://[^:/\s…]*:)\S*(@)`),
-	regexp.MustCompile(`(\w:)[^\s"]+(@(?:tcp|unix)\()`), // as MySQL's driver writes it
+	regexp.MustCompile(`(\w:)[^\s"]+(@(?:tcp|unix)\()`), // the MySQL driver's form
 	regexp.MustCompile(`((?i:password|pwd)=)(?:[^\s"\\]|\\.)+()`),
 }
 
 var databaseURL = regexp.MustCompile(databaseScheme)
 
-// sayOnce leaves out the parts of a chain of errors that it has said before: a store
-// and the code above it both name the lease.
-func sayOnce(text string) string {
+// dropRepeats removes repeated parts from the message of an error chain. They occur because a store and its
+// caller both name the lease.
+func dropRepeats(text string) string {
 	var parts []string
 	for part := range strings.SplitSeq(text, ": ") {
 		if !slices.Contains(parts, part) {
@@ -130,13 +131,13 @@ func sayOnce(text string) string {
 	return strings.Join(parts, ": ")
 }
 
-// errorJSON is err as a node answers it over HTTP.
+// errorJSON returns err in the JSON form that a node uses over HTTP.
 func errorJSON(err error) map[string]any {
 	detail := wire.Detail(err)
 	for _, f := range detail.GetFaults() {
-		f.Value = hide(f.Value)
+		f.Value = redact(f.Value)
 	}
-	v := rpc.ErrorJSON(detail, say(err))
+	v := rpc.ErrorJSON(detail, errorText(err))
 	switch code := exitCode(err); {
 	case code == exitUsage:
 		v["code"] = "invalid"
@@ -151,11 +152,11 @@ const notExecuted = "The request was not executed. "
 
 // advice returns the next step after err, or "" if there is none to suggest.
 func (c *cli) advice(cmd *cobra.Command, err error) string {
-	where := " --addr " + strings.Join(c.addrs, ",")
+	storeFlag := " --addr " + strings.Join(c.addrs, ",")
 	if c.store != "" {
-		where = " --store …" // it may have a password
+		storeFlag = " --store …" // the URL may contain a password
 	}
-	if advice := jobsAdvice(cmd, err, where); advice != "" {
+	if advice := jobsAdvice(cmd, err, storeFlag); advice != "" {
 		return advice
 	}
 	switch exitCode(err) {
@@ -170,12 +171,12 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 		return "Try again later, or use --wait to set how long to wait for the lease, such as --wait 5m."
 	case exitLost:
 		if cmd.Name() == "break" {
-			return "The lease does not have this token now. Check the current holder with: raftlease get NAME" + where
+			return "The lease does not have this token now. Check the current holder with: raftlease get NAME" + storeFlag
 		}
 		return "Stop any work that depends on this lease. To continue, acquire it again and use the new token."
 	case exitUnknown:
 		if cmd.Name() == "break" {
-			return fmt.Sprintf("The break may have taken effect. Before you retry, check the current holder with: raftlease get NAME%s", where)
+			return fmt.Sprintf("The break may have taken effect. Before you retry, check the current holder with: raftlease get NAME%s", storeFlag)
 		}
 		if cmd.Name() == "handover" {
 			return "The handover may still happen, when the holder releases the lease. It is safe to retry the same command."
@@ -186,9 +187,9 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 			return notExecuted + databaseAdvice(err)
 		}
 		if _, full := errors.AsType[*lease.FullError](err); full {
-			return notExecuted + "Check the limits and their usage with: raftlease cluster status" + where
+			return notExecuted + "Check the limits and their usage with: raftlease cluster status" + storeFlag
 		}
-		if errors.Is(err, errNotYet) {
+		if errors.Is(err, errGrantDelay) {
 			return "After a restore or a recovery, the cluster resumes automatically when the earlier leases have expired."
 		}
 		if cmd.Name() == "status" {
@@ -197,15 +198,15 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 		}
 		const majority = "The cluster needs a majority of its voters. Check which are up with: raftlease cluster status"
 		if slices.Contains([]string{"health", "top", "why"}, cmd.Name()) { // these only report
-			return majority + where
+			return majority + storeFlag
 		}
-		return notExecuted + majority + where
+		return notExecuted + majority + storeFlag
 	}
 	if _, free := errors.AsType[freeError](err); free {
 		return "The next owner that asks for the lease gets it."
 	}
 	if errors.Is(err, lease.ErrNotFound) {
-		return "List the existing leases with: raftlease ls" + where
+		return "List the existing leases with: raftlease ls" + storeFlag
 	}
 	return ""
 }

@@ -14,19 +14,19 @@ import (
 	"github.com/raftlease/raftlease/internal/nodeconfig"
 )
 
-// A normalizer rewrites a value as a person typed it into the one spelling that the flag's own
-// parser expects. Its errors are a spellingError's cause, and begin with "want".
+// A normalizer rewrites a value as a person typed it into the one spelling that the flag's own parser expects.
+// Its errors begin with "want", and become the cause of a spellingError.
 type normalizer func(text string) (string, error)
 
-// normalized is a flag value that passes its input through a normalizer, whether that comes from
-// the command line or from an environment variable.
-type normalized struct {
+// normalizedValue is a flag value that passes its input through a normalizer, whether the input comes from the
+// command line or from an environment variable.
+type normalizedValue struct {
 	pflag.Value
 	normalize normalizer
 }
 
 // Set implements pflag.Value.
-func (v normalized) Set(text string) error {
+func (v normalizedValue) Set(text string) error {
 	text, err := v.normalize(text)
 	if err == nil {
 		err = v.Value.Set(text)
@@ -40,16 +40,16 @@ func (v normalized) Set(text string) error {
 	return nil
 }
 
-// spellingError says how a flag's value has to be written.
+// spellingError explains how a flag's value must be written.
 type spellingError struct{ error }
 
 // normalizeFlags gives every flag of cmd and its subcommands a normalizer.
 func normalizeFlags(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
-		if _, done := f.Value.(normalized); done || f.Name == "data" { // data is stored byte for byte
+		if _, done := f.Value.(normalizedValue); done || f.Name == "data" { // data is stored byte for byte
 			return
 		}
-		f.Value = normalized{f.Value, normalizerOf(f)}
+		f.Value = normalizedValue{f.Value, normalizerFor(f)}
 		if f.DefValue == "0s" || f.DefValue == "[]" { // pflag recognizes only these two by the value's type
 			f.DefValue = ""
 		}
@@ -66,20 +66,20 @@ var (
 	spacedEquals = regexp.MustCompile(`\s*=\s*`)
 )
 
-// normalizerOf chooses by a flag's name, its placeholder in the help, and its type.
-func normalizerOf(f *pflag.Flag) normalizer {
+// normalizerFor chooses a normalizer by the flag's name, its placeholder in the help, and its type.
+func normalizerFor(f *pflag.Flag) normalizer {
 	placeholder, _ := pflag.UnquoteUsage(f)
 	switch kind := f.Value.Type(); {
 	case f.Name == "addr":
-		return always(func(text string) string { return strings.Join(input.Addresses(text), ",") })
+		return infallible(func(text string) string { return strings.Join(input.Addresses(text), ",") })
 	case f.Name == "peers":
-		return always(func(text string) string {
+		return infallible(func(text string) string {
 			return strings.Join(input.List(spacedEquals.ReplaceAllString(text, "=")), ",")
 		})
 	case f.Name == "output", f.Name == "dialect", f.Name == "log-level":
-		return always(normalizeKeyword)
-	case f.Name == "on-lost": // a command line, whose quotes are its own
-		return always(strings.TrimSpace)
+		return infallible(normalizeKeyword)
+	case f.Name == "on-lost": // a command line, so its quotes must stay
+		return infallible(strings.TrimSpace)
 	case pathFlag.MatchString(f.Name), placeholder == "file", placeholder == "dir":
 		return nodeconfig.Path
 	case kind == "duration":
@@ -91,10 +91,11 @@ func normalizerOf(f *pflag.Flag) normalizer {
 	case kind == "int", kind == "int64", kind == "uint", kind == "uint64":
 		return input.Integer
 	}
-	return always(input.Value)
+	return infallible(input.Value)
 }
 
-func always(f func(string) string) normalizer {
+// infallible adapts a function that cannot fail to a normalizer.
+func infallible(f func(string) string) normalizer {
 	return func(text string) (string, error) { return f(text), nil }
 }
 

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// parsed returns the value of a flag of a command after text was given on the command line or, if
-// the flag has one, in its variable.
-func parsed(t *testing.T, command, flag, text string, inVariable bool) (string, error) {
+// parseFlag passes text to a flag of a command, and returns the flag's value. With inVariable it uses the flag's
+// environment variable if there is one.
+func parseFlag(t *testing.T, command, flag, text string, inVariable bool) (string, error) {
 	t.Helper()
-	c := &cli{variables: map[string]string{}}
-	cmd, _, err := c.root().Find([]string{command})
+	c := &cli{flagVariables: map[string]string{}}
+	cmd, _, err := c.rootCommand().Find([]string{command})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,11 +23,11 @@ func parsed(t *testing.T, command, flag, text string, inVariable bool) (string, 
 		t.Fatal(err)
 	}
 	f := cmd.Flags().Lookup(flag)
-	if names := f.Annotations[annotated]; inVariable && len(names) > 0 {
+	if names := f.Annotations[variableAnnotation]; inVariable && len(names) > 0 {
 		c.env = func(name string) (string, bool) { return text, name == names[0] }
-		err = c.fromEnvironment(cmd)
+		err = c.applyEnvironment(cmd)
 	} else if err = cmd.ParseFlags([]string{"--" + flag + "=" + text}); err != nil {
-		err = wrongFlag(cmd, err)
+		err = explainFlagError(cmd, err)
 	}
 	return f.Value.String(), err
 }
@@ -57,7 +57,7 @@ func TestFlags_OrdinarySpellings(t *testing.T) {
 	} {
 		for _, text := range c.texts {
 			for _, inVariable := range []bool{false, true} {
-				if got, err := parsed(t, c.command, c.flag, text, inVariable); got != c.want || err != nil {
+				if got, err := parseFlag(t, c.command, c.flag, text, inVariable); got != c.want || err != nil {
 					t.Errorf("--%s %q (variable: %v) is %q, %v, want %q", c.flag, text, inVariable, got, err, c.want)
 				}
 			}
@@ -74,7 +74,7 @@ func TestFlags_AmbiguousSpellings(t *testing.T) {
 		{"node", "max-names", "100.000", "want a whole number"},
 		{"put", "token", "-1", "want a whole number from 0"},
 	} {
-		if got, err := parsed(t, c.command, c.flag, c.text, true); err == nil || !strings.Contains(err.Error(), c.want) {
+		if got, err := parseFlag(t, c.command, c.flag, c.text, true); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("--%s %q is %q, %v, want an error with %q", c.flag, c.text, got, err, c.want)
 		}
 	}
@@ -87,7 +87,7 @@ func TestFlags_AnExistingPathStaysAsTyped(t *testing.T) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := parsed(t, "node", "dir", dir, true); got != dir || err != nil {
+		if got, err := parseFlag(t, "node", "dir", dir, true); got != dir || err != nil {
 			t.Errorf("--dir %q is %q, %v", dir, got, err)
 		}
 	}
@@ -97,7 +97,7 @@ func TestFlags_HelpShowsNoZeroDefaults(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if _, ok := f.Value.(normalized); !ok && f.Name != "data" && f.Name != "no-descriptions" {
+			if _, ok := f.Value.(normalizedValue); !ok && f.Name != "data" && f.Name != "no-descriptions" {
 				t.Errorf("%s --%s has no normalizer", cmd.CommandPath(), f.Name)
 			}
 		})
@@ -108,7 +108,7 @@ func TestFlags_HelpShowsNoZeroDefaults(t *testing.T) {
 			visit(sub)
 		}
 	}
-	visit((&cli{}).root())
+	visit((&cli{}).rootCommand())
 }
 
 func TestNormalizeArgs(t *testing.T) {
@@ -118,7 +118,7 @@ func TestNormalizeArgs(t *testing.T) {
 		{[]string{"snapshot", "save", "~/backup"}, []string{"/home/app/backup"}},
 		{[]string{"run", "orders\r", "--", "echo", `"x"`, " "}, []string{"orders", "echo", `"x"`, " "}},
 	} {
-		cmd, rest, err := (&cli{}).root().Find(c.line)
+		cmd, rest, err := (&cli{}).rootCommand().Find(c.line)
 		if err == nil {
 			err = cmd.ParseFlags(rest)
 		}
@@ -130,13 +130,13 @@ func TestNormalizeArgs(t *testing.T) {
 			t.Errorf("%q has the arguments %q, %v", c.line, args, err)
 		}
 	}
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	acquire(t, env, "orders", "a")
-	command(t, env, "acquire", `"orders"`, "--owner", "b").want(t, exitHeld)
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	mustAcquire(t, env, "orders", "a")
+	runCLI(t, env, "acquire", `"orders"`, "--owner", "b").want(t, exitHeld)
 }
 
-func TestClusterAt_ListOfFounders(t *testing.T) {
-	in, _, err := clusterAt("founders: a:1,\r\n  b:2 c:3,")
+func TestParseCluster_ListOfFounders(t *testing.T) {
+	in, _, err := parseCluster("founders: a:1,\r\n  b:2 c:3,")
 	if err != nil || !slices.Equal(in.Founders(), []string{"a:1", "b:2", "c:3"}) {
 		t.Errorf("got %q, %v", in.Founders(), err)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// No error about --cluster shows a password, and what is taken is a cluster.
+// No error about --cluster shows a password, and every accepted value is a usable cluster.
 func FuzzCluster(f *testing.F) {
 	for _, text := range []string{
 		"founders:127.0.0.1:1,127.0.0.1:2", "", "alone", "founders:", "founders: a:1 , b:2,", "kube:x", "sqlite:x.db#x", "sqlite:#x", "x#",
@@ -14,21 +14,21 @@ func FuzzCluster(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		in, record, err := clusterAt(text)
+		parsed, closer, err := parseCluster(text)
 		if err != nil {
 			if strings.Contains(text, "hunter2@") && strings.Count(text, "hunter2") == 1 && strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("%q: the password is in %q", text, err)
 			}
 			return
 		}
-		defer record.Close()
-		if in.Registry() == nil && !in.Alone() && len(in.Founders()) == 0 {
-			t.Errorf("%q is no cluster", text)
+		defer closer.Close()
+		if parsed.Registry() == nil && !parsed.Alone() && len(parsed.Founders()) == 0 {
+			t.Errorf("%q was accepted, but names no cluster", text)
 		}
 	})
 }
 
-// No error about --store shows a password, and none lets the command go on.
+// No error about --store shows a password, and every accepted value has a dialect, a driver and a DSN.
 func FuzzStore(f *testing.F) {
 	for _, text := range []string{
 		"sqlite:x.db", "postgres://u:hunter2@h/d", "mysql://u:hunter2@h:3306/d?socket=%2Fs&timeout=1s",
@@ -37,7 +37,7 @@ func FuzzStore(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		d, driver, dsn, err := database(text)
+		d, driver, dsn, err := parseDatabase(text)
 		if err == nil && (driver == "" || dsn == "" || d.String() == "") {
 			t.Errorf("%q is %q with driver %q and address %q", text, d, driver, dsn)
 		}

@@ -16,8 +16,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// shownData is the most of a value that a table shows.
-const shownData = 200
+// maxShownData is the length in bytes above which a table shows only the size of a lease's data.
+const maxShownData = 200
 
 func (c *cli) getCommand() *cobra.Command {
 	var stale, raw bool
@@ -33,17 +33,17 @@ A lease that is free and has no data is not found (exit code 1).`,
   raftlease get nightly-report --raw > checkpoint.json
   raftlease get nightly-report -o json | jq .token`,
 		Args: cobra.ExactArgs(1),
-		RunE: c.asks(func(ctx context.Context, to store, args []string) error {
+		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
 			var r lease.Record
 			var index uint64
 			var err error
 			if stale {
-				var at *client.Client
-				if at, err = member(to); err == nil {
-					r, index, err = at.GetStale(ctx, args[0])
+				var member *client.Client
+				if member, err = requireCluster(backend); err == nil {
+					r, index, err = member.GetStale(ctx, args[0])
 				}
 			} else {
-				r, err = to.Get(ctx, args[0])
+				r, err = backend.Get(ctx, args[0])
 			}
 			if err != nil {
 				return err
@@ -53,58 +53,57 @@ A lease that is free and has no data is not found (exit code 1).`,
 				return err
 			}
 			return c.show(&pb.GetResponse{Lease: wire.Lease(r), AppliedIndex: index}, func(w io.Writer) {
-				tableOfRecord(w, r)
+				writeRecord(w, r)
 				if stale {
-					row(w, "as of index", index)
+					writeRow(w, "as of index", index)
 				}
 			})
 		}),
 	}
-	staleFlag(cmd, &stale)
+	addStaleFlag(cmd, &stale)
 	cmd.Flags().BoolVar(&raw, "raw", false, "print only the lease's data")
 	return cmd
 }
 
-func staleFlag(cmd *cobra.Command, stale *bool) {
+func addStaleFlag(cmd *cobra.Command, stale *bool) {
 	cmd.Flags().BoolVar(stale, "stale", false, "read from the member's own state, which may be out of date")
 }
 
-// member returns the client of a cluster, whose members answer with their own state
-// (--stale).
-func member(to store) (*client.Client, error) {
-	at, ok := to.(*client.Client)
+// requireCluster returns the store as a cluster client, which --stale needs to read a member's own state.
+func requireCluster(backend store) (*client.Client, error) {
+	at, ok := backend.(*client.Client)
 	if !ok {
 		return nil, usageError{errors.New("--stale requires a cluster (--addr) and is not supported by a SQL store (--store)")}
 	}
 	return at, nil
 }
 
-func tableOfRecord(w io.Writer, r lease.Record) {
-	row(w, "name", r.Name)
+func writeRecord(w io.Writer, r lease.Record) {
+	writeRow(w, "name", r.Name)
 	if r.Held() {
-		row(w, "owner", r.Owner)
-		row(w, "token", r.Token)
-		row(w, "ttl", r.TTL)
+		writeRow(w, "owner", r.Owner)
+		writeRow(w, "token", r.Token)
+		writeRow(w, "ttl", r.TTL)
 		if r.Remaining > 0 {
-			row(w, "remaining", short(r.Remaining))
+			writeRow(w, "remaining", formatDuration(r.Remaining))
 		}
 	} else {
-		row(w, "owner", "nobody")
+		writeRow(w, "owner", "nobody")
 	}
 	if len(r.Data) > 0 {
-		row(w, "data", dataAsText(r.Data))
-		row(w, "data token", r.DataToken)
+		writeRow(w, "data", formatData(r.Data))
+		writeRow(w, "data token", r.DataToken)
 	}
 	if r.Index > 0 {
-		row(w, "index", r.Index)
+		writeRow(w, "index", r.Index)
 	}
 }
 
-// dataAsText shows short text, and the size of everything else.
-func dataAsText(data []byte) string {
+// formatData returns short text as it is, and the size of any other data.
+func formatData(data []byte) string {
 	text := string(data)
-	if len(text) > shownData || !utf8.ValidString(text) {
-		return size(len(data))
+	if len(text) > maxShownData || !utf8.ValidString(text) {
+		return formatBytes(len(data))
 	}
 	for _, r := range text {
 		if !unicode.IsPrint(r) {

@@ -12,11 +12,11 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// watchTime is for how long a database may be watched until it is known whether a node is there.
-const watchTime = 10 * time.Second
+// livenessCheckTime is how long DeclareGone may watch the database to find out whether a node is alive.
+const livenessCheckTime = 10 * time.Second
 
 func (c *cli) goneCommand() *cobra.Command {
-	where := ""
+	clusterFlag := ""
 	cmd := &cobra.Command{
 		Use:   "gone PLACE...",
 		Short: "Declare voters' disks permanently lost",
@@ -36,40 +36,40 @@ seconds.`,
 		Example: `  export RAFTLEASE_CLUSTER=postgres://app@db/app#orders   # the same value as on the nodes
   raftlease cluster gone b/1f0c9a7be2d85e34 c/90d3c2ab5f6e7d18`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: c.does(func(ctx context.Context, _ *cobra.Command, places []string) error {
+		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, places []string) error {
 			if err := c.checkTimeout(); err != nil {
 				return err
 			}
-			if where == "" { // clusterAt would also suggest kinds of cluster that have no database
+			if clusterFlag == "" { // parseCluster would also suggest kinds of cluster that have no database
 				var f lease.Faults
-				f.Add("cluster", where, "DATABASE#NAME, the same value as on the nodes")
+				f.Add("cluster", clusterFlag, "DATABASE#NAME, the same value as on the nodes")
 				return f.Err()
 			}
-			in, record, err := clusterAt(where)
+			parsed, closer, err := parseCluster(clusterFlag)
 			if err != nil {
 				return err
 			}
-			defer record.Close()
-			people, ok := in.Registry().(cluster.Declarer)
+			defer closer.Close()
+			declarer, ok := parsed.Registry().(cluster.Declarer)
 			if !ok {
-				return usageError{fmt.Errorf("--cluster is %q, want DATABASE#NAME: this command applies only to a cluster whose record is in a database", where)}
+				return usageError{fmt.Errorf("--cluster is %q, want DATABASE#NAME: this command applies only to a cluster whose record is in a database", clusterFlag)}
 			}
 			for _, place := range places {
-				ctx, cancel := c.timed(ctx, c.timeout+watchTime)
-				err := people.DeclareGone(ctx, place)
+				ctx, cancel := c.withTimeout(ctx, c.timeout+livenessCheckTime)
+				err := declarer.DeclareGone(ctx, place)
 				cancel()
 				if err != nil {
-					return plainError{err}
+					return localError{err}
 				}
 			}
 			return c.show(map[string][]string{"gone": places}, func(w io.Writer) {
 				for _, place := range places {
-					fmt.Fprintf(w, "Declared the disk %s permanently lost.\n", line(place))
+					fmt.Fprintf(w, "Declared the disk %s permanently lost.\n", escapeLine(place))
 				}
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&where, "cluster", "", "`database#name` of the cluster record, as given to the nodes")
-	variable(cmd.Flags(), "cluster")
+	cmd.Flags().StringVar(&clusterFlag, "cluster", "", "`database#name` of the cluster record, as given to the nodes")
+	bindVariables(cmd.Flags(), "cluster")
 	return cmd
 }

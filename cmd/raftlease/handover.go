@@ -15,7 +15,7 @@ import (
 )
 
 func (c *cli) handoverCommand() *cobra.Command {
-	var to string
+	var target string
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "handover NAME --to OWNER",
@@ -31,35 +31,35 @@ within --wait, but still may.
 the host name, is enough for --to.`,
 		Example: "  raftlease handover nightly-report --to replica-b",
 		Args:    cobra.ExactArgs(1),
-		RunE: asks(c, c.connect, &wait, func(ctx context.Context, cluster *client.Client, args []string) error {
+		RunE: withBackend(c, c.connect, &wait, func(ctx context.Context, cluster *client.Client, args []string) error {
 			if wait <= 0 {
 				var f lease.Faults
 				f.Add("wait", wait, "a positive duration, such as 1m")
 				return f.Err()
 			}
-			to, err := fullOwner(ctx, cluster, args[0], to)
+			target, err := resolveOwner(ctx, cluster, args[0], target)
 			if err != nil {
 				return err
 			}
-			token, err := cluster.Handover(ctx, args[0], to)
+			token, err := cluster.Handover(ctx, args[0], target)
 			if errors.Is(err, lease.ErrUnknownOutcome) && ctx.Err() == context.DeadlineExceeded {
-				return fmt.Errorf("hand lease %q over to %q: %w: no release was reported within %v", args[0], to, lease.ErrUnknownOutcome, wait)
+				return fmt.Errorf("hand lease %q over to %q: %w: no release was reported within %v", args[0], target, lease.ErrUnknownOutcome, wait)
 			} else if errors.Is(err, lease.ErrNotFound) {
 				return explainFree(ctx, cluster, args[0], err)
 			} else if err != nil {
 				return err
 			}
-			return c.show(viewGrant(lease.Grant{Name: args[0], Owner: to, Token: token}), func(w io.Writer) {
-				fmt.Fprintf(w, "Handed over lease %q to %q with token %d.\n", args[0], to, token)
+			return c.show(viewGrant(lease.Grant{Name: args[0], Owner: target, Token: token}), func(w io.Writer) {
+				fmt.Fprintf(w, "Handed over lease %q to %q with token %d.\n", args[0], target, token)
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&to, "to", "", "waiting owner that gets the lease")
+	cmd.Flags().StringVar(&target, "to", "", "waiting owner that gets the lease")
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long the holder may take to stop")
 	return cmd
 }
 
-// freeError reports a lease that exists, because it has data, but that nobody holds or waits for.
+// freeError reports a lease that exists, because it has data, but that has neither a holder nor waiters.
 // It matches lease.ErrNotFound, as the cluster's response does.
 type freeError struct{ name string }
 
@@ -78,10 +78,10 @@ func explainFree(ctx context.Context, from store, name string, notFound error) e
 	return freeError{name}
 }
 
-// fullOwner returns the first who waits for the lease name, or has it, and whose name is begin or
-// goes on with a / behind it. Without one it is begin itself, which the cluster refuses.
-func fullOwner(ctx context.Context, cluster *client.Client, name, begin string) (string, error) {
-	if err := lease.CheckHandover(name, begin); err != nil {
+// resolveOwner returns the first waiter, or else the holder, whose owner is prefix or begins with prefix and a
+// slash. Without a match it returns prefix, which the cluster then rejects.
+func resolveOwner(ctx context.Context, cluster *client.Client, name, prefix string) (string, error) {
+	if err := lease.CheckHandover(name, prefix); err != nil {
 		return "", err
 	}
 	waiting, err := cluster.Waiters(ctx, name)
@@ -92,10 +92,11 @@ func fullOwner(ctx context.Context, cluster *client.Client, name, begin string) 
 	if err != nil && !errors.Is(err, lease.ErrNotFound) {
 		return "", err
 	}
-	for _, w := range append(waiting, lease.Waiting{Owner: r.Owner}) { // who has it got it by the same command
-		if strings.HasPrefix(w.Owner+"/", begin+"/") {
+	// The target already holds the lease if this command is a retry.
+	for _, w := range append(waiting, lease.Waiting{Owner: r.Owner}) {
+		if strings.HasPrefix(w.Owner+"/", prefix+"/") {
 			return w.Owner, nil
 		}
 	}
-	return begin, nil
+	return prefix, nil
 }

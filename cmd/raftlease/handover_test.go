@@ -7,18 +7,18 @@ import (
 
 func TestHandover_ExplainsAFreeLease(t *testing.T) {
 	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	token := acquire(t, env, "nightly", "a")
-	command(t, env, "put", "nightly", "--owner", "a", "--token", token, "--data", "row 7").want(t, exitDone)
-	command(t, env, "release", "nightly", "--owner", "a", "--token", token).want(t, exitDone)
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	token := mustAcquire(t, env, "nightly", "a")
+	runCLI(t, env, "put", "nightly", "--owner", "a", "--token", token, "--data", "row 7").want(t, exitOK)
+	runCLI(t, env, "release", "nightly", "--owner", "a", "--token", token).want(t, exitOK)
 
-	got := command(t, env, "handover", "nightly", "--to", "b", "-o", "json").want(t, exitFailed, `lease "nightly" is free`, "The next owner")
+	got := runCLI(t, env, "handover", "nightly", "--to", "b", "-o", "json").want(t, exitFailed, `lease "nightly" is free`, "The next owner")
 	if strings.Contains(got.err, "not found") {
 		t.Errorf("stderr denies a lease that ls lists: %s", got.err)
 	}
 	if code := got.json(t)["error"].(map[string]any)["code"]; code != "not_found" {
 		t.Errorf("JSON code is %v, want not_found, on which scripts rely", code)
 	}
-	command(t, env, "cluster", "break", "nightly", "--yes").want(t, exitFailed, `lease "nightly" is free`)
-	command(t, env, "handover", "unknown", "--to", "b").want(t, exitFailed, "not found", "raftlease ls")
+	runCLI(t, env, "cluster", "break", "nightly", "--yes").want(t, exitFailed, `lease "nightly" is free`)
+	runCLI(t, env, "handover", "unknown", "--to", "b").want(t, exitFailed, "not found", "raftlease ls")
 }

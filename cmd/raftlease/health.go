@@ -17,19 +17,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// health says how many voters may fail, by what one member knows of the others.
+// health summarizes how many voters may fail, according to one member's view of the others.
 type health struct {
 	Voters    int `json:"voters"`
 	VotersUp  int `json:"votersUp"`
-	MayFail   int `json:"mayFail"`             // more voters, and leases go on
-	MustStart int `json:"mustStart,omitempty"` // voters, before leases go on
+	MayFail   int `json:"mayFail"`             // further voter failures that the cluster can tolerate
+	MustStart int `json:"mustStart,omitempty"` // voters that must start to restore a majority
 
 	// CriticalMachine is a machine whose failure would leave the voters without a majority.
 	CriticalMachine string `json:"criticalMachine,omitempty"`
 }
 
-// errNotYet is that of a cluster which follows one that was lost.
-var errNotYet = fmt.Errorf("%w: the cluster cannot grant leases yet", lease.ErrUnavailable)
+// errGrantDelay reports a cluster that has replaced a lost one, and waits for the old leases to expire.
+var errGrantDelay = fmt.Errorf("%w: the cluster cannot grant leases yet", lease.ErrUnavailable)
 
 func (c *cli) healthCommand() *cobra.Command {
 	var strict bool
@@ -48,29 +48,29 @@ different settings, the cluster record cannot be written, a certificate expires 
 the access rules cannot be loaded. A warning changes the exit code only with --strict.`,
 		Example: "  raftlease cluster health --strict || notify-oncall",
 		Args:    cobra.NoArgs,
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, _ []string) error {
-			s := askAll(ctx, to, c.addrs)
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, _ []string) error {
+			s := surveyMembers(ctx, backend, c.addrs)
 			if len(s.status) == 0 {
 				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(s.errs))...))
 			}
 			best := s.best()
-			h := healthOf(best)
+			h := assessHealth(best)
 			view := struct {
 				health
 				Warnings []cluster.Warning `json:"warnings,omitempty"`
 			}{h, best.Warnings}
-			if err := c.show(view, func(w io.Writer) { fmt.Fprintln(w, headline(best)) }); err != nil {
+			if err := c.show(view, func(w io.Writer) { fmt.Fprintln(w, summarizeHealth(best)) }); err != nil {
 				return err
 			}
 			switch {
 			case best.Leader != "" && best.Waiting != "":
-				return errNotYet
+				return errGrantDelay
 			case best.Leader == "" || h.MustStart > 0:
 				return fmt.Errorf("%w: the cluster cannot grant leases", lease.ErrUnavailable)
 			case h.MayFail == 0 && h.Voters > 1:
-				return plainError{errors.New("the cluster would lose quorum if one more voter failed")}
-			case strict && len(warningsOf(best)) > 0:
-				return plainError{errors.New("the cluster has warnings")}
+				return localError{errors.New("the cluster would lose quorum if one more voter failed")}
+			case strict && len(warningTexts(best)) > 0:
+				return localError{errors.New("the cluster has warnings")}
 			}
 			return nil
 		}),
@@ -79,7 +79,7 @@ the access rules cannot be loaded. A warning changes the exit code only with --s
 	return cmd
 }
 
-func healthOf(s client.Status) health {
+func assessHealth(s client.Status) health {
 	var h health
 	responding := 0 // a voter that cannot serve its own jobs may still vote
 	for _, m := range s.Members {
@@ -101,11 +101,11 @@ func healthOf(s client.Status) health {
 	return h
 }
 
-// headline summarizes the health of the cluster in one line.
-func headline(s client.Status) string {
-	h := healthOf(s)
+// summarizeHealth summarizes the health of the cluster in one line.
+func summarizeHealth(s client.Status) string {
+	h := assessHealth(s)
 	if h.Voters == 0 {
-		return fmt.Sprintf("%s has not joined a cluster yet: %s", line(s.ID), line(s.Waiting))
+		return fmt.Sprintf("%s has not joined a cluster yet: %s", escapeLine(s.ID), escapeLine(s.Waiting))
 	}
 	text := fmt.Sprintf("%d of %d voters %s up: ", h.VotersUp, h.Voters, isOrAre(h.VotersUp))
 	switch {
@@ -114,7 +114,7 @@ func headline(s client.Status) string {
 	case s.Leader == "":
 		text += "the cluster has no leader yet"
 	case s.Waiting != "":
-		text += line(s.Waiting)
+		text += escapeLine(s.Waiting)
 	case h.MayFail == 0:
 		text += "cannot tolerate a failure"
 	default:
@@ -123,59 +123,59 @@ func headline(s client.Status) string {
 	separator := "; "
 	for _, m := range s.Members {
 		if m.Silent > 0 {
-			text += fmt.Sprintf("%s%s has been unreachable for %s", separator, line(m.ID), age(m.Silent))
+			text += fmt.Sprintf("%s%s has been unreachable for %s", separator, escapeLine(m.ID), formatAge(m.Silent))
 			separator = ", "
 		} else if m.Problem != "" {
-			text += fmt.Sprintf("%s%s cannot serve its jobs (%s)", separator, line(m.ID), line(m.Problem))
+			text += fmt.Sprintf("%s%s cannot serve its jobs (%s)", separator, escapeLine(m.ID), escapeLine(m.Problem))
 			separator = ", "
 		}
 	}
 	if s.Waiting != "" && s.Leader == "" {
-		text += "; " + line(s.Waiting)
+		text += "; " + escapeLine(s.Waiting)
 	}
-	for _, w := range warningsOf(s) {
+	for _, w := range warningTexts(s) {
 		text += "; warning: " + w
 	}
 	return text
 }
 
-// warningsOf returns one sentence for each kind of danger.
-func warningsOf(s client.Status) (all []string) {
+// warningTexts returns one sentence for each kind of warning.
+func warningTexts(s client.Status) (all []string) {
 	if machine := s.CriticalMachine(); machine != "" {
-		all = append(all, fmt.Sprintf("machine %s hosts a majority of the voters, so spread the replicas over more machines", line(machine)))
+		all = append(all, fmt.Sprintf("machine %s hosts a majority of the voters, so spread the replicas over more machines", escapeLine(machine)))
 	}
-	left := map[string]int{}
+	countByKind := map[string]int{}
 	for _, w := range s.Warnings {
-		left[w.Kind]++
+		countByKind[w.Kind]++
 	}
 	for _, w := range s.Warnings {
-		switch n := left[w.Kind]; {
+		switch n := countByKind[w.Kind]; {
 		case n == 1:
-			all = append(all, line(w.Text))
+			all = append(all, escapeLine(w.Text))
 		case n > 1:
-			all = append(all, fmt.Sprintf("%s (similar on %s)", line(w.Text), plural(n-1, "other node")))
+			all = append(all, fmt.Sprintf("%s (similar on %s)", escapeLine(w.Text), plural(n-1, "other node")))
 		}
-		delete(left, w.Kind)
+		delete(countByKind, w.Kind)
 	}
 	return all
 }
 
-// roles lists the voters, the standbys and the leader.
-func roles(s client.Status) string {
-	var vote, standBy []string
+// describeRoles lists the voters, the standbys and the leader.
+func describeRoles(s client.Status) string {
+	var voters, standbys []string
 	for _, m := range s.Members {
 		if m.Voter {
-			vote = append(vote, line(m.ID))
+			voters = append(voters, escapeLine(m.ID))
 		} else {
-			standBy = append(standBy, line(m.ID))
+			standbys = append(standbys, escapeLine(m.ID))
 		}
 	}
-	text := "voters: " + strings.Join(vote, ", ")
-	if len(standBy) > 0 {
-		text += "; standbys: " + strings.Join(standBy, ", ")
+	text := "voters: " + strings.Join(voters, ", ")
+	if len(standbys) > 0 {
+		text += "; standbys: " + strings.Join(standbys, ", ")
 	}
 	if s.Leader != "" {
-		text += "; leader: " + line(s.Leader)
+		text += "; leader: " + escapeLine(s.Leader)
 	}
 	return text
 }
@@ -187,8 +187,8 @@ func isOrAre(n int) string {
 	return "are"
 }
 
-// age is d in the largest unit of which it has at least two, or in seconds.
-func age(d time.Duration) string {
+// formatAge returns d in the largest unit of which it has at least two, or in seconds.
+func formatAge(d time.Duration) string {
 	for _, unit := range []struct {
 		length time.Duration
 		name   string

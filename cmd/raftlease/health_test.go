@@ -9,7 +9,7 @@ import (
 )
 
 func TestHealth(t *testing.T) {
-	// members are named a, b and so on; the numbers are for how many minutes each is missing.
+	// The members are named a, b and so on. The numbers are the minutes for which each has been unreachable.
 	members := func(voters int, missing ...time.Duration) client.Status {
 		s := client.Status{ID: "a", Leader: "a"}
 		for i, minutes := range missing {
@@ -19,7 +19,7 @@ func TestHealth(t *testing.T) {
 	}
 	leaderless := members(3, 0, 0, 0)
 	leaderless.Leader = ""
-	after := members(1, 0) // a cluster that was lost
+	after := members(1, 0) // it replaces a lost cluster
 	after.Waiting = "nothing is granted for another 30s"
 	cutOff := members(3, 0, 0, 0)
 	cutOff.Members[1].Problem = "it cannot reach its leader"
@@ -32,9 +32,9 @@ func TestHealth(t *testing.T) {
 	stalled := members(1, 1, 0)
 	stalled.Leader, stalled.Waiting = "", "run kubectl"
 	for _, c := range []struct {
-		of   client.Status
-		want health
-		says string
+		of       client.Status
+		want     health
+		wantText string
 	}{
 		{members(1, 0), health{1, 1, 0, 0, ""}, "1 of 1 voters is up: cannot tolerate a failure"},
 		{members(2, 0, 0), health{2, 2, 0, 0, ""}, "2 of 2 voters are up: cannot tolerate a failure"},
@@ -54,11 +54,11 @@ func TestHealth(t *testing.T) {
 		{after, health{1, 1, 0, 0, ""}, "1 of 1 voters is up: nothing is granted for another 30s"},
 		{client.Status{ID: "a", Waiting: "waiting for b"}, health{}, "a has not joined a cluster yet: waiting for b"},
 	} {
-		if got := healthOf(c.of); got != c.want {
-			t.Errorf("%s: got %+v, want %+v", c.says, got, c.want)
+		if got := assessHealth(c.of); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.wantText, got, c.want)
 		}
-		if got := headline(c.of); got != c.says {
-			t.Errorf("got\n%s, want\n%s", got, c.says)
+		if got := summarizeHealth(c.of); got != c.wantText {
+			t.Errorf("got\n%s, want\n%s", got, c.wantText)
 		}
 	}
 }

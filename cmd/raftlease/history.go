@@ -36,25 +36,25 @@ since 1970.`,
   raftlease history --since 1h
   raftlease history -o json | jq '.holdings[] | select(.end == "expired")'`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
 			if since < 0 {
 				var f lease.Faults
 				f.Add("since", since, "a non-negative duration, such as 1h")
 				return f.Err()
 			}
-			hs, err := to.History(ctx, optional(args), since)
+			holdings, err := backend.History(ctx, optionalArg(args), since)
 			if err != nil {
 				return err
 			}
-			return c.show(&pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, func(w io.Writer) {
-				if len(hs) == 0 {
+			return c.show(&pb.HistoryResponse{Holdings: wire.HoldingMessages(holdings)}, func(w io.Writer) {
+				if len(holdings) == 0 {
 					fmt.Fprintln(w, "The history has no matching grants.")
 					return
 				}
-				row(w, "NAME", "OWNER", "TOKEN", "SINCE", "UNTIL", "HELD", "END", "WAITED", "OUTCOME")
-				for _, h := range hs {
-					row(w, h.Name, h.Owner, h.Token, moment(h.Since), moment(h.Until), heldFor(h), cmp.Or(h.End, "-"), orDash(h.Waited),
-						cmp.Or(line(string(h.Outcome)), "-"))
+				writeRow(w, "NAME", "OWNER", "TOKEN", "SINCE", "UNTIL", "HELD", "END", "WAITED", "OUTCOME")
+				for _, h := range holdings {
+					writeRow(w, h.Name, h.Owner, h.Token, formatTime(h.Since), formatTime(h.Until), formatHeldTime(h), cmp.Or(h.End, "-"), durationOrDash(h.Waited),
+						cmp.Or(escapeLine(string(h.Outcome)), "-"))
 				}
 			})
 		}),
@@ -63,20 +63,20 @@ since 1970.`,
 	return cmd
 }
 
-func moment(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
 	return t.Format(time.DateTime)
 }
 
-// heldFor is how long h lasted, or has lasted. The clocks that say so may differ.
-func heldFor(h lease.Holding) string {
+// formatHeldTime returns how long h lasted, or has lasted so far. Its times may come from different clocks.
+func formatHeldTime(h lease.Holding) string {
 	switch {
 	case h.Since.IsZero():
 		return "-"
 	case h.Until.IsZero():
-		return short(max(time.Since(h.Since), 0).Truncate(time.Millisecond))
+		return formatDuration(max(time.Since(h.Since), 0).Truncate(time.Millisecond))
 	}
-	return short(max(h.Until.Sub(h.Since), 0))
+	return formatDuration(max(h.Until.Sub(h.Since), 0))
 }

@@ -16,35 +16,35 @@ import (
 
 func TestCommand_History(t *testing.T) {
 	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	if got := command(t, env, "history", "job").want(t, exitDone).out; got != "The history has no matching grants.\n" {
-		t.Errorf("history of nothing: %q", got)
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	if got := runCLI(t, env, "history", "job").want(t, exitOK).out; got != "The history has no matching grants.\n" {
+		t.Errorf("empty history: %q", got)
 	}
-	first := acquire(t, env, "job", "x")
-	inLine(t, env, "job", "y")
-	command(t, env, "cluster", "break", "job", "--yes").want(t, exitDone)
-	command(t, env, "acquire", "other", "--owner", "z", "--ttl", "1h").want(t, exitDone)
-	lines := strings.Split(command(t, env, "history").want(t, exitDone).out, "\n")
+	first := mustAcquire(t, env, "job", "x")
+	addWaiter(t, env, "job", "y")
+	runCLI(t, env, "cluster", "break", "job", "--yes").want(t, exitOK)
+	runCLI(t, env, "acquire", "other", "--owner", "z", "--ttl", "1h").want(t, exitOK)
+	lines := strings.Split(runCLI(t, env, "history").want(t, exitOK).out, "\n")
 	for i, want := range []string{`NAME +OWNER +TOKEN +SINCE +UNTIL +HELD +END +WAITED +OUTCOME`, `job +x +` + first + ` +2.* 2.*s +broken +- +-`, `job +y +\d+ +2.* - .*s +- +.*s +-`, `other +z +\d+ .*`, ``} {
 		if !regexp.MustCompile("^" + want + "$").MatchString(lines[i]) {
 			t.Errorf("line %d of the history: %q, want %s", i, lines[i], want)
 		}
 	}
-	all, _ := command(t, env, "history", "job", "--since", "1h", "-o", "json").want(t, exitDone).json(t)["holdings"].([]any)
+	all, _ := runCLI(t, env, "history", "job", "--since", "1h", "-o", "json").want(t, exitOK).json(t)["holdings"].([]any)
 	oldest, _ := all[0].(map[string]any)
 	if now := float64(time.Now().UnixMilli()); len(all) != 2 || oldest["end"] != "broken" || oldest["since"].(float64) > now || oldest["until"].(float64) < now-1e6 {
 		t.Errorf("history as JSON: %v, want two grants with their times", all)
 	}
-	if all, _ := command(t, env, "history", "job", "--since", "1ns", "-o", "json").want(t, exitDone).json(t)["holdings"].([]any); len(all) != 1 {
-		t.Errorf("history of the last moment: %v, want what is live", all)
+	if all, _ := runCLI(t, env, "history", "job", "--since", "1ns", "-o", "json").want(t, exitOK).json(t)["holdings"].([]any); len(all) != 1 {
+		t.Errorf("history --since 1ns: %v, want only the live grant", all)
 	}
-	command(t, env, "history", "--since", "-1s").want(t, exitUsage, "since")
+	runCLI(t, env, "history", "--since", "-1s").want(t, exitUsage, "since")
 
-	got := command(t, env, "why", "job").want(t, exitDone).out
+	got := runCLI(t, env, "why", "job").want(t, exitOK).out
 	if !regexp.MustCompile(`^Lease "job" is held by y with token \d+. It was acquired at 2.* \(\d+s ago\). The holder waited .*s for it, until an operator broke the grant of x. There are no waiters.\n$`).MatchString(got) {
 		t.Errorf("why: %q", got)
 	}
-	if v := command(t, env, "why", "nothing", "-o", "json").want(t, exitDone).json(t); v["owner"] != "" || v["why"] != `Lease "nothing" is free: it has no waiters and does not appear in the history.` {
+	if v := runCLI(t, env, "why", "nothing", "-o", "json").want(t, exitOK).json(t); v["owner"] != "" || v["why"] != `Lease "nothing" is free: it has no waiters and does not appear in the history.` {
 		t.Errorf("why as JSON: %v", v)
 	}
 }
@@ -59,20 +59,20 @@ func TestCommand_WhyBeforeTheClusterHasFormed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	if got := command(t, nil, "why", "job", "--addr", addr).want(t, exitDone).out; !strings.Contains(got, "has not joined a cluster yet") {
+	if got := runCLI(t, nil, "why", "job", "--addr", addr).want(t, exitOK).out; !strings.Contains(got, "has not joined a cluster yet") {
 		t.Errorf("why: %q", got)
 	}
 }
 
 func TestCommand_HandoverThatTimesOut(t *testing.T) {
 	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	acquire(t, env, "job", "x")
-	inLine(t, env, "job", "y")
-	command(t, env, "handover", "job", "--to", "y", "--wait", "2s").want(t, exitUnknown, "no release was reported within 2s")
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	mustAcquire(t, env, "job", "x")
+	addWaiter(t, env, "job", "y")
+	runCLI(t, env, "handover", "job", "--to", "y", "--wait", "2s").want(t, exitUnknown, "no release was reported within 2s")
 }
 
-func TestKnown_Why(t *testing.T) {
+func TestLeaseReport_Explain(t *testing.T) {
 	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	voters := func(silent ...time.Duration) client.Status {
@@ -82,43 +82,43 @@ func TestKnown_Why(t *testing.T) {
 		}
 		return s
 	}
-	well := voters(0, 0, 0)
-	cut := voters(0, time.Minute, time.Minute)
-	cut.Leader = ""
-	young := voters(0)
-	young.Waiting = "nothing is granted for another 30s, until the leases of the previous cluster have expired"
+	healthy := voters(0, 0, 0)
+	noQuorum := voters(0, time.Minute, time.Minute)
+	noQuorum.Leader = ""
+	restored := voters(0)
+	restored.Waiting = "nothing is granted for another 30s, until the leases of the previous cluster have expired"
 	full := voters(0)
 	full.Limits = []cluster.Limit{{Of: "names", Used: 10, Most: 10}}
 	x := lease.Holding{Name: "job", Owner: "x", Token: 1, TTL: 15 * time.Second, Since: ago(time.Hour), Until: ago(10 * time.Minute), End: "released"}
-	dead := x
-	dead.End = "expired"
+	expired := x
+	expired.End = "expired"
 	y := lease.Holding{Name: "job", Owner: "y", Token: 2, TTL: 15 * time.Second, Since: ago(10 * time.Minute)}
 	live := lease.Record{Name: "job", Owner: "y", Token: 2, TTL: 15 * time.Second, Remaining: 14 * time.Second}
-	quiet := live
-	quiet.Remaining = 4 * time.Second
+	overdue := live
+	overdue.Remaining = 4 * time.Second
 	z := []lease.Waiting{{Owner: "z"}, {Owner: "x"}}
 	for what, c := range map[string]struct {
-		known
+		leaseReport
 		want string
 	}{
-		"held": {known{cluster: well, live: live, past: []lease.Holding{x, y}},
+		"held": {leaseReport{cluster: healthy, live: live, history: []lease.Holding{x, y}},
 			`Lease "job" is held by y with token 2. It was acquired at 2026-01-02 11:50:00 (10m ago). Before that, x released it. There are no waiters.`},
-		"silent": {known{cluster: well, live: quiet, past: []lease.Holding{y}, waiting: z},
+		"renewal overdue": {leaseReport{cluster: healthy, live: overdue, history: []lease.Holding{y}, waiters: z},
 			`Lease "job" is held by y with token 2. It was acquired at 2026-01-02 11:50:00 (10m ago). It has not been renewed for 11s, and expires in 4s unless it is renewed. There are 2 waiters, and z is next.`},
-		"held, and the history does not know": {known{cluster: well, live: live, waiting: z[:1]},
+		"held, but missing from the history": {leaseReport{cluster: healthy, live: live, waiters: z[:1]},
 			`Lease "job" is held by y with token 2. z is waiting for it.`},
-		"expired": {known{cluster: well, past: []lease.Holding{dead}},
+		"expired": {leaseReport{cluster: healthy, history: []lease.Holding{expired}},
 			`Lease "job" is free: x let it expire at 2026-01-02 11:50:00, and it has not been acquired since.`},
-		"no majority": {known{cluster: cut, past: []lease.Holding{x, y}},
+		"no majority": {leaseReport{cluster: noQuorum, history: []lease.Holding{x, y}},
 			`Lease "job" cannot be acquired now. 1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; b has been unreachable for 60s, c has been unreachable for 60s. ` +
 				`The last holder, y, acquired it at 2026-01-02 11:50:00. That holder cannot renew it and must stop within the TTL of 15s.`},
-		"a new cluster": {known{cluster: young},
+		"a new cluster": {leaseReport{cluster: restored},
 			`Lease "job" cannot be acquired now. 1 of 1 voters is up: nothing is granted for another 30s, until the leases of the previous cluster have expired.`},
-		"full": {known{cluster: full},
+		"full": {leaseReport{cluster: full},
 			`Lease "job" is free: it cannot be acquired because the cluster has reached its limit of 10 names.`},
 	} {
 		c.name, c.now = "job", now
-		if got := c.why(); got != c.want {
+		if got := c.explain(); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", what, got, c.want)
 		}
 	}

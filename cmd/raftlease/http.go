@@ -19,17 +19,17 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// closeLimit is how long answers under way may take when the server stops.
-const closeLimit = time.Second
+// httpShutdownTimeout is how long requests in flight may take when the HTTP server stops.
+const httpShutdownTimeout = time.Second
 
-// page says where a node shows its status page, and what beside it.
-type page struct {
-	addr     string // "" for nowhere
-	profiles bool   // Go's, at /debug/pprof
+// httpOptions are the flags that configure a node's status page.
+type httpOptions struct {
+	addr     string // "" disables the page
+	profiles bool   // also serve Go profiles at /debug/pprof
 }
 
-// listenHTTP opens the port of the status page. Without a host it is on loopback, because
-// the page asks nobody who may look: who wants others to see it names an address.
+// listenHTTP opens the port of the status page. The page is unauthenticated, so the default host is loopback:
+// exposing the page takes an explicit address.
 func listenHTTP(addr string) (net.Listener, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -42,14 +42,14 @@ func listenHTTP(addr string) (net.Listener, error) {
 	}
 	ln, err := net.Listen("tcp", net.JoinHostPort(host, port))
 	if err != nil {
-		return nil, plainError{fmt.Errorf("serve the status page (--http): %w", err)}
+		return nil, localError{fmt.Errorf("serve the status page (--http): %w", err)}
 	}
 	return ln, nil
 }
 
-// monitored serves the status page of n, and beside it what Prometheus asks for. With
-// profiles it serves those of Go, too. A private page is shown to this host only.
-func monitored(n *raftlease.Node, profiles, private bool) http.Handler {
+// newStatusHandler serves the status page, the probes and the Prometheus metrics of n. With profiles it also
+// serves Go profiles. With private it serves the status page only to localhost.
+func newStatusHandler(n *raftlease.Node, profiles, private bool) http.Handler {
 	registry := upstream.NewRegistry()
 	registry.MustRegister(prometheus.New(n), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registry.MustRegister(prometheus.NewJobStatus(localLeases{n}, ""))
@@ -59,7 +59,7 @@ func monitored(n *raftlease.Node, profiles, private bool) http.Handler {
 		mux.Handle(probe, page)
 	}
 	if private {
-		page = hereOnly(page)
+		page = localhostOnly(page)
 	}
 	mux.Handle("/", page)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
@@ -86,10 +86,10 @@ func (n localLeases) List(ctx context.Context, prefix string) ([]lease.Record, e
 	return records, err
 }
 
-// hereOnly answers callers on this host. Who looks at a page proves no name, by which rules could
-// say which leases he may see. They have to ask for this host, too: a web page that somebody here
-// looks at could give its own name this address, and then read ours (DNS rebinding).
-func hereOnly(h http.Handler) http.Handler {
+// localhostOnly rejects requests from other hosts. Visitors of the page are not authenticated, so the access
+// rules cannot decide which leases they may see. The Host header must name loopback too. Otherwise a web page in
+// a local browser could point its own domain at this address and read the status page (DNS rebinding).
+func localhostOnly(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !secure.Loopback(r.RemoteAddr) || !secure.Loopback(r.Host) && !secure.Loopback(r.Host+":80") {
 			http.Error(w, "This node has access rules, so its status page is served only to localhost. "+
@@ -100,17 +100,17 @@ func hereOnly(h http.Handler) http.Handler {
 	})
 }
 
-// serveHTTP serves h on ln until stop is called, which waits for that.
+// serveHTTP serves h on ln in the background. stop shuts the server down and waits for it.
 func serveHTTP(ln net.Listener, h http.Handler) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(ln) }()
 	return func() {
-		cancel() // ends the streams
-		limit, end := context.WithTimeout(context.Background(), closeLimit)
+		cancel() // ends the event streams
+		limit, end := context.WithTimeout(context.Background(), httpShutdownTimeout)
 		defer end()
-		_ = errors.Join(s.Shutdown(limit), s.Close()) // nobody is left to hear of it
+		_ = errors.Join(s.Shutdown(limit), s.Close()) // the process is about to exit
 		<-done
 	}
 }

@@ -39,7 +39,7 @@ commands need the right to hold it.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return c.onlyCommands(cmd, args)
+				return c.runGroup(cmd, args)
 			}
 			return list.RunE(cmd, nil)
 		},
@@ -57,9 +57,9 @@ func (c *cli) jobsListCommand() *cobra.Command {
 		Example: `  raftlease jobs list billing/
   raftlease jobs list -o json | jq -r '.jobs[] | select(.state == "failed") | .name'`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.asks(func(ctx context.Context, to store, args []string) error {
-			prefix := optional(args)
-			all, err := jobs.List(ctx, to, prefix)
+		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
+			prefix := optionalArg(args)
+			all, err := jobs.List(ctx, backend, prefix)
 			if err != nil {
 				return err
 			}
@@ -79,8 +79,8 @@ func (c *cli) jobsShowCommand() *cobra.Command {
 		Long:    `Shows the state of the job NAME and its recent runs, the newest first. Times are local.`,
 		Example: "  raftlease jobs show nightly",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asks(func(ctx context.Context, to store, args []string) error {
-			job, err := jobs.Get(ctx, to, args[0])
+		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
+			job, err := jobs.Get(ctx, backend, args[0])
 			if err != nil {
 				return err
 			}
@@ -95,25 +95,25 @@ func isJobsCommand(cmd *cobra.Command) bool {
 }
 
 // jobsAdvice returns the next step after an error of a jobs command, or "" if the general advice fits.
-// where has the flag that selects the store.
-func jobsAdvice(cmd *cobra.Command, err error, where string) string {
+// storeFlag is the flag that selects the store, with a leading space.
+func jobsAdvice(cmd *cobra.Command, err error, storeFlag string) string {
 	switch code := exitCode(err); {
 	case !isJobsCommand(cmd):
 	case code == exitHeld:
-		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + where
+		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + storeFlag
 	case code == exitUnknown && cmd.Name() == "trigger":
-		return "The run may have been requested, and a retry can cause a second one. Check with: raftlease jobs show NAME" + where
+		return "The run may have been requested, and a retry can cause a second one. Check with: raftlease jobs show NAME" + storeFlag
 	case code == exitLost: // the grant on the job's record, which the operator knows nothing about
 		return "The job's record was not changed in time. It is safe to retry the same command."
 	case errors.Is(err, lease.ErrNotFound):
-		return "List the existing jobs with: raftlease jobs" + where
+		return "List the existing jobs with: raftlease jobs" + storeFlag
 	}
 	return ""
 }
 
-// jobNames completes the name of a job.
-func jobNames(ctx context.Context, to store, _ []string, begin string) (names []string) {
-	all, _ := jobs.List(ctx, to, begin) // without a response there are none
+// completeJobNames completes the name of a job.
+func completeJobNames(ctx context.Context, backend store, _ []string, prefix string) (names []string) {
+	all, _ := jobs.List(ctx, backend, prefix) // an error means no completions
 	for _, job := range all {
 		names = append(names, job.Name)
 	}

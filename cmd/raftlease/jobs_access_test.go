@@ -14,9 +14,9 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 		t.Skip("slow: starts a node as a process")
 	}
 	t.Parallel()
-	secret, addr := keep(t, "secret", command(t, nil, "secret").want(t, exitDone).out, 0o600), loopback.Addr(t)
-	rules := keep(t, "rules", "oncall hold billing/report\nreports read billing\n", 0o600)
-	node := start(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
+	secret, addr := writeTempFile(t, "secret", runCLI(t, nil, "secret").want(t, exitOK).out, 0o600), loopback.Addr(t)
+	rules := writeTempFile(t, "rules", "oncall hold billing/report\nreports read billing\n", 0o600)
+	node := newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
 		"--secret-file", secret, "--rules", rules)
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
@@ -26,8 +26,8 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 		_ = node.Wait()
 	})
 	as := func(role ...string) []string {
-		made := command(t, nil, append([]string{"secret", "--secret-file", secret}, role...)...).want(t, exitDone).out
-		return []string{"--addr", addr, "--secret-file", keep(t, "secret", made, 0o600)}
+		made := runCLI(t, nil, append([]string{"secret", "--secret-file", secret}, role...)...).want(t, exitOK).out
+		return []string{"--addr", addr, "--secret-file", writeTempFile(t, "secret", made, 0o600)}
 	}
 	operator, oncall, reader, other := as("--operator"), as("--client", "oncall"), as("--client", "reports"), as("--client", "other")
 	awaitJobs(t, operator, `"jobs": []`, "-o", "json")
@@ -36,13 +36,13 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 	awaitJobs(t, operator, "mail running")
 	stop()
 
-	if got := jobsCommand(t, reader).want(t, exitDone).out; !strings.Contains(got, "billing/report") || strings.Contains(got, "mail") {
+	if got := jobsCommand(t, reader).want(t, exitOK).out; !strings.Contains(got, "billing/report") || strings.Contains(got, "mail") {
 		t.Errorf("a reader of billing sees:\n%s", got)
 	}
-	if got := jobsCommand(t, other).want(t, exitDone).out; !strings.HasPrefix(got, "No jobs") {
+	if got := jobsCommand(t, other).want(t, exitOK).out; !strings.HasPrefix(got, "No jobs") {
 		t.Errorf("a client without rules sees:\n%s", got)
 	}
-	before := jobsCommand(t, reader, "show", "billing/report", "-o", "json").want(t, exitDone).out
+	before := jobsCommand(t, reader, "show", "billing/report", "-o", "json").want(t, exitOK).out
 	changes := []string{"pause", "resume", "trigger", "forget"}
 	for _, verb := range changes {
 		jobsCommand(t, reader, verb, "billing/report").want(t, exitDenied, "access rule")
@@ -55,6 +55,6 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 		t.Errorf("denied commands changed the job from\n%s\nto\n%s", before, after)
 	}
 	for _, verb := range changes {
-		jobsCommand(t, oncall, verb, "billing/report").want(t, exitDone)
+		jobsCommand(t, oncall, verb, "billing/report").want(t, exitOK)
 	}
 }

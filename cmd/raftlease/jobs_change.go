@@ -13,16 +13,16 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// changeJob makes a cobra function of change, which gets the job's status from before the change and
-// returns a message for the operator. The status is read first, so that no error can follow a change
-// that took effect.
-func (c *cli) changeJob(change func(ctx context.Context, to store, job jobs.Status) (string, error)) func(*cobra.Command, []string) error {
-	return c.asks(func(ctx context.Context, to store, args []string) error {
-		job, err := jobs.Get(ctx, to, args[0])
+// changeJob turns change into a cobra RunE function. change gets the job's status from before the change, and
+// returns a message for the operator. The status is read first, so that no error can follow a change that took
+// effect.
+func (c *cli) changeJob(change func(ctx context.Context, backend store, job jobs.Status) (string, error)) func(*cobra.Command, []string) error {
+	return c.withStore(func(ctx context.Context, backend store, args []string) error {
+		job, err := jobs.Get(ctx, backend, args[0])
 		if err != nil {
 			return err
 		}
-		message, err := change(ctx, to, job)
+		message, err := change(ctx, backend, job)
 		if err != nil {
 			return err
 		}
@@ -45,8 +45,8 @@ skipped, and do not run later.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	cmd.Flags().DurationVar(&limit, "for", 0, "resume automatically after this time (default: no limit)")
-	cmd.RunE = c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
-		if cmd.Flags().Changed("for") && limit <= 0 { // a script that computed 0 does not mean "for ever"
+	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
+		if cmd.Flags().Changed("for") && limit <= 0 { // a script that computed 0 does not mean "forever"
 			var f lease.Faults
 			f.Add("for", limit, "a positive duration, such as 2h")
 			return "", f.Err()
@@ -60,11 +60,11 @@ skipped, and do not run later.`,
 		case job.ShardsHeld > 0 || job.Kind == jobrecord.KindLoop && job.Holder != "":
 			message += ` It has stopped when "raftlease jobs" shows no holder.`
 		case job.Current != nil:
-			message += fmt.Sprintf(" The run in progress on %s is not stopped.", line(job.Current.Replica))
+			message += fmt.Sprintf(" The run in progress on %s is not stopped.", escapeLine(job.Current.Replica))
 		case job.Kind == jobrecord.KindStartup:
 			message += " Replicas with a new version of this start-up task wait until then."
 		}
-		return message, jobs.Pause(ctx, to, job.Name, limit)
+		return message, jobs.Pause(ctx, backend, job.Name, limit)
 	})
 	return cmd
 }
@@ -76,12 +76,12 @@ func (c *cli) jobsResumeCommand() *cobra.Command {
 		Long:    `Ends the pause of the job NAME, if it has one. A cron job continues with its next time.`,
 		Example: "  raftlease jobs resume nightly",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
+		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Resumed job %q.", job.Name)
 			if job.State != jobrecord.StatePaused {
 				message = fmt.Sprintf("Job %q is not paused.", job.Name)
 			}
-			return message, jobs.Resume(ctx, to, job.Name) // in any case: a replica's clock may be behind this one
+			return message, jobs.Resume(ctx, backend, job.Name) // in any case: a replica's clock may be behind this one
 		}),
 	}
 }
@@ -95,18 +95,18 @@ it. A replica starts it as soon as no other run is in progress. Requests that ar
 before it starts share one run. "raftlease jobs show NAME" shows the outcome.`,
 		Example: "  raftlease jobs trigger nightly",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
+		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Requested a run of job %q.", job.Name)
 			if job.Triggered {
 				message = fmt.Sprintf("A run of job %q is already requested.", job.Name)
 			}
 			switch {
 			case job.Current != nil:
-				message += fmt.Sprintf(" It starts after the run in progress on %s.", line(job.Current.Replica))
+				message += fmt.Sprintf(" It starts after the run in progress on %s.", escapeLine(job.Current.Replica))
 			case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
 				message += fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
 			}
-			return message, jobs.Trigger(ctx, to, job.Name)
+			return message, jobs.Trigger(ctx, backend, job.Name)
 		}),
 	}
 }
@@ -120,8 +120,8 @@ This cannot be undone. A replica that still has the job registers it as a new on
 start-up task then runs again. Exit code 75 means that the job is running.`,
 		Example: "  raftlease jobs forget old-report",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.changeJob(func(ctx context.Context, to store, job jobs.Status) (string, error) {
-			return fmt.Sprintf("Forgot job %q. It reappears if a replica still has it.", job.Name), jobs.Forget(ctx, to, job.Name)
+		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
+			return fmt.Sprintf("Forgot job %q. It reappears if a replica still has it.", job.Name), jobs.Forget(ctx, backend, job.Name)
 		}),
 	}
 }

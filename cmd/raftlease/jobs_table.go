@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// Every string of a job's record passes through line here. Error texts quote what the job has read,
-// and any client that may hold the name can write the rest.
+// Every string of a job's record passes through escapeLine here. Error texts quote what the job has read, and
+// any client that may hold the name can write the rest.
 
 // listErrorLength is the number of characters of an error that the list shows.
 const listErrorLength = 60
@@ -20,7 +20,7 @@ const listErrorLength = 60
 func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
 	switch {
 	case len(all) > 0:
-		row(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
+		writeRow(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
 	case prefix != "":
 		fmt.Fprintf(w, "No jobs found with the prefix %q.\n", prefix)
 	default:
@@ -32,12 +32,12 @@ func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) 
 			success = relativeTime(r.Ended, now)
 		}
 		if r := job.LastFailure; r != nil {
-			failure = line(firstLine(cmp.Or(r.Error, r.Outcome), listErrorLength))
+			failure = escapeLine(firstLine(cmp.Or(r.Error, r.Outcome), listErrorLength))
 			if !r.Ended.IsZero() {
 				failure = relativeTime(r.Ended, now) + ": " + failure
 			}
 		}
-		row(w, line(job.Name), job.State, jobHolder(job), success, nextRun(job, now), failure)
+		writeRow(w, escapeLine(job.Name), job.State, jobHolder(job), success, nextRun(job, now), failure)
 	}
 }
 
@@ -45,10 +45,10 @@ func jobHolder(job jobs.Status) string {
 	if job.Kind == jobrecord.KindShards {
 		return fmt.Sprintf("%d of %s", job.ShardsHeld, plural(job.Shards, "shard"))
 	}
-	return cmp.Or(line(job.Holder), "-")
+	return cmp.Or(escapeLine(job.Holder), "-")
 }
 
-// nextRun says when the job starts next, which need not be its next scheduled time.
+// nextRun describes when the job starts next, which need not be its next scheduled time.
 func nextRun(job jobs.Status, now time.Time) string {
 	next := job.Next
 	if !job.RetryAt.IsZero() && (next.IsZero() || job.RetryAt.Before(next)) {
@@ -71,7 +71,7 @@ func nextRun(job jobs.Status, now time.Time) string {
 func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	field := func(label, value string) {
 		if value != "" {
-			row(w, label+":", value)
+			writeRow(w, label+":", value)
 		}
 	}
 	when := func(t time.Time) string {
@@ -80,17 +80,17 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 		}
 		return fmt.Sprintf("%s (%s)", localTime(t), relativeTime(t, now))
 	}
-	field("Name", line(job.Name))
-	field("Kind", line(job.Kind))
+	field("Name", escapeLine(job.Name))
+	field("Kind", escapeLine(job.Kind))
 	field("State", job.State)
 	if job.State == jobrecord.StatePaused {
 		field("Paused since", when(job.PausedSince))
 		field("Paused until", cmp.Or(when(job.PausedUntil), "it is resumed"))
 	}
 	field("Holder", jobHolder(job))
-	field("URL", line(job.URL))
-	field("Schedule", line(job.Schedule))
-	field("Time zone", line(job.Zone))
+	field("URL", escapeLine(job.URL))
+	field("Schedule", escapeLine(job.Schedule))
+	field("Time zone", escapeLine(job.Zone))
 	field("Next time", when(job.Next))
 	field("Next attempt", when(job.RetryAt))
 	if job.Triggered {
@@ -103,7 +103,7 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	}
 	if r := job.LastFailure; r != nil {
 		field("Last failure", when(r.Ended))
-		field("Last error", line(cmp.Or(r.Error, r.Outcome)))
+		field("Last error", escapeLine(cmp.Or(r.Error, r.Outcome)))
 	}
 	n := job.Counts
 	field("Totals", fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped))
@@ -113,7 +113,7 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	}
 	if len(runs) > 0 {
 		fmt.Fprintln(w)
-		row(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
+		writeRow(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
 	}
 	for _, r := range runs {
 		writeRun(w, r, now)
@@ -121,20 +121,20 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 }
 
 func writeRun(w io.Writer, r jobs.Result, now time.Time) {
-	attempt, started, duration, reason := "-", "-", "-", line(r.Error)
+	attempt, started, duration, reason := "-", "-", "-", escapeLine(r.Error)
 	if r.Attempt > 0 {
 		attempt = fmt.Sprint(r.Attempt)
 	}
 	if !r.Started.IsZero() {
 		started = relativeTime(r.Started, now)
 		if r.Outcome != jobrecord.Crashed { // the time of a crash is not known
-			duration = short(max(cmp.Or(r.Ended, now).Sub(r.Started), 0))
+			duration = formatDuration(max(cmp.Or(r.Ended, now).Sub(r.Started), 0))
 		}
 	}
 	if r.Times > 1 {
 		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, localTime(r.Through))
 	}
-	row(w, runLabel(r), cmp.Or(line(r.Outcome), "running"), attempt, started, duration, cmp.Or(line(r.Replica), "-"), cmp.Or(reason, "-"))
+	writeRow(w, runLabel(r), cmp.Or(escapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(escapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
 }
 
 // runLabel identifies a run: by its scheduled time, shard or version, or else by its start.
@@ -143,9 +143,9 @@ func runLabel(r jobs.Result) string {
 	case r.Manual:
 		return localTime(r.ScheduledAt) + " (triggered)"
 	case r.Shard != "":
-		return "shard " + line(r.Shard)
+		return "shard " + escapeLine(r.Shard)
 	case r.Version != "":
-		return "version " + line(r.Version)
+		return "version " + escapeLine(r.Version)
 	}
 	return localTime(cmp.Or(r.ScheduledAt, r.Started))
 }
@@ -160,10 +160,10 @@ func relativeTime(t, now time.Time) string {
 	return roughDuration(now.Sub(t)) + " ago"
 }
 
-// roughDuration is like age, but keeps the minutes of hours: a run in 5h59m is not "in 5h".
+// roughDuration is like formatAge, but keeps the minutes after hours: a run in 5h59m is not "in 5h".
 func roughDuration(d time.Duration) string {
 	if d < time.Hour || d >= 48*time.Hour {
-		return age(d)
+		return formatAge(d)
 	}
 	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }

@@ -56,15 +56,15 @@ func BenchmarkJobs_List5000(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	for name, where := range map[string][]string{"raft": {"--addr", oneNode(b)}, "sqlite": sqliteFlags(b)} {
-		to := openStore(b, where)
+	for name, storeFlags := range map[string][]string{"raft": {"--addr", openSingleNode(b)}, "sqlite": sqliteFlags(b)} {
+		backend := openStore(b, storeFlags)
 		var writers sync.WaitGroup
 		for w := range 10 {
 			writers.Go(func() {
 				for i := range 500 {
-					g, err := to.Acquire(b.Context(), fmt.Sprintf("job-%d-%d%s", w, i, jobrecord.Suffix), "bench", time.Hour)
+					g, err := backend.Acquire(b.Context(), fmt.Sprintf("job-%d-%d%s", w, i, jobrecord.Suffix), "bench", time.Hour)
 					if err == nil {
-						err = to.Put(b.Context(), g, data)
+						err = backend.Put(b.Context(), g, data)
 					}
 					if err != nil {
 						b.Error(err)
@@ -77,7 +77,7 @@ func BenchmarkJobs_List5000(b *testing.B) {
 		for _, format := range []string{"table", "json"} {
 			b.Run(name+"/"+format, func(b *testing.B) {
 				for b.Loop() {
-					if n := strings.Count(jobsCommand(b, where, "-o", format).want(b, exitDone).out, "job-"); n != 5000 {
+					if n := strings.Count(jobsCommand(b, storeFlags, "-o", format).want(b, exitOK).out, "job-"); n != 5000 {
 						b.Fatalf("listed %d jobs", n)
 					}
 				}

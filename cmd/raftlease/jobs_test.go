@@ -22,59 +22,59 @@ const markupError = "<b>x</b> \x1b[2J\u009b31m\u202e\tbad\r\nfake  idle"
 
 func sqliteFlags(t testing.TB) []string {
 	t.Helper()
-	where := []string{"--store", "sqlite:" + filepath.Join(t.TempDir(), "leases.db")}
-	command(t, nil, append([]string{"sql", "create"}, where...)...).want(t, exitDone)
-	return where
+	storeFlags := []string{"--store", "sqlite:" + filepath.Join(t.TempDir(), "leases.db")}
+	runCLI(t, nil, append([]string{"sql", "create"}, storeFlags...)...).want(t, exitOK)
+	return storeFlags
 }
 
 // forEachJobStore runs test with the flags that select a cluster, and with those of a SQL store.
-func forEachJobStore(t *testing.T, test func(t *testing.T, where []string)) {
+func forEachJobStore(t *testing.T, test func(t *testing.T, storeFlags []string)) {
 	if testing.Short() {
 		t.Skip("slow: waits for runners")
 	}
 	t.Parallel()
-	t.Run("raft", func(t *testing.T) { test(t, []string{"--addr", oneNode(t)}) })
+	t.Run("raft", func(t *testing.T) { test(t, []string{"--addr", openSingleNode(t)}) })
 	t.Run("sqlite", func(t *testing.T) { test(t, sqliteFlags(t)) })
 }
 
-func jobsCommand(t testing.TB, where []string, args ...string) result {
+func jobsCommand(t testing.TB, storeFlags []string, args ...string) result {
 	t.Helper()
-	return command(t, nil, slices.Concat([]string{"jobs"}, args, where)...)
+	return runCLI(t, nil, slices.Concat([]string{"jobs"}, args, storeFlags)...)
 }
 
 // awaitJobs repeats a jobs command until its output, with single spaces between words, contains want.
-func awaitJobs(t testing.TB, where []string, want string, args ...string) string {
+func awaitJobs(t testing.TB, storeFlags []string, want string, args ...string) string {
 	t.Helper()
 	for began := time.Now(); ; <-time.After(20 * time.Millisecond) {
-		got := jobsCommand(t, where, args...)
+		got := jobsCommand(t, storeFlags, args...)
 		if strings.Contains(strings.Join(strings.Fields(got.out), " "), want) && !strings.HasPrefix(got.out, "No jobs") {
 			return got.out
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > hangTimeout {
 			t.Fatalf("jobs %v lacks %q:\n%s%s", args, want, got.out, got.err)
 		}
 	}
 }
 
-// openStore opens the store that the flags in where select.
-func openStore(t testing.TB, where []string) store {
+// openStore opens the store that storeFlags select.
+func openStore(t testing.TB, storeFlags []string) store {
 	t.Helper()
 	c := &cli{streams: streams{err: io.Discard}, env: func(string) (string, bool) { return "", false }}
-	if err := c.root().ParseFlags(where); err != nil {
+	if err := c.rootCommand().ParseFlags(storeFlags); err != nil {
 		t.Fatal(err)
 	}
-	to, err := c.open()
+	backend, err := c.open()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { to.Close() })
-	return to
+	t.Cleanup(func() { backend.Close() })
+	return backend
 }
 
 // startBilling runs a job of each kind. The first run of billing/report fails. stop returns the log.
-func startBilling(t *testing.T, to store) (stop func() string) {
+func startBilling(t *testing.T, backend store) (stop func() string) {
 	var log strings.Builder
-	runner := jobs.New(to, jobs.Config{Replica: "web-1", Require: lease.Eventual, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	runner := jobs.New(backend, jobs.Config{Replica: "web-1", Require: lease.Eventual, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	idle := func(ctx context.Context, _ *jobs.Run) error {
 		<-ctx.Done()
 		return nil
@@ -115,39 +115,39 @@ func assertPlainText(t *testing.T, what, text string) {
 }
 
 func TestJobs_OperatesEachKind(t *testing.T) {
-	forEachJobStore(t, func(t *testing.T, where []string) {
-		do := func(args ...string) result { return jobsCommand(t, where, args...) }
-		if got := do("-o", "json").want(t, exitDone).out; got != "{\n  \"jobs\": []\n}\n" {
+	forEachJobStore(t, func(t *testing.T, storeFlags []string) {
+		do := func(args ...string) result { return jobsCommand(t, storeFlags, args...) }
+		if got := do("-o", "json").want(t, exitOK).out; got != "{\n  \"jobs\": []\n}\n" {
 			t.Errorf("without jobs: %s", got)
 		}
-		stop := startBilling(t, openStore(t, where))
+		stop := startBilling(t, openStore(t, storeFlags))
 		for _, want := range []string{"billing/migrate done", "billing/poller running web-1", "billing/report idle", "mail running 2 of 2 shards"} {
-			awaitJobs(t, where, want)
+			awaitJobs(t, storeFlags, want)
 		}
-		if got := do("list", "billing/").want(t, exitDone).out; strings.Contains(got, "mail") {
+		if got := do("list", "billing/").want(t, exitOK).out; strings.Contains(got, "mail") {
 			t.Errorf("the prefix is ignored:\n%s", got)
 		}
 
-		do("trigger", "billing/report").want(t, exitDone)
-		assertPlainText(t, "the list", awaitJobs(t, where, "billing/report failed"))
-		assertPlainText(t, "show", awaitJobs(t, where, "(triggered) failed 1", "show", "billing/report"))
-		shown := do("show", "billing/report", "-o", "json").want(t, exitDone)
+		do("trigger", "billing/report").want(t, exitOK)
+		assertPlainText(t, "the list", awaitJobs(t, storeFlags, "billing/report failed"))
+		assertPlainText(t, "show", awaitJobs(t, storeFlags, "(triggered) failed 1", "show", "billing/report"))
+		shown := do("show", "billing/report", "-o", "json").want(t, exitOK)
 		assertPlainText(t, "JSON", shown.out)
 		if got := shown.json(t)["lastFailure"].(map[string]any)["error"]; got != markupError {
 			t.Errorf("JSON has the error %q, want it unchanged", got)
 		}
 
-		do("pause", "billing/report", "--for", "2h50m").want(t, exitDone)
-		do("trigger", "billing/report").want(t, exitDone)
-		awaitJobs(t, where, "1 succeeded, 1 failed", "show", "billing/report")
-		awaitJobs(t, where, "resumes in 2h")
+		do("pause", "billing/report", "--for", "2h50m").want(t, exitOK)
+		do("trigger", "billing/report").want(t, exitOK)
+		awaitJobs(t, storeFlags, "1 succeeded, 1 failed", "show", "billing/report")
+		awaitJobs(t, storeFlags, "resumes in 2h")
 		do("forget", "billing/poller").want(t, exitHeld, "Remove it from the service")
-		do("pause", "billing/poller").want(t, exitDone)
-		do("pause", "mail").want(t, exitDone)
-		awaitJobs(t, where, "billing/poller paused - ")
-		awaitJobs(t, where, "mail paused 0 of 2 shards")
-		do("resume", "billing/poller").want(t, exitDone)
-		awaitJobs(t, where, "billing/poller running web-1")
+		do("pause", "billing/poller").want(t, exitOK)
+		do("pause", "mail").want(t, exitOK)
+		awaitJobs(t, storeFlags, "billing/poller paused - ")
+		awaitJobs(t, storeFlags, "mail paused 0 of 2 shards")
+		do("resume", "billing/poller").want(t, exitOK)
+		awaitJobs(t, storeFlags, "billing/poller running web-1")
 
 		do("trigger", "billing/poller").want(t, exitUsage, "a cron job")
 		do("pause", "billing/poller", "--for", "0").want(t, exitUsage, "--for is 0s")
@@ -155,14 +155,14 @@ func TestJobs_OperatesEachKind(t *testing.T) {
 		for _, verb := range []string{"show", "pause", "resume", "trigger", "forget"} {
 			do(verb, "billing/reprot").want(t, exitFailed, "List the existing jobs")
 		}
-		completed := command(t, nil, slices.Concat([]string{"__complete", "jobs", "pause"}, where, []string{"billing/r"})...).out
+		completed := runCLI(t, nil, slices.Concat([]string{"__complete", "jobs", "pause"}, storeFlags, []string{"billing/r"})...).out
 		if !strings.HasPrefix(completed, "billing/report\n:") {
 			t.Errorf("completion: %q", completed)
 		}
 
 		assertPlainText(t, "the log", stop())
-		awaitJobs(t, where, "billing/poller unheld")
-		do("forget", "billing/poller").want(t, exitDone)
+		awaitJobs(t, storeFlags, "billing/poller unheld")
+		do("forget", "billing/poller").want(t, exitOK)
 		do("show", "billing/poller").want(t, exitFailed)
 	})
 }

@@ -25,36 +25,36 @@ of date.`,
 		Example: `  raftlease ls
   raftlease ls reports/ -o json | jq -r '.leases[].name'`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.asks(func(ctx context.Context, to store, args []string) error {
-			prefix := optional(args)
-			var rs []lease.Record
+		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
+			prefix := optionalArg(args)
+			var records []lease.Record
 			var index uint64
 			var err error
 			if stale {
-				var at *client.Client
-				if at, err = member(to); err == nil {
-					rs, index, err = at.ListStale(ctx, prefix)
+				var member *client.Client
+				if member, err = requireCluster(backend); err == nil {
+					records, index, err = member.ListStale(ctx, prefix)
 				}
 			} else {
-				rs, err = to.List(ctx, prefix)
+				records, err = backend.List(ctx, prefix)
 			}
 			if err != nil {
 				return err
 			}
-			v := &pb.ListResponse{Leases: wire.Leases(rs), AppliedIndex: index}
-			return c.show(v, func(w io.Writer) { tableOfRecords(w, rs, prefix) })
+			v := &pb.ListResponse{Leases: wire.Leases(records), AppliedIndex: index}
+			return c.show(v, func(w io.Writer) { writeRecordList(w, records, prefix) })
 		}),
 	}
-	staleFlag(cmd, &stale)
+	addStaleFlag(cmd, &stale)
 	return cmd
 }
 
-func tableOfRecords(w io.Writer, rs []lease.Record, prefix string) {
+func writeRecordList(w io.Writer, records []lease.Record, prefix string) {
 	switch {
-	case len(rs) > 0:
-		row(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING", "DATA")
-		for _, r := range rs {
-			rowOfRecord(w, r)
+	case len(records) > 0:
+		writeRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING", "DATA")
+		for _, r := range records {
+			writeRecordRow(w, r)
 		}
 	case prefix != "":
 		fmt.Fprintf(w, "No leases found with the prefix %q.\n", prefix)
@@ -63,8 +63,8 @@ func tableOfRecords(w io.Writer, rs []lease.Record, prefix string) {
 	}
 }
 
-// optional is an argument that may be missing.
-func optional(args []string) string {
+// optionalArg returns the first argument, or "" if there is none.
+func optionalArg(args []string) string {
 	if len(args) == 0 {
 		return ""
 	}

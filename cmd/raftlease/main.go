@@ -43,17 +43,17 @@ func interruptedBy(s os.Signal) error {
 	return fmt.Errorf("%w by %s", errInterrupted, cmp.Or(names[s], fmt.Sprint(s)))
 }
 
-// repeated is the time in which two signals count as one: timeout sends its signal to
+// duplicateSignalWindow is the time within which two signals count as one. timeout(1) sends its signal both to
 // the process and to its group.
-const repeated = 500 * time.Millisecond
+const duplicateSignalWindow = 500 * time.Millisecond
 
-// interruptible returns a context that the first SIGINT, SIGTERM or SIGHUP ends. A later one
-// ends the process, until stop is called.
-func interruptible(ctx context.Context) (_ context.Context, stop func()) {
+// cancelOnSignal returns a context that the first SIGINT, SIGTERM or SIGHUP cancels. Until stop is called, a
+// second signal exits the process.
+func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	var watch sync.WaitGroup
@@ -68,7 +68,7 @@ func interruptible(ctx context.Context) (_ context.Context, stop func()) {
 			if !again {
 				return
 			}
-			if time.Since(first) > repeated {
+			if time.Since(first) > duplicateSignalWindow {
 				fmt.Fprintln(os.Stderr, "raftlease: received a second signal, exiting immediately")
 				os.Exit(exitFailed)
 			}

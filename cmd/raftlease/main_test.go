@@ -19,19 +19,21 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-const patience = 60 * time.Second
+// hangTimeout is the only wall-clock limit in these tests. It turns a hang into a failure with a message, and is
+// far longer than any step takes on a loaded machine.
+const hangTimeout = 60 * time.Second
 
-// asRaftlease makes this test binary the command itself.
-const asRaftlease = "TEST_AS_RAFTLEASE"
+// runMainVariable is the environment variable that makes this test binary run as the raftlease command.
+const runMainVariable = "TEST_AS_RAFTLEASE"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asRaftlease) != "" {
+	if os.Getenv(runMainVariable) != "" {
 		main() // does not return
 	}
-	_ = flag.Set("test.parallel", "3")                             // most tests wait for processes; package test/bubble makes it one
-	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each process takes a second to end
-	// A shell starts what it puts into the background with these ignored, and programs
-	// inherit that: no shell of a test could trap them.
+	_ = flag.Set("test.parallel", "3")                             // most tests wait for processes; package test/bubble sets it to 1
+	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
+	// A shell starts background jobs with these signals ignored, and child processes inherit that. The tests'
+	// shell scripts could then not trap them.
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP} {
 		if signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
@@ -40,23 +42,23 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// result is what a command line did.
+// result is the exit code and the output of a command line.
 type result struct {
 	code     int
 	out, err string
 }
 
-// acquire acquires a lease for an hour, and returns its token.
-func acquire(t testing.TB, env map[string]string, name, owner string) (token string) {
+// mustAcquire acquires a lease for an hour, and returns its token.
+func mustAcquire(t testing.TB, env map[string]string, name, owner string) (token string) {
 	t.Helper()
-	got := command(t, env, "acquire", name, "--owner", owner, "--ttl", "1h", "-o", "json").want(t, exitDone).json(t)
+	got := runCLI(t, env, "acquire", name, "--owner", owner, "--ttl", "1h", "-o", "json").want(t, exitOK).json(t)
 	return fmt.Sprintf("%.0f", got["token"])
 }
 
-// command carries out a command line in this process.
-func command(t testing.TB, env map[string]string, args ...string) result {
+// runCLI executes a command line in this process.
+func runCLI(t testing.TB, env map[string]string, args ...string) result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	var out, errs strings.Builder
 	code := run(ctx, args, streams{in: strings.NewReader(""), out: &out, err: &errs}, func(k string) (string, bool) {
@@ -66,15 +68,15 @@ func command(t testing.TB, env map[string]string, args ...string) result {
 	return result{code, out.String(), errs.String()}
 }
 
-// oneNode opens a cluster of one and returns its address.
-func oneNode(t testing.TB) string {
+// openSingleNode opens a cluster of one node and returns its address.
+func openSingleNode(t testing.TB) string {
 	t.Helper()
 	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { n.Close() })
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	if err := n.Ready(ctx); err != nil {
 		t.Fatal(err)
@@ -82,7 +84,7 @@ func oneNode(t testing.TB) string {
 	return n.Addr()
 }
 
-// want checks the exit code and that stderr says something.
+// want checks the exit code, and that stderr contains each of the given texts.
 func (r result) want(t testing.TB, code int, stderr ...string) result {
 	t.Helper()
 	if r.code != code {
@@ -96,105 +98,104 @@ func (r result) want(t testing.TB, code int, stderr ...string) result {
 	return r
 }
 
-// json parses the one document on stdout.
+// json parses stdout as one JSON document.
 func (r result) json(t testing.TB) map[string]any {
 	t.Helper()
 	var m map[string]any
 	if err := json.Unmarshal([]byte(r.out), &m); err != nil {
-		t.Fatalf("stdout is no JSON document: %v\n%s", err, r.out)
+		t.Fatalf("stdout is not a JSON document: %v\n%s", err, r.out)
 	}
 	return m
 }
 
-// The verbs, with the exit codes that scripts rely on.
-func TestCommand_Verbs(t *testing.T) {
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	verbs(t, env)
-	command(t, env, "cluster", "break", "job").want(t, exitUsage, "--yes")
-	command(t, env, "cluster", "break", "job", "--yes").want(t, exitDone)
-	if got := command(t, env, "cluster", "status", "-o", "json").want(t, exitDone).out; !strings.Contains(got, `"leader"`) {
+// The lease commands return the exit codes that scripts rely on.
+func TestCommand_LeaseCommands(t *testing.T) {
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	testLeaseCommands(t, env)
+	runCLI(t, env, "cluster", "break", "job").want(t, exitUsage, "--yes")
+	runCLI(t, env, "cluster", "break", "job", "--yes").want(t, exitOK)
+	if got := runCLI(t, env, "cluster", "status", "-o", "json").want(t, exitOK).out; !strings.Contains(got, `"leader"`) {
 		t.Errorf("cluster status: %s", got)
 	}
 }
 
-// verbs goes through the verbs of a lease on the store that env names; "y" has it
-// in the end.
-func verbs(t *testing.T, env map[string]string) {
+// testLeaseCommands runs each lease command on the store that env selects. Afterwards "y" holds the lease "job".
+func testLeaseCommands(t *testing.T, env map[string]string) {
 	t.Helper()
-	got := command(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitDone).json(t)
+	got := runCLI(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitOK).json(t)
 	number, _ := got["token"].(float64) // exact: tokens are below 2^53
 	if number < 1 {
 		t.Errorf("acquire: %v, want a token", got)
 	}
 	token, other := fmt.Sprintf("%.0f", number), fmt.Sprintf("%.0f", number+1)
-	command(t, env, "acquire", "job", "--owner", "y", "--ttl", "10s").want(t, exitHeld, `held by "x"`, "token "+token)
-	refused, _ := command(t, env, "acquire", "job", "--owner", "y", "-o", "json").want(t, exitHeld).json(t)["error"].(map[string]any)
+	runCLI(t, env, "acquire", "job", "--owner", "y", "--ttl", "10s").want(t, exitHeld, `held by "x"`, "token "+token)
+	refused, _ := runCLI(t, env, "acquire", "job", "--owner", "y", "-o", "json").want(t, exitHeld).json(t)["error"].(map[string]any)
 	if refused["code"] != "held" || refused["owner"] != "x" || refused["token"] != number {
 		t.Errorf("acquire: %v, want held by x with token %s", refused, token)
 	}
-	command(t, env, "acquire", "job", "--owner", "y", "--ttl", "10s", "--wait", "100ms").want(t, exitHeld, `held by "x"`)
-	command(t, env, "renew", "job", "--owner", "x", "--token", token, "--ttl", "1h").want(t, exitDone)
-	command(t, env, "renew", "job", "--owner", "x", "--token", other, "--ttl", "1h").want(t, exitLost, "lost")
-	command(t, env, "put", "job", "--owner", "x", "--token", token, "--data", "row 7").want(t, exitDone)
-	if r := command(t, env, "get", "job").want(t, exitDone); !strings.Contains(r.out, "x") || !strings.Contains(r.out, "row 7") {
+	runCLI(t, env, "acquire", "job", "--owner", "y", "--ttl", "10s", "--wait", "100ms").want(t, exitHeld, `held by "x"`)
+	runCLI(t, env, "renew", "job", "--owner", "x", "--token", token, "--ttl", "1h").want(t, exitOK)
+	runCLI(t, env, "renew", "job", "--owner", "x", "--token", other, "--ttl", "1h").want(t, exitLost, "lost")
+	runCLI(t, env, "put", "job", "--owner", "x", "--token", token, "--data", "row 7").want(t, exitOK)
+	if r := runCLI(t, env, "get", "job").want(t, exitOK); !strings.Contains(r.out, "x") || !strings.Contains(r.out, "row 7") {
 		t.Errorf("get: %s", r.out)
 	}
-	if r := command(t, env, "ls").want(t, exitDone); !strings.Contains(r.out, "job") {
+	if r := runCLI(t, env, "ls").want(t, exitOK); !strings.Contains(r.out, "job") {
 		t.Errorf("ls: %s", r.out)
 	}
-	command(t, env, "ls", "-o", "json").want(t, exitDone).json(t)
-	command(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitDone)
-	command(t, env, "acquire", "job", "--owner", "y", "--wait", "1m").want(t, exitDone)
-	command(t, env, "get", "nothing").want(t, exitFailed, "not found")
+	runCLI(t, env, "ls", "-o", "json").want(t, exitOK).json(t)
+	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
+	runCLI(t, env, "acquire", "job", "--owner", "y", "--wait", "1m").want(t, exitOK)
+	runCLI(t, env, "get", "nothing").want(t, exitFailed, "not found")
 }
 
-func TestCommand_Refuses(t *testing.T) {
-	command(t, nil, "acquire").want(t, exitUsage)
-	command(t, nil, "nonsense").want(t, exitUsage, "nonsense")
-	command(t, nil, "ls", "--no-such-flag").want(t, exitUsage, "no-such-flag")
-	command(t, nil, "ls", "-o", "yaml").want(t, exitUsage, "json")
-	command(t, map[string]string{"RAFTLEASE_TIMEOUT": "soon"}, "ls").want(t, exitUsage, "RAFTLEASE_TIMEOUT")
-	command(t, nil, "acquire", "a\nb", "--owner", "x").want(t, exitUsage, "NAME")
-	command(t, nil, "acquire", "a", "--owner", "x", "--ttl", "1ns").want(t, exitUsage, "ttl")
-	nobody := loopback.Addr(t)
-	command(t, nil, "--addr", nobody, "--timeout", "300ms", "ls").want(t, exitUnavailable, nobody)
+func TestCommand_RejectsBadInput(t *testing.T) {
+	runCLI(t, nil, "acquire").want(t, exitUsage)
+	runCLI(t, nil, "nonsense").want(t, exitUsage, "nonsense")
+	runCLI(t, nil, "ls", "--no-such-flag").want(t, exitUsage, "no-such-flag")
+	runCLI(t, nil, "ls", "-o", "yaml").want(t, exitUsage, "json")
+	runCLI(t, map[string]string{"RAFTLEASE_TIMEOUT": "soon"}, "ls").want(t, exitUsage, "RAFTLEASE_TIMEOUT")
+	runCLI(t, nil, "acquire", "a\nb", "--owner", "x").want(t, exitUsage, "NAME")
+	runCLI(t, nil, "acquire", "a", "--owner", "x", "--ttl", "1ns").want(t, exitUsage, "ttl")
+	unreachable := loopback.Addr(t)
+	runCLI(t, nil, "--addr", unreachable, "--timeout", "300ms", "ls").want(t, exitUnavailable, unreachable)
 }
 
 func TestCommand_Version(t *testing.T) {
-	if r := command(t, nil, "version").want(t, exitDone); !strings.Contains(r.out, raftlease.Version) {
+	if r := runCLI(t, nil, "version").want(t, exitOK); !strings.Contains(r.out, raftlease.Version) {
 		t.Errorf("version: %s", r.out)
 	}
 }
 
-// start runs the command as a process of its own.
-func start(t testing.TB, args ...string) *exec.Cmd {
+// newProcess returns an unstarted process that runs a raftlease command line. It is killed when the test ends.
+func newProcess(t testing.TB, args ...string) *exec.Cmd {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*hangTimeout)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
-	cmd.Env = append(os.Environ(), asRaftlease+"=1")
+	cmd.Env = append(os.Environ(), runMainVariable+"=1")
 	return cmd
 }
 
-// startNode starts a node as a process of its own and waits until it serves.
+// startNode starts a node process and waits until it serves.
 func startNode(t testing.TB) (addr string, cmd *exec.Cmd, logs *strings.Builder) {
 	t.Helper()
 	addr, logs = loopback.Addr(t), &strings.Builder{}
-	cmd = start(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone")
+	cmd = newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone")
 	cmd.Stdout, cmd.Stderr = logs, logs
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	command(t, nil, "--addr", addr, "--timeout", "30s", "ls").want(t, exitDone)
+	runCLI(t, nil, "--addr", addr, "--timeout", "30s", "ls").want(t, exitOK)
 	return addr, cmd, logs
 }
 
-// A node as a process: it serves, and ends in good order on SIGTERM.
+// A node process serves requests, and shuts down cleanly on SIGTERM.
 func TestCommand_Node(t *testing.T) {
 	t.Parallel()
 	addr, cmd, logs := startNode(t)
-	command(t, nil, "--addr", addr, "acquire", "job", "--owner", "x", "--ttl", "10s").want(t, exitDone)
-	for range 2 { // as timeout does: to the process, and to its group
+	runCLI(t, nil, "--addr", addr, "acquire", "job", "--owner", "x", "--ttl", "10s").want(t, exitOK)
+	for range 2 { // as timeout(1) does: once to the process and once to its group
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			t.Fatal(err)
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// What can never work is refused at once, with what to write.
-func TestNode_Refuses(t *testing.T) {
+// A configuration that can never work is rejected at once, with the expected form.
+func TestNode_RejectsInvalidFlags(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	for _, c := range []struct {
-		flags []string
-		says  string
+		flags    []string
+		wantText string
 	}{
 		{nil, `--cluster is "", want founders:host:port,…`},
 		{[]string{"--cluster", "orders"}, "founders:host:port,…"},
@@ -32,42 +32,42 @@ func TestNode_Refuses(t *testing.T) {
 		{[]string{"--cluster", "alone", "--http", "7480"}, "--http is \"7480\", want host:port"},
 	} {
 		args := append([]string{"node", "--dir", t.TempDir(), "--listen", "127.0.0.1:7400"}, c.flags...)
-		command(t, nil, args...).want(t, exitUsage, c.says)
+		runCLI(t, nil, args...).want(t, exitUsage, c.wantText)
 	}
 }
 
-func TestNode_TellsThatItsQuotaIsFull(t *testing.T) {
+func TestNode_ReportsFullQuota(t *testing.T) {
 	t.Parallel()
 	addr := loopback.Addr(t)
-	node := start(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone", "--max-names", "1")
+	node := newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone", "--max-names", "1")
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = node.Process.Kill(), node.Wait() }()
 	env := map[string]string{"RAFTLEASE_ADDR": addr, "RAFTLEASE_TIMEOUT": "30s"}
-	command(t, env, "acquire", "a", "--owner", "x", "--ttl", "1h").want(t, exitDone)
-	command(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "Check the limits")
+	runCLI(t, env, "acquire", "a", "--owner", "x", "--ttl", "1h").want(t, exitOK)
+	runCLI(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "Check the limits")
 }
 
-// While nobody takes its log, a node serves, and closes when it is told to.
-func TestNode_LogIsAPipeThatIsFull(t *testing.T) {
+// A node whose stderr is a full pipe still closes on SIGTERM.
+func TestNode_ClosesWhileStderrIsBlocked(t *testing.T) {
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer read.Close()
 	addr := loopback.Addr(t)
-	cmd := start(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone")
+	cmd := newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone")
 	cmd.Stderr = write
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	command(t, nil, "--addr", addr, "--timeout", "30s", "ls").want(t, exitDone)
+	runCLI(t, nil, "--addr", addr, "--timeout", "30s", "ls").want(t, exitOK)
 	var fill sync.WaitGroup
 	var pages atomic.Int32
 	fill.Go(func() {
 		defer write.Close()
-		for range 20 { // a pipe has 16
+		for range 20 { // a pipe holds 16 pages
 			_, _ = write.Write(make([]byte, 4096))
 			pages.Add(1)
 		}
@@ -78,7 +78,7 @@ func TestNode_LogIsAPipeThatIsFull(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(patience); ; { // until its port is free
+	for end := time.Now().Add(hangTimeout); ; { // until its port is free
 		ln, err := net.Listen("tcp", addr)
 		if err == nil {
 			ln.Close()
@@ -95,8 +95,8 @@ func TestNode_LogIsAPipeThatIsFull(t *testing.T) {
 	fill.Wait()
 }
 
-// Others see the status page when an address says so. That says nothing of the node's own port.
-func TestNode_WhereItsPageIs(t *testing.T) {
+// The status page is exposed only by an explicit address. That address does not relax the checks of --listen.
+func TestNode_StatusPageListenAddress(t *testing.T) {
 	t.Parallel()
 	for addr, loopback := range map[string]bool{":0": true, "127.0.0.1:0": true, "0.0.0.0:0": false} {
 		ln, err := listenHTTP(addr)
@@ -108,6 +108,6 @@ func TestNode_WhereItsPageIs(t *testing.T) {
 			t.Errorf("--http %s listens on %s", addr, ln.Addr())
 		}
 	}
-	command(t, nil, "node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "0.0.0.0:0", "--http", "0.0.0.0:0").
+	runCLI(t, nil, "node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "0.0.0.0:0", "--http", "0.0.0.0:0").
 		want(t, exitUsage, "--listen is", "--insecure")
 }

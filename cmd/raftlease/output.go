@@ -19,15 +19,15 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 )
 
-// show writes one document: v as JSON, or the text of table for people.
+// show prints the result of a command: v as JSON with -o json, and otherwise the text that table writes.
 func (c *cli) show(v any, table func(w io.Writer)) error {
-	c.shown = true
+	c.resultPrinted = true
 	if c.output != "json" {
 		tab := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
 		table(tab)
 		return tab.Flush()
 	}
-	text, err := jsonOf(v)
+	text, err := marshalJSON(v)
 	var indented bytes.Buffer
 	if err == nil {
 		err = json.Indent(&indented, escapeUnprintable(text), "", "  ")
@@ -38,8 +38,8 @@ func (c *cli) show(v any, table func(w io.Writer)) error {
 	return err
 }
 
-// jsonOf is v as JSON. A message is the same as over HTTP.
-func jsonOf(v any) ([]byte, error) {
+// marshalJSON encodes v. A protobuf message gets the same form as over HTTP.
+func marshalJSON(v any) ([]byte, error) {
 	if m, ok := v.(proto.Message); ok {
 		return rpc.MarshalJSON(m)
 	}
@@ -62,8 +62,8 @@ func escapeUnprintable(text []byte) []byte {
 	return escaped
 }
 
-// row writes the cells of a line of a table.
-func row(w io.Writer, cells ...any) {
+// writeRow writes one row of a table, with tabs between the cells.
+func writeRow(w io.Writer, cells ...any) {
 	for i, cell := range cells {
 		if i > 0 {
 			fmt.Fprint(w, "\t")
@@ -73,8 +73,8 @@ func row(w io.Writer, cells ...any) {
 	fmt.Fprintln(w)
 }
 
-// grantView is a grant as it is shown, with durations in milliseconds. Remaining is
-// the holder's count.
+// grantView is the JSON form of a grant, with durations in milliseconds. Remaining is measured on the holder's
+// clock.
 type grantView struct {
 	Name      string `json:"name"`
 	Owner     string `json:"owner"`
@@ -90,31 +90,31 @@ func viewGrant(g lease.Grant) grantView {
 func (c *cli) showGrant(g lease.Grant) error {
 	v := viewGrant(g)
 	return c.show(v, func(w io.Writer) {
-		row(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING")
-		row(w, v.Name, v.Owner, v.Token, g.TTL, short(g.Remaining()))
+		writeRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING")
+		writeRow(w, v.Name, v.Owner, v.Token, g.TTL, formatDuration(g.Remaining()))
 	})
 }
 
-func rowOfRecord(w io.Writer, r lease.Record) {
+func writeRecordRow(w io.Writer, r lease.Record) {
 	owner, token, data := "-", "-", "-"
 	if r.Held() {
 		owner, token = r.Owner, strconv.FormatUint(r.Token, 10)
 	}
 	if len(r.Data) > 0 {
-		data = size(len(r.Data))
+		data = formatBytes(len(r.Data))
 	}
-	row(w, r.Name, owner, token, orDash(r.TTL), orDash(r.Remaining), data)
+	writeRow(w, r.Name, owner, token, durationOrDash(r.TTL), durationOrDash(r.Remaining), data)
 }
 
-func orDash(d time.Duration) string {
+func durationOrDash(d time.Duration) string {
 	if d == 0 {
 		return "-"
 	}
-	return short(d)
+	return formatDuration(d)
 }
 
-// short is d, rounded for people.
-func short(d time.Duration) string {
+// formatDuration rounds d to about three digits.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d >= 100*time.Second:
 		d = d.Round(time.Second)
@@ -126,7 +126,7 @@ func short(d time.Duration) string {
 	return d.String()
 }
 
-func size(n int) string { return plural(n, "byte") }
+func formatBytes(n int) string { return plural(n, "byte") }
 
 // plural returns n with a regular noun, such as "1 lease" or "2 leases".
 func plural(n int, noun string) string {
@@ -136,9 +136,8 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// line is untrusted text on one line, without the characters that control a
-// terminal.
-func line(text string) string {
+// escapeLine returns untrusted text as one line, with terminal control characters escaped.
+func escapeLine(text string) string {
 	q := strconv.Quote(text)
 	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`)
 }

@@ -17,43 +17,42 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// exitStatus is the exit code of a program, if it is not 0.
+// exitStatus is a non-zero exit code that needs no error message, such as that of the program under run.
 type exitStatus struct{ code int }
 
 func (e exitStatus) Error() string { return fmt.Sprintf("the program exited with code %d", e.code) }
 
-// checkPause is the time between two checks of the grant while a program is being
-// stopped.
-const checkPause = 50 * time.Millisecond
+// grantCheckInterval is the time between two checks of the grant while a program is being stopped.
+const grantCheckInterval = 50 * time.Millisecond
 
 // program runs one program under a grant.
 type program struct {
-	argv      []string
-	env       []string // in addition to the grant
-	guarded   bool     // one of many programs, as with --shards and --cron: it has a guard process and no terminal
-	streams   streams
-	grace     time.Duration // between TERM and KILL while the lease is held
-	longest   time.Duration // that the program may run; 0 for ever
-	margin    time.Duration // between the end of the job's context and the grant's deadline
-	keeper    *supervise.Keeper
-	interrupt context.CancelCauseFunc
+	argv       []string
+	env        []string // in addition to the variables that describe the grant
+	guarded    bool     // one of many programs, as with --shards and --cron: it has a guard process and no terminal
+	streams    streams
+	grace      time.Duration // between SIGTERM and SIGKILL while the lease is held
+	maxRunTime time.Duration // 0 means no limit
+	margin     time.Duration // between the end of the job's context and the grant's deadline
+	keeper     *supervise.Keeper
+	interrupt  context.CancelCauseFunc
 
-	mu    sync.Mutex
-	grant lease.Grant
-	began bool           // the program was started
-	job   *supervise.Job // while it runs
+	mu      sync.Mutex
+	grant   lease.Grant
+	started bool           // the program was started
+	job     *supervise.Job // while it runs
 
-	stopped bool // SIGTERM or SIGINT was forwarded
+	stopRequested bool // SIGTERM or SIGINT was forwarded
 }
 
-// run is the function of lease.Run. It returns when nothing is left of the program.
+// run is the job function for lease.Run. It returns when the program and all its descendants have exited.
 func (p *program) run(ctx context.Context, g lease.Grant) error {
-	// Linux kills the program when the thread ends that started it, which is not
-	// the end of this process. So the thread stays until the program has ended.
+	// Linux kills the program when the thread that started it exits, even if this process lives on. The thread
+	// must therefore stay until the program has exited.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if !p.guarded {
-		if err := p.keeper.BeginWithNote(ctx, noteOf(g)); err != nil {
+		if err := p.keeper.BeginWithNote(ctx, encodeNote(g)); err != nil {
 			return err
 		}
 	}
@@ -61,10 +60,10 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	if err != nil {
 		return err
 	}
-	ended := make(chan int, 1)
-	go func() { ended <- job.Wait(p.complain) }()
-	code, err := p.attend(ctx, g, job, ended)
-	stopped := p.forget()
+	exited := make(chan int, 1)
+	go func() { exited <- job.Wait(p.reportError) }()
+	code, err := p.waitForExit(ctx, g, job, exited)
+	stopped := p.stopForwarding()
 	job.Close() // before End: from then on the front does not expect this process to be killed
 	if !p.guarded {
 		// Ending ctx makes the outcome "interrupted". The exit code reveals signals that
@@ -81,22 +80,22 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	return err
 }
 
-// noteOf encodes the name, owner and token of g for cli.keeperKilled.
-func noteOf(g lease.Grant) []byte {
+// encodeNote encodes the name, owner and token of g for cli.onKeeperKilled.
+func encodeNote(g lease.Grant) []byte {
 	note, _ := json.Marshal(g) // cannot fail for these fields
 	return note
 }
 
-// forget ends the forwarding of signals. It reports whether a signal asked the program to stop.
-func (p *program) forget() (stopped bool) {
+// stopForwarding ends the forwarding of signals. It reports whether a signal asked the program to stop.
+func (p *program) stopForwarding() (stopped bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.job = nil
-	return p.stopped
+	return p.stopRequested
 }
 
-// pass forwards s to the program, and reports whether that is running.
-func (p *program) pass(s os.Signal) bool {
+// forwardSignal forwards s to the program, and reports whether the program is running.
+func (p *program) forwardSignal(s os.Signal) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.job == nil {
@@ -104,18 +103,18 @@ func (p *program) pass(s os.Signal) bool {
 	}
 	var err error
 	if s == syscall.SIGTERM || s == os.Interrupt {
-		p.stopped = true
+		p.stopRequested = true
 		err = p.job.Shutdown(s, p.grace)
 	} else {
 		err = p.job.Forward(s)
 	}
 	if err != nil {
-		p.complain(err)
+		p.reportError(err)
 	}
 	return true
 }
 
-// start starts the program, unless ctx has ended or the grant is over.
+// start starts the program, unless ctx or the grant has ended.
 func (p *program) start(ctx context.Context, g lease.Grant) (*supervise.Job, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,13 +128,13 @@ func (p *program) start(ctx context.Context, g lease.Grant) (*supervise.Job, err
 	}
 	job, err := start(cmd)
 	if err != nil {
-		return nil, noProgram(err)
+		return nil, startError(err)
 	}
-	p.began, p.job = true, job
+	p.started, p.job = true, job
 	return job, nil
 }
 
-// command returns a program with the grant in its environment.
+// command returns a command for argv with the grant in its environment.
 func (p *program) command(argv []string) *exec.Cmd {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.streams.in, p.streams.out, p.streams.err
@@ -145,87 +144,86 @@ func (p *program) command(argv []string) *exec.Cmd {
 	return cmd
 }
 
-// attend waits for the end of the program, and stops it when ctx ends or it has run
-// for too long.
-func (p *program) attend(ctx context.Context, g lease.Grant, job *supervise.Job, ended <-chan int) (int, error) {
-	var late <-chan time.Time
-	if p.longest > 0 {
-		late = time.After(p.longest)
+// waitForExit returns the program's exit code. It stops the program when ctx ends or --max is exceeded.
+func (p *program) waitForExit(ctx context.Context, g lease.Grant, job *supervise.Job, exited <-chan int) (int, error) {
+	var timeout <-chan time.Time
+	if p.maxRunTime > 0 {
+		timeout = time.After(p.maxRunTime)
 	}
-	look := time.NewTicker(min(g.TTL/20, time.Second))
-	defer look.Stop()
+	ticker := time.NewTicker(min(g.TTL/20, time.Second))
+	defer ticker.Stop()
 	for {
-		p.killInTime(g, job)
+		p.armKillTimer(g, job)
 		select {
-		case code := <-ended:
+		case code := <-exited:
 			return code, nil
 		case <-ctx.Done():
-			return p.stop(g, job, ended), nil
-		case <-late:
-			return p.stop(g, job, ended), codedError{fmt.Errorf("the program was stopped because it exceeded --max %v", p.longest), exitTooLong}
-		case <-look.C:
+			return p.stop(g, job, exited), nil
+		case <-timeout:
+			return p.stop(g, job, exited), exitCodeError{fmt.Errorf("the program was stopped because it exceeded --max %v", p.maxRunTime), exitTooLong}
+		case <-ticker.C:
 		}
 	}
 }
 
-// killInTime lets the kernel end everything shortly before the deadline of g, if this
-// process does not get to it.
-func (p *program) killInTime(g lease.Grant, job *supervise.Job) {
+// armKillTimer makes the kernel kill this process shortly before the deadline of g, in case it is frozen and
+// cannot stop the program. The front process then kills the program.
+func (p *program) armKillTimer(g lease.Grant, job *supervise.Job) {
 	if left := g.Remaining(); left > 0 {
-		job.KillIn(left + p.margin*3/4) // the rest is for the front, on a busy machine
+		job.KillIn(left + p.margin*3/4) // leaves a quarter of the margin for the front, which may be slow
 	}
 }
 
-// stop sends TERM, and KILL after the grace; once the grant is over it sends KILL
-// before the deadline.
-func (p *program) stop(g lease.Grant, job *supervise.Job, ended <-chan int) int {
-	p.send(job, syscall.SIGTERM)
+// stop sends SIGTERM, and SIGKILL after the grace period. If the grant ends, it sends SIGKILL before the
+// deadline even if the grace period has not passed.
+func (p *program) stop(g lease.Grant, job *supervise.Job, exited <-chan int) int {
+	p.signalJob(job, syscall.SIGTERM)
 	kill := time.NewTimer(p.grace)
 	defer kill.Stop()
-	look := time.NewTicker(checkPause)
-	defer look.Stop()
-	for over, killed := false, false; ; {
+	ticker := time.NewTicker(grantCheckInterval)
+	defer ticker.Stop()
+	for grantEnded, killed := false, false; ; {
 		if !killed {
-			p.killInTime(g, job)
+			p.armKillTimer(g, job)
 		}
-		if err := g.Check(); err != nil && !over {
-			over = true
-			kill.Reset(min(p.left(g, err), p.grace))
+		if err := g.Check(); err != nil && !grantEnded {
+			grantEnded = true
+			kill.Reset(min(p.timeUntilKill(g, err), p.grace))
 		}
 		select {
-		case code := <-ended:
+		case code := <-exited:
 			return code
 		case <-kill.C:
-			p.send(job, syscall.SIGKILL)
-			if killed = !p.guarded; killed { // a guard only has the order yet
+			p.signalJob(job, syscall.SIGKILL)
+			if killed = !p.guarded; killed { // a guard has not acted on the signal yet, so its timer stays armed
 				job.KillIn(0)
 			}
-		case <-look.C:
+		case <-ticker.C:
 		}
 	}
 }
 
-// left returns how long the program may go on after err ended its grant. Run ends a
-// grant one margin before the deadline at the store; if the store has ended it
-// earlier, at least one margin is left.
-func (p *program) left(g lease.Grant, err error) time.Duration {
+// timeUntilKill returns how long the program may keep running after err ended its grant. lease.Run ends a grant
+// one margin before its deadline at the store. If the store ended the grant earlier, at least one margin
+// remains.
+func (p *program) timeUntilKill(g lease.Grant, err error) time.Duration {
 	left := p.margin
 	var lost *lease.LostError
 	if errors.As(err, &lost) && lost.Reason == lease.ReasonExpired {
-		left += time.Until(g.Deadline()) // a process that was frozen sees it late
+		left += time.Until(g.Deadline()) // a process that was frozen notices the expiry late
 	}
 	if p.guarded {
-		return left - p.margin*3/5 // all shards are lost at once, and their guards have the machine to share
+		return left - p.margin*3/5 // all shards are lost at once, and their guards compete for the CPU
 	}
 	return left - p.margin*2/5
 }
 
-// forward passes signals on to the program. Before the program is started they end
-// the wait for the lease, and after its end the wait of --at-least. When they end, so
-// does the program.
-func (p *program) forward(signals <-chan os.Signal) {
+// forwardSignals forwards signals to the program. A stop signal before the program has started ends the wait for
+// the lease, and one after it has exited ends the wait of --at-least. When the channel closes, the front process
+// has exited, and the program is killed.
+func (p *program) forwardSignals(signals <-chan os.Signal) {
 	for s := range signals {
-		if !p.pass(s) && (s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT) {
+		if !p.forwardSignal(s) && (s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT) {
 			p.interrupt(interruptedBy(s))
 		}
 	}
@@ -233,22 +231,22 @@ func (p *program) forward(signals <-chan os.Signal) {
 	p.kill()
 }
 
-// kill kills the program, if it runs.
+// kill kills the program if it is running.
 func (p *program) kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.job != nil {
-		p.send(p.job, syscall.SIGKILL)
+		p.signalJob(p.job, syscall.SIGKILL)
 	}
 }
 
-func (p *program) send(job *supervise.Job, s os.Signal) {
+func (p *program) signalJob(job *supervise.Job, s os.Signal) {
 	if err := job.Signal(s); err != nil {
-		p.complain(err)
+		p.reportError(err)
 	}
 }
 
-func (p *program) complain(err error) { fmt.Fprintln(p.streams.err, "raftlease:", err) }
+func (p *program) reportError(err error) { fmt.Fprintln(p.streams.err, "raftlease:", err) }
 
 // runOnLost runs the command of --on-lost.
 func (p *program) runOnLost(argv []string) error {
@@ -259,9 +257,9 @@ func (p *program) runOnLost(argv []string) error {
 		return fmt.Errorf("run --on-lost command %q: %w", argv[0], err)
 	}
 	defer job.Close()
-	late := time.AfterFunc(onLostLimit, func() { p.send(job, syscall.SIGKILL) })
-	defer late.Stop()
-	if code := job.Wait(p.complain); code != 0 {
+	timeout := time.AfterFunc(onLostTimeout, func() { p.signalJob(job, syscall.SIGKILL) })
+	defer timeout.Stop()
+	if code := job.Wait(p.reportError); code != 0 {
 		return fmt.Errorf("run --on-lost command %q: exit code %d", argv[0], code)
 	}
 	return nil

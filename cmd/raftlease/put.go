@@ -12,14 +12,14 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// value is where a put takes its data from.
-type value struct {
+// dataSource holds the --data and --file flags of put.
+type dataSource struct {
 	text, file string
 }
 
 func (c *cli) putCommand() *cobra.Command {
 	var g lease.Grant
-	var v value
+	var v dataSource
 	cmd := &cobra.Command{
 		Use:   "put NAME",
 		Short: "Store data with a lease that you hold",
@@ -36,8 +36,8 @@ means that the grant has ended and nothing was written.`,
   raftlease run copy -- sh -c 'copy rows; raftlease put copy --data "row 41"'`,
 		Args: cobra.ExactArgs(1),
 	}
-	cmd.RunE = c.asks(func(ctx context.Context, to store, args []string) error {
-		if err := oneOf(cmd, "data", "file"); err != nil {
+	cmd.RunE = c.withStore(func(ctx context.Context, backend store, args []string) error {
+		if err := checkExclusiveFlags(cmd, "data", "file"); err != nil {
 			return err
 		}
 		g.Name = args[0]
@@ -48,23 +48,23 @@ means that the grant has ended and nothing was written.`,
 		if err != nil {
 			return err
 		}
-		if err := to.Put(ctx, g, data); err != nil {
+		if err := backend.Put(ctx, g, data); err != nil {
 			return err
 		}
 		return c.show(viewGrant(g), func(w io.Writer) {
-			fmt.Fprintf(w, "Stored %s in lease %q with token %d.\n", size(len(data)), g.Name, g.Token)
+			fmt.Fprintf(w, "Stored %s in lease %q with token %d.\n", formatBytes(len(data)), g.Name, g.Token)
 		})
 	})
-	grantFlags(cmd.Flags(), &g)
-	variable(cmd.Flags(), "owner", "token")
+	addGrantFlags(cmd.Flags(), &g)
+	bindVariables(cmd.Flags(), "owner", "token")
 	cmd.Flags().StringVar(&v.text, "data", "", "data to store")
 	cmd.Flags().StringVar(&v.file, "file", "", "file with the data, or - for standard input")
 	return cmd
 }
 
-// read returns the data. It reads at most one byte more than is allowed. Empty input
-// is refused: a job whose input broke off must not erase the data.
-func (v value) read(stdin io.Reader, given bool) ([]byte, error) {
+// read returns the data to store. It reads at most one byte more than the limit. It rejects empty input, because
+// a job whose pipeline failed must not erase the data.
+func (v dataSource) read(stdin io.Reader, given bool) ([]byte, error) {
 	if given {
 		return []byte(v.text), nil
 	}

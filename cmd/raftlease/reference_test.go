@@ -148,7 +148,7 @@ func structFields(t *testing.T, dir, qualified string) (fields []*ast.Field) {
 
 // exitMeanings describes every exit code of the command.
 var exitMeanings = map[int]string{
-	exitDone:        "Success.",
+	exitOK:          "Success.",
 	exitFailed:      "Any other error, including a lease that was not found.",
 	exitUsage:       "The command line or a value is invalid.",
 	exitRemoved:     "`node`: the node was removed from its cluster. It joins as a new server when restarted.",
@@ -184,7 +184,7 @@ func cliReference(t *testing.T, page *markdown) {
 		}
 	})
 
-	root := (&cli{variables: map[string]string{}}).root()
+	root := (&cli{flagVariables: map[string]string{}}).rootCommand()
 	page.paragraph("## Global flags")
 	flagTable(page, root.PersistentFlags())
 	page.paragraph("The secret has no flag, because other users can see a process's arguments. Set `" + secretVariable + "` or use `--secret-file`.")
@@ -225,7 +225,7 @@ func flagTable(page *markdown, flags *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
-		variable := strings.Join(f.Annotations[annotated], "")
+		variable := strings.Join(f.Annotations[variableAnnotation], "")
 		value := strings.Trim(f.DefValue, "[]")
 		if value == "0" || value == "false" {
 			value = ""

@@ -23,13 +23,13 @@ Exit code 74 means that there is no such grant: it has already ended, or the own
 the token is wrong.`,
 		Example: `  raftlease release nightly-report --owner "$HOSTNAME/$$" --token 7`,
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asks(func(ctx context.Context, to store, args []string) error {
+		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
 			g.Name = args[0]
 			if err := lease.CheckGrant(g); err != nil {
 				return err
 			}
-			// A release says nothing about a grant that is over.
-			r, err := to.Get(ctx, g.Name)
+			// Release succeeds for a grant that has already ended, so check the grant first.
+			r, err := backend.Get(ctx, g.Name)
 			switch {
 			case err != nil && !errors.Is(err, lease.ErrNotFound):
 				return err
@@ -38,7 +38,7 @@ the token is wrong.`,
 					Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: r.Owner, NewToken: r.Token,
 				}
 			}
-			if err := to.Release(ctx, g); err != nil {
+			if err := backend.Release(ctx, g); err != nil {
 				return err
 			}
 			return c.show(viewGrant(g), func(w io.Writer) {
@@ -46,13 +46,12 @@ the token is wrong.`,
 			})
 		}),
 	}
-	grantFlags(cmd.Flags(), &g)
+	addGrantFlags(cmd.Flags(), &g)
 	return cmd
 }
 
-// grantFlags are how a command line names a grant, which has no deadline in this
-// process.
-func grantFlags(f *pflag.FlagSet, g *lease.Grant) {
+// addGrantFlags adds the flags that identify a grant. Such a grant has no deadline in this process.
+func addGrantFlags(f *pflag.FlagSet, g *lease.Grant) {
 	f.StringVar(&g.Owner, "owner", "", "owner that acquired the lease")
 	f.Uint64Var(&g.Token, "token", 0, "token that acquire printed")
 }

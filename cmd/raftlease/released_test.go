@@ -23,7 +23,7 @@ import (
 
 var addReleased = flag.String("released.add", "", "write testdata/released/NAME.txt with what this build offers")
 
-// commandSurface lists the commands, flags and variables of cmd and the commands below it.
+// commandSurface lists the commands, flags and variables of cmd and its subcommands.
 func commandSurface(cmd *cobra.Command, inherited bool) (lines []string) {
 	path := cmd.CommandPath()
 	lines = append(lines, "command "+path)
@@ -35,7 +35,7 @@ func commandSurface(cmd *cobra.Command, inherited bool) (lines []string) {
 		if f.Shorthand != "" {
 			lines = append(lines, "flag "+path+" -"+f.Shorthand)
 		}
-		for _, name := range f.Annotations[annotated] {
+		for _, name := range f.Annotations[variableAnnotation] {
 			lines = append(lines, "variable "+path+" "+name)
 		}
 	}
@@ -68,9 +68,9 @@ func protocolSurface() (lines []string) {
 }
 
 func surface(inherited bool) []string {
-	lines := slices.Concat(commandSurface((&cli{}).root(), inherited), protocolSurface())
+	lines := slices.Concat(commandSurface((&cli{}).rootCommand(), inherited), protocolSurface())
 	for name, code := range map[string]int{
-		"done": exitDone, "failed": exitFailed, "usage": exitUsage, "unavailable": exitUnavailable, "unknown": exitUnknown,
+		"done": exitOK, "failed": exitFailed, "usage": exitUsage, "unavailable": exitUnavailable, "unknown": exitUnknown,
 		"lost": exitLost, "held": exitHeld, "denied": exitDenied, "removed": exitRemoved, "too-long": exitTooLong,
 		"not-runnable": exitNotRunnable, "not-found": exitNotFound,
 	} {
@@ -99,7 +99,7 @@ func TestReleased_SurfaceStillExists(t *testing.T) {
 	if err := n.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	pages := httptest.NewServer(monitored(n, false, false))
+	pages := httptest.NewServer(newStatusHandler(n, false, false))
 	defer pages.Close()
 	status := func(url string) int {
 		res, err := http.Get(url)
@@ -155,12 +155,12 @@ func TestReleased_SQLTablesOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		env := map[string]string{"RAFTLEASE_STORE": "sqlite:" + path}
-		command(t, env, "sql", "create").want(t, exitDone)
-		if got := command(t, env, "get", "kept", "--raw").want(t, exitDone).out; got != "cursor 7" {
+		runCLI(t, env, "sql", "create").want(t, exitOK)
+		if got := runCLI(t, env, "get", "kept", "--raw").want(t, exitOK).out; got != "cursor 7" {
 			t.Errorf("%s: data %q, want cursor 7", golden, got)
 		}
 		var before, after uint64
-		if _, err := fmt.Sscan(string(want)+" "+acquire(t, env, "kept", "successor"), &before, &after); err != nil || after <= before {
+		if _, err := fmt.Sscan(string(want)+" "+mustAcquire(t, env, "kept", "successor"), &before, &after); err != nil || after <= before {
 			t.Errorf("%s: token %d follows %d (%v)", golden, after, before, err)
 		}
 	}

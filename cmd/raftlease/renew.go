@@ -22,16 +22,16 @@ Exit code 74 means that the grant has ended, even if no other owner has acquired
 lease since.`,
 		Example: `  raftlease renew nightly-report --owner "$HOSTNAME/$$" --token 7 --ttl 30s`,
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asks(func(ctx context.Context, to store, args []string) error {
+		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
 			g.Name = args[0]
-			g, err := to.Renew(ctx, g, ttl)
+			g, err := backend.Renew(ctx, g, ttl)
 			if err != nil {
 				return err
 			}
 			return c.showGrant(g)
 		}),
 	}
-	grantFlags(cmd.Flags(), &g)
+	addGrantFlags(cmd.Flags(), &g)
 	cmd.Flags().DurationVar(&ttl, "ttl", lease.DefaultTTL, "how long the grant lasts from now on")
 	return cmd
 }

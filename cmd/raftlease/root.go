@@ -22,47 +22,46 @@ type streams struct {
 	out, err io.Writer
 }
 
-// cli is one command line being carried out.
+// cli holds the flags and the state of one invocation.
 type cli struct {
 	streams
 	env func(string) (string, bool)
 
 	addrs   []string
-	store   string // the URL of a database; "" for a cluster
-	table   string // in it
+	store   string // the URL of a database, or "" for a cluster
+	table   string // the table in that database
 	timeout time.Duration
 	output  string // table or json
-	proof
+	credentials
 
-	variables map[string]string // by flag: the variable that set it
-	began     bool              // the command line was understood
-	shown     bool              // stdout has its document
-	widest    int               // name in a line of watch
+	flagVariables map[string]string // maps a flag to the environment variable that set it
+	parsed        bool              // the command line was parsed successfully
+	resultPrinted bool              // a result has been written to stdout
+	nameWidth     int               // the length of the longest name that watch has printed
 }
 
-// run carries out a command line and returns the exit code. The command stops
-// when ctx ends.
+// run executes a command line and returns the exit code. The command stops when ctx ends.
 func run(ctx context.Context, args []string, s streams, env func(string) (string, bool)) int {
-	c := &cli{streams: s, env: env, variables: map[string]string{}}
-	root := c.root()
+	c := &cli{streams: s, env: env, flagVariables: map[string]string{}}
+	root := c.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(s.in)
 	root.SetOut(s.out)
 	root.SetErr(s.err)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
-		return exitDone
+		return exitOK
 	}
-	if !c.began {
+	if !c.parsed {
 		err = usageError{err}
 	}
 	if _, ended := err.(exitStatus); !ended { // the program has reported its own error
-		c.complain(cmd, err)
+		c.reportError(cmd, err)
 	}
 	return exitCode(err)
 }
 
-func (c *cli) root() *cobra.Command {
+func (c *cli) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "raftlease",
 		Short: "Exclusive leases with fencing tokens, from a Raft cluster",
@@ -81,12 +80,12 @@ permission denied.`,
 		SilenceErrors: true,
 		Version:       raftlease.BuildVersion(),
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(oneOf(cmd, "addr", "store"), normalizeArgs(cmd, args)); err != nil {
+			if err := errors.Join(checkExclusiveFlags(cmd, "addr", "store"), normalizeArgs(cmd, args)); err != nil {
 				return err
 			}
-			return c.fromEnvironment(cmd)
+			return c.applyEnvironment(cmd)
 		},
-		RunE: c.onlyCommands,
+		RunE: c.runGroup,
 	}
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&c.addrs, "addr", []string{"127.0.0.1:7400"}, "addresses of cluster members, as host:port,…")
@@ -94,36 +93,36 @@ permission denied.`,
 	flags.StringVar(&c.table, "table", sqlstore.DefaultTable, "name of the table at --store, optionally with its schema")
 	flags.DurationVar(&c.timeout, "timeout", defaultTimeout, "how long to retry before the store counts as unavailable")
 	flags.StringVarP(&c.output, "output", "o", "table", "output `format`: table or json")
-	variable(flags, "addr", "store", "table", "timeout", "output")
-	c.proof.flags(flags)
+	bindVariables(flags, "addr", "store", "table", "timeout", "output")
+	c.credentials.addFlags(flags)
 	root.AddCommand(
 		c.nodeCommand(), c.acquireCommand(), c.renewCommand(), c.releaseCommand(), c.getCommand(), c.listCommand(),
 		c.watchCommand(), c.putCommand(), c.waitersCommand(), c.historyCommand(), c.whyCommand(), c.topCommand(), c.handoverCommand(),
 		c.runCommand(), c.clusterCommand(), c.snapshotCommand(), c.demoCommand(), c.demoNodeCommand(), c.sqlCommand(), c.versionCommand(), c.statusCommand(), c.secretCommand(),
 		c.authCommand(), c.benchCommand(), c.jobsCommand(),
 	)
-	root.SetFlagErrorFunc(wrongFlag)
+	root.SetFlagErrorFunc(explainFlagError)
 	explainArgs(root)
 	normalizeFlags(root)
-	c.complete(root)
-	c.refuseTypos(root)
+	c.registerCompletions(root)
+	c.rejectUnknownTopics(root)
 	return root
 }
 
-// refuseTypos lets the commands that cobra adds refuse what there is not: the help in place of a
-// completion would go into the files of a shell.
-func (c *cli) refuseTypos(root *cobra.Command) {
+// rejectUnknownTopics makes cobra's help and completion commands reject unknown arguments. By default they print
+// the help, which would end up in a shell's completion file.
+func (c *cli) rejectUnknownTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
 		case "completion":
-			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, c.onlyCommands
+			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, c.runGroup
 		case "help":
 			cmd.Run, cmd.RunE = nil, func(_ *cobra.Command, args []string) error {
 				about, rest, err := root.Find(args)
 				if err == nil && about.HasSubCommands() {
-					return c.onlyCommands(about, rest)
+					return c.runGroup(about, rest)
 				}
 				return errors.Join(err, about.Help())
 			}
@@ -131,8 +130,8 @@ func (c *cli) refuseTypos(root *cobra.Command) {
 	}
 }
 
-// onlyCommands shows the help of a command that only has commands below it.
-func (c *cli) onlyCommands(cmd *cobra.Command, args []string) error {
+// runGroup runs a command that only groups subcommands. It prints the help, or reports an unknown subcommand.
+func (c *cli) runGroup(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cmd.Help()
 	}
@@ -149,20 +148,20 @@ func commandNames(cmd *cobra.Command) string {
 	return names
 }
 
-// does makes a cobra function of f, whose ctx ends with SIGINT and SIGTERM.
-func (c *cli) does(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
-	return c.understood(func(ctx context.Context, cmd *cobra.Command, args []string) error {
-		ctx, stop := interruptible(ctx)
+// withSignals is like action, and also cancels the context of f on SIGINT, SIGTERM or SIGHUP.
+func (c *cli) withSignals(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+	return c.action(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		ctx, stop := cancelOnSignal(ctx)
 		defer stop()
 		return f(ctx, cmd, args)
 	})
 }
 
-// understood makes a cobra function of f. Errors that come before f is called are
-// faults of the command line.
-func (c *cli) understood(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+// action turns f into a cobra RunE function. Errors that occur before that function is called count as usage
+// errors.
+func (c *cli) action(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		c.began = true
+		c.parsed = true
 		var faults lease.Faults
 		if c.output != "table" && c.output != "json" {
 			faults.Add("output", c.output, "table or json")
@@ -171,6 +170,6 @@ func (c *cli) understood(f func(ctx context.Context, cmd *cobra.Command, args []
 		if err == nil {
 			err = f(cmd.Context(), cmd, args)
 		}
-		return c.inWordsOfFlags(cmd, err)
+		return c.translateFieldNames(cmd, err)
 	}
 }

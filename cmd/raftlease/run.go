@@ -21,24 +21,24 @@ import (
 )
 
 const (
-	defaultGrace = 5 * time.Second
-	onLostLimit  = 30 * time.Second // for the command of --on-lost
-	noWaitLimit  = 5 * time.Second  // for the store to answer with --no-wait
-	abandonLimit = time.Second      // from a signal to the end of a run that is still waiting
+	defaultGrace  = 5 * time.Second
+	onLostTimeout = 30 * time.Second // for the --on-lost command
+	noWaitTimeout = 5 * time.Second  // for the store's first response with --no-wait
+	abandonDelay  = time.Second      // from a signal to the exit of a run that is still waiting
 )
 
-// runOptions are the flags of the command run.
+// runOptions are the flags of the run command.
 type runOptions struct {
-	job      lease.Job
-	grace    time.Duration
-	longest  time.Duration
-	onLost   string
-	once     slot
-	cron     cronOptions
-	shards   int // each with a program of its own; 0 for one program
-	conflict int // exit code
+	job          lease.Job
+	grace        time.Duration
+	maxRunTime   time.Duration
+	onLost       string
+	once         slotFlag
+	cron         cronOptions
+	shards       int // the number of shards, each with its own program; 0 runs a single program
+	conflictCode int // the exit code when another owner holds the lease
 
-	answer time.Duration // how long the store may take for its first answer; 0 for ever
+	responseTimeout time.Duration // for the store's first response; 0 means no limit
 }
 
 func (c *cli) runCommand() *cobra.Command {
@@ -88,9 +88,9 @@ invocation runs the program at most once, so start the command again (from cron,
 systemd's Restart=on-failure) for further attempts. "raftlease history" shows the
 outcome of each run.
 
-With --slots N, up to N hosts run the program at once. Each holds one of the leases
-NAME/slot/1 to NAME/slot/N, which is in RAFTLEASE_NAME. Waiters start in no particular
-order.
+With --slots N, up to N hosts run the program at once. Each holds a permit: one of the
+leases NAME/slot/1 to NAME/slot/N, whose name is in RAFTLEASE_NAME. Waiters start in no
+particular order.
 
 With --shards NAME --count N, the hosts that run the same command divide N shards among
 them, each with its own lease. A host runs one program for each of its shards. The
@@ -115,28 +115,28 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
   0 3 * * *    raftlease run nightly --once 24h --max 2h -- /usr/local/bin/nightly
   0 3-8 * * *  raftlease run backup --once 24h --until-success -- /usr/local/bin/backup`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.understood(func(ctx context.Context, cmd *cobra.Command, args []string) error {
-			args, err := o.name(cmd, args)
+		RunE: c.action(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			args, err := o.parseArgs(cmd, args)
 			if err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("timeout") {
-				o.answer = min(c.timeout, cmp.Or(o.job.MaxWait, c.timeout))
+				o.responseTimeout = min(c.timeout, cmp.Or(o.job.MaxWait, c.timeout))
 				if o.job.NoWait {
 					o.job.MaxWait = c.timeout
 				}
 			} else if o.job.NoWait {
-				o.answer = noWaitLimit
+				o.responseTimeout = noWaitTimeout
 			}
-			if err := o.check(args); err != nil {
+			if err := o.validate(args); err != nil {
 				return err
 			}
-			return c.held(cmd, o, c.runProgram(ctx, o, args))
+			return c.applyConflictCode(cmd, o, c.runProgram(ctx, o, args))
 		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.job.Owner, "owner", "", "human-readable holder name, to which a random suffix is added (default: the host name)")
-	flags.IntVar(&o.job.Slots, "slots", 0, "how many hosts may run the program at once; 0 means one, under NAME itself")
+	flags.IntVar(&o.job.Slots, "slots", 0, "number of permits: how many hosts may run the program at once; 0 means one, under NAME itself")
 	flags.StringVar(&o.job.Name, "shards", "", "run the program for each of this host's shards of the job `NAME`")
 	flags.IntVar(&o.shards, "count", 0, "number of shards; the same on all hosts")
 	flags.DurationVar(&o.job.TTL, "ttl", lease.DefaultTTL, "how long the lease remains held if this machine fails")
@@ -146,15 +146,15 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	o.cron.addFlags(flags)
 	flags.BoolVar(&o.job.UntilSuccess, "until-success", false, "with --once: keep the slot open until a run exits with 0 without being interrupted")
 	flags.DurationVar(&o.job.AtLeast, "at-least", 0, "minimum time to hold the lease")
-	flags.DurationVar(&o.longest, "max", 0, "maximum run time of the program; 0 means no limit")
+	flags.DurationVar(&o.maxRunTime, "max", 0, "maximum run time of the program; 0 means no limit")
 	flags.DurationVar(&o.grace, "grace", defaultGrace, "time between SIGTERM and SIGKILL; after a lost lease, at most a fifth of the TTL")
 	flags.StringVar(&o.onLost, "on-lost", "", "program and arguments, separated by spaces, to run after the lease is lost and CMD has ended")
-	flags.IntVar(&o.conflict, "conflict-exit-code", exitHeld, "exit code when another owner holds the lease; 0 also suppresses the message")
+	flags.IntVar(&o.conflictCode, "conflict-exit-code", exitHeld, "exit code when another owner holds the lease; 0 also suppresses the message")
 	return cmd
 }
 
-// name takes the name from the command line args, and leaves the program there.
-func (o *runOptions) name(cmd *cobra.Command, args []string) (argv []string, err error) {
+// parseArgs takes the lease name from args, checks which flags are combined, and returns the program's argv.
+func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) (argv []string, err error) {
 	if err := o.cron.parse(cmd); err != nil {
 		return nil, err
 	}
@@ -168,11 +168,11 @@ func (o *runOptions) name(cmd *cobra.Command, args []string) (argv []string, err
 		return nil, usageError{errors.New("--until-success requires --once, such as --once 24h")}
 	}
 	o.job.Name = args[0]
-	return args[1:], cmp.Or(oneOf(cmd, "wait", "no-wait"), oneOf(cmd, "slots", "once"))
+	return args[1:], cmp.Or(checkExclusiveFlags(cmd, "wait", "no-wait"), checkExclusiveFlags(cmd, "slots", "once"))
 }
 
-// check finds what is wrong before anything is acquired.
-func (o *runOptions) check(argv []string) error {
+// validate checks the options and looks up the programs, before any lease is acquired. It also sets the margin.
+func (o *runOptions) validate(argv []string) error {
 	var f lease.Faults
 	f.Name(o.job.Name)
 	f.TTL(o.job.TTL, anyTTL)
@@ -181,10 +181,10 @@ func (o *runOptions) check(argv []string) error {
 		f.Add("slots", o.job.Slots, fmt.Sprintf("0 to %d", lease.MaxSlots))
 	}
 	f.NotNegative("at-least", o.job.AtLeast)
-	f.NotNegative("max", o.longest)
+	f.NotNegative("max", o.maxRunTime)
 	f.NotNegative("grace", o.grace)
-	if o.conflict < 0 || o.conflict > 255 {
-		f.Add("conflict-exit-code", o.conflict, "0 to 255")
+	if o.conflictCode < 0 || o.conflictCode > 255 {
+		f.Add("conflict-exit-code", o.conflictCode, "0 to 255")
 	}
 	if o.job.Owner != "" {
 		f.Owner(o.job.Owner)
@@ -192,7 +192,7 @@ func (o *runOptions) check(argv []string) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
-	// In the margin the program is stopped.
+	// The margin is the time in which the program is stopped.
 	o.job.Margin = min(max(o.grace*3/2, o.job.TTL/10), o.job.TTL/3)
 	if o.cron.given {
 		if err := o.checkCron(); err != nil {
@@ -205,153 +205,152 @@ func (o *runOptions) check(argv []string) error {
 	}
 	for _, command := range programs {
 		if _, err := exec.LookPath(command); err != nil && !errors.Is(err, exec.ErrDot) {
-			return noProgram(err)
+			return startError(err)
 		}
 	}
 	return nil
 }
 
-// noProgram is the error of a program that could not be started, with the exit code
-// that a shell gives it.
-func noProgram(err error) error {
+// startError adds the exit code that a shell would use to the error of a program that could not be started.
+func startError(err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return codedError{err, exitNotFound}
+		return exitCodeError{err, exitNotFound}
 	}
-	return codedError{err, exitNotRunnable}
+	return exitCodeError{err, exitNotRunnable}
 }
 
-// held gives a refusal the exit code that the user wants, but not a program that
-// has ended with the code of a refusal.
-func (c *cli) held(cmd *cobra.Command, o runOptions, err error) error {
-	if exitCode(err) != exitHeld || !errors.Is(err, lease.ErrHeld) || o.conflict == exitHeld {
+// applyConflictCode replaces the exit code for a held lease with --conflict-exit-code. It leaves the result
+// alone if the program itself exited with that code.
+func (c *cli) applyConflictCode(cmd *cobra.Command, o runOptions, err error) error {
+	if exitCode(err) != exitHeld || !errors.Is(err, lease.ErrHeld) || o.conflictCode == exitHeld {
 		return err
 	}
-	if o.conflict != 0 {
-		c.complain(cmd, err)
+	if o.conflictCode != 0 {
+		c.reportError(cmd, err)
 	}
-	return exitStatus{o.conflict}
+	return exitStatus{o.conflictCode}
 }
 
 func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error {
 	onLost := strings.Fields(o.onLost)
-	keeper, err := supervise.SplitWithNote(exitLost, func(note []byte) { c.keeperKilled(onLost, note) })
+	keeper, err := supervise.SplitWithNote(exitLost, func(note []byte) { c.onKeeperKilled(onLost, note) })
 	if err != nil {
-		return plainError{err}
+		return localError{err}
 	}
-	quiet := o.once.given() && !isTerminal(c.err) // on other hosts it is routine to wait, and cron would send a mail
+	quiet := o.once.given() && !isTerminal(c.err) // with --once, waiting is routine, and cron would mail the message
 	o.job.Events = func(e lease.HoldEvent) {
 		if e.Kind != lease.HoldWaiting || !quiet {
 			c.showHoldEvent(e)
 		}
 	}
 	if c.store != "" {
-		o.job.Require = lease.Eventual // the user has chosen a table, which is no more
+		o.job.Require = lease.Eventual // the user chose a SQL store, which guarantees no more
 	}
-	to, err := c.open()
+	backend, err := c.open()
 	if err != nil {
 		return err
 	}
-	defer to.Close()
-	if cluster, ok := to.(*client.Client); ok {
-		defer c.following(ctx, cluster.SetSecret)()
+	defer backend.Close()
+	if cluster, ok := backend.(*client.Client); ok {
+		defer c.followSecretFile(ctx, cluster.SetSecret)()
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if o.shards > 0 {
-		return c.runShards(ctx, cancel, to, o, keeper, argv)
+		return c.runShards(ctx, cancel, backend, o, keeper, argv)
 	}
 	if o.cron.given {
-		return c.runCron(ctx, cancel, to, o, keeper, argv)
+		return c.runCron(ctx, cancel, backend, o, keeper, argv)
 	}
 	p := &program{
-		argv: argv, streams: c.streams, grace: o.grace, longest: o.longest, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
+		argv: argv, streams: c.streams, grace: o.grace, maxRunTime: o.maxRunTime, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
 	}
-	go p.forward(keeper.Signals()) // ends with the process
+	go p.forwardSignals(keeper.Signals()) // ends with the process
 	defer context.AfterFunc(ctx, func() { p.abandonWait(ctx) })()
-	asked := time.Now()
-	if err = c.reach(ctx, to, o); err == nil {
-		if o.job.MaxWait > 0 && o.answer > 0 {
-			o.job.MaxWait = max(o.job.MaxWait-time.Since(asked).Truncate(time.Millisecond), time.Millisecond)
+	requestStart := time.Now()
+	if err = c.checkReachable(ctx, backend, o); err == nil {
+		if o.job.MaxWait > 0 && o.responseTimeout > 0 {
+			o.job.MaxWait = max(o.job.MaxWait-time.Since(requestStart).Truncate(time.Millisecond), time.Millisecond)
 		}
-		err = c.hold(ctx, to, o, p)
+		err = c.runUnderLease(ctx, backend, o, p)
 	}
 	switch {
 	case err == nil:
 		return nil
-	case !p.began && ctx.Err() != nil:
-		return plainError{context.Cause(ctx)} // Run has released the lease
-	case p.began && errors.Is(err, lease.ErrLost) && len(onLost) > 0:
+	case !p.started && ctx.Err() != nil:
+		return localError{context.Cause(ctx)} // Run has released the lease
+	case p.started && errors.Is(err, lease.ErrLost) && len(onLost) > 0:
 		return errors.Join(err, p.runOnLost(onLost))
 	}
 	return err
 }
 
-// keeperKilled runs the command of --on-lost in the front process. The kernel kills a keeper that
-// is frozen past its deadline, so the keeper cannot do that itself. note is the grant of the program.
-func (c *cli) keeperKilled(onLost []string, note []byte) {
+// onKeeperKilled runs the --on-lost command in the front process. The kernel kills a keeper that is frozen past
+// its deadline, so the keeper cannot run the command itself. note is the program's grant.
+func (c *cli) onKeeperKilled(onLost []string, note []byte) {
 	p := &program{streams: c.streams}
 	if len(onLost) == 0 || json.Unmarshal(note, &p.grant) != nil {
 		return
 	}
-	if err := supervise.RunFor(p.command(onLost), onLostLimit); err != nil {
-		p.complain(fmt.Errorf("run --on-lost command %q: %w", onLost[0], err))
+	if err := supervise.RunFor(p.command(onLost), onLostTimeout); err != nil {
+		p.reportError(fmt.Errorf("run --on-lost command %q: %w", onLost[0], err))
 	}
 }
 
-// abandonWait ends the process soon after a signal has ended the wait for the lease. lease.Run first
-// tries to release a grant that may have been in flight, which takes long if no member answers. Such a
-// grant is rare, and expires with its TTL.
+// abandonWait exits the process soon after a signal has ended the wait for the lease. lease.Run first tries to
+// release a grant that may have been in flight, which is slow if no member responds. Such a grant is rare, and
+// expires with its TTL.
 func (p *program) abandonWait(ctx context.Context) {
-	time.Sleep(abandonLimit)
+	time.Sleep(abandonDelay)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.began {
-		p.complain(context.Cause(ctx))
+	if !p.started {
+		p.reportError(context.Cause(ctx))
 		os.Exit(exitFailed)
 	}
 }
 
-// reach makes sure that the store answers in the time that it may take.
-func (c *cli) reach(ctx context.Context, to store, o runOptions) error {
-	if o.answer == 0 {
+// checkReachable returns an error unless the store responds within o.responseTimeout.
+func (c *cli) checkReachable(ctx context.Context, backend store, o runOptions) error {
+	if o.responseTimeout == 0 {
 		return nil
 	}
-	ctx, cancel := c.timed(ctx, o.answer)
+	ctx, cancel := c.withTimeout(ctx, o.responseTimeout)
 	defer cancel()
-	if _, err := to.Get(ctx, o.job.Name); !errors.Is(err, lease.ErrNotFound) {
+	if _, err := backend.Get(ctx, o.job.Name); !errors.Is(err, lease.ErrNotFound) {
 		return err
 	}
 	return nil
 }
 
-// hold runs p while it holds the lease.
-func (c *cli) hold(ctx context.Context, to store, o runOptions, p *program) error {
+// runUnderLease runs p while it holds the lease.
+func (c *cli) runUnderLease(ctx context.Context, backend store, o runOptions, p *program) error {
 	if !o.once.given() {
-		return lease.Run(ctx, to, o.job, p.run)
+		return lease.Run(ctx, backend, o.job, p.run)
 	}
-	began := time.Now().Round(0) // by the time of day, which also counts a suspend
+	began := time.Now().Round(0) // use the wall clock, which also advances during a suspend
 	at := o.once.at(began)
 	o.job.Latest = func(own time.Time) time.Time { return o.once.after(own, time.Since(began)) }
-	ran, err := lease.Once(ctx, to, o.job, at, p.run)
-	if !ran && err == nil && isTerminal(c.err) { // cron would send a mail
+	ran, err := lease.Once(ctx, backend, o.job, at, p.run)
+	if !ran && err == nil && isTerminal(c.err) { // cron would mail the message
 		fmt.Fprintf(c.err, "raftlease: skipping %s: it has already run for the slot %s\n", o.job.Name, at.Format(time.RFC3339))
 	}
 	return err
 }
 
-// showHoldEvent says on stderr why the program waits, is in danger or is stopped.
+// showHoldEvent explains on stderr why the program is waiting, in jeopardy or being stopped.
 func (c *cli) showHoldEvent(e lease.HoldEvent) {
 	var held *lease.HeldError
 	switch {
 	case e.Kind == lease.HoldWaiting && errors.As(e.Err, &held):
-		fmt.Fprintf(c.err, "raftlease: waiting for %s, held by %s (expires in %v unless renewed)\n", held.Name, held.Owner, short(held.Remaining))
+		fmt.Fprintf(c.err, "raftlease: waiting for %s, held by %s (expires in %v unless renewed)\n", held.Name, held.Owner, formatDuration(held.Remaining))
 	case e.Kind == lease.HoldWaiting:
 		fmt.Fprintf(c.err, "raftlease: waiting for %s: %v\n", e.Grant.Name, e.Err)
 		if c.store != "" {
 			fmt.Fprintln(c.err, databaseAdvice(e.Err))
 		}
 	case e.Kind == lease.HoldJeopardy:
-		fmt.Fprintf(c.err, "raftlease: cannot renew the lease, which is in jeopardy with %v remaining: %v\n", short(e.Remaining), e.Err)
+		fmt.Fprintf(c.err, "raftlease: cannot renew the lease, which is in jeopardy with %v remaining: %v\n", formatDuration(e.Remaining), e.Err)
 	case e.Kind == lease.HoldSkipped:
 		fmt.Fprintf(c.err, "raftlease: %s: %v\n", e.Grant.Name, e.Err)
 	case e.Kind == lease.HoldHandover:

@@ -55,7 +55,7 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 		return usageError{errors.New(`expected one job name and a quoted expression: raftlease run NAME --cron "30 2 * * *" -- CMD [ARG…]`)}
 	}
 	for _, flag := range notWithCron {
-		if err := oneOf(cmd, "cron", flag); err != nil {
+		if err := checkExclusiveFlags(cmd, "cron", flag); err != nil {
 			return err
 		}
 	}
@@ -77,10 +77,10 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 }
 
 // cronRunner returns a runner that has f as its only job. With a nil store it can only be validated.
-func (o *runOptions) cronRunner(to jobs.Store, log *slog.Logger, f func(context.Context, *jobs.Run) error) *jobs.Runner {
-	runner := jobs.New(to, jobs.Config{Replica: o.job.Owner, TTL: o.job.TTL, Margin: o.job.Margin, Require: o.job.Require, Logger: log})
+func (o *runOptions) cronRunner(backend jobs.Store, log *slog.Logger, f func(context.Context, *jobs.Run) error) *jobs.Runner {
+	runner := jobs.New(backend, jobs.Config{Replica: o.job.Owner, TTL: o.job.TTL, Margin: o.job.Margin, Require: o.job.Require, Logger: log})
 	options := o.cron.options
-	options.Timeout = o.longest
+	options.Timeout = o.maxRunTime
 	runner.Cron(o.job.Name, o.cron.expression, f, options)
 	return runner
 }
@@ -100,11 +100,11 @@ func (o *runOptions) checkCron() error {
 	return invalid
 }
 
-// runCron runs argv at each scheduled time that this host gets, until a signal ends that.
-func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, to store, o runOptions, keeper *supervise.Keeper, argv []string) error {
+// runCron runs argv at each scheduled time that this host wins, until a stop signal arrives.
+func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map
 	go c.handleServiceSignals(keeper, interrupt, &running)
-	if err := c.reach(ctx, to, o); err != nil {
+	if err := c.checkReachable(ctx, backend, o); err != nil {
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(c.err, nil))
@@ -113,7 +113,7 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, to
 		schedule += " in " + cmp.Or(o.cron.zone, "UTC") // crontab users expect local time
 	}
 	log.Info("waiting for scheduled times", "job", o.job.Name, "schedule", schedule)
-	return o.cronRunner(to, log, func(ctx context.Context, run *jobs.Run) error {
+	return o.cronRunner(backend, log, func(ctx context.Context, run *jobs.Run) error {
 		p := &program{argv: argv, guarded: true, streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper}
 		p.env = []string{
 			"RAFTLEASE_SCHEDULED_AT=" + run.ScheduledAt.UTC().Format(time.RFC3339),

@@ -10,23 +10,23 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// Cron starts the job on three hosts, with clocks of their own: one of them runs it.
+// When cron starts the job on three hosts, exactly one of them runs it.
 func TestRun_Once(t *testing.T) {
 	t.Parallel()
-	addr := oneNode(t)
+	addr := openSingleNode(t)
 	hosts := func(slot string) (count int) {
 		t.Helper()
-		var all []*ran
+		var all []*cliProcess
 		for range 3 {
-			all = append(all, background(t, "run", "nightly", "--addr", addr, "--once", slot, "--", "echo", "ran"))
+			all = append(all, startCLI(t, "run", "nightly", "--addr", addr, "--once", slot, "--", "echo", "ran"))
 		}
 		for _, r := range all {
-			if r.line() == "ran" {
+			if r.readLine() == "ran" {
 				count++
 			}
-			r.ends(exitDone)
-			if s := r.errs.String(); s != "" {
-				t.Errorf("stderr %q, for which cron sends a mail", s)
+			r.wantExit(exitOK)
+			if s := r.stderr.String(); s != "" {
+				t.Errorf("stderr %q, want nothing, because cron would mail it", s)
 			}
 		}
 		return count
@@ -36,73 +36,73 @@ func TestRun_Once(t *testing.T) {
 			t.Errorf("slot %s: %d hosts ran the job, want 1", slot, n)
 		}
 	}
-	late := background(t, "run", "nightly", "--addr", addr, "--once", "2025-12-24T12:00:00+02:00", "--", "echo", "ran")
-	late.says("")
-	late.ends(exitDone, "2025-12-24T10:00:00Z never ran")
-	command(t, nil, "run", "nightly", "--once", "today", "--", "true").want(t, exitUsage, "--once", "2026-12-24", "24h")
+	late := startCLI(t, "run", "nightly", "--addr", addr, "--once", "2025-12-24T12:00:00+02:00", "--", "echo", "ran")
+	late.wantLine("")
+	late.wantExit(exitOK, "2025-12-24T10:00:00Z never ran")
+	runCLI(t, nil, "run", "nightly", "--once", "today", "--", "true").want(t, exitUsage, "--once", "2026-12-24", "24h")
 }
 
 func TestRun_Limits(t *testing.T) {
 	t.Parallel()
-	addr := oneNode(t)
+	addr := openSingleNode(t)
 	began := time.Now()
-	background(t, "run", "job", "--addr", addr, "--at-least", "1s", "--", "true").ends(exitDone)
+	startCLI(t, "run", "job", "--addr", addr, "--at-least", "1s", "--", "true").wantExit(exitOK)
 	if d := time.Since(began); d < time.Second {
 		t.Errorf("the lease was released after %v, want at least 1s", d)
 	}
-	background(t, "run", "job", "--addr", addr, "--max", "200ms", "--", "sleep", "1000").ends(exitTooLong, "--max")
-	background(t, "run", "job", "--addr", addr, "--max", "200ms", "--grace", "100ms", "--", "sh", "-c", stubborn).ends(exitTooLong)
+	startCLI(t, "run", "job", "--addr", addr, "--max", "200ms", "--", "sleep", "1000").wantExit(exitTooLong, "--max")
+	startCLI(t, "run", "job", "--addr", addr, "--max", "200ms", "--grace", "100ms", "--", "sh", "-c", stubbornScript).wantExit(exitTooLong)
 
-	command(t, nil, "acquire", "job", "--addr", addr, "--owner", "another", "--ttl", "1h").want(t, exitDone)
-	r := background(t, "run", "job", "--addr", addr, "--no-wait", "--conflict-exit-code", "0", "--", "true")
-	r.ends(exitDone)
-	if s := r.errs.String(); s != "" {
+	runCLI(t, nil, "acquire", "job", "--addr", addr, "--owner", "another", "--ttl", "1h").want(t, exitOK)
+	r := startCLI(t, "run", "job", "--addr", addr, "--no-wait", "--conflict-exit-code", "0", "--", "true")
+	r.wantExit(exitOK)
+	if s := r.stderr.String(); s != "" {
 		t.Errorf("stderr %q, want nothing", s)
 	}
-	background(t, "run", "job", "--addr", addr, "--no-wait", "--conflict-exit-code", "9", "--", "true").ends(9, `held by "another"`)
+	startCLI(t, "run", "job", "--addr", addr, "--no-wait", "--conflict-exit-code", "9", "--", "true").wantExit(9, `held by "another"`)
 }
 
-// The time that the user gives is kept when nobody answers.
-func TestRun_NobodyAnswers(t *testing.T) {
-	nobody := loopback.Addr(t)
+// --timeout ends the wait when no member responds.
+func TestRun_TimeoutWithUnreachableCluster(t *testing.T) {
+	unreachable := loopback.Addr(t)
 	for _, limit := range [][]string{{"--no-wait", "--timeout", "300ms"}, {"--timeout", "300ms"}} {
 		began := time.Now()
-		background(t, append(append([]string{"run", "job", "--addr", nobody}, limit...), "--", "true")...).ends(exitUnavailable, nobody)
+		startCLI(t, append(append([]string{"run", "job", "--addr", unreachable}, limit...), "--", "true")...).wantExit(exitUnavailable, unreachable)
 		if d := time.Since(began); d > 5*time.Second { // the machine may be busy
 			t.Errorf("%v: gave up after %v", limit, d)
 		}
 	}
 }
 
-func TestRun_SaysForWhomItWaits(t *testing.T) {
+func TestRun_ReportsHolderWhileWaiting(t *testing.T) {
 	store := "sqlite:" + filepath.Join(t.TempDir(), "leases")
-	command(t, nil, "sql", "create", "--store", store).want(t, exitDone)
-	command(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "1h").want(t, exitDone)
-	background(t, "run", "job", "--store", store, "--wait", "300ms", "--", "true").
-		ends(exitHeld, "waiting for job, held by host-2 (expires in 1h")
+	runCLI(t, nil, "sql", "create", "--store", store).want(t, exitOK)
+	runCLI(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "1h").want(t, exitOK)
+	startCLI(t, "run", "job", "--store", store, "--wait", "300ms", "--", "true").
+		wantExit(exitHeld, "waiting for job, held by host-2 (expires in 1h")
 }
 
-func TestRun_Slots(t *testing.T) { // G1
+func TestRun_LimitsConcurrencyWithPermits(t *testing.T) { // G1
 	t.Parallel()
 	table := "sqlite:" + filepath.Join(t.TempDir(), "leases")
-	command(t, nil, "sql", "create", "--store", table).want(t, exitDone)
-	for name, at := range map[string][]string{"cluster": {"--addr", oneNode(t)}, "table": {"--store", table}} {
+	runCLI(t, nil, "sql", "create", "--store", table).want(t, exitOK)
+	for name, storeFlags := range map[string][]string{"cluster": {"--addr", openSingleNode(t)}, "table": {"--store", table}} {
 		t.Run(name, func(t *testing.T) {
-			run := func(args ...string) *ran {
-				return background(t, slices.Concat([]string{"run", "job", "--slots", "2", "--ttl", "4s"}, at, args)...)
+			run := func(args ...string) *cliProcess {
+				return startCLI(t, slices.Concat([]string{"run", "job", "--slots", "2", "--ttl", "4s"}, storeFlags, args)...)
 			}
-			works := []string{"--", "sh", "-c", "echo $RAFTLEASE_NAME; exec sleep 1000"}
-			first, second := run(works...).line(), run(works...)
-			if got := second.line(); first != "job/slot/1" || got != "job/slot/2" {
-				t.Errorf("two run under %q and %q", first, got)
+			program := []string{"--", "sh", "-c", "echo $RAFTLEASE_NAME; exec sleep 1000"}
+			first, second := run(program...).readLine(), run(program...)
+			if got := second.readLine(); first != "job/slot/1" || got != "job/slot/2" {
+				t.Errorf("the first two runs hold %q and %q, want permits 1 and 2", first, got)
 			}
-			run("--no-wait", "--", "true").ends(exitHeld, "job/slot/")
+			run("--no-wait", "--", "true").wantExit(exitHeld, "job/slot/")
 			third := run("--", "sh", "-c", "echo $RAFTLEASE_NAME")
 			second.signal(syscall.SIGTERM)
-			if got := third.line(); got != "job/slot/2" {
-				t.Errorf("the third ran under %q", got)
+			if got := third.readLine(); got != "job/slot/2" {
+				t.Errorf("the third run held %q, want job/slot/2", got)
 			}
-			third.ends(exitDone)
+			third.wantExit(exitOK)
 		})
 	}
 }

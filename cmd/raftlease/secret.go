@@ -41,14 +41,14 @@ secret first, because credentials are derived from the first one.`,
 
   (raftlease secret; cat secret) >both`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.does(func(_ context.Context, cmd *cobra.Command, args []string) error {
-			who := secure.Peer{Role: secure.Client, Name: optional(args)}
+		RunE: c.withSignals(func(_ context.Context, cmd *cobra.Command, args []string) error {
+			peer := secure.Peer{Role: secure.Client, Name: optionalArg(args)}
 			if len(args) > 0 && (operator || !client && !curl) {
 				return usageError{fmt.Errorf("only client credentials can have a name; use: raftlease secret --client %s", args[0])}
 			}
-			if len(args) > 0 && !secure.IsName(who.Name) {
+			if len(args) > 0 && !secure.IsName(peer.Name) {
 				var f lease.Faults
-				f.Add("name", who.Name, secure.WantName)
+				f.Add("name", peer.Name, secure.WantName)
 				return f.Err()
 			}
 			if !client && !operator && !curl {
@@ -57,28 +57,29 @@ secret first, because credentials are derived from the first one.`,
 			if client && operator {
 				return usageError{errors.New("--client and --operator cannot be used together")}
 			}
-			text, err := c.secret()
+			text, err := c.loadSecret()
 			if err != nil {
 				return err
 			}
-			nodes, old, _ := strings.Cut(strings.Join(strings.Fields(text), " "), " ") // the new one of two
+			// During a rotation, the first secret is the new one.
+			nodeSecret, old, _ := strings.Cut(strings.Join(strings.Fields(text), " "), " ")
 			if old != "" {
 				fmt.Fprintln(c.err, "raftlease: found more than one secret; deriving credentials from the first, which must be the new one")
 			}
-			if nodes == "" {
+			if nodeSecret == "" {
 				return usageError{errors.New("deriving credentials requires the node secret: use --secret-file or set " + secretVariable)}
 			}
 			if operator {
-				who.Role = secure.Operator
+				peer.Role = secure.Operator
 			}
 			if curl {
-				return c.showPEM(who, nodes)
+				return c.showPEM(peer, nodeSecret)
 			}
-			made, err := secure.For(who, nodes)
+			derived, err := secure.For(peer, nodeSecret)
 			if err != nil {
 				return usageError{err}
 			}
-			return c.showSecret(made)
+			return c.showSecret(derived)
 		}),
 	}
 	flags := cmd.Flags()
@@ -92,9 +93,9 @@ func (c *cli) showSecret(text string) error {
 	return c.show(map[string]string{"secret": text}, func(w io.Writer) { fmt.Fprintln(w, text) })
 }
 
-// showPEM prints a file whose first lines say how to use it; programs skip them.
-func (c *cli) showPEM(p secure.Peer, nodes string) error {
-	name, pem, err := secure.PEM(p, nodes)
+// showPEM prints a PEM file that begins with usage instructions, which PEM parsers skip.
+func (c *cli) showPEM(p secure.Peer, nodeSecret string) error {
+	name, pem, err := secure.PEM(p, nodeSecret)
 	if err != nil {
 		return usageError{err}
 	}

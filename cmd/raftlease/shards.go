@@ -22,24 +22,25 @@ import (
 const (
 	maxShards = 10000
 
-	// Between two runs of a program; it doubles unless the program ran for long.
-	firstPause, longestPause = time.Second, 16 * time.Second
-	ranForLong               = time.Minute
+	// The delay before a shard's program is restarted doubles each time. A run longer than stableRunTime resets
+	// it.
+	initialRestartDelay, maxRestartDelay = time.Second, 16 * time.Second
+	stableRunTime                        = time.Minute
 )
 
-// shardMark stands for the shard in the arguments of a program.
-const shardMark = "{shard}"
+// shardPlaceholder is replaced with the shard's number in the program's arguments.
+const shardPlaceholder = "{shard}"
 
-// ofOneProgram are the flags of run that --shards has no use for.
-var ofOneProgram = []string{"owner", "wait", "no-wait", "slots", "once", "until-success", "at-least", "max", "on-lost", "conflict-exit-code"}
+// notWithShards lists the flags of run that cannot be combined with --shards.
+var notWithShards = []string{"owner", "wait", "no-wait", "slots", "once", "until-success", "at-least", "max", "on-lost", "conflict-exit-code"}
 
-// checkShards finds what is wrong with a command line that has --shards or --count.
+// checkShards validates a command line that has --shards or --count.
 func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 	if cmd.ArgsLenAtDash() != 0 || len(args) == 0 || o.job.Name == "" {
 		return usageError{errors.New("expected --shards NAME --count N, then --, then the program: raftlease run --shards NAME --count N -- CMD [ARG…]")}
 	}
-	for _, flag := range ofOneProgram {
-		if err := oneOf(cmd, "shards", flag); err != nil {
+	for _, flag := range notWithShards {
+		if err := checkExclusiveFlags(cmd, "shards", flag); err != nil {
 			return err
 		}
 	}
@@ -50,36 +51,35 @@ func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 	return f.Err()
 }
 
-// runShards runs argv once for each shard that this replica has, each under the lease of
-// its shard, until a signal ends that.
-func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, to store, o runOptions, keeper *supervise.Keeper, argv []string) error {
+// runShards runs argv for each shard of this replica, under that shard's lease, until a stop signal arrives.
+func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map // *program by shard
 	go c.handleServiceSignals(keeper, interrupt, &running)
-	if err := c.reach(ctx, to, o); err != nil {
+	if err := c.checkReachable(ctx, backend, o); err != nil {
 		return err
 	}
-	o.job.Events = nil // each shard has a line of its own when it comes and goes
+	o.job.Events = nil // each shard prints its own line when it starts and stops
 	o.job.Logger = slog.New(slog.NewTextHandler(c.err, nil))
 	shards := lease.Shards{Names: lease.Numbered(o.shards)}
-	return lease.Spread(ctx, to, o.job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
-		say := func(format string, args ...any) {
+	return lease.Spread(ctx, backend, o.job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
+		logf := func(format string, args ...any) {
 			fmt.Fprintf(c.err, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
 		}
-		say("started with token %d", g.Token)
-		err := again(ctx, func() error {
+		logf("started with token %d", g.Token)
+		err := runWithRestarts(ctx, func() error {
 			p := &program{
-				argv: ofShard(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, guarded: true,
+				argv: shardArgv(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, guarded: true,
 				streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper,
 			}
 			running.Store(shard, p)
 			err := p.run(ctx, g)
 			if ctx.Err() == nil {
-				say("%v", cmp.Or(err, error(exitStatus{0})))
+				logf("%v", cmp.Or(err, error(exitStatus{0})))
 			}
 			return err
 		})
 		if ctx.Err() != nil {
-			say("stopped: %s", sayOnce(context.Cause(ctx).Error()))
+			logf("stopped: %s", dropRepeats(context.Cause(ctx).Error()))
 		}
 		return err
 	})
@@ -97,23 +97,23 @@ func (c *cli) handleServiceSignals(keeper *supervise.Keeper, interrupt context.C
 			interrupt(interruptedBy(s))
 		case supervise.IsReload(s):
 			for _, p := range running.Range {
-				p.(*program).pass(s)
+				p.(*program).forwardSignal(s)
 			}
 		}
 	}
-	os.Exit(exitFailed) // the command is gone, and the guards kill what is theirs when this process is
+	os.Exit(exitFailed) // the front process has exited; each guard kills its program when this process exits
 }
 
-// again runs a program until ctx ends. One that ends by itself is begun again after a
-// pause. When it keeps doing so another replica is to have the shard.
-func again(ctx context.Context, run func() error) error {
-	for pause := firstPause; ; pause *= 2 {
+// runWithRestarts calls run until ctx ends, with a growing delay between calls. It gives up when the delay
+// exceeds maxRestartDelay, so that another replica gets the shard.
+func runWithRestarts(ctx context.Context, run func() error) error {
+	for pause := initialRestartDelay; ; pause *= 2 {
 		began := time.Now()
 		err := run()
-		if time.Since(began) > ranForLong {
-			pause = firstPause
+		if time.Since(began) > stableRunTime {
+			pause = initialRestartDelay
 		}
-		if ctx.Err() != nil || pause > longestPause {
+		if ctx.Err() != nil || pause > maxRestartDelay {
 			return err
 		}
 		select {
@@ -124,11 +124,11 @@ func again(ctx context.Context, run func() error) error {
 	}
 }
 
-// ofShard returns the command line for a shard.
-func ofShard(argv []string, shard string) []string {
-	of := argv[:1:1]
+// shardArgv returns argv with the shard's number in place of each placeholder.
+func shardArgv(argv []string, shard string) []string {
+	expanded := argv[:1:1]
 	for _, arg := range argv[1:] {
-		of = append(of, strings.ReplaceAll(arg, shardMark, shard))
+		expanded = append(expanded, strings.ReplaceAll(arg, shardPlaceholder, shard))
 	}
-	return of
+	return expanded
 }

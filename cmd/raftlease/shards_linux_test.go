@@ -16,13 +16,13 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// threeNodes starts a cluster of three processes and returns its addresses.
-func threeNodes(t *testing.T) string {
+// startThreeNodes starts a cluster of three processes and returns its addresses.
+func startThreeNodes(t *testing.T) string {
 	t.Helper()
 	addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
 	all := strings.Join(addrs, ",")
 	for i, addr := range addrs {
-		node := start(t, "node", "--id", fmt.Sprint("n", i), "--dir", t.TempDir(), "--listen", addr, "--cluster", "founders:"+all)
+		node := newProcess(t, "node", "--id", fmt.Sprint("n", i), "--dir", t.TempDir(), "--listen", addr, "--cluster", "founders:"+all)
 		if err := node.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -31,53 +31,52 @@ func threeNodes(t *testing.T) string {
 			_ = node.Wait()
 		})
 	}
-	command(t, nil, "--addr", all, "--timeout", "1m", "ls").want(t, exitDone)
+	runCLI(t, nil, "--addr", all, "--timeout", "1m", "ls").want(t, exitOK)
 	return all
 }
 
-// locked is the program of a shard. It locks a file, as does all that it has started,
-// also what leaves its group; none of them stops on TERM.
-const locked = `cd "$1"; exec 9>"$RAFTLEASE_SHARD"
+// lockingScript is the program of a shard. It locks a file, and all its descendants share the lock, including
+// one that leaves the process group. None of them exits on SIGTERM.
+const lockingScript = `cd "$1"; exec 9>"$RAFTLEASE_SHARD"
 flock -n 9 || { echo "$2" >>overlaps; exit 1; }
 echo "$RAFTLEASE_OWNER" >"owner-$2"
 trap '' TERM
 setsid sh -c '(exec sleep 1000) &' >/dev/null 2>&1
 exec sleep 1000`
 
-// workers returns how many shards each owner works on, in order.
-func workers(t testing.TB, dir string, shards int) (counts []int) {
+// shardCounts returns how many shards each replica is working on, in ascending order.
+func shardCounts(t testing.TB, dir string, shards int) (counts []int) {
 	t.Helper()
 	locks, err := os.ReadFile("/proc/locks")
 	if err != nil {
 		t.Fatal(err)
 	}
-	of := map[string]int{}
+	byReplica := map[string]int{}
 	for i := range shards {
 		file, err := os.Stat(filepath.Join(dir, fmt.Sprint(i)))
 		if err != nil || !strings.Contains(string(locks), fmt.Sprintf(":%d ", file.Sys().(*syscall.Stat_t).Ino)) {
 			continue
 		}
-		owner, _ := os.ReadFile(filepath.Join(dir, fmt.Sprint("owner-", i))) // it may be on its way
-		of[filepath.Dir(string(owner))]++                                    // each lease has an end of its own
+		owner, _ := os.ReadFile(filepath.Join(dir, fmt.Sprint("owner-", i))) // the file may not be written yet
+		byReplica[filepath.Dir(string(owner))]++                             // without the random suffix of each lease
 	}
-	return slices.Sorted(maps.Values(of))
+	return slices.Sorted(maps.Values(byReplica))
 }
 
-// G1, G4: shards are spread over the replicas that are there, and nothing of a shard's
-// program is left when the next one begins: not when a replica joins, is killed, is
-// stopped, loses a guard or is told to end.
-func TestRun_Shards(t *testing.T) {
+// G1, G4: the shards are spread over the live replicas, and all of a shard's program has exited before the next
+// one starts. This holds when a replica joins, is killed, is frozen, loses a guard or gets SIGTERM.
+func TestRunShards_RebalancesWithoutOverlap(t *testing.T) {
 	t.Parallel()
 	const shards = 6
-	addr, dir := threeNodes(t), t.TempDir()
-	replica := func() *ran {
-		return background(t, "run", "--shards", "orders", "--count", fmt.Sprint(shards), "--addr", addr, "--ttl", "4s", "--grace", "500ms",
-			"--", "bash", "-c", locked, "program", dir, "{shard}")
+	addr, dir := startThreeNodes(t), t.TempDir()
+	replica := func() *cliProcess {
+		return startCLI(t, "run", "--shards", "orders", "--count", fmt.Sprint(shards), "--addr", addr, "--ttl", "4s", "--grace", "500ms",
+			"--", "bash", "-c", lockingScript, "program", dir, "{shard}")
 	}
-	become := func(want ...int) {
+	waitForCounts := func(want ...int) {
 		t.Helper()
-		for end := time.Now().Add(patience); ; <-time.After(20 * time.Millisecond) {
-			got := workers(t, dir, shards)
+		for end := time.Now().Add(hangTimeout); ; <-time.After(20 * time.Millisecond) {
+			got := shardCounts(t, dir, shards)
 			if slices.Equal(got, want) {
 				return
 			}
@@ -87,47 +86,46 @@ func TestRun_Shards(t *testing.T) {
 		}
 	}
 	a, b, c := replica(), replica(), replica()
-	become(2, 2, 2)
+	waitForCounts(2, 2, 2)
 	c.signal(syscall.SIGKILL)
-	c.ends(-int(syscall.SIGKILL))
-	become(3, 3)
-	if err := syscall.Kill(keeperOf(t, b.cmd.Process.Pid), syscall.SIGSTOP); err != nil {
+	c.wantExit(-int(syscall.SIGKILL))
+	waitForCounts(3, 3)
+	if err := syscall.Kill(childOf(t, b.cmd.Process.Pid), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	b.ends(exitLost, "killed")
-	become(6)
+	b.wantExit(exitLost, "killed")
+	waitForCounts(6)
 	d, e := replica(), replica()
-	become(2, 2, 2)
-	if err := syscall.Kill(keeperOf(t, keeperOf(t, d.cmd.Process.Pid)), syscall.SIGKILL); err != nil {
+	waitForCounts(2, 2, 2)
+	if err := syscall.Kill(childOf(t, childOf(t, d.cmd.Process.Pid)), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	d.ends(exitLost, "killed")
-	become(3, 3)
+	d.wantExit(exitLost, "killed")
+	waitForCounts(3, 3)
 	a.signal(syscall.SIGTERM)
-	a.ends(exitDone)
-	become(6)
+	a.wantExit(exitOK)
+	waitForCounts(6)
 	e.signal(syscall.SIGTERM)
-	e.ends(exitDone, "started with token", "interrupted")
-	if got := workers(t, dir, shards); got != nil {
-		t.Errorf("%v shards are worked on by nobody", got)
+	e.wantExit(exitOK, "started with token", "interrupted")
+	if got := shardCounts(t, dir, shards); got != nil {
+		t.Errorf("shard programs are still running after all replicas exited: %v", got)
 	}
 	if both, err := os.ReadFile(filepath.Join(dir, "overlaps")); err == nil {
-		t.Errorf("programs began beside others of the same shards: %q", both)
+		t.Errorf("two programs ran at once for the shards: %q", both)
 	}
 }
 
-// A program that ends by itself begins again where it was. One that cannot stay goes to
-// another replica.
-func TestRun_ShardsBeginAgain(t *testing.T) {
-	r := background(t, "run", "--shards", "x", "--count", "1", "--addr", oneNode(t), "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
-	r.says("shard=0")
-	r.says("shard=0")
+// A program that exits is restarted on the same replica. If it keeps exiting, the replica gives up the shard.
+func TestRunShards_RestartsExitedProgram(t *testing.T) {
+	r := startCLI(t, "run", "--shards", "x", "--count", "1", "--addr", openSingleNode(t), "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
+	r.wantLine("shard=0")
+	r.wantLine("shard=0")
 	r.signal(syscall.SIGTERM)
-	r.ends(exitDone, "shard 0: the program exited with code 3")
+	r.wantExit(exitOK, "shard 0: the program exited with code 3")
 
 	synctest.Test(t, func(t *testing.T) {
 		began, runs := time.Now(), 0
-		_ = again(t.Context(), func() error {
+		_ = runWithRestarts(t.Context(), func() error {
 			if runs++; runs == 4 {
 				time.Sleep(time.Hour)
 			}
@@ -139,7 +137,7 @@ func TestRun_ShardsBeginAgain(t *testing.T) {
 	})
 }
 
-func TestRun_ShardsRefuses(t *testing.T) {
+func TestRunShards_RejectsInvalidFlags(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--shards NAME --count N":      {"--count", "3"},
 		"--count is 0":                 {"--shards", "x"},
@@ -147,6 +145,6 @@ func TestRun_ShardsRefuses(t *testing.T) {
 		"--shards and --once":          {"--shards", "x", "--count", "3", "--once", "1h"},
 		"then --, then the program: r": {"--shards", "x", "--count", "3", "name"},
 	} {
-		command(t, nil, append(append([]string{"run"}, args...), "--", "true")...).want(t, exitUsage, want)
+		runCLI(t, nil, append(append([]string{"run"}, args...), "--", "true")...).want(t, exitUsage, want)
 	}
 }

@@ -6,46 +6,46 @@ import (
 	"time"
 )
 
-// slot is the value of --once: a time of a schedule, or the length of its periods.
-type slot struct {
+// slotFlag is the value of --once: either a scheduled time or a period.
+type slotFlag struct {
 	text   string
 	time   time.Time
 	period time.Duration
 }
 
-// slotForms are the forms of a time, the zone of which is UTC if it has none.
-var slotForms = []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02T15", "2006-01-02"}
+// slotLayouts are the accepted layouts of a scheduled time. A time without a zone is in UTC.
+var slotLayouts = []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02T15", "2006-01-02"}
 
 // String implements pflag.Value.
-func (s *slot) String() string { return s.text }
+func (s *slotFlag) String() string { return s.text }
 
 // Type implements pflag.Value.
-func (s *slot) Type() string { return "slot" }
+func (s *slotFlag) Type() string { return "slot" }
 
 // Set implements pflag.Value.
-func (s *slot) Set(text string) error {
+func (s *slotFlag) Set(text string) error {
 	if d, err := time.ParseDuration(text); err == nil {
 		if d < time.Second {
 			return errors.New("want a period of 1s or more")
 		}
-		*s = slot{text: text, period: d}
+		*s = slotFlag{text: text, period: d}
 		return nil
 	}
-	for _, form := range slotForms {
+	for _, form := range slotLayouts {
 		if t, err := time.Parse(form, text); err == nil {
-			*s = slot{text: text, time: t}
+			*s = slotFlag{text: text, time: t}
 			return nil
 		}
 	}
 	return fmt.Errorf("want a scheduled time, such as %s or %s, or a period, such as 24h", "2026-12-24", "2026-12-24T18:00Z")
 }
 
-func (s *slot) given() bool { return s.text != "" }
+func (s *slotFlag) given() bool { return s.text != "" }
 
-// at is the slot that now is in. The periods are those of the clock on the wall, as cron's
-// are, or a job at midnight would miss a day when the clocks are changed. Periods of an hour
-// or less are not: the hour that comes twice has its own.
-func (s *slot) at(now time.Time) time.Time {
+// at returns the slot that contains now. Periods follow the local wall clock, as cron does. Otherwise a job at
+// midnight would miss a day when daylight saving time changes. Periods of an hour or less follow UTC, so that
+// the repeated hour gets its own slots.
+func (s *slotFlag) at(now time.Time) time.Time {
 	if s.period == 0 {
 		return s.time
 	}
@@ -58,7 +58,7 @@ func (s *slot) at(now time.Time) time.Time {
 // after returns the slot that a start should run when it has waited for the lease: that of the latest
 // start that a scheduler with this period has made meanwhile. The current slot would be wrong, because
 // a start at 23:59 that waits for two minutes would use up the next day's.
-func (s *slot) after(own time.Time, waited time.Duration) time.Time {
+func (s *slotFlag) after(own time.Time, waited time.Duration) time.Time {
 	if s.period == 0 {
 		return own
 	}

@@ -6,16 +6,16 @@ import (
 	_ "time/tzdata" // the machine may have no time zones
 )
 
-// A job that cron starts at the same time of each day, half day or hour has a slot of its own each
-// time, also when the clocks are changed: none is left out as begun before.
-func TestSlot_ClocksAreChanged(t *testing.T) {
+// A job that cron starts every day, half day or hour gets a new slot each time, even when daylight saving time
+// changes. No run is skipped as a duplicate.
+func TestSlot_DaylightSavingTime(t *testing.T) {
 	for _, zone := range []string{"UTC", "Europe/London", "Europe/Berlin", "America/New_York", "Australia/Sydney"} {
 		in, err := time.LoadLocation(zone)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, period := range []time.Duration{24 * time.Hour, 12 * time.Hour, time.Hour} {
-			var s slot
+			var s slotFlag
 			if err := s.Set(period.String()); err != nil {
 				t.Fatal(err)
 			}
@@ -28,7 +28,7 @@ func TestSlot_ClocksAreChanged(t *testing.T) {
 					}
 					at := s.at(now)
 					if !at.After(last) {
-						t.Errorf("every %v: the slot at %v is %v, as before", period, now, at)
+						t.Errorf("every %v: the slot at %v is %v, want a later one than the previous run's", period, now, at)
 					}
 					last = at
 				}
@@ -41,11 +41,11 @@ func TestSlot_MovesOnByWholePeriods(t *testing.T) {
 	const day = 24 * time.Hour
 	own := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	for waited, want := range map[time.Duration]time.Duration{-2 * day: 0, 2 * time.Minute: 0, day - 1: 0, day: day, 3*day + time.Hour: 3 * day} {
-		if got := (&slot{period: day}).after(own, waited); !got.Equal(own.Add(want)) {
+		if got := (&slotFlag{period: day}).after(own, waited); !got.Equal(own.Add(want)) {
 			t.Errorf("after %v: slot %v, want %v", waited, got, own.Add(want))
 		}
 	}
-	if got := (&slot{time: own}).after(own, 3*day); !got.Equal(own) {
+	if got := (&slotFlag{time: own}).after(own, 3*day); !got.Equal(own) {
 		t.Errorf("an explicit time moved to %v", got)
 	}
 }

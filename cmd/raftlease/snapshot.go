@@ -23,7 +23,7 @@ func (c *cli) snapshotCommand() *cobra.Command {
 		Example: `  raftlease snapshot save orders.backup
   raftlease snapshot inspect orders.backup`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.onlyCommands,
+		RunE: c.runGroup,
 	}
 	cmd.AddCommand(c.saveCommand(), c.inspectCommand(), c.restoreCommand())
 	return cmd
@@ -36,7 +36,7 @@ func (c *cli) openBackup(path string) (io.ReadCloser, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, plainError{err}
+		return nil, localError{err}
 	}
 	return f, nil
 }
@@ -49,7 +49,7 @@ func (c *cli) inspectCommand() *cobra.Command {
 be - for standard input.`,
 		Example: `  raftlease snapshot inspect orders.backup`,
 		Args:    cobra.ExactArgs(1),
-		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
+		RunE: c.withSignals(func(_ context.Context, _ *cobra.Command, args []string) error {
 			f, err := c.openBackup(args[0])
 			if err != nil {
 				return err
@@ -57,7 +57,7 @@ be - for standard input.`,
 			defer f.Close()
 			info, err := raftlease.InspectSnapshot(f)
 			if err != nil {
-				return plainError{fmt.Errorf("file %s: %w", args[0], err)}
+				return localError{fmt.Errorf("file %s: %w", args[0], err)}
 			}
 			return c.showSnapshot(info)
 		}),
@@ -83,7 +83,7 @@ have been down for long enough, "raftlease cluster recover DIR" can shorten the 
 afterwards.`,
 		Example: `  raftlease snapshot restore orders.backup --dir /var/lib/orders --wait 1m`,
 		Args:    cobra.ExactArgs(1),
-		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
+		RunE: c.withSignals(func(_ context.Context, _ *cobra.Command, args []string) error {
 			if dir == "" {
 				return usageError{errors.New("--dir is required: pass the data directory to create for the first node of the new cluster")}
 			}
@@ -94,26 +94,26 @@ afterwards.`,
 			defer f.Close()
 			info, err := raftlease.RestoreSnapshot(dir, f, wait)
 			if err != nil {
-				return offline(err)
+				return offlineError(err)
 			}
-			return c.showBegun(info, dir)
+			return c.showNewCluster(info, dir)
 		}),
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "data directory to create; must be missing or empty")
-	waitFlag(cmd.Flags(), &wait)
+	addWaitFlag(cmd.Flags(), &wait)
 	return cmd
 }
 
-func waitFlag(flags *pflag.FlagSet, wait *time.Duration) {
+func addWaitFlag(flags *pflag.FlagSet, wait *time.Duration) {
 	flags.DurationVar(wait, "wait", 0, "longest TTL in use; the new cluster grants nothing for this long")
 }
 
-// offline is an error of a command that asks no cluster.
-func offline(err error) error {
+// offlineError classifies an error of a command that works on files and contacts no cluster.
+func offlineError(err error) error {
 	if errors.Is(err, lease.ErrInvalid) {
 		return err
 	}
-	return plainError{err}
+	return localError{err}
 }
 
 func (c *cli) recoverCommand() *cobra.Command {
@@ -131,43 +131,43 @@ Do not use it if a majority can still be started, because that loses nothing.
 "raftlease snapshot restore --help" explains --wait.`,
 		Example: `  raftlease cluster recover /var/lib/orders --wait 1m`,
 		Args:    cobra.ExactArgs(1),
-		RunE: c.does(func(_ context.Context, _ *cobra.Command, args []string) error {
+		RunE: c.withSignals(func(_ context.Context, _ *cobra.Command, args []string) error {
 			info, err := raftlease.InspectDirectory(args[0])
 			if err != nil {
-				return offline(err)
+				return offlineError(err)
 			}
 			if !yes {
-				c.tellLoss(info)
+				c.explainRecovery(info)
 				fmt.Fprint(c.err, "\nContinue? [y/N] ")
 				answer := ""
 				if _, err := fmt.Fscanln(c.in, &answer); err != nil || !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
-					return plainError{errors.New("recovery canceled, nothing was changed; to confirm, answer y or pass --yes")}
+					return localError{errors.New("recovery canceled, nothing was changed; to confirm, answer y or pass --yes")}
 				}
 			}
 			if info, err = raftlease.Recover(args[0], wait); err != nil {
-				return offline(err)
+				return offlineError(err)
 			}
-			return c.showBegun(info, args[0])
+			return c.showNewCluster(info, args[0])
 		}),
 	}
-	waitFlag(cmd.Flags(), &wait)
+	addWaitFlag(cmd.Flags(), &wait)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
 
-// tellLoss explains what a recovery from this one data directory keeps and loses.
-func (c *cli) tellLoss(i raftlease.SnapshotInfo) {
-	fmt.Fprintf(c.err, "This directory belongs to node %s and has the cluster's state up to log index %d.\n", line(i.Node), i.Index)
+// explainRecovery explains what a recovery from this one data directory keeps and loses.
+func (c *cli) explainRecovery(i raftlease.SnapshotInfo) {
+	fmt.Fprintf(c.err, "This directory belongs to node %s and has the cluster's state up to log index %d.\n", escapeLine(i.Node), i.Index)
 	fmt.Fprintf(c.err, "Kept: the data stored under %s. Fencing tokens continue to increase.\n", plural(i.WithData, "name"))
 	fmt.Fprintf(c.err, "Lost: all leases (%d known to this node). Their holders may keep working until their TTLs expire.\n", i.Leases)
 	for _, m := range i.Others {
-		fmt.Fprintf(c.err, "Lost: any writes that %s at %s acknowledged but this node did not receive.\n", line(m.ID), line(m.Address))
+		fmt.Fprintf(c.err, "Lost: any writes that %s at %s acknowledged but this node did not receive.\n", escapeLine(m.ID), escapeLine(m.Address))
 	}
 	fmt.Fprintln(c.err, "Warning: never start the other nodes with their old data directories while they cannot reach this node.")
 	fmt.Fprintln(c.err, "A majority of them would resume the old cluster, and two clusters would grant the same leases.")
 }
 
-// snapshotView is what is shown of a backup, with durations in milliseconds.
+// snapshotView is the JSON summary of a backup, with durations in milliseconds.
 type snapshotView struct {
 	Saved     time.Time `json:"saved,omitzero"`
 	Node      string    `json:"node"`
@@ -187,14 +187,14 @@ func viewSnapshot(i raftlease.SnapshotInfo) snapshotView {
 
 func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 	return c.show(viewSnapshot(i), func(w io.Writer) {
-		row(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+line(i.Node))
-		row(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
-		row(w, "data", fmt.Sprintf("%s under %s", size(i.Data), plural(i.WithData, "name")))
-		row(w, "leases", fmt.Sprintf("%d, longest TTL %v (leases are not restored)", i.Leases, i.Longest))
+		writeRow(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+escapeLine(i.Node))
+		writeRow(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
+		writeRow(w, "data", fmt.Sprintf("%s under %s", formatBytes(i.Data), plural(i.WithData, "name")))
+		writeRow(w, "leases", fmt.Sprintf("%d, longest TTL %v (leases are not restored)", i.Leases, i.Longest))
 	})
 }
 
-func (c *cli) showBegun(i raftlease.SnapshotInfo, dir string) error {
+func (c *cli) showNewCluster(i raftlease.SnapshotInfo, dir string) error {
 	return c.show(viewSnapshot(i), func(w io.Writer) {
 		fmt.Fprintf(w, "Data directory %q is ready for a new cluster. It contains the data stored under %s.\n", dir, plural(i.WithData, "name"))
 		fmt.Fprintln(w, "Start one node with this data directory, and the other nodes with empty ones.")

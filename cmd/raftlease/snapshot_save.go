@@ -31,7 +31,7 @@ any of it is written. With standard output, the summary goes to standard error.`
 		Example: `  raftlease snapshot save "orders-$(date +%F).backup"
   raftlease snapshot save - | gzip >orders.backup.gz`,
 		Args: cobra.ExactArgs(1),
-		RunE: c.does(func(ctx context.Context, _ *cobra.Command, args []string) error {
+		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, args []string) error {
 			info, err := c.save(ctx, args[0])
 			if err != nil {
 				return err
@@ -62,7 +62,7 @@ func (c *cli) save(ctx context.Context, path string) (info raftlease.SnapshotInf
 		return saveStream(ctx, download, func(backup []byte) error { return os.WriteFile(path, backup, 0o600) })
 	}
 	if path, err = followLinks(path); err != nil {
-		return info, plainError{err}
+		return info, localError{err}
 	}
 	return saveFile(path, download)
 }
@@ -82,7 +82,7 @@ func followLinks(path string) (string, error) {
 	const maxLinks = 40 // as in Linux
 	for range maxLinks {
 		target, err := os.Readlink(path)
-		if err != nil { // it is no link
+		if err != nil { // path is not a link
 			return path, nil
 		}
 		if !filepath.IsAbs(target) {
@@ -96,17 +96,17 @@ func followLinks(path string) (string, error) {
 
 // download writes a backup to w. It gives up when no data arrives for --timeout.
 func (c *cli) download(ctx context.Context, w io.Writer) error {
-	to, err := c.connect()
+	backend, err := c.connect()
 	if err != nil {
 		return err
 	}
-	defer to.Close()
+	defer backend.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("timed out: no data received for %v", c.timeout)) })
-	defer late.Stop()
-	return to.SaveSnapshot(ctx, writerFunc(func(p []byte) (int, error) {
-		late.Reset(c.timeout)
+	idleTimer := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("timed out: no data received for %v", c.timeout)) })
+	defer idleTimer.Stop()
+	return backend.SaveSnapshot(ctx, writerFunc(func(p []byte) (int, error) {
+		idleTimer.Reset(c.timeout)
 		return w.Write(p)
 	}))
 }
@@ -123,7 +123,7 @@ func saveStream(ctx context.Context, download func(io.Writer) error, deliver fun
 		return info, err
 	}
 	if info, err = raftlease.InspectSnapshot(bytes.NewReader(backup.Bytes())); err != nil {
-		return info, plainError{err}
+		return info, localError{err}
 	}
 	// Opening or writing a pipe cannot be interrupted. After a signal, the goroutine ends with the process.
 	delivered := make(chan error, 1)
@@ -134,7 +134,7 @@ func saveStream(ctx context.Context, download func(io.Writer) error, deliver fun
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		return info, plainError{fmt.Errorf("write the backup: %w", err)}
+		return info, localError{fmt.Errorf("write the backup: %w", err)}
 	}
 	return info, nil
 }
@@ -144,7 +144,7 @@ func saveFile(path string, download func(io.Writer) error) (info raftlease.Snaps
 	dir, name := filepath.Split(path)
 	f, err := os.CreateTemp(dir+".", name+".new-*")
 	if err != nil {
-		return info, plainError{fmt.Errorf("create a temporary file next to %s: %w", path, err)}
+		return info, localError{fmt.Errorf("create a temporary file next to %s: %w", path, err)}
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
@@ -152,16 +152,16 @@ func saveFile(path string, download func(io.Writer) error) (info raftlease.Snaps
 		return info, err
 	}
 	if err := f.Sync(); err != nil {
-		return info, plainError{err}
+		return info, localError{err}
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return info, plainError{err}
+		return info, localError{err}
 	}
 	if info, err = raftlease.InspectSnapshot(f); err == nil {
 		err = errors.Join(f.Close(), os.Rename(f.Name(), path))
 	}
 	if err != nil {
-		return info, plainError{err}
+		return info, localError{err}
 	}
 	_ = fsync.Dir(dir + ".") // the backup is complete, even in a directory that cannot be read or flushed
 	return info, nil

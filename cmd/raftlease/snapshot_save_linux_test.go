@@ -11,8 +11,8 @@ import (
 )
 
 func TestSnapshotSave_Destinations(t *testing.T) {
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t), "RAFTLEASE_OUTPUT": "json"}
-	acquire(t, env, "job", "a")
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t), "RAFTLEASE_OUTPUT": "json"}
+	mustAcquire(t, env, "job", "a")
 	t.Chdir(t.TempDir())
 	must := func(t *testing.T, err error) {
 		t.Helper()
@@ -35,11 +35,11 @@ func TestSnapshotSave_Destinations(t *testing.T) {
 	lookup := func(name string) (string, bool) { return env[name], env[name] != "" }
 
 	t.Run("standard output, and back from standard input", func(t *testing.T) {
-		backup := command(t, env, "snapshot", "save", "-").want(t, exitDone, `"leases": 1`).out
+		backup := runCLI(t, env, "snapshot", "save", "-").want(t, exitOK, `"leases": 1`).out
 		wantBackup(t, backup)
 		var out strings.Builder
 		s := streams{in: strings.NewReader(backup), out: &out, err: &out}
-		if code := run(t.Context(), []string{"snapshot", "restore", "-", "--dir", "restored", "--wait", "1h"}, s, lookup); code != exitDone {
+		if code := run(t.Context(), []string{"snapshot", "restore", "-", "--dir", "restored", "--wait", "1h"}, s, lookup); code != exitOK {
 			t.Errorf("restore: exit code %d: %s", code, &out)
 		}
 	})
@@ -58,7 +58,7 @@ func TestSnapshotSave_Destinations(t *testing.T) {
 			content, _ := os.ReadFile("pipe")
 			read <- content
 		}()
-		if command(t, env, "snapshot", "save", "pipe").want(t, exitDone); !t.Failed() {
+		if runCLI(t, env, "snapshot", "save", "pipe").want(t, exitOK); !t.Failed() {
 			wantBackup(t, string(<-read))
 		}
 	})
@@ -66,12 +66,12 @@ func TestSnapshotSave_Destinations(t *testing.T) {
 		must(t, os.Mkdir("links", 0o700))
 		must(t, os.Symlink("../target", "links/latest"))
 		for range 2 {
-			command(t, env, "snapshot", "save", "links/latest").want(t, exitDone)
+			runCLI(t, env, "snapshot", "save", "links/latest").want(t, exitOK)
 			wantBackupIn(t, "target")
 			must(t, os.Truncate("target", 0))
 		}
 	})
 	t.Run("a directory", func(t *testing.T) {
-		command(t, env, "snapshot", "save", ".").want(t, exitUsage, "is a directory")
+		runCLI(t, env, "snapshot", "save", ".").want(t, exitUsage, "is a directory")
 	})
 }

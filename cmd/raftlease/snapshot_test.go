@@ -10,7 +10,8 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// A backup while a node serves, and a new cluster with it and with what the node has left.
+// A backup is saved from a running node. New clusters are then created from it and from the node's data
+// directory.
 func TestCommand_Snapshot(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -19,7 +20,7 @@ func TestCommand_Snapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	g, err := node.Acquire(ctx, "job", "x", defaultTimeout)
 	if err == nil {
@@ -29,8 +30,8 @@ func TestCommand_Snapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	env := map[string]string{"RAFTLEASE_ADDR": node.Addr(), "RAFTLEASE_OUTPUT": "json"}
-	command(t, env, "snapshot", "save", at("file")).want(t, exitDone)
-	got := command(t, env, "snapshot", "inspect", at("file")).want(t, exitDone).json(t)
+	runCLI(t, env, "snapshot", "save", at("file")).want(t, exitOK)
+	got := runCLI(t, env, "snapshot", "inspect", at("file")).want(t, exitOK).json(t)
 	if got["withData"] != 1.0 || got["leases"] != 1.0 || got["longest"] != 10000.0 || got["node"] != "a" {
 		t.Errorf("inspected %v", got)
 	}
@@ -41,25 +42,25 @@ func TestCommand_Snapshot(t *testing.T) {
 	if err := os.WriteFile(at("cut"), whole[:len(whole)-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	command(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "truncated")
-	command(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "truncated")
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "longest known is 10s")
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "in use by another process")
+	runCLI(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "truncated")
+	runCLI(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "truncated")
+	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "longest known is 10s")
+	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "in use by another process")
 	if err := node.Close(); err != nil {
 		t.Fatal(err)
 	}
 
 	env["RAFTLEASE_TIMEOUT"] = "1s"
-	command(t, env, "snapshot", "save", at("file")).want(t, exitUnavailable)
+	runCLI(t, env, "snapshot", "save", at("file")).want(t, exitUnavailable)
 	if now, err := os.ReadFile(at("file")); err != nil || string(now) != string(whole) {
-		t.Errorf("a backup that failed has changed the last one: %v", err)
+		t.Errorf("a failed backup changed the previous file: %v", err)
 	}
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data stored under 1 name", "nothing was changed")
-	command(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "longest known is 10s")
-	command(t, env, "cluster", "recover", at("a"), "--wait", "10s", "--yes").want(t, exitDone)
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "10s").want(t, exitFailed, "belongs to a node")
-	command(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "10s").want(t, exitDone)
+	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data stored under 1 name", "nothing was changed")
+	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "longest known is 10s")
+	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "10s", "--yes").want(t, exitOK)
+	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "10s").want(t, exitFailed, "belongs to a node")
+	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "10s").want(t, exitOK)
 	if left, err := filepath.Glob(at("*.new-*")); len(left) > 0 || err != nil {
-		t.Errorf("files are left: %v, %v", left, err)
+		t.Errorf("temporary files remain: %v, %v", left, err)
 	}
 }

@@ -26,13 +26,13 @@ Fencing protects against all three.`,
   raftlease acquire nightly-report --owner "$HOSTNAME/$$" --store sqlite:leases.db
   RAFTLEASE_STORE=postgres://app@db/app raftlease run nightly-report -- ./report`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.onlyCommands,
+		RunE: c.runGroup,
 	}
-	cmd.AddCommand(c.schemaCommand(), c.createCommand(), c.checkCommand())
+	cmd.AddCommand(c.sqlSchemaCommand(), c.sqlCreateCommand(), c.sqlCheckCommand())
 	return cmd
 }
 
-func (c *cli) createCommand() *cobra.Command {
+func (c *cli) sqlCreateCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "create",
 		Short: "Create the table at --store if it is missing",
@@ -41,8 +41,8 @@ every replica may run this at every start.`,
 		Example: `  raftlease sql create --store sqlite:leases.db
   raftlease sql create --store postgres://app@db/app --table jobs.leases`,
 		Args: cobra.NoArgs,
-		RunE: asks(c, c.openTable, &c.timeout, func(ctx context.Context, to table, _ []string) error {
-			if err := to.Migrate(ctx); err != nil {
+		RunE: withBackend(c, c.openTable, &c.timeout, func(ctx context.Context, backend tableStore, _ []string) error {
+			if err := backend.Migrate(ctx); err != nil {
 				return err
 			}
 			return c.show(map[string]string{"table": c.table}, func(w io.Writer) {
@@ -52,7 +52,7 @@ every replica may run this at every start.`,
 	}
 }
 
-func (c *cli) checkCommand() *cobra.Command {
+func (c *cli) sqlCheckCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check [STORE]",
 		Short: "Inspect a database and its table, and measure its latency",
@@ -65,19 +65,19 @@ It acquires the lease "raftlease diagnosis" a few times. That row stays in the t
 		Example: `  raftlease sql check postgres://app@db/app
   raftlease sql check sqlserver://app@db?database=app --table jobs.leases -o json`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.does(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: c.withSignals(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				c.store = args[0]
-				delete(c.variables, "store")
+				delete(c.flagVariables, "store")
 			}
-			return asks(c, c.openTable, &c.timeout, c.diagnose)(cmd, nil)
+			return withBackend(c, c.openTable, &c.timeout, c.diagnose)(cmd, nil)
 		}),
 	}
 }
 
-func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+func toMilliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-func (c *cli) schemaCommand() *cobra.Command {
+func (c *cli) sqlSchemaCommand() *cobra.Command {
 	var dialect string
 	var cluster bool
 	cmd := &cobra.Command{
@@ -89,8 +89,8 @@ statement is idempotent. The command connects to nothing.`,
   raftlease sql schema --dialect mysql --table jobs.leases | mariadb
   raftlease sql schema --dialect sqlite -o json`,
 		Args: cobra.NoArgs,
-		RunE: c.does(func(context.Context, *cobra.Command, []string) error {
-			d, err := dialectOf(dialect)
+		RunE: c.withSignals(func(context.Context, *cobra.Command, []string) error {
+			d, err := parseDialect(dialect)
 			if err != nil {
 				return err
 			}
@@ -110,13 +110,13 @@ statement is idempotent. The command connects to nothing.`,
 	cmd.Flags().StringVar(&dialect, "dialect", "", "SQL dialect, one of "+dialectNames()+" (required)")
 	cmd.Flags().BoolVar(&cluster, "cluster", false, "print the table for a cluster record instead (see node --cluster)")
 	if err := cmd.MarkFlagRequired("dialect"); err != nil {
-		panic(err) // the flag is there
+		panic(err) // unreachable: the flag is defined above
 	}
 	return cmd
 }
 
-// dialectOf returns the dialect of that name.
-func dialectOf(name string) (sqlstore.Dialect, error) {
+// parseDialect returns the dialect with the given name.
+func parseDialect(name string) (sqlstore.Dialect, error) {
 	for _, d := range sqlstore.Dialects() {
 		if d.String() == name {
 			return d, nil

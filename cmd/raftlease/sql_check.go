@@ -30,22 +30,22 @@ type diagnosis struct {
 	Renewal    float64  `json:"renewal,omitzero"`
 }
 
-// diagnose shows what it has found, also after an error.
-func (c *cli) diagnose(ctx context.Context, to table, _ []string) error {
-	d, err := to.Diagnose(ctx)
+// diagnose prints the findings of "sql check", even if an error cut the check short.
+func (c *cli) diagnose(ctx context.Context, backend tableStore, _ []string) error {
+	d, err := backend.Diagnose(ctx)
 	if d.Version == "" {
 		return err
 	}
 	v := diagnosis{
-		Dialect: to.Dialect().String(), Version: d.Version, Isolation: d.Isolation, ReadOnly: d.ReadOnly,
-		ClockAhead: ms(d.ClockAhead), ClockError: ms(d.ClockError), ClockStep: ms(d.ClockStep),
-		Table: c.table, Fits: d.Fits, Hides: d.Hides, Grant: ms(d.Grant), Renewal: ms(d.Renewal),
+		Dialect: backend.Dialect().String(), Version: d.Version, Isolation: d.Isolation, ReadOnly: d.ReadOnly,
+		ClockAhead: toMilliseconds(d.ClockAhead), ClockError: toMilliseconds(d.ClockError), ClockStep: toMilliseconds(d.ClockStep),
+		Table: c.table, Fits: d.Fits, Hides: d.Hides, Grant: toMilliseconds(d.Grant), Renewal: toMilliseconds(d.Renewal),
 	}
 	// Both are best effort: a user may be denied the catalog and still use the store.
-	if pooler, err := poolerOf(ctx, to.db); err == nil {
+	if pooler, err := detectPooler(ctx, backend.db); err == nil {
 		v.Pooler = pooler
 	}
-	if triggers, err := to.Triggers(ctx); d.Fits && err == nil {
+	if triggers, err := backend.Triggers(ctx); d.Fits && err == nil {
 		v.Triggers = append([]string{}, triggers...)
 	}
 	return errors.Join(err, c.show(v, v.print))
@@ -59,29 +59,29 @@ func (v diagnosis) print(w io.Writer) {
 		return no
 	}
 	version, _, _ := strings.Cut(v.Version, "\n")
-	row(w, "dialect", v.Dialect)
-	row(w, "version", strings.TrimSpace(version))
-	row(w, "isolation", v.Isolation)
-	row(w, "writes", either(v.ReadOnly, "refused: the server or the session is read-only", "accepted"))
+	writeRow(w, "dialect", v.Dialect)
+	writeRow(w, "version", strings.TrimSpace(version))
+	writeRow(w, "isolation", v.Isolation)
+	writeRow(w, "writes", either(v.ReadOnly, "refused: the server or the session is read-only", "accepted"))
 	if v.Pooler != nil {
-		row(w, "pooler", either(*v.Pooler, "yes: waiting commands poll instead of using LISTEN", "none detected"))
+		writeRow(w, "pooler", either(*v.Pooler, "yes: waiting commands poll instead of using LISTEN", "none detected"))
 	}
 	clock := either(max(v.ClockAhead, -v.ClockAhead) > v.ClockError, fmt.Sprintf("%+.1f ms relative to this machine", v.ClockAhead), "in sync with this machine")
-	row(w, "clock", fmt.Sprintf("%s (±%.1f ms)", clock, v.ClockError))
+	writeRow(w, "clock", fmt.Sprintf("%s (±%.1f ms)", clock, v.ClockError))
 	step := either(v.ClockStep == 0, "shorter than a round trip", fmt.Sprintf("%.1f ms", v.ClockStep))
-	if v.ClockStep > ms(sqlstore.MaxClockStep) {
+	if v.ClockStep > toMilliseconds(sqlstore.MaxClockStep) {
 		step += fmt.Sprintf(", which exceeds the supported maximum of %v: two holders can overlap", sqlstore.MaxClockStep)
 	}
-	row(w, "clock step", step)
-	row(w, "table", v.Table+either(v.Fits, " has the expected schema", " is missing, unreadable or has an unexpected schema"))
+	writeRow(w, "clock step", step)
+	writeRow(w, "table", v.Table+either(v.Fits, " has the expected schema", " is missing, unreadable or has an unexpected schema"))
 	if v.Hides != "" {
-		row(w, "hides", "a table of the same name in schema "+v.Hides)
+		writeRow(w, "hides", "a table of the same name in schema "+v.Hides)
 	}
 	if v.Triggers != nil {
-		row(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
+		writeRow(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
 	}
 	if v.Renewal != 0 {
-		row(w, "acquire latency", fmt.Sprintf("%.2f ms", v.Grant))
-		row(w, "renew latency", fmt.Sprintf("%.2f ms", v.Renewal))
+		writeRow(w, "acquire latency", fmt.Sprintf("%.2f ms", v.Grant))
+		writeRow(w, "renew latency", fmt.Sprintf("%.2f ms", v.Renewal))
 	}
 }

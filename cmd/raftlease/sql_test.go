@@ -7,8 +7,7 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// What is printed is what a store would run, byte for byte: it goes into
-// migrations and pipes.
+// The output is the store's own statement, byte for byte, because it goes into migrations and pipes.
 func TestCommand_SQLSchema(t *testing.T) {
 	for _, d := range sqlstore.Dialects() {
 		for _, table := range []string{"", "jobs.leases"} {
@@ -21,11 +20,11 @@ func TestCommand_SQLSchema(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				r := command(t, nil, args...).want(t, exitDone)
+				r := runCLI(t, nil, args...).want(t, exitOK)
 				if r.out != want || r.err != "" {
 					t.Errorf("stdout %q\nand stderr %q, want %q and nothing", r.out, r.err, want)
 				}
-				got := command(t, nil, append(args, "-o", "json")...).want(t, exitDone).json(t)
+				got := runCLI(t, nil, append(args, "-o", "json")...).want(t, exitOK).json(t)
 				if table == "" {
 					table = sqlstore.DefaultTable
 				}
@@ -37,15 +36,15 @@ func TestCommand_SQLSchema(t *testing.T) {
 	}
 }
 
-func TestCommand_SQLSchemaRefuses(t *testing.T) {
+func TestCommand_SQLSchemaRejectsBadInput(t *testing.T) {
 	schema := []string{"sql", "schema"}
-	command(t, nil, schema...).want(t, exitUsage, "dialect")
-	command(t, nil, append(schema, "--dialect", "oracle")...).want(t, exitUsage, `"oracle"`, "postgres, sqlserver, sqlite, mysql")
-	r := command(t, nil, append(schema, "--dialect", "postgres", "--table", `a"; DROP TABLE b`)...)
+	runCLI(t, nil, schema...).want(t, exitUsage, "dialect")
+	runCLI(t, nil, append(schema, "--dialect", "oracle")...).want(t, exitUsage, `"oracle"`, "postgres, sqlserver, sqlite, mysql")
+	r := runCLI(t, nil, append(schema, "--dialect", "postgres", "--table", `a"; DROP TABLE b`)...)
 	r.want(t, exitUsage, "table", `DROP TABLE b`, "letters, digits and underscores")
 	if strings.Contains(r.out, "CREATE") {
-		t.Errorf("a refused table has a schema: %s", r.out)
+		t.Errorf("a schema was printed for an invalid table name: %s", r.out)
 	}
-	command(t, nil, "sql").want(t, exitDone)
-	command(t, nil, "sql", "nonsense").want(t, exitUsage, "nonsense", "schema")
+	runCLI(t, nil, "sql").want(t, exitOK)
+	runCLI(t, nil, "sql", "nonsense").want(t, exitUsage, "nonsense", "schema")
 }

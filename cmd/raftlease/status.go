@@ -20,8 +20,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// statusLimit is how long one member may take to tell its status.
-const statusLimit = 3 * time.Second
+// statusTimeout is how long one member may take to report its status.
+const statusTimeout = 3 * time.Second
 
 func (c *cli) statusCommand() *cobra.Command {
 	var allLimits bool
@@ -43,8 +43,8 @@ Its field silent is how many milliseconds the member has been unreachable.`,
   raftlease cluster status -o json | jq .mayFail
   raftlease cluster status -o json | jq -r '.members[] | select(.silent) | .id'`,
 		Args: cobra.NoArgs,
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, _ []string) error {
-			s := askAll(ctx, to, c.addrs)
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, _ []string) error {
+			s := surveyMembers(ctx, backend, c.addrs)
 			if len(s.status) == 0 {
 				var all error
 				for _, addr := range c.addrs {
@@ -57,14 +57,14 @@ Its field silent is how many milliseconds the member has been unreachable.`,
 			if err != nil {
 				return err
 			}
-			if err := c.show(view, func(w io.Writer) { s.table(w, best, allLimits) }); err != nil {
+			if err := c.show(view, func(w io.Writer) { s.writeTable(w, best, allLimits) }); err != nil {
 				return err
 			}
 			if best.Leader == "" {
 				return fmt.Errorf("%w: no reachable member knows of a leader", lease.ErrUnavailable)
 			}
 			if best.Waiting != "" {
-				return errNotYet
+				return errGrantDelay
 			}
 			return nil
 		}),
@@ -73,21 +73,21 @@ Its field silent is how many milliseconds the member has been unreachable.`,
 	return cmd
 }
 
-// survey has the answers of the members, by address.
+// survey holds the members' responses to a status request, by address.
 type survey struct {
 	status map[string]client.Status
 	errs   map[string]error
 }
 
-// askAll asks these addresses, and the addresses that the answers name.
-func askAll(ctx context.Context, to *client.Client, addrs []string) survey {
+// surveyMembers requests the status from addrs, and from every member that the responses list.
+func surveyMembers(ctx context.Context, backend *client.Client, addrs []string) survey {
 	s := survey{status: map[string]client.Status{}, errs: map[string]error{}}
 	for len(addrs) > 0 {
-		s.ask(ctx, to, addrs)
+		s.query(ctx, backend, addrs)
 		addrs = nil
 		for _, st := range s.status {
 			for _, m := range st.Members {
-				_, answered := s.of(st.Cluster, m)
+				_, answered := s.statusOf(st.Cluster, m)
 				if !answered && s.errs[m.Address] == nil && !slices.Contains(addrs, m.Address) {
 					addrs = append(addrs, m.Address)
 				}
@@ -97,9 +97,9 @@ func askAll(ctx context.Context, to *client.Client, addrs []string) survey {
 	return s
 }
 
-// of returns the status of the node at the address of m, a member of that cluster. The node may have responded
-// at another address, such as the local end of a port forward.
-func (s survey) of(clusterID string, m client.Member) (client.Status, bool) {
+// statusOf returns the status of the node at the address of m, a member of the given cluster. The node may have
+// responded at another address, such as the local end of a port forward.
+func (s survey) statusOf(clusterID string, m client.Member) (client.Status, bool) {
 	for _, st := range s.status {
 		if st.ID == m.ID && st.Address == m.Address && st.Cluster == clusterID {
 			return st, true
@@ -109,14 +109,14 @@ func (s survey) of(clusterID string, m client.Member) (client.Status, bool) {
 	return st, ok
 }
 
-func (s *survey) ask(ctx context.Context, to *client.Client, addrs []string) {
-	ctx, cancel := context.WithTimeoutCause(ctx, statusLimit, fmt.Errorf("timed out after %v", statusLimit))
+func (s *survey) query(ctx context.Context, backend *client.Client, addrs []string) {
+	ctx, cancel := context.WithTimeoutCause(ctx, statusTimeout, fmt.Errorf("timed out after %v", statusTimeout))
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, addr := range addrs {
 		wg.Go(func() {
-			st, err := to.Status(ctx, addr)
+			st, err := backend.Status(ctx, addr)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -129,7 +129,8 @@ func (s *survey) ask(ctx context.Context, to *client.Client, addrs []string) {
 	wg.Wait()
 }
 
-// best is the status of the leader, or else of the member with the latest state. It has the warnings of all.
+// best returns the leader's status, or else that of the most up-to-date member, with the warnings of all
+// members.
 func (s survey) best() client.Status {
 	rank := func(st client.Status) int {
 		switch st.Leader {
@@ -164,41 +165,41 @@ func (s survey) best() client.Status {
 	return best
 }
 
-// seen is a member with its own status.
-type seen struct {
+// memberReport is a member together with its own status.
+type memberReport struct {
 	client.Member
-	answer
+	memberResponse
 }
 
-// answer is a member's own status, or why there is none.
-type answer struct {
+// memberResponse is a member's own status, or the reason why it is missing.
+type memberResponse struct {
 	Status *client.Status `json:"status,omitempty"`
 	Error  string         `json:"error,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
-func (s seen) MarshalJSON() ([]byte, error) { return merged(s.Member, s.answer) }
+func (s memberReport) MarshalJSON() ([]byte, error) { return mergeJSON(s.Member, s.memberResponse) }
 
-// members are those of best, and others that answered.
-func (s survey) members(best client.Status) []seen {
-	var all []seen
-	named := map[string]bool{}
+// members returns the members that best lists, and any other nodes that responded.
+func (s survey) members(best client.Status) []memberReport {
+	var all []memberReport
+	listed := map[string]bool{}
 	for _, m := range best.Members {
-		named[m.ID] = true
-		one := seen{Member: m}
-		if st, ok := s.of(best.Cluster, m); ok && st.ID == m.ID {
-			one.Status = &st
+		listed[m.ID] = true
+		report := memberReport{Member: m}
+		if st, ok := s.statusOf(best.Cluster, m); ok && st.ID == m.ID {
+			report.Status = &st
 		} else if ok {
-			one.Error = fmt.Sprintf("a different node, %q, responds at its address", st.ID)
+			report.Error = fmt.Sprintf("a different node, %q, responds at its address", st.ID)
 		} else {
-			one.Error = shortError(s.errs[m.Address])
+			report.Error = shortError(s.errs[m.Address])
 		}
-		all = append(all, one)
+		all = append(all, report)
 	}
 	for _, addr := range slices.Sorted(maps.Keys(s.status)) {
-		if st := s.status[addr]; !named[st.ID] {
-			named[st.ID] = true
-			all = append(all, seen{client.Member{ID: st.ID, Address: st.Address}, answer{Status: &st}})
+		if st := s.status[addr]; !listed[st.ID] {
+			listed[st.ID] = true
+			all = append(all, memberReport{client.Member{ID: st.ID, Address: st.Address}, memberResponse{Status: &st}})
 		}
 	}
 	return all
@@ -206,12 +207,12 @@ func (s survey) members(best client.Status) []seen {
 
 // writeLimits lists the limits of which a member has used 80% or more. With all, it adds a table
 // of every limit.
-func writeLimits(w io.Writer, members []seen, all bool) {
-	members = slices.DeleteFunc(slices.Clone(members), func(m seen) bool { return m.Status == nil })
+func writeLimits(w io.Writer, members []memberReport, all bool) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m memberReport) bool { return m.Status == nil })
 	for _, m := range members {
 		for _, l := range m.Status.Limits {
 			if l.Used > 0 && float64(l.Used) >= 0.8*float64(l.Most) {
-				fmt.Fprintf(w, "%s is near a limit: %d of %d %s\n", line(m.ID), l.Used, l.Most, line(l.Of))
+				fmt.Fprintf(w, "%s is near a limit: %d of %d %s\n", escapeLine(m.ID), l.Used, l.Most, escapeLine(l.Of))
 			}
 		}
 	}
@@ -219,15 +220,15 @@ func writeLimits(w io.Writer, members []seen, all bool) {
 		return
 	}
 	fmt.Fprintln(w)
-	row(w, "ID", "LIMIT", "USED", "MAXIMUM")
+	writeRow(w, "ID", "LIMIT", "USED", "MAXIMUM")
 	for _, m := range members {
 		for _, l := range m.Status.Limits {
-			row(w, m.ID, line(l.Of), l.Used, l.Most)
+			writeRow(w, m.ID, escapeLine(l.Of), l.Used, l.Most)
 		}
 	}
 }
 
-// shortError is the end of a chain of causes.
+// shortError returns the message of err. For a dial error it omits the context that precedes it.
 func shortError(err error) string {
 	text := fmt.Sprint(err)
 	if i := strings.LastIndex(text, "dial tcp"); i >= 0 {
@@ -236,37 +237,37 @@ func shortError(err error) string {
 	return text
 }
 
-// view is raftlease.v1.StatusResponse with the health of the cluster and more about the
-// members.
+// view returns the JSON output: a raftlease.v1.StatusResponse, plus the cluster's health and each member's own
+// status.
 func (s survey) view(best client.Status) (json.RawMessage, error) {
-	return merged(best, healthOf(best), map[string]any{"members": s.members(best)})
+	return mergeJSON(best, assessHealth(best), map[string]any{"members": s.members(best)})
 }
 
-// rulesOf says what is wrong with the access rules of members: whoever is denied by one may ask
-// another that has none.
-func rulesOf(members []seen) (text string) {
-	with := map[string][]string{}
+// describeRuleProblems reports members whose access rules failed to reload or differ. A difference matters
+// because a client that one member denies can try another.
+func describeRuleProblems(members []memberReport) (text string) {
+	idsByRules := map[string][]string{}
 	for _, m := range members {
 		if m.Status == nil {
 			continue
 		}
-		with[m.Status.Rules] = append(with[m.Status.Rules], line(m.ID))
+		idsByRules[m.Status.Rules] = append(idsByRules[m.Status.Rules], escapeLine(m.ID))
 		if why := m.Status.RulesFault; why != "" {
-			text += fmt.Sprintf("%s could not reload its access rules and uses the previous ones: %s\n", line(m.ID), line(why))
+			text += fmt.Sprintf("%s could not reload its access rules and uses the previous ones: %s\n", escapeLine(m.ID), escapeLine(why))
 		}
 	}
-	if len(with) < 2 {
+	if len(idsByRules) < 2 {
 		return text
 	}
 	var all []string
-	for _, rules := range slices.Sorted(maps.Keys(with)) {
-		all = append(all, fmt.Sprintf("%s: %s", strings.Join(with[rules], ", "), cmp.Or(line(rules), "none")))
+	for _, rules := range slices.Sorted(maps.Keys(idsByRules)) {
+		all = append(all, fmt.Sprintf("%s: %s", strings.Join(idsByRules[rules], ", "), cmp.Or(escapeLine(rules), "none")))
 	}
 	return text + "warning: the members have different access rules; use the same file on all of them (" + strings.Join(all, "; ") + ")\n"
 }
 
-// merged is one JSON object with the fields of all these; of two with one name the later.
-func merged(objects ...any) (json.RawMessage, error) {
+// mergeJSON returns one JSON object with the fields of all objects. For a duplicate key, the last one wins.
+func mergeJSON(objects ...any) (json.RawMessage, error) {
 	fields := map[string]json.RawMessage{}
 	for _, o := range objects {
 		text, err := json.Marshal(o)
@@ -280,39 +281,39 @@ func merged(objects ...any) (json.RawMessage, error) {
 	return json.Marshal(fields)
 }
 
-func (s survey) table(w io.Writer, best client.Status, allLimits bool) {
-	fmt.Fprintln(w, headline(best))
+func (s survey) writeTable(w io.Writer, best client.Status, allLimits bool) {
+	fmt.Fprintln(w, summarizeHealth(best))
 	if len(best.Members) > 0 {
-		fmt.Fprintln(w, roles(best))
+		fmt.Fprintln(w, describeRoles(best))
 	}
 	fmt.Fprintln(w)
 	members := s.members(best)
-	row(w, "ID", "ADDRESS", "VOTER", "STATE", "LEADER", "TERM", "APPLIED", "LAG", "CONTACT", "VERSION")
+	writeRow(w, "ID", "ADDRESS", "VOTER", "STATE", "LEADER", "TERM", "APPLIED", "LAG", "CONTACT", "VERSION")
 	for _, m := range members {
 		votes := "no"
 		if m.Voter {
 			votes = "yes"
 		}
 		if m.Status == nil {
-			row(w, m.ID, m.Address, votes, "no answer", "-", "-", "-", "-", "-", "-")
+			writeRow(w, m.ID, m.Address, votes, "no answer", "-", "-", "-", "-", "-", "-")
 			continue
 		}
 		st, contact := m.Status, "-"
 		if st.HasContact {
-			contact = short(st.LastContact)
+			contact = formatDuration(st.LastContact)
 		}
-		behind := max(best.CommitIndex, st.AppliedIndex) - st.AppliedIndex
-		row(w, m.ID, m.Address, votes, st.State, cmp.Or(st.Leader, "none"), st.Term, st.AppliedIndex, behind, contact, st.Version)
+		lag := max(best.CommitIndex, st.AppliedIndex) - st.AppliedIndex
+		writeRow(w, m.ID, m.Address, votes, st.State, cmp.Or(st.Leader, "none"), st.Term, st.AppliedIndex, lag, contact, st.Version)
 	}
 	fmt.Fprintln(w)
 	for _, m := range members {
 		if m.Status == nil {
-			fmt.Fprintf(w, "%s did not respond: %s\n", line(m.ID), line(m.Error))
+			fmt.Fprintf(w, "%s did not respond: %s\n", escapeLine(m.ID), escapeLine(m.Error))
 		} else if m.Status.Waiting != "" {
-			fmt.Fprintf(w, "%s is waiting: %s\n", line(m.ID), line(m.Status.Waiting))
+			fmt.Fprintf(w, "%s is waiting: %s\n", escapeLine(m.ID), escapeLine(m.Status.Waiting))
 		}
 	}
-	fmt.Fprint(w, rulesOf(members))
+	fmt.Fprint(w, describeRuleProblems(members))
 	if best.Cluster != "" {
 		fmt.Fprintf(w, "cluster %s, %s, next token %d\n", best.Cluster, plural(best.Leases, "lease"), best.NextToken)
 	}

@@ -10,22 +10,22 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// store is where leases are kept: a cluster, or a table.
+// store is a cluster or a SQL table.
 type store = lease.CommonStore
 
-// table is a store on a SQL table that closes its connections.
-type table struct {
+// tableStore is a SQL store that owns its connection pool.
+type tableStore struct {
 	*sqlstore.Store
 	db *sql.DB
 }
 
 // Close implements io.Closer.
-func (t table) Close() error { return errors.Join(t.Store.Close(), t.db.Close()) }
+func (t tableStore) Close() error { return errors.Join(t.Store.Close(), t.db.Close()) }
 
-// open returns the store that the flags name: the table at --store, or else the
-// cluster at --addr.
+// open returns the store that the flags select: the table at --store, or else the cluster at --addr.
 func (c *cli) open() (store, error) {
-	if c.variables["addr"] != "" && c.variables["store"] != "" { // a lease in one is none in the other
+	// Guessing is unsafe, because the two stores have separate leases.
+	if c.flagVariables["addr"] != "" && c.flagVariables["store"] != "" {
 		return nil, usageError{errors.New("the variables RAFTLEASE_ADDR and RAFTLEASE_STORE are both set: unset one, or choose with --addr or --store")}
 	}
 	if c.store == "" {
@@ -34,20 +34,20 @@ func (c *cli) open() (store, error) {
 	return c.openTable()
 }
 
-func (c *cli) openTable() (table, error) {
+func (c *cli) openTable() (tableStore, error) {
 	if err := c.checkTimeout(); err != nil {
-		return table{}, err
+		return tableStore{}, err
 	}
 	if err := c.checkPassword("store", c.store); err != nil {
-		return table{}, err
+		return tableStore{}, err
 	}
-	dialect, driver, dsn, err := database(c.store)
+	dialect, driver, dsn, err := parseDatabase(c.store)
 	if err != nil {
-		return table{}, usageError{fmt.Errorf("--store: %w", err)}
+		return tableStore{}, usageError{fmt.Errorf("--store: %w", err)}
 	}
 	db, err := sql.Open(driver, dsn)
 	if err != nil {
-		return table{}, usageError{fmt.Errorf("--store: %w", err)}
+		return tableStore{}, usageError{fmt.Errorf("--store: %w", err)}
 	}
 	config := sqlstore.Config{Table: c.table, Limits: anyTTL, Timeout: c.timeout}
 	if driver == postgresDriver {
@@ -55,14 +55,14 @@ func (c *cli) openTable() (table, error) {
 	}
 	s, err := config.Open(db, dialect)
 	if err != nil {
-		return table{}, errors.Join(err, db.Close())
+		return tableStore{}, errors.Join(err, db.Close())
 	}
-	return table{s, db}, nil
+	return tableStore{s, db}, nil
 }
 
-// checkPassword refuses a password in the value of a flag.
+// checkPassword rejects a password on the command line. One in an environment variable is allowed.
 func (c *cli) checkPassword(flag, value string) error {
-	if c.variables[flag] != "" || !hasPassword(value) {
+	if c.flagVariables[flag] != "" || !hasPassword(value) {
 		return nil
 	}
 	return usageError{fmt.Errorf("--%s contains a password, which other users of this machine can see in the process list: "+

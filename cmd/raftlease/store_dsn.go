@@ -36,9 +36,9 @@ var (
 	urlScheme = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]*):(.*)$`)
 )
 
-// database returns the dialect, driver and data source name for the value of --store. Its errors
-// do not show text, which may contain a password.
-func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
+// parseDatabase returns the dialect, driver and data source name for the value of --store. Its errors do not
+// show text, which may contain a password.
+func parseDatabase(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	text = unquote(text)
 	if strings.ContainsFunc(text, unicode.IsControl) {
 		return d, "", "", errors.New("contains a line break or another control character; want one line")
@@ -68,7 +68,7 @@ func database(text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	case scheme == "":
 		return d, "", "", fmt.Errorf("want a database URL: %s", storeForms)
 	}
-	return databaseAtURL(scheme, scheme+":"+rest)
+	return parseDatabaseURL(scheme, scheme+":"+rest)
 }
 
 // isPostgresKeywords reports whether text is a list of libpq's keywords. One that does not begin with a
@@ -82,7 +82,7 @@ func isSQLite(scheme string) bool {
 	return scheme == "sqlite" || scheme == "sqlite3" || scheme == "file"
 }
 
-func databaseAtURL(scheme, text string) (d sqlstore.Dialect, driver, dsn string, err error) {
+func parseDatabaseURL(scheme, text string) (d sqlstore.Dialect, driver, dsn string, err error) {
 	u, err := url.Parse(text)
 	switch postgres := scheme == "postgres" || scheme == "postgresql"; {
 	case !postgres && scheme != "sqlserver" && scheme != "mysql" && scheme != "mariadb":
@@ -104,9 +104,9 @@ func databaseAtURL(scheme, text string) (d sqlstore.Dialect, driver, dsn string,
 // strayPassword matches a URL with a password where a driver would take it for the name of a host,
 // a database or a parameter, and show it in errors.
 var strayPassword = regexp.MustCompile(`(?i)` +
-	`^[^/]*//[^/?#]*[/?#].*@` + // a / or the like in it has ended the host; an @ in a parameter looks the same
+	`^[^/]*//[^/?#]*[/?#].*@` + // a /, ? or # in the password has ended the host; an @ in a parameter looks the same
 	`|^postgres(ql)?://[^/]*@[^/]*@` + // pgx ends the password at the first @
-	`|^[^/]*//[^/:]*;[^/]*@` + // a ; in place of the : before it
+	`|^[^/]*//[^/:]*;[^/]*@` + // a ; instead of the : before the password
 	`|(^[^?]*|[; ]|\?.*=[^&]*)(password|pwd)=`) // a parameter that follows neither the first ? nor &
 
 // unquote removes the white space and the pair of quotes that environment files leave around a value.

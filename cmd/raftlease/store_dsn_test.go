@@ -10,13 +10,13 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Every spelling of a SQLite file opens that file, where the lease is held.
+// Every spelling of a SQLite file name opens the same file, in which the lease is held.
 func TestStore_SpellingsOfASQLiteFile(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("HOME", dir)
-	command(t, nil, "sql", "create", "--store", "sqlite:leases.db").want(t, exitDone)
-	command(t, nil, "acquire", "job", "--owner", "service", "--ttl", "1h", "--store", "sqlite:leases.db").want(t, exitDone)
+	runCLI(t, nil, "sql", "create", "--store", "sqlite:leases.db").want(t, exitOK)
+	runCLI(t, nil, "acquire", "job", "--owner", "service", "--ttl", "1h", "--store", "sqlite:leases.db").want(t, exitOK)
 	for _, store := range []string{
 		"sqlite:leases.db?_busy_timeout=5000", "sqlite:leases.db?_pragma=journal_mode(wal)", "sqlite:leases.db?",
 		"sqlite:file:leases.db", "sqlite:file:lease%73.db?mode=rw", "file:leases.db?cache=private", "file://" + dir + "/leases.db",
@@ -24,15 +24,15 @@ func TestStore_SpellingsOfASQLiteFile(t *testing.T) {
 		"sqlite:~/leases.db", "sqlite://leases.db", "sqlite://" + dir + "/leases.db", "sqlite:///" + dir + "/leases.db",
 		"sqlite://localhost" + dir + "/leases.db", "SQLite:./leases.db", "sqlite3:leases.db",
 	} {
-		if r := command(t, map[string]string{"RAFTLEASE_STORE": store}, "acquire", "job", "--owner", "cron"); r.code != exitHeld {
+		if r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store}, "acquire", "job", "--owner", "cron"); r.code != exitHeld {
 			t.Errorf("%q: exit code %d, %s", store, r.code, r.err)
 		}
 	}
-	for store, says := range map[string]string{
+	for store, wantText := range map[string]string{
 		"sqlite::memory:": "in-memory", "file:leases.db?mode=memory": "in-memory", "sqlite:leases.db?nolock=1": "file locks",
 		`sqlite:leases.db"`: "quote", "sqlite:leases.db\nsqlite:other.db": "line break", "sqlite:?mode=rw": "want a file",
 	} {
-		command(t, nil, "ls", "--store", store).want(t, exitUsage, says)
+		runCLI(t, nil, "ls", "--store", store).want(t, exitUsage, wantText)
 	}
 	files, _ := os.ReadDir(dir)
 	for _, f := range files {
@@ -42,18 +42,18 @@ func TestStore_SpellingsOfASQLiteFile(t *testing.T) {
 	}
 }
 
-// Earlier releases took parameters for a part of the file name. Such a file keeps its leases.
+// Earlier releases treated parameters as part of the file name. Such a file keeps its leases.
 func TestStore_SQLiteFileOfAnEarlierRelease(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "leases.db")
 	const parameters = "?_busy_timeout=5000"
-	command(t, nil, "sql", "create", "--store", "sqlite:"+file).want(t, exitDone)
-	command(t, nil, "acquire", "job", "--owner", "a", "--ttl", "1h", "--store", "sqlite:"+file).want(t, exitDone)
+	runCLI(t, nil, "sql", "create", "--store", "sqlite:"+file).want(t, exitOK)
+	runCLI(t, nil, "acquire", "job", "--owner", "a", "--ttl", "1h", "--store", "sqlite:"+file).want(t, exitOK)
 	if err := os.Rename(file, file+parameters); err != nil {
 		t.Fatal(err)
 	}
-	command(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).want(t, exitHeld)
-	command(t, nil, "sql", "create", "--store", "sqlite:"+file).want(t, exitDone)
-	command(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).want(t, exitUsage, "both", "exist")
+	runCLI(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).want(t, exitHeld)
+	runCLI(t, nil, "sql", "create", "--store", "sqlite:"+file).want(t, exitOK)
+	runCLI(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).want(t, exitUsage, "both", "exist")
 }
 
 func TestDatabase_PostgresForms(t *testing.T) {
@@ -66,7 +66,7 @@ func TestDatabase_PostgresForms(t *testing.T) {
 		"postgres:///app?host=/var/run/postgresql&user=app&connect_timeout=2": "/var/run/postgresql",
 		"host=db1,db2 user=app dbname=app":                                    "db1 db2",
 	} {
-		_, driver, dsn, err := database(text)
+		_, driver, dsn, err := parseDatabase(text)
 		if err != nil || driver != postgresDriver || hasPassword(text) {
 			t.Errorf("%q: driver %q, password %t, error %v", text, driver, hasPassword(text), err)
 			continue
@@ -102,7 +102,7 @@ func TestDatabase_MySQLForms(t *testing.T) {
 		"mariadb://app@db/app?sslMode=verify_identity":  {"db:3306", true, true},
 		"app@tcp(db)/app?ssl-mode=VERIFY_IDENTITY":      {"db:3306", true, true},
 	} {
-		_, driver, dsn, err := database(text)
+		_, driver, dsn, err := parseDatabase(text)
 		if err != nil || driver != "mysql" || hasPassword(text) {
 			t.Errorf("%q: driver %q, password %t, error %v", text, driver, hasPassword(text), err)
 			continue
@@ -116,12 +116,12 @@ func TestDatabase_MySQLForms(t *testing.T) {
 			t.Errorf("%q became %q, want %+v", text, dsn, want)
 		}
 	}
-	for text, says := range map[string]string{
+	for text, wantText := range map[string]string{
 		"mysql://db/app?ssl-mode=yes": "VERIFY_IDENTITY", "mysql://db/app?ssl-mode=DISABLED&tls=true": "not both",
 		"mysql://db/app?ssl-ca=/no/such/file": "ssl-ca", "mysql://db/app?auth-method=x": "auth-method", "app@tcp(db)/": "want a database",
 	} {
-		if _, _, _, err := database(text); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%q: error %v, want %q", text, err, says)
+		if _, _, _, err := parseDatabase(text); err == nil || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%q: error %v, want %q", text, err, wantText)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestDatabase_PasswordsInDriverForms(t *testing.T) {
 		"Password=hunter2;Data Source=db;User ID=app":      "sqlserver",
 		"odbc:server=db;user id=app;password={hunter2;x=}": "sqlserver",
 	} {
-		if _, driver, _, err := database(text); driver != want || err != nil || !hasPassword(text) {
+		if _, driver, _, err := parseDatabase(text); driver != want || err != nil || !hasPassword(text) {
 			t.Errorf("%q: driver %q, password %t, error %v, want %s and a password", text, driver, hasPassword(text), err, want)
 		}
 	}

@@ -51,8 +51,8 @@ func behindPooler(ctx context.Context, conn *pgx.Conn) (bool, error) {
 	return err == nil && pid != int64(conn.PgConn().PID()), err
 }
 
-// poolerOf is behindPooler for a connection of db. It returns nil for other drivers than pgx.
-func poolerOf(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
+// detectPooler is behindPooler for a connection of db. It returns nil for drivers other than pgx.
+func detectPooler(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
 	c, err := db.Conn(ctx)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func listenPostgres(dsn string) sqlstore.Listener {
 			return err
 		case pooler:
 			disconnect()
-			<-ctx.Done() // the store would call again
+			<-ctx.Done() // the store would call this function again if it returned
 			return ctx.Err()
 		}
 		if _, err := conn.Exec(ctx, "LISTEN "+pgx.Identifier{channel}.Sanitize()); err != nil {

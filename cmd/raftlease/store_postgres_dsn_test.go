@@ -12,10 +12,10 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// attemptsOf returns the addresses that a connection string dials, each with the name that TLS uses.
-func attemptsOf(t *testing.T, text string) string {
+// dialAttempts returns the addresses that a connection string dials, each with the name that TLS uses.
+func dialAttempts(t *testing.T, text string) string {
 	t.Helper()
-	_, driver, dsn, err := database(text)
+	_, driver, dsn, err := parseDatabase(text)
 	if err != nil || driver != postgresDriver {
 		t.Fatalf("%q: driver %q, error %v", text, driver, err)
 	}
@@ -50,12 +50,12 @@ func TestPostgresConfig_Hostaddr(t *testing.T) {
 		"postgres://a:1,b:2/app?hostaddr=,192.0.2.2&sslmode=verify-full":        "a:1(a) 192.0.2.2:2(b)",
 		"postgres:///app?hostaddr=192.0.2.1,192.0.2.2&port=1,2&sslmode=disable": "192.0.2.1:1 192.0.2.2:2",
 	} {
-		if got := attemptsOf(t, text); got != want {
+		if got := dialAttempts(t, text); got != want {
 			t.Errorf("%q dials %q, want %q", text, got, want)
 		}
 	}
 	t.Setenv("PGHOSTADDR", "192.0.2.9")
-	if got, want := attemptsOf(t, "postgres://db/app?sslmode=verify-full"), "192.0.2.9:5432(db)"; got != want {
+	if got, want := dialAttempts(t, "postgres://db/app?sslmode=verify-full"), "192.0.2.9:5432(db)"; got != want {
 		t.Errorf("with PGHOSTADDR it dials %q, want %q", got, want)
 	}
 }
@@ -65,7 +65,7 @@ func TestPostgresConfig_KeywordsInAnyOrder(t *testing.T) {
 		"connect_timeout=2", "application_name = 'nightly report'", "options='-c search_path=jobs'", "keepalives=1",
 		"target_session_attrs=read-write", "client_encoding=auto", "channel_binding=prefer", "password=a;b",
 	} {
-		if got := attemptsOf(t, first+" host=db sslmode=disable"); got != "db:5432" {
+		if got := dialAttempts(t, first+" host=db sslmode=disable"); got != "db:5432" {
 			t.Errorf("after %s it dials %q", first, got)
 		}
 	}
@@ -81,15 +81,15 @@ func TestPostgresConfig_AppliesParameters(t *testing.T) {
 	}
 	orders := map[string]bool{}
 	for range 64 {
-		orders[attemptsOf(t, "host=a,b load_balance_hosts=random")] = true
+		orders[dialAttempts(t, "host=a,b load_balance_hosts=random")] = true
 	}
 	if len(orders) != 2 || !orders["b:5432(b) b:5432 a:5432(a) a:5432"] {
 		t.Errorf("load_balance_hosts=random dials in the orders %v", orders)
 	}
 }
 
-func TestPostgresConfig_RefusesByName(t *testing.T) {
-	for text, says := range map[string]string{
+func TestPostgresConfig_NamesRejectedParameter(t *testing.T) {
+	for text, wantText := range map[string]string{
 		"host=db gssencmode=require":                  `gssencmode is "require", want disable or prefer`,
 		"postgres://db/app?keepalives_idle=30s":       `keepalives_idle is "30s"`,
 		"host=db tcp_user_timeout=password:hunter2":   "tcp_user_timeout",
@@ -105,21 +105,21 @@ func TestPostgresConfig_RefusesByName(t *testing.T) {
 		"host=db port=1,2":                            "port",
 		"user=app;password=hunter2":                   "want a database URL",
 	} {
-		if _, _, _, err := database(text); err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%q: error %v, want %q and no password", text, err, says)
+		if _, _, _, err := parseDatabase(text); err == nil || !strings.Contains(err.Error(), wantText) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: error %v, want %q and no password", text, err, wantText)
 		}
 	}
 }
 
 // The server rejects a connection that sends it one of libpq's own parameters.
 func TestCommand_LibpqParameters(t *testing.T) {
-	needsServer(t)
+	skipServerTestIfShort(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	s := server(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	go forwardTo(listener, s.Dir+"/.s.PGSQL.5432")
 	parameters := []string{
 		"keepalives=1", "keepalives_idle=30", "keepalives_interval=10", "keepalives_count=3", "tcp_user_timeout=30000", "gssencmode=prefer",
@@ -127,10 +127,10 @@ func TestCommand_LibpqParameters(t *testing.T) {
 	}
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	keywords := strings.Join(parameters, " ") + " dbname=postgres port=" + port + " hostaddr=127.0.0.1"
-	command(t, nil, "sql", "create", "--store", keywords).want(t, exitDone)
-	command(t, nil, "acquire", "job", "--owner", "a", "--ttl", "1h", "--store", keywords+" host=db.invalid").want(t, exitDone)
+	runCLI(t, nil, "sql", "create", "--store", keywords).want(t, exitOK)
+	runCLI(t, nil, "acquire", "job", "--owner", "a", "--ttl", "1h", "--store", keywords+" host=db.invalid").want(t, exitOK)
 	socket := "postgres://" + url.QueryEscape(s.Dir) + "/postgres?" + strings.Join(parameters, "&")
-	command(t, nil, "acquire", "job", "--owner", "b", "--store", socket).want(t, exitHeld)
+	runCLI(t, nil, "acquire", "job", "--owner", "b", "--store", socket).want(t, exitHeld)
 }
 
 // forwardTo connects each client of listener to a Unix socket, until listener is closed.

@@ -38,7 +38,7 @@ func (p *libpqParameters) take(name string) string {
 	return value
 }
 
-// choice is take for a parameter that supports only these values, in any case.
+// choice is like take, for a parameter that supports only the given values. It ignores case.
 func (p *libpqParameters) choice(name string, supported ...string) string {
 	value := p.take(name)
 	if value != "" && !slices.ContainsFunc(supported, func(s string) bool { return strings.EqualFold(s, value) }) {
@@ -47,7 +47,7 @@ func (p *libpqParameters) choice(name string, supported ...string) string {
 	return strings.ToLower(value)
 }
 
-// integer is take for a number.
+// integer is like take, for a number. It returns unset if the parameter is not set.
 func (p *libpqParameters) integer(name string, unset int) int {
 	value := strings.TrimSpace(p.take(name))
 	if value == "" {
@@ -99,7 +99,7 @@ func applyLibpqParameters(c *pgconn.Config) error {
 	return errors.Join(p.errs...)
 }
 
-// dialer takes the TCP parameters.
+// dialer removes the TCP parameters and returns a dialer that applies them.
 func (p *libpqParameters) dialer(timeout time.Duration) *net.Dialer {
 	// For libpq, 0 is the system's default. For Go that is a negative value, and 0 is its own default.
 	keepalive := func(name string) int {

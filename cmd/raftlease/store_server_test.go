@@ -13,15 +13,15 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-func needsServer(t *testing.T) {
+func skipServerTestIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("slow: starts a database server")
 	}
 }
 
-// administer runs statements as the server's administrator.
-func administer(t *testing.T, s *servers.Server, statements ...string) *sql.DB {
+// execAsAdmin runs statements as the server's administrator.
+func execAsAdmin(t *testing.T, s *servers.Server, statements ...string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open(s.Driver, s.DSN)
 	if err != nil {
@@ -38,76 +38,76 @@ func administer(t *testing.T, s *servers.Server, statements ...string) *sql.DB {
 
 // A plain URL works behind a transaction pooler, and leaves nothing on the shared connection.
 func TestCommand_StoreBehindPgBouncer(t *testing.T) {
-	needsServer(t)
-	postgres := server(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
-	pooler := server(t, func() (*servers.Server, error) { return servers.PgBouncer(postgres, 1) })
+	skipServerTestIfShort(t)
+	postgres := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	pooler := startServer(t, func() (*servers.Server, error) { return servers.PgBouncer(postgres, 1) })
 	at := func(s *servers.Server) map[string]string {
 		return map[string]string{"RAFTLEASE_STORE": "postgres://raftlease@" + url.QueryEscape(s.Dir) + "/postgres"}
 	}
-	command(t, at(pooler), "sql", "create").want(t, exitDone)
-	verbs(t, at(pooler))
-	command(t, at(pooler), "acquire", "waited", "--owner", "a", "--ttl", "2s").want(t, exitDone)
-	command(t, at(pooler), "acquire", "waited", "--owner", "b", "--wait", "1m").want(t, exitDone)
+	runCLI(t, at(pooler), "sql", "create").want(t, exitOK)
+	testLeaseCommands(t, at(pooler))
+	runCLI(t, at(pooler), "acquire", "waited", "--owner", "a", "--ttl", "2s").want(t, exitOK)
+	runCLI(t, at(pooler), "acquire", "waited", "--owner", "b", "--wait", "1m").want(t, exitOK)
 	var left int
-	err := administer(t, pooler).QueryRow("SELECT (SELECT count(*) FROM pg_listening_channels()) + (SELECT count(*) FROM pg_prepared_statements)").Scan(&left)
+	err := execAsAdmin(t, pooler).QueryRow("SELECT (SELECT count(*) FROM pg_listening_channels()) + (SELECT count(*) FROM pg_prepared_statements)").Scan(&left)
 	if left != 0 || err != nil {
 		t.Errorf("%d channels and prepared statements are left on the server connection, error %v", left, err)
 	}
 	for s, want := range map[*servers.Server]bool{pooler: true, postgres: false} {
-		if got := command(t, at(s), "sql", "check", "-o", "json").want(t, exitDone).json(t); got["pooler"] != want {
+		if got := runCLI(t, at(s), "sql", "check", "-o", "json").want(t, exitOK).json(t); got["pooler"] != want {
 			t.Errorf("JSON %v, want pooler %t", got, want)
 		}
 	}
 }
 
-// advises checks that a failed acquire gets the advice for its cause, and not that for a missing table.
-func advises(t *testing.T, store, advice string) {
+// wantAdvice checks that a failed acquire gets the advice for its cause, and not that for a missing table.
+func wantAdvice(t *testing.T, store, advice string) {
 	t.Helper()
-	r := command(t, map[string]string{"RAFTLEASE_STORE": store}, "acquire", "job", "--owner", "a").want(t, exitUnavailable, advice)
+	r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store}, "acquire", "job", "--owner", "a").want(t, exitUnavailable, advice)
 	if strings.Contains(r.err, "raftlease sql create") {
 		t.Errorf("the table exists, but: %s", r.err)
 	}
 }
 
 func TestCommand_AdviceOnPostgres(t *testing.T) {
-	needsServer(t)
-	s := server(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	skipServerTestIfShort(t)
+	s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	at := func(user, database string) string {
 		return "postgres://" + user + "@" + url.QueryEscape(s.Dir) + "/" + database
 	}
-	command(t, nil, "sql", "create", "--store", at("raftlease", "postgres")).want(t, exitDone)
+	runCLI(t, nil, "sql", "create", "--store", at("raftlease", "postgres")).want(t, exitOK)
 	if err := os.WriteFile(filepath.Join(s.Dir, "data", "pg_hba.conf"), []byte("local all app scram-sha-256\nlocal all all trust\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	administer(t, s, "CREATE ROLE app LOGIN PASSWORD 'right'",
+	execAsAdmin(t, s, "CREATE ROLE app LOGIN PASSWORD 'right'",
 		"CREATE TRIGGER audit BEFORE UPDATE ON raftlease FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()").Close()
 	if err := errors.Join(s.Stop(), s.Start()); err != nil {
 		t.Fatal(err)
 	}
 	readOnly := at("raftlease", "postgres?default_transaction_read_only=on")
-	advises(t, at("app:wrong", "postgres"), "rejected the login")
-	advises(t, at("app:right", "postgres"), "lacks a privilege")
-	advises(t, at("raftlease", "nothing"), "does not exist")
-	advises(t, readOnly, "target_session_attrs")
-	advises(t, "postgres://app@"+url.QueryEscape(t.TempDir())+"/postgres", "database is up")
-	got := command(t, nil, "sql", "check", readOnly, "-o", "json").want(t, exitUnavailable).json(t)
+	wantAdvice(t, at("app:wrong", "postgres"), "rejected the login")
+	wantAdvice(t, at("app:right", "postgres"), "lacks a privilege")
+	wantAdvice(t, at("raftlease", "nothing"), "does not exist")
+	wantAdvice(t, readOnly, "target_session_attrs")
+	wantAdvice(t, "postgres://app@"+url.QueryEscape(t.TempDir())+"/postgres", "database is up")
+	got := runCLI(t, nil, "sql", "check", readOnly, "-o", "json").want(t, exitUnavailable).json(t)
 	if triggers, _ := got["triggers"].([]any); got["readOnly"] != true || len(triggers) != 1 || triggers[0] != "audit" {
 		t.Errorf("JSON %v, want a read-only server and the trigger audit", got)
 	}
 
-	// A role with its own schema does not create a second table, and is told if there is one.
+	// A role with its own schema does not create a second table, and gets an error if there is one.
 	app := map[string]string{"RAFTLEASE_STORE": at("app:right", "postgres")}
-	administer(t, s, "CREATE SCHEMA AUTHORIZATION app")
-	command(t, app, "sql", "create").want(t, exitUnavailable, "lacks a privilege")
-	command(t, app, "sql", "create", "--table", "app.raftlease").want(t, exitDone)
-	if got := command(t, app, "sql", "check", "-o", "json").want(t, exitUnavailable, "hides another table").json(t); got["hides"] != "public" {
+	execAsAdmin(t, s, "CREATE SCHEMA AUTHORIZATION app")
+	runCLI(t, app, "sql", "create").want(t, exitUnavailable, "lacks a privilege")
+	runCLI(t, app, "sql", "create", "--table", "app.raftlease").want(t, exitOK)
+	if got := runCLI(t, app, "sql", "check", "-o", "json").want(t, exitUnavailable, "hides another table").json(t); got["hides"] != "public" {
 		t.Errorf("JSON %v, want the hidden table in public", got)
 	}
 }
 
 func TestCommand_AdviceAndTLSOnMySQL(t *testing.T) {
-	needsServer(t)
-	s := server(t, func() (*servers.Server, error) {
+	skipServerTestIfShort(t)
+	s := startServer(t, func() (*servers.Server, error) {
 		s, err := servers.MySQL()
 		if _, missing := exec.LookPath("micromamba"); errors.Is(err, servers.ErrNotInstalled) && missing != nil {
 			t.Skip(err) // CI cannot install it either
@@ -117,30 +117,30 @@ func TestCommand_AdviceAndTLSOnMySQL(t *testing.T) {
 	at := func(user, more string) string {
 		return "mysql://" + user + "@/" + servers.MariaDBName + "?socket=" + url.QueryEscape(filepath.Join(s.Dir, "socket")) + more
 	}
-	command(t, nil, "sql", "create", "--store", at("root", "")).want(t, exitDone)
-	db := administer(t, s, "CREATE USER app@localhost IDENTIFIED BY 'right'", "GRANT SELECT ON raftlease TO app@localhost")
-	advises(t, at("app:wrong", ""), "rejected the login")
-	advises(t, at("app:right", ""), "lacks a privilege")
+	runCLI(t, nil, "sql", "create", "--store", at("root", "")).want(t, exitOK)
+	db := execAsAdmin(t, s, "CREATE USER app@localhost IDENTIFIED BY 'right'", "GRANT SELECT ON raftlease TO app@localhost")
+	wantAdvice(t, at("app:wrong", ""), "rejected the login")
+	wantAdvice(t, at("app:right", ""), "lacks a privilege")
 
 	// The server has generated a CA and certificates. client-cert.pem is not the CA.
 	file := func(name string) string { return url.QueryEscape(filepath.Join(s.Dir, "data", name)) }
 	for more, code := range map[string]int{
-		"&ssl-mode=REQUIRED": exitDone,
-		"&ssl-mode=VERIFY_CA&ssl-ca=" + file("ca.pem") + "&ssl-cert=" + file("client-cert.pem") + "&ssl-key=" + file("client-key.pem"): exitDone,
+		"&ssl-mode=REQUIRED": exitOK,
+		"&ssl-mode=VERIFY_CA&ssl-ca=" + file("ca.pem") + "&ssl-cert=" + file("client-cert.pem") + "&ssl-key=" + file("client-key.pem"): exitOK,
 		"&ssl-mode=VERIFY_CA&ssl-ca=" + file("client-cert.pem"):                                                                        exitUnavailable,
 	} {
-		command(t, nil, "ls", "--store", at("root", more), "--timeout", "1m").want(t, code)
+		runCLI(t, nil, "ls", "--store", at("root", more), "--timeout", "1m").want(t, code)
 	}
-	administer(t, s, "CREATE TABLE copied AS SELECT * FROM raftlease")
+	execAsAdmin(t, s, "CREATE TABLE copied AS SELECT * FROM raftlease")
 	for _, args := range [][]string{{"sql", "check"}, {"sql", "create"}, {"acquire", "job", "--owner", "a"}} {
-		command(t, nil, append(args, "--store", at("root", ""), "--table", "copied")...).
+		runCLI(t, nil, append(args, "--store", at("root", ""), "--table", "copied")...).
 			want(t, exitUnavailable, "ALTER TABLE `copied` ADD PRIMARY KEY (name)", "Repair the table")
 	}
 	if _, err := db.Exec("SET GLOBAL super_read_only = 1"); err != nil {
 		t.Fatal(err)
 	}
-	advises(t, at("root", ""), "read-only")
-	if r := command(t, nil, "sql", "check", at("root", "")).want(t, exitUnavailable); !strings.Contains(r.out, "refused") {
+	wantAdvice(t, at("root", ""), "read-only")
+	if r := runCLI(t, nil, "sql", "check", at("root", "")).want(t, exitUnavailable); !strings.Contains(r.out, "refused") {
 		t.Errorf("a read-only server is not reported:\n%s", r.out)
 	}
 }

@@ -78,7 +78,7 @@ func sqlitePath(path string) (_ string, err error) {
 	case strings.Trim(path, `"'`) != path:
 		return "", fmt.Errorf("the file name %s has an unmatched quote: want a file, as in sqlite:leases.db", path)
 	case inHome && strings.HasPrefix(name, "~"): // a shell does not expand it after "sqlite:"
-		home, err := homeOf(name[1:])
+		home, err := homeDir(name[1:])
 		if err != nil {
 			return "", fmt.Errorf("expand %s: %w", name, err)
 		}
@@ -87,8 +87,8 @@ func sqlitePath(path string) (_ string, err error) {
 	return path, nil
 }
 
-// homeOf returns the home directory of a user, or of this one if name is empty.
-func homeOf(name string) (string, error) {
+// homeDir returns the home directory of the named user, or of the current user if name is empty.
+func homeDir(name string) (string, error) {
 	if name == "" {
 		return os.UserHomeDir()
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// didYouMean is the part of an error that names what is spelled like name, or "".
+// didYouMean returns an error suffix that suggests subcommands spelled like name, or "" if there are none.
 func didYouMean(name string, among *cobra.Command) string {
 	if among.SuggestionsMinimumDistance == 0 {
 		among.SuggestionsMinimumDistance = 2
@@ -26,8 +26,8 @@ func didYouMean(name string, among *cobra.Command) string {
 	return ""
 }
 
-// wrongFlag adds to an error of the flags of cmd what is wanted, or what may have been meant.
-func wrongFlag(cmd *cobra.Command, err error) error {
+// explainFlagError adds the expected spelling, or similar flag names, to an error from parsing the flags of cmd.
+func explainFlagError(cmd *cobra.Command, err error) error {
 	if invalid, is := errors.AsType[*pflag.InvalidValueError](err); is {
 		if spelling, is := errors.AsType[spellingError](err); is {
 			return fmt.Errorf("--%s is %q, %w", invalid.GetFlag().Name, invalid.GetValue(), spelling)
@@ -80,8 +80,8 @@ func missingFlags(cmd *cobra.Command, err error) string {
 	return fmt.Sprintf("%s %s required. ", strings.Join(missing, " and "), isOrAre(len(missing)))
 }
 
-// oneOf refuses a command line that sets more than one of these flags.
-func oneOf(cmd *cobra.Command, names ...string) error {
+// checkExclusiveFlags rejects a command line that sets more than one of the named flags.
+func checkExclusiveFlags(cmd *cobra.Command, names ...string) error {
 	var set []string
 	for _, name := range names {
 		if cmd.Flags().Changed(name) {
@@ -94,46 +94,45 @@ func oneOf(cmd *cobra.Command, names ...string) error {
 	return nil
 }
 
-// completionLimit is how long the completion of a name may take.
-const completionLimit = time.Second
+// completionTimeout is how long a shell completion may wait for the store.
+const completionTimeout = time.Second
 
-// complete lets a shell complete the names of leases, owners and members, and the
-// values that a flag may have.
-func (c *cli) complete(root *cobra.Command) {
-	names := c.completed(func(ctx context.Context, to store, _ []string, begin string) (all []string) {
-		for _, r := range c.listed(ctx, to, begin) {
+// registerCompletions lets a shell complete the names of leases, owners and members, and the values of flags.
+func (c *cli) registerCompletions(root *cobra.Command) {
+	names := c.completeFromStore(func(ctx context.Context, backend store, _ []string, prefix string) (all []string) {
+		for _, r := range c.listOrNone(ctx, backend, prefix) {
 			all = append(all, r.Name)
 		}
 		return all
 	})
-	waiters := func(ctx context.Context, to store, args []string, _ string) (all []string) {
-		if cluster, ok := to.(*client.Client); ok && len(args) > 0 {
-			waiting, _ := cluster.Waiters(ctx, args[0]) // without an answer there are none
+	waiters := func(ctx context.Context, backend store, args []string, _ string) (all []string) {
+		if cluster, ok := backend.(*client.Client); ok && len(args) > 0 {
+			waiting, _ := cluster.Waiters(ctx, args[0]) // an error means no completions
 			for _, w := range waiting {
 				all = append(all, w.Owner)
 			}
 		}
 		return all
 	}
-	owners := func(ctx context.Context, to store, args []string, begin string) (all []string) {
+	owners := func(ctx context.Context, backend store, args []string, prefix string) (all []string) {
 		if len(args) > 0 {
-			if r, err := to.Get(ctx, args[0]); err == nil && r.Held() {
+			if r, err := backend.Get(ctx, args[0]); err == nil && r.Held() {
 				all = append(all, r.Owner)
 			}
 		}
-		return append(all, waiters(ctx, to, args, begin)...)
+		return append(all, waiters(ctx, backend, args, prefix)...)
 	}
-	spread := func(ctx context.Context, to store, _ []string, begin string) (all []string) {
-		for _, r := range c.listed(ctx, to, begin) {
+	shardedJobs := func(ctx context.Context, backend store, _ []string, prefix string) (all []string) {
+		for _, r := range c.listOrNone(ctx, backend, prefix) {
 			if name, _, ok := strings.Cut(r.Name, "/shard/"); ok {
 				all = append(all, name)
 			}
 		}
 		return slices.Compact(all)
 	}
-	ofFlag := map[string]cobra.CompletionFunc{"owner": c.completed(owners), "to": c.completed(waiters), "shards": c.completed(spread)}
-	members := c.completed(func(ctx context.Context, to store, _ []string, _ string) (all []string) {
-		if cluster, ok := to.(*client.Client); ok {
+	byFlag := map[string]cobra.CompletionFunc{"owner": c.completeFromStore(owners), "to": c.completeFromStore(waiters), "shards": c.completeFromStore(shardedJobs)}
+	members := c.completeFromStore(func(ctx context.Context, backend store, _ []string, _ string) (all []string) {
+		if cluster, ok := backend.(*client.Client); ok {
 			if s, err := cluster.Status(ctx, ""); err == nil {
 				for _, m := range s.Members {
 					all = append(all, m.ID)
@@ -149,16 +148,17 @@ func (c *cli) complete(root *cobra.Command) {
 	visit = func(cmd *cobra.Command) {
 		switch _, arg, _ := strings.Cut(cmd.Use, " "); {
 		case isJobsCommand(cmd) && arg != "":
-			cmd.ValidArgsFunction = firstArg(c.completed(jobNames))
+			cmd.ValidArgsFunction = firstArgOnly(c.completeFromStore(completeJobNames))
 		case strings.HasPrefix(arg, "NAME"), strings.HasPrefix(arg, "[NAME]"), strings.HasPrefix(arg, "[PREFIX]"):
-			cmd.ValidArgsFunction = firstArg(names)
+			cmd.ValidArgsFunction = firstArgOnly(names)
 		case strings.HasPrefix(arg, "ID"), strings.HasPrefix(arg, "[ID]"):
-			cmd.ValidArgsFunction = firstArg(members)
+			cmd.ValidArgsFunction = firstArgOnly(members)
 		}
 		for _, flags := range []*pflag.FlagSet{cmd.LocalNonPersistentFlags(), cmd.PersistentFlags()} {
 			flags.VisitAll(func(f *pflag.Flag) {
-				if complete := ofFlag[f.Name]; complete != nil {
-					_ = cmd.RegisterFlagCompletionFunc(f.Name, complete) // an error says that there is one
+				if complete := byFlag[f.Name]; complete != nil {
+					// Fails only if the flag already has a completion.
+					_ = cmd.RegisterFlagCompletionFunc(f.Name, complete)
 				} else if values := strings.Fields(fixed[f.Name]); len(values) > 0 {
 					_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 				}
@@ -171,38 +171,38 @@ func (c *cli) complete(root *cobra.Command) {
 	visit(root)
 }
 
-// listed are the leases of a prefix, none if the store does not answer.
-func (c *cli) listed(ctx context.Context, to store, prefix string) []lease.Record {
-	all, err := to.List(ctx, prefix)
+// listOrNone returns the leases with the given prefix, or none if the store fails.
+func (c *cli) listOrNone(ctx context.Context, backend store, prefix string) []lease.Record {
+	all, err := backend.List(ctx, prefix)
 	if err != nil {
 		return nil
 	}
 	return all
 }
 
-// completed makes a completion of what f asks the store for.
-func (c *cli) completed(f func(ctx context.Context, to store, args []string, begin string) []string) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begin string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if c.fromEnvironment(cmd) != nil {
+// completeFromStore returns a completion function that opens the store and gets the candidates from f.
+func (c *cli) completeFromStore(f func(ctx context.Context, backend store, args []string, prefix string) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if c.applyEnvironment(cmd) != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}
-		to, err := c.open()
+		backend, err := c.open()
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}
-		defer to.Close()
-		ctx, cancel := context.WithTimeout(context.Background(), completionLimit)
+		defer backend.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 		defer cancel()
-		return f(ctx, to, args, begin), cobra.ShellCompDirectiveNoFileComp
+		return f(ctx, backend, args, prefix), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// firstArg completes the first argument only.
-func firstArg(f cobra.CompletionFunc) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begin string) ([]cobra.Completion, cobra.ShellCompDirective) {
+// firstArgOnly restricts a completion function to the first argument.
+func firstArgOnly(f cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		return f(cmd, args, begin)
+		return f(cmd, args, prefix)
 	}
 }

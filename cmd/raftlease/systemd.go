@@ -10,25 +10,25 @@ import (
 	"github.com/raftlease/raftlease"
 )
 
-// tellSystemd tells systemd, if that started this process, when the node has started, and from
-// then on, for a unit with WatchdogSec, that it does not hang. It returns when ctx ends.
-func tellSystemd(ctx context.Context, n *raftlease.Node) {
+// notifySystemd sends readiness and stop notifications if systemd started this process. For a unit with
+// WatchdogSec it also sends keep-alives. It returns when ctx ends.
+func notifySystemd(ctx context.Context, n *raftlease.Node) {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return
 	}
-	tell := func(state string) { _, _ = daemon.SdNotify(false, state) } // nobody else could be told
-	const soon = 100 * time.Millisecond
-	tick := time.NewTicker(soon)
+	notify := func(state string) { _, _ = daemon.SdNotify(false, state) } // best effort
+	const startPollInterval = 100 * time.Millisecond
+	tick := time.NewTicker(startPollInterval)
 	defer tick.Stop()
 	for n.Started() != nil {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			tell(daemon.SdNotifyStopping)
+			notify(daemon.SdNotifyStopping)
 			return
 		}
 	}
-	tell(daemon.SdNotifyReady)
+	notify(daemon.SdNotifyReady)
 	if limit, _ := daemon.SdWatchdogEnabled(false); limit > 0 {
 		tick.Reset(limit / 3)
 	} else {
@@ -37,10 +37,10 @@ func tellSystemd(ctx context.Context, n *raftlease.Node) {
 	for {
 		select {
 		case <-tick.C:
-			n.Status() // needs all that a hanging node would hold
-			tell(daemon.SdNotifyWatchdog)
+			n.Status() // blocks if the node is deadlocked
+			notify(daemon.SdNotifyWatchdog)
 		case <-ctx.Done():
-			tell(daemon.SdNotifyStopping)
+			notify(daemon.SdNotifyStopping)
 			return
 		}
 	}

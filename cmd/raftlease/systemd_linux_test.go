@@ -10,17 +10,17 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// systemd hears from a node when it has started, that it lives, and that it stops.
+// A node notifies systemd that it has started, that it is alive, and that it is stopping.
 func TestCommand_NodeUnderSystemd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "notify")
-	heard, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+	notifications, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer heard.Close()
-	node := start(t, "node", "--dir", filepath.Join(dir, "data"), "--listen", loopback.Addr(t), "--cluster", "alone")
+	defer notifications.Close()
+	node := newProcess(t, "node", "--dir", filepath.Join(dir, "data"), "--listen", loopback.Addr(t), "--cluster", "alone")
 	node.Env = append(node.Env, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=300000")
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
@@ -29,10 +29,10 @@ func TestCommand_NodeUnderSystemd(t *testing.T) {
 		t.Helper()
 		b := make([]byte, 100)
 		for {
-			if err := heard.SetReadDeadline(time.Now().Add(patience)); err != nil {
+			if err := notifications.SetReadDeadline(time.Now().Add(hangTimeout)); err != nil {
 				t.Fatal(err)
 			}
-			n, err := heard.Read(b)
+			n, err := notifications.Read(b)
 			if err != nil {
 				t.Fatalf("want %s: %v", want, err)
 			}
@@ -40,7 +40,7 @@ func TestCommand_NodeUnderSystemd(t *testing.T) {
 				return
 			}
 			if string(b[:n]) != "WATCHDOG=1" {
-				t.Fatalf("heard %s, want %s", b[:n], want)
+				t.Fatalf("received %s, want %s", b[:n], want)
 			}
 		}
 	}

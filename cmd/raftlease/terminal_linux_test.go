@@ -14,16 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is a terminal with an interactive shell, in which raftlease is this
-// program.
+// terminal is a pseudo-terminal with an interactive shell, in which raftlease runs this test binary.
 type terminal struct {
 	t     testing.TB
-	keys  *os.File
+	pty   *os.File
 	shell *exec.Cmd
 
-	mu   sync.Mutex
-	text string // that nobody has waited for yet
-	all  string
+	mu         sync.Mutex
+	unread     string // the output that expect has not consumed yet
+	transcript string
 }
 
 func openTerminal(t testing.TB, addr string) *terminal {
@@ -32,7 +31,7 @@ func openTerminal(t testing.TB, addr string) *terminal {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := os.NewFile(uintptr(fd), "terminal")
+	pty := os.NewFile(uintptr(fd), "terminal")
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	if err == nil {
 		err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)
@@ -45,231 +44,230 @@ func openTerminal(t testing.TB, addr string) *terminal {
 		t.Fatal(err)
 	}
 	defer screen.Close()
-	x := &terminal{t: t, keys: keys, shell: exec.Command("bash", "--norc", "--noprofile", "-i")}
-	x.shell.Stdin, x.shell.Stdout, x.shell.Stderr = screen, screen, screen
-	x.shell.Env = append(os.Environ(), asRaftlease+"=1", "RAFTLEASE_ADDR="+addr, "PS1=$ ", "HISTFILE=", "TERM=dumb")
-	x.shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := x.shell.Start(); err != nil {
+	tty := &terminal{t: t, pty: pty, shell: exec.Command("bash", "--norc", "--noprofile", "-i")}
+	tty.shell.Stdin, tty.shell.Stdout, tty.shell.Stderr = screen, screen, screen
+	tty.shell.Env = append(os.Environ(), runMainVariable+"=1", "RAFTLEASE_ADDR="+addr, "PS1=$ ", "HISTFILE=", "TERM=dumb")
+	tty.shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := tty.shell.Start(); err != nil {
 		t.Fatal(err)
 	}
-	go x.watch()
+	go tty.readOutput()
 	t.Cleanup(func() {
-		keys.Close() // the terminal goes away
-		_ = x.shell.Wait()
+		pty.Close() // hangs up the terminal
+		_ = tty.shell.Wait()
 		if t.Failed() {
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			t.Logf("the terminal showed:\n%s", x.all)
+			tty.mu.Lock()
+			defer tty.mu.Unlock()
+			t.Logf("the terminal showed:\n%s", tty.transcript)
 		}
 	})
-	x.types("stty -echo; raftlease() { " + os.Args[0] + ` "$@"; }; echo pre''pared` + "\n")
-	x.shows("prepared")
-	return x
+	tty.send("stty -echo; raftlease() { " + os.Args[0] + ` "$@"; }; echo pre''pared` + "\n")
+	tty.expect("prepared")
+	return tty
 }
 
-func (x *terminal) watch() {
+func (tty *terminal) readOutput() {
 	b := make([]byte, 4096)
 	for {
-		n, err := x.keys.Read(b)
+		n, err := tty.pty.Read(b)
 		if err != nil {
 			return
 		}
-		x.mu.Lock()
-		x.text += string(b[:n])
-		x.all += string(b[:n])
-		x.mu.Unlock()
+		tty.mu.Lock()
+		tty.unread += string(b[:n])
+		tty.transcript += string(b[:n])
+		tty.mu.Unlock()
 	}
 }
 
-func (x *terminal) types(keys string) {
-	x.t.Helper()
-	if _, err := x.keys.WriteString(keys); err != nil {
-		x.t.Fatal(err)
+func (tty *terminal) send(keys string) {
+	tty.t.Helper()
+	if _, err := tty.pty.WriteString(keys); err != nil {
+		tty.t.Fatal(err)
 	}
 }
 
-// shows waits for a text, behind the one that was waited for before. It returns what
-// is between them.
-func (x *terminal) shows(text string) (before string) {
-	x.t.Helper()
-	for end := time.Now().Add(patience); ; <-time.After(5 * time.Millisecond) {
-		x.mu.Lock()
-		before, after, found := strings.Cut(x.text, text)
+// expect waits for text in the output that follows the previous match. It returns the output between the two.
+func (tty *terminal) expect(text string) (before string) {
+	tty.t.Helper()
+	for end := time.Now().Add(hangTimeout); ; <-time.After(5 * time.Millisecond) {
+		tty.mu.Lock()
+		before, after, found := strings.Cut(tty.unread, text)
 		if found {
-			x.text = after
+			tty.unread = after
 		}
-		x.mu.Unlock()
+		tty.mu.Unlock()
 		if found {
 			return before
 		}
 		if time.Now().After(end) {
-			x.t.Fatalf("the terminal does not show %q", text)
+			tty.t.Fatalf("the terminal does not show %q", text)
 		}
 	}
 }
 
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
-func TestTerminal_TheProgramReads(t *testing.T) {
+func TestTerminal_ProgramReadsInput(t *testing.T) {
 	t.Parallel()
-	x := openTerminal(t, oneNode(t))
-	x.types("raftlease run x -- sh -c 'echo ready; read a; echo got $a'\n")
-	x.shows("ready")
-	x.types("this\n")
-	x.shows("got this")
-	x.types("raftlease run x -- sh -c 'echo ready; stty size; read a; echo got $a' | cat; echo code ${PIPESTATUS[0]}\n")
-	x.shows("ready")
-	x.types("that\n")
-	x.shows("got that")
-	x.shows("code 0")
+	tty := openTerminal(t, openSingleNode(t))
+	tty.send("raftlease run x -- sh -c 'echo ready; read a; echo got $a'\n")
+	tty.expect("ready")
+	tty.send("this\n")
+	tty.expect("got this")
+	tty.send("raftlease run x -- sh -c 'echo ready; stty size; read a; echo got $a' | cat; echo code ${PIPESTATUS[0]}\n")
+	tty.expect("ready")
+	tty.send("that\n")
+	tty.expect("got that")
+	tty.expect("code 0")
 }
 
 func TestTerminal_AnInteractiveShell(t *testing.T) {
 	t.Parallel()
-	x := openTerminal(t, oneNode(t))
-	x.types("PS1='inner ' raftlease run x -- bash --norc --noprofile -i; echo code $?\n")
-	x.shows("inner ")
-	x.types("sh -c 'echo begins; read a; echo read $a'\n")
-	x.shows("begins")
-	x.types(ctrlZ)
-	x.shows("Stopped")
-	x.types("fg\nthis\n")
-	x.shows("read this")
-	x.types("echo of ${RAFTLEASE_NAME}, $((RAFTLEASE_TOKEN > 0)); exit 7\n")
-	x.shows("of x, 1")
-	x.shows("code 7")
-	x.types("echo the outer one\n")
-	x.shows("the outer one")
+	tty := openTerminal(t, openSingleNode(t))
+	tty.send("PS1='inner ' raftlease run x -- bash --norc --noprofile -i; echo code $?\n")
+	tty.expect("inner ")
+	tty.send("sh -c 'echo begins; read a; echo read $a'\n")
+	tty.expect("begins")
+	tty.send(ctrlZ)
+	tty.expect("Stopped")
+	tty.send("fg\nthis\n")
+	tty.expect("read this")
+	tty.send("echo of ${RAFTLEASE_NAME}, $((RAFTLEASE_TOKEN > 0)); exit 7\n")
+	tty.expect("of x, 1")
+	tty.expect("code 7")
+	tty.send("echo the outer one\n")
+	tty.expect("the outer one")
 }
 
 func TestTerminal_CtrlC(t *testing.T) {
-	x := openTerminal(t, oneNode(t))
-	x.types("raftlease run x -- sh -c 'echo ready; exec sleep 1000'\n")
-	x.shows("ready")
-	x.types(ctrlC)
-	x.shows("$ ")
-	x.types("echo code $?\n")
-	x.shows("code 130")
-	// A program gets it once, and may go on.
-	x.types(`raftlease run x -- bash -c 'trap "echo caught" INT; echo ready; for i in {1..50}; do sleep 0.02; done; echo end'; echo code $?` + "\n")
-	x.shows("ready")
-	x.types(ctrlC)
-	if n := strings.Count(x.shows("end"), "caught"); n != 1 {
+	tty := openTerminal(t, openSingleNode(t))
+	tty.send("raftlease run x -- sh -c 'echo ready; exec sleep 1000'\n")
+	tty.expect("ready")
+	tty.send(ctrlC)
+	tty.expect("$ ")
+	tty.send("echo code $?\n")
+	tty.expect("code 130")
+	// A program gets the signal once, and may keep running.
+	tty.send(`raftlease run x -- bash -c 'trap "echo caught" INT; echo ready; for i in {1..50}; do sleep 0.02; done; echo end'; echo code $?` + "\n")
+	tty.expect("ready")
+	tty.send(ctrlC)
+	if n := strings.Count(tty.expect("end"), "caught"); n != 1 {
 		t.Errorf("the program got Ctrl-C %d times", n)
 	}
-	x.shows("code 0")
-	// It ends the wait of --at-least, whether the program has ended by then or not.
-	x.types("raftlease run x --at-least 1h -- echo ready\n")
-	x.shows("ready")
-	x.types(ctrlC)
-	x.shows("$ ")
+	tty.expect("code 0")
+	// Ctrl-C ends the wait of --at-least, whether or not the program has exited by then.
+	tty.send("raftlease run x --at-least 1h -- echo ready\n")
+	tty.expect("ready")
+	tty.send(ctrlC)
+	tty.expect("$ ")
 }
 
 func TestTerminal_CtrlZ(t *testing.T) {
 	const ttl = 1500 * time.Millisecond
-	addr := oneNode(t)
-	x := openTerminal(t, addr)
-	x.types("raftlease run x --ttl " + ttl.String() + " -- sh -c 'echo pid $$.; read a; echo got $a'\n")
-	x.shows("pid ")
-	x.types(ctrlZ)
-	x.shows("Stopped")
+	addr := openSingleNode(t)
+	tty := openTerminal(t, addr)
+	tty.send("raftlease run x --ttl " + ttl.String() + " -- sh -c 'echo pid $$.; read a; echo got $a'\n")
+	tty.expect("pid ")
+	tty.send(ctrlZ)
+	tty.expect("Stopped")
 	// The lease is kept.
-	command(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", (2*ttl).String()).want(t, exitHeld)
-	x.types("fg\non\n")
-	x.shows("got on")
-	x.types("raftlease run x -- sh -c 'read a; echo got $a' &\n")
-	x.types("until jobs | grep Stopped; do sleep 0.05; done\n")
-	x.shows("Stopped")
-	x.types("fg\nagain\n")
-	x.shows("got again")
+	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", (2*ttl).String()).want(t, exitHeld)
+	tty.send("fg\non\n")
+	tty.expect("got on")
+	tty.send("raftlease run x -- sh -c 'read a; echo got $a' &\n")
+	tty.send("until jobs | grep Stopped; do sleep 0.05; done\n")
+	tty.expect("Stopped")
+	tty.send("fg\nagain\n")
+	tty.expect("got again")
 }
 
-// A command that is stopped while it waits does not begin.
+// A command that is suspended while it waits does not start its program.
 func TestTerminal_CtrlZWhileItWaits(t *testing.T) {
 	t.Parallel()
-	addr := oneNode(t)
-	x := openTerminal(t, addr)
-	token := acquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "x", "y")
-	x.types("raftlease run x --owner z -- echo begins\n")
-	for command(t, nil, "handover", "x", "--to", "z", "--wait", "1s", "--addr", addr).code == exitUsage { // until it waits
+	addr := openSingleNode(t)
+	tty := openTerminal(t, addr)
+	token := mustAcquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "x", "y")
+	tty.send("raftlease run x --owner z -- echo begins\n")
+	for runCLI(t, nil, "handover", "x", "--to", "z", "--wait", "1s", "--addr", addr).code == exitUsage { // until it waits
 	}
-	x.types(ctrlZ)
-	x.shows("Stopped")
-	command(t, nil, "release", "x", "--addr", addr, "--owner", "y", "--token", token).want(t, exitDone)
-	command(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "1s").want(t, exitHeld, `held by "z/`)
-	x.types("echo not yet\n")
-	if strings.Contains(x.shows("not yet"), "begins") {
+	tty.send(ctrlZ)
+	tty.expect("Stopped")
+	runCLI(t, nil, "release", "x", "--addr", addr, "--owner", "y", "--token", token).want(t, exitOK)
+	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "1s").want(t, exitHeld, `held by "z/`)
+	tty.send("echo not yet\n")
+	if strings.Contains(tty.expect("not yet"), "begins") {
 		t.Error("the program began while the command was stopped")
 	}
-	x.types("fg\n")
-	x.shows("begins")
-	x.types("raftlease run x -- sleep 1000\n")
+	tty.send("fg\n")
+	tty.expect("begins")
+	tty.send("raftlease run x -- sleep 1000\n")
 }
 
-func TestTerminal_GoesAway(t *testing.T) {
+func TestTerminal_HangupStopsProgram(t *testing.T) {
 	t.Parallel()
-	addr := oneNode(t)
-	x := openTerminal(t, addr)
-	x.types("raftlease run x -- sh -c 'sleep 1000 & echo pid $!.; wait'\n")
-	x.shows("pid ")
-	pid, err := strconv.Atoi(x.shows("."))
+	addr := openSingleNode(t)
+	tty := openTerminal(t, addr)
+	tty.send("raftlease run x -- sh -c 'sleep 1000 & echo pid $!.; wait'\n")
+	tty.expect("pid ")
+	pid, err := strconv.Atoi(tty.expect("."))
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.keys.Close()
-	command(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "10s").want(t, exitDone)
-	if alive(pid) {
-		t.Error("the program works beside the next holder")
+	tty.pty.Close()
+	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "10s").want(t, exitOK)
+	if isAlive(pid) {
+		t.Error("the program is still running after the next holder acquired the lease")
 	}
 }
 
-// Without a shell that could continue it, nothing is stopped, as in a window of its own.
+// Without a shell that could resume it, as in its own terminal window, Ctrl-Z does not suspend the command.
 func TestTerminal_CtrlZWithoutAShell(t *testing.T) {
 	t.Parallel()
-	x := openTerminal(t, oneNode(t))
-	x.types("exec " + os.Args[0] + " run x -- sh -c 'echo ready; read a; echo got $a; read a'\n")
-	x.shows("ready")
-	x.types(ctrlZ)
-	x.types("this\n")
-	x.shows("got this")
+	tty := openTerminal(t, openSingleNode(t))
+	tty.send("exec " + os.Args[0] + " run x -- sh -c 'echo ready; read a; echo got $a; read a'\n")
+	tty.expect("ready")
+	tty.send(ctrlZ)
+	tty.send("this\n")
+	tty.expect("got this")
 }
 
-func TestTerminal_TheProgramIsKilled(t *testing.T) {
+func TestTerminal_RestoresModesAfterKill(t *testing.T) {
 	t.Parallel()
-	x := openTerminal(t, oneNode(t))
-	x.types("raftlease run x -- sh -c 'stty -icanon; kill -9 $$'; stty -a\n")
-	if got := x.shows("echoprt"); strings.Contains(got, "-icanon") {
-		t.Errorf("the terminal stays as the program has left it: %s", got)
+	tty := openTerminal(t, openSingleNode(t))
+	tty.send("raftlease run x -- sh -c 'stty -icanon; kill -9 $$'; stty -a\n")
+	if got := tty.expect("echoprt"); strings.Contains(got, "-icanon") {
+		t.Errorf("the terminal modes were not restored: %s", got)
 	}
 }
 
-// In a container the command may be process 1, which no signal ends, and have come from outside, so that
-// the terminal does not send Ctrl-C to the program.
+// In a container the command may be PID 1, which signals do not terminate. Its process group may also be outside
+// the container, so that the terminal does not send Ctrl-C to the program.
 func TestTerminal_CtrlCInAContainer(t *testing.T) {
 	t.Parallel()
 	const inside = "unshare --pid --fork --mount-proc "
 	if err := exec.Command("sh", "-c", inside+"true").Run(); err != nil {
-		t.Skip("no container here: ", err)
+		t.Skip("cannot create a PID namespace: ", err)
 	}
-	x := openTerminal(t, oneNode(t))
-	x.types(inside + os.Args[0] + " run x -- sh -c 'echo ready; exec sleep 1000'; echo code $?\n")
-	x.shows("ready")
-	x.types(ctrlC)
-	x.shows("code 130")
+	tty := openTerminal(t, openSingleNode(t))
+	tty.send(inside + os.Args[0] + " run x -- sh -c 'echo ready; exec sleep 1000'; echo code $?\n")
+	tty.expect("ready")
+	tty.send(ctrlC)
+	tty.expect("code 130")
 }
 
 func TestTerminal_Top(t *testing.T) {
 	t.Parallel()
-	addr := oneNode(t)
-	x := openTerminal(t, addr)
+	addr := openSingleNode(t)
+	tty := openTerminal(t, addr)
 	for _, end := range []string{"q", ctrlC} {
-		x.types("raftlease top; echo code $?\n")
-		x.shows("1 of 1 voters is up")
-		command(t, map[string]string{"RAFTLEASE_ADDR": addr}, "acquire", fmt.Sprintf("job-%d", end[0]), "--owner", "x", "--ttl", "1h").want(t, exitDone)
-		x.shows(fmt.Sprintf("job-%d", end[0])) // without a key
-		x.types(end)
-		x.shows("code 0")
-		x.types("stty -a\n") // which is as it was
-		x.shows(" icanon")
+		tty.send("raftlease top; echo code $?\n")
+		tty.expect("1 of 1 voters is up")
+		runCLI(t, map[string]string{"RAFTLEASE_ADDR": addr}, "acquire", fmt.Sprintf("job-%d", end[0]), "--owner", "x", "--ttl", "1h").want(t, exitOK)
+		tty.expect(fmt.Sprintf("job-%d", end[0])) // the screen refreshes without a key press
+		tty.send(end)
+		tty.expect("code 0")
+		tty.send("stty -a\n") // the terminal modes are restored
+		tty.expect(" icanon")
 	}
 }

@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	columnGap    = 2 // spaces between two columns
-	narrowestCut = 8 // a column is not shortened below this width
+	columnGap      = 2 // spaces between two columns
+	minColumnWidth = 8 // a column is not shortened below this width
 )
 
 // randomSuffix matches what lease.Run appends to an owner. It is the first part to be cut.
 var randomSuffix = regexp.MustCompile(`(/[A-Z2-7]{8})+\b`)
 
-// fit aligns text, whose tables have cells separated by tabs, and returns lines of at most width
+// fitToWidth aligns text, whose tables have cells separated by tabs, and returns lines of at most width
 // characters. It shortens names and owners first, so that tokens and times stay whole, and marks
 // every cut with an ellipsis.
-func fit(text string, width int) []string {
+func fitToWidth(text string, width int) []string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	for start := 0; start < len(lines); start++ {
 		end := start
@@ -52,7 +52,7 @@ func fitTable(rows []string, width int) {
 	for ; total > width; total-- {
 		widest := -1
 		for i, h := range headings {
-			if slices.Contains([]string{"NAME", "OWNER", "NEXT"}, h) && widths[i] > narrowestCut && (widest < 0 || widths[i] >= widths[widest]) {
+			if slices.Contains([]string{"NAME", "OWNER", "NEXT"}, h) && widths[i] > minColumnWidth && (widest < 0 || widths[i] >= widths[widest]) {
 				widest = i
 			}
 		}

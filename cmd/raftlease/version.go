@@ -18,7 +18,7 @@ func (c *cli) versionCommand() *cobra.Command {
 		Short:   "Print the version of this program",
 		Example: "  raftlease version\n  raftlease version -o json",
 		Args:    cobra.NoArgs,
-		RunE: c.does(func(context.Context, *cobra.Command, []string) error {
+		RunE: c.withSignals(func(context.Context, *cobra.Command, []string) error {
 			v := map[string]string{"version": raftlease.BuildVersion(), "go": runtime.Version(), "platform": runtime.GOOS + "/" + runtime.GOARCH}
 			if info, ok := debug.ReadBuildInfo(); ok {
 				for _, s := range info.Settings {

@@ -22,8 +22,8 @@ first.`,
 		Example: `  raftlease waiters nightly-report
   raftlease waiters nightly-report -o json | jq -r '.waiting[].owner'`,
 		Args: cobra.ExactArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
-			waiting, err := to.Waiters(ctx, args[0])
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
+			waiting, err := backend.Waiters(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -32,9 +32,9 @@ first.`,
 					fmt.Fprintf(w, "Lease %q has no waiters.\n", args[0])
 					return
 				}
-				row(w, "OWNER", "WAITED")
+				writeRow(w, "OWNER", "WAITED")
 				for _, one := range waiting {
-					row(w, one.Owner, short(one.Waited))
+					writeRow(w, one.Owner, formatDuration(one.Waited))
 				}
 			})
 		}),

@@ -27,8 +27,8 @@ watch starts again with the current state.`,
 		Example: `  raftlease watch
   raftlease watch reports/ -o json | jq -c '[.kind, .name, .owner]'`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.does(func(ctx context.Context, _ *cobra.Command, args []string) error {
-			return c.watch(ctx, optional(args), after)
+		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, args []string) error {
+			return c.watch(ctx, optionalArg(args), after)
 		}),
 	}
 	cmd.Flags().Uint64Var(&after, "after", 0, "resume after this log index; 0 starts with the current state")
@@ -39,19 +39,19 @@ func (c *cli) watch(ctx context.Context, prefix string, after uint64) error {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
 	}
-	to, err := c.connect()
+	backend, err := c.connect()
 	if err != nil {
 		return err
 	}
-	defer to.Close()
-	defer c.following(ctx, to.SetSecret)()
-	// The watch itself waits for a cluster for as long as it takes.
-	asking, cancel := c.timed(ctx, c.timeout)
+	defer backend.Close()
+	defer c.followSecretFile(ctx, backend.SetSecret)()
+	// Fail early if the cluster is unreachable, because Watch would retry forever.
+	statusCtx, cancel := c.withTimeout(ctx, c.timeout)
 	defer cancel()
-	if _, err := to.Status(asking, ""); err != nil {
+	if _, err := backend.Status(statusCtx, ""); err != nil {
 		return err
 	}
-	err = to.Watch(ctx, prefix, after, c.showEvent)
+	err = backend.Watch(ctx, prefix, after, c.showEvent)
 	if ctx.Err() != nil && errors.Is(context.Cause(ctx), errInterrupted) {
 		return nil
 	}
@@ -60,25 +60,25 @@ func (c *cli) watch(ctx context.Context, prefix string, after uint64) error {
 
 func (c *cli) showEvent(e lease.Event) error {
 	if c.output == "json" {
-		text, err := jsonOf(wire.WatchResponse(e))
+		text, err := marshalJSON(wire.WatchResponse(e))
 		if err == nil {
 			_, err = fmt.Fprintf(c.out, "%s\n", text)
 		}
 		return err
 	}
 	r := e.Record
-	c.widest = max(c.widest, len(r.Name))
-	name := r.Name + strings.Repeat(" ", c.widest-len(r.Name))
+	c.nameWidth = max(c.nameWidth, len(r.Name))
+	name := r.Name + strings.Repeat(" ", c.nameWidth-len(r.Name))
 	text := fmt.Sprintf("%s  %8d  %-8s", time.Now().Format(time.DateTime), e.Index, e.Kind)
 	switch {
 	case e.Kind == lease.EventSynced:
 		text += "  end of the current state; watching for changes"
 	case e.Kind == lease.EventData:
-		text += fmt.Sprintf("  %s  %s, written with token %d", name, size(len(r.Data)), r.DataToken)
+		text += fmt.Sprintf("  %s  %s, written with token %d", name, formatBytes(len(r.Data)), r.DataToken)
 	case r.Held():
 		text += fmt.Sprintf("  %s  owner %s  token %d  ttl %v", name, r.Owner, r.Token, r.TTL)
 	default:
-		text += fmt.Sprintf("  %s  not held, %s of data", name, size(len(r.Data)))
+		text += fmt.Sprintf("  %s  not held, %s of data", name, formatBytes(len(r.Data)))
 	}
 	_, err := fmt.Fprintln(c.out, text)
 	return err

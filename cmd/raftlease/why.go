@@ -22,171 +22,171 @@ func (c *cli) whyCommand() *cobra.Command {
 		Long: `Explains the state of the lease NAME. For a held lease it shows the holder, the previous
 holder and the waiters. For a free lease it shows how the last grant ended, or why the
 cluster cannot grant it. It also reports the outcome of the last run, and the holders of
-a job's shards or slots. It queries all members, and needs neither a leader nor a
+a job's shards or permits. It queries all members, and needs neither a leader nor a
 majority.
 
 See also "raftlease history NAME" and "raftlease cluster status".`,
 		Example: "  raftlease why nightly-report",
 		Args:    cobra.ExactArgs(1),
-		RunE: c.asksCluster(func(ctx context.Context, to *client.Client, args []string) error {
+		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
 			if err := lease.CheckName(args[0]); err != nil {
 				return err
 			}
-			all := askAll(ctx, to, c.addrs)
-			if len(all.status) == 0 {
-				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(all.errs))...))
+			members := surveyMembers(ctx, backend, c.addrs)
+			if len(members.status) == 0 {
+				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(members.errs))...))
 			}
-			k := known{name: args[0], cluster: all.best(), now: time.Now()}
-			if err := k.ask(ctx, to); err != nil {
+			report := leaseReport{name: args[0], cluster: members.best(), now: time.Now()}
+			if err := report.fetch(ctx, backend); err != nil {
 				return err
 			}
-			text := k.why()
-			v := map[string]any{"name": k.name, "owner": k.live.Owner, "token": k.live.Token, "why": text}
+			text := report.explain()
+			v := map[string]any{"name": report.name, "owner": report.live.Owner, "token": report.live.Token, "why": text}
 			return c.show(v, func(w io.Writer) { fmt.Fprintln(w, text) })
 		}),
 	}
 }
 
-// known is what the cluster tells of one lease.
-type known struct {
+// leaseReport is the information from which why explains one lease.
+type leaseReport struct {
 	name    string
 	cluster client.Status
-	live    lease.Record // without an owner when nobody has it, or when there is no leader to ask
-	waiting []lease.Waiting
-	past    []lease.Holding // the latest last
-	parts   parts           // asked for only if the lease itself is free
+	live    lease.Record // has no owner if the lease is free or there is no leader
+	waiters []lease.Waiting
+	history []lease.Holding // the most recent last
+	parts   jobParts        // fetched only if the lease itself is free
 	now     time.Time
 }
 
-// grants reports whether the cluster can grant anything.
-func (k known) grants() bool {
-	return k.cluster.Leader != "" && k.cluster.Waiting == "" && healthOf(k.cluster).MustStart == 0
+// canGrant reports whether the cluster can grant leases.
+func (r leaseReport) canGrant() bool {
+	return r.cluster.Leader != "" && r.cluster.Waiting == "" && assessHealth(r.cluster).MustStart == 0
 }
 
-func (k *known) ask(ctx context.Context, to *client.Client) (err error) {
-	if k.cluster.State == "forming" || k.cluster.State == "waiting" {
+func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err error) {
+	if r.cluster.State == "forming" || r.cluster.State == "waiting" {
 		return nil // no member has a history yet, and a request for one would block
 	}
-	if k.grants() {
-		if k.live, err = to.Get(ctx, k.name); err != nil && !errors.Is(err, lease.ErrNotFound) {
+	if r.canGrant() {
+		if r.live, err = backend.Get(ctx, r.name); err != nil && !errors.Is(err, lease.ErrNotFound) {
 			return err
 		}
-		if k.waiting, err = to.Waiters(ctx, k.name); err != nil {
+		if r.waiters, err = backend.Waiters(ctx, r.name); err != nil {
 			return err
 		}
 	}
-	if k.past, err = to.History(ctx, k.name, 0); err != nil || k.live.Held() {
+	if r.history, err = backend.History(ctx, r.name, 0); err != nil || r.live.Held() {
 		return err
 	}
-	if k.parts, err = askParts(ctx, to, k.name, k.grants()); errors.Is(err, lease.ErrDenied) {
+	if r.parts, err = fetchJobParts(ctx, backend, r.name, r.canGrant()); errors.Is(err, lease.ErrDenied) {
 		return nil // the caller may read this one lease only
 	}
 	return err
 }
 
-// why is the answer for people.
-func (k known) why() string {
+// explain returns the explanation that why prints.
+func (r leaseReport) explain() string {
 	switch {
-	case !k.grants():
-		return k.outage()
-	case k.live.Held():
-		return k.held() + lastRun(k.past)
-	case k.parts.active() || len(k.past) == 0 && len(k.parts.past) > 0:
-		return k.parts.why(k.name)
+	case !r.canGrant():
+		return r.describeOutage()
+	case r.live.Held():
+		return r.describeHeld() + describeLastRun(r.history)
+	case r.parts.active() || len(r.history) == 0 && len(r.parts.history) > 0:
+		return r.parts.explain(r.name)
 	}
-	return k.free() + lastRun(k.past)
+	return r.describeFree() + describeLastRun(r.history)
 }
 
-// lastRun returns a sentence, with a leading space, about the latest run in past that has an outcome.
+// describeLastRun returns a sentence, with a leading space, about the latest run in history that has an outcome.
 // It returns "" if there is none, or if a later holder crashed and so reported nothing.
-func lastRun(past []lease.Holding) string {
-	for _, h := range slices.Backward(past) {
+func describeLastRun(history []lease.Holding) string {
+	for _, h := range slices.Backward(history) {
 		switch {
 		case h.End == "expired" || h.End == "broken":
 			return ""
 		case h.Outcome == lease.OutcomeInterrupted:
-			return fmt.Sprintf(" The last run, by %s, was interrupted%s.", line(h.Owner), at("at", h.Until))
+			return fmt.Sprintf(" The last run, by %s, was interrupted%s.", escapeLine(h.Owner), timePhrase("at", h.Until))
 		case h.Outcome != "":
-			return fmt.Sprintf(" The last run, by %s, %s%s.", line(h.Owner), line(string(h.Outcome)), at("at", h.Until))
+			return fmt.Sprintf(" The last run, by %s, %s%s.", escapeLine(h.Owner), escapeLine(string(h.Outcome)), timePhrase("at", h.Until))
 		}
 	}
 	return ""
 }
 
-// outage says why nothing is granted, and who had the lease when that began.
-func (k known) outage() string {
-	text := fmt.Sprintf("Lease %q cannot be acquired now. %s.", k.name, headline(k.cluster))
-	if n := len(k.past); n > 0 && k.past[n-1].End == "" {
-		h := k.past[n-1]
-		text += fmt.Sprintf(" The last holder, %s, acquired it%s. That holder cannot renew it and must stop within the TTL of %v.", line(h.Owner), at("at", h.Since), h.TTL)
+// describeOutage explains why the cluster cannot grant leases, and names the holder when the outage began.
+func (r leaseReport) describeOutage() string {
+	text := fmt.Sprintf("Lease %q cannot be acquired now. %s.", r.name, summarizeHealth(r.cluster))
+	if n := len(r.history); n > 0 && r.history[n-1].End == "" {
+		h := r.history[n-1]
+		text += fmt.Sprintf(" The last holder, %s, acquired it%s. That holder cannot renew it and must stop within the TTL of %v.", escapeLine(h.Owner), timePhrase("at", h.Since), h.TTL)
 	}
-	if n := len(k.parts.shards) + len(k.parts.slots); n > 0 {
+	if n := len(r.parts.shards) + len(r.parts.permits); n > 0 {
 		text += fmt.Sprintf(" %d of its shards or slots were held. Their holders cannot renew them and must stop within their TTL.", n)
 	}
 	return text
 }
 
-func (k known) held() string {
-	h, before := k.latest()
-	text := fmt.Sprintf("Lease %q is held by %s with token %d.", k.name, line(k.live.Owner), k.live.Token)
+func (r leaseReport) describeHeld() string {
+	h, before := r.latestGrants()
+	text := fmt.Sprintf("Lease %q is held by %s with token %d.", r.name, escapeLine(r.live.Owner), r.live.Token)
 	if !h.Since.IsZero() {
-		text += fmt.Sprintf(" It was acquired%s (%s ago).", at("at", h.Since), age(max(k.now.Sub(h.Since), 0)))
+		text += fmt.Sprintf(" It was acquired%s (%s ago).", timePhrase("at", h.Since), formatAge(max(r.now.Sub(h.Since), 0)))
 	}
 	switch {
 	case h.Waited > 0 && before != nil:
-		text += fmt.Sprintf(" The holder waited %s for it, until %s.", short(h.Waited), ending(*before))
+		text += fmt.Sprintf(" The holder waited %s for it, until %s.", formatDuration(h.Waited), describeEnding(*before))
 	case before != nil:
-		text += fmt.Sprintf(" Before that, %s.", ending(*before))
+		text += fmt.Sprintf(" Before that, %s.", describeEnding(*before))
 	}
-	if quiet := k.live.TTL - k.live.Remaining; k.live.Remaining > 0 && quiet > k.live.TTL/2 {
-		text += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", age(quiet), age(k.live.Remaining))
+	if sinceRenewal := r.live.TTL - r.live.Remaining; r.live.Remaining > 0 && sinceRenewal > r.live.TTL/2 {
+		text += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", formatAge(sinceRenewal), formatAge(r.live.Remaining))
 	}
-	return text + " " + k.queue()
+	return text + " " + r.describeQueue()
 }
 
-// queue describes the wait queue.
-func (k known) queue() string {
-	switch len(k.waiting) {
+// describeQueue describes the wait queue.
+func (r leaseReport) describeQueue() string {
+	switch len(r.waiters) {
 	case 0:
 		return "There are no waiters."
 	case 1:
-		return fmt.Sprintf("%s is waiting for it.", line(k.waiting[0].Owner))
+		return fmt.Sprintf("%s is waiting for it.", escapeLine(r.waiters[0].Owner))
 	}
-	return fmt.Sprintf("There are %d waiters, and %s is next.", len(k.waiting), line(k.waiting[0].Owner))
+	return fmt.Sprintf("There are %d waiters, and %s is next.", len(r.waiters), escapeLine(r.waiters[0].Owner))
 }
 
-func (k known) free() string {
-	text := fmt.Sprintf("Lease %q is free: ", k.name)
-	for _, l := range k.cluster.Limits {
-		if l.Of == "names" && l.Used >= l.Most && len(k.live.Data) == 0 {
+func (r leaseReport) describeFree() string {
+	text := fmt.Sprintf("Lease %q is free: ", r.name)
+	for _, l := range r.cluster.Limits {
+		if l.Of == "names" && l.Used >= l.Most && len(r.live.Data) == 0 {
 			return text + fmt.Sprintf("it cannot be acquired because the cluster has reached its limit of %s.", plural(l.Most, "name"))
 		}
 	}
-	if len(k.waiting) > 0 {
-		return text + fmt.Sprintf("%s is about to acquire it.", line(k.waiting[0].Owner))
+	if len(r.waiters) > 0 {
+		return text + fmt.Sprintf("%s is about to acquire it.", escapeLine(r.waiters[0].Owner))
 	}
-	_, last := k.latest()
+	_, last := r.latestGrants()
 	if last == nil {
 		return text + "it has no waiters and does not appear in the history."
 	}
-	return text + fmt.Sprintf("%s%s, and it has not been acquired since.", ending(*last), at("at", last.Until))
+	return text + fmt.Sprintf("%s%s, and it has not been acquired since.", describeEnding(*last), timePhrase("at", last.Until))
 }
 
-// latest returns the live grant, without times if it is not in the history, and the one before.
-func (k known) latest() (live lease.Holding, before *lease.Holding) {
-	for i, h := range k.past {
-		if h.Token == k.live.Token {
+// latestGrants returns the live grant and the one before it. The live grant is zero if it is not in the history.
+func (r leaseReport) latestGrants() (live lease.Holding, before *lease.Holding) {
+	for i, h := range r.history {
+		if h.Token == r.live.Token {
 			live = h
-		} else if h.End != "" && (k.live.Token == 0 || h.Token < k.live.Token) {
-			before = &k.past[i]
+		} else if h.End != "" && (r.live.Token == 0 || h.Token < r.live.Token) {
+			before = &r.history[i]
 		}
 	}
 	return live, before
 }
 
-// ending says how a grant ended.
-func ending(h lease.Holding) string {
-	owner := line(h.Owner)
+// describeEnding returns a clause that states how a grant ended.
+func describeEnding(h lease.Holding) string {
+	owner := escapeLine(h.Owner)
 	switch h.End {
 	case "expired":
 		return owner + " let it expire"
@@ -198,8 +198,8 @@ func ending(h lease.Holding) string {
 	return owner + " released it"
 }
 
-// at is a time by the leader's clock behind a word, or nothing if it is not known.
-func at(word string, t time.Time) string {
+// timePhrase returns word and t, each with a leading space, or "" if t is unknown. t is by the leader's clock.
+func timePhrase(word string, t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

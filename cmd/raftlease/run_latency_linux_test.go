@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// distant returns the address of a proxy to addr that delays each direction by delay.
-func distant(t *testing.T, addr string, delay time.Duration) string {
+// startDelayProxy returns the address of a proxy to addr that delays each direction by delay.
+func startDelayProxy(t *testing.T, addr string, delay time.Duration) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -51,8 +51,8 @@ func TestRun_NoWaitOnADistantCluster(t *testing.T) {
 		t.Skip("slow: every round trip takes 600 ms")
 	}
 	t.Parallel()
-	addr := distant(t, oneNode(t), 300*time.Millisecond)
-	r := background(t, "run", "job", "--addr", addr, "--no-wait", "--", "echo", "ran")
-	r.says("ran")
-	r.ends(exitDone)
+	addr := startDelayProxy(t, openSingleNode(t), 300*time.Millisecond)
+	r := startCLI(t, "run", "job", "--addr", addr, "--no-wait", "--", "echo", "ran")
+	r.wantLine("ran")
+	r.wantExit(exitOK)
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What is mistyped is named as it was typed, with what may have been meant.
+// An error quotes the mistyped input, and suggests what may have been meant.
 func TestCommand_Typos(t *testing.T) {
 	for want, args := range map[string][]string{
 		`"relese"; did you mean release?`:        {"relese", "x"},
@@ -27,30 +27,30 @@ func TestCommand_Typos(t *testing.T) {
 		"--slots and --once cannot be used":      {"run", "x", "--slots", "2", "--once", "1h", "--", "true"},
 		"--slots is -1, want 0 to 1000":          {"run", "x", "--slots", "-1", "--", "true"},
 	} {
-		command(t, nil, args...).want(t, exitUsage, want)
+		runCLI(t, nil, args...).want(t, exitUsage, want)
 	}
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	token := acquire(t, env, "x", "a")
-	command(t, env, "release", "x", "--owner", "a", "--token", "2").want(t, exitLost, `now held by "a" with token `+token)
-	command(t, env, "release", "x", "--owner", "b", "--token", token).want(t, exitLost)
-	command(t, env, "release", "y", "--owner", "a", "--token", token).want(t, exitLost)
-	command(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitDone)
-	command(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitLost)
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	token := mustAcquire(t, env, "x", "a")
+	runCLI(t, env, "release", "x", "--owner", "a", "--token", "2").want(t, exitLost, `now held by "a" with token `+token)
+	runCLI(t, env, "release", "x", "--owner", "b", "--token", token).want(t, exitLost)
+	runCLI(t, env, "release", "y", "--owner", "a", "--token", token).want(t, exitLost)
+	runCLI(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitOK)
+	runCLI(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitLost)
 }
 
-// A mistyped id is no success.
-func TestCommand_RemoveAStranger(t *testing.T) {
+// Removing a mistyped ID must not report success.
+func TestClusterRemove_RejectsUnknownMember(t *testing.T) {
 	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	command(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is not a member`, "cluster status")
-	command(t, env, "cluster", "remove", "a").want(t, exitUsage, "other than the last voter")
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	runCLI(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is not a member`, "cluster status")
+	runCLI(t, env, "cluster", "remove", "a").want(t, exitUsage, "other than the last voter")
 }
 
 func TestCommand_Completion(t *testing.T) {
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	command(t, env, "acquire", "reports/nightly", "--owner", "host-1", "--ttl", "1h").want(t, exitDone)
-	command(t, env, "acquire", "orders/shard/07", "--owner", "host-1", "--ttl", "1h").want(t, exitDone)
-	inLine(t, env, "reports/nightly", "host-2")
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	runCLI(t, env, "acquire", "reports/nightly", "--owner", "host-1", "--ttl", "1h").want(t, exitOK)
+	runCLI(t, env, "acquire", "orders/shard/07", "--owner", "host-1", "--ttl", "1h").want(t, exitOK)
+	addWaiter(t, env, "reports/nightly", "host-2")
 	for want, args := range map[string][]string{
 		"reports/nightly": {"get", "rep"},
 		"host-1":          {"release", "reports/nightly", "--owner", ""},
@@ -61,19 +61,19 @@ func TestCommand_Completion(t *testing.T) {
 		"json":            {"ls", "--output", ""},
 		"debug":           {"node", "--log-level", ""},
 	} {
-		if got := command(t, env, append([]string{"__complete"}, args...)...).want(t, exitDone).out; !strings.Contains(got, want) {
-			t.Errorf("%v is completed with %q, want %q", args, got, want)
+		if got := runCLI(t, env, append([]string{"__complete"}, args...)...).want(t, exitOK).out; !strings.Contains(got, want) {
+			t.Errorf("%v completes to %q, want %q", args, got, want)
 		}
 	}
 }
 
 func TestCommand_GetRaw(t *testing.T) {
 	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": oneNode(t)}
-	command(t, env, "put", "x", "--owner", "a", "--token", acquire(t, env, "x", "a"), "--data", "row\t7\n\x00").want(t, exitDone)
-	if got := command(t, env, "get", "x", "--raw").want(t, exitDone).out; got != "row\t7\n\x00" {
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	runCLI(t, env, "put", "x", "--owner", "a", "--token", mustAcquire(t, env, "x", "a"), "--data", "row\t7\n\x00").want(t, exitOK)
+	if got := runCLI(t, env, "get", "x", "--raw").want(t, exitOK).out; got != "row\t7\n\x00" {
 		t.Errorf("got %q", got)
 	}
-	command(t, env, "list").want(t, exitDone)
-	command(t, env, "status").want(t, exitDone)
+	runCLI(t, env, "list").want(t, exitOK)
+	runCLI(t, env, "status").want(t, exitOK)
 }

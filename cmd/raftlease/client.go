@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// anyTTL leaves the validation of a TTL to the store, which has its own limits.
+var anyTTL = lease.Limits{MinTTL: time.Millisecond, MaxTTL: 365 * 24 * time.Hour}
+
+// withStore returns a cobra RunE function that opens the store and calls f. The context of f ends after
+// --timeout.
+func (c *cli) withStore(f func(ctx context.Context, backend store, args []string) error) func(*cobra.Command, []string) error {
+	return withBackend(c, c.open, &c.timeout, f)
+}
+
+// withCluster is like withStore, for a command that needs a cluster.
+func (c *cli) withCluster(f func(ctx context.Context, backend *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return withBackend(c, c.connect, &c.timeout, f)
+}
+
+// withBackend returns a cobra RunE function that calls f with the result of open, and then closes that. If limit
+// is not nil, it points to the value of a flag, and the context of f ends after that time.
+func withBackend[S io.Closer](c *cli, open func() (S, error), limit *time.Duration,
+	f func(ctx context.Context, backend S, args []string) error,
+) func(*cobra.Command, []string) error {
+	return c.withSignals(func(ctx context.Context, _ *cobra.Command, args []string) error {
+		backend, err := open()
+		if err != nil {
+			return err
+		}
+		defer backend.Close()
+		if limit != nil {
+			timed, cancel := c.withTimeout(ctx, *limit)
+			defer cancel()
+			ctx = timed
+		}
+		return f(ctx, backend, args)
+	})
+}
+
+// connect returns a client of the cluster at --addr.
+func (c *cli) connect() (*client.Client, error) {
+	if c.store != "" {
+		return nil, usageError{errors.New("this command requires a cluster (--addr) and is not supported by a SQL store (--store)")}
+	}
+	// Splitting the list may have cut a password into pieces, which errors about addresses would show.
+	if all := strings.Join(c.addrs, ","); databaseURL.MatchString(all) || strings.ContainsAny(all, "@=") {
+		return nil, usageError{errors.New("--addr or RAFTLEASE_ADDR looks like a database URL, want a list of host:port; for a SQL store, set RAFTLEASE_STORE instead")}
+	}
+	if err := c.checkTimeout(); err != nil {
+		return nil, err
+	}
+	secret, err := c.loadSecret()
+	if err != nil {
+		return nil, err
+	}
+	return client.Open(client.Config{
+		Addrs: c.addrs, Limits: anyTTL, Secret: secret, TLS: c.tlsSource(), Insecure: c.Insecure, Logger: stderrLogger{c},
+		// An unresponsive member must not use up the whole timeout.
+		AttemptTimeout: min(c.timeout/2+1, 5*time.Second),
+	})
+}
+
+func (c *cli) checkTimeout() error {
+	var f lease.Faults
+	if c.timeout <= 0 {
+		f.Add("timeout", c.timeout, "a positive duration, such as 10s")
+	}
+	return f.Err()
+}
+
+// withTimeout is like context.WithTimeout, with a cause that states the limit.
+func (c *cli) withTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %v", limit))
+}
+
+// stderrLogger prints a client's log messages on stderr. Without them a command could wait for a long time in
+// silence, and a holder would learn of an outage only at its next renewal.
+type stderrLogger struct{ *cli }
+
+// Info implements client.Logger.
+func (t stderrLogger) Info(msg string, _ ...any) { fmt.Fprintln(t.err, "raftlease:", msg) }
+
+// Warn implements client.Logger.
+func (t stderrLogger) Warn(msg string, args ...any) {
+	fmt.Fprintf(t.err, "raftlease: %s: %v\n", msg, args[len(args)-1])
+}

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"database/sql"
+	"fmt"
+	"io"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/nodeconfig"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// parseCluster returns the cluster that --cluster names, and a closer to call after its last use. Errors do not
+// show text, which may contain a password.
+func parseCluster(text string) (parsed raftlease.Cluster, closer io.Closer, err error) {
+	closer = io.NopCloser(nil)
+	parsed, err = nodeconfig.ParseCluster(text, func(url, name string) (raftlease.Cluster, error) {
+		recorded, db, err := openSQLCluster(url, name)
+		if err == nil {
+			closer = db
+		}
+		return recorded, err
+	})
+	return parsed, closer, err
+}
+
+// openSQLCluster returns the named cluster whose record is in the database at url.
+func openSQLCluster(url, name string) (parsed raftlease.Cluster, db *sql.DB, err error) {
+	dialect, driver, dsn, err := parseDatabase(url)
+	if err == nil {
+		db, err = sql.Open(driver, dsn)
+	}
+	if err != nil {
+		return parsed, nil, usageError{fmt.Errorf("--cluster: %w", err)}
+	}
+	parsed = sqlstore.Cluster(db, dialect, name)
+	if err := parsed.Registry().(cluster.Validator).Validate(); err != nil {
+		db.Close()
+		return parsed, nil, usageError{fmt.Errorf("--cluster: invalid name after the last #, want %w", err)}
+	}
+	return parsed, db, nil
+}

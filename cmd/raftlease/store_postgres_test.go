@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"net/url"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/servers"
+)
+
+// On PostgreSQL, "release" wakes a waiter whose next poll is an hour away, and "acquire --wait" listens for
+// releases while it waits.
+func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
+	s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	storeURL := "postgres://raftlease@/postgres?host=" + url.QueryEscape(s.Dir)
+	env := map[string]string{"RAFTLEASE_STORE": storeURL}
+	runCLI(t, env, "sql", "create").want(t, exitOK)
+	acquire := func() (token string) {
+		return fmt.Sprintf("%.0f", runCLI(t, env, "acquire", "job", "--owner", "x", "--ttl", "10h", "-o", "json").want(t, exitOK).json(t)["token"])
+	}
+	token := acquire()
+
+	c := &cli{store: storeURL, table: "raftlease", timeout: hangTimeout}
+	backend, err := c.openTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer backend.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
+	defer cancel()
+	counted := &countingStore{tableStore: backend}
+	done := make(chan error, 1)
+	go func() {
+		job := lease.Job{Name: "job", TTL: time.Minute, Poll: time.Hour}
+		done <- lease.Run(ctx, counted, job, func(context.Context, lease.Grant) error { return nil })
+	}()
+	db, err := sql.Open(s.Driver, s.DSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	waitForListeners := func(want int) {
+		t.Helper()
+		waitUntil(t, func() bool {
+			var got int
+			if err := db.QueryRowContext(ctx, "SELECT count(*) FROM pg_stat_activity WHERE query = 'LISTEN \"raftlease\"'").Scan(&got); err != nil {
+				t.Fatal(err)
+			}
+			return got == want
+		})
+	}
+	waitForListeners(1)
+	waitUntil(t, func() bool { return counted.acquires.Load() == 2 }) // the waiter retries once after it starts to listen
+	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	waitForListeners(0)
+
+	token = acquire()
+	waited := make(chan result, 1)
+	go func() { waited <- runCLI(t, env, "acquire", "job", "--owner", "y", "--wait", "1h") }()
+	waitForListeners(1)
+	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
+	(<-waited).want(t, exitOK)
+}
+
+// countingStore counts the acquires that have returned.
+type countingStore struct {
+	tableStore
+	acquires atomic.Int64
+}
+
+// Acquire implements lease.Store.
+func (c *countingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	defer c.acquires.Add(1)
+	return c.tableStore.Acquire(ctx, name, owner, ttl)
+}
+
+// waitUntil polls done until it returns true.
+func waitUntil(t testing.TB, done func() bool) {
+	t.Helper()
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(hangTimeout); !done(); <-tick.C {
+		if time.Now().After(end) {
+			t.Fatalf("not within %v", hangTimeout)
+		}
+	}
+}
