@@ -41,9 +41,9 @@ var (
 	errTooLong      = errors.New("want a duration of less than 292 years")
 )
 
-// Duration parses everything that time.ParseDuration does, and also days of 24 hours, weeks,
-// spelled-out units in any case, spaces ("1 hour 30 min") and ISO 8601 ("PT30S"). It rejects what is
-// ambiguous: a number other than 0 without a unit, a comma, and months.
+// Duration parses everything that time.ParseDuration does, and also days of 24 hours, weeks, spelled-out units
+// in any case, spaces ("1 hour 30 min") and ISO 8601 ("PT30S"). It rejects ambiguous input: a number other than
+// 0 without a unit, a comma, and months.
 func Duration(text string) (time.Duration, error) {
 	text = Value(text)
 	if d, err := time.ParseDuration(text); err == nil {
@@ -60,20 +60,20 @@ func Duration(text string) (time.Duration, error) {
 		return 0, errCapitalM
 	}
 	text, negative := strings.CutPrefix(text, "-")
-	total, err := sumOfParts(strings.Join(strings.Fields(strings.ToLower(text)), " "))
+	total, err := sumDurationParts(strings.Join(strings.Fields(strings.ToLower(text)), " "))
 	if negative {
 		total = -total
 	}
 	return total, err
 }
 
-func sumOfParts(text string) (total time.Duration, err error) {
+func sumDurationParts(text string) (total time.Duration, err error) {
 	for {
 		part := durationPart.FindStringSubmatch(text)
 		if part == nil {
 			return 0, errDuration
 		}
-		d, err := inUnit(part[1], part[2])
+		d, err := parseInUnit(part[1], part[2])
 		if err != nil {
 			return 0, err
 		}
@@ -86,7 +86,7 @@ func sumOfParts(text string) (total time.Duration, err error) {
 	}
 }
 
-func inUnit(number, name string) (time.Duration, error) {
+func parseInUnit(number, name string) (time.Duration, error) {
 	for _, u := range durationUnits {
 		if !strings.Contains(" "+u.names+" ", " "+name+" ") {
 			continue

@@ -18,10 +18,10 @@ var (
 )
 
 var (
-	grouped  = regexp.MustCompile(`^[+-]?\d{1,3}([,_ ]\d{3})+$`)
-	decimal  = regexp.MustCompile(`^[+-]?\d+(\.\d+)?([eE]\+?\d{1,2})?$`)
-	dotGroup = regexp.MustCompile(`\.000$`) // 1.000 is one in some countries and a thousand in others
-	withUnit = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(?:b|([kmgtpe])(i?)b?)$`)
+	groupedDigits      = regexp.MustCompile(`^[+-]?\d{1,3}([,_ ]\d{3})+$`)
+	decimal            = regexp.MustCompile(`^[+-]?\d+(\.\d+)?([eE]\+?\d{1,2})?$`)
+	ambiguousThousands = regexp.MustCompile(`\.000$`) // 1.000 is one in some countries and a thousand in others
+	sizeWithUnit       = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(?:b|([kmgtpe])(i?)b?)$`)
 )
 
 // Integer returns a whole number as plain decimal digits. It accepts digit groups, and the
@@ -29,7 +29,7 @@ var (
 // octal.
 func Integer(text string) (string, error) {
 	text = Value(text)
-	if grouped.MatchString(text) {
+	if groupedDigits.MatchString(text) {
 		text = strings.NewReplacer(",", "", "_", "", " ", "").Replace(text)
 	}
 	if !decimal.MatchString(text) {
@@ -38,7 +38,7 @@ func Integer(text string) (string, error) {
 		}
 		return "", errInteger
 	}
-	if n, ok := new(big.Rat).SetString(text); ok && n.IsInt() && !dotGroup.MatchString(text) {
+	if n, ok := new(big.Rat).SetString(text); ok && n.IsInt() && !ambiguousThousands.MatchString(text) {
 		return n.Num().String(), nil
 	}
 	return "", errInteger
@@ -50,7 +50,7 @@ func Size(text string) (string, error) {
 	if n, err := Integer(text); err == nil {
 		return n, nil
 	}
-	parts := withUnit.FindStringSubmatch(strings.ToLower(Value(text)))
+	parts := sizeWithUnit.FindStringSubmatch(strings.ToLower(Value(text)))
 	if parts == nil {
 		return "", errSize
 	}

@@ -39,8 +39,7 @@ func fromUTF16(file []byte, order binary.ByteOrder) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// IsSpace reports whether r is white space, or one of the invisible characters that come with
-// copied text.
+// IsSpace reports whether r is white space, or one of the invisible characters that copied text may contain.
 func IsSpace(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' }
 
 // closingQuotes has the closing quote for each opening one.
@@ -58,7 +57,7 @@ func Value(text string) string {
 }
 
 // CutQuoted returns the content of the single, double or typographic quotes with which text
-// begins, and the text after them. It knows no escapes.
+// begins, and the text after them. It does not support escapes.
 func CutQuoted(text string) (quoted, rest string, ok bool) {
 	opening, size := utf8.DecodeRuneInString(text)
 	closing, ok := closingQuotes[opening]

@@ -32,44 +32,44 @@ type Node interface {
 	Since(after uint64) (events []history.Event, changed <-chan struct{}, ok bool)
 	// Present returns the current leases and all retained events.
 	Present() history.Present
-	// Look queries the leader for state that is not replicated, such as waiters, and records changes
+	// QueryLeader fetches state that is not replicated, such as waiters, and records changes
 	// as events. It returns the remaining time of each named lease that is held.
 	Look(ctx context.Context, names []string) (left map[string]time.Duration, err error)
 	// Jobs returns the status of the jobs of package jobs, sorted by name. The caller may change the slice.
 	Jobs() []jobrecord.Status
 }
 
-// Limits of a request for the time that leases have left.
+// Limits of a request to /left, which returns the remaining time of leases.
 const (
 	maxNames = 256
 	maxBody  = 1 << 17
 )
 
 type handler struct {
-	node    Node
-	process string // names the numbers of this process's events
+	node      Node
+	processID string // a random prefix for event IDs, because event numbers restart with the process
 
-	shutdowns shutdowns
+	shutdowns shutdownNotifier
 	jobCache  jobCache
 }
 
 // Handler serves the page at "/", its data at /stream, /left and /jobs, and the probes /livez, /started and /readyz.
 func Handler(n Node) http.Handler {
-	h := &handler{node: n, process: fmt.Sprintf("%08x", rand.Uint32())}
+	h := &handler{node: n, processID: fmt.Sprintf("%08x", rand.Uint32())}
 	h.shutdowns.byServer = map[*http.Server]context.Context{}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", h.page)
-	mux.HandleFunc("GET /stream", h.stream)
-	mux.HandleFunc("GET /jobs", h.jobs)
-	mux.HandleFunc("POST /left", h.left)
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answer(w, stopped(n)) })
-	mux.HandleFunc("GET /started", func(w http.ResponseWriter, _ *http.Request) { answer(w, n.Started()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { answer(w, n.Health()) })
+	mux.HandleFunc("GET /{$}", h.servePage)
+	mux.HandleFunc("GET /stream", h.serveStream)
+	mux.HandleFunc("GET /jobs", h.serveJobs)
+	mux.HandleFunc("POST /left", h.serveRemaining)
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeProbeResponse(w, stopError(n)) })
+	mux.HandleFunc("GET /started", func(w http.ResponseWriter, _ *http.Request) { writeProbeResponse(w, n.Started()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeProbeResponse(w, n.Health()) })
 	return mux
 }
 
-// stopped returns why the node has stopped, if only a restart helps.
-func stopped(n Node) error {
+// stopError returns nil while the node runs, and otherwise why it has stopped. Only a restart helps then.
+func stopError(n Node) error {
 	select {
 	case <-n.Done():
 		if err := n.Err(); err != nil {
@@ -81,8 +81,8 @@ func stopped(n Node) error {
 	}
 }
 
-// answer answers a probe.
-func answer(w http.ResponseWriter, err error) {
+// writeProbeResponse responds with "ok", or with status 503 and err.
+func writeProbeResponse(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	if err != nil {
@@ -93,30 +93,31 @@ func answer(w http.ResponseWriter, err error) {
 	fmt.Fprintln(w, "ok")
 }
 
-func (h *handler) page(w http.ResponseWriter, _ *http.Request) {
+func (h *handler) servePage(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", policy)
+	w.Header().Set("Content-Security-Policy", pagePolicy)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Cache-Control", "no-cache")
-	_, _ = io.WriteString(w, page) // an error means that the browser has left
+	_, _ = io.WriteString(w, pageHTML) // fails only if the browser has disconnected
 }
 
-func (h *handler) left(w http.ResponseWriter, r *http.Request) {
-	var asked struct{ Names []string }
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&asked); err != nil || len(asked.Names) > maxNames {
+// serveRemaining responds with the remaining time of the requested leases.
+func (h *handler) serveRemaining(w http.ResponseWriter, r *http.Request) {
+	var request struct{ Names []string }
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&request); err != nil || len(request.Names) > maxNames {
 		http.Error(w, fmt.Sprintf(`invalid request body: want {"names": […]} with at most %d names and %d bytes`, maxNames, maxBody), http.StatusBadRequest)
 		return
 	}
-	left, err := h.node.Look(r.Context(), asked.Names)
+	left, err := h.node.Look(r.Context(), request.Names)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	in := make(map[string]int64, len(left))
+	milliseconds := make(map[string]int64, len(left))
 	for name, d := range left {
-		in[name] = d.Milliseconds()
+		milliseconds[name] = d.Milliseconds()
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(map[string]any{"now": time.Now().UnixMilli(), "left": in})
+	_ = json.NewEncoder(w).Encode(map[string]any{"now": time.Now().UnixMilli(), "left": milliseconds})
 }

@@ -20,30 +20,30 @@ import (
 	"github.com/raftlease/raftlease/internal/jobrecord"
 )
 
-// node is one that has two leases.
-type node struct {
+// fakeNode is a Node with two leases.
+type fakeNode struct {
 	*history.Log
 	health error
 	done   chan struct{}
 	jobs   []jobrecord.Status
 }
 
-func newNode() *node { return &node{Log: history.New(), done: make(chan struct{})} }
+func newFakeNode() *fakeNode { return &fakeNode{Log: history.New(), done: make(chan struct{})} }
 
-func (n *node) Status() cluster.Status {
+func (n *fakeNode) Status() cluster.Status {
 	return cluster.Status{ID: "a", State: "leader", Leader: "a", Term: 3, Members: []cluster.Member{{ID: "b", Silent: time.Second}, {ID: "a", Voter: true}}}
 }
-func (n *node) Health() error         { return n.health }
-func (n *node) Started() error        { return n.health }
-func (n *node) Done() <-chan struct{} { return n.done }
-func (n *node) Err() error            { return errors.New("its disk failed") }
-func (n *node) Present() history.Present {
+func (n *fakeNode) Health() error         { return n.health }
+func (n *fakeNode) Started() error        { return n.health }
+func (n *fakeNode) Done() <-chan struct{} { return n.done }
+func (n *fakeNode) Err() error            { return errors.New("its disk failed") }
+func (n *fakeNode) Present() history.Present {
 	return history.Present{Past: n.Past(), Leases: slices.Values([]history.Lease{
 		{Name: "quiet", Owner: "x/1", Token: 1 << 52, TTL: time.Second, Silent: true, Remaining: 400 * time.Millisecond},
 		{Name: "wanted", Owner: "x/1", Token: 2, TTL: time.Second, Since: time.Now(), Line: []string{"y"}, WantedBy: "y"},
 	})}
 }
-func (n *node) Look(_ context.Context, names []string) (map[string]time.Duration, error) {
+func (n *fakeNode) Look(_ context.Context, names []string) (map[string]time.Duration, error) {
 	left := map[string]time.Duration{}
 	for _, name := range names {
 		left[name] = 1500 * time.Microsecond
@@ -65,16 +65,16 @@ func get(t *testing.T, url string) (*http.Response, string) {
 	return res, string(body)
 }
 
-// A browser runs the page's script and no other, or none at all.
+// The Content-Security-Policy allows exactly the page's own script, and the page loads no other resources.
 func TestHandler_PageLoadsNothingElse(t *testing.T) {
-	s := httptest.NewServer(Handler(newNode()))
+	s := httptest.NewServer(Handler(newFakeNode()))
 	t.Cleanup(s.Close)
 	res, body := get(t, s.URL)
 	_, script, _ := strings.Cut(body, `<script type="module">`)
 	script, _, found := strings.Cut(script, "</script>")
 	hash := sha256.Sum256([]byte(script))
 	if want := base64.StdEncoding.EncodeToString(hash[:]); !found || !strings.Contains(res.Header.Get("Content-Security-Policy"), want) {
-		t.Errorf("policy %q has not the hash %s of the script", res.Header.Get("Content-Security-Policy"), want)
+		t.Errorf("policy %q lacks the hash %s of the script", res.Header.Get("Content-Security-Policy"), want)
 	}
 	for _, elsewhere := range []string{"<link rel=stylesheet", "<script src", "@import", "/*style*/", "/*script*/"} {
 		if strings.Contains(body, elsewhere) {
@@ -84,7 +84,7 @@ func TestHandler_PageLoadsNothingElse(t *testing.T) {
 }
 
 func TestHandler_Probes(t *testing.T) {
-	n := newNode()
+	n := newFakeNode()
 	s := httptest.NewServer(Handler(n))
 	t.Cleanup(s.Close)
 	expect := func(path string, status int, text string) {
@@ -106,12 +106,12 @@ func TestHandler_Probes(t *testing.T) {
 }
 
 // closedNode was stopped by Close, so it has no error.
-type closedNode struct{ *node }
+type closedNode struct{ *fakeNode }
 
 func (closedNode) Err() error { return nil }
 
 func TestHandler_LivezAfterClose(t *testing.T) {
-	n := closedNode{newNode()}
+	n := closedNode{newFakeNode()}
 	close(n.done)
 	w := httptest.NewRecorder()
 	Handler(n).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/livez", nil))
@@ -120,8 +120,8 @@ func TestHandler_LivezAfterClose(t *testing.T) {
 	}
 }
 
-func TestHandler_Left(t *testing.T) {
-	s := httptest.NewServer(Handler(newNode()))
+func TestHandler_RemainingTime(t *testing.T) {
+	s := httptest.NewServer(Handler(newFakeNode()))
 	t.Cleanup(s.Close)
 	for body, want := range map[string]string{
 		`{"names":["x"]}`: `"left":{"x":1}`, `{"names":[]}`: `"left":{}`, `[]`: "want",
@@ -139,7 +139,7 @@ func TestHandler_Left(t *testing.T) {
 	}
 }
 
-// message is one of the stream, with its id.
+// message is a message of the stream, with its ID.
 type message struct {
 	id     string
 	Self   string
@@ -148,8 +148,8 @@ type message struct {
 	update
 }
 
-// follow opens the stream and returns what gives its next message.
-func follow(t *testing.T, url, after string) func() message {
+// openStream opens the stream, and returns a function that reads the next message.
+func openStream(t *testing.T, url, after string) func() message {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
@@ -178,11 +178,11 @@ func follow(t *testing.T, url, after string) func() message {
 }
 
 func TestHandler_StreamResumes(t *testing.T) {
-	n := newNode()
+	n := newFakeNode()
 	n.Add(history.Event{Kind: history.Lost, Node: "b"})
 	s := httptest.NewServer(Handler(n))
 	t.Cleanup(s.Close)
-	next := follow(t, s.URL, "")
+	next := openStream(t, s.URL, "")
 	m := next()
 	if m.Self != "a" || m.Leader != "a" || len(m.Events) != 1 || len(m.Leases) != 2 || len(m.Members) != 2 || m.Members[0].ID != "a" || m.Members[1].Up {
 		t.Errorf("first message: %+v", m)
@@ -195,12 +195,12 @@ func TestHandler_StreamResumes(t *testing.T) {
 	for m = next(); len(m.Events) == 0; m = next() {
 	}
 	if len(m.Events) != 1 || m.Events[0].Kind != "back" || m.Leases != nil {
-		t.Errorf("then: %+v, want that b is back", m)
+		t.Errorf("second message: %+v, want the event that b is back", m)
 	}
-	if m := follow(t, s.URL, seen)(); len(m.Events) != 1 || m.Leases != nil {
-		t.Errorf("resumed after %s: %+v, want that b is back", seen, m)
+	if m := openStream(t, s.URL, seen)(); len(m.Events) != 1 || m.Leases != nil {
+		t.Errorf("resumed after %s: %+v, want the event that b is back", seen, m)
 	}
-	if m := follow(t, s.URL, "00000000-1")(); len(m.Events) != 2 || len(m.Leases) != 2 {
+	if m := openStream(t, s.URL, "00000000-1")(); len(m.Events) != 2 || len(m.Leases) != 2 {
 		t.Errorf("resumed after a message of another process: %+v, want everything", m)
 	}
 }

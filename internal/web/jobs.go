@@ -57,15 +57,15 @@ func (c *jobCache) get(n Node) []jobrecord.Status {
 // jobList is the response of /jobs.
 type jobList struct {
 	Total    int                `json:"total"`
-	Troubled int                `json:"troubled"`        // jobs that need attention, whatever the query
+	Troubled int                `json:"troubled"`        // jobs that need attention, regardless of the query
 	Worst    *jobrecord.Status  `json:"worst,omitempty"` // the first of them
 	Matching int                `json:"matching"`
 	Jobs     []jobrecord.Status `json:"jobs"`           // the first maxJobs that match
 	Open     *jobrecord.Status  `json:"open,omitempty"` // the job in the page's panel
 }
 
-// jobs serves the jobs whose name or holder contains the parameter q, and the one named by open.
-func (h *handler) jobs(w http.ResponseWriter, r *http.Request) {
+// serveJobs serves the jobs whose name or holder contains the parameter q, and the one named by open.
+func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	params := r.URL.Query()
 	query, open := strings.ToLower(params.Get("q")), params.Get("open")
 	all := h.jobCache.get(h.node)
@@ -90,5 +90,5 @@ func (h *handler) jobs(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
-	_ = json.NewEncoder(w).Encode(list) // an error means that the browser has left
+	_ = json.NewEncoder(w).Encode(list) // fails only if the browser has disconnected
 }

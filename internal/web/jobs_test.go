@@ -14,7 +14,7 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-func (n *node) Jobs() []jobrecord.Status { return slices.Clone(n.jobs) }
+func (n *fakeNode) Jobs() []jobrecord.Status { return slices.Clone(n.jobs) }
 
 func getJobs(t *testing.T, h http.Handler, query string) (list jobList) {
 	t.Helper()
@@ -26,8 +26,8 @@ func getJobs(t *testing.T, h http.Handler, query string) (list jobList) {
 	return list
 }
 
-func TestJobs_TroubleComesFirstAndSearchFindsTheRest(t *testing.T) {
-	n := newNode()
+func TestJobs_ListsProblemsFirstAndSearchesAll(t *testing.T) {
+	n := newFakeNode()
 	for i := range 5000 {
 		n.jobs = append(n.jobs, jobrecord.Status{Name: fmt.Sprintf("job-%04d", i), State: jobrecord.StateIdle, Recent: make([]jobrecord.Result, 2)})
 	}
@@ -51,7 +51,7 @@ func TestJobs_TroubleComesFirstAndSearchFindsTheRest(t *testing.T) {
 
 func TestJobs_RequestsShareOneRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
+		n := newFakeNode()
 		h := Handler(n)
 		getJobs(t, h, "")
 		n.jobs = []jobrecord.Status{{Name: "new"}}
@@ -68,7 +68,7 @@ func TestJobs_RequestsShareOneRead(t *testing.T) {
 func TestJobs_IsReadOnly(t *testing.T) {
 	for _, method := range []string{"POST", "PUT", "PATCH", "DELETE"} {
 		res := httptest.NewRecorder()
-		Handler(newNode()).ServeHTTP(res, httptest.NewRequest(method, "/jobs", nil))
+		Handler(newFakeNode()).ServeHTTP(res, httptest.NewRequest(method, "/jobs", nil))
 		if res.Code != http.StatusMethodNotAllowed {
 			t.Errorf("%s: status %d, want 405", method, res.Code)
 		}

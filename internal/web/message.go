@@ -13,13 +13,13 @@ import (
 	"github.com/raftlease/raftlease/internal/history"
 )
 
-// The messages of the stream. Times are milliseconds since 1970 by this node's time of day,
-// durations milliseconds.
+// This file defines the messages of the stream. Times are milliseconds since 1970 by this node's wall clock, and
+// durations are milliseconds.
 
-// update is what is new. Every message has the members.
+// update carries the new events. Every update also has the node's state and all members.
 type update struct {
 	Now     int64    `json:"now"`
-	State   string   `json:"state"` // of cluster.Status, as are the next three
+	State   string   `json:"state"` // this and the next three fields are from cluster.Status
 	Waiting string   `json:"waiting,omitempty"`
 	Leader  string   `json:"leader"`
 	Term    uint64   `json:"term"`
@@ -35,24 +35,24 @@ type member struct {
 }
 
 type event struct {
-	Index uint64       `json:"index,omitempty"`
-	At    int64        `json:"at"`
-	Kind  history.Kind `json:"kind"`
-	Name  string       `json:"name,omitempty"`
-	Owner string       `json:"owner,omitempty"`
-	Token uint64       `json:"token,omitempty"`
-	TTL   int64        `json:"ttl,omitempty"`
-	Held  int64        `json:"held,omitempty"`
-	Line  []string     `json:"line,omitempty"`
-	ID    string       `json:"id,omitempty"`
-	Was   string       `json:"was,omitempty"`
-	Term  uint64       `json:"term,omitempty"`
-	Gap   int64        `json:"gap,omitempty"`
+	Index   uint64       `json:"index,omitempty"`
+	At      int64        `json:"at"`
+	Kind    history.Kind `json:"kind"`
+	Name    string       `json:"name,omitempty"`
+	Owner   string       `json:"owner,omitempty"`
+	Token   uint64       `json:"token,omitempty"`
+	TTL     int64        `json:"ttl,omitempty"`
+	Held    int64        `json:"held,omitempty"`
+	Waiters []string     `json:"line,omitempty"`
+	ID      string       `json:"id,omitempty"`
+	Was     string       `json:"was,omitempty"`
+	Term    uint64       `json:"term,omitempty"`
+	Gap     int64        `json:"gap,omitempty"`
 
 	Outcome string `json:"outcome,omitempty"`
 }
 
-func updateOf(s cluster.Status, events []history.Event) update {
+func newUpdate(s cluster.Status, events []history.Event) update {
 	u := update{Now: time.Now().UnixMilli(), State: s.State, Waiting: s.Waiting, Leader: s.Leader, Term: s.Term, Members: []member{}}
 	for _, m := range s.Members {
 		u.Members = append(u.Members, member{ID: m.ID, Address: m.Address, Voter: m.Voter, Up: m.Up()})
@@ -61,34 +61,33 @@ func updateOf(s cluster.Status, events []history.Event) update {
 	for _, e := range events {
 		u.Events = append(u.Events, event{
 			Index: e.Index, At: e.At.UnixMilli(), Kind: e.Kind, Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL.Milliseconds(),
-			Held: e.Held.Milliseconds(), Line: e.Line, ID: e.Node, Was: e.Was, Term: e.Term, Gap: e.Gap.Milliseconds(), Outcome: e.Outcome,
+			Held: e.Held.Milliseconds(), Waiters: e.Line, ID: e.Node, Was: e.Was, Term: e.Term, Gap: e.Gap.Milliseconds(), Outcome: e.Outcome,
 		})
 	}
 	return u
 }
 
-// first is the first message: what is, and what was. After it come
+// snapshot is the first message, with the current state and the retained events. Its fields are followed by
 //
 //	"silent": [[name, left], …], "leases": [[name, owner, token, ttl, held, [waiting owner, …], handed over to], …]
 //
-// where held is -1 when this node does not know since when, and what is empty at the end of
-// a lease is left out.
-type first struct {
+// where held is -1 if this node does not know when the grant began. Empty trailing fields of a lease are
+// omitted.
+type snapshot struct {
 	Self  string `json:"self"`
 	Began int64  `json:"began"`
 	Full  int64  `json:"full"`
 	update
 }
 
-// writeFirst writes the first message. There may be 100,000 leases, so they are written one
-// by one.
-func writeFirst(to io.Writer, s cluster.Status, p history.Present) error {
-	head, err := json.Marshal(first{Self: s.ID, Began: p.Began.UnixMilli(), Full: p.Full.UnixMilli(), update: updateOf(s, p.Events)})
+// writeSnapshot writes the first message. There may be 100,000 leases, so it encodes them one at a time.
+func writeSnapshot(to io.Writer, s cluster.Status, p history.Present) error {
+	head, err := json.Marshal(snapshot{Self: s.ID, Began: p.Began.UnixMilli(), Full: p.Full.UnixMilli(), update: newUpdate(s, p.Events)})
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(to, 1<<16)
-	w.Write(head[:len(head)-1]) // errors stay in w
+	w.Write(head[:len(head)-1]) // Flush reports any write error
 	silent := [][]any{}
 	separator := `,"leases":[`
 	for l := range p.Leases {

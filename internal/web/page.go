@@ -14,15 +14,15 @@ var files embed.FS
 // scripts are the parts of the page's one script, in order.
 var scripts = []string{"words", "known", "verdict", "axis", "table", "shards", "jobs", "panel", "hands", "draw"}
 
-// page is the status page, and the policy under which browsers run nothing else in it: a
-// name of a lease is text, whatever is in it.
-var page, policy = assemble()
+// pageHTML is the status page. pagePolicy is its Content-Security-Policy, which allows only the page's own
+// script, so that markup in a lease name cannot run.
+var pageHTML, pagePolicy = assemblePage()
 
-func assemble() (page, policy string) {
+func assemblePage() (page, policy string) {
 	read := func(name string) string {
 		text, err := files.ReadFile("page/" + name)
 		if err != nil {
-			panic(err) // the file is not in the binary
+			panic(err) // the file is not embedded
 		}
 		return string(text)
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestHandler_OpenPagesDoNotBlockShutdown(t *testing.T) {
 	mux := http.NewServeMux()
-	mux.Handle("/leases/", http.StripPrefix("/leases", Handler(newNode())))
+	mux.Handle("/leases/", http.StripPrefix("/leases", Handler(newFakeNode())))
 	for range 2 { // the shutdown of one server must not affect the next
 		s := httptest.NewServer(mux)
 		defer s.Close()

@@ -11,48 +11,48 @@ import (
 )
 
 const (
-	beat       = time.Second            // between two messages when nothing happens
-	gather     = 100 * time.Millisecond // for which events wait for others
-	writeLimit = 10 * time.Second       // of one message: a browser that sleeps is cut off
+	heartbeatInterval = time.Second            // between two messages when nothing happens
+	batchDelay        = 100 * time.Millisecond // how long an event waits for others to share its message
+	writeTimeout      = 10 * time.Second       // for one message; disconnects a sleeping browser
 )
 
-// stream sends server-sent events: the present first, then what happens, and a message
-// every second. With ?after=ID it goes on after the message with that id, if what came
-// since is still known and this is the same process.
-func (h *handler) stream(w http.ResponseWriter, r *http.Request) {
-	if err := stopped(h.node); err != nil {
-		answer(w, err)
+// serveStream sends server-sent events: a snapshot first, then updates, and at least one message per second.
+// With ?after=ID it resumes after the message with that ID, if this process sent it and still has the later
+// events.
+func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
+	if err := stopError(h.node); err != nil {
+		writeProbeResponse(w, err)
 		return
 	}
-	ctx, cancel := h.shutdowns.bound(r)
+	ctx, cancel := h.shutdowns.requestContext(r)
 	defer cancel()
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Accel-Buffering", "no") // for a proxy that collects answers
+	w.Header().Set("X-Accel-Buffering", "no") // disables buffering in proxies such as nginx
 	process, number, _ := strings.Cut(r.URL.Query().Get("after"), "-")
 	after, err := strconv.ParseUint(number, 10, 64)
-	known := err == nil && process == h.process
-	to := http.NewResponseController(w)
-	defer func() { _ = to.SetWriteDeadline(time.Time{}) }()
+	canResume := err == nil && process == h.processID
+	controller := http.NewResponseController(w)
+	defer func() { _ = controller.SetWriteDeadline(time.Time{}) }()
 	for {
 		began := time.Now()
-		// An error means that w has no deadlines, or is closed, which a write tells.
-		_ = to.SetWriteDeadline(time.Now().Add(writeLimit))
-		changed, err := h.send(w, &after, known)
+		// An error means that w has no deadlines, or that it is closed, which the write reports.
+		_ = controller.SetWriteDeadline(time.Now().Add(writeTimeout))
+		changed, err := h.send(w, &after, canResume)
 		if err == nil {
-			err = to.Flush()
+			err = controller.Flush()
 		}
 		if err != nil {
 			return
 		}
-		known = true
-		// What the leader says comes with the next message: nobody waits here for one that is
-		// gone. Without a leader there is nothing new.
+		canResume = true
+		// The leader's response goes into the next message, so that an unreachable leader does not delay this
+		// one. Without a leader there is nothing to add.
 		_, _ = h.node.Look(ctx, nil)
-		next := time.NewTimer(beat - min(time.Since(began), beat/2))
+		next := time.NewTimer(heartbeatInterval - min(time.Since(began), heartbeatInterval/2))
 		select {
 		case <-changed:
-			next.Reset(gather)
+			next.Reset(batchDelay)
 			select {
 			case <-next.C:
 			case <-ctx.Done():
@@ -62,37 +62,36 @@ func (h *handler) stream(w http.ResponseWriter, r *http.Request) {
 		case <-h.node.Done():
 		}
 		next.Stop()
-		if ctx.Err() != nil || stopped(h.node) != nil {
+		if ctx.Err() != nil || stopError(h.node) != nil {
 			return
 		}
 	}
 }
 
-// send writes one message, of what came after the event with the number *after, or of
-// everything when that is not known. It moves *after, and returns a channel that is closed
-// when there is more.
-func (h *handler) send(w io.Writer, after *uint64, known bool) (changed <-chan struct{}, err error) {
+// send writes one message: an update with the events after number *after, or a snapshot if the stream cannot
+// resume there. It advances *after, and returns a channel that is closed when there are more events.
+func (h *handler) send(w io.Writer, after *uint64, canResume bool) (changed <-chan struct{}, err error) {
 	events, changed, ok := h.node.Since(*after)
-	if known && ok {
+	if canResume && ok {
 		if len(events) > 0 {
 			*after = events[len(events)-1].Number
 		}
-		text, err := json.Marshal(updateOf(h.node.Status(), events))
+		text, err := json.Marshal(newUpdate(h.node.Status(), events))
 		if err != nil {
 			return nil, err
 		}
-		_, err = fmt.Fprintf(w, "id: %s-%d\ndata: %s\n\n", h.process, *after, text)
+		_, err = fmt.Fprintf(w, "id: %s-%d\ndata: %s\n\n", h.processID, *after, text)
 		return changed, err
 	}
 	p := h.node.Present()
 	*after = p.Number
-	fmt.Fprintf(w, "id: %s-%d\ndata: ", h.process, *after)
-	if err := writeFirst(w, h.node.Status(), p); err != nil {
+	fmt.Fprintf(w, "id: %s-%d\ndata: ", h.processID, *after)
+	if err := writeSnapshot(w, h.node.Status(), p); err != nil {
 		return nil, err
 	}
 	_, err = io.WriteString(w, "\n\n")
-	return more, err
+	return alreadyClosed, err
 }
 
-// more is closed: there may be more already.
-var more = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
+// alreadyClosed is returned after a snapshot, because there may already be more events.
+var alreadyClosed = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
