@@ -5,39 +5,39 @@ import (
 	"testing"
 )
 
-// The allocations of one call, in the caller and in all three nodes. What else the nodes do only
-// adds to them, so the least of several counts is the call's.
+// TestAllocations counts the allocations of one call, in the caller and in all three nodes. Background work of
+// the nodes only adds to the count, so the minimum of several counts is the call's own.
 func TestAllocations(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	c := open(t)
-	for path, most := range map[string]struct{ renewal, grant float64 }{"leader": {19, 620}, "follower": {30, 650}, "client": {46, 750}} {
-		within := func(what string, most float64, counted func() float64) {
-			least := math.Inf(1)
-			for try := 0; try < 20 && least > most; try++ {
-				least = min(least, counted())
+	c := openCluster(t)
+	for path, limit := range map[string]struct{ renewal, grant float64 }{"leader": {19, 620}, "follower": {30, 650}, "client": {46, 750}} {
+		checkLimit := func(what string, limit float64, count func() float64) {
+			lowest := math.Inf(1)
+			for try := 0; try < 20 && lowest > limit; try++ {
+				lowest = min(lowest, count())
 			}
-			if t.Logf("%s, %s: %v allocations", path, what, least); least > most {
-				t.Errorf("want at most %v", most)
+			if t.Logf("%s, %s: %v allocations", path, what, lowest); lowest > limit {
+				t.Errorf("want at most %v", limit)
 			}
 		}
 		g := acquire(t, c.nodes[0], path)
-		within("renewal", most.renewal, func() float64 {
-			s := c.store(path) // anew: another node may lead
-			return fewest(200, func() { renew(t, s, g) })
+		checkLimit("renewal", limit.renewal, func() float64 {
+			s := c.store(path) // again, because the leader may have changed
+			return minAllocs(200, func() { renew(t, s, g) })
 		})
-		within("acquire and release", most.grant, func() float64 {
+		checkLimit("acquire and release", limit.grant, func() float64 {
 			s := c.store(path)
-			return fewest(20, func() { acquireAndRelease(t, s, g) })
+			return minAllocs(20, func() { acquireAndRelease(t, s, g) })
 		})
 	}
 }
 
-func fewest(runs int, f func()) float64 {
-	least := math.Inf(1)
+func minAllocs(runs int, f func()) float64 {
+	lowest := math.Inf(1)
 	for range runs {
-		least = min(least, testing.AllocsPerRun(1, f))
+		lowest = min(lowest, testing.AllocsPerRun(1, f))
 	}
-	return least
+	return lowest
 }

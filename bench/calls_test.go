@@ -31,7 +31,7 @@ func release(tb testing.TB, s lease.Store, g lease.Grant) {
 	}
 }
 
-// byWorkers shares b.N calls of f out among 1, 16 and 256 workers, each with a grant of its own.
+// byWorkers divides b.N calls of f among 1, 16 and 256 workers, each with its own grant.
 func byWorkers(b *testing.B, f func(testing.TB, lease.Store, lease.Grant)) {
 	onEveryPath(b, func(b *testing.B, s lease.FullStore) {
 		var grants []lease.Grant
@@ -60,11 +60,11 @@ func BenchmarkRenew(b *testing.B) { byWorkers(b, renew) }
 
 func BenchmarkAcquireAndRelease(b *testing.B) { byWorkers(b, acquireAndRelease) }
 
-func acquireAndRelease(tb testing.TB, s lease.Store, beside lease.Grant) {
-	release(tb, s, acquire(tb, s, beside.Name+"/brief"))
+func acquireAndRelease(tb testing.TB, s lease.Store, held lease.Grant) {
+	release(tb, s, acquire(tb, s, held.Name+"/brief"))
 }
 
-// From the call of Release until the first of 50 waiters has the lease.
+// BenchmarkHandOver measures the time from calling Release until the first of 50 waiters has the lease.
 func BenchmarkHandOver(b *testing.B) {
 	onEveryPath(b, func(b *testing.B, s lease.FullStore) {
 		var waiters sync.WaitGroup
@@ -88,15 +88,15 @@ func BenchmarkHandOver(b *testing.B) {
 			began := time.Now()
 			release(b, s, g)
 			g = <-granted
-			took.since(began)
+			took.addSince(began)
 		}
 		took.report(b)
 	})
 }
 
-// The load of bench/compare, for profiles.
+// BenchmarkCycle runs the workload of bench/compare, for profiling.
 func BenchmarkCycle(b *testing.B) {
-	byWorkers(b, func(tb testing.TB, s lease.Store, beside lease.Grant) { cycle(tb, s, beside.Name+"/brief") })
+	byWorkers(b, func(tb testing.TB, s lease.Store, held lease.Grant) { cycle(tb, s, held.Name+"/brief") })
 }
 
 const cycleCalls = 5

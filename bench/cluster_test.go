@@ -14,18 +14,18 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// cluster is three nodes, which close with the test.
+// cluster is three nodes, which are closed when the test ends.
 type cluster struct {
 	testing.TB
 	configs []raftlease.Config
 	nodes   []*raftlease.Node
 }
 
-func open(tb testing.TB) *cluster {
-	return openAt(tb, raftlease.Open, loopback.Addr(tb), loopback.Addr(tb), loopback.Addr(tb))
+func openCluster(tb testing.TB) *cluster {
+	return openClusterAt(tb, raftlease.Open, loopback.Addr(tb), loopback.Addr(tb), loopback.Addr(tb))
 }
 
-func openAt(tb testing.TB, open func(raftlease.Config) (*raftlease.Node, error), addrs ...string) *cluster {
+func openClusterAt(tb testing.TB, open func(raftlease.Config) (*raftlease.Node, error), addrs ...string) *cluster {
 	tb.Helper()
 	c := &cluster{TB: tb}
 	for i, addr := range addrs {
@@ -38,7 +38,7 @@ func openAt(tb testing.TB, open func(raftlease.Config) (*raftlease.Node, error),
 		c.configs, c.nodes = append(c.configs, cfg), append(c.nodes, n)
 		tb.Cleanup(func() { c.nodes[i].Close() })
 	}
-	c.ready()
+	c.awaitReady()
 	return c
 }
 
@@ -49,7 +49,7 @@ func (c *cluster) must(err error) {
 	}
 }
 
-func (c *cluster) ready() {
+func (c *cluster) awaitReady() {
 	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
 	defer cancel()
 	for _, n := range c.nodes {
@@ -60,17 +60,17 @@ func (c *cluster) ready() {
 // roles returns the leader and the followers.
 func (c *cluster) roles() (leader *raftlease.Node, followers []*raftlease.Node) {
 	for {
-		c.ready()
+		c.awaitReady()
 		if i := slices.IndexFunc(c.nodes, func(n *raftlease.Node) bool { return n.Status().State == "leader" }); i >= 0 {
 			return c.nodes[i], slices.Delete(slices.Clone(c.nodes), i, i+1)
 		}
 	}
 }
 
-// paths are the ways on which a call comes to the leader.
+// paths are the routes by which a call reaches the leader.
 var paths = []string{"leader", "follower", "client"}
 
-// store returns the beginning of a path. The client is one of the leader.
+// store returns the store at the start of a path. The client connects to the leader.
 func (c *cluster) store(path string) lease.FullStore {
 	leader, followers := c.roles()
 	switch path {
@@ -85,17 +85,17 @@ func (c *cluster) store(path string) lease.FullStore {
 	return cl
 }
 
-// onEveryPath runs f for each path, in a cluster of its own.
+// onEveryPath runs f for each path, each time with a new cluster.
 func onEveryPath(b *testing.B, f func(*testing.B, lease.FullStore)) {
 	for _, path := range paths {
-		b.Run(path, func(b *testing.B) { f(b, open(b).store(path)) })
+		b.Run(path, func(b *testing.B) { f(b, openCluster(b).store(path)) })
 	}
 }
 
-// latencies are the times of one kind of call.
+// latencies are the durations of one kind of call.
 type latencies []time.Duration
 
-func (l *latencies) since(began time.Time) { *l = append(*l, time.Since(began)) }
+func (l *latencies) addSince(began time.Time) { *l = append(*l, time.Since(began)) }
 
 func (l latencies) report(b *testing.B) { l.reportAs(b, "") }
 

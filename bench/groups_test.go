@@ -12,20 +12,20 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// groupOf returns which of so many Raft groups has the lease of this name.
+// groupOf returns the index of the Raft group that is responsible for the named lease.
 func groupOf(name string, groups int) int {
 	sum := sha256.Sum256([]byte(name))
 	return int(binary.BigEndian.Uint64(sum[:]) % uint64(groups))
 }
 
-// 256 workers acquire, renew three times and release, with names spread over several clusters that
-// share processors and disk, and nothing else.
+// In BenchmarkGroups, 256 workers acquire, renew three times and release. The names are spread over several
+// clusters that share only the processors and the disk.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 2, 4, 8} {
 		b.Run(fmt.Sprint("groups=", groups), func(b *testing.B) {
 			var leaders []lease.Store
 			for range groups {
-				leaders = append(leaders, open(b).store("leader"))
+				leaders = append(leaders, openCluster(b).store("leader"))
 			}
 			const cycles = 20_000
 			for b.Loop() {
@@ -46,15 +46,15 @@ func BenchmarkGroups(b *testing.B) {
 	}
 }
 
-// Ten million holders with a ttl of 30 s, in groups of three voters on some hosts: the load of the
-// busiest host, also when the one host fails that makes it worst.
+// This model places ten million holders with a TTL of 30 s in groups of three voters on several hosts. It prints
+// the load of the busiest host, both normally and after the worst single host failure.
 func Example_tenMillionHolders() {
 	const (
 		holders, sample = 10_000_000, 100_000
 		renewEvery      = 10    // seconds
 		renewalCost     = 20e-6 // seconds of a core, at the leader
 		leaseSize       = 150   // bytes on each voter
-		deadlineSize    = 300   // more bytes on the leader
+		deadlineSize    = 300   // additional bytes on the leader
 	)
 	fmt.Println("hosts groups largest-group cores GB  then: paused cores")
 	for _, c := range []struct{ hosts, groups int }{{3, 1}, {3, 12}, {6, 30}, {12, 132}} {
@@ -62,7 +62,7 @@ func Example_tenMillionHolders() {
 		for i := range sample {
 			names[groupOf(fmt.Sprint("job/", i), c.groups)] += holders / sample
 		}
-		// The first voter of a group that is up leads it. The groups of one host have different successors.
+		// The first live voter of a group is its leader. The groups of one host have different successors.
 		load := func(down int) (led, bytes float64) {
 			leads, keeps := make([]float64, c.hosts), make([]float64, c.hosts)
 			for g, n := range names {

@@ -15,37 +15,37 @@ import (
 
 const heldTTL = 10 * time.Second
 
-// 10,000 jobs hold their leases: the processor time of the holders and all three nodes.
+// BenchmarkHeld measures the CPU time of 10,000 jobs that hold leases, together with that of all three nodes.
 func BenchmarkHeld(b *testing.B) {
-	onEveryPath(b, func(b *testing.B, s lease.FullStore) { hold(b, s) })
+	onEveryPath(b, func(b *testing.B, s lease.FullStore) { holdLeases(b, s) })
 }
 
-// The jobs of BenchmarkHeld on a custom store, for which each renewal needs a goroutine.
-func BenchmarkHolders(b *testing.B) { hold(b, atOnce{}) }
+// BenchmarkHolders runs the jobs of BenchmarkHeld on a custom store, for which each renewal needs a goroutine.
+func BenchmarkHolders(b *testing.B) { holdLeases(b, instantStore{}) }
 
-// atOnce is a store that renews at no cost.
-type atOnce struct{ lease.Store }
+// instantStore is a store that grants and renews at no cost.
+type instantStore struct{ lease.Store }
 
-func (atOnce) Renew(_ context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (instantStore) Renew(_ context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	return lease.NewAnchor().Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
 }
 
-func (s atOnce) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (s instantStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return s.Renew(ctx, lease.Grant{Name: name, Owner: owner, Token: 1}, ttl)
 }
 
-func (atOnce) Release(context.Context, lease.Grant) error { return nil }
+func (instantStore) Release(context.Context, lease.Grant) error { return nil }
 
-func (atOnce) Guarantee() lease.Guarantee { return lease.Eventual }
+func (instantStore) Guarantee() lease.Guarantee { return lease.Eventual }
 
-func hold(b *testing.B, s lease.Store) {
+func holdLeases(b *testing.B, s lease.Store) {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	for i := range 10_000 {
 		if i%10 == 0 {
-			<-time.After(heldTTL / 3 / 1000) // so that their renewals are due evenly
+			<-time.After(heldTTL / 3 / 1000) // spreads their renewals evenly
 		}
 		jobs.Go(func() {
 			err := lease.Run(ctx, s, lease.Job{Name: fmt.Sprint("job/", i), TTL: heldTTL}, func(ctx context.Context, _ lease.Grant) error {
@@ -58,16 +58,16 @@ func hold(b *testing.B, s lease.Store) {
 		})
 	}
 	<-time.After(heldTTL / 3)
-	reportProcessor(b)
+	reportCPU(b)
 }
 
 func BenchmarkIdle(b *testing.B) {
-	open(b)
-	reportProcessor(b)
+	openCluster(b)
+	reportCPU(b)
 }
 
-// reportProcessor tells what this process uses while the benchmark only waits.
-func reportProcessor(b *testing.B) {
+// reportCPU reports the CPU usage of this process while the benchmark only waits.
+func reportCPU(b *testing.B) {
 	used := func() time.Duration {
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

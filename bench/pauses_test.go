@@ -16,19 +16,20 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// The leader falls silent, on a network in memory: the time until a renewal works again. Each round
-// has a new cluster. In "again", the partition is the second, within a second after the first healed.
+// BenchmarkFailover partitions the leader on an in-memory network, and measures the time until a renewal
+// succeeds. Each round has a new cluster. "again" measures a second partition, within a second after the first
+// one healed.
 func BenchmarkFailover(b *testing.B) {
 	for _, c := range []struct {
 		name   string
 		timing raftlease.Timing
-		before int // partitions
+		before int // earlier partitions
 	}{{"default", raftlease.TimingDefault, 0}, {"fast", raftlease.TimingFast, 0}, {"again", raftlease.TimingDefault, 1}} {
 		b.Run(c.name, func(b *testing.B) {
 			var took latencies
 			for b.Loop() {
 				network := memnet.New()
-				nodes := openAt(b, func(cfg raftlease.Config) (*raftlease.Node, error) {
+				nodes := openClusterAt(b, func(cfg raftlease.Config) (*raftlease.Node, error) {
 					on := host.Machine(cfg.Dir)
 					on.Network, cfg.Timing = network.Host(cfg.ID), c.timing
 					return raftlease.OpenOn(cfg, on)
@@ -46,10 +47,10 @@ func BenchmarkFailover(b *testing.B) {
 	}
 }
 
-// failOver partitions the leader from the followers until a renewal works, and returns how long that took.
+// failOver partitions the leader from the followers until a renewal succeeds, and returns how long that took.
 func (c *cluster) failOver(network *memnet.Network) time.Duration {
 	g := acquire(c, c.nodes[0], "job")
-	<-time.After(rand.N(time.Second)) // anywhere between two checks of the followers
+	<-time.After(rand.N(time.Second)) // a random point between two checks by the followers
 	leader, followers := c.roles()
 	set := func(l memnet.Link) {
 		for _, n := range followers {
@@ -64,16 +65,17 @@ func (c *cluster) failOver(network *memnet.Network) time.Duration {
 	return time.Since(began)
 }
 
-// Leadership is handed over: the longest renewal meanwhile, which waits for the election and the take-over.
+// BenchmarkTransfer measures the longest renewal during a leadership transfer. That renewal waits for the
+// election and for the new leader to start serving.
 func BenchmarkTransfer(b *testing.B) {
 	for _, leases := range []int{1000, 1_000_000} {
 		b.Run(fmt.Sprint("leases=", leases), func(b *testing.B) {
-			c := open(b)
+			c := openCluster(b)
 			c.fill(leases)
 			g := acquire(b, c.nodes[0], "job")
 			var took latencies
 			for b.Loop() {
-				<-time.After(time.Second + time.Duration(leases)*time.Microsecond) // the last one is over
+				<-time.After(time.Second + time.Duration(leases)*time.Microsecond) // lets the previous transfer finish
 				leader, followers := c.roles()
 				moved := make(chan error, 1)
 				go func() {
@@ -85,7 +87,7 @@ func BenchmarkTransfer(b *testing.B) {
 					over = len(moved) > 0
 					began := time.Now()
 					renew(b, followers[0], g)
-					renewals.since(began)
+					renewals.addSince(began)
 				}
 				c.must(<-moved)
 				took = append(took, slices.Max(renewals))
@@ -95,10 +97,10 @@ func BenchmarkTransfer(b *testing.B) {
 	}
 }
 
-// A node with 1,000,000 leases starts again: the time until Open has returned and until the node is
-// ready, which includes an election, and the largest heap meanwhile by the heap that stays.
+// BenchmarkReopen restarts a node with 1,000,000 leases. It measures the time until Open returns, the time until
+// the node is ready, which includes an election, and the ratio of the peak heap to the live heap.
 func BenchmarkReopen(b *testing.B) {
-	c := openAt(b, raftlease.Open, loopback.Addr(b))
+	c := openClusterAt(b, raftlease.Open, loopback.Addr(b))
 	c.fill(1_000_000)
 	var took latencies
 	for b.Loop() {
@@ -111,28 +113,28 @@ func BenchmarkReopen(b *testing.B) {
 		began := time.Now()
 		n, err := raftlease.Open(c.configs[0])
 		c.must(err)
-		took.since(began)
+		took.addSince(began)
 		c.nodes[0] = n
-		c.ready()
+		c.awaitReady()
 		b.StopTimer()
-		most := peak()
+		peakBytes := peak()
 		runtime.GC()
-		b.ReportMetric(most/heap(), "peak/live")
-		b.ReportMetric(heap()/1e6, "live-MB")
+		b.ReportMetric(peakBytes/heapBytes(), "peak/live")
+		b.ReportMetric(heapBytes()/1e6, "live-MB")
 		b.StartTimer()
 	}
 	took.report(b)
 }
 
-// fill acquires so many leases, a multiple of 1,000.
+// fill acquires the given number of leases, which must be a multiple of 1,000.
 func (c *cluster) fill(leases int) {
-	const workers, together = 20, 50
+	const workers, batchSize = 20, 50
 	leader, _ := c.roles()
 	var all sync.WaitGroup
 	for w := range workers {
 		all.Go(func() {
-			for i := range leases / workers / together {
-				names := make([]string, together)
+			for i := range leases / workers / batchSize {
+				names := make([]string, batchSize)
 				for j := range names {
 					names[j] = fmt.Sprintf("fill/%d/%d/%d", w, i, j)
 				}
@@ -146,20 +148,20 @@ func (c *cluster) fill(leases int) {
 	all.Wait()
 }
 
-// heap returns the bytes of all objects, also of dead ones that are not collected yet.
-func heap() float64 {
+// heapBytes returns the size of all heap objects, including dead ones that have not been collected.
+func heapBytes() float64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(s)
 	return float64(s[0].Value.Uint64())
 }
 
-// watchHeap looks at the heap until peak is called, which returns the largest.
+// watchHeap samples the heap until peak is called, which returns the largest sample.
 func watchHeap() (peak func() float64) {
 	result := make(chan float64)
 	go func() {
-		for most := heap(); ; most = max(most, heap()) {
+		for largest := heapBytes(); ; largest = max(largest, heapBytes()) {
 			select {
-			case result <- most:
+			case result <- largest:
 				return
 			case <-time.After(5 * time.Millisecond):
 			}

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// What a secret costs clients of three nodes. Blocks with and without it take turns, since
-// what else the machine does weighs more.
+// BenchmarkSecret_Costs measures what a secret costs the clients of three nodes. Blocks with and without a
+// secret alternate, because other load on the machine has a larger effect than the secret.
 func BenchmarkSecret_Costs(b *testing.B) {
 	type side struct {
 		name   string
@@ -23,14 +23,14 @@ func BenchmarkSecret_Costs(b *testing.B) {
 		one    []time.Duration // renewals one at a time
 		many   []time.Duration // rounds of all grants at once
 	}
-	const together, block = 64, 50
-	member := secure.New()
+	const concurrency, block = 64, 50
+	nodeSecret := secure.New()
 	sides := []*side{{name: "plain"}, {name: "secret"}}
 	for _, s := range sides {
-		secret := map[string]string{"secret": member}[s.name]
+		secret := map[string]string{"secret": nodeSecret}[s.name]
 		c := nodetest.OpenWith(b, secret, "a", "b", "c")
 		s.client = c.ClientWith(secret, c.Peers["a"], c.Peers["b"], c.Peers["c"])
-		for i := range together {
+		for i := range concurrency {
 			g, err := s.client.Acquire(nodetest.Context(b), fmt.Sprint("job ", i), "a", time.Hour)
 			if err != nil {
 				b.Fatal(err)
@@ -65,6 +65,6 @@ func BenchmarkSecret_Costs(b *testing.B) {
 		slices.Sort(s.one)
 		slices.Sort(s.many)
 		b.ReportMetric(float64(s.one[len(s.one)/2].Microseconds()), s.name+"-p50-µs")
-		b.ReportMetric(together/s.many[len(s.many)/2].Seconds(), s.name+"-renewals/s")
+		b.ReportMetric(concurrency/s.many[len(s.many)/2].Seconds(), s.name+"-renewals/s")
 	}
 }

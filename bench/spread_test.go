@@ -11,7 +11,7 @@ import (
 
 const spreadShards = 30
 
-// shardWork records which replica works on how many shards, and how long shards pause.
+// shardWork records how many shards each replica works on, and how long shards are idle between two jobs.
 type shardWork struct {
 	*cluster
 	changed chan struct{}
@@ -53,7 +53,7 @@ func (w *shardWork) count(node int, shard string, change int) {
 	if change < 0 {
 		w.ended[shard] = time.Now()
 	} else if ended, ok := w.ended[shard]; ok {
-		w.gaps.since(ended)
+		w.gaps.addSince(ended)
 	}
 	select {
 	case w.changed <- struct{}{}:
@@ -61,8 +61,8 @@ func (w *shardWork) count(node int, shard string, change int) {
 	}
 }
 
-// even waits until so many replicas have equal shares, and returns the gaps since its last call.
-func (w *shardWork) even(replicas int) (gaps latencies) {
+// waitUntilEven waits until that many replicas have equal shares, and returns the gaps since its last call.
+func (w *shardWork) waitUntilEven(replicas int) (gaps latencies) {
 	for timeout := time.After(time.Minute); ; {
 		w.mu.Lock()
 		held := w.held
@@ -83,15 +83,15 @@ func (w *shardWork) even(replicas int) (gaps latencies) {
 // to the start of the next. In each round the replica of the next node leaves and joins again,
 // which takes at least 20 moves. Run it with -benchtime 9x.
 func BenchmarkSpread(b *testing.B) {
-	w := &shardWork{cluster: open(b), changed: make(chan struct{}, 1), ended: map[string]time.Time{}}
+	w := &shardWork{cluster: openCluster(b), changed: make(chan struct{}, 1), ended: map[string]time.Time{}}
 	leave := []func(){w.join(0), w.join(1), w.join(2)}
-	w.even(3)
+	w.waitUntilEven(3)
 	var left, joined latencies
 	for i := 0; b.Loop(); i = (i + 1) % 3 {
 		leave[i]()
-		left = append(left, w.even(2)...)
+		left = append(left, w.waitUntilEven(2)...)
 		leave[i] = w.join(i)
-		joined = append(joined, w.even(3)...)
+		joined = append(joined, w.waitUntilEven(3)...)
 	}
 	left.reportAs(b, "leave-")
 	joined.reportAs(b, "join-")

@@ -10,16 +10,16 @@ import (
 
 // Sizes in the chart, in pixels.
 const (
-	margin      = 20
-	headHeight  = 84
-	labelWidth  = 230
-	panelWidth  = 220
-	numberWidth = 64 // of a panel, behind its longest bar
-	rowHeight   = 19
-	leastWidth  = 760 // for the lines of the head
+	margin       = 20
+	headerHeight = 84
+	labelWidth   = 230
+	panelWidth   = 220
+	numberWidth  = 64 // for the number after a panel's longest bar
+	rowHeight    = 19
+	minWidth     = 760 // for the lines of the header
 )
 
-// The chart has a background of its own, so that it can be read on a dark page too.
+// The chart has its own background, so that it is also readable on a dark page.
 const chartStyle = `text{font:12px system-ui,Helvetica,Arial,sans-serif;fill:#1f2328}.title{font-size:16px;font-weight:600}` +
 	`.head{font-size:13px;font-weight:600}.note{fill:#59636e}.label{text-anchor:end}path{stroke:#1f2328}`
 
@@ -31,25 +31,25 @@ type quantity struct {
 }
 
 var quantities = []quantity{
-	{"Calls a second (more is better)", perSecond, thousands},
-	{"Acquire, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Acquire.P50) }, milliseconds},
-	{"Renew, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Renew.P50) }, milliseconds},
+	{"Calls a second (more is better)", perSecond, formatThousands},
+	{"Acquire, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Acquire.P50) }, formatMilliseconds},
+	{"Renew, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Renew.P50) }, formatMilliseconds},
 }
 
-func milliseconds(v float64) string { return load.Milliseconds(v).String() }
+func formatMilliseconds(v float64) string { return load.Milliseconds(v).String() }
 
 // chart returns r as SVG.
 func (r report) chart() string {
 	var c canvas
 	panelHeight := (len(r.Systems) + 3) * rowHeight
 	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n",
-		max(2*margin+labelWidth+len(r.Workers)*panelWidth, leastWidth), headHeight+len(quantities)*panelHeight)
+		max(2*margin+labelWidth+len(r.Workers)*panelWidth, minWidth), headerHeight+len(quantities)*panelHeight)
 	fmt.Fprintf(&c, `<title>%s</title><style>%s</style><rect width="100%%" height="100%%" fill="#fff"/>`+"\n", workload(), chartStyle)
 	c.text(margin, 30, "title", workload())
 	c.text(margin, 50, "note", r.conditions())
 	c.text(margin, 67, "note", "A line spans all rounds. Pale bars are systems without replication. Each panel has its own scale from zero.")
 	for row, q := range quantities {
-		y := headHeight + row*panelHeight + rowHeight
+		y := headerHeight + row*panelHeight + rowHeight
 		c.text(margin, y-5, "head", q.title)
 		for n, s := range r.Systems {
 			c.text(margin+labelWidth-8, y+(n+2)*rowHeight-6, "label", s.label())
@@ -65,27 +65,27 @@ type canvas struct{ strings.Builder }
 
 // panel draws q for the number of workers at index i, with its heading at x and y.
 func (c *canvas) panel(x, y int, r report, q quantity, i int) {
-	c.text(x, y, "note", count(r.Workers[i], "worker"))
+	c.text(x, y, "note", plural(r.Workers[i], "worker"))
 	var longest float64
 	for _, s := range r.Systems {
-		_, most := s.span(i, q.value)
-		longest = max(longest, most)
+		_, highest := s.valueRange(i, q.value)
+		longest = max(longest, highest)
 	}
 	length := func(v float64) int { return max(int(v/longest*(panelWidth-numberWidth)+0.5), 1) }
 	for _, s := range r.Systems {
 		y += rowHeight
 		color, opacity := "#8c959f", 1.0
-		if s.ours {
+		if s.isRaftlease {
 			color = "#2f81f7"
 		}
-		if s.single {
+		if s.singleNode {
 			opacity = 0.4
 		}
 		v := q.value(s.Medians[i])
-		least, most := s.span(i, q.value)
+		lowest, highest := s.valueRange(i, q.value)
 		fmt.Fprintf(c, `<rect x="%d" y="%d" width="%d" height="13" fill="%s" opacity="%g"/>`, x, y-11, length(v), color, opacity)
-		fmt.Fprintf(c, `<path d="M%d %d.5H%d"/>`, x+length(least), y-5, x+length(most))
-		c.text(x+length(most)+5, y, "number", q.format(v))
+		fmt.Fprintf(c, `<path d="M%d %d.5H%d"/>`, x+length(lowest), y-5, x+length(highest))
+		c.text(x+length(highest)+5, y, "number", q.format(v))
 	}
 }
 

@@ -17,11 +17,11 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each turn takes a second to end
+	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each turn takes a second to exit
 	os.Exit(m.Run())
 }
 
-// How fast a system is does not matter here.
+// This test checks only that each system runs, not how fast it is.
 func TestCompare_RunsEverySystem(t *testing.T) {
 	for _, s := range systems {
 		t.Run(s.name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestReport_HasTheMedianOfEachNumber(t *testing.T) {
 		{PerSecond: 100, Acquire: load.Latency{P50: 9}, Renew: load.Latency{P50: 0.02}},
 		{PerSecond: 2000, Acquire: load.Latency{P50: 1}, Renew: load.Latency{P50: 0.09}},
 	} {
-		s.add(outcome{Results: []load.Result{r}})
+		s.add(turnResult{Results: []load.Result{r}})
 	}
 	got := report{Workers: []int{1}, Systems: []series{s}}.table()
 	for _, want := range []string{"| x | 2.00 · 0.020 · 2,000 |", " 100 to 90,000 |"} {

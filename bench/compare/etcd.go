@@ -49,7 +49,7 @@ func startEtcdClient(ctx context.Context, dir string) (instance, error) {
 	}
 	c, err := dialEtcd(leader)
 	in.holder = func(ctx context.Context, _ string) (load.Holder, error) {
-		// The stream stays open, as that of a session does.
+		// The stream stays open, like that of a session.
 		stream, err := pb.NewLeaseClient(c.ActiveConnection()).LeaseKeepAlive(ctx)
 		if err != nil {
 			return nil, err
@@ -58,8 +58,8 @@ func startEtcdClient(ctx context.Context, dir string) (instance, error) {
 			if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
 				return 0, err
 			}
-			answer, err := stream.Recv()
-			return answer.GetTTL(), err
+			response, err := stream.Recv()
+			return response.GetTTL(), err
 		})
 	}
 	return in, err
@@ -74,11 +74,11 @@ func startEtcdOnce(ctx context.Context, dir string) (instance, error) {
 	c, err := dialEtcd(leader)
 	in.holder = func(ctx context.Context, _ string) (load.Holder, error) {
 		return newEtcdHolder(ctx, c, func(ctx context.Context, id int64) (int64, error) {
-			answer, err := c.KeepAliveOnce(ctx, clientv3.LeaseID(id))
+			response, err := c.KeepAliveOnce(ctx, clientv3.LeaseID(id))
 			if err != nil {
 				return 0, err
 			}
-			return answer.TTL, nil
+			return response.TTL, nil
 		})
 	}
 	return in, err
@@ -118,11 +118,11 @@ func startEtcd(ctx context.Context, dir string) (in instance, leader *embed.Etcd
 		}
 	}
 	leads := func(e *embed.Etcd) bool { return e.Server.Leader() == e.Server.MemberID() }
-	l, err := leaderOf(ctx, all, leads)
-	return instance{version: "etcd " + versionOf("go.etcd.io/etcd/server/v3"), leads: func() bool { return leads(all[l]) }}, all[l], err
+	l, err := waitForLeader(ctx, all, leads)
+	return instance{version: "etcd " + moduleVersion("go.etcd.io/etcd/server/v3"), leads: func() bool { return leads(all[l]) }}, all[l], err
 }
 
-// keepAlive renews a lease of etcd, and returns the seconds that it has left.
+// keepAlive renews an etcd lease, and returns its remaining seconds.
 type keepAlive func(ctx context.Context, id int64) (int64, error)
 
 // etcdHolder has one session for all its names, so that an acquire is one commit.

@@ -17,7 +17,7 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// This file is the evidence for a decision in docs/design/storage.md: the log is not on raft-wal.
+// This file is the evidence for a decision in docs/design/storage.md: the log does not use raft-wal.
 
 func must(tb testing.TB, errs ...error) {
 	tb.Helper()
@@ -45,7 +45,7 @@ func openWAL(segmentSize int) opener {
 }
 
 // Three entries are stored and acknowledged one by one, and then one bit flips on the disk.
-// Neither log reports an error. If raft-wal ever does, the decision is worth another look.
+// Neither log reports an error. If raft-wal ever does, the decision should be revisited.
 func TestLog_OneFlippedBit(t *testing.T) {
 	stored := []string{"token 2", "token 4", "token 6"}
 	for name, c := range map[string]struct {
@@ -101,8 +101,8 @@ func flipLastBit(t *testing.T, dir, text string) {
 	t.Fatalf("no file contains %q", text)
 }
 
-// Both logs append the same entries in turn: of about 1, 16 and 256 commands. The mean
-// includes the moves from the journal to the table.
+// Both logs alternately append the same entries, which have the size of about 1, 16 and 256 commands. The mean
+// includes the time to move entries from the journal to the table.
 func BenchmarkLog_Append(b *testing.B) {
 	for _, size := range []int{64, 1 << 10, 16 << 10} {
 		b.Run(fmt.Sprint("bytes=", size), func(b *testing.B) {

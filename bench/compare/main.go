@@ -1,6 +1,5 @@
-// Command compare runs the workload of package load on raftlease and on other systems, and
-// writes a table, a chart and JSON. README.md says how each system is set up, and what the
-// numbers do not tell.
+// Command compare runs the workload of package load on raftlease and on other systems, and writes a table, a
+// chart and JSON. README.md describes how each system is set up, and the limits of the comparison.
 package main
 
 import (
@@ -23,8 +22,8 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
-	if order := os.Getenv(turnVariable); order != "" {
-		err = takeTurn(ctx, order, os.Stdout)
+	if encoded := os.Getenv(turnVariable); encoded != "" {
+		err = runTurn(ctx, encoded, os.Stdout)
 	} else {
 		err = compare(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	}
@@ -35,7 +34,7 @@ func main() {
 	}
 }
 
-// plan is what the command line asks for.
+// plan holds the parsed command line.
 type plan struct {
 	systems  []system
 	workers  []int
@@ -52,29 +51,28 @@ func parse(args []string) (plan, error) {
 	flags.IntVar(&p.rounds, "rounds", 3, "how many turns each system gets")
 	flags.DurationVar(&p.duration, "duration", time.Second, "the length of one measurement; a quarter as much warm-up comes first")
 	flags.StringVar(&p.out, "out", "results", "the `directory` for compare.md, compare.svg and compare.json")
-	faults := []error{flags.Parse(args)}
+	problems := []error{flags.Parse(args)}
 	if flags.NArg() > 0 {
-		faults = append(faults, fmt.Errorf("%q is no flag", flags.Arg(0)))
+		problems = append(problems, fmt.Errorf("unexpected argument %q", flags.Arg(0)))
 	}
 	if p.rounds < 1 || p.duration < time.Millisecond {
-		faults = append(faults, errors.New("want -rounds of at least 1 and a -duration of at least 1ms"))
+		problems = append(problems, errors.New("want -rounds of at least 1 and a -duration of at least 1ms"))
 	}
 	for name := range strings.SplitSeq(*names, ",") {
 		s, err := findSystem(name)
-		p.systems, faults = append(p.systems, s), append(faults, err)
+		p.systems, problems = append(p.systems, s), append(problems, err)
 	}
 	for text := range strings.SplitSeq(*workers, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > load.Names {
-			faults = append(faults, fmt.Errorf("-workers has %q: want 1 to %d", text, load.Names))
+			problems = append(problems, fmt.Errorf("-workers has %q: want 1 to %d", text, load.Names))
 		}
 		p.workers = append(p.workers, n)
 	}
-	return p, errors.Join(faults...)
+	return p, errors.Join(problems...)
 }
 
-// compare carries out a command line. A system whose turn ends with an error is left out of
-// the report, and named in the error.
+// compare executes a command line. A system whose turn fails is left out of the report, and named in the error.
 func compare(ctx context.Context, args []string, out, progress io.Writer) error {
 	p, err := parse(args)
 	if err != nil {
@@ -90,7 +88,7 @@ func compare(ctx context.Context, args []string, out, progress io.Writer) error 
 	errs := make([]error, len(p.systems))
 	for round := range p.rounds {
 		for n := range p.systems {
-			// Each round begins with another system, so that none is always the last.
+			// Each round begins with a different system, so that none is always last.
 			i := (n + round*len(p.systems)/p.rounds) % len(p.systems)
 			if errs[i] != nil {
 				continue

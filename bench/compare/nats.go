@@ -30,7 +30,7 @@ func startNATS(ctx context.Context, dir string) (in instance, err error) {
 	if err != nil {
 		return in, err
 	}
-	l, err := leaderOf(ctx, all, (*server.Server).JetStreamIsLeader)
+	l, err := waitForLeader(ctx, all, (*server.Server).JetStreamIsLeader)
 	if err != nil {
 		return in, err
 	}
@@ -40,7 +40,7 @@ func startNATS(ctx context.Context, dir string) (in instance, err error) {
 	leads := func(s *server.Server) bool {
 		return s.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, "KV_"+bucket)
 	}
-	if l, err = leaderOf(ctx, all, leads); err != nil {
+	if l, err = waitForLeader(ctx, all, leads); err != nil {
 		return in, err
 	}
 	kv, err := openBucket(ctx, all[l])
@@ -71,14 +71,14 @@ func startNATSServers(dir string) ([]*server.Server, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all[i].Start(); !all[i].ReadyForConnections(patience) {
-			return nil, fmt.Errorf("server %s takes no connections", name)
+		if all[i].Start(); !all[i].ReadyForConnections(stepTimeout) {
+			return nil, fmt.Errorf("server %s does not accept connections", name)
 		}
 	}
 	return all, nil
 }
 
-// openBucket connects to s, and makes the bucket if it is missing.
+// openBucket connects to s, and creates the bucket if it is missing.
 func openBucket(ctx context.Context, s *server.Server) (kv jetstream.KeyValue, err error) {
 	conn, err := nats.Connect(s.ClientURL())
 	if err != nil {
@@ -97,11 +97,11 @@ func openBucket(ctx context.Context, s *server.Server) (kv jetstream.KeyValue, e
 	return kv, err
 }
 
-// natsHolder makes each call one write that expects a revision. An empty value is a free name.
-// With Delete and Create, a name that was held before would take three requests to acquire.
+// natsHolder implements each call as one write that expects a revision. An empty value means a free name. With
+// Delete and Create, acquiring a name that was held before would take three requests.
 type natsHolder struct {
 	kv       jetstream.KeyValue
-	released *sync.Map // by name, the revision that freed it, as a watcher would know it
+	released *sync.Map // by name, the revision of its release, which a watcher would know
 	owner    []byte
 	name     string
 	revision uint64

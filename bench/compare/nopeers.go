@@ -2,5 +2,5 @@
 
 package main
 
-// etcd and NATS take minutes to compile and to analyze, so the checks of every change leave them out.
+// etcd and NATS take minutes to compile and analyze, so the routine checks leave them out.
 var etcdSystems, natsSystems []system

@@ -28,9 +28,9 @@ func startRaft(ctx context.Context, dir string) (in instance, err error) {
 	if err := all[0].BootstrapCluster(founders).Error(); err != nil {
 		return in, err
 	}
-	l, err := leaderOf(ctx, all, func(r *raft.Raft) bool { return r.Barrier(patience).Error() == nil })
+	l, err := waitForLeader(ctx, all, func(r *raft.Raft) bool { return r.Barrier(stepTimeout).Error() == nil })
 	return instance{
-		version: "hashicorp/raft " + versionOf("github.com/hashicorp/raft") + " on raft-wal " + versionOf("github.com/hashicorp/raft-wal"),
+		version: "hashicorp/raft " + moduleVersion("github.com/hashicorp/raft") + " on raft-wal " + moduleVersion("github.com/hashicorp/raft-wal"),
 		holder:  func(context.Context, string) (load.Holder, error) { return raftHolder{all[l]}, nil },
 	}, err
 }
@@ -48,7 +48,7 @@ func startRaftMember(dir, addr string) (*raft.Raft, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport, err := raft.NewTCPTransport(addr, nil, members, patience, io.Discard)
+	transport, err := raft.NewTCPTransport(addr, nil, members, stepTimeout, io.Discard)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func startRaftMember(dir, addr string) (*raft.Raft, error) {
 	c.LocalID, c.Logger, c.NoLegacyTelemetry = raft.ServerID(addr), hclog.NewNullLogger(), true
 	c.LeaderLeaseTimeout = c.HeartbeatTimeout      // a busy machine should not depose the leader
 	c.BatchApplyCh, c.MaxAppendEntries = true, 256 // all workers can share a flush
-	return raft.NewRaft(c, noState{}, cached, disk, raft.NewInmemSnapshotStore(), transport)
+	return raft.NewRaft(c, noopFSM{}, cached, disk, raft.NewInmemSnapshotStore(), transport)
 }
 
 // raftHolder commits one command of 64 bytes for each call.
@@ -67,11 +67,11 @@ func (h raftHolder) Renew(context.Context) error           { return h.commit() }
 func (h raftHolder) Release(context.Context) error         { return h.commit() }
 func (h raftHolder) commit() error                         { return h.leader.Apply(make([]byte, 64), 0).Error() }
 
-// noState is a state machine that does nothing, and its snapshot.
-type noState struct{}
+// noopFSM is a state machine that does nothing. It is also its own snapshot.
+type noopFSM struct{}
 
-func (noState) Apply(*raft.Log) any                 { return nil }
-func (noState) Snapshot() (raft.FSMSnapshot, error) { return noState{}, nil }
-func (noState) Restore(io.ReadCloser) error         { return nil }
-func (noState) Persist(s raft.SnapshotSink) error   { return s.Close() }
-func (noState) Release()                            {}
+func (noopFSM) Apply(*raft.Log) any                 { return nil }
+func (noopFSM) Snapshot() (raft.FSMSnapshot, error) { return noopFSM{}, nil }
+func (noopFSM) Restore(io.ReadCloser) error         { return nil }
+func (noopFSM) Persist(s raft.SnapshotSink) error   { return s.Close() }
+func (noopFSM) Release()                            {}

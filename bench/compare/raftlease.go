@@ -29,7 +29,7 @@ func startClient(ctx context.Context, dir string) (instance, error) {
 	return startNodes(ctx, dir, raftlease.LogStore{}, func(leader, _ *raftlease.Node) (lease.Store, error) { return client.Dial(leader.Addr()) })
 }
 
-// startNodes starts a cluster, whose holders use the store that path returns.
+// startNodes starts a cluster whose holders use the store that path returns.
 func startNodes(ctx context.Context, dir string, logStore raftlease.LogStore, path func(leader, follower *raftlease.Node) (lease.Store, error)) (in instance, err error) {
 	addrs, err := freeAddrs(members)
 	if err != nil {
@@ -51,16 +51,16 @@ func startNodes(ctx context.Context, dir string, logStore raftlease.LogStore, pa
 			return in, err
 		}
 	}
-	l, err := leaderOf(ctx, nodes, leadsAll)
+	l, err := waitForLeader(ctx, nodes, leadsAllVoters)
 	if err != nil {
 		return in, err
 	}
 	store, err := path(nodes[l], nodes[(l+1)%members])
-	return instance{version: "raftlease " + raftlease.BuildVersion(), holder: holderOf(store), leads: func() bool { return leadsAll(nodes[l]) }}, err
+	return instance{version: "raftlease " + raftlease.BuildVersion(), holder: holderFactory(store), leads: func() bool { return leadsAllVoters(nodes[l]) }}, err
 }
 
-// leadsAll reports whether n leads and every member votes: fewer voters would be faster.
-func leadsAll(n *raftlease.Node) bool {
+// leadsAllVoters reports whether n is the leader and every member is a voter. Fewer voters would be faster.
+func leadsAllVoters(n *raftlease.Node) bool {
 	status, voters := n.Status(), 0
 	for _, m := range status.Members {
 		if m.Voter {
@@ -70,6 +70,6 @@ func leadsAll(n *raftlease.Node) bool {
 	return status.State == "leader" && voters == members
 }
 
-func holderOf(s lease.Store) func(context.Context, string) (load.Holder, error) {
+func holderFactory(s lease.Store) func(context.Context, string) (load.Holder, error) {
 	return func(_ context.Context, owner string) (load.Holder, error) { return load.NewHolder(s, owner, ttl), nil }
 }

@@ -21,7 +21,7 @@ func startRedis(ctx context.Context, _ string) (instance, error) {
 		return instance{}, err
 	}
 	// A connection for each worker, so that all of them can share a flush.
-	c := redis.NewClient(&redis.Options{Network: "unix", Addr: s.DSN, Protocol: 2, PoolSize: load.Names, ReadTimeout: patience})
+	c := redis.NewClient(&redis.Options{Network: "unix", Addr: s.DSN, Protocol: 2, PoolSize: load.Names, ReadTimeout: stepTimeout})
 	info := c.InfoMap(ctx, "server")
 	return instance{
 		version: "Redis " + info.Item("Server", "redis_version"),
@@ -39,18 +39,18 @@ type redisHolder struct {
 
 func (h *redisHolder) Acquire(ctx context.Context, name string) error {
 	h.name = name
-	return granted(h.client.SetNX(ctx, name, h.owner, ttl).Result())
+	return refusalToError(h.client.SetNX(ctx, name, h.owner, ttl).Result())
 }
 
 func (h *redisHolder) Renew(ctx context.Context) error {
-	return granted(redisRenew.Run(ctx, h.client, []string{h.name}, h.owner, ttl.Milliseconds()).Bool())
+	return refusalToError(redisRenew.Run(ctx, h.client, []string{h.name}, h.owner, ttl.Milliseconds()).Bool())
 }
 
 func (h *redisHolder) Release(ctx context.Context) error {
-	return granted(redisRelease.Run(ctx, h.client, []string{h.name}, h.owner).Bool())
+	return refusalToError(redisRelease.Run(ctx, h.client, []string{h.name}, h.owner).Bool())
 }
 
-func granted(ok bool, err error) error {
+func refusalToError(ok bool, err error) error {
 	if err == nil && !ok {
 		return errors.New("refused")
 	}

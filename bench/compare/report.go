@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/bench/load"
 )
 
-// report is all that a run measured, and the form of compare.json.
+// report holds the results of a run. It is also the format of compare.json.
 type report struct {
 	Date     string            `json:"date"`
 	Machine  string            `json:"machine"`
@@ -24,19 +24,19 @@ type report struct {
 	Systems  []series          `json:"systems"`
 }
 
-// series is what was measured of one system.
+// series holds the results of one system.
 type series struct {
 	system
 	Name    string          `json:"name"`
 	Version string          `json:"version"`
 	Medians []load.Result   `json:"medians"` // for each number of workers
 	Rounds  [][]load.Result `json:"rounds"`
-	// LeaderChanges counts the rounds at whose end another member led.
+	// LeaderChanges counts the rounds that ended with a different leader.
 	LeaderChanges int `json:"leaderChanges"`
 }
 
 func newReport(p plan) (report, error) {
-	flush, err := flushTime()
+	flush, err := measureFlush()
 	if err != nil {
 		return report{}, fmt.Errorf("measure the disk: %w", err)
 	}
@@ -51,8 +51,8 @@ func newReport(p plan) (report, error) {
 	return r, nil
 }
 
-// flushTime is how long a small durable append takes where the systems have their files.
-func flushTime() (load.Milliseconds, error) {
+// measureFlush returns the median time of a small durable append on the disk that the systems use.
+func measureFlush() (load.Milliseconds, error) {
 	f, err := os.CreateTemp("", "raftlease-compare")
 	if err != nil {
 		return 0, err
@@ -83,13 +83,13 @@ func (r report) write(dir string) error {
 	)
 }
 
-// conditions says how the numbers were taken.
+// conditions describes how the numbers were measured.
 func (r report) conditions() string {
-	return fmt.Sprintf("Medians of %s of %g s. %s; a flush takes %v ms; %s.", count(r.Rounds, "round"), r.Duration/1000, r.Machine, r.Flush, r.Date)
+	return fmt.Sprintf("Medians of %s of %g s. %s; a flush takes %v ms; %s.", plural(r.Rounds, "round"), r.Duration/1000, r.Machine, r.Flush, r.Date)
 }
 
-// add adds a round, and takes the median of each number anew.
-func (s *series) add(o outcome) {
+// add adds a round, and recomputes the medians.
+func (s *series) add(o turnResult) {
 	s.Version, s.Rounds, s.Medians = o.Version, append(s.Rounds, o.Results), nil
 	if o.LeaderChanged {
 		s.LeaderChanges++
@@ -108,8 +108,8 @@ func (s *series) add(o outcome) {
 	}
 }
 
-// span returns the least and the most of a value in any round, for the number of workers at index i.
-func (s series) span(i int, value func(load.Result) float64) (least, most float64) {
+// valueRange returns the minimum and maximum of a value over all rounds, for the number of workers at index i.
+func (s series) valueRange(i int, value func(load.Result) float64) (lowest, highest float64) {
 	var values []float64
 	for _, r := range s.Rounds {
 		values = append(values, value(r[i]))
@@ -118,7 +118,7 @@ func (s series) span(i int, value func(load.Result) float64) (least, most float6
 }
 
 func (s series) label() string {
-	if s.single {
+	if s.singleNode {
 		return s.title + ", one node"
 	}
 	return s.title

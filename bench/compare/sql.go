@@ -17,7 +17,7 @@ func startPostgres(ctx context.Context, _ string) (instance, error) {
 	if err != nil {
 		return instance{}, err
 	}
-	in, err := startTable(ctx, sqlstore.Postgres, s.Driver, s.DSN, 32, "SELECT 'PostgreSQL ' || split_part(version(), ' ', 2)")
+	in, err := startSQLStore(ctx, sqlstore.Postgres, s.Driver, s.DSN, 32, "SELECT 'PostgreSQL ' || split_part(version(), ' ', 2)")
 	in.server = s
 	return in, err
 }
@@ -25,10 +25,10 @@ func startPostgres(ctx context.Context, _ string) (instance, error) {
 // startSQLite uses one connection: there is one writer at a time, and others would poll for its lock.
 func startSQLite(ctx context.Context, dir string) (instance, error) {
 	dsn := filepath.Join(dir, "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(full)"
-	return startTable(ctx, sqlstore.SQLite, "sqlite", dsn, 1, "SELECT 'SQLite ' || sqlite_version()")
+	return startSQLStore(ctx, sqlstore.SQLite, "sqlite", dsn, 1, "SELECT 'SQLite ' || sqlite_version()")
 }
 
-func startTable(ctx context.Context, d sqlstore.Dialect, driver, dsn string, connections int, versionQuery string) (in instance, err error) {
+func startSQLStore(ctx context.Context, d sqlstore.Dialect, driver, dsn string, connections int, versionQuery string) (in instance, err error) {
 	db, err := sql.Open(driver, dsn)
 	if err != nil {
 		return in, err
@@ -38,10 +38,10 @@ func startTable(ctx context.Context, d sqlstore.Dialect, driver, dsn string, con
 	if err := db.QueryRowContext(ctx, versionQuery).Scan(&in.version); err != nil {
 		return in, err
 	}
-	store, err := sqlstore.Config{Timeout: patience}.Open(db, d)
+	store, err := sqlstore.Config{Timeout: stepTimeout}.Open(db, d)
 	if err != nil {
 		return in, err
 	}
-	in.holder = holderOf(store)
+	in.holder = holderFactory(store)
 	return in, store.Migrate(ctx)
 }

@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	members  = 3
-	ttl      = time.Minute
-	patience = time.Minute // for a start, and for the calls for one name
+	members     = 3
+	ttl         = time.Minute
+	stepTimeout = time.Minute // for a start, and for all calls for one name
 )
 
-// system is a line of the report.
+// system is one row of the report.
 type system struct {
 	name, title string
-	// start starts the system with its files in dir. Whatever it starts within the process ends
-	// with the process. A server is returned also with an error.
-	start  func(ctx context.Context, dir string) (instance, error)
-	ours   bool // a store of raftlease
-	single bool // not replicated
-	noLock bool // refuses nobody
+	// start starts the system with its files in dir. Anything that it starts in this process ends with the
+	// process. The caller must close the instance's server, even after an error.
+	start       func(ctx context.Context, dir string) (instance, error)
+	isRaftlease bool // a raftlease store
+	singleNode  bool // not replicated
+	noLock      bool // provides no mutual exclusion
 }
 
 var systems = slices.Concat([]system{
-	{name: "leader", title: "raftlease, on the leader", start: startLeader, ours: true},
-	{name: "boltdb", title: "raftlease, leader, boltdb", start: startLeaderOnBolt, ours: true},
-	{name: "follower", title: "raftlease, on a follower", start: startFollower, ours: true},
-	{name: "client", title: "raftlease, client", start: startClient, ours: true},
+	{name: "leader", title: "raftlease, on the leader", start: startLeader, isRaftlease: true},
+	{name: "boltdb", title: "raftlease, leader, boltdb", start: startLeaderOnBolt, isRaftlease: true},
+	{name: "follower", title: "raftlease, on a follower", start: startFollower, isRaftlease: true},
+	{name: "client", title: "raftlease, client", start: startClient, isRaftlease: true},
 }, etcdSystems, natsSystems, []system{
 	{name: "raft", title: "hashicorp/raft alone", start: startRaft, noLock: true},
-	{name: "postgres", title: "raftlease on PostgreSQL", start: startPostgres, ours: true, single: true},
-	{name: "sqlite", title: "raftlease on SQLite", start: startSQLite, ours: true, single: true},
-	{name: "redis", title: "Redis", start: startRedis, single: true},
+	{name: "postgres", title: "raftlease on PostgreSQL", start: startPostgres, isRaftlease: true, singleNode: true},
+	{name: "sqlite", title: "raftlease on SQLite", start: startSQLite, isRaftlease: true, singleNode: true},
+	{name: "redis", title: "Redis", start: startRedis, singleNode: true},
 })
 
 func findSystem(name string) (system, error) {
@@ -49,7 +49,7 @@ func findSystem(name string) (system, error) {
 			return s, nil
 		}
 	}
-	return system{}, fmt.Errorf("there is no system %q; there are %s", name, systemNames())
+	return system{}, fmt.Errorf("unknown system %q, want one of %s", name, systemNames())
 }
 
 func systemNames() string {
@@ -60,14 +60,14 @@ func systemNames() string {
 	return strings.Join(names, ",")
 }
 
-// instance is a system that runs.
+// instance is a running system.
 type instance struct {
 	version string
 	// holder returns a holder that can be used until ctx ends.
 	holder func(ctx context.Context, owner string) (load.Holder, error)
-	// leads reports whether the first leader still leads; nil where no other could answer.
+	// leads reports whether the initial leader still leads. It is nil if no other member could serve the calls.
 	leads  func() bool
-	server *servers.Server // if the system is a process of its own
+	server *servers.Server // set if the system is a separate process
 }
 
 func (in instance) holders(ctx context.Context, n int) (all []load.Holder, err error) {
@@ -78,8 +78,8 @@ func (in instance) holders(ctx context.Context, n int) (all []load.Holder, err e
 	return all, err
 }
 
-// excludes checks that what will be measured is a lock.
-func (in instance) excludes(ctx context.Context) error {
+// checkExclusion verifies that the system under test really is a lock.
+func (in instance) checkExclusion(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	h, err := in.holders(ctx, 2)
@@ -107,21 +107,21 @@ func (in instance) measure(ctx context.Context, workers int, d time.Duration) (r
 	holders, err := in.holders(ctx, workers)
 	for _, d := range []time.Duration{d / 4, d} {
 		if err == nil {
-			r, err = load.Run(ctx, load.Config{Prefix: "lease-", Names: load.Names, Duration: d, Timeout: patience}, holders)
+			r, err = load.Run(ctx, load.Config{Prefix: "lease-", Names: load.Names, Duration: d, Timeout: stepTimeout}, holders)
 		}
 	}
 	return r, err
 }
 
-// leaderOf waits until one of all leads, and returns its index.
-func leaderOf[M any](ctx context.Context, all []M, leads func(M) bool) (leader int, err error) {
+// waitForLeader waits until one of all is the leader, and returns its index.
+func waitForLeader[M any](ctx context.Context, all []M, leads func(M) bool) (leader int, err error) {
 	err = retry(ctx, func() error {
 		for leader = range all {
 			if leads(all[leader]) {
 				return nil
 			}
 		}
-		return errors.New("no member leads")
+		return errors.New("no member is the leader")
 	})
 	return leader, err
 }
@@ -144,8 +144,8 @@ func freeAddrs(n int) (addrs []string, err error) {
 	return addrs, err
 }
 
-// versionOf returns the version of a module that this program is built with.
-func versionOf(module string) string {
+// moduleVersion returns the version of a module that this program is built with.
+func moduleVersion(module string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, m := range info.Deps {
 			if m.Path == module {

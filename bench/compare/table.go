@@ -17,16 +17,16 @@ func (r report) table() string {
 			versions = append(versions, s.Version)
 		}
 		if s.LeaderChanges > 0 {
-			fmt.Fprintf(&b, "\n**%s: the leader changed in %s. Measure again.**\n", s.title, count(s.LeaderChanges, "round"))
+			fmt.Fprintf(&b, "\n**%s: the leader changed in %s. Measure again.**\n", s.title, plural(s.LeaderChanges, "round"))
 		}
 	}
 	fmt.Fprintf(&b, "\nAcquire · renew (p50 in ms) · calls of all kinds a second:\n\n%s", r.grid(func(s series, i int) string {
 		m := s.Medians[i]
-		return fmt.Sprintf("%v · %v · %s", m.Acquire.P50, m.Renew.P50, thousands(m.PerSecond))
+		return fmt.Sprintf("%v · %v · %s", m.Acquire.P50, m.Renew.P50, formatThousands(m.PerSecond))
 	}))
 	fmt.Fprintf(&b, "\nAcquire · renew (p99 in ms) · calls a second in the slowest and the fastest round:\n\n%s", r.grid(func(s series, i int) string {
-		least, most := s.span(i, perSecond)
-		return fmt.Sprintf("%v · %v · %s to %s", s.Medians[i].Acquire.P99, s.Medians[i].Renew.P99, thousands(least), thousands(most))
+		lowest, highest := s.valueRange(i, perSecond)
+		return fmt.Sprintf("%v · %v · %s to %s", s.Medians[i].Acquire.P99, s.Medians[i].Renew.P99, formatThousands(lowest), formatThousands(highest))
 	}))
 	return fmt.Sprintf("%s.\n%s\n%s.\n%s", workload(), r.conditions(), strings.Join(versions, ", "), &b)
 }
@@ -35,7 +35,7 @@ func (r report) table() string {
 func (r report) grid(cell func(s series, i int) string) string {
 	text := "| |"
 	for _, n := range r.Workers {
-		text += " " + count(n, "worker") + " |"
+		text += " " + plural(n, "worker") + " |"
 	}
 	text += "\n|---|" + strings.Repeat("---|", len(r.Workers)) + "\n"
 	for _, s := range r.Systems {
@@ -49,18 +49,18 @@ func (r report) grid(cell func(s series, i int) string) string {
 }
 
 func workload() string {
-	return fmt.Sprintf("Acquire, %d renewals and release over %s names, with durable settings", load.Renewals, thousands(load.Names))
+	return fmt.Sprintf("Acquire, %d renewals and release over %s names, with durable settings", load.Renewals, formatThousands(load.Names))
 }
 
-func count(n int, noun string) string {
+func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// thousands writes 12345.6 as 12,346.
-func thousands(v float64) string {
+// formatThousands formats 12345.6 as 12,346.
+func formatThousands(v float64) string {
 	text := fmt.Sprintf("%.0f", v)
 	for i := len(text) - 3; i > 0; i -= 3 {
 		text = text[:i] + "," + text[i:]

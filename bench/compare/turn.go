@@ -13,11 +13,11 @@ import (
 	"github.com/raftlease/raftlease/bench/load"
 )
 
-// turnVariable makes a process take the turn that it has as JSON.
+// turnVariable makes this process run the turn that the variable holds as JSON.
 const turnVariable = "RAFTLEASE_COMPARE_TURN"
 
-// turn is one system's part of a round. It has a process of its own, so that no heartbeat,
-// compaction or heap of another system is there while it is measured.
+// turn is one system's part of a round. It runs in its own process, so that the heartbeats, compactions and heap
+// of other systems do not affect the measurement.
 type turn struct {
 	System   string
 	Workers  []int
@@ -25,23 +25,23 @@ type turn struct {
 	Dir      string
 }
 
-// outcome is what a turn measured.
-type outcome struct {
+// turnResult holds the measurements of a turn.
+type turnResult struct {
 	Version string
 	Results []load.Result // for each number of workers
-	// LeaderChanged means that calls took another path than the intended one.
+	// LeaderChanged means that some calls did not take the intended path.
 	LeaderChanged bool
 }
 
-func (o outcome) String() (text string) {
+func (o turnResult) String() (text string) {
 	for _, r := range o.Results {
-		text += fmt.Sprintf("%9s", thousands(r.PerSecond))
+		text += fmt.Sprintf("%9s", formatThousands(r.PerSecond))
 	}
 	return text + " calls/s"
 }
 
-// spawn takes t in a new process with an empty directory.
-func (t turn) spawn(ctx context.Context, stderr io.Writer) (o outcome, err error) {
+// spawn runs t in a new process with an empty directory.
+func (t turn) spawn(ctx context.Context, stderr io.Writer) (o turnResult, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return o, err
@@ -50,35 +50,35 @@ func (t turn) spawn(ctx context.Context, stderr io.Writer) (o outcome, err error
 		return o, err
 	}
 	defer os.RemoveAll(t.Dir)
-	order, err := json.Marshal(t)
+	encoded, err := json.Marshal(t)
 	if err != nil {
 		return o, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*(patience+time.Duration(len(t.Workers))*t.Duration))
+	ctx, cancel := context.WithTimeout(ctx, 2*(stepTimeout+time.Duration(len(t.Workers))*t.Duration))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, self)
-	cmd.Env, cmd.Stderr = append(os.Environ(), turnVariable+"="+string(order)), stderr
+	cmd.Env, cmd.Stderr = append(os.Environ(), turnVariable+"="+string(encoded)), stderr
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 10*time.Second
-	answer, err := cmd.Output()
+	response, err := cmd.Output()
 	if err == nil {
-		err = json.Unmarshal(answer, &o)
+		err = json.Unmarshal(response, &o)
 	}
 	return o, err
 }
 
-// takeTurn is the process of a turn.
-func takeTurn(ctx context.Context, order string, out io.Writer) (err error) {
+// runTurn is the main function of a turn's process.
+func runTurn(ctx context.Context, encoded string, out io.Writer) (err error) {
 	var t turn
-	if err := json.Unmarshal([]byte(order), &t); err != nil {
+	if err := json.Unmarshal([]byte(encoded), &t); err != nil {
 		return fmt.Errorf("read %s: %w", turnVariable, err)
 	}
 	s, err := findSystem(t.System)
 	if err != nil {
 		return err
 	}
-	starting, cancel := context.WithTimeout(ctx, patience)
+	startCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	in, err := s.start(starting, t.Dir)
+	in, err := s.start(startCtx, t.Dir)
 	if in.server != nil {
 		defer func() { err = errors.Join(err, in.server.Close()) }()
 	}
@@ -86,11 +86,11 @@ func takeTurn(ctx context.Context, order string, out io.Writer) (err error) {
 		return fmt.Errorf("start %s: %w", s.name, err)
 	}
 	if !s.noLock {
-		if err := in.excludes(starting); err != nil {
+		if err := in.checkExclusion(startCtx); err != nil {
 			return fmt.Errorf("check %s: %w", s.name, err)
 		}
 	}
-	o := outcome{Version: in.version}
+	o := turnResult{Version: in.version}
 	for _, workers := range t.Workers {
 		r, err := in.measure(ctx, workers, t.Duration)
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Holder holds one lease at a time in the system under load. One goroutine uses it.
+// Holder holds one lease at a time in the system under load. It is not safe for concurrent use.
 type Holder interface {
 	// Acquire tries once. It is an error if another holder has the name.
 	Acquire(ctx context.Context, name string) error

@@ -24,7 +24,7 @@ func (m Milliseconds) String() string {
 	return strconv.FormatFloat(float64(m), 'f', decimals, 64)
 }
 
-// Latency says how long the calls of one kind took, to within 1 %.
+// Latency summarizes the durations of one kind of call, to within 1%.
 type Latency struct {
 	Calls int64        `json:"calls"`
 	P50   Milliseconds `json:"p50"`
@@ -32,17 +32,17 @@ type Latency struct {
 	Max   Milliseconds `json:"max"`
 }
 
-// Each power of two is divided into so many buckets.
+// The histogram divides each power of two into steps buckets.
 const (
 	stepBits = 6
 	steps    = 1 << stepBits
 )
 
-// histogram counts durations in the same memory however long a run is. Safe for concurrent use.
+// histogram counts durations in constant memory. It is safe for concurrent use.
 type histogram [(64 - stepBits) * steps]atomic.Int64
 
-// time counts the duration of call, if it succeeds.
-func (h *histogram) time(call func() error) error {
+// timeCall records the duration of call if it succeeds.
+func (h *histogram) timeCall(call func() error) error {
 	began := time.Now()
 	err := call()
 	if err == nil {
@@ -61,11 +61,11 @@ func (h *histogram) latency() Latency {
 	for i := range h {
 		n += h[i].Load()
 	}
-	return Latency{Calls: n, P50: h.at(n - n/2), P99: h.at(n - n/100), Max: h.at(n)}
+	return Latency{Calls: n, P50: h.atRank(n - n/2), P99: h.atRank(n - n/100), Max: h.atRank(n)}
 }
 
-// at returns the middle of the bucket that has the duration of this rank, counted from 1.
-func (h *histogram) at(rank int64) Milliseconds {
+// atRank returns the midpoint of the bucket that contains the duration with the given rank, counted from 1.
+func (h *histogram) atRank(rank int64) Milliseconds {
 	for i := 0; ; i++ {
 		if rank -= h[i].Load(); rank <= 0 {
 			shift := max(i/steps-1, 0)

@@ -1,9 +1,9 @@
-// Package load is the workload of "raftlease bench" and of bench/compare: each worker
-// acquires a name, renews it three times, releases it, and goes on to its next name.
+// Package load is the workload of "raftlease bench" and of bench/compare. Each worker acquires a name, renews it
+// three times, releases it, and continues with its next name.
 //
-// Workers never ask for the same name, so contention is not measured. A worker waits for each
-// answer before it asks again: latencies are those of a store under as much load as it takes
-// from so many workers, and a pause of the store counts once for each worker.
+// Workers never request the same name, so contention is not measured. The load is a closed loop: a worker waits
+// for each response before it sends the next request. The latencies are therefore those of a store that is as
+// busy as the workers can keep it, and a pause of the store counts only once for each worker.
 package load
 
 import (
@@ -23,12 +23,12 @@ const (
 	// Names is the usual number of names.
 	Names = 10_000
 
-	progressEvery = 250 * time.Millisecond
+	progressInterval = 250 * time.Millisecond
 )
 
 // Config describes a run. Only Progress is optional.
 type Config struct {
-	// Prefix is the beginning of every name. A number follows it.
+	// Prefix begins every name, and is followed by a number.
 	Prefix string
 	// Names is how many names are divided among the workers.
 	Names int
@@ -37,11 +37,11 @@ type Config struct {
 	Duration time.Duration
 	// Timeout bounds all calls for one name together.
 	Timeout time.Duration
-	// Progress gets the result so far four times a second, on the goroutine that called Run.
+	// Progress receives the result so far four times a second, on the goroutine that called Run.
 	Progress func(Result)
 }
 
-// Validate reports all faults of a run with so many workers, as a *lease.InvalidError.
+// Validate reports all problems of a run with the given number of workers, as a *lease.InvalidError.
 func (c Config) Validate(workers int) error {
 	var f lease.Faults
 	if workers < 1 {
@@ -51,7 +51,7 @@ func (c Config) Validate(workers int) error {
 		f.Add("names", c.Names, "at least one for each worker")
 	}
 	if f.Prefix(c.Prefix); c.Prefix == "" {
-		f.Add("prefix", c.Prefix, "a beginning that no other lease has")
+		f.Add("prefix", c.Prefix, "a prefix that no other lease has")
 	}
 	if c.Duration <= 0 {
 		f.Add("duration", c.Duration, "more than 0, such as 10s")
@@ -62,7 +62,7 @@ func (c Config) Validate(workers int) error {
 	return f.Err()
 }
 
-// Result is what a run measured. Calls that returned an error are not counted.
+// Result holds the measurements of a run. Calls that returned an error are not counted.
 type Result struct {
 	Workers int          `json:"workers"`
 	Elapsed Milliseconds `json:"elapsed"`
@@ -77,9 +77,9 @@ type Result struct {
 // Calls returns the number of calls of all kinds.
 func (r Result) Calls() int64 { return r.Acquire.Calls + r.Renew.Calls + r.Release.Calls }
 
-// Run runs a worker for each holder. It ends early with the first error of a call, or with the
-// cause of ctx, and returns what was measured until then. In every case each worker first
-// releases its lease: the end of ctx interrupts no call, whose outcome would then be unknown.
+// Run runs one worker for each holder. It ends early with the first error of a call, or with the cause of ctx,
+// and returns the measurements up to then. Each worker always releases its lease first. The end of ctx does not
+// interrupt a call, because its outcome would then be unknown.
 func Run(ctx context.Context, c Config, holders []Holder) (Result, error) {
 	if err := c.Validate(len(holders)); err != nil {
 		return Result{}, err
@@ -93,7 +93,7 @@ func Run(ctx context.Context, c Config, holders []Holder) (Result, error) {
 	for i, h := range holders {
 		workers.Go(func() { ended <- r.work(ctx, h, i) })
 	}
-	tick := time.NewTicker(progressEvery)
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	var first error
 	for left := len(holders); left > 0; {
@@ -112,7 +112,7 @@ func Run(ctx context.Context, c Config, holders []Holder) (Result, error) {
 	return r.result(), cmp.Or(first, context.Cause(ctx))
 }
 
-// run is what the workers share.
+// run is the state that the workers share.
 type run struct {
 	Config
 	workers                 int
@@ -141,18 +141,18 @@ func (r *run) work(ctx context.Context, h Holder, worker int) error {
 func (r *run) hold(ctx context.Context, h Holder, name string) error {
 	timed, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	if err := r.acquire.time(func() error { return h.Acquire(timed, name) }); err != nil {
+	if err := r.acquire.timeCall(func() error { return h.Acquire(timed, name) }); err != nil {
 		return fmt.Errorf("acquire lease %q: %w", name, err)
 	}
 	for range Renewals {
-		if err := r.renew.time(func() error { return h.Renew(timed) }); err != nil {
-			last, cancel := context.WithTimeout(ctx, r.Timeout)
-			_ = h.Release(last) // or else the lease expires
+		if err := r.renew.timeCall(func() error { return h.Renew(timed) }); err != nil {
+			releaseCtx, cancel := context.WithTimeout(ctx, r.Timeout)
+			_ = h.Release(releaseCtx) // if this fails, the lease expires
 			cancel()
 			return fmt.Errorf("renew lease %q: %w", name, err)
 		}
 	}
-	if err := r.release.time(func() error { return h.Release(timed) }); err != nil {
+	if err := r.release.timeCall(func() error { return h.Release(timed) }); err != nil {
 		return fmt.Errorf("release lease %q: %w", name, err)
 	}
 	return nil

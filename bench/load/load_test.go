@@ -12,25 +12,25 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// slow takes 10 ms for a name: 5 to acquire, 1 for each renewal and 2 to release.
-type slow struct {
+// slowHolder takes 10 ms per name: 5 to acquire, 1 for each renewal and 2 to release.
+type slowHolder struct {
 	names   []string
 	holds   bool
 	renewal error
 }
 
-func (s *slow) Acquire(ctx context.Context, name string) error {
+func (s *slowHolder) Acquire(ctx context.Context, name string) error {
 	s.names, s.holds = append(s.names, name), true
 	time.Sleep(5 * time.Millisecond)
 	return ctx.Err()
 }
 
-func (s *slow) Renew(ctx context.Context) error {
+func (s *slowHolder) Renew(ctx context.Context) error {
 	time.Sleep(time.Millisecond)
 	return errors.Join(s.renewal, ctx.Err())
 }
 
-func (s *slow) Release(ctx context.Context) error {
+func (s *slowHolder) Release(ctx context.Context) error {
 	time.Sleep(2 * time.Millisecond)
 	s.holds = ctx.Err() != nil
 	return ctx.Err()
@@ -42,7 +42,7 @@ func near(got, want Milliseconds) bool { return math.Abs(float64(got/want-1)) < 
 
 func TestRun_Measures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b, c, reports := &slow{}, &slow{}, config, 0
+		a, b, c, reports := &slowHolder{}, &slowHolder{}, config, 0
 		c.Progress = func(Result) { reports++ }
 		r, err := Run(t.Context(), c, []Holder{a, b})
 		if err != nil || r.Acquire.Calls != 120 || r.Renew.Calls != 360 || r.PerSecond != 1000 || reports != 2 {
@@ -71,7 +71,7 @@ func TestRun_ReleasesWhenItEndsEarly(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeoutCause(t.Context(), c.after, cause)
 				defer cancel()
-				a, b := &slow{renewal: c.renewal}, &slow{}
+				a, b := &slowHolder{renewal: c.renewal}, &slowHolder{}
 				r, err := Run(ctx, config, []Holder{a, b})
 				if !errors.Is(err, cause) || a.holds || b.holds || r.Acquire.Calls != 2 {
 					t.Errorf("%v, holders %+v and %+v; want the cause, and one released name each", err, a, b)

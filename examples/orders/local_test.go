@@ -31,7 +31,7 @@ type logLine struct {
 	Token                           uint64
 }
 
-// The steps of README.md: start three replicas, look at one, stop the poller's, stop all.
+// TestLocal follows README.md: it starts three replicas, queries one, stops the poller's replica, and stops all.
 func TestLocal(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: runs four processes in real time")

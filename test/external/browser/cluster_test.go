@@ -17,17 +17,17 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// ttl of the leases that are held.
+// ttl is the TTL of the test's leases.
 const ttl = 4 * time.Second
 
-// cluster is three nodes, each a process that can be killed, and those who hold leases.
+// cluster is three node processes that can be killed, together with the holders of their leases.
 type cluster struct {
 	testing.TB
 	dir, command, founders string
 	listen, pages          map[string]string // by node
 	nodes                  map[string]*exec.Cmd
 	client                 *client.Client
-	owners                 map[string]context.CancelFunc // they crash
+	owners                 map[string]context.CancelFunc // each function makes its owner crash
 	renewed                sync.Map                      // the names of leases that have been renewed
 	working                sync.WaitGroup
 }
@@ -70,7 +70,7 @@ func startCluster(t testing.TB, ids ...string) *cluster {
 		c.client.Close()
 	})
 	for _, id := range ids {
-		c.ready(id)
+		c.awaitReady(id)
 	}
 	return c
 }
@@ -86,17 +86,17 @@ func (c *cluster) start(id string) {
 	c.nodes[id] = cmd
 }
 
-// kill ends a node as a crash does.
+// kill crashes a node.
 func (c *cluster) kill(id string) {
 	_ = c.nodes[id].Process.Kill()
-	_ = c.nodes[id].Wait() // it says that it was killed
+	_ = c.nodes[id].Wait() // reports the kill
 	delete(c.nodes, id)
 }
 
-// ready waits until a node serves.
-func (c *cluster) ready(id string) {
+// awaitReady waits until a node serves.
+func (c *cluster) awaitReady(id string) {
 	c.Helper()
-	late := time.After(patience)
+	timeout := time.After(hangTimeout)
 	for {
 		if res, err := http.Get("http://" + c.pages[id] + "/readyz"); err == nil {
 			res.Body.Close()
@@ -106,15 +106,15 @@ func (c *cluster) ready(id string) {
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):
-		case <-late:
-			c.Fatalf("node %s is not ready after %v", id, patience)
+		case <-timeout:
+			c.Fatalf("node %s is not ready after %v", id, hangTimeout)
 		}
 	}
 }
 
 func (c *cluster) leader() string {
 	c.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	s, err := c.client.Status(ctx, "")
 	if err != nil {
@@ -123,9 +123,9 @@ func (c *cluster) leader() string {
 	return s.Leader
 }
 
-// holds has an owner hold a lease, or wait for it, until the owner crashes or is asked to
-// hand it over; then it waits again. It returns when the owner holds the lease or waits.
-func (c *cluster) holds(name, owner string) {
+// startHolder starts an owner that competes for a lease until the owner crashes. When a handover is requested,
+// it releases the lease and waits for it again. startHolder does not block.
+func (c *cluster) startHolder(name, owner string) {
 	ctx, crash := context.WithCancel(context.Background())
 	before := c.owners[owner]
 	c.owners[owner] = func() {
@@ -148,17 +148,17 @@ func (c *cluster) holds(name, owner string) {
 					g = next
 					c.renewed.Store(name, true)
 				} else if !errors.Is(err, lease.ErrLost) {
-					err = nil // asked again
+					err = nil // retry
 				}
 			}
 			if err == nil {
-				_ = c.client.Release(ctx, g) // else it expires
+				_ = c.client.Release(ctx, g) // if this fails, the lease expires
 			}
 		}
 	})
 }
 
-// crash ends all owners of this host. Nothing is released.
+// crash stops all owners on the host without releasing their leases.
 func (c *cluster) crash(host string) {
 	for owner, crash := range c.owners {
 		if strings.HasPrefix(owner, host+"/") {
@@ -167,12 +167,12 @@ func (c *cluster) crash(host string) {
 	}
 }
 
-// granted waits until somebody has the lease.
-func (c *cluster) granted(name string) {
+// awaitGrant waits until the lease is held.
+func (c *cluster) awaitGrant(name string) {
 	c.Helper()
-	late := time.After(patience)
+	timeout := time.After(hangTimeout)
 	for {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 		_, err := c.client.Get(ctx, name)
 		cancel()
 		if err == nil {
@@ -180,8 +180,8 @@ func (c *cluster) granted(name string) {
 		}
 		select {
 		case <-time.After(5 * time.Millisecond):
-		case <-late:
-			c.Fatalf("nobody has %s after %v: %v", name, patience, err)
+		case <-timeout:
+			c.Fatalf("nobody has %s after %v: %v", name, hangTimeout, err)
 		}
 	}
 }
@@ -189,24 +189,23 @@ func (c *cluster) granted(name string) {
 // awaitRenewal waits until a holder has renewed the lease.
 func (c *cluster) awaitRenewal(name string) {
 	c.Helper()
-	late := time.After(patience)
+	timeout := time.After(hangTimeout)
 	for {
 		if _, ok := c.renewed.Load(name); ok {
 			return
 		}
 		select {
 		case <-time.After(5 * time.Millisecond):
-		case <-late:
-			c.Fatalf("nobody has renewed %s after %v", name, patience)
+		case <-timeout:
+			c.Fatalf("nobody has renewed %s after %v", name, hangTimeout)
 		}
 	}
 }
 
-// handsOver has the lease handed over to somebody of this host, and returns when that one
-// has it.
-func (c *cluster) handsOver(name, host string) {
+// handOver hands the lease over to a waiter on the host, and returns when that waiter holds it.
+func (c *cluster) handOver(name, host string) {
 	c.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	for owner := range c.owners {
 		if strings.HasPrefix(owner, host+"/") {

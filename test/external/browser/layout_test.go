@@ -21,8 +21,8 @@ import (
 
 var screenshots = flag.String("screenshots", "", "write the page at each tested width to this directory")
 
-// runJobs gives a node a sharded job, a run with each outcome, and two processes of one host that
-// compete for a lease.
+// runJobs gives a node a sharded job, a run with each outcome, and two processes of one host that compete for a
+// lease.
 func runJobs(t *testing.T, n *raftlease.Node) {
 	quiet := slog.New(slog.DiscardHandler)
 	var all sync.WaitGroup
@@ -48,35 +48,35 @@ func TestPage_Layout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: starts a browser")
 	}
-	n, url := alone(t)
+	n, url := openSingleNode(t)
 	runJobs(t, n)
-	b := open(t, url, 1920, 900)
-	b.until("#sets", "All 8", "Failed 1", "Internal 1")
-	b.until("h1", "reports/export has failed")
-	rows := b.until("#rows .row", "last run succeeded", "last run failed", "last run interrupted", "/4711", "/4712")
+	b := openTab(t, url, 1920, 900)
+	b.awaitText("#sets", "All 8", "Failed 1", "Internal 1")
+	b.awaitText("h1", "reports/export has failed")
+	rows := b.awaitText("#rows .row", "last run succeeded", "last run failed", "last run interrupted", "/4711", "/4712")
 	if strings.Contains(rows, "/replica/") {
 		t.Errorf("the list has an internal lease:\n%s", rows)
 	}
-	b.until("#side .ev", "failed, web-1/101", "interrupted, web-1/102")
+	b.awaitText("#side .ev", "failed, web-1/101", "interrupted, web-1/102")
 	for _, c := range []struct{ width, timeline int }{{390, 350}, {1280, 500}, {1440, 400}, {1920, 500}} {
 		b.do(chromedp.EmulateViewport(int64(c.width), 900))
-		get(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise)) // for the drawer to move
-		if got, _ := strconv.Atoi(b.js("document.querySelector('#ticks').clientWidth")); got < c.timeline {
+		runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise)) // for the drawer to move
+		if got, _ := strconv.Atoi(b.eval("document.querySelector('#ticks').clientWidth")); got < c.timeline {
 			t.Errorf("at %d px the timeline has %d px, want %d or more", c.width, got, c.timeline)
 		}
-		cut := b.js(`[...document.querySelectorAll('main, .key, .tk, .lf, #rows .ow i')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)`)
+		cut := b.eval(`[...document.querySelectorAll('main, .key, .tk, .lf, #rows .ow i')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)`)
 		if cut != "" {
 			t.Errorf("at %d px this is cut off: %s", c.width, cut)
 		}
-		cut = b.js(`[...document.querySelectorAll('#rows .ow, #rows .wt, #rows .host')]
+		cut = b.eval(`[...document.querySelectorAll('#rows .ow, #rows .wt, #rows .host')]
 			.filter(e => e.scrollWidth > e.clientWidth || e.scrollHeight > e.clientHeight + 2).map(e => e.innerText)`)
 		if cut != "" && c.width >= 1280 {
 			t.Errorf("at %d px these owners are cut off: %s", c.width, cut)
 		}
 		if *screenshots != "" {
-			b.shoot(filepath.Join(*screenshots, fmt.Sprintf("page-%d.png", c.width)))
+			b.screenshot(filepath.Join(*screenshots, fmt.Sprintf("page-%d.png", c.width)))
 		}
 	}
-	b.js(`document.querySelector('[data-k=internal]').click()`)
-	b.until("#rows .row", "orders/replica/")
+	b.eval(`document.querySelector('[data-k=internal]').click()`)
+	b.awaitText("#rows .row", "orders/replica/")
 }

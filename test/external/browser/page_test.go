@@ -21,72 +21,71 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-var picture = flag.String("picture", "", "write the screenshot for README.md to this file")
+var readmeScreenshot = flag.String("picture", "", "write the screenshot for README.md to this file")
 
-// The page tells a failover as it happens, also when it comes from a node that neither led
-// nor held anything.
-func TestPage_TellsAFailover(t *testing.T) {
+// The page shows a failover live, even when it is served by a node that was not the leader.
+func TestPage_ShowsFailover(t *testing.T) {
 	c := startCluster(t, "pay-0", "pay-1", "pay-2")
 	leader := c.leader()
 	others := slices.DeleteFunc([]string{"pay-0", "pay-1", "pay-2"}, func(id string) bool { return id == leader })
-	for _, line := range [][]string{ // the lease, who holds it, who waits
+	for _, line := range [][]string{ // the lease, its holder, and its waiters
 		{"billing/invoice-run", leader, others[0]}, {"billing/payouts", others[0], others[1], leader}, {"catalog/reindex", "batch-x8f2r", "batch-q2vrz"},
 		{"mail/digest", "mailer-7qceh", "mailer-4no4t"}, {"mail/outbox", others[1]}, {"queue/webhooks-eu", leader, others[1]},
 		{"queue/webhooks-us", others[0], leader}, {"sessions/sweep", others[1], others[0]},
 	} {
 		for i, host := range line[1:] {
-			c.holds(line[0], fmt.Sprintf("%s/7-55jx9s/%d", host, i+1+len(line[0])%7))
-			c.granted(line[0])
+			c.startHolder(line[0], fmt.Sprintf("%s/7-55jx9s/%d", host, i+1+len(line[0])%7))
+			c.awaitGrant(line[0])
 		}
 	}
-	b := open(t, "http://"+c.pages[others[0]], 1440, 900)
-	b.until("h1", "Healthy")
-	b.until("#why", leader+" is the leader. 3 of 3 voters are up. The cluster can tolerate 1 failure.")
-	b.until("#members .row", leader+" leader", others[0]+" follower")
-	b.until("#rows .row", "billing/payouts "+others[0]+"/7-55jx9s", "catalog/reindex batch-x8f2r")
-	b.until("#rows .row .lf", " s")
-	b.until("#rows .row .wt", "batch-q2vrz", " +1")
-	b.keys("+++") // shows the last 37 s
+	b := openTab(t, "http://"+c.pages[others[0]], 1440, 900)
+	b.awaitText("h1", "Healthy")
+	b.awaitText("#why", leader+" is the leader. 3 of 3 voters are up. The cluster can tolerate 1 failure.")
+	b.awaitText("#members .row", leader+" leader", others[0]+" follower")
+	b.awaitText("#rows .row", "billing/payouts "+others[0]+"/7-55jx9s", "catalog/reindex batch-x8f2r")
+	b.awaitText("#rows .row .lf", " s")
+	b.awaitText("#rows .row .wt", "batch-q2vrz", " +1")
+	b.pressKeys("+++") // shows the last 37 s
 
 	// A holder crashes: its renewal becomes overdue, and then a waiter takes over.
 	c.awaitRenewal("mail/digest") // only a lease that has been renewed can be overdue
 	c.crash("mailer-7qceh")
-	b.until("h1", "Renewal of mail/digest is overdue")
-	b.until("#why", "Without a renewal, mailer-4no4t/7-55jx9s takes over in")
-	b.until("#side .ev", "mail/digest", "expired, mailer-7qceh/7-55jx9s → mailer-4no4t/7-55jx9s")
-	b.until("h1", "Healthy")
+	b.awaitText("h1", "Renewal of mail/digest is overdue")
+	b.awaitText("#why", "Without a renewal, mailer-4no4t/7-55jx9s takes over in")
+	b.awaitText("#side .ev", "mail/digest", "expired, mailer-7qceh/7-55jx9s → mailer-4no4t/7-55jx9s")
+	b.awaitText("h1", "Healthy")
 
-	c.handsOver("billing/payouts", others[1])
-	b.until("#side .ev", fmt.Sprintf("handed over, %s/7-55jx9s → %s", others[0], others[1]))
+	c.handOver("billing/payouts", others[1])
+	b.awaitText("#side .ev", fmt.Sprintf("handed over, %s/7-55jx9s → %s", others[0], others[1]))
 
-	// The leader dies, and all that it held.
+	// The leader dies, together with the holders on its host.
 	c.crash(leader)
 	c.kill(leader)
-	b.until("#side .ev", leader+" went down", "without a leader")
-	b.until("h1", "Degraded: cannot tolerate another failure")
-	b.until("#members .row", leader+" down for")
-	b.until("#side .ev", "expired, "+leader+"/7-55jx9s → "+others[0], "expired, "+leader+"/7-55jx9s → "+others[1])
+	b.awaitText("#side .ev", leader+" went down", "without a leader")
+	b.awaitText("h1", "Degraded: cannot tolerate another failure")
+	b.awaitText("#members .row", leader+" down for")
+	b.awaitText("#side .ev", "expired, "+leader+"/7-55jx9s → "+others[0], "expired, "+leader+"/7-55jx9s → "+others[1])
 	c.start(leader)
-	b.until("#side .ev", leader+" is back up")
-	b.until("h1", "Healthy")
+	b.awaitText("#side .ev", leader+" is back up")
+	b.awaitText("h1", "Healthy")
 	// A lost member is reported after the election that its loss has caused.
 	times := strings.Fields(b.text("#side .ev time"))
 	if !slices.IsSortedFunc(times, func(a, b string) int { return strings.Compare(b, a) }) && times[0] >= times[len(times)-1] { // unless midnight has passed
 		t.Errorf("the events are not in order of time: %v", times)
 	}
-	if *picture != "" {
-		b.shoot(*picture)
+	if *readmeScreenshot != "" {
+		b.screenshot(*readmeScreenshot)
 	}
 
-	// The node that the page comes from dies: nothing is live any more, and it says so.
+	// The node that serves the page dies, and the page reports that it is no longer live.
 	c.kill(others[0])
-	b.until("h1", others[0]+" is not responding")
+	b.awaitText("h1", others[0]+" is not responding")
 	c.start(others[0])
-	b.until("#conn", "Connected to "+others[0])
+	b.awaitText("#conn", "Connected to "+others[0])
 }
 
-// alone is the page of a node that is a cluster by itself.
-func alone(t testing.TB) (*raftlease.Node, string) {
+// openSingleNode opens a cluster of one node, and returns the node and the URL of its page.
+func openSingleNode(t testing.TB) (*raftlease.Node, string) {
 	t.Helper()
 	n, err := raftlease.Open(raftlease.Config{ID: "one", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
 	if err != nil {
@@ -95,7 +94,7 @@ func alone(t testing.TB) (*raftlease.Node, string) {
 	t.Cleanup(func() { n.Close() })
 	s := httptest.NewServer(n.Handler())
 	t.Cleanup(s.Close)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	if err := n.Ready(ctx); err != nil {
 		t.Fatal(err)
@@ -105,7 +104,7 @@ func alone(t testing.TB) (*raftlease.Node, string) {
 
 func acquire(t testing.TB, n *raftlease.Node, name, owner string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	if _, err := n.Acquire(ctx, name, owner, time.Hour); err != nil {
 		t.Error(err)
@@ -113,39 +112,39 @@ func acquire(t testing.TB, n *raftlease.Node, name, owner string) {
 }
 
 func TestPage_Keys(t *testing.T) {
-	n, url := alone(t)
-	b := open(t, url, 1440, 900)
-	b.until("#empty", "No leases yet")
+	n, url := openSingleNode(t)
+	b := openTab(t, url, 1440, 900)
+	b.awaitText("#empty", "No leases yet")
 	for _, name := range []string{"a/one", "a/two", "b/three", `<img src=x onerror="document.title='run'">`} {
 		acquire(t, n, name, "worker/1")
 	}
-	b.until("#sets", "All 4")
-	b.until("#rows .row", `<img src=x`)
-	b.keys("/a/")
-	b.until("#sets", "2 of 4")
-	b.keys(kb.ArrowDown + kb.ArrowDown + kb.Enter)
-	b.until("#side h2", "a/two")
-	b.until("#side", "Holder worker/1", "No waiters.")
-	if got := b.js("document.activeElement.id + ' ' + document.activeElement.getAttribute('aria-activedescendant')"); got != "rows r1" {
+	b.awaitText("#sets", "All 4")
+	b.awaitText("#rows .row", `<img src=x`)
+	b.pressKeys("/a/")
+	b.awaitText("#sets", "2 of 4")
+	b.pressKeys(kb.ArrowDown + kb.ArrowDown + kb.Enter)
+	b.awaitText("#side h2", "a/two")
+	b.awaitText("#side", "Holder worker/1", "No waiters.")
+	if got := b.eval("document.activeElement.id + ' ' + document.activeElement.getAttribute('aria-activedescendant')"); got != "rows r1" {
 		t.Errorf("the keys are on %q, want %q", got, "rows r1")
 	}
-	b.keys(kb.Escape)
-	b.until("#side h2", "Events")
-	b.keys("/" + kb.Escape)
-	b.until("#sets", "All 4")
-	b.keys(kb.ArrowLeft)
-	b.until("#zoom", "Back to now")
-	b.keys("0")
+	b.pressKeys(kb.Escape)
+	b.awaitText("#side h2", "Events")
+	b.pressKeys("/" + kb.Escape)
+	b.awaitText("#sets", "All 4")
+	b.pressKeys(kb.ArrowLeft)
+	b.awaitText("#zoom", "Back to now")
+	b.pressKeys("0")
 	if got := b.text("#zoom"); strings.Contains(got, "Back to now") {
-		b.until("#zoom", "1 min")
+		b.awaitText("#zoom", "1 min")
 	}
-	if got := b.js("document.title"); strings.Contains(got, "run") {
+	if got := b.eval("document.title"); strings.Contains(got, "run") {
 		t.Error("the name of a lease was run as a script")
 	}
 }
 
 func TestPage_Shards(t *testing.T) {
-	n, url := alone(t)
+	n, url := openSingleNode(t)
 	acquire(t, n, "<orders>/shard/x", "other/1/1")
 	var replica sync.WaitGroup
 	t.Cleanup(replica.Wait)
@@ -158,18 +157,18 @@ func TestPage_Shards(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	b := open(t, url, 1440, 900)
-	b.until("#shards", "<orders> 5 shards held:", " (4)", "other/1 (1)")
+	b := openTab(t, url, 1440, 900)
+	b.awaitText("#shards", "<orders> 5 shards held:", " (4)", "other/1 (1)")
 }
 
-// frames are measured at a time.
+// frames is the number of frames in one measurement.
 const frames = 300
 
-// gaps scrolls by so many pixels a frame and returns the time between frames that 95 of
-// 100 did not exceed.
-func (b tab) gaps(pixels int) time.Duration {
+// scrollFrameGap scrolls by the given pixels per frame, and returns the 95th percentile of the time between
+// frames.
+func (b tab) scrollFrameGap(pixels int) time.Duration {
 	b.Helper()
-	gaps := get(b, chromedp.Evaluate[[]float64](fmt.Sprintf(`new Promise(done => {
+	gaps := runAction(b, chromedp.Evaluate[[]float64](fmt.Sprintf(`new Promise(done => {
 		const gaps = []
 		let last = performance.now()
 		requestAnimationFrame(function frame() {
@@ -185,10 +184,10 @@ func (b tab) gaps(pixels int) time.Duration {
 	return time.Duration(gaps[len(gaps)*95/100] * float64(time.Millisecond))
 }
 
-// worked returns how much processor time the page has taken so far on its main thread.
-func (b tab) worked() time.Duration {
+// cpuTime returns the CPU time that the page's main thread has used so far.
+func (b tab) cpuTime() time.Duration {
 	b.Helper()
-	r := get(b, func(ctx context.Context, t *chromedp.Target) (performance.GetMetricsResult, error) {
+	r := runAction(b, func(ctx context.Context, t *chromedp.Target) (performance.GetMetricsResult, error) {
 		return cdp.Call(ctx, t, performance.GetMetrics, cdp.Empty{})
 	})
 	for _, m := range r.Metrics {
@@ -200,35 +199,35 @@ func (b tab) worked() time.Duration {
 	return 0
 }
 
-// 100,000 leases scroll: a frame takes little processor time. The gaps between frames depend
-// on what else the machine does, also for an empty page, and are only told.
+// Scrolling through 100,000 leases takes little CPU time per frame. The gaps between frames depend on the
+// machine's load, even for an empty page, so the test only logs them.
 func TestPage_Scrolls100000Leases(t *testing.T) {
-	const leases, atOnce, most = 100_000, 500, 35 * time.Millisecond
-	n, url := alone(t)
+	const leases, workers, maxFrameCPU = 100_000, 500, 35 * time.Millisecond
+	n, url := openSingleNode(t)
 	var wg sync.WaitGroup
-	for i := range atOnce {
+	for i := range workers {
 		wg.Go(func() {
-			for j := i; j < leases; j += atOnce {
+			for j := i; j < leases; j += workers {
 				acquire(t, n, fmt.Sprintf("tenant-%05d/job", j), fmt.Sprintf("worker-%d/1", j%40))
 			}
 		})
 	}
 	wg.Wait()
-	blank := open(t, "about:blank", 1440, 900).gaps(0)
-	b := open(t, url, 1440, 900)
-	b.until("#sets", "All 100")
+	blank := openTab(t, "about:blank", 1440, 900).scrollFrameGap(0)
+	b := openTab(t, url, 1440, 900)
+	b.awaitText("#sets", "All 100")
 	b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
 		_, err := cdp.Call(ctx, t, performance.Enable, performance.EnableParams{TimeDomain: performance.EnableTimeDomainThreadTicks})
 		return err
 	}))
-	before := b.worked()
-	gap := b.gaps(40)
-	work := (b.worked() - before) / frames
+	before := b.cpuTime()
+	gap := b.scrollFrameGap(40)
+	work := (b.cpuTime() - before) / frames
 	t.Logf("p95 of the gaps between frames %v, on an empty page %v; work for a frame %v", gap, blank, work)
-	if work > most {
-		t.Errorf("a frame takes %v of processor time, want at most %v", work, most)
+	if work > maxFrameCPU {
+		t.Errorf("a frame takes %v of processor time, want at most %v", work, maxFrameCPU)
 	}
-	b.until("#rows .row", "tenant-00")
-	b.keys(kb.End)
-	b.until("#rows .row", "tenant-99999/job worker-39/1")
+	b.awaitText("#rows .row", "tenant-00")
+	b.pressKeys(kb.End)
+	b.awaitText("#rows .row", "tenant-99999/job worker-39/1")
 }

@@ -15,16 +15,16 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-const patience = 90 * time.Second // for anything that has to happen, on a busy machine
+const hangTimeout = 90 * time.Second // for each step, even on a busy machine
 
-// tab is a page in a browser of its own.
+// tab is a page in its own browser.
 type tab struct {
 	testing.TB
 	ctx context.Context
 }
 
-// open shows url in a window of this size.
-func open(t testing.TB, url string, width, height int) tab {
+// openTab opens url in a window of the given size.
+func openTab(t testing.TB, url string, width, height int) tab {
 	t.Helper()
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
@@ -34,7 +34,7 @@ func open(t testing.TB, url string, width, height int) tab {
 		t.Skip("chromium is missing")
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.WindowSize(width, height),
-		chromedp.Flag("no-sandbox", true), chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(patience))
+		chromedp.Flag("no-sandbox", true), chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(hangTimeout))
 	ctx, cancel := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
@@ -51,7 +51,7 @@ func (b tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-func get[T any](b tab, a chromedp.Action[T]) T {
+func runAction[T any](b tab, a chromedp.Action[T]) T {
 	b.Helper()
 	v, err := chromedp.Run(b.ctx, a)
 	if err != nil {
@@ -60,22 +60,22 @@ func get[T any](b tab, a chromedp.Action[T]) T {
 	return v
 }
 
-// js returns what an expression is, as text.
-func (b tab) js(expression string) string {
+// eval evaluates a JavaScript expression, and returns its value as text.
+func (b tab) eval(expression string) string {
 	b.Helper()
-	return get(b, chromedp.Evaluate[string]("String("+expression+")"))
+	return runAction(b, chromedp.Evaluate[string]("String("+expression+")"))
 }
 
-// text returns what people read in the elements of a selector, a line each.
+// text returns the visible text of the elements that match selector, one per line.
 func (b tab) text(selector string) string {
 	b.Helper()
-	return b.js(fmt.Sprintf(`[...document.querySelectorAll(%q)].map(e => e.innerText.replace(/\s+/g, ' ').replace(/ ?\/ ?/g, '/').trim()).join('\n')`, selector))
+	return b.eval(fmt.Sprintf(`[...document.querySelectorAll(%q)].map(e => e.innerText.replace(/\s+/g, ' ').replace(/ ?\/ ?/g, '/').trim()).join('\n')`, selector))
 }
 
-// until waits until the elements of a selector have all these texts.
-func (b tab) until(selector string, texts ...string) string {
+// awaitText waits until the elements that match selector contain all the given texts.
+func (b tab) awaitText(selector string, texts ...string) string {
 	b.Helper()
-	late := time.After(patience)
+	timeout := time.After(hangTimeout)
 	for {
 		got, missing := b.text(selector), ""
 		for _, want := range texts {
@@ -88,16 +88,16 @@ func (b tab) until(selector string, texts ...string) string {
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):
-		case <-late:
-			b.shoot(b.TempDir() + "/late.png")
-			b.Fatalf("%s has no %q after %v:\n%s", selector, missing, patience, got)
+		case <-timeout:
+			b.screenshot(b.TempDir() + "/late.png")
+			b.Fatalf("%s has no %q after %v:\n%s", selector, missing, hangTimeout, got)
 		}
 	}
 }
 
-// keys presses keys, one after the other. As with a real keyboard, a page that takes a key
-// for itself keeps its character from being typed; chromedp's own events do not.
-func (b tab) keys(keys string) {
+// pressKeys presses the keys in order. As with a real keyboard, a character is not typed if the page consumes
+// its key. That does not hold for chromedp's own events.
+func (b tab) pressKeys(keys string) {
 	b.Helper()
 	for _, k := range keys {
 		events := kb.Encode(k)
@@ -114,10 +114,10 @@ func (b tab) keys(keys string) {
 	}
 }
 
-// shoot writes a picture of what is on the screen.
-func (b tab) shoot(file string) {
+// screenshot writes a screenshot to file.
+func (b tab) screenshot(file string) {
 	b.Helper()
-	if err := os.WriteFile(file, get(b, chromedp.CaptureScreenshot()), 0o644); err != nil {
+	if err := os.WriteFile(file, runAction(b, chromedp.CaptureScreenshot()), 0o644); err != nil {
 		b.Fatal(err)
 	}
 }

@@ -34,7 +34,7 @@ type cluster struct {
 	processes []*os.Process
 }
 
-func start(t testing.TB, secret bool) *cluster {
+func startCluster(t testing.TB, secret bool) *cluster {
 	t.Helper()
 	dir := t.TempDir()
 	c := &cluster{TB: t, path: filepath.Join(dir, "raftlease"), addresses: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
@@ -42,7 +42,7 @@ func start(t testing.TB, secret bool) *cluster {
 	if secret {
 		first := c.output(c.command("secret"))
 		c.secret, c.pem = filepath.Join(dir, "secret"), filepath.Join(dir, "client.pem")
-		c.write(c.secret, first)
+		c.writeFile(c.secret, first)
 	}
 	for i, addr := range c.addresses {
 		id := fmt.Sprint(i)
@@ -67,7 +67,7 @@ func (c *cluster) command(args ...string) *exec.Cmd {
 	return cmd
 }
 
-// output runs a program that has to work.
+// output runs cmd and returns its stdout. It ends the test if cmd fails.
 func (c *cluster) output(cmd *exec.Cmd) string {
 	c.Helper()
 	out, err := cmd.Output()
@@ -77,22 +77,22 @@ func (c *cluster) output(cmd *exec.Cmd) string {
 	return string(out)
 }
 
-// credentials are what a client's program needs for the secret: a file and a name.
+// credentials returns the PEM file and the server name that a client needs, or empty strings without a secret.
 func (c *cluster) credentials() []string {
 	c.Helper()
 	if c.secret == "" {
 		return []string{"", ""}
 	}
-	var made struct{ Name, PEM string }
-	if err := json.Unmarshal([]byte(c.output(c.command("secret", "--curl", "-o", "json"))), &made); err != nil {
+	var derived struct{ Name, PEM string }
+	if err := json.Unmarshal([]byte(c.output(c.command("secret", "--curl", "-o", "json"))), &derived); err != nil {
 		c.Fatal(err)
 	}
-	c.write(c.pem, made.PEM)
-	return []string{c.pem, made.Name}
+	c.writeFile(c.pem, derived.PEM)
+	return []string{c.pem, derived.Name}
 }
 
-// write replaces a file in one step.
-func (c *cluster) write(path, text string) {
+// writeFile replaces a file atomically.
+func (c *cluster) writeFile(path, text string) {
 	c.Helper()
 	if err := errors.Join(os.WriteFile(path+".new", []byte(text), 0o600), os.Rename(path+".new", path)); err != nil {
 		c.Fatal(err)
@@ -111,12 +111,12 @@ func (c *cluster) rotate() {
 		c.Fatal(err)
 	}
 	next := c.output(c.command("secret"))
-	c.write(c.secret, next+string(old))
+	c.writeFile(c.secret, next+string(old))
 	c.awaitSecret(next, true)
 	name := c.credentials()[1]
-	c.write(c.secret, next)
+	c.writeFile(c.secret, next)
 	c.awaitSecret(string(old), false)
-	c.write(c.pem+".rotated", name)
+	c.writeFile(c.pem+".rotated", name)
 }
 
 // awaitSecret waits until every running member accepts secret, or until none does.
@@ -136,7 +136,7 @@ func (c *cluster) awaitSecret(secret string, accepted bool) {
 	}
 }
 
-// killLeader waits until a node leads.
+// killLeader waits until there is a leader, and kills it.
 func (c *cluster) killLeader() {
 	c.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(20 * time.Millisecond) {
@@ -154,13 +154,13 @@ func (c *cluster) killLeader() {
 	c.Fatal("nobody leads within a minute")
 }
 
-// asks runs a client's program on the vectors. After the first one that passes the leader is
-// killed. When the program says so, the secret is rotated, and later all other members are frozen.
-func asks(t *testing.T, program ...string) {
+// testVectors runs a client's program on the test vectors. It kills the leader after the first vector has
+// passed. At the program's request it rotates the secret, and later freezes the remaining members.
+func testVectors(t *testing.T, program ...string) {
 	for name, secret := range map[string]bool{"in plain text": false, "with a secret": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := start(t, secret)
+			c := startCluster(t, secret)
 			args := slices.Concat(program[1:], []string{vectors}, c.credentials(), c.addresses)
 			cmd := exec.CommandContext(t.Context(), program[0], args...)
 			cmd.Stderr = os.Stderr
@@ -195,7 +195,7 @@ func asks(t *testing.T, program ...string) {
 			if want := strings.Count(string(text), `{"case"`); err != nil || passed != want || want < 20 {
 				t.Errorf("%d of %d vectors passed (%v)", passed, want, err)
 			}
-			// G4: the second one without a word from the cluster.
+			// G4: the client detects the second loss without a response from the cluster.
 			if got := strings.Join(lost, ", "); got != "released, expired" {
 				t.Errorf("lost because %q", got)
 			}
@@ -203,8 +203,8 @@ func asks(t *testing.T, program ...string) {
 	}
 }
 
-// holds runs a client's tests of run, which need no cluster.
-func holds(t *testing.T, interpreter, file string) {
+// testHolder runs a client's tests of its run function, which need no cluster.
+func testHolder(t *testing.T, interpreter, file string) {
 	t.Run("with faulty members and jobs", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
@@ -217,11 +217,11 @@ func holds(t *testing.T, interpreter, file string) {
 func TestPython(t *testing.T) {
 	t.Parallel()
 	python := requirePython(t, "ssl")
-	holds(t, python, "holder.py")
-	asks(t, python, "vectors.py")
+	testHolder(t, python, "holder.py")
+	testVectors(t, python, "vectors.py")
 }
 
-// The program knows an interface of three methods, which the client has to have (tsc).
+// tsc also checks that the client implements the three-method interface that the program declares.
 func TestTypeScript(t *testing.T) {
 	t.Parallel()
 	requireNode(t)
@@ -239,6 +239,6 @@ func TestTypeScript(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dist, "package.json"), []byte(`{"type": "module"}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	holds(t, "node", filepath.Join(dist, "test/external/clients/holder.mjs"))
-	asks(t, "node", filepath.Join(dist, "test/external/clients/vectors.mjs"))
+	testHolder(t, "node", filepath.Join(dist, "test/external/clients/holder.mjs"))
+	testVectors(t, "node", filepath.Join(dist, "test/external/clients/vectors.mjs"))
 }

@@ -10,7 +10,7 @@ import (
 // test runs. The test cannot be parallel.
 func startForPrograms(t *testing.T) *cluster {
 	t.Helper()
-	c := start(t, false)
+	c := startCluster(t, false)
 	marks, err := filepath.Abs("../../../clients/marks.json")
 	if err != nil {
 		t.Fatal(err)
@@ -29,23 +29,23 @@ func TestPython_Installed(t *testing.T) {
 	t.Setenv("PYTHONPATH", "")
 	install := func(t *testing.T, source string) (python string) {
 		dir := t.TempDir()
-		run(t, dir, system, "-m", "venv", "--system-site-packages", "--without-pip", ".")
+		runProgram(t, dir, system, "-m", "venv", "--system-site-packages", "--without-pip", ".")
 		python = filepath.Join(dir, "bin", "python")
-		run(t, dir, python, "-m", "pip", "install", "--no-index", "--no-build-isolation", source)
+		runProgram(t, dir, python, "-m", "pip", "install", "--no-index", "--no-build-isolation", source)
 		return python
 	}
 	c := startForPrograms(t)
-	clone, tests := cloneOf(t, "../../../clients/python"), cloneOf(t, "python")
+	clone, tests := copyOutsideCheckout(t, "../../../clients/python"), copyOutsideCheckout(t, "python")
 
 	t.Run("from a clone", func(t *testing.T) {
-		run(t, tests, install(t, clone), "-m", "unittest", "test_aio.Run.test_once")
+		runProgram(t, tests, install(t, clone), "-m", "unittest", "test_aio.Run.test_once")
 	})
 
-	run(t, clone, system, "-m", "pip", "wheel", "--no-index", "--no-build-isolation", ".")
+	runProgram(t, clone, system, "-m", "pip", "wheel", "--no-index", "--no-build-isolation", ".")
 	python := install(t, onlyMatch(t, clone, "raftlease-*.whl"))
-	t.Run("threads, asyncio and servers", func(t *testing.T) { run(t, tests, python, "-m", "unittest") })
-	t.Run("gevent", func(t *testing.T) { run(t, tests, python, "with_gevent.py", "early") })
-	t.Run("gevent patches after the import", func(t *testing.T) { run(t, tests, python, "with_gevent.py", "late") })
+	t.Run("threads, asyncio and servers", func(t *testing.T) { runProgram(t, tests, python, "-m", "unittest") })
+	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
+	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, python, filepath.Join(tests, "once.py")) })
 }
 
@@ -55,18 +55,18 @@ func TestTypeScript_Installed(t *testing.T) {
 	t.Setenv("npm_config_audit", "false")
 	t.Setenv("npm_config_prefer_offline", "true")
 	c := startForPrograms(t)
-	clone, project := cloneOf(t, typescript), cloneOf(t, "node")
-	run(t, clone, "npm", "install")
+	clone, project := copyOutsideCheckout(t, typescript), copyOutsideCheckout(t, "node")
+	runProgram(t, clone, "npm", "install")
 
 	t.Run("from a clone", func(t *testing.T) {
-		run(t, clone, "npm", "run", "build")
+		runProgram(t, clone, "npm", "run", "build")
 		dir := t.TempDir()
-		run(t, dir, "npm", "install", "--prefix", ".", clone)
-		run(t, dir, "node", "-e", `new (require("raftlease").Client)(["a:1"]); import("raftlease").then(({ Client }) => new Client(["a:1"]))`)
+		runProgram(t, dir, "npm", "install", "--prefix", ".", clone)
+		runProgram(t, dir, "node", "-e", `new (require("raftlease").Client)(["a:1"]); import("raftlease").then(({ Client }) => new Client(["a:1"]))`)
 	})
 
-	run(t, clone, "npm", "pack")
-	run(t, project, "npm", "install", "--ignore-scripts", onlyMatch(t, clone, "raftlease-*.tgz"))
-	t.Run("runtimes and tools", func(t *testing.T) { run(t, project, "npm", "test") })
+	runProgram(t, clone, "npm", "pack")
+	runProgram(t, project, "npm", "install", "--ignore-scripts", onlyMatch(t, clone, "raftlease-*.tgz"))
+	t.Run("runtimes and tools", func(t *testing.T) { runProgram(t, project, "npm", "test") })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, "node", filepath.Join(project, "once.js")) })
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// missing ends a test that lacks a program. CI must run every test.
-func missing(t *testing.T, what string) {
+// skipMissing skips a test that lacks a program. In CI it fails instead, because CI must run every test.
+func skipMissing(t *testing.T, what string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
 		t.Fatalf("CI is set, and this machine has no %s", what)
@@ -29,7 +29,7 @@ func requirePython(t *testing.T, modules string) string {
 			return python
 		}
 	}
-	missing(t, "Python 3.11 or later with the modules "+modules)
+	skipMissing(t, "Python 3.11 or later with the modules "+modules)
 	return ""
 }
 
@@ -38,12 +38,12 @@ func requireNode(t *testing.T) {
 	node := exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run()
 	npm := exec.Command("npm", "--version").Run()
 	if node != nil || npm != nil {
-		missing(t, "Node.js 20 or later with npm")
+		skipMissing(t, "Node.js 20 or later with npm")
 	}
 }
 
-// run runs a program in dir, and ends the test if that fails.
-func run(t *testing.T, dir string, program ...string) {
+// runProgram runs a program in dir, and ends the test if that fails.
+func runProgram(t *testing.T, dir string, program ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -56,8 +56,8 @@ func run(t *testing.T, dir string, program ...string) {
 	}
 }
 
-// cloneOf returns a copy of dir outside the checkout, without the files that git ignores.
-func cloneOf(t *testing.T, dir string) string {
+// copyOutsideCheckout returns a copy of dir outside the checkout, without the files that git ignores.
+func copyOutsideCheckout(t *testing.T, dir string) string {
 	t.Helper()
 	files, err := exec.Command("git", "-C", dir, "ls-files", "--cached", "--others", "--exclude-standard").Output()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 const containers = "../../../deploy/container"
 
-func TestContainer_DockerfileIsOne(t *testing.T) {
+func TestContainer_DockerfilesParse(t *testing.T) {
 	for _, dir := range []string{containers, "../../../examples/orders"} {
 		b, err := os.ReadFile(filepath.Join(dir, "Dockerfile"))
 		if err != nil {
@@ -47,7 +47,7 @@ func TestContainer_ComposeRequiresTheSecret(t *testing.T) {
 	}
 }
 
-// Compose reads it as three nodes with one configuration and a disk each.
+// The Compose file defines three nodes with the same configuration, each with its own volume.
 func TestContainer_Compose(t *testing.T) {
 	project, err := loadCompose(t, compose.Mapping{"RAFTLEASE_SECRET": "secret"})
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// types are the kinds that the manifests may have.
-var types = map[string]func() any{
+// apiTypes are the kinds that the manifests may use.
+var apiTypes = map[string]func() any{
 	"v1 Pod":                                   func() any { return &core.Pod{} },
 	"v1 ServiceAccount":                        func() any { return &core.ServiceAccount{} },
 	"rbac.authorization.k8s.io/v1 Role":        func() any { return &rbac.Role{} },
@@ -25,20 +25,20 @@ var types = map[string]func() any{
 	"policy/v1 PodDisruptionBudget":            func() any { return &policy.PodDisruptionBudget{} },
 }
 
-// strict reads a document into the type that it names, and takes no unknown field.
-func strict(document []byte) error {
+// decodeStrictly decodes a document into the type that it names, and rejects unknown fields.
+func decodeStrictly(document []byte) error {
 	var named struct{ APIVersion, Kind string }
 	if err := yaml.Unmarshal(document, &named); err != nil {
 		return err
 	}
-	newObject := types[named.APIVersion+" "+named.Kind]
+	newObject := apiTypes[named.APIVersion+" "+named.Kind]
 	if newObject == nil {
 		return fmt.Errorf("%s %s is no kind that the test knows: add it to types", named.APIVersion, named.Kind)
 	}
 	return yaml.UnmarshalStrict(document, newObject())
 }
 
-func TestManifests_HaveOnlyFieldsOfKubernetes(t *testing.T) {
+func TestManifests_HaveNoUnknownFields(t *testing.T) {
 	files, err := filepath.Glob("../../../deploy/kubernetes/*/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d manifests, error %v", len(files), err)
@@ -52,11 +52,11 @@ func TestManifests_HaveOnlyFieldsOfKubernetes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, document := range bytes.Split(b, []byte("\n---\n")) {
-			if err := strict(document); err != nil {
+			if err := decodeStrictly(document); err != nil {
 				t.Errorf("%s, document %d: %v", file, i+1, err)
 			}
 			misspelt := bytes.Replace(document, []byte("metadata:"), []byte("metaData_:"), 1)
-			if strict(misspelt) == nil {
+			if decodeStrictly(misspelt) == nil {
 				t.Errorf("%s, document %d: a misspelt field passes", file, i+1)
 			}
 		}

@@ -15,14 +15,14 @@ const nodeUnit = "../../../deploy/systemd/raftlease.service"
 var (
 	iniBlock = regexp.MustCompile("(?ms)^```ini\n(.*?)^```$")
 
-	// These are the features newer than systemd 239 that a node's unit is tempted to use, and cannot work
-	// without. An older systemd merely ignores a sandboxing option that it does not know.
+	// These match features newer than systemd 239 that would break a node's unit on older versions. Sandboxing
+	// options are not listed, because an older systemd ignores those that it does not know.
 	newSpecifier = regexp.MustCompile(`%[aAByYdDjJlMoqwW]`)
 	newSetting   = regexp.MustCompile(`^(LoadCredential|SetCredential|ImportCredential|ExecCondition|ExecSearchPath)`)
 )
 
-// units returns the shipped units and those in the manual, by the path of their file.
-func units(t *testing.T) map[string][]string {
+// readUnits returns the shipped units and those in the manual, by the path of their file.
+func readUnits(t *testing.T) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
 	for _, pattern := range []string{"deploy/systemd/*.service", "README.md", "docs/*.md", "docs/*/*.md"} {
@@ -46,8 +46,8 @@ func units(t *testing.T) map[string][]string {
 	return all
 }
 
-// settings returns the last value of each setting of a unit, by names such as "[Service]Restart".
-func settings(unit string) map[string]string {
+// parseSettings returns the last value of each setting of a unit, by names such as "[Service]Restart".
+func parseSettings(unit string) map[string]string {
 	values, section := map[string]string{}, ""
 	for line := range strings.SplitSeq(strings.ReplaceAll(unit, "\\\n", " "), "\n") {
 		name, value, ok := strings.Cut(line, "=")
@@ -61,11 +61,11 @@ func settings(unit string) map[string]string {
 	return values
 }
 
-// By default systemd gives up after five starts in ten seconds, and then on every machine alike.
+// By default systemd gives up after five starts in ten seconds, which would happen on all machines alike.
 func TestSystemd_UnitsNeverStopRestarting(t *testing.T) {
-	for path, texts := range units(t) {
+	for path, texts := range readUnits(t) {
 		for _, text := range texts {
-			s := settings(text)
+			s := parseSettings(text)
 			if s["[Service]Restart"] != "" && (s["[Unit]StartLimitIntervalSec"] != "0" || s["[Service]RestartSec"] == "") {
 				t.Errorf("%s: a unit with Restart needs RestartSec, and StartLimitIntervalSec=0 in [Unit]", path)
 			}
@@ -74,9 +74,9 @@ func TestSystemd_UnitsNeverStopRestarting(t *testing.T) {
 }
 
 func TestSystemd_UnitsNeedNoRecentVersion(t *testing.T) {
-	for path, texts := range units(t) {
+	for path, texts := range readUnits(t) {
 		for _, text := range texts {
-			for name, value := range settings(text) {
+			for name, value := range parseSettings(text) {
 				if newSpecifier.MatchString(value) || newSetting.MatchString(strings.TrimPrefix(name, "[Service]")) {
 					t.Errorf("%s: %s=%s needs a systemd newer than 239", path, name, value)
 				}
@@ -85,10 +85,11 @@ func TestSystemd_UnitsNeedNoRecentVersion(t *testing.T) {
 	}
 }
 
-// With DynamicUser the directory is a link. Operators would move that away, and the old cluster would resume.
-func TestSystemd_DataDirectoryIsNoLink(t *testing.T) {
-	text := units(t)[nodeUnit][0]
-	s := settings(text)
+// With DynamicUser the directory is a symbolic link. Operators would move only the link, and the old cluster
+// would resume.
+func TestSystemd_DataDirectoryIsNotASymlink(t *testing.T) {
+	text := readUnits(t)[nodeUnit][0]
+	s := parseSettings(text)
 	user := s["[Service]User"]
 	if s["[Service]DynamicUser"] != "" || user == "" || !regexp.MustCompile(`(?m)^#   useradd .* `+user+`$`).MatchString(text) {
 		t.Errorf("the unit runs as %q, want a static user that its header creates", user)
@@ -100,13 +101,13 @@ func TestSystemd_DataDirectoryIsNoLink(t *testing.T) {
 
 // A node that cannot list the interfaces of a host without a default route advertises 127.0.0.1.
 func TestSystemd_NodeMayListInterfaces(t *testing.T) {
-	families := settings(units(t)[nodeUnit][0])["[Service]RestrictAddressFamilies"]
+	families := parseSettings(readUnits(t)[nodeUnit][0])["[Service]RestrictAddressFamilies"]
 	if !strings.Contains(families, "AF_NETLINK") {
 		t.Errorf("RestrictAddressFamilies is %q, want AF_NETLINK in it", families)
 	}
 }
 
-// systemd reads the unit without a complaint, and finds little that the node could do to its host.
+// systemd-analyze accepts the unit without warnings, and rates its exposure as low.
 func TestSystemd_Unit(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("no systemd-analyze here")
@@ -116,7 +117,7 @@ func TestSystemd_Unit(t *testing.T) {
 		t.Fatal(err)
 	}
 	unit := filepath.Join(t.TempDir(), "raftlease.service")
-	b = bytes.ReplaceAll(b, []byte("/usr/local/bin/raftlease"), []byte("/bin/true")) // the program has to be there
+	b = bytes.ReplaceAll(b, []byte("/usr/local/bin/raftlease"), []byte("/bin/true")) // the program must exist
 	if err := os.WriteFile(unit, b, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// What jobs count reaches a reader of OpenTelemetry.
+// The metrics of jobs reach an OpenTelemetry reader.
 func TestBridge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry, jobs := upstream.NewRegistry(), prometheus.NewJobs()
@@ -35,11 +35,11 @@ func TestBridge(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var told metricdata.ResourceMetrics
-		if err := reader.Collect(t.Context(), &told); err != nil {
+		var collected metricdata.ResourceMetrics
+		if err := reader.Collect(t.Context(), &collected); err != nil {
 			t.Fatal(err)
 		}
-		for _, scope := range told.ScopeMetrics {
+		for _, scope := range collected.ScopeMetrics {
 			for _, m := range scope.Metrics {
 				if h, ok := m.Data.(metricdata.Histogram[float64]); ok && m.Name == "raftlease_job_renewal_seconds" {
 					if n := h.DataPoints[0].Count; n < 9 {
@@ -49,6 +49,6 @@ func TestBridge(t *testing.T) {
 				}
 			}
 		}
-		t.Errorf("no renewals among %+v", told)
+		t.Errorf("no renewals among %+v", collected)
 	})
 }
