@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Advise implements cluster.Adviser. It returns "" if the API server does not answer.
+// Advise implements cluster.Adviser. It returns "" if the API server does not respond.
 func (r *registry) Advise(ctx context.Context, place string) string {
 	namespace, err := r.api.namespace()
 	if err != nil {
@@ -27,14 +27,14 @@ func (r *registry) adviseOnPod(ctx context.Context, namespace, name string) stri
 	var p pod
 	found, err := r.api.get(ctx, pods, name, &p)
 	switch {
-	case err != nil || !found || p.over():
+	case err != nil || !found || p.terminated():
 		return ""
 	case p.rejected():
 		return fmt.Sprintf("the kubelet has rejected pod %s, and its vote will count as lost within %v", name, rejectionGrace)
 	case p.unreachable():
 		return fmt.Sprintf("machine %[1]s of pod %[2]s does not respond: start it, or if you are certain that it is powered off, "+
 			"run `kubectl taint node %[1]s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`", p.Spec.NodeName, name)
-	case p.has("Ready", "True"):
+	case p.hasCondition("Ready", "True"):
 		return fmt.Sprintf("Kubernetes reports pod %s as ready: if that does not change within a minute, "+
 			"check that network policies let the replicas reach each other and that they have the same secret", name)
 	}
@@ -46,15 +46,15 @@ func (r *registry) adviseOnPod(ctx context.Context, namespace, name string) stri
 // with one only the eviction from the machine counts.
 func (p *pod) unreachable() bool {
 	evicted := slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Reason == "DeletionByTaintManager" })
-	return p.has("Ready", "False") && (evicted || p.has("ContainersReady", "True") && len(p.Spec.ReadinessGates) == 0)
+	return p.hasCondition("Ready", "False") && (evicted || p.hasCondition("ContainersReady", "True") && len(p.Spec.ReadinessGates) == 0)
 }
 
-func (p *pod) has(kind, status string) bool {
+func (p *pod) hasCondition(kind, status string) bool {
 	return slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Type == kind && c.Status == status })
 }
 
 func (r *registry) adviseOnClaim(ctx context.Context, namespace, claim string) string {
-	self, err := r.self(ctx)
+	self, err := r.ownPod(ctx)
 	if err != nil {
 		return ""
 	}

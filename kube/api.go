@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// serviceAccount is the directory in which Kubernetes keeps a pod's credentials.
-const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount"
+// serviceAccountDir is the directory in which Kubernetes mounts a pod's credentials.
+const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 // resource is a kind of object in the API, with the verbs that this package needs.
 type resource struct {
@@ -41,7 +41,7 @@ func (r resource) rules(record string) []string {
 	return []string{start + "verbs: [" + strings.Join(r.verbs, ", ") + "]}"}
 }
 
-// path returns where objects of r are.
+// path returns the URL path of the collection of r in namespace.
 func (r resource) path(namespace string) string {
 	root := "/api/v1"
 	if r.group != "" {
@@ -50,9 +50,9 @@ func (r resource) path(namespace string) string {
 	return root + "/namespaces/" + url.PathEscape(namespace) + "/" + r.plural
 }
 
-// refusal is an unsuccessful response of the API server, decoded from its Status object.
-type refusal struct {
-	Code    int    `json:"-"` // of HTTP
+// statusError is an unsuccessful response of the API server, decoded from its Status object.
+type statusError struct {
+	Code    int    `json:"-"` // the HTTP status code
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
 	Reason  string `json:"reason"`
@@ -63,27 +63,27 @@ type refusal struct {
 	retryAfter time.Duration // from the Retry-After header; 0 without one
 }
 
-func (r *refusal) Error() string {
+func (r *statusError) Error() string {
 	if r.Message == "" {
 		return fmt.Sprintf("HTTP status %d", r.Code)
 	}
 	return fmt.Sprintf("HTTP status %d: %s", r.Code, r.Message)
 }
 
-// refused reports whether err is a refusal with that status code.
-func refused(err error, code int) bool {
-	var r *refusal
+// hasStatus reports whether err is a statusError with that status code.
+func hasStatus(err error, code int) bool {
+	var r *statusError
 	return errors.As(err, &r) && r.Code == code
 }
 
-// namespace returns that of the pod.
-func (a *api) namespace() (string, error) {
-	b, err := a.credential("namespace")
+// namespace returns the namespace of this pod.
+func (a *apiClient) namespace() (string, error) {
+	b, err := a.readCredential("namespace")
 	return strings.TrimSpace(string(b)), err
 }
 
-func (a *api) credential(name string) ([]byte, error) {
-	b, err := os.ReadFile(filepath.Join(a.account, name))
+func (a *apiClient) readCredential(name string) ([]byte, error) {
+	b, err := os.ReadFile(filepath.Join(a.credentialsDir, name))
 	if err != nil {
 		return nil, fmt.Errorf("read the credentials of the pod's service account: %w; in the pod's spec, set serviceAccountName "+
 			"and do not set automountServiceAccountToken to false", err)
@@ -91,21 +91,20 @@ func (a *api) credential(name string) ([]byte, error) {
 	return b, nil
 }
 
-// get reads one object into v, as it is at this moment: without a resourceVersion in
-// the request the API server may not answer from a cache. found is false only if the
-// API server itself says that there is no such object; a proxy that knows no such page
-// is an error.
-func (a *api) get(ctx context.Context, r resource, name string, v any) (found bool, err error) {
+// get reads the current version of one object into v. The request has no resourceVersion, so the API server must
+// not serve it from a cache. found is false only if the API server itself reports that the object does not exist; a
+// 404 from a proxy is an error.
+func (a *apiClient) get(ctx context.Context, r resource, name string, v any) (found bool, err error) {
 	namespace, err := a.namespace()
 	if err != nil {
 		return false, err
 	}
 	body, err := a.do(ctx, http.MethodGet, r.path(namespace)+"/"+url.PathEscape(name), nil)
-	var no *refusal
-	if errors.As(err, &no) && no.Code == http.StatusNotFound && no.Kind == "Status" && no.Reason == "NotFound" && no.Details.Name == name {
+	var failure *statusError
+	if errors.As(err, &failure) && failure.Code == http.StatusNotFound && failure.Kind == "Status" && failure.Reason == "NotFound" && failure.Details.Name == name {
 		return false, nil
 	}
-	var got header
+	var got objectHeader
 	if err == nil {
 		err = json.Unmarshal(body, &got)
 	}
@@ -116,13 +115,13 @@ func (a *api) get(ctx context.Context, r resource, name string, v any) (found bo
 		err = json.Unmarshal(body, v)
 	}
 	if err != nil {
-		return false, fmt.Errorf("get %s %s/%s: %w", r.kind, namespace, name, r.explain(err, name))
+		return false, fmt.Errorf("get %s %s/%s: %w", r.kind, namespace, name, r.addAdvice(err, name))
 	}
 	return true, nil
 }
 
-// header is the part that all objects have.
-type header struct {
+// objectHeader has the fields that all API objects share.
+type objectHeader struct {
 	Kind     string   `json:"kind"`
 	Metadata metadata `json:"metadata"`
 }
@@ -142,18 +141,18 @@ type metadata struct {
 	} `json:"ownerReferences"`
 }
 
-// explain adds the next step to an authentication or authorization error. Status 403 also comes from
+// addAdvice adds the next step to an authentication or authorization error. Status 403 also comes from
 // quotas, admission webhooks and namespaces that are being deleted; a Role does not help there.
-func (r resource) explain(err error, record string) error {
-	no, ok := errors.AsType[*refusal](err)
+func (r resource) addAdvice(err error, record string) error {
+	failure, ok := errors.AsType[*statusError](err)
 	switch {
 	case !ok:
-	case no.Code == http.StatusUnauthorized:
+	case failure.Code == http.StatusUnauthorized:
 		return fmt.Errorf("%w; the pod's token is no longer valid, for example because its service account was deleted: replace the pod", err)
-	case no.Code != http.StatusForbidden:
-	case strings.Contains(no.Message, "exceeded quota"):
+	case failure.Code != http.StatusForbidden:
+	case strings.Contains(failure.Message, "exceeded quota"):
 		return fmt.Errorf("%w; raise the namespace's ResourceQuota for %s by one", err, r.plural)
-	case deniedByRBAC.MatchString(no.Message):
+	case deniedByRBAC.MatchString(failure.Message):
 		return fmt.Errorf("%w; the Role of the pod's service account needs %s", err, strings.Join(r.rules(record), " and "))
 	}
 	return err

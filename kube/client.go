@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	maxAttempts   = 3           // of a request that the server throttles
-	maxRetryAfter = time.Minute // a longer Retry-After is cut to this, so that one response cannot freeze the membership
+	maxAttempts   = 3           // for a request that the server throttles
+	maxRetryAfter = time.Minute // caps Retry-After, so that one response cannot freeze the membership
 )
 
-// api is an HTTP client for the API server that authenticates as the pod's service account. It reads
-// the token and the CA for every request, because the kubelet replaces them while the pod runs.
-// It is safe for concurrent use.
-type api struct {
-	account   string // directory of the credentials
-	getenv    func(name string) string
-	timeout   time.Duration // of one request
-	keepAlive time.Duration // how long an idle connection stays open; 0 disables reuse
+// apiClient is an HTTP client for the API server that authenticates as the pod's service account. It reads the
+// token and the CA for every request, because the kubelet replaces them while the pod runs. It is safe for
+// concurrent use.
+type apiClient struct {
+	credentialsDir string // directory of the credentials
+	getenv         func(name string) string
+	timeout        time.Duration // for one request
+	keepAlive      time.Duration // how long an idle connection stays open; 0 disables reuse
 
 	mu        sync.Mutex
 	client    *http.Client
@@ -38,32 +38,32 @@ type api struct {
 	notBefore time.Time // from the latest Retry-After header
 }
 
-// do sends a request and returns the body of a successful response. Any other response is a *refusal.
-// After a Retry-After header, no request is sent until that time has passed. Only status 429 is retried
-// here, because it guarantees that the request was not executed.
-func (a *api) do(ctx context.Context, method, path string, in any) ([]byte, error) {
+// do sends a request and returns the body of a successful response. Any other response is a *statusError. After a
+// Retry-After header, no request is sent until that time has passed. Only status 429 is retried here, because it
+// guarantees that the request was not executed.
+func (a *apiClient) do(ctx context.Context, method, path string, in any) ([]byte, error) {
 	for attempt := 1; ; attempt++ {
 		if err := a.backOff(ctx); err != nil {
 			return nil, err
 		}
 		body, err := a.send(ctx, method, path, in)
-		no, ok := errors.AsType[*refusal](err)
-		if !ok || no.retryAfter <= 0 {
+		failure, ok := errors.AsType[*statusError](err)
+		if !ok || failure.retryAfter <= 0 {
 			return body, err
 		}
 		a.mu.Lock()
-		if until := time.Now().Add(no.retryAfter); until.After(a.notBefore) {
+		if until := time.Now().Add(failure.retryAfter); until.After(a.notBefore) {
 			a.notBefore = until
 		}
 		a.mu.Unlock()
-		if no.Code != http.StatusTooManyRequests || attempt == maxAttempts {
+		if failure.Code != http.StatusTooManyRequests || attempt == maxAttempts {
 			return nil, err
 		}
 	}
 }
 
 // backOff waits until the server accepts requests again. It returns at once if ctx would end earlier.
-func (a *api) backOff(ctx context.Context) error {
+func (a *apiClient) backOff(ctx context.Context) error {
 	a.mu.Lock()
 	until := a.notBefore
 	a.mu.Unlock()
@@ -79,8 +79,8 @@ func (a *api) backOff(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// retryAfter parses a Retry-After header, which holds seconds or a date.
-func retryAfter(header string) time.Duration {
+// parseRetryAfter parses a Retry-After header, which holds seconds or a date.
+func parseRetryAfter(header string) time.Duration {
 	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
 		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 	}
@@ -90,8 +90,8 @@ func retryAfter(header string) time.Duration {
 	return 0
 }
 
-func (a *api) send(ctx context.Context, method, path string, in any) ([]byte, error) {
-	req, err := a.request(ctx, method, path, in)
+func (a *apiClient) send(ctx context.Context, method, path string, in any) ([]byte, error) {
+	req, err := a.newRequest(ctx, method, path, in)
 	if err != nil {
 		return nil, err
 	}
@@ -103,39 +103,39 @@ func (a *api) send(ctx context.Context, method, path string, in any) ([]byte, er
 	if err != nil {
 		// The other pooled connections probably lead to the same dead server, and TCP takes minutes to notice.
 		client.CloseIdleConnections()
-		return nil, ended(ctx, err)
+		return nil, withContextCause(ctx, err)
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, ended(ctx, fmt.Errorf("read the response: %w", err))
+		return nil, withContextCause(ctx, fmt.Errorf("read the response: %w", err))
 	}
 	if resp.StatusCode/100 == 2 {
 		return body, nil
 	}
-	no := &refusal{}
-	if json.Unmarshal(body, no) != nil {
-		no = &refusal{Message: fmt.Sprintf("%.200q", body)}
+	failure := &statusError{}
+	if json.Unmarshal(body, failure) != nil {
+		failure = &statusError{Message: fmt.Sprintf("%.200q", body)}
 	}
-	no.Code, no.retryAfter = resp.StatusCode, retryAfter(resp.Header.Get("Retry-After"))
-	return nil, no
+	failure.Code, failure.retryAfter = resp.StatusCode, parseRetryAfter(resp.Header.Get("Retry-After"))
+	return nil, failure
 }
 
-// ended adds the cause of ctx to err if ctx has ended.
-func ended(ctx context.Context, err error) error {
+// withContextCause adds the cause of ctx to err if ctx has ended.
+func withContextCause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 	}
 	return err
 }
 
-func (a *api) request(ctx context.Context, method, path string, in any) (*http.Request, error) {
+func (a *apiClient) newRequest(ctx context.Context, method, path string, in any) (*http.Request, error) {
 	host, port := a.getenv("KUBERNETES_SERVICE_HOST"), a.getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return nil, errors.New("this process does not run in a pod: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set; " +
 			"elsewhere use cluster.Founders, or cluster.Alone for a single process")
 	}
-	token, err := a.credential("token")
+	token, err := a.readCredential("token")
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +159,8 @@ func (a *api) request(ctx context.Context, method, path string, in any) (*http.R
 }
 
 // httpClient returns the shared client, and replaces it when the CA has changed.
-func (a *api) httpClient() (*http.Client, error) {
-	ca, err := a.credential("ca.crt")
+func (a *apiClient) httpClient() (*http.Client, error) {
+	ca, err := a.readCredential("ca.crt")
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (a *api) httpClient() (*http.Client, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(ca) {
-		return nil, fmt.Errorf("%s contains no PEM certificate", filepath.Join(a.account, "ca.crt"))
+		return nil, fmt.Errorf("%s contains no PEM certificate", filepath.Join(a.credentialsDir, "ca.crt"))
 	}
 	a.ca, a.client = ca, &http.Client{
 		Timeout: a.timeout,

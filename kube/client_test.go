@@ -35,11 +35,11 @@ func TestClient_DropsASilentConnection(t *testing.T) {
 	r := in(t, s, "")
 	ctx, cancel := context.WithCancel(bg)
 	defer cancel()
-	s.Fail(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true, Done: cancel} })
+	s.InjectFaults(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true, Done: cancel} })
 	if _, err := r.Load(ctx); err == nil {
 		t.Fatal("a silent server answered")
 	}
-	s.Fail(nil)
+	s.InjectFaults(nil)
 	if _, err := r.Load(bg); err != nil || s.Connections() != 2 {
 		t.Errorf("error %v after %d connections, want success on a second one", err, s.Connections())
 	}
@@ -51,8 +51,8 @@ func TestClient_FollowsAChangedCA(t *testing.T) {
 	if _, err := r.Load(bg); err != nil {
 		t.Fatal(err)
 	}
-	other := apitest.New(t).Account(t, "")
-	if err := os.Rename(filepath.Join(other, "ca.crt"), filepath.Join(r.api.account, "ca.crt")); err != nil {
+	other := apitest.New(t).WriteCredentials(t, "")
+	if err := os.Rename(filepath.Join(other, "ca.crt"), filepath.Join(r.api.credentialsDir, "ca.crt")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Load(bg); err == nil {
@@ -77,7 +77,7 @@ func TestClient_HonoursRetryAfter(t *testing.T) {
 			r := in(t, s, "")
 			r.api.keepAlive = 0
 			var once sync.Once
-			s.Fail(func(*http.Request) (f apitest.Fault) {
+			s.InjectFaults(func(*http.Request) (f apitest.Fault) {
 				once.Do(func() { f = apitest.Fault{Status: c.status, RetryAfter: c.header} })
 				return f
 			})
@@ -100,11 +100,11 @@ func TestClient_RetriesAThrottledRequestALimitedNumberOfTimes(t *testing.T) {
 	s := apitest.New(t)
 	r := in(t, s, "")
 	r.api.keepAlive = 0
-	s.Fail(func(*http.Request) apitest.Fault {
+	s.InjectFaults(func(*http.Request) apitest.Fault {
 		return apitest.Fault{Status: http.StatusTooManyRequests, RetryAfter: "1"}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		if _, err := r.Load(bg); !refused(err, http.StatusTooManyRequests) || s.Connections() != maxAttempts {
+		if _, err := r.Load(bg); !hasStatus(err, http.StatusTooManyRequests) || s.Connections() != maxAttempts {
 			t.Errorf("error %v after %d requests, want status 429 after %d", err, s.Connections(), maxAttempts)
 		}
 	})
@@ -123,7 +123,7 @@ func TestClient_ExplainsARefusal(t *testing.T) {
 		{401, "Unauthorized", "replace the pod"},
 	} {
 		s := apitest.New(t)
-		s.Fail(func(req *http.Request) apitest.Fault {
+		s.InjectFaults(func(req *http.Request) apitest.Fault {
 			if req.Method == http.MethodGet {
 				return apitest.Fault{}
 			}

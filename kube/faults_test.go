@@ -24,8 +24,8 @@ func TestCalls_NothingFollowsFromAFault(t *testing.T) {
 	}
 	faults := map[string]apitest.Fault{
 		"the request is lost":        {LoseRequest: true},
-		"the answer is lost":         {LoseAnswer: true},
-		"the answer is cut in half":  {HalfAnswer: true},
+		"the answer is lost":         {LoseResponse: true},
+		"the answer is cut in half":  {TruncateResponse: true},
 		"the answer comes too late":  {Silent: true},
 		"a page of a proxy":          {Status: 200, Body: "<html>Welcome</html>"},
 		"an empty object":            {Status: 200, Body: "{}"},
@@ -57,7 +57,7 @@ func TestCalls_NothingFollowsFromAFault(t *testing.T) {
 				for _, n := range c.requests {
 					ctx, cancel := context.WithCancel(bg)
 					var seen atomic.Int64
-					s.Fail(func(*http.Request) apitest.Fault {
+					s.InjectFaults(func(*http.Request) apitest.Fault {
 						if seen.Add(1) != n {
 							return apitest.Fault{}
 						}
@@ -90,7 +90,7 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 		next := record
 		next.Term++
 		err := r.Swap(ctx, record, next)
-		s.Fail(nil)
+		s.InjectFaults(nil)
 		latest, loaded := r.Load(bg)
 		if loaded != nil {
 			t.Fatal(loaded)
@@ -147,11 +147,11 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 // uid returns that of the pod, as its token has it.
 func (r *registry) uid(t testing.TB) string {
 	t.Helper()
-	token, err := r.api.credential("token")
+	token, err := r.api.readCredential("token")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return podOf(string(token)).UID
+	return podFromToken(string(token)).UID
 }
 
 func TestCalls_GiveUpASilentServer(t *testing.T) {
@@ -159,7 +159,7 @@ func TestCalls_GiveUpASilentServer(t *testing.T) {
 	s.Put("pods", running("a"))
 	r := in(t, s, "a")
 	r.api.timeout = 10 * time.Millisecond
-	s.Fail(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true} })
+	s.InjectFaults(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true} })
 	if got, err := r.Load(bg); err == nil {
 		t.Errorf("got %+v from a server that says nothing", got)
 	}
@@ -173,11 +173,11 @@ func TestCalls_ReadTheTokenAnew(t *testing.T) {
 		if _, err := r.Load(bg); err != nil {
 			t.Errorf("with the latest token: %v", err)
 		}
-		s.Rotate()
+		s.RotateTokens()
 		if _, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "Unauthorized") {
 			t.Errorf("with a token that has ended: error %v, want Unauthorized", err)
 		}
-		s.WriteToken(t, r.api.account, "a")
+		s.WriteToken(t, r.api.credentialsDir, "a")
 	}
 }
 
@@ -186,7 +186,7 @@ func TestCalls_WithoutCredentials(t *testing.T) {
 	s.Put("pods", running("a"))
 	for _, file := range []string{"token", "ca.crt", "namespace"} {
 		r := in(t, s, "a")
-		if err := os.Remove(filepath.Join(r.api.account, file)); err != nil {
+		if err := os.Remove(filepath.Join(r.api.credentialsDir, file)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
@@ -208,7 +208,7 @@ func TestCalls_TrustOnlyTheClustersCertificate(t *testing.T) {
 	if got, err := r.Load(bg); err == nil {
 		t.Errorf("another server was believed: %+v", got)
 	}
-	if used := other.Used(); len(used) > 0 {
+	if used := other.UsedPermissions(); len(used) > 0 {
 		t.Errorf("another server got the token: %v", used)
 	}
 }
@@ -226,8 +226,8 @@ func TestCalls_InANamespaceWithoutRights(t *testing.T) {
 		t.Errorf("a pod that may not be read counts as gone")
 	}
 	for on, err := range map[*resource]error{&configMaps: load, &pods: find} {
-		if err == nil || !strings.Contains(err.Error(), on.rules(r.configMap())[0]) {
-			t.Errorf("error %v, want one with the rules %s", err, on.rules(r.configMap()))
+		if err == nil || !strings.Contains(err.Error(), on.rules(r.configMapName())[0]) {
+			t.Errorf("error %v, want one with the rules %s", err, on.rules(r.configMapName()))
 		}
 	}
 	for _, err := range []error{place, err} {

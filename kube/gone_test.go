@@ -51,7 +51,7 @@ func TestGone_APodAndItsEmptyDir(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.Freeze() // a cached answer would be wrong
+			s.FreezeCache() // a cached answer would be wrong
 			c.then(s)
 			if gone, err := all[1].Gone(bg, place); gone != c.gone || err != nil {
 				t.Errorf("place %s: gone %v, error %v, want %v", place, gone, err, c.gone)

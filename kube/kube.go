@@ -44,8 +44,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// label is what all pods of a service have, with the name of its cluster as the value.
-const label = "raftlease"
+// clusterLabel is the label that every replica's pod must have. Its value is the name of the cluster.
+const clusterLabel = "raftlease"
 
 // Cluster returns the value for raftlease.Config.Cluster that joins the pods labelled raftlease=name in
 // this pod's namespace into one cluster. Give each service its own name.
@@ -54,15 +54,15 @@ const label = "raftlease"
 // digit. Cluster itself does no I/O and checks nothing: raftlease.Open fails if the name is invalid or
 // the process does not run in a pod.
 func Cluster(name string) cluster.Cluster {
-	return cluster.Recorded(&registry{name: name, api: api{
-		account: serviceAccount, getenv: os.Getenv, timeout: 15 * time.Second, keepAlive: 30 * time.Second,
+	return cluster.Recorded(&registry{name: name, api: apiClient{
+		credentialsDir: serviceAccountDir, getenv: os.Getenv, timeout: 15 * time.Second, keepAlive: 30 * time.Second,
 	}})
 }
 
 // registry is the cluster.Registry of a pod.
 type registry struct {
 	name       string
-	api        api
+	api        apiClient
 	rejections rejections
 	latest     atomic.Pointer[configMap] // as last read or written; never modified
 }
@@ -74,7 +74,7 @@ var (
 	_ cluster.Adviser   = (*registry)(nil)
 )
 
-// String returns the cluster as the command raftlease has it.
+// String returns the cluster in the syntax of the raftlease command's --cluster flag.
 func (r *registry) String() string { return "kube:" + r.name }
 
 var validName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
@@ -90,20 +90,20 @@ func (r *registry) Validate() error {
 	return nil
 }
 
-func (r *registry) check() error {
+func (r *registry) checkConfig() error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("kube.Cluster(%q): want %w", r.name, err)
 	}
 	return nil
 }
 
-// configMap returns the name of the one that has the record.
-func (r *registry) configMap() string { return "raftlease-" + r.name }
+// configMapName returns the name of the ConfigMap that holds the cluster record.
+func (r *registry) configMapName() string { return "raftlease-" + r.name }
 
-// Find implements cluster.Registry. The API server may answer from its cache. A follower does not
-// ask at all: if every replica listed all pods, the traffic would grow with the square of their number.
+// Find implements cluster.Registry. The API server may respond from its cache. A follower sends no request: if
+// every replica listed all pods, the traffic would grow with the square of their number.
 func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []string, err error) {
-	if err := r.check(); err != nil {
+	if err := r.checkConfig(); err != nil {
 		return nil, err
 	}
 	if self.Following {
@@ -117,7 +117,7 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	if err != nil {
 		return nil, err
 	}
-	query := url.Values{"labelSelector": {label + "=" + r.name}, "limit": {"500"}, "resourceVersion": {"0"}}
+	query := url.Values{"labelSelector": {clusterLabel + "=" + r.name}, "limit": {"500"}, "resourceVersion": {"0"}}
 	for {
 		var page struct {
 			Kind     string `json:"kind"`
@@ -134,7 +134,7 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 			err = fmt.Errorf("unexpected response: kind %q, want PodList", page.Kind)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("list pods in namespace %s: %w", namespace, pods.explain(err, r.configMap()))
+			return nil, fmt.Errorf("list pods in namespace %s: %w", namespace, pods.addAdvice(err, r.configMapName()))
 		}
 		for _, p := range page.Items {
 			if p.Status.PodIP != "" && p.Status.Phase != "Failed" && p.Status.Phase != "Succeeded" {
@@ -148,31 +148,32 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	}
 }
 
-// Place implements cluster.Registry: pod/NAME/UID/VOLUME for a disk that dies with the
-// pod, persistentvolumeclaim/NAME/UID for one that does not.
+// Place implements cluster.Registry. A place is the identity of the volume that holds the data directory:
+// pod/NAME/UID/VOLUME for a volume that is deleted with its pod, and persistentvolumeclaim/NAME/UID for one that
+// outlives it.
 func (r *registry) Place(ctx context.Context, self cluster.Replica) (string, error) {
-	p, d, err := r.own(ctx, self.Dir)
+	p, d, err := r.ownPodAndVolume(ctx, self.Dir)
 	if err != nil {
 		return "", err
 	}
-	if err := r.suits(ctx, p, d); err != nil {
+	if err := r.validatePod(ctx, p, d); err != nil {
 		return "", err
 	}
-	if d.diesWithPod() {
-		return place(pods.kind, p.Metadata, d.volume.Name, d.inside), nil
+	if d.deletedWithPod() {
+		return formatPlace(pods.kind, p.Metadata, d.volume.Name, d.subPath), nil
 	}
-	var claim header
+	var claim objectHeader
 	found, err := r.api.get(ctx, claims, d.volume.Claim.Name, &claim)
 	if err == nil && !found {
 		err = fmt.Errorf("PersistentVolumeClaim %q not found", d.volume.Claim.Name)
 	}
-	return place(claims.kind, claim.Metadata, d.inside), err
+	return formatPlace(claims.kind, claim.Metadata, d.subPath), err
 }
 
 // Locate implements cluster.Locator. Reading a Node would need a ClusterRole, so the zone is the label
 // that Kubernetes copies from the Node to the pod, where it does.
 func (r *registry) Locate(ctx context.Context, _ cluster.Replica) (cluster.Location, error) {
-	p, err := r.self(ctx)
+	p, err := r.ownPod(ctx)
 	if err != nil {
 		return cluster.Location{}, err
 	}
@@ -188,35 +189,35 @@ func parsePlace(place string) (kind, name, uid string) {
 	return parts[0], parts[1], parts[2]
 }
 
-func place(kind string, m metadata, inside ...string) string {
+func formatPlace(kind string, m metadata, inside ...string) string {
 	return strings.TrimSuffix(strings.Join(append([]string{strings.ToLower(kind), m.Name, m.UID}, inside...), "/"), "/")
 }
 
-// own returns the pod of this process, and its disk with the directory dir.
-func (r *registry) own(ctx context.Context, dir string) (*pod, disk, error) {
-	if err := r.check(); err != nil {
-		return nil, disk{}, err
+// ownPodAndVolume returns the pod of this process, and the volume that contains dir.
+func (r *registry) ownPodAndVolume(ctx context.Context, dir string) (*pod, dataVolume, error) {
+	if err := r.checkConfig(); err != nil {
+		return nil, dataVolume{}, err
 	}
-	p, err := r.self(ctx)
+	p, err := r.ownPod(ctx)
 	if err != nil {
-		return nil, disk{}, err
+		return nil, dataVolume{}, err
 	}
-	d, err := p.disk(dir)
+	d, err := p.findDataVolume(dir)
 	return p, d, err
 }
 
-// suits says everything that the pod lacks, and what to write.
-func (r *registry) suits(ctx context.Context, p *pod, d disk) error {
-	var faults []error
-	if got := p.Metadata.Labels[label]; got != r.name {
-		faults = append(faults, fmt.Errorf("pod %s has no label %s: %s, so the other replicas cannot find it: add the label to metadata.labels of the pod template",
-			p.Metadata.Name, label, r.name))
+// validatePod returns an error that lists everything that the pod lacks, and how to fix it.
+func (r *registry) validatePod(ctx context.Context, p *pod, d dataVolume) error {
+	var problems []error
+	if got := p.Metadata.Labels[clusterLabel]; got != r.name {
+		problems = append(problems, fmt.Errorf("pod %s has no label %s: %s, so the other replicas cannot find it: add the label to metadata.labels of the pod template",
+			p.Metadata.Name, clusterLabel, r.name))
 	}
 	if grace := p.Spec.TerminationGracePeriodSeconds; grace != nil && *grace == 0 {
-		faults = append(faults, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can hand over its vote: "+
+		problems = append(problems, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can hand over its vote: "+
 			"remove the field, or set it to the seconds that its jobs need to stop plus 25", p.Metadata.Name))
 	}
-	return errors.Join(append(faults, r.lacksRights(ctx, p, d))...)
+	return errors.Join(append(problems, r.checkPermissions(ctx, p, d))...)
 }
 
 // Gone implements cluster.Registry.
@@ -226,9 +227,9 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 	case strings.ToLower(pods.kind):
 		var p pod
 		found, err := r.api.get(ctx, pods, name, &p)
-		return err == nil && (!found || p.Metadata.UID != uid || p.over() || p.rejected() && r.rejections.settled(uid)), err
+		return err == nil && (!found || p.Metadata.UID != uid || p.terminated() || p.rejected() && r.rejections.graceExpired(uid)), err
 	case strings.ToLower(claims.kind):
-		var claim header
+		var claim objectHeader
 		found, err := r.api.get(ctx, claims, name, &claim)
 		return err == nil && (!found || claim.Metadata.UID != uid), err
 	}
@@ -237,19 +238,19 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 
 // Leaving implements cluster.Registry.
 func (r *registry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
-	p, d, err := r.own(ctx, self.Dir)
+	p, d, err := r.ownPodAndVolume(ctx, self.Dir)
 	switch {
 	case err != nil || p.Metadata.DeletionTimestamp == "":
-		return false, err // only the container ends, and it will start again
-	case d.diesWithPod():
+		return false, err // only the container stops, and it will restart
+	case d.deletedWithPod():
 		return true, nil
 	}
-	return r.scaledAway(ctx, p)
+	return r.removedByScaleDown(ctx, p)
 }
 
-// scaledAway reports whether the StatefulSet of p has become too small for it. One of no
-// replicas at all is switched off, and will be back with every disk.
-func (r *registry) scaledAway(ctx context.Context, p *pod) (bool, error) {
+// removedByScaleDown reports whether the StatefulSet of p no longer includes p's ordinal. A StatefulSet with zero
+// replicas counts as paused, because it will return with all its volumes.
+func (r *registry) removedByScaleDown(ctx context.Context, p *pod) (bool, error) {
 	owner := p.statefulSet()
 	if owner == "" {
 		return false, nil

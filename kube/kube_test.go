@@ -62,7 +62,7 @@ func claim(pod string) object {
 // in returns the registry of the process in a pod that the server has.
 func in(t testing.TB, s *apitest.Server, pod string) *registry {
 	t.Helper()
-	return &registry{name: "orders", api: api{account: s.Account(t, pod), getenv: s.Getenv, timeout: time.Minute, keepAlive: time.Minute}}
+	return &registry{name: "orders", api: apiClient{credentialsDir: s.WriteCredentials(t, pod), getenv: s.Getenv, timeout: time.Minute, keepAlive: time.Minute}}
 }
 
 // replicas returns the registries of three new pods.
@@ -90,14 +90,14 @@ func TestRegistry_OnAnUnreliableServer(t *testing.T) {
 		s := apitest.New(t)
 		all := replicas(t, s)
 		var n atomic.Int64
-		s.Fail(func(*http.Request) apitest.Fault {
+		s.InjectFaults(func(*http.Request) apitest.Fault {
 			switch n.Add(1) % 29 {
 			case 3:
 				return apitest.Fault{LoseRequest: true}
 			case 7, 19:
-				return apitest.Fault{LoseAnswer: true}
+				return apitest.Fault{LoseResponse: true}
 			case 11:
-				return apitest.Fault{HalfAnswer: true}
+				return apitest.Fault{TruncateResponse: true}
 			case 13:
 				return apitest.Fault{Twice: true}
 			case 17:
@@ -113,7 +113,7 @@ func TestRegistry_OnAnUnreliableServer(t *testing.T) {
 
 func TestCluster_KeepsItsRecordInKubernetes(t *testing.T) {
 	r, ok := Cluster("orders").Registry().(*registry)
-	if !ok || r.api.account != "/var/run/secrets/kubernetes.io/serviceaccount" || r.api.timeout == 0 || r.api.keepAlive == 0 {
+	if !ok || r.api.credentialsDir != "/var/run/secrets/kubernetes.io/serviceaccount" || r.api.timeout == 0 || r.api.keepAlive == 0 {
 		t.Fatalf("registry %+v, want one with the pod's service account and a time-out", r)
 	}
 }
@@ -166,7 +166,7 @@ func TestFind_FiveThousandPods(t *testing.T) {
 	r := in(t, s, "p0000")
 	for _, server := range []string{"with a cache", "with pages"} {
 		requests := 0
-		s.Fail(func(req *http.Request) apitest.Fault {
+		s.InjectFaults(func(req *http.Request) apitest.Fault {
 			requests++
 			if query := req.URL.Query(); server == "with pages" && query.Get("resourceVersion") == "0" {
 				query.Del("resourceVersion") // a server without a cache does not look at it

@@ -68,12 +68,12 @@ func as[T any](t testing.TB, o any) (v T) {
 // allow gives the service account the rights of the Roles.
 func allow(t testing.TB, s *apitest.Server, roles []object) {
 	t.Helper()
-	var rights []apitest.Right
+	var rights []apitest.Permission
 	for _, role := range roles {
 		for _, rule := range as[[]struct{ APIGroups, Resources, ResourceNames, Verbs []string }](t, role["rules"]) {
 			name := strings.Join(rule.ResourceNames, ",")
 			for _, verb := range rule.Verbs {
-				rights = append(rights, apitest.Right{Group: rule.APIGroups[0], Resource: rule.Resources[0], Verb: verb, Name: name})
+				rights = append(rights, apitest.Permission{Group: rule.APIGroups[0], Resource: rule.Resources[0], Verb: verb, Name: name})
 			}
 		}
 	}
@@ -149,13 +149,13 @@ func TestManifests_AreWhatAReplicaNeeds(t *testing.T) {
 func TestManifests_NameEachOther(t *testing.T) {
 	for file, kind := range workloads {
 		objects := manifests(t, file)
-		account := as[header](t, objects["ServiceAccount"][0]).Metadata.Name
+		account := as[objectHeader](t, objects["ServiceAccount"][0]).Metadata.Name
 		for i, role := range objects["Role"] {
 			binding := as[struct {
 				RoleRef  struct{ Kind, Name string }
 				Subjects []struct{ Kind, Name string }
 			}](t, objects["RoleBinding"][i])
-			if binding.RoleRef.Name != as[header](t, role).Metadata.Name || len(binding.Subjects) != 1 || binding.Subjects[0].Name != account {
+			if binding.RoleRef.Name != as[objectHeader](t, role).Metadata.Name || len(binding.Subjects) != 1 || binding.Subjects[0].Name != account {
 				t.Errorf("%s: the binding %+v does not bind its Role to service account %s", file, binding, account)
 			}
 		}

@@ -71,7 +71,7 @@ func TestPlace_SaysWhatThePodLacks(t *testing.T) {
 		metadata["labels"] = object{"app": "orders"}
 		spec["terminationGracePeriodSeconds"] = 0
 	}))
-	s.Allow(apitest.Right{Resource: "pods", Verb: "get"}, apitest.Right{Resource: "configmaps", Verb: "get"}, apitest.Right{Resource: "configmaps", Verb: "create"})
+	s.Allow(apitest.Permission{Resource: "pods", Verb: "get"}, apitest.Permission{Resource: "configmaps", Verb: "get"}, apitest.Permission{Resource: "configmaps", Verb: "create"})
 	_, err := in(t, s, "a").Place(bg, self(dir))
 	for _, want := range []string{
 		"label raftlease: orders", "metadata.labels of the pod template",
@@ -151,13 +151,13 @@ func TestRules_AreWhatIsUsed(t *testing.T) {
 	record, _ := r.Load(bg)
 	r.Swap(bg, record, formed("a"))
 	r.Swap(bg, formed("a"), formed("b"))
-	var need []apitest.Right
+	var need []apitest.Permission
 	for _, on := range []resource{pods, configMaps, claims, statefulSets} {
 		for _, verb := range on.verbs {
-			need = append(need, apitest.Right{Group: on.group, Resource: on.plural, Verb: verb})
+			need = append(need, apitest.Permission{Group: on.group, Resource: on.plural, Verb: verb})
 		}
 	}
-	used := s.Used()
+	used := s.UsedPermissions()
 	for _, right := range need {
 		if !used[right] {
 			t.Errorf("%v is asked for and never used", right)
@@ -167,7 +167,7 @@ func TestRules_AreWhatIsUsed(t *testing.T) {
 	for right := range used {
 		t.Errorf("%v is used and not asked for", right)
 	}
-	if !slices.Contains(need, apitest.Right{Group: "apps", Resource: "statefulsets", Verb: "get"}) {
+	if !slices.Contains(need, apitest.Permission{Group: "apps", Resource: "statefulsets", Verb: "get"}) {
 		t.Errorf("rights %v", need)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// pod has the fields of a Pod that matter here.
+// pod has the fields of a Pod that this package uses.
 type pod struct {
 	Metadata metadata `json:"metadata"`
 	Spec     struct {
@@ -47,14 +47,13 @@ type container struct {
 }
 
 type mount struct {
-	Name        string `json:"name"` // of the volume
+	Name        string `json:"name"` // the name of the volume
 	MountPath   string `json:"mountPath"`
 	SubPath     string `json:"subPath"`
 	SubPathExpr string `json:"subPathExpr"`
 }
 
-// volume has the kinds that are supported. EmptyDir and Ephemeral are deleted with the
-// pod, a claim is not.
+// volume has the supported volume types. EmptyDir and Ephemeral are deleted with the pod; Claim is not.
 type volume struct {
 	Name     string `json:"name"`
 	EmptyDir *struct {
@@ -72,78 +71,80 @@ type containerStatus struct {
 	} `json:"state"`
 }
 
-// over reports whether no container of the pod runs or will run. The phase alone does
-// not say so: for a lost node the control plane sets it to Failed, without knowing.
-func (p *pod) over() bool {
+// terminated reports whether no container of the pod runs or will run again. The phase alone does not prove that:
+// for a lost Node, the control plane sets it to Failed without evidence from the machine.
+func (p *pod) terminated() bool {
 	phase := p.Status.Phase == "Failed" || p.Status.Phase == "Succeeded"
 	statuses := slices.Concat(p.Status.ContainerStatuses, p.Status.InitContainerStatuses)
 	running := func(s containerStatus) bool { return s.State.Terminated == nil }
 	return phase && len(statuses) == len(p.Spec.Containers)+len(p.Spec.InitContainers) && !slices.ContainsFunc(statuses, running)
 }
 
-// disk is where the pod keeps a directory.
-type disk struct {
-	volume volume
-	inside string // path of the directory in the volume; empty for all of it
+// dataVolume is the location of a directory in one of the pod's volumes.
+type dataVolume struct {
+	volume  volume
+	subPath string // path of the directory within the volume; empty for its root
 }
 
-// disk finds the volume that has dir. The API does not say which container this process
-// is in, so all that have a volume there must have the same one.
-func (p *pod) disk(dir string) (disk, error) {
+// findDataVolume returns the volume that contains dir. The API does not say which container this process runs in,
+// so all containers that mount a volume there must mount the same one.
+func (p *pod) findDataVolume(dir string) (dataVolume, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return disk{}, err
+		return dataVolume{}, err
 	}
-	var found []disk
+	var found []dataVolume
 	for _, c := range slices.Concat(p.Spec.Containers, p.Spec.InitContainers) {
-		m, inside := c.mounted(filepath.ToSlash(dir))
+		m, subPath := c.findMount(filepath.ToSlash(dir))
 		i := slices.IndexFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == m.Name })
 		switch {
 		case i < 0:
 			continue
 		case m.SubPathExpr != "":
-			return disk{}, fmt.Errorf("volume %s of pod %s is mounted with a subPathExpr: use a subPath, or a volume for each pod", m.Name, p.Metadata.Name)
+			return dataVolume{}, fmt.Errorf("volume %s of pod %s is mounted with a subPathExpr: use a subPath, or a volume for each pod", m.Name, p.Metadata.Name)
 		}
-		found = append(found, disk{p.Spec.Volumes[i], inside})
+		found = append(found, dataVolume{p.Spec.Volumes[i], subPath})
 	}
 	const advice = "mount an emptyDir or a persistentVolumeClaim there"
 	switch {
 	case len(found) == 0:
-		return disk{}, fmt.Errorf("pod %s has no volume at %s, so it would lose its data and its vote at every container restart: %s", p.Metadata.Name, dir, advice)
-	case slices.ContainsFunc(found, func(d disk) bool { return d.volume.Name != found[0].volume.Name || d.inside != found[0].inside }):
-		return disk{}, fmt.Errorf("containers of pod %s have different volumes at %s: mount them at different paths", p.Metadata.Name, dir)
+		return dataVolume{}, fmt.Errorf("pod %s has no volume at %s, so it would lose its data and its vote at every container restart: %s", p.Metadata.Name, dir, advice)
+	case slices.ContainsFunc(found, func(d dataVolume) bool { return d.volume.Name != found[0].volume.Name || d.subPath != found[0].subPath }):
+		return dataVolume{}, fmt.Errorf("containers of pod %s have different volumes at %s: mount them at different paths", p.Metadata.Name, dir)
 	case found[0].volume.EmptyDir != nil && found[0].volume.EmptyDir.Medium == "Memory":
-		return disk{}, fmt.Errorf("volume %s of pod %s is in memory, so a reboot would erase it while the pod still exists: remove medium: Memory",
+		return dataVolume{}, fmt.Errorf("volume %s of pod %s is in memory, so a reboot would erase it while the pod still exists: remove medium: Memory",
 			found[0].volume.Name, p.Metadata.Name)
-	case !found[0].diesWithPod() && found[0].volume.Claim == nil:
-		return disk{}, fmt.Errorf("volume %s of pod %s, which contains %s, has an unsupported type (Kubernetes cannot report when its data is lost): %s",
+	case !found[0].deletedWithPod() && found[0].volume.Claim == nil:
+		return dataVolume{}, fmt.Errorf("volume %s of pod %s, which contains %s, has an unsupported type (Kubernetes cannot report when its data is lost): %s",
 			found[0].volume.Name, p.Metadata.Name, dir, advice)
 	}
 	return found[0], nil
 }
 
-func (d disk) diesWithPod() bool { return d.volume.EmptyDir != nil || d.volume.Ephemeral != nil }
+func (d dataVolume) deletedWithPod() bool {
+	return d.volume.EmptyDir != nil || d.volume.Ephemeral != nil
+}
 
-// mounted returns the innermost mount that has dir, and the path of dir in its volume.
-func (c container) mounted(dir string) (innermost mount, inside string) {
+// findMount returns the innermost mount that contains dir, and the path of dir within its volume.
+func (c container) findMount(dir string) (innermost mount, subPath string) {
 	for _, m := range c.VolumeMounts {
 		at := strings.TrimSuffix(path.Clean(m.MountPath), "/")
 		rest, below := strings.CutPrefix(dir, at)
 		if below && (rest == "" || rest[0] == '/') && len(m.MountPath) > len(innermost.MountPath) {
-			innermost, inside = m, strings.Trim(path.Join("/", m.SubPath, rest), "/")
+			innermost, subPath = m, strings.Trim(path.Join("/", m.SubPath, rest), "/")
 		}
 	}
-	return innermost, inside
+	return innermost, subPath
 }
 
-// self returns the pod of this process. Its token names the pod; one that was made by
-// hand may not, then POD_NAME does, and else the host name.
-func (r *registry) self(ctx context.Context) (*pod, error) {
-	token, err := r.api.credential("token")
+// ownPod returns the pod of this process. The service account token normally names the pod. A manually created
+// token may not, in which case ownPod uses POD_NAME, or else the host name.
+func (r *registry) ownPod(ctx context.Context) (*pod, error) {
+	token, err := r.api.readCredential("token")
 	if err != nil {
 		return nil, err
 	}
-	bound := podOf(string(token))
+	bound := podFromToken(string(token))
 	name := cmp.Or(bound.Name, r.api.getenv("POD_NAME"))
 	if name == "" {
 		if name, err = os.Hostname(); err != nil {
@@ -162,9 +163,9 @@ func (r *registry) self(ctx context.Context) (*pod, error) {
 	return p, nil
 }
 
-// podOf returns the pod that a service account's token is bound to, if any. Nothing
-// rests on it but which pod to read, so the signature does not matter.
-func podOf(token string) (bound metadata) {
+// podFromToken returns the pod that a service account token is bound to, if any. The result only selects the pod to
+// read, so the signature is not verified.
+func podFromToken(token string) (bound metadata) {
 	parts := strings.Split(strings.TrimSpace(token), ".")
 	if len(parts) != 3 {
 		return bound
@@ -181,7 +182,7 @@ func podOf(token string) (bound metadata) {
 	return claims.Kubernetes.Pod
 }
 
-// statefulSet returns the name of the StatefulSet that made the pod, if one did.
+// statefulSet returns the name of the StatefulSet that controls the pod, or "".
 func (p *pod) statefulSet() string {
 	for _, o := range p.Metadata.OwnerReferences {
 		if o.Controller && o.Kind == statefulSets.kind && strings.HasPrefix(o.APIVersion, "apps/") {

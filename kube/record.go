@@ -11,15 +11,14 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// recordKey is the key of the ConfigMap's data that has the record.
+// recordKey is the key of the cluster record in the ConfigMap's data.
 const recordKey = "record"
 
-// configMap has all fields of a ConfigMap, so that an update keeps what people or
-// tools have written into it.
+// configMap has all fields of a ConfigMap, so that an update preserves what users or tools have written to it.
 type configMap struct {
 	APIVersion string                     `json:"apiVersion"`
 	Kind       string                     `json:"kind"`
-	Metadata   map[string]json.RawMessage `json:"metadata"` // the resourceVersion with it, which makes an update a compare-and-swap
+	Metadata   map[string]json.RawMessage `json:"metadata"` // its resourceVersion makes an update a compare-and-swap
 	Data       map[string]string          `json:"data,omitempty"`
 	BinaryData map[string]string          `json:"binaryData,omitempty"`
 	Immutable  *bool                      `json:"immutable,omitempty"`
@@ -31,8 +30,8 @@ func (r *registry) Load(ctx context.Context) (cluster.Record, error) {
 	return record, err
 }
 
-// Swap implements cluster.Registry. The API server writes only over the version that
-// was compared. A second request is sent only when it has refused the first.
+// Swap implements cluster.Registry. The API server overwrites only the version that was compared. A second write is
+// sent only after the server has refused the first.
 //
 // The first attempt compares the version that this process saw last, so a swap normally takes one request.
 func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
@@ -40,7 +39,7 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	if err != nil {
 		return fmt.Errorf("encode the cluster record: %w", err)
 	}
-	const attempts = 5 // others may change the labels, not the record
+	const attempts = 5 // a conflict may be a change of the labels, not of the record
 	for attempt := range attempts {
 		m, latest := r.cached()
 		fromCache := attempt == 0 && m != nil && latest.Equal(from)
@@ -56,17 +55,17 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 		if !latest.Equal(from) {
 			return cluster.ErrChanged
 		}
-		err = r.write(ctx, m.with(string(text)))
-		outdated := refused(err, http.StatusConflict) || fromCache && refused(err, http.StatusNotFound)
+		err = r.write(ctx, m.withRecord(string(text)))
+		outdated := hasStatus(err, http.StatusConflict) || fromCache && hasStatus(err, http.StatusNotFound)
 		if !outdated {
 			return err
 		}
 	}
-	return fmt.Errorf("ConfigMap %s was modified concurrently in each of %d attempts to update it", r.configMap(), attempts)
+	return fmt.Errorf("ConfigMap %s was modified concurrently in each of %d attempts to update it", r.configMapName(), attempts)
 }
 
-// with returns a copy of m that holds record.
-func (m configMap) with(record string) *configMap {
+// withRecord returns a copy of m that holds record.
+func (m configMap) withRecord(record string) *configMap {
 	data := map[string]string{}
 	maps.Copy(data, m.Data)
 	data[recordKey] = record
@@ -84,30 +83,30 @@ func (r *registry) cached() (*configMap, cluster.Record) {
 	return m, record
 }
 
-// read returns the ConfigMap and the record in it. Where there is none, the ConfigMap
-// is one to be created.
+// read returns the ConfigMap and the cluster record in it. If the ConfigMap does not exist, read returns a new one
+// for write to create.
 func (r *registry) read(ctx context.Context) (*configMap, cluster.Record, error) {
 	var record cluster.Record
-	if err := r.check(); err != nil {
+	if err := r.checkConfig(); err != nil {
 		return nil, record, err
 	}
 	r.latest.Store(nil)
 	m := &configMap{}
-	found, err := r.api.get(ctx, configMaps, r.configMap(), m)
+	found, err := r.api.get(ctx, configMaps, r.configMapName(), m)
 	switch {
 	case err != nil:
 		return nil, record, err
 	case !found:
-		name, err := json.Marshal(r.configMap())
+		name, err := json.Marshal(r.configMapName())
 		return &configMap{APIVersion: "v1", Kind: configMaps.kind, Metadata: map[string]json.RawMessage{"name": name}}, record, err
 	}
 	text, has := m.Data[recordKey]
 	if !has {
-		return m, record, nil // made by a person, for us to fill
+		return m, record, nil // a user has created an empty ConfigMap
 	}
 	if err := json.Unmarshal([]byte(text), &record); err != nil {
 		return nil, cluster.Record{}, fmt.Errorf("ConfigMap %s: data.%s is corrupt: %w; restore it, or delete the ConfigMap while the cluster "+
-			"still has a running leader, which will recreate it", r.configMap(), recordKey, err)
+			"still has a running leader, which will recreate it", r.configMapName(), recordKey, err)
 	}
 	r.latest.Store(m)
 	return m, record, nil
@@ -121,9 +120,9 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 	}
 	method, path := http.MethodPost, configMaps.path(namespace)
 	if m.Metadata["uid"] != nil {
-		method, path = http.MethodPut, path+"/"+r.configMap()
+		method, path = http.MethodPut, path+"/"+r.configMapName()
 		if m.Metadata["resourceVersion"] == nil {
-			return errors.New("ConfigMap " + r.configMap() + " has no resourceVersion")
+			return errors.New("ConfigMap " + r.configMapName() + " has no resourceVersion")
 		}
 	}
 	r.latest.Store(nil)
@@ -136,7 +135,7 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 		err = errors.New("the response does not contain the written record")
 	}
 	if err != nil {
-		return fmt.Errorf("write ConfigMap %s/%s: %w", namespace, r.configMap(), configMaps.explain(err, r.configMap()))
+		return fmt.Errorf("write ConfigMap %s/%s: %w", namespace, r.configMapName(), configMaps.addAdvice(err, r.configMapName()))
 	}
 	r.latest.Store(&written)
 	return nil

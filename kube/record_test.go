@@ -62,7 +62,7 @@ func TestLoad_DamagedRecordIsAnError(t *testing.T) {
 func TestLoad_NeverFromACache(t *testing.T) {
 	s := apitest.New(t)
 	s.Put("pods", running("a"))
-	s.Freeze()
+	s.FreezeCache()
 	r := in(t, s, "a")
 	if err := r.Swap(bg, cluster.Record{}, formed("a")); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestSwap_OthersChangeLabelsMeanwhile(t *testing.T) {
 	s.Put("configmaps", configMapWith(func(object) {}))
 	r := in(t, s, "a")
 	relabel := func(times int) {
-		s.Fail(func(req *http.Request) apitest.Fault {
+		s.InjectFaults(func(req *http.Request) apitest.Fault {
 			if req.Method == http.MethodPut && times != 0 {
 				times--
 				s.Put("configmaps", s.Get("configmaps", "raftlease-orders"))
@@ -101,7 +101,7 @@ func TestSwap_SentTwiceByAProxy(t *testing.T) {
 	s := apitest.New(t)
 	s.Put("pods", running("a"))
 	r := in(t, s, "a")
-	s.Fail(func(req *http.Request) apitest.Fault { return apitest.Fault{Twice: req.Method != http.MethodGet} })
+	s.InjectFaults(func(req *http.Request) apitest.Fault { return apitest.Fault{Twice: req.Method != http.MethodGet} })
 	for i, step := range [][2]cluster.Record{{{}, formed("a")}, {formed("a"), formed("b")}} {
 		if err := r.Swap(bg, step[0], step[1]); err != nil {
 			t.Errorf("swap %d: error %v, and it was done", i, err)
@@ -114,7 +114,9 @@ func TestSwap_TwoAtOnceWhoseAnswersAreLost(t *testing.T) {
 	for range 20 {
 		s := apitest.New(t)
 		all := replicas(t, s)
-		s.Fail(func(req *http.Request) apitest.Fault { return apitest.Fault{LoseAnswer: req.Method != http.MethodGet} })
+		s.InjectFaults(func(req *http.Request) apitest.Fault {
+			return apitest.Fault{LoseResponse: req.Method != http.MethodGet}
+		})
 		var wg sync.WaitGroup
 		errs := make([]error, 2)
 		both := func() {
@@ -133,7 +135,7 @@ func TestSwap_TwoAtOnceWhoseAnswersAreLost(t *testing.T) {
 				t.Errorf("%s: error %v although its answer was lost", name, errs[i])
 			}
 		}
-		s.Fail(nil)
+		s.InjectFaults(nil)
 		both()
 		if !errors.Is(errs[0], cluster.ErrChanged) || !errors.Is(errs[1], cluster.ErrChanged) {
 			t.Errorf("repeated: errors %v, want ErrChanged for both", errs)

@@ -22,21 +22,21 @@ func (p *pod) rejected() bool {
 // rejections remembers when this process first saw each rejected pod. The pod's status has no
 // such time, and the clock of another machine could not be trusted for it.
 type rejections struct {
-	mu   sync.Mutex
-	seen map[string]time.Time // by pod UID
+	mu        sync.Mutex
+	firstSeen map[string]time.Time // by pod UID
 }
 
-// settled records that a pod is rejected, and reports whether it has been so for rejectionGrace.
-func (r *rejections) settled(uid string) bool {
+// graceExpired records that a pod is rejected, and reports whether it has been so for rejectionGrace.
+func (r *rejections) graceExpired(uid string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if first, ok := r.seen[uid]; ok {
+	if first, ok := r.firstSeen[uid]; ok {
 		return time.Since(first) >= rejectionGrace
 	}
-	if r.seen == nil {
-		r.seen = map[string]time.Time{}
+	if r.firstSeen == nil {
+		r.firstSeen = map[string]time.Time{}
 	}
-	maps.DeleteFunc(r.seen, func(_ string, first time.Time) bool { return time.Since(first) > time.Hour })
-	r.seen[uid] = time.Now()
+	maps.DeleteFunc(r.firstSeen, func(_ string, first time.Time) bool { return time.Since(first) > time.Hour })
+	r.firstSeen[uid] = time.Now()
 	return false
 }

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// lacksRights says which rights the pod's service account does not have. They are all
-// looked at when a replica starts: a rollout to a service account that cannot write the
-// record stops at its first pod then, instead of replacing every voter.
-func (r *registry) lacksRights(ctx context.Context, p *pod, d disk) error {
+// checkPermissions returns an error that lists the permissions that the pod's service account lacks. A replica
+// checks all of them at start-up. A rollout to a service account that cannot write the cluster record then stops at
+// its first pod, instead of replacing every voter.
+func (r *registry) checkPermissions(ctx context.Context, p *pod, d dataVolume) error {
 	needed := []resource{pods, configMaps}
-	if !d.diesWithPod() {
+	if !d.deletedWithPod() {
 		needed = append(needed, claims)
 		if p.statefulSet() != "" {
 			needed = append(needed, statefulSets)
@@ -22,12 +22,12 @@ func (r *registry) lacksRights(ctx context.Context, p *pod, d disk) error {
 	var rules []string
 	for _, resource := range needed {
 		for _, verb := range resource.verbs {
-			may, err := r.may(ctx, verb, resource)
+			allowed, err := r.isAllowed(ctx, verb, resource)
 			if err != nil {
 				return err
 			}
-			if !may {
-				rules = append(rules, resource.rules(r.configMap())...)
+			if !allowed {
+				rules = append(rules, resource.rules(r.configMapName())...)
 				break
 			}
 		}
@@ -39,15 +39,15 @@ func (r *registry) lacksRights(ctx context.Context, p *pod, d disk) error {
 		p.Spec.ServiceAccountName, p.Metadata.Name, strings.Join(rules, "\n"))
 }
 
-// may asks the API server whether a request would be allowed.
-func (r *registry) may(ctx context.Context, verb string, on resource) (bool, error) {
+// isAllowed asks the API server whether a request would be allowed.
+func (r *registry) isAllowed(ctx context.Context, verb string, on resource) (bool, error) {
 	namespace, err := r.api.namespace()
 	if err != nil {
 		return false, err
 	}
 	attributes := map[string]string{"namespace": namespace, "verb": verb, "group": on.group, "resource": on.plural}
 	if on.plural == configMaps.plural && verb != "create" {
-		attributes["name"] = r.configMap()
+		attributes["name"] = r.configMapName()
 	}
 	body, err := r.api.do(ctx, http.MethodPost, "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", map[string]any{
 		"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{"resourceAttributes": attributes},
@@ -61,8 +61,8 @@ func (r *registry) may(ctx context.Context, verb string, on resource) (bool, err
 		err = json.Unmarshal(body, &review)
 	}
 	switch {
-	case refused(err, http.StatusForbidden):
-		return true, nil // nobody may ask here; the request itself will tell
+	case hasStatus(err, http.StatusForbidden):
+		return true, nil // access reviews are forbidden; the real request will fail if it is denied
 	case err == nil && review.Status.Allowed == nil:
 		err = fmt.Errorf("the response has no status.allowed field")
 	}

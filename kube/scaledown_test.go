@@ -128,7 +128,7 @@ func TestSwap_TakesOneRequestAfterAnother(t *testing.T) {
 	swap := func(r cluster.Registry, from, to string, want error, wantRequests int32) {
 		t.Helper()
 		var requests atomic.Int32
-		s.Fail(func(*http.Request) apitest.Fault {
+		s.InjectFaults(func(*http.Request) apitest.Fault {
 			requests.Add(1)
 			return apitest.Fault{}
 		})

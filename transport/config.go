@@ -40,7 +40,7 @@ func (c Config) withDefaults() Config {
 		c.Network = TCP()
 	}
 	if c.Credentials != nil {
-		c.Network = encrypted{c.Network, c.Credentials}
+		c.Network = tlsNetwork{c.Network, c.Credentials}
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
@@ -59,7 +59,7 @@ func (c Config) Validate() error {
 	var errs []error
 	if _, _, err := net.SplitHostPort(c.Addr); err != nil {
 		errs = append(errs, fmt.Errorf("transport Addr is %q, want host:port: %w", c.Addr, err))
-	} else if c.open() && !secure.Loopback(c.Addr) {
+	} else if c.unprotected() && !secure.Loopback(c.Addr) {
 		errs = append(errs, insecureError(c.Addr))
 	}
 	if c.HelloTimeout < 0 {
@@ -71,8 +71,8 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// open reports whether everybody would be let in who reaches c's address.
-func (c Config) open() bool {
+// unprotected reports whether c uses real TCP with neither Credentials nor Insecure.
+func (c Config) unprotected() bool {
 	return c.Credentials == nil && !c.Insecure && (c.Network == nil || c.Network == TCP())
 }
 
@@ -81,8 +81,8 @@ func insecureError(addr string) error {
 		"listen on a loopback address such as 127.0.0.1, or set Insecure if the network is trusted", addr)
 }
 
-// bind opens c's listener.
-func bind(c Config) (net.Listener, error) {
+// openListener listens on c.Addr, and checks the resolved address.
+func openListener(c Config) (net.Listener, error) {
 	ln, err := c.Network.Listen(c.Addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("listen on %q: %w: stop the process that uses this address, or listen on another one", c.Addr, err)
@@ -90,13 +90,13 @@ func bind(c Config) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on %q: %w", c.Addr, err)
 	}
-	// localhost is whatever the machine's resolver says it is.
+	// The machine's resolver may map localhost to any address.
 	if a, ok := ln.Addr().(*net.TCPAddr); ok && c.Credentials == nil && !a.IP.IsLoopback() {
 		if !c.Insecure {
 			ln.Close()
 			return nil, insecureError(a.String())
 		}
-		// A secret may have been meant, and come from a variable that is not set.
+		// The user may have meant to set a secret, from an environment variable that is empty.
 		c.Logger.Warn("there is no secret: connections are not authenticated or encrypted, and anyone who can reach this address has full access", "addr", a)
 	}
 	return ln, nil

@@ -36,14 +36,14 @@ func TestMux_LogsWhomALimitCloses(t *testing.T) {
 			var log strings.Builder
 			m := &Mux{
 				cfg:  Config{MaxUnknown: 2, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})},
-				http: newQueue(nil), clients: admission.NewConns(2, nil, nil), members: admission.NewConns(2, nil, nil),
-				services: map[byte]*service{raftMagic: {cluster: "c1", id: "b", accept: func(net.Conn, string) {}}},
+				http: newChanListener(nil), clients: admission.NewConns(2, nil, nil), members: admission.NewConns(2, nil, nil),
+				services: map[byte]*memberService{raftMagic: {cluster: "c1", id: "b", accept: func(net.Conn, string) {}}},
 			}
 			defer m.http.Close()
 			for port, host := range []byte{1, 1, 2, 3} {
 				c := &connFrom{addr: net.TCPAddr{IP: net.IPv4(192, 0, 2, host), Port: port}, says: strings.NewReader(says)}
-				if m.enter(c); says != "" {
-					go m.sort(c)
+				if m.trackHandshake(c); says != "" {
+					go m.route(c)
 				}
 				synctest.Wait()
 				time.Sleep(time.Millisecond)

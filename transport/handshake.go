@@ -11,20 +11,19 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// First bytes of the connections among members, which say what follows the
-// handshake. No HTTP request begins with a control character, and no TLS record
-// with one of these types (they are 20 to 24).
+// The first byte of a connection between members selects the protocol that follows the handshake. No HTTP request
+// begins with a control character, and no TLS record has one of these types (they are 20 to 24).
 const (
-	raftMagic = 0x1d // also of every reply
+	raftMagic = 0x1d // also the first byte of every handshake reply
 	linkMagic = 0x1e
 )
 
-// version of the handshake. The shape of a reply is the same in every version,
-// so that any two can tell each other that they do not match.
-const version = 1
+// handshakeVersion is the version of the hello. The format of the reply is the same in every version, so any two
+// versions can report a mismatch to each other.
+const handshakeVersion = 1
 
-// maxField is the most bytes of an id in a handshake, by its one length byte.
-const maxField = 255
+// maxFieldSize limits an ID or a reason in a handshake, because its length is sent in one byte.
+const maxFieldSize = 255
 
 // Refusal is the reason why a node rejected the handshake of a member's connection. See
 // [HandshakeError].
@@ -32,16 +31,16 @@ type Refusal uint8
 
 // The reasons for rejecting a handshake. Their numbers are part of the wire format.
 const (
-	accepted          Refusal = 0
-	RefusedNotFormed  Refusal = 1 // the dialed node is not in a cluster yet
-	RefusedCluster    Refusal = 2 // the dialed node belongs to another cluster
-	RefusedNode       Refusal = 3 // the dialed node is not the intended server
-	RefusedSelf       Refusal = 4 // the dialed node is the dialer itself, or has the same ID
-	RefusedVersion    Refusal = 5 // the dialed node does not support this version of the handshake
-	RefusedHello      Refusal = 6 // the dialed node could not parse the handshake
-	RefusedNotSpoken  Refusal = 7 // the response did not come from a raftlease node; never sent
-	RefusedStranger   Refusal = 8 // the dialer is not authenticated as a member, or not as the one it claims to be
-	firstUnusedNumber Refusal = 9
+	accepted           Refusal = 0
+	RefusedNotFormed   Refusal = 1 // the dialed node is not in a cluster yet
+	RefusedCluster     Refusal = 2 // the dialed node belongs to another cluster
+	RefusedNode        Refusal = 3 // the dialed node is not the intended server
+	RefusedSelf        Refusal = 4 // the dialed node is the dialer itself, or has the same ID
+	RefusedVersion     Refusal = 5 // the dialed node does not support this version of the handshake
+	RefusedHello       Refusal = 6 // the dialed node could not parse the handshake
+	RefusedNotSpoken   Refusal = 7 // the response did not come from a raftlease node; never sent
+	RefusedStranger    Refusal = 8 // the dialer is not authenticated as a member, or not as the one it claims to be
+	firstUnusedRefusal Refusal = 9
 )
 
 // HandshakeError reports that the process at Addr rejected a member's connection. A retry succeeds only
@@ -62,22 +61,21 @@ func (e *HandshakeError) Error() string {
 		e.To, e.Addr, e.From, e.Cluster, e.Reason)
 }
 
-// hello is what a dialler says: which cluster it belongs to, who it is and whom
-// it wants.
+// hello is the dialer's half of the handshake: its cluster ID, its own server ID and the intended server's ID.
 type hello struct{ cluster, from, to string }
 
-func (h hello) check() error {
+func (h hello) validate() error {
 	for _, f := range []struct{ name, value string }{{"cluster id", h.cluster}, {"own id", h.from}, {"peer id", h.to}} {
-		if len(f.value) == 0 || len(f.value) > maxField {
-			return fmt.Errorf("handshake %s is %d bytes, want 1 to %d", f.name, len(f.value), maxField)
+		if len(f.value) == 0 || len(f.value) > maxFieldSize {
+			return fmt.Errorf("handshake %s is %d bytes, want 1 to %d", f.name, len(f.value), maxFieldSize)
 		}
 	}
 	return nil
 }
 
-// appendHello appends h as it is sent after the first byte.
+// appendHello appends the encoding of h, which follows the first byte of the connection.
 func appendHello(b []byte, h hello) []byte {
-	b = append(b, version)
+	b = append(b, handshakeVersion)
 	for _, s := range []string{h.cluster, h.from, h.to} {
 		b = append(append(b, byte(len(s))), s...)
 	}
@@ -86,14 +84,14 @@ func appendHello(b []byte, h hello) []byte {
 
 var errVersion = errors.New("unknown handshake version")
 
-// readHello reads what follows the first byte: at most 769 bytes. It is
-// errVersion after a version byte that it does not know.
+// readHello reads what follows the first byte, at most 769 bytes. It returns errVersion, and reads no further, if
+// the version is unknown.
 func readHello(r io.Reader) (h hello, err error) {
 	var v [1]byte
 	if _, err := io.ReadFull(r, v[:]); err != nil {
 		return h, err
 	}
-	if v[0] != version {
+	if v[0] != handshakeVersion {
 		return h, fmt.Errorf("%w %d", errVersion, v[0])
 	}
 	for _, s := range []*string{&h.cluster, &h.from, &h.to} {
@@ -101,7 +99,7 @@ func readHello(r io.Reader) (h hello, err error) {
 			return h, err
 		}
 	}
-	return h, h.check()
+	return h, h.validate()
 }
 
 func readField(r io.Reader) (string, error) {
@@ -119,8 +117,8 @@ func readField(r io.Reader) (string, error) {
 // disagree; an unknown server is accepted. It is plumbing for nodes.
 type Nodes func(server string) (node string)
 
-// check returns an error if p has proved to be another node than that of server. A server that is
-// not known passes: it may be joining, or lead a configuration that this node still lacks.
+// check returns an error if the certificate of p names another node than the owner of server. An unknown server
+// passes: it may be joining, or lead a configuration that this node has not received yet.
 func (n Nodes) check(p secure.Peer, server string) error {
 	if n == nil || p.Node == "" {
 		return nil
@@ -131,10 +129,10 @@ func (n Nodes) check(p secure.Peer, server string) error {
 	return nil
 }
 
-// dialMember connects to the node h.to at addr and shakes hands. first is the
-// connection's first byte. It gives up when ctx ends.
-func dialMember(ctx context.Context, network Network, nodes Nodes, first byte, h hello, addr string) (net.Conn, error) {
-	if err := h.check(); err != nil {
+// dialMember connects to the server h.to at addr and performs the handshake. protocol is the connection's first
+// byte. It returns when ctx ends.
+func dialMember(ctx context.Context, network Network, nodes Nodes, protocol byte, h hello, addr string) (net.Conn, error) {
+	if err := h.validate(); err != nil {
 		return nil, err
 	}
 	conn, err := network.Dial(ctx, addr)
@@ -146,10 +144,10 @@ func dialMember(ctx context.Context, network Network, nodes Nodes, first byte, h
 		return nil, fmt.Errorf("dial %q: %w", addr, err)
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	var why Refusal
+	var refusal Refusal
 	var reason string
-	if _, err = conn.Write(appendHello([]byte{first}, h)); err == nil {
-		why, reason, err = readReply(conn)
+	if _, err = conn.Write(appendHello([]byte{protocol}, h)); err == nil {
+		refusal, reason, err = readReply(conn)
 	}
 	if !stop() {
 		err = context.Cause(ctx)
@@ -157,8 +155,8 @@ func dialMember(ctx context.Context, network Network, nodes Nodes, first byte, h
 	switch {
 	case err != nil:
 		err = fmt.Errorf("handshake with node %q at %q: %w", h.to, addr, err)
-	case why != accepted:
-		err = &HandshakeError{Addr: addr, Cluster: h.cluster, From: h.from, To: h.to, Refusal: why, Reason: reason}
+	case refusal != accepted:
+		err = &HandshakeError{Addr: addr, Cluster: h.cluster, From: h.from, To: h.to, Refusal: refusal, Reason: reason}
 	default:
 		return conn, nil
 	}
@@ -166,9 +164,8 @@ func dialMember(ctx context.Context, network Network, nodes Nodes, first byte, h
 	return nil, err
 }
 
-// answer decides over h for the node id of cluster. The text goes to the
-// dialler.
-func answer(h hello, cluster, id string) (Refusal, string) {
+// checkHello decides whether the server id of cluster accepts h. The text is sent to the dialer.
+func checkHello(h hello, cluster, id string) (Refusal, string) {
 	switch {
 	case cluster == "" || id == "":
 		return RefusedNotFormed, "not in a cluster yet"
@@ -182,16 +179,16 @@ func answer(h hello, cluster, id string) (Refusal, string) {
 	return accepted, ""
 }
 
-// appendReply appends an answer as it is sent.
-func appendReply(b []byte, why Refusal, reason string) []byte {
-	if len(reason) > maxField {
-		reason = strings.ToValidUTF8(reason[:maxField], "") // not half a letter
+// appendReply appends the encoding of a handshake reply.
+func appendReply(b []byte, refusal Refusal, reason string) []byte {
+	if len(reason) > maxFieldSize {
+		reason = strings.ToValidUTF8(reason[:maxFieldSize], "") // drop a truncated character
 	}
-	return append(append(b, raftMagic, byte(why), byte(len(reason))), reason...)
+	return append(append(b, raftMagic, byte(refusal), byte(len(reason))), reason...)
 }
 
-// readReply reads an answer: at most 258 bytes. An answer that no node gives is
-// RefusedNotSpoken.
+// readReply reads a handshake reply, at most 258 bytes. It returns RefusedNotSpoken if the first byte is not that
+// of a reply.
 func readReply(r io.Reader) (Refusal, string, error) {
 	var head [3]byte
 	if _, err := io.ReadFull(r, head[:1]); err != nil {
@@ -207,9 +204,9 @@ func readReply(r io.Reader) (Refusal, string, error) {
 	if _, err := io.ReadFull(r, reason); err != nil {
 		return 0, "", err
 	}
-	why := Refusal(head[1])
-	if why >= firstUnusedNumber && len(reason) == 0 {
-		reason = fmt.Appendf(nil, "refusal %d", why)
+	refusal := Refusal(head[1])
+	if refusal >= firstUnusedRefusal && len(reason) == 0 {
+		reason = fmt.Appendf(nil, "refusal %d", refusal)
 	}
-	return why, string(reason), nil
+	return refusal, string(reason), nil
 }

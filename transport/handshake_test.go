@@ -11,7 +11,7 @@ import (
 var someHello = hello{cluster: "c1", from: "a", to: "b"}
 
 func TestHello_RoundTrip(t *testing.T) {
-	long := strings.Repeat("x", maxField)
+	long := strings.Repeat("x", maxFieldSize)
 	for _, want := range []hello{someHello, {long, long, long}, {"\x00", "é", "a@b"}} {
 		b := appendHello([]byte{raftMagic}, want)
 		if b[0] != raftMagic {
@@ -29,11 +29,11 @@ func TestHello_RoundTrip(t *testing.T) {
 }
 
 func TestHello_Check(t *testing.T) {
-	long := strings.Repeat("x", maxField+1)
+	long := strings.Repeat("x", maxFieldSize+1)
 	for field, h := range map[string]hello{
 		"cluster id": {"", "a", "b"}, "own id": {"c", long, "b"}, "peer id": {"c", "a", ""},
 	} {
-		if err := h.check(); err == nil || !strings.Contains(err.Error(), field) {
+		if err := h.validate(); err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("got %v, want an error that names %s", err, field)
 		}
 	}
@@ -49,7 +49,7 @@ func TestReadHello_Refuses(t *testing.T) {
 		}
 	})
 	t.Run("another version, without reading on", func(t *testing.T) {
-		r := bytes.NewReader(append([]byte{version + 1}, good[1:]...))
+		r := bytes.NewReader(append([]byte{handshakeVersion + 1}, good[1:]...))
 		if _, err := readHello(r); !errors.Is(err, errVersion) {
 			t.Errorf("got %v, want errVersion", err)
 		}
@@ -83,7 +83,7 @@ func TestAnswer(t *testing.T) {
 		{"another cluster is told before anything else", hello{"c2", "a", "a"}, "c1", "a", RefusedCluster, `"c1"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			why, reason := answer(c.h, c.cluster, c.id)
+			why, reason := checkHello(c.h, c.cluster, c.id)
 			if why != c.want || !strings.Contains(reason, c.says) {
 				t.Errorf("got %d %q, want %d and a text with %q", why, reason, c.want, c.says)
 			}
@@ -102,7 +102,7 @@ func TestRefusal_Numbers(t *testing.T) {
 }
 
 func TestReply_RoundTrip(t *testing.T) {
-	long := strings.Repeat("x", maxField)
+	long := strings.Repeat("x", maxFieldSize)
 	for _, c := range []struct {
 		why          Refusal
 		reason, want string
@@ -111,8 +111,8 @@ func TestReply_RoundTrip(t *testing.T) {
 		{RefusedCluster, "this is a member of another", "this is a member of another"},
 		{RefusedNode, long + "cut", long},
 		{RefusedNode, long[1:] + "é", long[1:]}, // not half a letter
-		{firstUnusedNumber + 9, "news", "news"},
-		{firstUnusedNumber + 9, "", "refusal 18"},
+		{firstUnusedRefusal + 9, "news", "news"},
+		{firstUnusedRefusal + 9, "", "refusal 18"},
 	} {
 		r := bytes.NewReader(append(appendReply(nil, c.why, c.reason), "raft"...))
 		why, reason, err := readReply(r)
@@ -144,15 +144,15 @@ func TestReadReply_Refuses(t *testing.T) {
 
 func FuzzReadHello(f *testing.F) {
 	f.Add(appendHello([]byte{raftMagic}, someHello)[1:])
-	f.Add([]byte{version + 1})
-	f.Add([]byte{version, 1, 'c', 255})
+	f.Add([]byte{handshakeVersion + 1})
+	f.Add([]byte{handshakeVersion, 1, 'c', 255})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)
 		h, err := readHello(r)
 		if err != nil {
 			return
 		}
-		if err := h.check(); err != nil {
+		if err := h.validate(); err != nil {
 			t.Fatalf("read %+v, which is refused: %v", h, err)
 		}
 		if used := b[:len(b)-r.Len()]; !bytes.Equal(appendHello([]byte{raftMagic}, h)[1:], used) {
@@ -175,7 +175,7 @@ func FuzzReadReply(f *testing.F) {
 		if why == accepted && (b[0] != raftMagic || b[1] != 0) {
 			t.Fatalf("%x was taken for a yes", b)
 		}
-		if why != accepted && why < firstUnusedNumber && b[0] == raftMagic {
+		if why != accepted && why < firstUnusedRefusal && b[0] == raftMagic {
 			if used := b[:len(b)-r.Len()]; !bytes.Equal(appendReply(nil, why, reason), used) && len(reason) > 0 {
 				t.Fatalf("read %d %q from %x, which is not how it is sent", why, reason, used)
 			}

@@ -53,10 +53,10 @@ func join(t testing.TB, m *Mux, id string, address func(string) (string, bool)) 
 }
 
 // SetLimit sets the number of unanswered calls on a connection.
-func (l *Link) SetLimit(n int) { l.bounds.MaxCalls = n }
+func (l *Link) SetLimit(n int) { l.connConfig.MaxCalls = n }
 
 // TakeAnyRequest lets a request be as large as an answer, to fill what lies between.
-func (l *Link) TakeAnyRequest() { l.bounds.MaxRequest = 4 << 20 }
+func (l *Link) TakeAnyRequest() { l.connConfig.MaxRequest = 4 << 20 }
 
 // connect opens a connection to m whose reads and writes end.
 func connect(t testing.TB, m *Mux) net.Conn {

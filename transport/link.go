@@ -27,9 +27,9 @@ type LinkConfig struct {
 	Nodes Nodes
 	// Handle starts to serve a request from the member with the server ID from. It must not block; see
 	// link.Handler.
-	Handle func(t *async.Task, from string, request []byte, answer func([]byte))
+	Handle func(t *async.Task, from string, request []byte, respond func([]byte))
 	// AtOnce is an optional fast path for requests; see link.Config.AtOnce.
-	AtOnce func(request []byte) (answer []byte)
+	AtOnce func(request []byte) (response []byte)
 	// Extra returns the time to add to timeouts while this process or its peers are slow. It may be
 	// nil.
 	Extra func() time.Duration
@@ -38,12 +38,11 @@ type LinkConfig struct {
 }
 
 const (
-	// linkDialTimeout bounds connecting to a member, with the handshake.
+	// linkDialTimeout limits connecting to a member, including the handshake.
 	linkDialTimeout = 2 * time.Second
-	// maxRequest is the largest one: an operation with the data of a lease.
+	// maxRequest fits the largest request: an operation that carries a lease's data.
 	maxRequest = 128 << 10
-	// maxCalls is the number of unanswered calls on a connection. Every waiting
-	// acquire is one.
+	// maxCalls limits the calls in flight on a connection. Every waiting acquire is one.
 	maxCalls = 1 << 16
 )
 
@@ -54,21 +53,21 @@ const (
 //
 // It is safe for concurrent use. It is plumbing for nodes.
 type Link struct {
-	mux     *Mux
-	cfg     LinkConfig
-	service *service
-	ctx     context.Context // of dialling; ends at Close
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup // Add only under mu while open, or within one of its goroutines
-	bounds  link.Config
+	mux        *Mux
+	cfg        LinkConfig
+	service    *memberService
+	ctx        context.Context // for dials; Close cancels it
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup // call Add only under mu before Close, or from one of its goroutines
+	connConfig link.Config
 
 	mu     sync.Mutex
 	closed bool
 	peers  map[linkPeer]*linkDial
-	conns  map[*link.Conn]string // the member that has opened it; empty for this one
+	conns  map[*link.Conn]string // the server ID of the dialer; empty for outbound connections
 }
 
-// linkPeer is whom a connection is for. A member that moved gets another one.
+// linkPeer identifies an outbound connection. A member whose address has changed gets a new one.
 type linkPeer struct{ id, addr string }
 
 // linkDial is a connection that is being opened, or is open.
@@ -89,10 +88,10 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 		cfg.Extra = noExtra
 	}
 	l := &Link{mux: m, cfg: cfg, peers: map[linkPeer]*linkDial{}, conns: map[*link.Conn]string{}}
-	l.bounds = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest, AtOnce: cfg.AtOnce, Extra: cfg.Extra}
+	l.connConfig = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest, AtOnce: cfg.AtOnce, Extra: cfg.Extra}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.service = &service{cfg.Cluster, cfg.ID, cfg.Nodes, l.accept, l.Close}
-	if !m.serve(linkMagic, l.service) {
+	l.service = &memberService{cfg.Cluster, cfg.ID, cfg.Nodes, l.serveInbound, l.Close}
+	if !m.register(linkMagic, l.service) {
 		l.Close()
 	}
 	return l
@@ -100,7 +99,7 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 
 // Start sends request to the member with the server ID to, and connects first if necessary. It does not
 // block, and calls done exactly once. See [link.Conn.Start] for the full contract.
-func (l *Link) Start(t *async.Task, to string, request []byte, done func(answer []byte, err error)) {
+func (l *Link) Start(t *async.Task, to string, request []byte, done func(response []byte, err error)) {
 	d, err := l.connect(to)
 	if err != nil {
 		done(nil, link.NotSentError{Err: err})
@@ -121,7 +120,7 @@ func (l *Link) Start(t *async.Task, to string, request []byte, done func(answer 
 	}
 }
 
-// start sends request, once d is done.
+// start sends request. d.done must be closed.
 func (d *linkDial) start(t *async.Task, request []byte, done func([]byte, error)) {
 	if d.err != nil {
 		done(nil, link.NotSentError{Err: d.err})
@@ -134,8 +133,8 @@ func (d *linkDial) start(t *async.Task, request []byte, done func([]byte, error)
 // this process, or was rejected before a handler saw it. After any other error the outcome is unknown.
 func NotSent(err error) bool { return link.NotSent(err) }
 
-// connect returns the connection to a member. One that is being opened serves
-// everybody who waits for it, and also those who come after them.
+// connect returns the connection to a member, and starts a dial if there is none. All callers share one dial and
+// the connection that results from it.
 func (l *Link) connect(to string) (*linkDial, error) {
 	addr, ok := l.cfg.Address(to)
 	if !ok {
@@ -168,8 +167,8 @@ func (l *Link) dial(p linkPeer, d *linkDial) {
 		delete(l.peers, p)
 	}
 	if err == nil {
-		d.conn = link.Calling(conn, l.bounds)
-		if !l.add(d.conn, "") {
+		d.conn = link.Calling(conn, l.connConfig)
+		if !l.track(d.conn, "") {
 			conn.Close()
 			err = net.ErrClosed
 		}
@@ -184,25 +183,25 @@ func (l *Link) dial(p linkPeer, d *linkDial) {
 	l.run(d.conn, conn, p.id, forget)
 }
 
-// accept serves a connection that another member opened.
-func (l *Link) accept(conn net.Conn, from string) {
-	c := link.Serving(context.Background(), conn, l.bounds, func(t *async.Task, request []byte, answer func([]byte)) {
-		l.cfg.Handle(t, from, request, answer)
+// serveInbound serves a connection that another member opened.
+func (l *Link) serveInbound(conn net.Conn, from string) {
+	c := link.Serving(context.Background(), conn, l.connConfig, func(t *async.Task, request []byte, respond func([]byte)) {
+		l.cfg.Handle(t, from, request, respond)
 	})
-	l.endOlder(from)
-	if !l.add(c, from) {
+	l.abortOlderConns(from)
+	if !l.track(c, from) {
 		conn.Close()
 		return
 	}
 	l.run(c, conn, from, func() {})
 }
 
-// run runs a connection that was added, see link.Conn.Run.
-func (l *Link) run(c *link.Conn, conn net.Conn, peer string, ended func()) {
+// run runs a connection after track has succeeded; see link.Conn.Run.
+func (l *Link) run(c *link.Conn, conn net.Conn, peer string, onEnd func()) {
 	defer l.wg.Done()
-	err := c.Run(ended)
+	err := c.Run(onEnd)
 	if errors.Is(err, link.ErrFrame) {
-		l.mux.refused(conn, peer, err)
+		l.mux.logInvalidMessage(conn, peer, err)
 	}
 	l.cfg.Logger.Debug("member connection closed", "node", peer, "addr", conn.RemoteAddr(), "err", err)
 	l.mu.Lock()
@@ -210,13 +209,13 @@ func (l *Link) run(c *link.Conn, conn net.Conn, peer string, ended func()) {
 	delete(l.conns, c)
 }
 
-// endOlder ends the connections that a member had opened before. It has given them
-// up: what still arrives there was repeated since, and would be done out of order.
-func (l *Link) endOlder(from string) {
+// abortOlderConns closes the connections that a member opened earlier. The member has abandoned them and retried
+// their requests, so a request that still arrived there would be executed out of order.
+func (l *Link) abortOlderConns(from string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c, opener := range l.conns {
-		if opener == from {
+	for c, dialer := range l.conns {
+		if dialer == from {
 			c.Abort(errReplaced)
 		}
 	}
@@ -224,13 +223,13 @@ func (l *Link) endOlder(from string) {
 
 var errReplaced = errors.New("replaced by a newer connection from the same member")
 
-// add notes a connection, whose run has to follow; false after Close.
-func (l *Link) add(c *link.Conn, opener string) bool {
+// track registers a connection, and returns false after Close. If it succeeds, the caller must call run.
+func (l *Link) track(c *link.Conn, dialer string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.closed {
 		l.wg.Add(1)
-		l.conns[c] = opener
+		l.conns[c] = dialer
 	}
 	return !l.closed
 }
@@ -241,7 +240,7 @@ func (l *Link) add(c *link.Conn, opener string) bool {
 // Close waits for the handlers, and for up to 1 s for each member to read its responses. It is
 // idempotent and always returns nil. It must not be called from [LinkConfig.Handle].
 func (l *Link) Close() error {
-	l.mux.leave(linkMagic, l.service)
+	l.mux.unregister(linkMagic, l.service)
 	l.mu.Lock()
 	l.closed = true
 	conns := make([]*link.Conn, 0, len(l.conns))

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What raft's messages begin with (raft net_transport.go).
+// The first byte of a Raft message is its type; see net_transport.go in hashicorp/raft.
 const (
 	appendEntries = iota
 	requestVote
@@ -19,28 +19,28 @@ const (
 	requestPreVote
 )
 
-// Bounds of raft's messages. raft has none: it takes what memory there is, and panics on
-// a configuration that it cannot read, after it has stored it.
+// Limits of Raft messages. hashicorp/raft has none: it allocates whatever a message announces, and panics on an
+// undecodable configuration after it has stored it.
 const (
-	// maxEntries is above what a leader sends at a time, and maxAppend above what these
-	// take: an entry is packed up to 64 KiB, or is one command with its followers.
-	maxEntries = 64
-	maxAppend  = 4 << 20
-	// maxOther is above a configuration of a thousand servers.
-	maxOther = 128 << 10
-	// maxSnapshot is far above what the quota of a state allows.
-	maxSnapshot = 4 << 30
-	maxDepth    = 8
+	// maxEntries covers the entries that a leader sends in one message, and maxAppendSize their bytes. An entry is
+	// packed up to 64 KiB, or holds one large command and those packed after it.
+	maxEntries    = 64
+	maxAppendSize = 4 << 20
+	// maxOtherSize limits all other messages. It fits a configuration of a thousand servers.
+	maxOtherSize = 128 << 10
+	// maxSnapshotSize is far above the size that the quota allows for the state.
+	maxSnapshotSize = 4 << 30
+	maxDepth        = 8
 
-	// maxLeap is how far a term may be above what this server has promised, without a
-	// question to the one who names it. A cluster that elects once a second takes 12 days
-	// for that; who sends 10,000 such terms a second, 50 years to the last one there is.
-	maxLeap = 1 << 20
+	// maxTermJump is how far a message's term may exceed this server's highest term before the sender must confirm
+	// it. A cluster that holds an election every second takes 12 days to get that far. An attacker that sends
+	// 10,000 such terms per second takes 50 years to exhaust the term counter.
+	maxTermJump = 1 << 20
 )
 
-// appended is raft.AppendEntriesRequest with room for so many entries and no more. Its field
-// Leader says the same as RPCHeader.Addr.
-type appended struct {
+// boundedAppend is raft.AppendEntriesRequest with a fixed capacity for entries. It omits the field Leader, which
+// duplicates RPCHeader.Addr.
+type boundedAppend struct {
 	raft.RPCHeader
 	Term              uint64
 	PrevLogEntry      uint64
@@ -51,39 +51,39 @@ type appended struct {
 
 var errTooLong = errors.New("message exceeds the size limit for its type")
 
-// bounded reads one message, which may still have left bytes.
-type bounded struct {
+// limitedReader limits the size of one message. It fails after remaining bytes.
+type limitedReader struct {
 	*bufio.Reader
-	left int
+	remaining int
 }
 
 // Read implements io.Reader.
-func (b *bounded) Read(p []byte) (int, error) {
-	if b.left <= 0 {
+func (b *limitedReader) Read(p []byte) (int, error) {
+	if b.remaining <= 0 {
 		return 0, errTooLong
 	}
-	n, err := b.Reader.Read(p[:min(len(p), b.left)])
-	b.left -= n
+	n, err := b.Reader.Read(p[:min(len(p), b.remaining)])
+	b.remaining -= n
 	return n, err
 }
 
 // ReadByte implements io.ByteReader.
-func (b *bounded) ReadByte() (byte, error) {
-	if b.left <= 0 {
+func (b *limitedReader) ReadByte() (byte, error) {
+	if b.remaining <= 0 {
 		return 0, errTooLong
 	}
-	b.left--
+	b.remaining--
 	return b.Reader.ReadByte()
 }
 
 // UnreadByte implements io.ByteScanner.
-func (b *bounded) UnreadByte() error {
-	b.left++
+func (b *limitedReader) UnreadByte() error {
+	b.remaining++
 	return b.Reader.UnreadByte()
 }
 
-// format is that of raft's messages.
-var format = func() *codec.MsgpackHandle {
+// msgpackHandle configures the encoding of Raft messages.
+var msgpackHandle = func() *codec.MsgpackHandle {
 	h := &codec.MsgpackHandle{}
 	h.MaxDepth, h.ErrorIfNoArrayExpand = maxDepth, true
 	return h
@@ -91,26 +91,26 @@ var format = func() *codec.MsgpackHandle {
 
 // decoder reads messages from a connection.
 type decoder struct {
-	from     bounded
-	appended appended // reused, and empty between messages
+	input        limitedReader
+	appendBuffer boundedAppend // reused, and empty between messages
 	*codec.Decoder
 }
 
 func newDecoder(r *bufio.Reader) *decoder {
-	d := &decoder{from: bounded{Reader: r}}
-	d.Decoder = codec.NewDecoder(&d.from, format)
+	d := &decoder{input: limitedReader{Reader: r}}
+	d.Decoder = codec.NewDecoder(&d.input, msgpackHandle)
 	return d
 }
 
-// message reads the message of this kind that comes next.
-func (d *decoder) message(kind byte) (raft.WithRPCHeader, error) {
-	d.from.left = maxOther
+// readMessage reads the next message, whose type is kind.
+func (d *decoder) readMessage(kind byte) (raft.WithRPCHeader, error) {
+	d.input.remaining = maxOtherSize
 	var into any
 	switch kind {
 	case appendEntries:
-		d.from.left = maxAppend
-		into = &d.appended
-		defer func() { d.appended = appended{} }()
+		d.input.remaining = maxAppendSize
+		into = &d.appendBuffer
+		defer func() { d.appendBuffer = boundedAppend{} }()
 	case requestVote:
 		into = &raft.RequestVoteRequest{}
 	case installSnapshot:
@@ -125,14 +125,14 @@ func (d *decoder) message(kind byte) (raft.WithRPCHeader, error) {
 	if err := d.Decode(into); err != nil {
 		return nil, err
 	}
-	if a, ok := into.(*appended); ok {
+	if a, ok := into.(*boundedAppend); ok {
 		return a.request()
 	}
 	return into.(raft.WithRPCHeader), nil
 }
 
-// request returns a as raft has it.
-func (a *appended) request() (*raft.AppendEntriesRequest, error) {
+// request converts a to the library's type.
+func (a *boundedAppend) request() (*raft.AppendEntriesRequest, error) {
 	q := &raft.AppendEntriesRequest{
 		RPCHeader: a.RPCHeader, Term: a.Term, PrevLogEntry: a.PrevLogEntry, PrevLogTerm: a.PrevLogTerm,
 		LeaderCommitIndex: a.LeaderCommitIndex,
@@ -149,8 +149,8 @@ func (a *appended) request() (*raft.AppendEntriesRequest, error) {
 	return q, nil
 }
 
-// check returns what raft would stumble over in a message that it trusts.
-func check(command raft.WithRPCHeader) error {
+// validateMessage returns an error if a message would crash or corrupt the Raft library, which trusts its input.
+func validateMessage(command raft.WithRPCHeader) error {
 	switch q := command.(type) {
 	case *raft.AppendEntriesRequest:
 		term := q.PrevLogTerm
@@ -173,8 +173,8 @@ func check(command raft.WithRPCHeader) error {
 		switch {
 		case q.SnapshotVersion != raft.SnapshotVersionMax:
 			return fmt.Errorf("snapshot of version %d, want %d", q.SnapshotVersion, raft.SnapshotVersionMax)
-		case q.Size < 0 || q.Size > maxSnapshot:
-			return fmt.Errorf("snapshot of %d bytes, want at most %d", q.Size, int64(maxSnapshot))
+		case q.Size < 0 || q.Size > maxSnapshotSize:
+			return fmt.Errorf("snapshot of %d bytes, want at most %d", q.Size, int64(maxSnapshotSize))
 		case q.LastLogTerm > q.Term || q.ConfigurationIndex > q.LastLogIndex || q.LastLogIndex > math.MaxInt64:
 			return fmt.Errorf("inconsistent snapshot: last entry %d of term %d, configuration from entry %d, message of term %d",
 				q.LastLogIndex, q.LastLogTerm, q.ConfigurationIndex, q.Term)
@@ -184,11 +184,11 @@ func check(command raft.WithRPCHeader) error {
 	return nil
 }
 
-// checkConfiguration reports whether raft can read and use b: it panics where it cannot.
+// checkConfiguration returns an error unless the Raft library can decode and use b. The library would panic.
 func checkConfiguration(b []byte) (err error) {
 	defer func() {
-		if why := recover(); why != nil {
-			err = fmt.Errorf("decode configuration: %v", why)
+		if panicValue := recover(); panicValue != nil {
+			err = fmt.Errorf("decode configuration: %v", panicValue)
 		}
 	}()
 	voters := 0
@@ -206,7 +206,7 @@ func checkConfiguration(b []byte) (err error) {
 	return nil
 }
 
-// termOf returns the term in which a message was sent, 0 for one that has none.
+// termOf returns the term in which a message was sent, or 0 if the message cannot change the receiver's term.
 func termOf(command raft.WithRPCHeader) uint64 {
 	switch q := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -216,5 +216,5 @@ func termOf(command raft.WithRPCHeader) uint64 {
 	case *raft.InstallSnapshotRequest:
 		return q.Term
 	}
-	return 0 // a pre-vote changes none
+	return 0 // a pre-vote changes no term
 }

@@ -27,7 +27,7 @@ func encode(t testing.TB, message any) []byte {
 
 func read(b []byte) (raft.WithRPCHeader, error) {
 	d := newDecoder(bufio.NewReader(bytes.NewReader(b[1:])))
-	return d.message(b[0])
+	return d.readMessage(b[0])
 }
 
 var (
@@ -50,7 +50,7 @@ func TestMessage_IsAsRaftSendsIt(t *testing.T) {
 	} {
 		got, err := read(append([]byte{byte(kind)}, encode(t, want)...))
 		if err == nil {
-			err = check(got)
+			err = validateMessage(got)
 		}
 		if a, ok := got.(*raft.AppendEntriesRequest); ok { // which has Entries without a location
 			for i := range a.Entries {
@@ -92,12 +92,12 @@ func TestMessage_RefusesWhatNoMemberSends(t *testing.T) {
 		"a snapshot without a configuration":  snapshot(func(q *raft.InstallSnapshotRequest) { q.Configuration = nil }),
 		"a configuration behind the snapshot": snapshot(func(q *raft.InstallSnapshotRequest) { q.ConfigurationIndex = 101 }),
 	} {
-		if err := check(q); err == nil {
+		if err := validateMessage(q); err == nil {
 			t.Errorf("%s is taken", what)
 		}
 	}
 	for _, q := range []raft.WithRPCHeader{&someAppend, &someSnapshot} {
-		if err := check(q); err != nil {
+		if err := validateMessage(q); err != nil {
 			t.Errorf("what is right is refused: %v", err)
 		}
 	}
@@ -135,9 +135,9 @@ func TestMessage_IsBounded(t *testing.T) {
 		rest := &endless{b: c.rest}
 		runtime.ReadMemStats(&before)
 		d := newDecoder(bufio.NewReader(io.MultiReader(strings.NewReader(c.begin[1:]), rest)))
-		_, err := d.message(c.begin[0])
+		_, err := d.readMessage(c.begin[0])
 		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; err == nil || rest.n > maxAppend+8192 || took > 64<<20 {
+		if took := after.TotalAlloc - before.TotalAlloc; err == nil || rest.n > maxAppendSize+8192 || took > 64<<20 {
 			t.Errorf("%s: got %v after %d bytes, and %d bytes of memory", what, err, rest.n, took)
 		}
 	}
@@ -153,11 +153,11 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		q, err := read(b)
-		if err != nil || check(q) != nil {
+		if err != nil || validateMessage(q) != nil {
 			return
 		}
 		again, err := read(append([]byte{b[0]}, encode(t, q)...))
-		if err = errors.Join(err, check(again)); err != nil || termOf(again) != termOf(q) {
+		if err = errors.Join(err, validateMessage(again)); err != nil || termOf(again) != termOf(q) {
 			t.Errorf("%+v is read as %+v, %v", q, again, err)
 		}
 	})

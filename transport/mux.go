@@ -18,27 +18,27 @@ import (
 type Mux struct {
 	cfg  Config
 	ln   net.Listener
-	http *queue
+	http *chanListener
 	wg   sync.WaitGroup
 
-	accepted *admission.AcceptQueue
-	clients  *admission.Conns // HTTP connections
-	members  *admission.Conns
-	refusals admission.Refusals
-	crowded  admission.Refusals // for evictions
+	accepted  *admission.AcceptQueue
+	clients   *admission.Conns // HTTP connections
+	members   *admission.Conns
+	refusals  admission.Refusals
+	evictions admission.Refusals // rate-limits the log of evictions
 
 	// New connections and client requests wait here for idle time. The queues are separate so that
 	// neither a connecting member nor a holder waits behind thousands of other callers.
-	arrivals, requests, holders *admission.IdleQueue
+	newConnQueue, requestQueue, holderQueue *admission.IdleQueue
 
-	mu       sync.Mutex
-	closed   bool
-	services map[byte]*service // by first byte; none while the node is in no cluster
-	unknown  []arrival         // in their handshake, oldest first
+	mu         sync.Mutex
+	closed     bool
+	services   map[byte]*memberService // by first byte; empty while the node is in no cluster
+	handshakes []pendingHandshake      // in progress, oldest first
 }
 
-// arrival is a connection with its host.
-type arrival struct {
+// pendingHandshake is a connection that has not identified its protocol yet, with its remote host.
+type pendingHandshake struct {
 	net.Conn
 	host string
 }
@@ -50,9 +50,9 @@ const (
 	maxWaiting = 4096 // in the accept queue, where each takes little more than a file descriptor
 )
 
-// service takes the members' connections of one protocol.
-type service struct {
-	cluster, id string // of this node
+// memberService serves the members' connections of one protocol: Raft or the link.
+type memberService struct {
+	cluster, id string // this node's cluster ID and server ID
 	nodes       Nodes
 	accept      func(conn net.Conn, from string)
 	close       func() error
@@ -68,17 +68,17 @@ func Listen(cfg Config) (*Mux, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	ln, err := bind(cfg)
+	ln, err := openListener(cfg)
 	if err != nil {
 		return nil, err
 	}
-	m := &Mux{cfg: cfg, ln: ln, http: newQueue(ln.Addr()), services: map[byte]*service{}, accepted: admission.NewAcceptQueue(maxWaiting)}
+	m := &Mux{cfg: cfg, ln: ln, http: newChanListener(ln.Addr()), services: map[byte]*memberService{}, accepted: admission.NewAcceptQueue(maxWaiting)}
 	if _, polled := ln.(*net.TCPListener); polled {
-		m.arrivals, m.requests, m.holders = admission.NewIdleQueue(), admission.NewIdleQueue(), admission.NewIdleQueue()
+		m.newConnQueue, m.requestQueue, m.holderQueue = admission.NewIdleQueue(), admission.NewIdleQueue(), admission.NewIdleQueue()
 	}
-	m.clients, m.members = admission.NewConns(maxClients, m.requests, m.holders), admission.NewConns(maxMembers, nil, nil)
-	m.wg.Go(m.accept)
-	m.wg.Go(m.admit)
+	m.clients, m.members = admission.NewConns(maxClients, m.requestQueue, m.holderQueue), admission.NewConns(maxMembers, nil, nil)
+	m.wg.Go(m.acceptLoop)
+	m.wg.Go(m.handshakeLoop)
 	return m, nil
 }
 
@@ -90,18 +90,18 @@ func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 func (m *Mux) HTTP() net.Listener { return m.http }
 
 // Clients returns the number of open HTTP connections, the highest number from one host, and the limit.
-func (m *Mux) Clients() (open, ofOneHost, most int) { return m.clients.Use() }
+func (m *Mux) Clients() (open, ofOneHost, limit int) { return m.clients.Use() }
 
 // Waiting returns the number of connections that are queued for their handshake, and the limit.
-func (m *Mux) Waiting() (waiting, most int) { return m.accepted.Use() }
+func (m *Mux) Waiting() (waiting, limit int) { return m.accepted.Use() }
 
 // Close closes the port, the Raft, the Link and all connections that are still in their handshake, and
 // waits for its goroutines. HTTP connections that were already accepted stay open. Close is idempotent.
 func (m *Mux) Close() error {
 	m.mu.Lock()
 	m.closed = true
-	services, unknown := m.services, m.unknown
-	m.services, m.unknown = nil, nil
+	services, handshakes := m.services, m.handshakes
+	m.services, m.handshakes = nil, nil
 	m.mu.Unlock()
 	err := m.ln.Close()
 	if errors.Is(err, net.ErrClosed) {
@@ -109,14 +109,14 @@ func (m *Mux) Close() error {
 	}
 	m.accepted.Close()
 	m.http.Close()
-	m.arrivals.Close()
-	m.requests.Close()
-	m.holders.Close()
-	for _, c := range unknown {
+	m.newConnQueue.Close()
+	m.requestQueue.Close()
+	m.holderQueue.Close()
+	for _, c := range handshakes {
 		c.Close()
 	}
-	for _, first := range []byte{linkMagic, raftMagic} {
-		if s := services[first]; s != nil {
+	for _, protocol := range []byte{linkMagic, raftMagic} {
+		if s := services[protocol]; s != nil {
 			err = errors.Join(err, s.close())
 		}
 	}
@@ -124,9 +124,8 @@ func (m *Mux) Close() error {
 	return err
 }
 
-// acceptPause is the time between two tries when connections cannot be
-// accepted, for want of file descriptors for example.
-const acceptPause = 50 * time.Millisecond
+// acceptRetryDelay is the pause after Accept has failed, for example for lack of file descriptors.
+const acceptRetryDelay = 50 * time.Millisecond
 
 // After each wait for idle time, one connection is accepted for every acceptEvery that the wait took, up to
 // acceptBatch. So the kernel's backlog drains however slow handshakes are.
@@ -135,15 +134,15 @@ const (
 	acceptBatch = 32
 )
 
-// accept moves connections from the kernel's backlog to the accept queue.
-func (m *Mux) accept() {
-	for due := 0; ; due-- {
+// acceptLoop moves connections from the kernel's backlog to the accept queue.
+func (m *Mux) acceptLoop() {
+	for batchLeft := 0; ; batchLeft-- {
 		conn, err := m.ln.Accept()
 		if err == nil {
-			if m.accepted.Add(conn, hostOf(conn)); due <= 0 {
+			if m.accepted.Add(conn, hostOf(conn)); batchLeft <= 0 {
 				began := time.Now()
-				m.arrivals.Wait()
-				due = int(min(time.Since(began)/acceptEvery, acceptBatch))
+				m.newConnQueue.Wait()
+				batchLeft = int(min(time.Since(began)/acceptEvery, acceptBatch))
 			}
 			continue
 		}
@@ -157,37 +156,37 @@ func (m *Mux) accept() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		time.Sleep(acceptPause)
+		time.Sleep(acceptRetryDelay)
 	}
 }
 
-// admit starts the handshakes of queued connections in idle time.
-func (m *Mux) admit() {
+// handshakeLoop starts the handshakes of queued connections in idle time.
+func (m *Mux) handshakeLoop() {
 	for conn := m.accepted.Next(); conn != nil; conn = m.accepted.Next() {
-		if m.enter(conn) {
-			begun := make(chan struct{})
+		if m.trackHandshake(conn) {
+			started := make(chan struct{})
 			m.wg.Go(func() {
-				close(begun)
-				m.sort(conn)
+				close(started)
+				m.route(conn)
 			})
-			<-begun // otherwise a burst could evict its own connections before they are read
+			<-started // otherwise a burst could evict its own connections before they are read
 		}
-		m.arrivals.Wait()
+		m.newConnQueue.Wait()
 	}
 }
 
-// enter registers a handshake, and reports false after Close. Above MaxUnknown it evicts the oldest
+// trackHandshake registers a handshake, and returns false after Close. Above MaxUnknown it evicts the oldest
 // handshake of the host that has the most.
-func (m *Mux) enter(conn net.Conn) bool {
+func (m *Mux) trackHandshake(conn net.Conn) bool {
 	m.mu.Lock()
 	closed := m.closed
 	var oldest net.Conn
 	if !closed {
-		m.unknown = append(m.unknown, arrival{conn, hostOf(conn)})
-		if len(m.unknown) > m.cfg.MaxUnknown {
-			i := firstOfLargest(m.unknown)
-			oldest = m.unknown[i].Conn
-			m.unknown = slices.Delete(m.unknown, i, i+1)
+		m.handshakes = append(m.handshakes, pendingHandshake{conn, hostOf(conn)})
+		if len(m.handshakes) > m.cfg.MaxUnknown {
+			i := oldestOfBusiestHost(m.handshakes)
+			oldest = m.handshakes[i].Conn
+			m.handshakes = slices.Delete(m.handshakes, i, i+1)
 		}
 	}
 	m.mu.Unlock()
@@ -196,28 +195,29 @@ func (m *Mux) enter(conn net.Conn) bool {
 	}
 	if oldest != nil {
 		oldest.Close()
-		m.evicted(oldest, "handshakes in progress", m.cfg.MaxUnknown)
+		m.logEviction(oldest, "handshakes in progress", m.cfg.MaxUnknown)
 	}
 	return !closed
 }
 
-// firstOfLargest returns the index of the first arrival from a host that has most.
-func firstOfLargest(all []arrival) int {
-	from, most := map[string]int{}, 0
+// oldestOfBusiestHost returns the index of the oldest handshake of the host that has the most.
+func oldestOfBusiestHost(all []pendingHandshake) int {
+	perHost, highest := map[string]int{}, 0
 	for _, a := range all {
-		from[a.host]++
-		most = max(most, from[a.host])
+		perHost[a.host]++
+		highest = max(highest, perHost[a.host])
 	}
-	return slices.IndexFunc(all, func(a arrival) bool { return from[a.host] == most })
+	return slices.IndexFunc(all, func(a pendingHandshake) bool { return perHost[a.host] == highest })
 }
 
-// known takes conn off the list; false when it was closed meanwhile.
-func (m *Mux) known(conn net.Conn) bool {
+// untrackHandshake removes conn from the handshakes in progress. It returns false if conn was evicted or m was
+// closed in the meantime.
+func (m *Mux) untrackHandshake(conn net.Conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i, c := range m.unknown {
+	for i, c := range m.handshakes {
 		if c.Conn == conn {
-			m.unknown = append(m.unknown[:i], m.unknown[i+1:]...)
+			m.handshakes = append(m.handshakes[:i], m.handshakes[i+1:]...)
 			return !m.closed
 		}
 	}
@@ -230,110 +230,110 @@ func (m *Mux) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return m.cfg.Network.Dial(ctx, addr)
 }
 
-// newcomer is a connection whose protocol is not known yet.
-type newcomer struct {
-	net.Conn          // to talk over
-	raw      net.Conn // as it was accepted
+// unroutedConn is an accepted connection, after any TLS handshake, that has not reached its service yet.
+type unroutedConn struct {
+	net.Conn          // the TLS connection, or raw
+	raw      net.Conn // the connection as it was accepted
 	peer     secure.Peer
 }
 
-// sort authenticates a connection and passes it to the service of its protocol.
-func (m *Mux) sort(raw net.Conn) {
+// route authenticates a connection and passes it to the service of its protocol.
+func (m *Mux) route(raw net.Conn) {
 	raw.SetDeadline(time.Now().Add(m.cfg.HelloTimeout))
 	// Without credentials every peer is trusted as a member.
-	n := newcomer{Conn: raw, raw: raw, peer: secure.Peer{Role: secure.Member}}
+	n := unroutedConn{Conn: raw, raw: raw, peer: secure.Peer{Role: secure.Member}}
 	if m.cfg.Credentials != nil {
 		c, err := m.cfg.Credentials.Accept(raw)
 		if err != nil {
-			m.turnAway(raw, err)
+			m.rejectFailedHandshake(raw, err)
 			return
 		}
 		n.Conn, n.peer = c, c.Peer()
 	}
 	var first [1]byte
 	if _, err := n.Read(first[:]); err != nil {
-		m.known(raw)
+		m.untrackHandshake(raw)
 		n.Close()
 		return
 	}
 	switch {
 	case first[0] == raftMagic, first[0] == linkMagic:
-		m.greet(n, first[0])
+		m.routeMember(n, first[0])
 	case first[0] == tlsMagic && m.cfg.Credentials == nil:
-		m.part(raw, []byte(httpRefusal("This node does not use TLS: it was started without a secret or certificate.")))
+		m.replyAndClose(raw, []byte(httpRefusal("This node does not use TLS: it was started without a secret or certificate.")))
 	default:
 		n.SetDeadline(time.Time{})
-		if !m.known(raw) {
-			n.Close() // raw is closed already; what lies over it has to hear of that
+		if !m.untrackHandshake(raw) {
+			n.Close() // raw is closed already, but the TLS layer must release its state too
 			return
 		}
-		counted := m.count(m.clients, "client connections", n.Conn, hostOf(raw))
-		m.http.put(&peeked{Conn: counted, first: first[:], peer: n.peer})
+		counted := m.addConn(m.clients, "client connections", n.Conn, hostOf(raw))
+		m.http.put(&peekedConn{Conn: counted, first: first[:], peer: n.peer})
 	}
 }
 
-// greet reads the rest of a hello, answers it, and gives an accepted connection
-// to its service.
-func (m *Mux) greet(conn newcomer, first byte) {
+// routeMember reads the rest of a hello and replies to it. It passes an accepted connection to its service.
+func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 	h, err := readHello(conn)
 	m.mu.Lock()
-	s := m.services[first]
+	s := m.services[protocol]
 	m.mu.Unlock()
-	why, reason := RefusedNotFormed, "not in a cluster yet"
+	refusal, reason := RefusedNotFormed, "not in a cluster yet"
 	switch {
 	case conn.peer.Role != secure.Member:
-		why, reason = RefusedStranger, "only members may use this protocol, and the caller is "+strings.TrimSpace(conn.peer.Role.Noun()+" "+conn.peer.Doubt)
+		refusal, reason = RefusedStranger, "only members may use this protocol, and the caller is "+strings.TrimSpace(conn.peer.Role.Noun()+" "+conn.peer.Doubt)
 	case errors.Is(err, errVersion):
-		why, reason = RefusedVersion, err.Error()
+		refusal, reason = RefusedVersion, err.Error()
 	case err != nil:
-		why, reason = RefusedHello, err.Error()
+		refusal, reason = RefusedHello, err.Error()
 	case s != nil:
-		why, reason = answer(h, s.cluster, s.id)
-		if err := s.nodes.check(conn.peer, h.from); why == accepted && err != nil {
-			why, reason = RefusedStranger, err.Error()
+		refusal, reason = checkHello(h, s.cluster, s.id)
+		if err := s.nodes.check(conn.peer, h.from); refusal == accepted && err != nil {
+			refusal, reason = RefusedStranger, err.Error()
 		}
 	}
-	// Off the list before the answer: whoever was accepted must not be closed as
-	// one that keeps silent.
-	if !m.known(conn.raw) {
+	// Untrack before replying. Otherwise a connection could be evicted after its dialer was told that it is
+	// accepted.
+	if !m.untrackHandshake(conn.raw) {
 		conn.Close()
 		return
 	}
-	if why != accepted {
+	if refusal != accepted {
 		log := m.cfg.Logger.Debug
-		// Members call a node that is still starting, and the former server at the address of a new one.
-		if why != RefusedNotFormed && why != RefusedNode && m.refusals.News(conn.RemoteAddr()) {
+		// These two are routine: members dial a node that is still starting, or a former server whose address was
+		// reused.
+		if refusal != RefusedNotFormed && refusal != RefusedNode && m.refusals.ShouldLog(conn.RemoteAddr()) {
 			log = m.cfg.Logger.Warn
 		}
 		log("rejected member connection", "server", h.from, "addr", conn.RemoteAddr(), "err", reason)
 	}
-	_, err = conn.Write(appendReply(nil, why, reason))
-	if err != nil || why != accepted {
+	_, err = conn.Write(appendReply(nil, refusal, reason))
+	if err != nil || refusal != accepted {
 		conn.Close()
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	s.accept(m.count(m.members, "member connections", conn.Conn, ""), h.from) // members share one limit, whatever their hosts
+	s.accept(m.addConn(m.members, "member connections", conn.Conn, ""), h.from) // members share one limit, whatever their hosts
 }
 
-// count adds conn to all, whose limit has this name.
-func (m *Mux) count(all *admission.Conns, limit string, conn net.Conn, from string) *admission.Conn {
-	c, closed := all.Add(conn, from)
-	if closed != nil {
-		_, _, most := all.Use()
-		m.evicted(closed, limit, most)
+// addConn adds conn to set, and logs any resulting eviction under the name limit.
+func (m *Mux) addConn(set *admission.Conns, limit string, conn net.Conn, host string) *admission.Conn {
+	c, evicted := set.Add(conn, host)
+	if evicted != nil {
+		_, _, maxConns := set.Use()
+		m.logEviction(evicted, limit, maxConns)
 	}
 	return c
 }
 
-// evicted logs that the named limit has closed conn.
-func (m *Mux) evicted(conn net.Conn, limit string, most int) {
-	if m.crowded.News(conn.RemoteAddr()) {
-		m.cfg.Logger.Warn("too many connections: evicted one", "addr", conn.RemoteAddr(), "limit", limit, "most", most)
+// logEviction logs that the named limit has closed conn.
+func (m *Mux) logEviction(conn net.Conn, limit string, maxConns int) {
+	if m.evictions.ShouldLog(conn.RemoteAddr()) {
+		m.cfg.Logger.Warn("too many connections: evicted one", "addr", conn.RemoteAddr(), "limit", limit, "most", maxConns)
 	}
 }
 
-// hostOf returns where a connection comes from, without its port.
+// hostOf returns the remote address of conn without its port.
 func hostOf(conn net.Conn) string {
 	host, _, err := net.SplitHostPort(conn.RemoteAddr().String())
 	if err != nil {
@@ -342,28 +342,28 @@ func hostOf(conn net.Conn) string {
 	return host
 }
 
-// refused logs that a member's connection was closed because of an invalid message.
-func (m *Mux) refused(conn net.Conn, from string, err error) {
-	if m.refusals.News(conn.RemoteAddr()) {
+// logInvalidMessage logs that a member's connection was closed because of an invalid message.
+func (m *Mux) logInvalidMessage(conn net.Conn, from string, err error) {
+	if m.refusals.ShouldLog(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("rejected invalid member message", "addr", conn.RemoteAddr(), "server", from, "err", err)
 	}
 }
 
-// serve makes m accept the connections that begin with first; false after Close.
-func (m *Mux) serve(first byte, s *service) bool {
+// register routes the connections whose first byte is protocol to s. It returns false after Close.
+func (m *Mux) register(protocol byte, s *memberService) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.closed {
-		m.services[first] = s
+		m.services[protocol] = s
 	}
 	return !m.closed
 }
 
-// leave makes m refuse them again.
-func (m *Mux) leave(first byte, s *service) {
+// unregister undoes register, so that m rejects those connections again.
+func (m *Mux) unregister(protocol byte, s *memberService) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.services[first] == s {
-		delete(m.services, first)
+	if m.services[protocol] == s {
+		delete(m.services, protocol)
 	}
 }

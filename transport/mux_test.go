@@ -111,7 +111,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 			c := connect(t, m)
 			say(t, c, begin)
 			io.Copy(io.Discard, c) // ends when the other side has closed
-			until(t, "end of the list", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.unknown) == 0 })
+			until(t, "end of the list", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 0 })
 		})
 	}
 	// Who said what it is has no deadline any more.
@@ -154,7 +154,7 @@ func TestMux_MaxUnknown(t *testing.T) {
 	m := listen(t, Config{MaxUnknown: 2, HelloTimeout: limit})
 	join(t, m, "b", nil)
 	unknown := func(n int) func() bool {
-		return func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.unknown) == n }
+		return func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == n }
 	}
 	known := connect(t, m)
 	say(t, known, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
@@ -235,7 +235,7 @@ func TestMux_Close(t *testing.T) {
 	}
 	NewRaft(m, RaftConfig{Cluster: "c1", ID: "b"})
 	silent := connect(t, m)
-	until(t, "silent connection", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.unknown) == 1 })
+	until(t, "silent connection", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
 	stream := connect(t, m)
 	say(t, stream, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
 	reply(t, stream)

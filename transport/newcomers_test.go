@@ -24,7 +24,7 @@ func TestMux_FloodDisplacesItsOwnHandshakes(t *testing.T) {
 	m := listen(t, Config{MaxUnknown: 3})
 	visitors := []*visitor{{host: 1}, {host: 9}, {host: 9}, {host: 9}, {host: 2}}
 	for _, v := range visitors {
-		m.enter(v)
+		m.trackHandshake(v)
 	}
 	for i, want := range []bool{false, true, true, false, false} {
 		if got := visitors[i].closed; got != want {

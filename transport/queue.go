@@ -5,20 +5,20 @@ import (
 	"sync"
 )
 
-// queue is a net.Listener fed by hand.
-type queue struct {
+// chanListener is a net.Listener whose Accept returns the connections that are passed to put.
+type chanListener struct {
 	addr  net.Addr
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
 }
 
-func newQueue(addr net.Addr) *queue {
-	return &queue{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
+func newChanListener(addr net.Addr) *chanListener {
+	return &chanListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// put waits until conn is accepted, and closes it when q is closed first.
-func (q *queue) put(conn net.Conn) {
+// put blocks until conn is accepted. It closes conn if q is closed first.
+func (q *chanListener) put(conn net.Conn) {
 	select {
 	case q.conns <- conn:
 	case <-q.done:
@@ -27,7 +27,7 @@ func (q *queue) put(conn net.Conn) {
 }
 
 // Accept implements net.Listener.
-func (q *queue) Accept() (net.Conn, error) {
+func (q *chanListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-q.conns:
 		return c, nil
@@ -37,10 +37,10 @@ func (q *queue) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (q *queue) Close() error {
+func (q *chanListener) Close() error {
 	q.once.Do(func() { close(q.done) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (q *queue) Addr() net.Addr { return q.addr }
+func (q *chanListener) Addr() net.Addr { return q.addr }

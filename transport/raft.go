@@ -66,11 +66,11 @@ func (c RaftConfig) withDefaults() RaftConfig {
 
 func noExtra() time.Duration { return 0 }
 
-// slowestLink is the lowest bandwidth between members at which messages arrive in time, in bytes a second.
-const slowestLink = 64 << 10
+// minBandwidth is the lowest bandwidth between members at which messages arrive in time, in bytes per second.
+const minBandwidth = 64 << 10
 
-// transferTime returns how long n bytes may take.
-func transferTime(n int) time.Duration { return time.Duration(n) * time.Second / slowestLink }
+// transferTime returns how long n bytes take at minBandwidth.
+func transferTime(n int) time.Duration { return time.Duration(n) * time.Second / minBandwidth }
 
 // Raft is the raft.Transport of a node. It is plumbing, and safe for concurrent use. It wraps
 // raft.NetworkTransport, with four differences on which leases depend:
@@ -83,26 +83,26 @@ func transferTime(n int) time.Duration { return time.Duration(n) * time.Second /
 //   - Inbound messages are size-limited and validated before Raft sees them.
 type Raft struct {
 	*raft.NetworkTransport
-	mux      *Mux
-	streams  *streams
-	received chan raft.RPC
-	ended    chan string
-	arriving *admission.Bytes
-	led      atomic.Uint64 // the last term in which this server led
+	mux            *Mux
+	streams        *streamLayer
+	received       chan raft.RPC
+	disconnected   chan string
+	incomplete     *admission.Bytes
+	lastLeaderTerm atomic.Uint64 // the last term in which this server led
 }
 
-// maxArriving limits the bytes of incomplete inbound messages. Members never send that much at once.
-const maxArriving = 32 << 20
+// maxIncompleteBytes limits the bytes of incomplete inbound messages. Members never send that much at once.
+const maxIncompleteBytes = 32 << 20
 
-// maxEnded is how many ids wait in the channel of Disconnected.
-const maxEnded = 16
+// disconnectedBuffer is the capacity of the channel that Disconnected returns.
+const disconnectedBuffer = 16
 
 // NewRaft makes m accept Raft connections for server cfg.ID of cfg.Cluster. A Mux has at most one Raft at
 // a time. After the Raft is closed, m rejects these connections again. Closing m also closes the Raft.
 func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 	cfg = cfg.withDefaults()
-	s := newStreams(m.cfg.Network, cfg)
-	r := &Raft{mux: m, streams: s, received: make(chan raft.RPC), ended: make(chan string, maxEnded), arriving: admission.NewBytes(maxArriving), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	s := newStreamLayer(m.cfg.Network, cfg)
+	r := &Raft{mux: m, streams: s, received: make(chan raft.RPC), disconnected: make(chan string, disconnectedBuffer), incomplete: admission.NewBytes(maxIncompleteBytes), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   s,
 		Logger:                  cfg.Logger,
 		Stream:                  s,
@@ -111,69 +111,69 @@ func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 		Timeout:                 cfg.Timeout,
 		MsgpackUseNewTimeFormat: true,
 	})}
-	v := &service{cfg.Cluster, cfg.ID, cfg.Nodes, r.accept, r.Close}
+	svc := &memberService{cfg.Cluster, cfg.ID, cfg.Nodes, r.serveInbound, r.Close}
 	s.emptyPool = r.CloseStreams
-	s.left = func() { m.leave(raftMagic, v) }
-	if !m.serve(raftMagic, v) {
+	s.unregister = func() { m.unregister(raftMagic, svc) }
+	if !m.register(raftMagic, svc) {
 		r.Close()
 	}
 	return r
 }
 
-// accept serves a connection that another member opened.
-func (r *Raft) accept(conn net.Conn, from string) {
+// serveInbound serves a connection that another member opened.
+func (r *Raft) serveInbound(conn net.Conn, from string) {
 	defer conn.Close()
-	if !r.streams.enter(conn) {
+	if !r.streams.trackInbound(conn) {
 		return
 	}
 	defer r.streams.inbound.Done()
-	defer r.streams.forget(conn)
+	defer r.streams.untrack(conn)
 	cfg := r.streams.cfg
-	in := &inbound{Conn: conn, from: from, to: r, idle: cfg.IdleTimeout, stall: stallFactor * cfg.Timeout}
+	in := &inboundConn{Conn: conn, peerID: from, transport: r, idleTimeout: cfg.IdleTimeout, stallTimeout: stallFactor * cfg.Timeout}
 	if err := in.serve(); err != nil {
-		r.mux.refused(conn, from, err)
+		r.mux.logInvalidMessage(conn, from, err)
 	}
 	select {
-	case r.ended <- from:
+	case r.disconnected <- from:
 	default:
 	}
 }
 
 // Disconnected returns a channel that receives a member's server ID whenever an inbound connection from
 // that member ends. IDs are dropped while the channel is full.
-func (r *Raft) Disconnected() <-chan string { return r.ended }
+func (r *Raft) Disconnected() <-chan string { return r.disconnected }
 
 // Consumer implements raft.Transport.
 func (r *Raft) Consumer() <-chan raft.RPC { return r.received }
 
 // AppendEntries implements raft.Transport.
-func (r *Raft) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	r.led.Store(q.Term)
-	return r.insist(func() error { return r.NetworkTransport.AppendEntries(id, at, q, a) })
+func (r *Raft) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	r.lastLeaderTerm.Store(req.Term)
+	return r.retryOnStaleConn(func() error { return r.NetworkTransport.AppendEntries(id, addr, req, resp) })
 }
 
 // RequestVote implements raft.Transport.
-func (r *Raft) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	return r.insist(func() error { return r.NetworkTransport.RequestVote(id, at, q, a) })
+func (r *Raft) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return r.retryOnStaleConn(func() error { return r.NetworkTransport.RequestVote(id, addr, req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (r *Raft) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-	return r.insist(func() error { return r.NetworkTransport.RequestPreVote(id, at, q, a) })
+func (r *Raft) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	return r.retryOnStaleConn(func() error { return r.NetworkTransport.RequestPreVote(id, addr, req, resp) })
 }
 
 // TimeoutNow implements raft.Transport.
-func (r *Raft) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-	return r.insist(func() error { return r.NetworkTransport.TimeoutNow(id, at, q, a) })
+func (r *Raft) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	return r.retryOnStaleConn(func() error { return r.NetworkTransport.TimeoutNow(id, addr, req, resp) })
 }
 
-// insist repeats a request until it has had a new connection, or has taken the time of one message. The
-// pooled connections may have been reset long ago, and each would otherwise cost a heartbeat or a vote.
+// retryOnStaleConn repeats a failed request until it has used a new connection, or the timeout of one message has
+// passed. The pooled connections may have been reset long ago, and each would otherwise cost a heartbeat or a vote.
 // Raft tolerates a duplicate of any message.
-func (r *Raft) insist(request func() error) (err error) {
+func (r *Raft) retryOnStaleConn(request func() error) (err error) {
 	cfg := r.streams.cfg
-	for began, left := time.Now(), cfg.MaxPool; ; left-- {
-		if err = request(); err == nil || left == 0 || time.Since(began) >= cfg.Timeout+cfg.Extra() {
+	for began, retriesLeft := time.Now(), cfg.MaxPool; ; retriesLeft-- {
+		if err = request(); err == nil || retriesLeft == 0 || time.Since(began) >= cfg.Timeout+cfg.Extra() {
 			return err
 		}
 	}
@@ -184,7 +184,7 @@ func (r *Raft) insist(request func() error) (err error) {
 func (r *Raft) Close() error {
 	err := r.NetworkTransport.Close()
 	r.CloseStreams() // hashicorp's Close leaves the connections in its pool open
-	r.streams.end()
+	r.streams.shutdown()
 	return err
 }
 

@@ -11,60 +11,60 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// encrypted is a network whose dialled connections have shaken hands by credentials.
-// Accepted ones do that one by one, in Mux.
-type encrypted struct {
+// tlsNetwork is a Network whose Dial performs the TLS handshake. The Mux performs the handshakes of accepted
+// connections, each in its own goroutine.
+type tlsNetwork struct {
 	Network
-	as secure.Credentials
+	credentials secure.Credentials
 }
 
 // Dial implements Network.
-func (e encrypted) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (e tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := e.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return e.as.Connect(ctx, conn)
+	return e.credentials.Connect(ctx, conn)
 }
 
 // tlsMagic is the first byte of a TLS connection.
 const tlsMagic = 0x16
 
-// needsTLS is the response to a caller without TLS. HTTP/2 callers get secure.PlainRefusal instead,
+// tlsRequiredText is the response to a caller without TLS. HTTP/2 callers get secure.PlainRefusal instead,
 // because released clients compare that response byte for byte.
-const needsTLS = "This node requires TLS and authentication: configure its secret or a certificate."
+const tlsRequiredText = "This node requires TLS and authentication: configure its secret or a certificate."
 
-// turnAway ends a connection whose handshake has failed. It tells a caller without TLS so, in that
-// caller's protocol.
-func (m *Mux) turnAway(conn net.Conn, err error) {
-	var last []byte
+// rejectFailedHandshake closes a connection whose TLS handshake has failed. A caller that does not use TLS gets an
+// explanation in its own protocol.
+func (m *Mux) rejectFailedHandshake(conn net.Conn, err error) {
+	var reply []byte
 	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
-		switch begin := plain.RecordHeader; {
-		case begin[0] == raftMagic, begin[0] == linkMagic:
-			last = appendReply(nil, RefusedStranger, needsTLS)
-		case string(begin[:3]) == "PRI":
-			last = []byte(secure.PlainHTTP2)
+		switch header := plain.RecordHeader; {
+		case header[0] == raftMagic, header[0] == linkMagic:
+			reply = appendReply(nil, RefusedStranger, tlsRequiredText)
+		case string(header[:3]) == "PRI":
+			reply = []byte(secure.PlainHTTP2)
 		default:
-			last = []byte(httpRefusal(needsTLS))
+			reply = []byte(httpRefusal(tlsRequiredText))
 		}
 		err = errors.New("the caller does not use TLS")
 	}
-	// Else it was a look whether the port is open, or this side has closed it.
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusals.News(conn.RemoteAddr()) {
+	// These two errors are not worth a warning: a port probe, or a connection that this side has closed.
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusals.ShouldLog(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("rejected connection: TLS handshake failed", "addr", conn.RemoteAddr(), "err", err)
 	}
-	m.part(conn, last)
+	m.replyAndClose(conn, reply)
 }
 
-// part says something last and ends conn. It reads until the other side has hung up, or
-// for as long as a newcomer has: what is not read would take the last words with it.
-func (m *Mux) part(conn net.Conn, last []byte) {
-	if _, err := conn.Write(last); err == nil && len(last) > 0 {
+// replyAndClose writes reply and closes conn. In between it discards input until the peer closes the connection or
+// HelloTimeout passes, because closing with unread input resets the connection and can lose the reply.
+func (m *Mux) replyAndClose(conn net.Conn, reply []byte) {
+	if _, err := conn.Write(reply); err == nil && len(reply) > 0 {
 		if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
-			_, _ = io.CopyN(io.Discard, conn, 1<<20) // whatever it ends with, it is over
+			_, _ = io.CopyN(io.Discard, conn, 1<<20) // the connection is closed in any case
 		}
 	}
-	m.known(conn)
+	m.untrackHandshake(conn)
 	conn.Close()
 }
 

@@ -50,7 +50,7 @@ func TestMux_TakesMembersOnly(t *testing.T) {
 	defer cancel()
 	for _, first := range []byte{raftMagic, linkMagic} {
 		greet := func(r secure.Role, h hello) error {
-			network := encrypted{TCP(), secretOf(t, r, member)}
+			network := tlsNetwork{TCP(), secretOf(t, r, member)}
 			conn, err := dialMember(ctx, network, nil, first, h, m.Addr().String())
 			if err == nil {
 				conn.Close()
@@ -97,7 +97,7 @@ func TestMux_TellsWhoEncryptsInVain(t *testing.T) {
 	m := listen(t, Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	_, err := encrypted{TCP(), secretOf(t, secure.Member, secure.New())}.Dial(ctx, m.Addr().String())
+	_, err := tlsNetwork{TCP(), secretOf(t, secure.Member, secure.New())}.Dial(ctx, m.Addr().String())
 	if denied, ok := errors.AsType[*secure.DeniedError](err); !ok || !strings.Contains(denied.Reason, "does not encrypt") {
 		t.Errorf("got %v", err)
 	}
@@ -113,7 +113,7 @@ func TestMux_SilenceWithinTheHandshake(t *testing.T) {
 	m := listen(t, Config{Credentials: s, MaxUnknown: 2, HelloTimeout: limit})
 	oldest := connect(t, m)
 	say(t, oldest, []byte{tlsMagic, 3, 1})
-	until(t, "the first on the list", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.unknown) == 1 })
+	until(t, "the first on the list", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
 	for range 2 {
 		say(t, connect(t, m), []byte{tlsMagic, 3, 1})
 	}

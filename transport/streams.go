@@ -11,35 +11,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// streams is the raft.StreamLayer of a Raft, for the connections that it opens: nothing
-// comes from Accept. Dial needs to know who is meant, and
-// raft only tells it an address, so streams is also the address provider and puts
-// both into one: "id@host:port".
-type streams struct {
-	*queue
-	network   Network
-	cfg       RaftConfig
-	left      func() // tells the Mux that there is nobody to accept connections
-	emptyPool func() // closes the connections in raft's pool
-	ctx       context.Context
-	cancel    context.CancelFunc
-	inbound   sync.WaitGroup // their handlers
+// streamLayer is the raft.StreamLayer of a Raft. It handles only outbound connections; Accept never returns one.
+// Dial needs the intended server's ID, but Raft passes only an address. So streamLayer is also the address
+// provider, and encodes both as "id@host:port".
+type streamLayer struct {
+	*chanListener
+	network    Network
+	cfg        RaftConfig
+	unregister func() // makes the Mux reject further Raft connections
+	emptyPool  func() // closes the connections in raft's pool
+	ctx        context.Context
+	cancel     context.CancelFunc
+	inbound    sync.WaitGroup // the handlers of inbound connections
 
 	mu     sync.Mutex
 	closed bool
 	open   map[net.Conn]struct{} // inbound and outbound
 }
 
-func newStreams(network Network, cfg RaftConfig) *streams {
+func newStreamLayer(network Network, cfg RaftConfig) *streamLayer {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &streams{
-		queue: newQueue(address(cfg.ID)), network: network, cfg: cfg,
+	return &streamLayer{
+		chanListener: newChanListener(stringAddr(cfg.ID)), network: network, cfg: cfg,
 		ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{},
 	}
 }
 
-// enter notes a connection, whose inbound.Done has to follow; false after end.
-func (s *streams) enter(conn net.Conn) bool {
+// trackInbound registers a connection, and returns false after shutdown. If it succeeds, the caller must call
+// inbound.Done.
+func (s *streamLayer) trackInbound(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
@@ -49,14 +49,14 @@ func (s *streams) enter(conn net.Conn) bool {
 	return !s.closed
 }
 
-func (s *streams) forget(conn net.Conn) {
+func (s *streamLayer) untrack(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, conn)
 }
 
 // ServerAddr implements raft.ServerAddressProvider.
-func (s *streams) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+func (s *streamLayer) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	addr, ok := s.cfg.Address(string(id))
 	if !ok {
 		return "", fmt.Errorf("address of node %q is not known yet", id)
@@ -64,23 +64,23 @@ func (s *streams) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(string(id) + "@" + addr), nil
 }
 
-// maxUnused is how many unused connections make a new one empty raft's pool. raft keeps those to
-// former members for ever, each with a descriptor and a buffer of 256 KiB.
+// maxUnused is the number of unused connections at which a dial empties Raft's pool. Raft keeps its connections to
+// former members forever, each with a file descriptor and a buffer of 256 KiB.
 const maxUnused = 16
 
-// unused returns how many connections lead to servers that have been sent nothing for longer than a
-// message may take. The spare connections to a present member do not count.
-func (s *streams) unused() (n int) {
+// countUnused returns the number of connections to servers that have been sent nothing for longer than the timeout
+// of a message. Spare connections to a current member do not count.
+func (s *streamLayer) countUnused() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	present := map[string]bool{}
+	active := map[string]bool{}
 	for conn := range s.open {
-		if c, ok := conn.(*outbound); ok && !c.rested(s.cfg.Timeout) {
-			present[c.to] = true
+		if c, ok := conn.(*outboundConn); ok && !c.idleFor(s.cfg.Timeout) {
+			active[c.peerID] = true
 		}
 	}
 	for conn := range s.open {
-		if c, ok := conn.(*outbound); ok && !present[c.to] {
+		if c, ok := conn.(*outboundConn); ok && !active[c.peerID] {
 			n++
 		}
 	}
@@ -88,8 +88,8 @@ func (s *streams) unused() (n int) {
 }
 
 // Dial implements raft.StreamLayer.
-func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	at := strings.LastIndexByte(string(target), '@') // an address has none, an id may
+func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	at := strings.LastIndexByte(string(target), '@') // an ID may contain @, but an address cannot
 	if at < 0 {
 		return nil, fmt.Errorf("dial %q: the id of the node at this address is not known yet", target)
 	}
@@ -99,11 +99,11 @@ func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	if s.unused() >= maxUnused {
+	if s.countUnused() >= maxUnused {
 		s.emptyPool()
 	}
-	out := &outbound{to: id, dial: dial, extra: s.cfg.Extra, idle: s.cfg.IdleTimeout / 2, conn: conn, used: time.Now(), atRest: true}
-	out.ended = func() { s.forget(out) }
+	out := &outboundConn{peerID: id, dial: dial, extra: s.cfg.Extra, idleTimeout: s.cfg.IdleTimeout / 2, conn: conn, lastUsed: time.Now(), betweenRequests: true}
+	out.onClose = func() { s.untrack(out) }
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
@@ -117,21 +117,21 @@ func (s *streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Co
 	return out, nil
 }
 
-// dial opens a connection. At end nobody waits for a handshake.
-func (s *streams) dial(id, addr string, timeout time.Duration) (net.Conn, error) {
+// dial opens a connection. shutdown cancels a handshake in progress.
+func (s *streamLayer) dial(id, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout+2*s.cfg.Extra())
 	defer cancel()
 	return dialMember(ctx, s.network, s.cfg.Nodes, raftMagic, hello{cluster: s.cfg.Cluster, from: s.cfg.ID, to: id}, addr)
 }
 
 // Close implements raft.StreamLayer.
-func (s *streams) Close() error {
-	s.left()
-	return s.queue.Close()
+func (s *streamLayer) Close() error {
+	s.unregister()
+	return s.chanListener.Close()
 }
 
-// end closes all connections and waits for the handlers of the inbound ones.
-func (s *streams) end() {
+// shutdown closes all connections and waits for the handlers of the inbound ones.
+func (s *streamLayer) shutdown() {
 	s.mu.Lock()
 	s.closed = true
 	open := s.open
@@ -144,11 +144,11 @@ func (s *streams) end() {
 	s.inbound.Wait()
 }
 
-// address is a net.Addr made from text.
-type address string
+// stringAddr is a string that implements net.Addr.
+type stringAddr string
 
 // Network implements net.Addr.
-func (address) Network() string { return "tcp" }
+func (stringAddr) Network() string { return "tcp" }
 
 // String implements net.Addr.
-func (a address) String() string { return string(a) }
+func (a stringAddr) String() string { return string(a) }

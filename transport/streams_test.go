@@ -22,7 +22,7 @@ func TestRaft_ForgetsFormerMembers(t *testing.T) {
 		}
 		guest.Close()
 		for c := range leader.streams.open {
-			c.(*outbound).used = time.Now().Add(-time.Minute)
+			c.(*outboundConn).lastUsed = time.Now().Add(-time.Minute)
 		}
 	}
 	if got := len(leader.streams.open); got > maxUnused {
@@ -43,7 +43,7 @@ func TestRaft_KeepsSpareConnectionsToMembers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.(*outbound).used = time.Now().Add(used)
+			c.(*outboundConn).lastUsed = time.Now().Add(used)
 		}
 		member.Close()
 	}

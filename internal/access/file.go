@@ -8,51 +8,51 @@ import (
 	"sync/atomic"
 )
 
-const maxFile = 1 << 20
+const maxFileSize = 1 << 20
 
-// File is a file with rules. What is in it counts from the next Look but one on, so that one
-// that is being written is not taken by halves. A file with a mistake changes nothing. Rules and
-// Fault are safe for concurrent use.
+// File is a reloadable file of rules. New content takes effect when two consecutive calls of Reload have read it,
+// so a partly written file is not used. An invalid file leaves the rules unchanged. Rules and Err are safe for
+// concurrent use.
 type File struct {
-	path   string
-	rules  atomic.Pointer[Rules]
-	fault  atomic.Pointer[error]
-	last   string // what the last Look found,
-	judged string // and what was looked at more closely
+	path       string
+	rules      atomic.Pointer[Rules]
+	loadErr    atomic.Pointer[error]
+	lastRead   string // the result of the latest read
+	lastLoaded string // the result that was last passed to load
 }
 
-// Open reads the rules that are in force first, at once and once. An error says what is wrong with
-// them.
+// Open reads the initial rules, which take effect without a second read. It returns an error if the file is
+// unreadable or invalid.
 func Open(path string) (*File, error) {
 	f := &File{path: path}
-	text, err := read(path)
-	f.last = fmt.Sprint(text, err)
-	f.judge(text, err)
-	return f, f.Fault()
+	text, err := readRulesFile(path)
+	f.lastRead = fmt.Sprint(text, err)
+	f.load(text, err)
+	return f, f.Err()
 }
 
-// Rules returns those in force.
+// Rules returns the rules in force.
 func (f *File) Rules() *Rules { return f.rules.Load() }
 
-// Fault returns why what is in the file is not in force; nil when it is.
-func (f *File) Fault() error { return *f.fault.Load() }
+// Err returns the reason why the file's content was rejected, or nil if it is in force.
+func (f *File) Err() error { return *f.loadErr.Load() }
 
-// Look reads the file, and reports whether Rules or Fault are others now.
-func (f *File) Look() (news bool) {
-	text, err := read(f.path)
-	found := fmt.Sprint(text, err)
-	settled := found == f.last
-	f.last = found
-	if !settled || found == f.judged {
+// Reload reads the file, and reports whether it has updated Rules or Err.
+func (f *File) Reload() (changed bool) {
+	text, err := readRulesFile(f.path)
+	result := fmt.Sprint(text, err)
+	stable := result == f.lastRead
+	f.lastRead = result
+	if !stable || result == f.lastLoaded {
 		return false
 	}
-	f.judge(text, err)
+	f.load(text, err)
 	return true
 }
 
-// judge takes over what was read, if there is no mistake in it.
-func (f *File) judge(text string, err error) {
-	f.judged = f.last
+// load parses the result of a read, and puts the rules in force if they are valid.
+func (f *File) load(text string, err error) {
+	f.lastLoaded = f.lastRead
 	if err == nil {
 		var rules *Rules
 		if rules, err = Parse(text); err == nil {
@@ -61,16 +61,16 @@ func (f *File) judge(text string, err error) {
 			err = fmt.Errorf("%s: %w", f.path, err)
 		}
 	}
-	f.fault.Store(&err)
+	f.loadErr.Store(&err)
 }
 
-// read returns the text of a file that not every user of the machine can change.
-func read(path string) (string, error) {
+// readRulesFile returns the text of a file. It rejects a world-writable file.
+func readRulesFile(path string) (string, error) {
 	s, err := os.Stat(path)
 	if err != nil {
 		return "", err
 	}
-	if !s.Mode().IsRegular() { // to open a pipe can take for ever
+	if !s.Mode().IsRegular() { // opening a pipe can block forever
 		return "", fmt.Errorf("%s is not a regular file, so the rules cannot be reloaded from it", path)
 	}
 	file, err := os.Open(path)
@@ -81,9 +81,9 @@ func read(path string) (string, error) {
 	if mode := s.Mode().Perm(); mode&0o002 != 0 && runtime.GOOS != "windows" {
 		return "", fmt.Errorf("%s is writable by all users (mode %04o): run chmod o-w on it", path, mode)
 	}
-	text, err := io.ReadAll(io.LimitReader(file, maxFile+1))
-	if len(text) > maxFile {
-		err = fmt.Errorf("%s is longer than %d bytes", path, maxFile)
+	text, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	if len(text) > maxFileSize {
+		err = fmt.Errorf("%s is longer than %d bytes", path, maxFileSize)
 	}
 	return string(text), err
 }

@@ -15,12 +15,12 @@ func TestFile_DeletingTheLastRuleRevokesIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		writeRules(t, path, rest)
-		running.Look()
-		running.Look()
+		running.Reload()
+		running.Reload()
 		restarted, _ := Open(path)
 		for _, f := range []*File{running, restarted} {
-			if f.Fault() != nil || f.Rules().Allow("billing", Read, "billing") {
-				t.Errorf("%q did not revoke the rule: %v", rest, f.Fault())
+			if f.Err() != nil || f.Rules().Allow("billing", Read, "billing") {
+				t.Errorf("%q did not revoke the rule: %v", rest, f.Err())
 			}
 		}
 	}
@@ -36,7 +36,7 @@ func TestFile_RewritingRevokesNothing(t *testing.T) {
 	}
 	for _, text := range []string{"", "billing hold billing invoices\n", ""} {
 		writeRules(t, path, text)
-		f.Look()
+		f.Reload()
 		if !f.Rules().Allow("billing", Hold, "billing") {
 			t.Errorf("one read of %q revoked the rule", text)
 		}

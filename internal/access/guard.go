@@ -46,8 +46,8 @@ func (g *Guard) Allows(ctx context.Context, right Right, name string) bool {
 	if g.file == nil {
 		return true
 	}
-	who := rpc.Caller(ctx)
-	return who.Operates() || who.Role == secure.Client && g.file.Rules().Allow(who.Name, right, name)
+	caller := rpc.Caller(ctx)
+	return caller.Operates() || caller.Role == secure.Client && g.file.Rules().Allow(caller.Name, right, name)
 }
 
 // Check is Allows with an error: a *lease.DeniedError, or lease.ErrInvalid for an invalid name.
@@ -58,15 +58,15 @@ func (g *Guard) Check(ctx context.Context, right Right, name string) error {
 	if err := lease.CheckName(name); err != nil {
 		return err
 	}
-	who := rpc.Caller(ctx)
-	if _, logged := g.logged.LoadOrStore(who.Name, true); !logged {
-		g.log.Warn("request denied by the access rules", "client", who.Name, "right", right, "lease", name)
+	caller := rpc.Caller(ctx)
+	if _, logged := g.logged.LoadOrStore(caller.Name, true); !logged {
+		g.log.Warn("request denied by the access rules", "client", caller.Name, "right", right, "lease", name)
 	}
-	return &lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: who.Noun(), Allowed: fmt.Sprintf("a client that the access rules allow to %s %q", right, name)}}
+	return &lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: caller.Noun(), Allowed: fmt.Sprintf("a client that the access rules allow to %s %q", right, name)}}
 }
 
-// CheckRequest checks every lease that r names. Operations for operators never get here from a
-// client: package rpc checks the role that each procedure needs.
+// CheckRequest checks every lease that r names. A client's request for an operator's procedure never gets here,
+// because package rpc checks the role that each procedure needs.
 func (g *Guard) CheckRequest(ctx context.Context, r granter.Request) error {
 	right := Hold
 	if r.Verb.Reads() {
@@ -110,10 +110,10 @@ func (g *Guard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !g.file.Look() {
+		if !g.file.Reload() {
 			continue
 		}
-		if err := g.file.Fault(); err != nil {
+		if err := g.file.Err(); err != nil {
 			g.log.Warn("access rules reload failed, keeping the current rules", "err", err)
 			continue
 		}
@@ -135,9 +135,9 @@ const maxPrefixes = 256
 // Page returns the next page of the leases that the caller of ctx may read. It skips pages without
 // any, because a client continues after the last name that it has received.
 func (g *Guard) Page(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Answer, error)) (granter.Answer, error) {
-	if who := rpc.Caller(ctx); g.file != nil && who.Role <= secure.Client {
+	if caller := rpc.Caller(ctx); g.file != nil && caller.Role <= secure.Client {
 		// Otherwise clients could make the node read all leases and receive none.
-		if list.Names = g.file.Rules().Readable(who.Name); len(list.Names) == 0 {
+		if list.Names = g.file.Rules().Readable(caller.Name); len(list.Names) == 0 {
 			list.Names = []string{"\x00"} // no name begins with it
 		} else if len(list.Names) > maxPrefixes {
 			list.Names = nil
@@ -162,7 +162,7 @@ func (g *Guard) Describe(s *cluster.Status) {
 		return
 	}
 	s.Rules = g.file.Rules().String()
-	if err := g.file.Fault(); err != nil {
+	if err := g.file.Err(); err != nil {
 		s.RulesFault = err.Error()
 	}
 }

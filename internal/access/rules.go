@@ -25,68 +25,68 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Right is what a client may do with a lease. Each contains the one before it.
+// Right is what a client may do with a lease. Each right includes the lower ones.
 type Right uint8
 
 // Rights.
 const (
-	Read Right = 1 + iota // get, list and watch it, see who waits and who had it
+	Read Right = 1 + iota // get, list and watch it, and read its waiters and history
 	Hold                  // acquire, renew and release it, and put its data
 )
 
 // String returns the word for r in a rule.
 func (r Right) String() string { return [...]string{"", "read", "hold"}[r] }
 
-// everything stands for all clients, or all leases.
-const everything = "*"
+// wildcard matches all clients, or all leases.
+const wildcard = "*"
 
 type rule struct {
 	line   int
 	client string
 	right  Right
-	under  string
+	prefix string
 }
 
 func (r rule) covers(name string) bool {
-	below, ok := strings.CutPrefix(name, r.under)
-	return r.under == everything || ok && (below == "" || below[0] == '/')
+	below, ok := strings.CutPrefix(name, r.prefix)
+	return r.prefix == wildcard || ok && (below == "" || below[0] == '/')
 }
 
-// Rules are the rules of a file. Safe for concurrent use.
+// Rules are the parsed rules of a file. They are safe for concurrent use.
 type Rules struct {
-	of   map[string][]rule // by client
-	name string
+	byClient map[string][]rule
+	id       string
 }
 
-// mostFaults is how many lines with mistakes an error names.
-const mostFaults = 10
+// maxReportedLines limits the number of invalid lines that an error lists.
+const maxReportedLines = 10
 
-// Parse reads rules. A text without any denies everything. An error names the lines with mistakes.
+// Parse parses rules. A text without rules denies everything. An error lists the invalid lines.
 func Parse(text string) (*Rules, error) {
-	r, faults, n := &Rules{of: map[string][]rule{}}, []string(nil), 0
+	r, problems, n := &Rules{byClient: map[string][]rule{}}, []string(nil), 0
 	for line := range strings.Lines(input.Decode([]byte(text))) {
 		n++
-		rules, err := parse(n, strings.TrimFunc(line, input.IsSpace))
+		rules, err := parseLine(n, strings.TrimFunc(line, input.IsSpace))
 		if err != nil {
-			faults = append(faults, fmt.Sprintf("line %d: %v", n, err))
+			problems = append(problems, fmt.Sprintf("line %d: %v", n, err))
 		}
 		for _, one := range rules {
-			r.of[one.client] = append(r.of[one.client], one)
+			r.byClient[one.client] = append(r.byClient[one.client], one)
 		}
 	}
-	if more := len(faults) - mostFaults; more > 0 { // it may be another file altogether
-		faults = append(faults[:mostFaults], fmt.Sprintf("and %d more lines", more))
+	if more := len(problems) - maxReportedLines; more > 0 { // it may not be a rules file at all
+		problems = append(problems[:maxReportedLines], fmt.Sprintf("and %d more lines", more))
 	}
-	if faults != nil {
-		return nil, errors.New(strings.Join(faults, "; "))
+	if problems != nil {
+		return nil, errors.New(strings.Join(problems, "; "))
 	}
-	r.name = r.digest()
+	r.id = r.digest()
 	return r, nil
 }
 
-// parse returns the rules of one line, one for each name.
-func parse(n int, line string) ([]rule, error) {
-	words, err := split(line)
+// parseLine returns the rules of line number n, one for each lease name.
+func parseLine(n int, line string) ([]rule, error) {
+	words, err := splitWords(line)
 	if err != nil || len(words) == 0 {
 		return nil, err
 	}
@@ -94,8 +94,8 @@ func parse(n int, line string) ([]rule, error) {
 		return nil, errors.New(`want a client, "read" or "hold", and lease names`)
 	}
 	client, right, names := words[0], words[1], words[2:]
-	if client != everything && !secure.IsName(client) {
-		return nil, fmt.Errorf("client is %.80q, want %s, or %s for all clients", client, secure.WantName, everything)
+	if client != wildcard && !secure.IsName(client) {
+		return nil, fmt.Errorf("client is %.80q, want %s, or %s for all clients", client, secure.WantName, wildcard)
 	}
 	var rules []rule
 	for _, name := range names {
@@ -111,17 +111,17 @@ func parse(n int, line string) ([]rule, error) {
 		switch err := lease.CheckName(name); {
 		case err != nil:
 			return nil, err
-		case name != everything && stem != name:
-			return nil, fmt.Errorf("name is %.80q, want %.80q, which covers everything below it, or %s for all leases", name, stem, everything)
+		case name != wildcard && stem != name:
+			return nil, fmt.Errorf("name is %.80q, want %.80q, which covers everything below it, or %s for all leases", name, stem, wildcard)
 		}
 		rules = append(rules, one)
 	}
 	return rules, nil
 }
 
-// split returns the words of a line. A word that contains a space or a comma, or begins with #, is in
-// quotes. Double quotes have Go's escapes.
-func split(line string) (words []string, err error) {
+// splitWords returns the words of a line. A word that contains a space or a comma, or begins with #, must be
+// quoted. Double quotes support Go's escapes.
+func splitWords(line string) (words []string, err error) {
 	for line != "" && line[0] != '#' {
 		word, rest, quoted := input.CutQuoted(line)
 		switch {
@@ -135,7 +135,7 @@ func split(line string) (words []string, err error) {
 		case !quoted:
 			end := strings.IndexFunc(line+" ", input.IsSpace)
 			word, rest = line[:end], line[end:]
-			if strings.Contains(word, ",") { // it would silently be another name
+			if strings.Contains(word, ",") { // the comma would silently become part of a name
 				return nil, fmt.Errorf("%.80q has a comma: want spaces between names, and quotes around one with a comma", word)
 			}
 			if strings.HasSuffix(word, ";") {
@@ -150,20 +150,20 @@ func split(line string) (words []string, err error) {
 	return words, nil
 }
 
-// Allow reports whether a client may do that. Its name is "" when it has proved none.
+// Allow reports whether client has right to the lease name. client is "" for a client without a name.
 func (r *Rules) Allow(client string, right Right, name string) bool {
 	_, ok := r.find(client, right, name)
 	return ok
 }
 
-// Readable returns prefixes of all names that a client may read, in order, and none of them a prefix of
-// another. Other names may have them, too.
+// Readable returns sorted prefixes that cover all names that client may read. None is a prefix of another. They may
+// also match names that client may not read.
 func (r *Rules) Readable(client string) (prefixes []string) {
-	for _, one := range slices.Concat(r.of[client], r.of[everything]) {
-		if one.under == everything {
+	for _, one := range slices.Concat(r.byClient[client], r.byClient[wildcard]) {
+		if one.prefix == wildcard {
 			return []string{""}
 		}
-		prefixes = append(prefixes, one.under)
+		prefixes = append(prefixes, one.prefix)
 	}
 	slices.Sort(prefixes)
 	last := ""
@@ -177,7 +177,7 @@ func (r *Rules) Readable(client string) (prefixes []string) {
 }
 
 func (r *Rules) find(client string, right Right, name string) (rule, bool) {
-	for _, rules := range [...][]rule{r.of[client], r.of[everything]} {
+	for _, rules := range [...][]rule{r.byClient[client], r.byClient[wildcard]} {
 		for _, one := range rules {
 			if one.right >= right && one.covers(name) {
 				return one, true
@@ -187,44 +187,44 @@ func (r *Rules) find(client string, right Right, name string) (rule, bool) {
 	return rule{}, false
 }
 
-// Explain says in a sentence why Allow returns what it does.
+// Explain returns a sentence that gives the reason for the result of Allow.
 func (r *Rules) Explain(client string, right Right, name string) string {
-	who, whom := fmt.Sprintf("client %q", client), "it"
+	subject, grantee := fmt.Sprintf("client %q", client), "it"
 	if client == "" {
-		who = "a client without a name"
+		subject = "a client without a name"
 	}
-	if by, ok := r.find(client, right, name); ok {
-		if by.client == everything {
-			whom = "all clients"
+	if match, ok := r.find(client, right, name); ok {
+		if match.client == wildcard {
+			grantee = "all clients"
 		}
-		leases := fmt.Sprintf("%q and everything below it", by.under)
-		if by.under == everything {
+		leases := fmt.Sprintf("%q and everything below it", match.prefix)
+		if match.prefix == wildcard {
 			leases = "all leases"
 		}
-		return fmt.Sprintf("%s may %s %q: line %d lets %s %s %s", who, right, name, by.line, whom, by.right, leases)
+		return fmt.Sprintf("%s may %s %q: line %d lets %s %s %s", subject, right, name, match.line, grantee, match.right, leases)
 	}
-	text := fmt.Sprintf("%s may not %s %q: ", who, right, name)
-	if by, ok := r.find(client, Read, name); ok {
-		return text + fmt.Sprintf("line %d allows only read access", by.line)
+	text := fmt.Sprintf("%s may not %s %q: ", subject, right, name)
+	if match, ok := r.find(client, Read, name); ok {
+		return text + fmt.Sprintf("line %d allows only read access", match.line)
 	}
-	if len(r.of[client]) == 0 {
+	if len(r.byClient[client]) == 0 {
 		return text + "it has no rules of its own, and no rule for all clients covers this name"
 	}
 	var lines []string
-	for _, one := range r.of[client] {
+	for _, one := range r.byClient[client] {
 		lines = append(lines, strconv.Itoa(one.line))
 	}
 	return text + "no rule covers this name; lines for this client: " + strings.Join(slices.Compact(lines), ", ")
 }
 
-// String stands for r in a few letters, which differ from those of other rules.
-func (r *Rules) String() string { return r.name }
+// String returns a short digest that identifies the set of rules.
+func (r *Rules) String() string { return r.id }
 
 func (r *Rules) digest() string {
 	var all []string
-	for _, rules := range r.of {
+	for _, rules := range r.byClient {
 		for _, one := range rules {
-			all = append(all, fmt.Sprintf("%s %s %q", one.client, one.right, one.under))
+			all = append(all, fmt.Sprintf("%s %s %q", one.client, one.right, one.prefix))
 		}
 	}
 	slices.Sort(all)

@@ -180,16 +180,16 @@ func TestFile_Look(t *testing.T) {
 	}
 	look := func(what string, news bool, name string, fault string) {
 		t.Helper()
-		if f.Look() { // one that was written just now may be half of what it will be
+		if f.Reload() { // one that was written just now may be half of what it will be
 			t.Errorf("%s: taken at first sight", what)
 		}
-		if got := f.Look(); got != news {
+		if got := f.Reload(); got != news {
 			t.Errorf("%s: news %v", what, got)
 		}
 		if !f.Rules().Allow("a", Hold, name) {
 			t.Errorf("%s: %q is denied", what, name)
 		}
-		if err := f.Fault(); (err == nil) != (fault == "") || err != nil && !strings.Contains(err.Error(), fault) {
+		if err := f.Err(); (err == nil) != (fault == "") || err != nil && !strings.Contains(err.Error(), fault) {
 			t.Errorf("%s: fault %v, want %q", what, err, fault)
 		}
 	}

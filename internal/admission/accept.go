@@ -15,8 +15,8 @@ type AcceptQueue struct {
 	changed sync.Cond
 	closed  bool
 	waiting int
-	from    map[string][]net.Conn // oldest first
-	hosts   []string              // the keys of from, in serving order
+	byHost  map[string][]net.Conn // oldest first
+	hosts   []string              // the keys of byHost, in serving order
 }
 
 // longQueue is the number of a host's connections above which its newest is served first. A member may
@@ -25,7 +25,7 @@ const longQueue = 64
 
 // NewAcceptQueue returns a queue for up to max connections.
 func NewAcceptQueue(max int) *AcceptQueue {
-	q := &AcceptQueue{max: max, from: map[string][]net.Conn{}}
+	q := &AcceptQueue{max: max, byHost: map[string][]net.Conn{}}
 	q.changed.L = &q.mu
 	return q
 }
@@ -38,11 +38,11 @@ func (q *AcceptQueue) Add(conn net.Conn, host string) {
 		conn.Close()
 		return
 	}
-	if q.from[host] = append(q.from[host], conn); len(q.from[host]) == 1 {
+	if q.byHost[host] = append(q.byHost[host], conn); len(q.byHost[host]) == 1 {
 		q.hosts = append(q.hosts, host)
 	}
 	if q.waiting++; q.waiting > q.max {
-		largest := slices.MaxFunc(q.hosts, func(a, b string) int { return len(q.from[a]) - len(q.from[b]) })
+		largest := slices.MaxFunc(q.hosts, func(a, b string) int { return len(q.byHost[a]) - len(q.byHost[b]) })
 		q.take(slices.Index(q.hosts, largest), false).Close()
 	}
 	q.changed.Signal()
@@ -58,7 +58,7 @@ func (q *AcceptQueue) Next() net.Conn {
 		}
 		q.changed.Wait()
 	}
-	return q.take(0, len(q.from[q.hosts[0]]) > longQueue)
+	return q.take(0, len(q.byHost[q.hosts[0]]) > longQueue)
 }
 
 // Use returns the number of queued connections, and the limit.
@@ -68,10 +68,10 @@ func (q *AcceptQueue) Use() (waiting, limit int) {
 	return q.waiting, q.max
 }
 
-// take removes the oldest or newest connection of q.hosts[i], and moves that host to the end. q.mu is held.
+// take removes the oldest or newest connection of q.hosts[i], and moves that host to the end. q.mu must be held.
 func (q *AcceptQueue) take(i int, newest bool) net.Conn {
 	host := q.hosts[i]
-	conns := q.from[host]
+	conns := q.byHost[host]
 	conn, rest := conns[0], conns[1:]
 	if last := len(conns) - 1; newest {
 		conn, rest = conns[last], conns[:last]
@@ -79,9 +79,9 @@ func (q *AcceptQueue) take(i int, newest bool) net.Conn {
 	q.waiting--
 	q.hosts = slices.Delete(q.hosts, i, i+1)
 	if len(rest) == 0 {
-		delete(q.from, host)
+		delete(q.byHost, host)
 	} else {
-		q.from[host], q.hosts = rest, append(q.hosts, host)
+		q.byHost[host], q.hosts = rest, append(q.hosts, host)
 	}
 	return conn
 }

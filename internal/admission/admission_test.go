@@ -82,16 +82,16 @@ func TestRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Refusals
 		host := func(i, port int) net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, byte(i>>8), byte(i)), Port: port} }
-		if !r.News(host(1, 1)) || r.News(host(1, 2)) || !r.News(host(2, 1)) {
+		if !r.ShouldLog(host(1, 1)) || r.ShouldLog(host(1, 2)) || !r.ShouldLog(host(2, 1)) {
 			t.Error("want one line for each host")
 		}
 		time.Sleep(time.Minute)
-		if !r.News(host(1, 3)) {
+		if !r.ShouldLog(host(1, 3)) {
 			t.Error("want another line after a minute")
 		}
 		said := 0
 		for i := range 3 * maxHosts {
-			if r.News(host(i, 1)) {
+			if r.ShouldLog(host(i, 1)) {
 				said++
 			}
 		}
@@ -99,7 +99,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%d lines for %d hosts, and %d are remembered", said, 3*maxHosts, len(r.logged))
 		}
 		time.Sleep(time.Minute)
-		if !r.News(host(5, 1)) || len(r.logged) != 1 {
+		if !r.ShouldLog(host(5, 1)) || len(r.logged) != 1 {
 			t.Errorf("%s", fmt.Sprint(len(r.logged), " are remembered a minute later, want 1"))
 		}
 	})
@@ -115,20 +115,20 @@ func TestConn_TakeSlot(t *testing.T) {
 	}
 	first, closed := add("a"), add("a")
 	closed.Close()
-	closed.TakeSlot() // its last call ends
-	first.TakeSlot()
-	for i := 1; i < maxSlots; i++ {
-		if !add("a").TakeSlot() || !first.TakeSlot() {
+	closed.TakePrioritySlot() // its last call ends
+	first.TakePrioritySlot()
+	for i := 1; i < maxPrioritySlots; i++ {
+		if !add("a").TakePrioritySlot() || !first.TakePrioritySlot() {
 			t.Fatalf("no slot beside %d others", i)
 		}
 	}
 	late := add("a")
-	if late.TakeSlot() || !add("b").TakeSlot() {
+	if late.TakePrioritySlot() || !add("b").TakePrioritySlot() {
 		t.Error("want no further slot for a, and one for b")
 	}
 	first.Close()
 	first.Close()
-	if !late.TakeSlot() || add("a").TakeSlot() {
+	if !late.TakePrioritySlot() || add("a").TakePrioritySlot() {
 		t.Error("want one free slot after one has left")
 	}
 }

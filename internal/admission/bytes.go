@@ -20,7 +20,7 @@ func NewBytes(max int) *Bytes { return &Bytes{max: max} }
 
 // Message is one message's share of a budget.
 type Message struct {
-	all      *Bytes
+	budget   *Bytes
 	element  *list.Element // nil once it is done or evicted
 	size     int
 	evict    func()
@@ -31,26 +31,26 @@ type Message struct {
 func (s *Bytes) Begin(evict func()) *Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := &Message{all: s, evict: evict}
+	m := &Message{budget: s, evict: evict}
 	m.element = s.messages.PushBack(m)
 	return m
 }
 
 // Add counts n more bytes of m, and evicts messages, possibly m, until the budget is met.
 func (m *Message) Add(n int) {
-	m.all.mu.Lock()
+	m.budget.mu.Lock()
 	var evicted []*Message
 	if m.element != nil {
 		m.size += n
-		m.all.used += n
+		m.budget.used += n
 	}
-	for m.all.used > m.all.max {
-		oldest := m.all.messages.Front().Value.(*Message)
+	for m.budget.used > m.budget.max {
+		oldest := m.budget.messages.Front().Value.(*Message)
 		oldest.remove()
 		oldest.evicting.Lock()
 		evicted = append(evicted, oldest)
 	}
-	m.all.mu.Unlock()
+	m.budget.mu.Unlock()
 	for _, old := range evicted {
 		old.evict()
 		old.evicting.Unlock()
@@ -59,18 +59,18 @@ func (m *Message) Add(n int) {
 
 // Done frees the bytes of m. Once it returns, evict is not running and will not be called. It is idempotent.
 func (m *Message) Done() {
-	m.all.mu.Lock()
+	m.budget.mu.Lock()
 	m.remove()
-	m.all.mu.Unlock()
+	m.budget.mu.Unlock()
 	m.evicting.Lock()
 	defer m.evicting.Unlock()
 }
 
-// remove requires m.all.mu.
+// remove frees the bytes of m. m.budget.mu must be held.
 func (m *Message) remove() {
 	if m.element != nil {
-		m.all.messages.Remove(m.element)
-		m.all.used -= m.size
+		m.budget.messages.Remove(m.element)
+		m.budget.used -= m.size
 		m.element = nil
 	}
 }

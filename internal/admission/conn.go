@@ -20,26 +20,26 @@ const (
 	callBytes = 1 << 10
 	maxCredit = 16
 	minRead   = 128
-	// maxSlots is the number of priority slots for each host.
-	maxSlots = 64
+	// maxPrioritySlots is the number of priority slots for each host.
+	maxPrioritySlots = 64
 )
 
 // Conn is a connection in a Conns. After a read it waits in an IdleQueue before it returns the bytes.
 // Nothing more is read meanwhile, so a flood backs up to its sender.
 type Conn struct {
 	net.Conn
-	all              *Conns
+	set              *Conns
 	host             string
-	hasSlot, removed bool         // guarded by all.mu
+	hasSlot, removed bool         // guarded by set.mu
 	lastRead         atomic.Int64 // in Unix nanoseconds
 
 	queue                atomic.Pointer[IdleQueue]
 	freeBytes, freeCalls atomic.Int64 // credit from Prefer
-	waits                atomic.Bool
+	queued               atomic.Bool
 
-	mu    sync.Mutex // held while waiting, so that a connection has one position in the queue
-	began time.Time  // of the current turn
-	steps int        // in the current turn
+	mu        sync.Mutex // held while waiting, so that a connection has one position in the queue
+	turnStart time.Time  // of the current turn
+	steps     int        // in the current turn
 }
 
 // Read implements net.Conn. The end of the connection waits too, because it causes work.
@@ -55,9 +55,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Call charges an HTTP call to the credit of c. Without credit, the next read waits. A pipelined call
+// ChargeCall charges an HTTP call to the credit of c. Without credit, the next read waits. A pipelined call
 // also waits itself, because one read may have brought dozens.
-func (c *Conn) Call(pipelined bool) {
+func (c *Conn) ChargeCall(pipelined bool) {
 	if c.freeCalls.Add(-1) >= 0 {
 		return
 	}
@@ -70,28 +70,28 @@ func (c *Conn) Call(pipelined bool) {
 // Wait blocks until it is the turn of c.
 func (c *Conn) Wait() { c.wait(1) }
 
-// Waits reports whether c is queued, in which case its peer may have sent bytes that are not read yet.
-func (c *Conn) Waits() bool { return c.waits.Load() }
+// IsQueued reports whether c is queued, in which case its peer may have sent bytes that are not read yet.
+func (c *Conn) IsQueued() bool { return c.queued.Load() }
 
 func (c *Conn) wait(steps int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.steps += steps; c.steps >= turnSteps || time.Since(c.began) > turnTime {
-		c.waits.Store(true)
-		defer c.waits.Store(false)
+	if c.steps += steps; c.steps >= turnSteps || time.Since(c.turnStart) > turnTime {
+		c.queued.Store(true)
+		defer c.queued.Store(false)
 		c.queue.Load().Wait()
-		c.began, c.steps = time.Now(), 0
+		c.turnStart, c.steps = time.Now(), 0
 	}
 }
 
-// TakeSlot takes one of its host's priority slots until c closes, and reports whether c has one. Without
+// TakePrioritySlot takes one of its host's priority slots until c closes, and reports whether c has one. Without
 // this limit, one renewal on each of thousands of connections would be a flood with priority.
-func (c *Conn) TakeSlot() bool {
-	c.all.mu.Lock()
-	defer c.all.mu.Unlock()
-	if !c.hasSlot && !c.removed && c.all.slots[c.host] < maxSlots {
+func (c *Conn) TakePrioritySlot() bool {
+	c.set.mu.Lock()
+	defer c.set.mu.Unlock()
+	if !c.hasSlot && !c.removed && c.set.slots[c.host] < maxPrioritySlots {
 		c.hasSlot = true
-		c.all.slots[c.host]++
+		c.set.slots[c.host]++
 	}
 	return c.hasSlot
 }
@@ -105,13 +105,13 @@ func (c *Conn) Prefer() {
 	if c.freeCalls.Load() < maxCredit {
 		c.freeCalls.Add(1)
 	}
-	c.queue.Store(c.all.holders)
+	c.queue.Store(c.set.holders)
 }
 
 // Close closes the connection and removes it from its Conns.
 func (c *Conn) Close() error {
-	c.all.mu.Lock()
-	c.all.remove(c)
-	c.all.mu.Unlock()
+	c.set.mu.Lock()
+	c.set.remove(c)
+	c.set.mu.Unlock()
 	return c.Conn.Close()
 }

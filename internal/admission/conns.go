@@ -13,31 +13,31 @@ type Conns struct {
 	max             int
 	others, holders *IdleQueue
 
-	mu    sync.Mutex
-	open  int
-	from  map[string][]*Conn // by host
-	slots map[string]int     // priority slots in use, by host
+	mu     sync.Mutex
+	open   int
+	byHost map[string][]*Conn
+	slots  map[string]int // priority slots in use, by host
 }
 
 // NewConns returns a set of up to max connections. Their reads wait in the queue others, or in holders
 // after Conn.Prefer. Both queues may be nil.
 func NewConns(max int, others, holders *IdleQueue) *Conns {
-	return &Conns{max: max, others: others, holders: holders, from: map[string][]*Conn{}, slots: map[string]int{}}
+	return &Conns{max: max, others: others, holders: holders, byHost: map[string][]*Conn{}, slots: map[string]int{}}
 }
 
 // Add adds a connection from host, and returns c to be used in its place. If that closes another
 // connection, Add returns it as evicted.
 func (s *Conns) Add(conn net.Conn, host string) (c, evicted *Conn) {
-	c = &Conn{Conn: conn, all: s, host: host}
+	c = &Conn{Conn: conn, set: s, host: host}
 	c.queue.Store(s.others)
 	c.lastRead.Store(time.Now().UnixNano())
 	s.mu.Lock()
 	if s.open >= s.max {
-		evicted = s.victim()
+		evicted = s.chooseVictim()
 		s.remove(evicted) // now, or the next Add would choose it too
 	}
 	s.open++
-	s.from[host] = append(s.from[host], c)
+	s.byHost[host] = append(s.byHost[host], c)
 	s.mu.Unlock()
 	if evicted != nil {
 		evicted.Close()
@@ -54,16 +54,16 @@ func (s *Conns) remove(c *Conn) {
 	if c.removed = true; c.hasSlot {
 		s.slots[c.host]--
 	}
-	if s.from[c.host] = slices.DeleteFunc(s.from[c.host], func(o *Conn) bool { return o == c }); len(s.from[c.host]) == 0 {
-		delete(s.from, c.host)
+	if s.byHost[c.host] = slices.DeleteFunc(s.byHost[c.host], func(o *Conn) bool { return o == c }); len(s.byHost[c.host]) == 0 {
+		delete(s.byHost, c.host)
 		delete(s.slots, c.host)
 	}
 }
 
-// victim returns the connection to evict. It requires s.mu.
-func (s *Conns) victim() (idlest *Conn) {
+// chooseVictim returns the connection to evict. It requires s.mu.
+func (s *Conns) chooseVictim() (idlest *Conn) {
 	largest := 0
-	for _, conns := range s.from {
+	for _, conns := range s.byHost {
 		for i := 0; i < len(conns) && len(conns) >= largest; i++ {
 			if len(conns) > largest || conns[i].lastRead.Load() < idlest.lastRead.Load() {
 				largest, idlest = len(conns), conns[i]
@@ -77,7 +77,7 @@ func (s *Conns) victim() (idlest *Conn) {
 func (s *Conns) Use() (open, ofOneHost, limit int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, conns := range s.from {
+	for _, conns := range s.byHost {
 		ofOneHost = max(ofOneHost, len(conns))
 	}
 	return s.open, ofOneHost, s.max

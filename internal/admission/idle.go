@@ -11,9 +11,9 @@ import (
 // A free processor polls within promptPoll. If all polls are late for maxBehind, the process is busy with
 // other work and would starve the queue, so the queue is bypassed for bypassTime.
 const (
-	promptPoll = 2 * time.Millisecond
-	maxBehind  = 200 * time.Millisecond
-	bypassTime = 2 * time.Second
+	promptPoll  = 2 * time.Millisecond
+	maxLateness = 200 * time.Millisecond
+	bypassTime  = 2 * time.Second
 )
 
 // IdleQueue gives work a lower priority than everything else that arrives from the network.
@@ -25,11 +25,11 @@ const (
 //
 // A nil IdleQueue never blocks. It is safe for concurrent use.
 type IdleQueue struct {
-	r, w     *os.File
-	poller   syscall.RawConn           // of r
-	head     chan struct{}             // a first-in, first-out lock
-	passes   int                       // callers that may pass before the next poll; guarded by head
-	bypassed atomic.Pointer[time.Time] // when the latest bypass began
+	r, w        *os.File
+	poller      syscall.RawConn           // of r
+	head        chan struct{}             // a first-in, first-out lock
+	passes      int                       // callers that may pass before the next poll; guarded by head
+	bypassStart atomic.Pointer[time.Time] // when the latest bypass began
 }
 
 // NewIdleQueue returns a queue, or nil if Go cannot poll a pipe, as on Windows.
@@ -48,11 +48,11 @@ func NewIdleQueue() *IdleQueue {
 
 // Wait blocks until it is the caller's turn.
 func (q *IdleQueue) Wait() {
-	if q == nil || q.bypass() {
+	if q == nil || q.bypassing() {
 		return
 	}
 	q.head <- struct{}{}
-	if q.passes == 0 && !q.bypass() {
+	if q.passes == 0 && !q.bypassing() {
 		q.awaitProcessor()
 		q.passes = (runtime.GOMAXPROCS(0) + 1) / 2
 	}
@@ -60,24 +60,24 @@ func (q *IdleQueue) Wait() {
 	<-q.head
 }
 
-func (q *IdleQueue) bypass() bool {
-	since := q.bypassed.Load()
+func (q *IdleQueue) bypassing() bool {
+	since := q.bypassStart.Load()
 	return since != nil && time.Since(*since) < bypassTime
 }
 
 // awaitProcessor sleeps until a processor is free, or starts a bypass. No caller passes after a late
 // poll, or a flood of expensive calls could keep the polls late and so cause the bypass.
 func (q *IdleQueue) awaitProcessor() {
-	for behind := time.Duration(0); behind < maxBehind; {
+	for lateness := time.Duration(0); lateness < maxLateness; {
 		began := time.Now()
 		q.poll()
 		took := time.Since(began)
 		if took <= promptPoll {
 			return
 		}
-		behind += min(took, maxBehind/2) // one pause of the process is not enough
+		lateness += min(took, maxLateness/2) // one pause of the process is not enough
 	}
-	q.bypassed.Store(new(time.Now()))
+	q.bypassStart.Store(new(time.Now()))
 }
 
 // poll sleeps until Go has polled the network. Errors mean that q is closed.

@@ -147,7 +147,7 @@ func TestIdleQueue_FloodDoesNotOpenIt(t *testing.T) {
 		for i := range 100 {
 			work.left += 30 * time.Millisecond
 			q.passes = 0
-			if q.Wait(); q.bypass() {
+			if q.Wait(); q.bypassing() {
 				t.Fatalf("open after %d calls", i)
 			}
 		}
@@ -177,11 +177,11 @@ func TestConn_Waits(t *testing.T) {
 		q.head <- struct{}{}
 		c := paced(q, q)
 		go c.Wait()
-		if synctest.Wait(); !c.Waits() {
+		if synctest.Wait(); !c.IsQueued() {
 			t.Error("Waits is false while the connection is queued")
 		}
 		<-q.head
-		if synctest.Wait(); c.Waits() {
+		if synctest.Wait(); c.IsQueued() {
 			t.Error("Waits is true after its turn")
 		}
 	})
@@ -200,7 +200,7 @@ func TestConn_CallsUseUpTheCredit(t *testing.T) {
 			c := paced(q, q)
 			c.Prefer()
 			for call, want := range []int{500, 499} {
-				if c.Call(pipelined); !pipelined {
+				if c.ChargeCall(pipelined); !pipelined {
 					_, _ = c.Read(make([]byte, 1))
 				}
 				if q.passes != want {

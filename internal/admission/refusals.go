@@ -18,8 +18,9 @@ type Refusals struct {
 	logged map[string]time.Time
 }
 
-// News reports whether to log about addr: once a minute for each host, and for all hosts beyond maxHosts together.
-func (r *Refusals) News(addr net.Addr) bool {
+// ShouldLog reports whether to log a message about addr. It allows one per minute for each host. All hosts beyond
+// maxHosts share one allowance.
+func (r *Refusals) ShouldLog(addr net.Addr) bool {
 	host, _, err := net.SplitHostPort(addr.String())
 	if err != nil {
 		host = addr.String()

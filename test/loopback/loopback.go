@@ -1,11 +1,9 @@
-// Package loopback finds addresses for tests that have to know one before anybody
-// listens at it, such as those of the members of a cluster.
+// Package loopback reserves addresses for tests that must know an address before they listen on it, such as those
+// of the members of a cluster.
 //
-// A port that the kernel chose and that was closed again may be chosen a second
-// time, by this process or another, before it is used. The ports of this package
-// are promised to one caller until the test process ends: they lie below those
-// that a kernel chooses by itself, and the UDP port of the same number, which
-// nobody uses, is kept as the sign that a port is taken.
+// A port that the kernel has assigned and that was closed again may be assigned a second time, to any process,
+// before the test uses it. This package reserves a port for one caller until the test process exits. Its ports lie
+// below the kernel's ephemeral range, and it keeps the UDP port of the same number open as a lock.
 package loopback
 
 import (
@@ -16,18 +14,17 @@ import (
 	"testing"
 )
 
-// Linux chooses from 32768 on by itself, others from 49152 on.
-const lowest, highest = 10_000, 32_000
+// Ephemeral ports start at 32768 on Linux, and at 49152 elsewhere.
+const minPort, maxPort = 10_000, 32_000
 
-const attempts = 1000
+const maxAttempts = 1000
 
 var (
-	mu   sync.Mutex
-	kept []net.PacketConn // until the process ends: a closed one frees its port
+	mu        sync.Mutex
+	portLocks []net.PacketConn // open until the process exits, because closing one frees its port
 )
 
-// Addr returns an address at which nobody listens, and which no other call
-// returns in any process.
+// Addr returns an unused address that no other call returns, in any process.
 func Addr(t testing.TB) string {
 	t.Helper()
 	addr, err := Free()
@@ -37,19 +34,19 @@ func Addr(t testing.TB) string {
 	return addr
 }
 
-// Free is Addr where there is no test, in an example.
+// Free is Addr for code without a testing.TB, such as an example.
 func Free() (string, error) {
 	mu.Lock()
 	defer mu.Unlock()
 	var err error
-	for range attempts {
-		addr := fmt.Sprintf("127.0.0.1:%d", lowest+rand.IntN(highest-lowest))
-		sign, e := net.ListenPacket("udp", addr)
+	for range maxAttempts {
+		addr := fmt.Sprintf("127.0.0.1:%d", minPort+rand.IntN(maxPort-minPort))
+		lock, e := net.ListenPacket("udp", addr)
 		if e != nil {
 			err = e
 			continue
 		}
-		kept = append(kept, sign)
+		portLocks = append(portLocks, lock)
 		ln, e := net.Listen("tcp", addr)
 		if e != nil {
 			err = e
@@ -57,5 +54,5 @@ func Free() (string, error) {
 		}
 		return addr, ln.Close()
 	}
-	return "", fmt.Errorf("no free port in %d attempts: %w", attempts, err)
+	return "", fmt.Errorf("no free port in %d attempts: %w", maxAttempts, err)
 }

@@ -17,28 +17,28 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 )
 
-// A frame is: length of the payload (4 bytes), kind (1), id of the call (8),
-// payload. The kinds' numbers are part of the wire format.
+// A frame consists of the payload's length (4 bytes), the kind (1), the call ID (8) and the payload. The numbers of
+// the kinds are part of the wire format.
 const (
-	frameRequest = 1
-	frameAnswer  = 2
-	frameFailed  = 3 // handled, but there is no answer; the payload says why
-	frameCancel  = 4 // the caller gave up
-	framePing    = 5
-	framePong    = 6
-	frameBye     = 7 // what has no answer by now was not handled and will not be
+	frameRequest  = 1
+	frameResponse = 2
+	frameFailed   = 3 // the call was executed, but has no response; the payload is the reason
+	frameCancel   = 4 // the caller has cancelled the call
+	framePing     = 5
+	framePong     = 6
+	frameBye      = 7 // calls without a response so far were not executed, and will not be
 
-	frameHead = 13
+	frameHeaderSize = 13
 )
 
 const (
-	// MaxAnswer is the size limit of a response, in bytes. A larger response fails the call.
+	// MaxAnswer is the size limit of a response (an "answer"), in bytes. A larger response fails the call.
 	MaxAnswer = 4 << 20
 
-	// tickPause is how often a connection in use is looked at: after one interval
-	// without a byte from the other side it is asked, after three it is given up.
-	tickPause = 750 * time.Millisecond
-	// byeTimeout is how long the other side may take to read the last answers.
+	// livenessInterval is how often a connection in use checks its peer. It sends a ping after one interval without
+	// input, and closes the connection after three.
+	livenessInterval = 750 * time.Millisecond
+	// byeTimeout is how long the peer may take to read the last responses.
 	byeTimeout = time.Second
 )
 
@@ -54,7 +54,7 @@ type Config struct {
 	Idle time.Duration
 	// AtOnce is a fast path for a request that arrives while no other is in flight. It returns the
 	// response, or nil to pass the request to the Handler. It must not block or take a lock. It may be nil.
-	AtOnce func(request []byte) (answer []byte)
+	AtOnce func(request []byte) (response []byte)
 	// Pace is called by the reader before each request and cancellation, and may block it. It may be nil.
 	Pace func()
 	// HeldUp reports whether Pace or the connection is delaying the reader. That time does not count as
@@ -69,40 +69,40 @@ type Config struct {
 // One goroutine reads and one writes. The calling side's reader never waits for a write: if both readers
 // did, two full buffers would deadlock the connection.
 type Conn struct {
-	cfg      Config
-	conn     net.Conn
-	serves   bool            // else it calls
-	heard    atomic.Bool     // something since the last tick
-	handle   Handler         // nil on the side that calls
-	ctx      context.Context // of their tasks
-	cancel   context.CancelFunc
-	handlers sync.WaitGroup // that have not answered
+	cfg           Config
+	conn          net.Conn
+	serving       bool            // false on the calling side
+	receivedInput atomic.Bool     // whether any input has arrived since the last liveness check
+	handle        Handler         // nil on the calling side
+	ctx           context.Context // the parent of the handlers' tasks
+	cancel        context.CancelFunc
+	handlers      sync.WaitGroup // handlers that have not responded
 
-	mu     sync.Mutex
-	wake   sync.Cond          // the writer: queue, busy or err changed
-	over   chan struct{}      // closed with err
-	err    error              // why the connection is over; nil before
-	queue  []byte             // frames to be written
-	spare  []byte             // the next queue
-	unread *admission.Message // counts queue in cfg.Unread; nil while that is small
-	offset uint64             // of queue in the stream: all before it has left
-	room   chan struct{}      // closed when queue was taken; nil without a waiter
-	busy   bool               // a write is in progress
-	ticks  *time.Timer        // nil while the connection is idle
-	expiry *time.Timer        // of cfg.Idle; nil without that
-	silent int                // ticks without a byte
+	mu            sync.Mutex
+	wake          sync.Cond          // wakes the writer when queue, writing or err changes
+	ended         chan struct{}      // closed when err is set
+	err           error              // why the connection has ended; nil until then
+	queue         []byte             // frames to be written
+	spare         []byte             // a buffer to reuse as the next queue
+	unread        *admission.Message // counts queue in cfg.Unread; nil while queue is small
+	offset        uint64             // position of queue in the stream; all earlier bytes count as sent
+	dequeued      chan struct{}      // closed when the writer takes queue; nil without a waiter
+	writing       bool               // a write is in progress
+	livenessTimer *time.Timer        // nil while the connection is idle
+	idleTimer     *time.Timer        // enforces cfg.Idle; nil if that is 0
+	silentChecks  int                // consecutive liveness checks without input
 
-	calls   map[uint64]*call       // unanswered; nil for one that was given up
-	last    *call                  // the latest that was answered, or nil; see newCall
-	bye     bool                   // the other side handles no more
-	running map[uint64]*async.Task // handlers, by call
-	peak    int                    // the most that running has held
-	closing bool                   // handle nothing new
+	calls       map[uint64]*call       // in flight; the value is nil for a cancelled call
+	lastCall    *call                  // the latest completed call, or nil; see newCall
+	gotBye      bool                   // the peer has sent frameBye
+	running     map[uint64]*async.Task // handlers, by call ID
+	peakRunning int                    // the highest len(running) since it was allocated
+	closing     bool                   // new requests are ignored
 }
 
 // Calling returns the calling side of a link over conn. The caller must then call [Conn.Run].
 func Calling(conn net.Conn, cfg Config) *Conn {
-	c := &Conn{cfg: cfg, conn: conn, cancel: func() {}, over: make(chan struct{}), calls: map[uint64]*call{}}
+	c := &Conn{cfg: cfg, conn: conn, cancel: func() {}, ended: make(chan struct{}), calls: map[uint64]*call{}}
 	c.wake.L = &c.mu
 	return c
 }
@@ -112,77 +112,77 @@ func Calling(conn net.Conn, cfg Config) *Conn {
 func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 	c := Calling(conn, cfg)
 	c.calls, c.running = nil, map[uint64]*async.Task{}
-	c.serves, c.handle = true, h
+	c.serving, c.handle = true, h
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(c.ctx, c.cancelTasks)
 	return c
 }
 
 // Run reads and writes until the connection has ended and all handlers have responded, and returns the
-// reason for the end. It calls ended, which must not be nil, before it fails the calls in flight.
-func (c *Conn) Run(ended func()) error {
+// reason for the end. It calls onEnd, which must not be nil, before it fails the calls in flight.
+func (c *Conn) Run(onEnd func()) error {
 	if c.cfg.Idle > 0 {
 		c.mu.Lock()
-		c.expiry = time.AfterFunc(c.cfg.Idle, c.closeIfIdle)
+		c.idleTimer = time.AfterFunc(c.cfg.Idle, c.closeIfIdle)
 		c.mu.Unlock()
-		defer c.expiry.Stop()
+		defer c.idleTimer.Stop()
 	}
 	var writer sync.WaitGroup
-	writer.Go(c.write)
-	c.Abort(c.read())
+	writer.Go(c.writeLoop)
+	c.Abort(c.readLoop())
 	writer.Wait()
-	ended()
-	c.abandon()
+	onEnd()
+	c.failCalls()
 	c.handlers.Wait()
 	return c.err
 }
 
-// Abort closes the connection immediately, and Run returns why. It does nothing if c has already ended.
-func (c *Conn) Abort(why error) {
+// Abort closes the connection immediately, and Run returns cause. It does nothing if c has already ended.
+func (c *Conn) Abort(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fail(why)
+	c.fail(cause)
 }
 
-// fail ends c for the first reason given. c.mu is held.
+// fail ends c with err, unless it has already ended. c.mu must be held.
 func (c *Conn) fail(err error) {
 	if c.err != nil {
 		return
 	}
 	c.err = err
-	close(c.over)
+	close(c.ended)
 	c.wake.Signal()
-	if c.ticks != nil {
-		c.ticks.Stop()
+	if c.livenessTimer != nil {
+		c.livenessTimer.Stop()
 	}
 	c.cancel()
 	c.conn.Close()
 }
 
-// listening reads from a Conn.
-type listening struct{ *Conn }
+// livenessReader reads from a Conn's connection, and records that the peer is alive.
+type livenessReader struct{ *Conn }
 
-// Read implements io.Reader: it notes that the other side is there.
-func (c listening) Read(b []byte) (int, error) {
+// Read implements io.Reader.
+func (c livenessReader) Read(b []byte) (int, error) {
 	n, err := c.conn.Read(b)
 	if n > 0 {
-		c.heard.Store(true)
+		c.receivedInput.Store(true)
 	}
 	return n, err
 }
 
-// read takes frames until it cannot.
-func (c *Conn) read() error {
-	r := bufio.NewReaderSize(listening{c}, 8<<10)
-	var head [frameHead]byte
-	buffer := make([]byte, 0, small)
+// readLoop reads and handles frames until an error occurs.
+func (c *Conn) readLoop() error {
+	r := bufio.NewReaderSize(livenessReader{c}, 8<<10)
+	var head [frameHeaderSize]byte
+	buffer := make([]byte, 0, smallWrite)
 	for {
 		if _, err := io.ReadFull(r, head[:]); err != nil {
 			return err
 		}
 		size, kind, id := binary.BigEndian.Uint32(head[:]), head[4], binary.BigEndian.Uint64(head[5:])
-		if most := c.longest(kind); size > most {
-			return fmt.Errorf("%w: frame of kind %d with %d bytes, want at most %d", ErrFrame, kind, size, most)
+		if limit := c.maxPayload(kind); size > limit {
+			return fmt.Errorf("%w: frame of kind %d with %d bytes, want at most %d", ErrFrame, kind, size, limit)
 		}
 		payload := slices.Grow(buffer, int(size))[:size]
 		if _, err := io.ReadFull(r, payload); err != nil {
@@ -191,7 +191,7 @@ func (c *Conn) read() error {
 		if c.cfg.Pace != nil && (kind == frameRequest || kind == frameCancel) {
 			c.cfg.Pace()
 		}
-		if err := c.take(kind, id, payload); err != nil {
+		if err := c.handleFrame(kind, id, payload); err != nil {
 			return err
 		}
 	}
@@ -200,39 +200,39 @@ func (c *Conn) read() error {
 // ErrFrame is wrapped by the error of Run when the peer has sent a frame that violates the protocol.
 var ErrFrame = errors.New("invalid link frame")
 
-// longest returns how long a frame of this kind may be that comes here.
-func (c *Conn) longest(kind byte) uint32 {
+// maxPayload returns the size limit of an incoming frame of this kind.
+func (c *Conn) maxPayload(kind byte) uint32 {
 	switch {
-	case (kind == frameRequest || kind == frameCancel) && c.serves: // a withdrawn request is a cancellation
+	case (kind == frameRequest || kind == frameCancel) && c.serving: // a cancelled request keeps its payload
 		return uint32(c.cfg.MaxRequest)
-	case (kind == frameAnswer || kind == frameFailed) && !c.serves:
+	case (kind == frameResponse || kind == frameFailed) && !c.serving:
 		return MaxAnswer
 	}
 	return 0
 }
 
-// take acts on a frame.
-func (c *Conn) take(kind byte, id uint64, payload []byte) error {
+// handleFrame acts on one incoming frame.
+func (c *Conn) handleFrame(kind byte, id uint64, payload []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.err != nil && c.serves: // nobody would end its handler
+	case c.err != nil && c.serving: // nothing would cancel a handler that started now
 		return c.err
 	case kind == framePing:
-		if len(c.queue) < maxQueued { // else there is enough to be heard
-			c.put(framePong, 0, nil)
+		if len(c.queue) < maxQueued { // otherwise the queued frames will show that this side is alive
+			c.queueFrame(framePong, 0, nil)
 		}
 	case kind == framePong:
-	case kind == frameRequest && c.serves:
-		return c.begin(id, payload)
-	case kind == frameCancel && c.serves:
+	case kind == frameRequest && c.serving:
+		return c.startHandler(id, payload)
+	case kind == frameCancel && c.serving:
 		c.cancelTask(id)
-	case kind == frameAnswer && !c.serves:
-		c.answered(id, payload, nil)
-	case kind == frameFailed && !c.serves:
-		c.answered(id, nil, errors.New(string(payload)))
-	case kind == frameBye && !c.serves:
-		c.bye = true
+	case kind == frameResponse && !c.serving:
+		c.completeCall(id, payload, nil)
+	case kind == frameFailed && !c.serving:
+		c.completeCall(id, nil, errors.New(string(payload)))
+	case kind == frameBye && !c.serving:
+		c.gotBye = true
 		return errBye
 	default:
 		return fmt.Errorf("%w: unexpected frame of kind %d", ErrFrame, kind)
@@ -242,45 +242,44 @@ func (c *Conn) take(kind byte, id uint64, payload []byte) error {
 
 var errBye = errors.New("the member is stopping")
 
-// startTicks notes that c is in use. c.mu is held.
-func (c *Conn) startTicks() {
-	if c.ticks == nil {
-		c.silent = 0
-		c.ticks = time.AfterFunc(tickPause, c.tick)
+// startLivenessChecks marks c as in use. c.mu must be held.
+func (c *Conn) startLivenessChecks() {
+	if c.livenessTimer == nil {
+		c.silentChecks = 0
+		c.livenessTimer = time.AfterFunc(livenessInterval, c.checkLiveness)
 	}
 }
 
-// tick looks whether the other side is still there. An idle connection is left
-// alone. Intervals are counted instead of time, so that a process which was
-// paused does not take its own pause for the silence of the others.
-func (c *Conn) tick() {
+// checkLiveness checks whether the peer still responds. It stops on an idle connection. It counts intervals instead
+// of measuring time, so that a paused process does not mistake its own pause for the peer's silence.
+func (c *Conn) checkLiveness() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.err != nil:
 		return
-	case len(c.calls)+len(c.running)+len(c.queue) == 0 && !c.busy:
-		c.ticks = nil
-		if c.expiry != nil {
-			c.expiry.Reset(c.cfg.Idle)
+	case len(c.calls)+len(c.running)+len(c.queue) == 0 && !c.writing:
+		c.livenessTimer = nil
+		if c.idleTimer != nil {
+			c.idleTimer.Reset(c.cfg.Idle)
 		}
 		return
-	case c.heard.Swap(false), c.cfg.HeldUp != nil && c.cfg.HeldUp():
-		c.silent = 0
-		if c.serves && len(c.queue) == 0 { // the caller's ping may wait behind requests that take longer than it would
-			c.put(framePong, 0, nil)
+	case c.receivedInput.Swap(false), c.cfg.HeldUp != nil && c.cfg.HeldUp():
+		c.silentChecks = 0
+		if c.serving && len(c.queue) == 0 { // the caller's ping may be stuck behind a backlog of requests
+			c.queueFrame(framePong, 0, nil)
 		}
 	default:
-		c.silent++
+		c.silentChecks++
 	}
-	switch silence := time.Duration(c.silent) * tickPause; {
-	case c.silent == 1:
-		c.put(framePing, 0, nil)
-	case c.silent >= 3 && (c.cfg.Extra == nil || silence >= 3*tickPause+c.cfg.Extra()):
+	switch silence := time.Duration(c.silentChecks) * livenessInterval; {
+	case c.silentChecks == 1:
+		c.queueFrame(framePing, 0, nil)
+	case c.silentChecks >= 3 && (c.cfg.Extra == nil || silence >= 3*livenessInterval+c.cfg.Extra()):
 		c.fail(fmt.Errorf("peer was silent for %v", silence))
 		return
 	}
-	c.ticks.Reset(tickPause)
+	c.livenessTimer.Reset(livenessInterval)
 }
 
 // Close closes the calling side immediately. The serving side cancels its handlers, sends their
@@ -289,25 +288,25 @@ func (c *Conn) tick() {
 func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.close()
+	c.closeLocked()
 }
 
-// closeIfIdle is Close unless c is in use. A call that is on its way just then is NotSent.
+// closeIfIdle closes c unless it is in use. A call that is in transit at that moment fails as not sent.
 func (c *Conn) closeIfIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ticks == nil {
-		c.close()
+	if c.livenessTimer == nil {
+		c.closeLocked()
 	}
 }
 
-// close is Close. c.mu is held.
-func (c *Conn) close() {
-	if !c.serves {
+// closeLocked is Close with c.mu held.
+func (c *Conn) closeLocked() {
+	if !c.serving {
 		c.fail(net.ErrClosed)
 		return
 	}
 	c.closing = true
 	c.cancel()
-	c.leave()
+	c.sendByeIfDrained()
 }

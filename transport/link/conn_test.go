@@ -27,14 +27,14 @@ func TestConn_EndsForCallersThat(t *testing.T) {
 	}{
 		"make too many calls": {hangs, 1},
 		"use one id for all":  {hangs, 0},
-		"read no answers":     {func(_ *async.Task, _ []byte, answer func([]byte)) { answer(make([]byte, 2*small)) }, 1},
+		"read no answers":     {func(_ *async.Task, _ []byte, answer func([]byte)) { answer(make([]byte, 2*smallWrite)) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const most = 10
 				caller, member := net.Pipe()
 				defer caller.Close()
-				go Serving(t.Context(), member, Config{MaxCalls: most, Unread: admission.NewBytes(most * 2 * small)}, c.handle).Run(func() {})
+				go Serving(t.Context(), member, Config{MaxCalls: most, Unread: admission.NewBytes(most * 2 * smallWrite)}, c.handle).Run(func() {})
 				for i := range uint64(most + 2) {
 					if _, err := caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, i*c.step)); err != nil {
 						return
@@ -54,7 +54,7 @@ func TestConn_EndsWhenIdle(t *testing.T) {
 		defer caller.Close()
 		go Serving(t.Context(), member, Config{Idle: time.Minute}, nil).Run(func() {})
 		caller.SetDeadline(time.Now().Add(2 * time.Minute))
-		if got, err := io.ReadAll(caller); err != nil || len(got) < frameHead || got[4] != frameBye {
+		if got, err := io.ReadAll(caller); err != nil || len(got) < frameHeaderSize || got[4] != frameBye {
 			t.Errorf("got %q, %v, want a goodbye", got, err)
 		}
 	})
@@ -141,7 +141,7 @@ func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 			frames = binary.BigEndian.AppendUint64(append(frames, 0, 0, 0, 0, kind), 1)
 		}
 		_, _ = caller.Write(frames)
-		if _, err := caller.Read(make([]byte, frameHead)); err != nil || handled[0] != 3*time.Millisecond {
+		if _, err := caller.Read(make([]byte, frameHeaderSize)); err != nil || handled[0] != 3*time.Millisecond {
 			t.Errorf("handled after %v, %v, want 3ms", handled, err)
 		}
 	})
@@ -154,7 +154,7 @@ func TestConn_OutlastsItsBacklog(t *testing.T) {
 		const calls, pace = 1000, 10 * time.Millisecond
 		caller, member := net.Pipe()
 		var begun atomic.Int32
-		cfg := Config{MaxCalls: calls, MaxRequest: small, Pace: func() { time.Sleep(pace) }}
+		cfg := Config{MaxCalls: calls, MaxRequest: smallWrite, Pace: func() { time.Sleep(pace) }}
 		go Serving(t.Context(), member, cfg, func(t *async.Task, _ []byte, answer func([]byte)) {
 			begun.Add(1)
 			t.Go(func(ctx context.Context) { <-ctx.Done(); answer(nil) })

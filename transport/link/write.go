@@ -8,29 +8,28 @@ import (
 )
 
 const (
-	// maxQueued is the number of bytes that wait to be written, above which a request or an
-	// answer waits before it is added.
+	// maxQueued is the size of the write queue, in bytes, at which a request or response must wait to be added.
 	maxQueued = 1 << 20
-	// small is what fits into the empty buffer of any connection.
-	small = 2 << 10
+	// smallWrite is a number of bytes that fits into the empty send buffer of any connection.
+	smallWrite = 2 << 10
 
 	// A connection is busy if it has busyCalls calls in flight and its writer wrote within busyInterval.
 	busyCalls    = 4
 	busyInterval = time.Millisecond
 )
 
-// put queues a frame for the writer. c.mu is held.
-func (c *Conn) put(kind byte, id uint64, payload []byte) {
-	c.enqueue(kind, id, payload)
+// queueFrame queues a frame and wakes the writer. c.mu must be held.
+func (c *Conn) queueFrame(kind byte, id uint64, payload []byte) {
+	c.appendFrame(kind, id, payload)
 	c.wake.Signal()
 }
 
-// putAlone is put for the frame of the only call that is under way. Nothing would gather behind it, and
-// the other side has read what came before, so this goroutine writes a small one itself: to wake the
-// writer takes as long as the way over loopback. c.mu is held, but not meanwhile.
-func (c *Conn) putAlone(kind byte, id uint64, payload []byte) {
-	c.enqueue(kind, id, payload)
-	if !c.busy && len(c.queue) <= small {
+// sendFrameNow is queueFrame for the only call in flight. No other frame would share the write, and the peer has
+// read all earlier frames, so this goroutine writes a small frame itself. Waking the writer would take as long as
+// the transfer over loopback. c.mu must be held; it is released during the write.
+func (c *Conn) sendFrameNow(kind byte, id uint64, payload []byte) {
+	c.appendFrame(kind, id, payload)
+	if !c.writing && len(c.queue) <= smallWrite {
 		c.flush()
 	}
 	if len(c.queue) > 0 || c.err != nil {
@@ -38,53 +37,53 @@ func (c *Conn) putAlone(kind byte, id uint64, payload []byte) {
 	}
 }
 
-func (c *Conn) enqueue(kind byte, id uint64, payload []byte) {
+func (c *Conn) appendFrame(kind byte, id uint64, payload []byte) {
 	c.queue = binary.BigEndian.AppendUint32(c.queue, uint32(len(payload)))
 	c.queue = binary.BigEndian.AppendUint64(append(c.queue, kind), id)
 	c.queue = append(c.queue, payload...)
-	if c.cfg.Unread != nil && len(c.queue) > small {
+	if c.cfg.Unread != nil && len(c.queue) > smallWrite {
 		if c.unread == nil {
 			c.unread = c.cfg.Unread.Begin(func() { c.conn.Close() })
 		}
-		c.unread.Add(frameHead + len(payload))
+		c.unread.Add(frameHeaderSize + len(payload))
 	}
-	c.startTicks()
+	c.startLivenessChecks()
 }
 
-// full reports whether a frame has to wait for room in the queue. c.mu is held.
-func (c *Conn) full() bool { return len(c.queue) >= maxQueued && c.err == nil }
+// queueFull reports whether a frame must wait for space in the queue. c.mu must be held.
+func (c *Conn) queueFull() bool { return len(c.queue) >= maxQueued && c.err == nil }
 
-// awaitRoom waits until the queue has room, c is over or ctx ends.
-func (c *Conn) awaitRoom(ctx context.Context) {
+// awaitQueueSpace blocks until the queue has space, c ends or ctx ends.
+func (c *Conn) awaitQueueSpace(ctx context.Context) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.full() && ctx.Err() == nil {
-		if c.room == nil {
-			c.room = make(chan struct{})
+	for c.queueFull() && ctx.Err() == nil {
+		if c.dequeued == nil {
+			c.dequeued = make(chan struct{})
 		}
-		room := c.room
+		dequeued := c.dequeued
 		c.mu.Unlock()
 		select {
-		case <-room:
-		case <-c.over:
+		case <-dequeued:
+		case <-c.ended:
 		case <-ctx.Done():
 		}
 		c.mu.Lock()
 	}
 }
 
-// write writes what has gathered in the queue. It returns when c is over and nobody writes.
-func (c *Conn) write() {
+// writeLoop writes the queued frames. It returns when c has ended and no write is in progress.
+func (c *Conn) writeLoop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var wrote time.Time
+	var lastWrite time.Time
 	for c.awaitFrames() {
-		if len(c.calls)+len(c.running) >= busyCalls && len(c.queue) < small && time.Since(wrote) < busyInterval {
+		if len(c.calls)+len(c.running) >= busyCalls && len(c.queue) < smallWrite && time.Since(lastWrite) < busyInterval {
 			c.yield()
 		}
-		if !c.busy && len(c.queue) > 0 && c.err == nil { // which may have changed during yield
+		if !c.writing && len(c.queue) > 0 && c.err == nil { // yield has released the lock
 			c.flush()
-			wrote = time.Now()
+			lastWrite = time.Now()
 		}
 	}
 	if c.unread != nil {
@@ -92,32 +91,32 @@ func (c *Conn) write() {
 	}
 }
 
-// awaitFrames waits until nobody writes and there is something to write. It returns false instead when
-// nobody writes and c is over. c.mu is held, but not meanwhile.
+// awaitFrames blocks until no write is in progress, and either frames are queued or c has ended. It returns false
+// if c has ended. c.mu must be held; it is released while waiting.
 func (c *Conn) awaitFrames() bool {
-	for c.busy || len(c.queue) == 0 && c.err == nil {
+	for c.writing || len(c.queue) == 0 && c.err == nil {
 		c.wake.Wait()
 	}
 	return c.err == nil
 }
 
-// yield lets more frames gather. Go runs a goroutine that was just woken ahead of the callers that are about
-// to add their frames, so the writer would make a system call for almost every frame. Yielding is slow in a
-// process that is short of CPU, so only a busy connection does it. c.mu is held, but not meanwhile.
+// yield lets more frames accumulate. Go runs a goroutine that was just woken ahead of the callers that are about to
+// add their frames, so the writer would make a system call for almost every frame. Yielding is slow in a process
+// that is short of CPU, so only a busy connection does it. c.mu must be held; it is released temporarily.
 func (c *Conn) yield() {
 	c.mu.Unlock()
 	defer c.mu.Lock()
 	runtime.Gosched()
 }
 
-// flush writes the queue. c.mu is held, but not meanwhile.
+// flush writes the queue. c.mu must be held; it is released during the write.
 func (c *Conn) flush() {
 	b, unread := c.queue, c.unread
-	c.queue, c.spare, c.unread, c.busy = c.spare[:0], nil, nil, true
+	c.queue, c.spare, c.unread, c.writing = c.spare[:0], nil, nil, true
 	c.offset += uint64(len(b))
-	if c.room != nil {
-		close(c.room)
-		c.room = nil
+	if c.dequeued != nil {
+		close(c.dequeued)
+		c.dequeued = nil
 	}
 	c.mu.Unlock()
 	n, err := c.conn.Write(b)
@@ -125,7 +124,7 @@ func (c *Conn) flush() {
 		unread.Done()
 	}
 	c.mu.Lock()
-	c.busy = false
+	c.writing = false
 	if err != nil {
 		c.offset -= uint64(len(b) - n)
 		c.fail(err)

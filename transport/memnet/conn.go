@@ -11,12 +11,11 @@ import (
 	"time"
 )
 
-// window is how many bytes may be under way in one direction before a writer
-// waits, as a socket's buffers have it.
+// window is how many bytes may be in flight in one direction before a writer blocks. It models socket buffers.
 const window = 1 << 20
 
-// segment is how many bytes arrive at once on a link with limited bandwidth.
-const segment = 4 << 10
+// segmentSize is how many bytes arrive at once on a link with limited bandwidth.
+const segmentSize = 4 << 10
 
 // conn is one end of a connection. Its network's mutex guards it.
 type conn struct {
@@ -24,31 +23,31 @@ type conn struct {
 	local, remote address
 	in, out       *pipe
 	closed        bool
-	readBy        time.Time // zero: no deadline
-	writeBy       time.Time
+	readDeadline  time.Time // zero: no deadline
+	writeDeadline time.Time
 }
 
 // pipe is one direction of a connection.
 type pipe struct {
-	network *Network
-	way     way
-	queue   []message
-	size    int        // bytes in queue
-	last    time.Time  // when the last message of queue arrives
-	sent    time.Time  // when the last byte has left the sender, on a link with limited bandwidth
-	broken  bool       // reset
-	unread  bool       // the reading end is closed
-	changed *sync.Cond // for either end
+	network      *Network
+	direction    direction
+	queue        []message
+	size         int       // bytes in queue
+	lastArrival  time.Time // when the last message of queue arrives
+	sentUntil    time.Time // when the last byte has left the sender, on a link with limited bandwidth
+	broken       bool      // the connection was reset
+	readerClosed bool
+	changed      *sync.Cond // wakes blocked readers and writers
 }
 
-// message is what one Write sent, or a segment of it. Without bytes it is the end of the stream.
+// message is the data of one Write, or a segment of it. A message without data marks the end of the stream.
 type message struct {
-	at time.Time // of its arrival
-	b  []byte
+	arrival time.Time
+	data    []byte
 }
 
-func (n *Network) pipe(from, to string) *pipe {
-	p := &pipe{network: n, way: way{from, to}, changed: sync.NewCond(&n.mu)}
+func (n *Network) newPipe(from, to string) *pipe {
+	p := &pipe{network: n, direction: direction{from, to}, changed: sync.NewCond(&n.mu)}
 	n.pipes[p] = struct{}{}
 	return p
 }
@@ -60,27 +59,27 @@ func (p *pipe) reset() {
 	p.changed.Broadcast()
 }
 
-// send queues b behind all that the link has yet to transmit.
+// send queues b behind all data that the link has yet to transmit.
 func (p *pipe) send(delay time.Duration, b []byte) {
-	bandwidth := p.network.links[p.way].Bandwidth
+	bandwidth := p.network.links[p.direction].Bandwidth
 	if bandwidth <= 0 {
 		p.push(delay, b)
 		return
 	}
-	if now := time.Now(); p.sent.Before(now) {
-		p.sent = now
+	if now := time.Now(); p.sentUntil.Before(now) {
+		p.sentUntil = now
 	}
-	for part := range slices.Chunk(b, segment) {
-		p.sent = p.sent.Add(time.Duration(len(part)) * time.Second / time.Duration(bandwidth))
-		p.push(time.Until(p.sent)+delay, part)
+	for part := range slices.Chunk(b, segmentSize) {
+		p.sentUntil = p.sentUntil.Add(time.Duration(len(part)) * time.Second / time.Duration(bandwidth))
+		p.push(time.Until(p.sentUntil)+delay, part)
 	}
 }
 
 func (p *pipe) push(delay time.Duration, b []byte) {
-	if at := time.Now().Add(delay); at.After(p.last) {
-		p.last = at
+	if at := time.Now().Add(delay); at.After(p.lastArrival) {
+		p.lastArrival = at
 	}
-	p.queue = append(p.queue, message{p.last, b})
+	p.queue = append(p.queue, message{p.lastArrival, b})
 	p.size += len(b)
 	p.changed.Broadcast()
 }
@@ -88,25 +87,25 @@ func (p *pipe) push(delay time.Duration, b []byte) {
 // pop reads from the first message.
 func (p *pipe) pop(b []byte) (int, error) {
 	head := &p.queue[0]
-	if len(head.b) == 0 {
+	if len(head.data) == 0 {
 		return 0, io.EOF
 	}
-	count := copy(b, head.b)
-	head.b = head.b[count:]
+	count := copy(b, head.data)
+	head.data = head.data[count:]
 	p.size -= count
-	if len(head.b) == 0 {
+	if len(head.data) == 0 {
 		p.queue = p.queue[1:]
 	}
 	p.changed.Broadcast()
 	return count, nil
 }
 
-// wait waits until p has changed, or one of these times that is not zero has come.
+// wait blocks until p changes, or until the earliest of the non-zero times.
 func (p *pipe) wait(times ...time.Time) {
 	for _, at := range times {
 		if !at.IsZero() {
 			defer time.AfterFunc(time.Until(at), func() {
-				p.network.mu.Lock() // the waiter waits by then
+				p.network.mu.Lock() // ensures that Wait has begun, so the wake-up is not lost
 				defer p.network.mu.Unlock()
 				p.changed.Broadcast()
 			}).Stop()
@@ -121,31 +120,31 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer c.network.mu.Unlock()
 	for p := c.in; ; {
 		var arrival time.Time
-		if len(p.queue) > 0 && c.network.passable(p.way) && c.network.fits(p.way, len(p.queue[0].b)) {
-			arrival = p.queue[0].at
+		if len(p.queue) > 0 && c.network.passable(p.direction) && c.network.fits(p.direction, len(p.queue[0].data)) {
+			arrival = p.queue[0].arrival
 		}
-		err := c.usable(p, c.readBy)
+		err := c.checkUsable(p, c.readDeadline)
 		switch {
 		case err != nil || len(b) == 0:
 			return 0, err
 		case !arrival.IsZero() && !arrival.After(time.Now()):
 			return p.pop(b)
 		}
-		p.wait(arrival, c.readBy)
+		p.wait(arrival, c.readDeadline)
 	}
 }
 
 // Write implements net.Conn. One call is one message.
 func (c *conn) Write(b []byte) (int, error) {
-	delay, lost := c.network.travel(c.out.way)
+	delay, lost := c.network.drawFaults(c.out.direction)
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
-	for p := c.out; ; p.wait(c.writeBy) {
-		err := c.usable(p, c.writeBy)
+	for p := c.out; ; p.wait(c.writeDeadline) {
+		err := c.checkUsable(p, c.writeDeadline)
 		switch {
 		case err != nil:
 			return 0, err
-		case p.unread && c.network.passable(c.in.way):
+		case p.readerClosed && c.network.passable(c.in.direction):
 			return 0, syscall.EPIPE
 		case p.size > 0 && p.size+len(b) > window:
 			continue
@@ -159,12 +158,12 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// usable says why nothing can pass p any more, or not until the deadline by.
-func (c *conn) usable(p *pipe, by time.Time) error {
+// checkUsable returns an error if c is closed, the deadline has passed or p was reset.
+func (c *conn) checkUsable(p *pipe, deadline time.Time) error {
 	switch {
 	case c.closed:
 		return net.ErrClosed
-	case !by.IsZero() && !by.After(time.Now()):
+	case !deadline.IsZero() && !deadline.After(time.Now()):
 		return os.ErrDeadlineExceeded
 	case p.broken:
 		return syscall.ECONNRESET
@@ -174,7 +173,7 @@ func (c *conn) usable(p *pipe, by time.Time) error {
 
 // Close implements net.Conn. What was written before still arrives.
 func (c *conn) Close() error {
-	delay, _ := c.network.travel(c.out.way)
+	delay, _ := c.network.drawFaults(c.out.direction)
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
 	if c.closed {
@@ -184,9 +183,9 @@ func (c *conn) Close() error {
 	if !c.out.broken {
 		c.out.push(delay, nil)
 	}
-	c.in.unread = true
+	c.in.readerClosed = true
 	c.in.queue, c.in.size = nil, 0
-	if c.out.unread { // the other end is closed as well
+	if c.out.readerClosed { // the other end is closed as well
 		delete(c.network.pipes, c.in)
 		delete(c.network.pipes, c.out)
 	}
@@ -207,18 +206,18 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 // SetReadDeadline implements net.Conn.
-func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadline(&c.readBy, c.in, t) }
+func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadline(&c.readDeadline, c.in, t) }
 
 // SetWriteDeadline implements net.Conn.
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadline(&c.writeBy, c.out, t) }
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadline(&c.writeDeadline, c.out, t) }
 
-func (c *conn) setDeadline(by *time.Time, p *pipe, t time.Time) error {
+func (c *conn) setDeadline(deadline *time.Time, p *pipe, t time.Time) error {
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
 	if c.closed {
 		return net.ErrClosed
 	}
-	*by = t
+	*deadline = t
 	p.changed.Broadcast()
 	return nil
 }

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// listener hands out the connections that were dialled to its address. Its
-// network's mutex guards it. It is closed when its network does not list it.
+// listener accepts the connections that are dialed to its address. Its network's mutex guards it. It is closed once
+// it is no longer in network.listeners.
 type listener struct {
 	network *Network
 	host    string

@@ -35,26 +35,26 @@ type Link struct {
 // use.
 type Network struct {
 	mu        sync.Mutex // guards everything below, and all connections
-	links     map[way]Link
+	links     map[direction]Link
 	listeners map[address]*listener
-	pipes     map[*pipe]struct{} // that may still deliver
-	changed   *sync.Cond         // for those who dial over a link that is cut
-	ports     int
+	pipes     map[*pipe]struct{} // those that may still deliver data
+	changed   *sync.Cond         // wakes dials that wait on a cut link
+	lastPort  int
 }
 
-// way is a direction between two hosts.
-type way struct{ from, to string }
+// direction is an ordered pair of hosts.
+type direction struct{ from, to string }
 
 // New returns a network with no faults.
 func New() *Network {
-	n := &Network{links: map[way]Link{}, listeners: map[address]*listener{}, pipes: map[*pipe]struct{}{}, ports: 1 << 15}
+	n := &Network{links: map[direction]Link{}, listeners: map[address]*listener{}, pipes: map[*pipe]struct{}{}, lastPort: 1 << 15}
 	n.changed = sync.NewCond(&n.mu)
 	return n
 }
 
 // Host returns the network as seen from the named host. Hosts need not be declared first. The result
 // can listen only on addresses of the form host:port with that host name.
-func (n *Network) Host(host string) transport.Network { return view{n, host} }
+func (n *Network) Host(host string) transport.Network { return hostNetwork{n, host} }
 
 // SetLink sets the conditions from one host to another; the opposite direction is not affected. It
 // applies immediately to existing connections. Messages in flight are subject to Cut and MaxMessage, but keep the
@@ -62,7 +62,7 @@ func (n *Network) Host(host string) transport.Network { return view{n, host} }
 func (n *Network) SetLink(from, to string, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links[way{from, to}] = l
+	n.links[direction{from, to}] = l
 	n.changed.Broadcast()
 	for p := range n.pipes {
 		p.changed.Broadcast()
@@ -92,23 +92,23 @@ func (n *Network) Reset(host string) {
 // reset is Reset with n.mu held.
 func (n *Network) reset(host string) {
 	for p := range n.pipes {
-		if p.way.from == host || p.way.to == host {
+		if p.direction.from == host || p.direction.to == host {
 			p.reset()
 		}
 	}
 }
 
-// passable reports whether a message from one host reaches another. n.mu is held.
-func (n *Network) passable(w way) bool { return !n.links[w].Cut }
+// passable reports whether the link in direction w is not cut. n.mu must be held.
+func (n *Network) passable(w direction) bool { return !n.links[w].Cut }
 
-// fits reports whether a message of size bytes passes w. n.mu is held.
-func (n *Network) fits(w way, size int) bool {
+// fits reports whether the link in direction w passes a message of size bytes. n.mu must be held.
+func (n *Network) fits(w direction, size int) bool {
 	limit := n.links[w].MaxMessage
 	return limit <= 0 || size <= limit
 }
 
-// travel decides on a message that is sent on w now.
-func (n *Network) travel(w way) (delay time.Duration, lost bool) {
+// drawFaults returns the delay of the next message in direction w, and whether it is lost.
+func (n *Network) drawFaults(w direction) (delay time.Duration, lost bool) {
 	n.mu.Lock()
 	l := n.links[w]
 	n.mu.Unlock()
@@ -118,20 +118,20 @@ func (n *Network) travel(w way) (delay time.Duration, lost bool) {
 	return delay, l.Lose != nil && l.Lose()
 }
 
-// port returns an address of host that nobody has. n.mu is held.
-func (n *Network) port(host string) address {
-	n.ports++
-	return address(net.JoinHostPort(host, strconv.Itoa(n.ports)))
+// allocateAddr returns an address of host with a new port. n.mu must be held.
+func (n *Network) allocateAddr(host string) address {
+	n.lastPort++
+	return address(net.JoinHostPort(host, strconv.Itoa(n.lastPort)))
 }
 
-// view is the network as one host sees it.
-type view struct {
+// hostNetwork is the network as one host sees it.
+type hostNetwork struct {
 	network *Network
 	host    string
 }
 
 // Listen implements transport.Network.
-func (v view) Listen(addr string) (net.Listener, error) {
+func (v hostNetwork) Listen(addr string) (net.Listener, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen on %q: %w", addr, err)
@@ -144,7 +144,7 @@ func (v view) Listen(addr string) (net.Listener, error) {
 	defer n.mu.Unlock()
 	a := address(addr)
 	if port == "0" {
-		a = n.port(host)
+		a = n.allocateAddr(host)
 	}
 	if n.listeners[a] != nil {
 		return nil, fmt.Errorf("listen on %q: %w", addr, syscall.EADDRINUSE)
@@ -154,9 +154,8 @@ func (v view) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial implements transport.Network. It takes a message in each direction: over a
-// cut link it waits.
-func (v view) Dial(ctx context.Context, addr string) (_ net.Conn, err error) {
+// Dial implements transport.Network. It needs one message in each direction, so it blocks while a link is cut.
+func (v hostNetwork) Dial(ctx context.Context, addr string) (_ net.Conn, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("dial %q from host %q: %w", addr, v.host, err)
@@ -167,14 +166,14 @@ func (v view) Dial(ctx context.Context, addr string) (_ net.Conn, err error) {
 		return nil, err
 	}
 	n := v.network
-	out, in := way{v.host, host}, way{host, v.host}
-	there, lost := n.travel(out)
-	back, lostBack := n.travel(in)
-	if lost || lostBack { // nobody answers
+	out, in := direction{v.host, host}, direction{host, v.host}
+	delayOut, lost := n.drawFaults(out)
+	delayBack, lostBack := n.drawFaults(in)
+	if lost || lostBack { // the dial gets no response
 		<-ctx.Done()
 	}
 	select {
-	case <-time.After(there + back):
+	case <-time.After(delayOut + delayBack):
 	case <-ctx.Done():
 	}
 	n.mu.Lock()
@@ -194,11 +193,11 @@ func (v view) Dial(ctx context.Context, addr string) (_ net.Conn, err error) {
 	case l == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	near, far := n.pipe(v.host, host), n.pipe(host, v.host)
-	here := &conn{network: n, local: n.port(v.host), remote: l.addr, in: far, out: near}
-	l.queue = append(l.queue, &conn{network: n, local: l.addr, remote: here.local, in: near, out: far})
+	outPipe, inPipe := n.newPipe(v.host, host), n.newPipe(host, v.host)
+	dialed := &conn{network: n, local: n.allocateAddr(v.host), remote: l.addr, in: inPipe, out: outPipe}
+	l.queue = append(l.queue, &conn{network: n, local: l.addr, remote: dialed.local, in: outPipe, out: inPipe})
 	l.changed.Broadcast()
-	return here, nil
+	return dialed, nil
 }
 
 // address is "host:port".

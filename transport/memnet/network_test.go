@@ -85,8 +85,8 @@ func TestNetwork_LimitsTheBandwidthOfEachConnection(t *testing.T) {
 		n := New()
 		here, there := pair(t, n)
 		otherHere, otherThere := pair(t, n)
-		n.SetLink("a", "b", Link{Bandwidth: segment, Delay: func() time.Duration { return time.Minute }})
-		start, one := time.Now(), strings.Repeat("x", segment)
+		n.SetLink("a", "b", Link{Bandwidth: segmentSize, Delay: func() time.Duration { return time.Minute }})
+		start, one := time.Now(), strings.Repeat("x", segmentSize)
 		arrives := func(c net.Conn, s string, want time.Duration) {
 			t.Helper()
 			if read(t, c, s); time.Since(start) != want {
@@ -190,7 +190,7 @@ func TestNetwork_Dial(t *testing.T) {
 		if _, err := a.Listen("b:2"); !errors.Is(err, syscall.EADDRNOTAVAIL) {
 			t.Errorf("Listen on another host: %v, want address not available", err)
 		}
-		for _, w := range []way{{"a", "b"}, {"b", "a"}} {
+		for _, w := range []direction{{"a", "b"}, {"b", "a"}} {
 			n.SetLink(w.from, w.to, Link{Cut: true})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			if _, err := a.Dial(ctx, "b:1"); !errors.Is(err, context.DeadlineExceeded) {

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// needed returns the lowest role that may call the procedure at path.
-func needed(path string) secure.Role {
+// requiredRole returns the lowest role that may call the procedure at path.
+func requiredRole(path string) secure.Role {
 	switch {
 	case path == raftleasev1connect.ClusterServiceStatusProcedure, path == raftleasev1connect.ClusterServiceFollowProcedure,
 		strings.HasPrefix(path, "/"+raftleasev1connect.LeaseServiceName+"/"), path == linkPath:
@@ -24,7 +24,7 @@ func needed(path string) secure.Role {
 }
 
 // Caller returns the authenticated peer of a handler's context. The identity comes from the connection's
-// credentials, never from the request. Any other context yields the role secure.Stranger.
+// credentials, never from the request. Any other context yields an unauthenticated peer (secure.Stranger).
 func Caller(ctx context.Context) secure.Peer {
 	if conn := httplimit.Conn(ctx); conn != nil {
 		return secure.PeerOf(conn)
@@ -32,9 +32,9 @@ func Caller(ctx context.Context) secure.Peer {
 	return secure.Peer{Doubt: "the request has no connection"}
 }
 
-// mayCall returns nil if the caller of r has the role that the procedure requires.
-func mayCall(r *http.Request) error {
-	p, want := Caller(r.Context()), needed(r.URL.Path)
+// authorize returns nil if the caller of r has the role that the procedure requires.
+func authorize(r *http.Request) error {
+	p, want := Caller(r.Context()), requiredRole(r.URL.Path)
 	if p.Role >= want {
 		return nil
 	}

@@ -43,7 +43,7 @@ func TestServer_AsksWhoCalls(t *testing.T) {
 			}
 		})
 	}
-	if needed("/grpc.health.v1.Health/Check") != secure.Member {
+	if requiredRole("/grpc.health.v1.Health/Check") != secure.Member {
 		t.Error("what is new is open to others than members")
 	}
 }

@@ -17,7 +17,7 @@ type Dialer func(ctx context.Context, addr string) (net.Conn, error)
 // Clients creates the clients of any service on any node. Calls to one address share an HTTP/2
 // connection, and are not retried. It is safe for concurrent use.
 type Clients struct {
-	conns     *conns
+	conns     *connSet
 	transport *http.Transport
 	http      *http.Client
 }
@@ -26,7 +26,7 @@ type Clients struct {
 func NewClients(dial Dialer) *Clients {
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
-	conns := newConns(dial)
+	conns := newConnSet(dial)
 	t := &http.Transport{
 		Protocols: &protocols,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -58,9 +58,9 @@ func (c *Clients) Close() {
 }
 
 var clientOptions = []connect.ClientOption{
-	connect.WithInterceptors(marking{}),
-	connect.WithReadMaxBytes(maxMessage),
-	connect.WithSendMaxBytes(maxMessage),
+	connect.WithInterceptors(notSentInterceptor{}),
+	connect.WithReadMaxBytes(maxMessageSize),
+	connect.WithSendMaxBytes(maxMessageSize),
 	connect.WithAcceptCompression("gzip", nil, nil), // on one network the time is worth more than the bytes
 }
 

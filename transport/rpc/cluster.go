@@ -8,9 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// clusterHeader names a cluster: in an answer that of the node, in a request the one
-// that the caller belongs to. An address may have been given to a node of another
-// cluster, which would grant the same lease once more.
+// clusterHeader carries a cluster ID: the node's in a response, and the caller's in a request. An address may have
+// been reassigned to a node of another cluster, which would grant the same lease a second time.
 const clusterHeader = "Raftlease-Cluster"
 
 // OneCluster pins c to the cluster of the first member that responds. Members of any other cluster then
@@ -24,14 +23,13 @@ func (c *Clients) OneCluster() *Cluster {
 // Cluster is the cluster to which Clients are pinned. It is safe for concurrent use.
 type Cluster struct {
 	clients *Clients
-	id      atomic.Pointer[string] // nil until somebody has answered
+	id      atomic.Pointer[string] // nil until a member has responded
 }
 
-// is reports whether the cluster with this id is the one. It is from then on if no
-// member has answered yet.
-func (o *Cluster) is(id string) bool {
+// pinOrMatch reports whether id is the ID of the pinned cluster. The first call pins id.
+func (o *Cluster) pinOrMatch(id string) bool {
 	if o.id.Load() == nil {
-		first := id // not id itself, which every answer would then allocate
+		first := id // a copy, or id would escape to the heap on every call
 		o.id.CompareAndSwap(nil, &first)
 	}
 	return *o.id.Load() == id
@@ -40,16 +38,18 @@ func (o *Cluster) is(id string) bool {
 // Known reports whether a member has responded yet, which fixes the cluster's ID.
 func (o *Cluster) Known() bool { return o.id.Load() != nil }
 
-// ofOwn marks a context, see OfOwnCluster.
-type ofOwn struct{}
+// ownClusterKey is the context key that OfOwnCluster sets.
+type ownClusterKey struct{}
 
 // OfOwnCluster returns a context in which Status, too, is restricted to the pinned cluster.
-func OfOwnCluster(ctx context.Context) context.Context { return context.WithValue(ctx, ofOwn{}, true) }
+func OfOwnCluster(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownClusterKey{}, true)
+}
 
 // RoundTrip implements http.RoundTripper. It is plumbing: it adds the cluster ID to the request, and
 // fails if the response is from another cluster.
 func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
-	if isStatus(r) && r.Context().Value(ofOwn{}) == nil {
+	if isStatus(r) && r.Context().Value(ownClusterKey{}) == nil {
 		return o.clients.transport.RoundTrip(r)
 	}
 	if id := o.id.Load(); id != nil {
@@ -61,29 +61,30 @@ func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	id := res.Header.Get(clusterHeader)
-	if id == "" || o.is(id) {
+	if id == "" || o.pinOrMatch(id) {
 		return res, nil
 	}
 	res.Body.Close()
-	return nil, fmt.Errorf("node at %q is in cluster %q, this client in %q: %s", r.URL.Host, id, *o.id.Load(), otherCluster)
+	return nil, fmt.Errorf("node at %q is in cluster %q, this client in %q: %s", r.URL.Host, id, *o.id.Load(), otherClusterAdvice)
 }
 
-// otherCluster advises a caller that has reached another cluster. The node cannot tell whether its cluster
-// replaced the caller's or only reuses the address. IsOtherCluster matches this text, also in the errors of
+// otherClusterAdvice is the advice for a caller that has reached another cluster. The node cannot know whether its
+// cluster replaced the caller's or only reuses the address. IsOtherCluster matches this text, also in the errors of
 // other versions, so it must not change.
-const otherCluster = "correct the address; or, if all disks of the cluster were lost and it was formed anew, start the caller again"
+const otherClusterAdvice = "correct the address; or, if all disks of the cluster were lost and it was formed anew, start the caller again"
 
 // IsOtherCluster reports whether a call failed because the node and the caller belong to different
 // clusters, whichever side detected that.
-func IsOtherCluster(err error) bool { return err != nil && strings.Contains(err.Error(), otherCluster) }
+func IsOtherCluster(err error) bool {
+	return err != nil && strings.Contains(err.Error(), otherClusterAdvice)
+}
 
 func isStatus(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/Status") }
 
-// fits reports whether r is for this node's cluster, and says in the answer which
-// one that is.
-func (cfg *ServerConfig) fits(w http.ResponseWriter, r *http.Request) bool {
+// matchCluster reports whether r is meant for this node's cluster. If so, it adds the cluster ID to the response.
+func (cfg *ServerConfig) matchCluster(w http.ResponseWriter, r *http.Request) bool {
 	cluster := cfg.ClusterID()
-	if meant := r.Header.Get(clusterHeader); meant != "" && meant != cluster && !isStatus(r) {
+	if intended := r.Header.Get(clusterHeader); intended != "" && intended != cluster && !isStatus(r) {
 		return false
 	}
 	w.Header().Set(clusterHeader, cluster)

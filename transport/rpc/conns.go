@@ -9,11 +9,11 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// conns are the open connections of Clients, so that Close can end them: what
-// net/http still uses or still opens it would leave for later.
-type conns struct {
+// connSet tracks the open connections of Clients, so that Close can close them. net/http would leave those open
+// that are in use or still being dialed.
+type connSet struct {
 	dialer Dialer
-	ctx    context.Context // ends at close
+	ctx    context.Context // cancelled by close
 	cancel context.CancelFunc
 
 	mu     sync.Mutex
@@ -21,15 +21,14 @@ type conns struct {
 	closed bool
 }
 
-func newConns(dial Dialer) *conns {
+func newConnSet(dial Dialer) *connSet {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &conns{dialer: dial, ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{}}
+	return &connSet{dialer: dial, ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{}}
 }
 
-// dial opens a connection. It has a limit of its own, since net/http goes on
-// dialling for calls that were given up: calls to a host that does not answer
-// would pile up.
-func (s *conns) dial(ctx context.Context, addr string) (net.Conn, error) {
+// dial opens a connection. It has its own timeout, because net/http keeps dialing after a call is cancelled, so
+// dials to an unresponsive host would pile up.
+func (s *connSet) dial(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
@@ -37,7 +36,7 @@ func (s *conns) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: raw, all: s}
+	c := &trackedConn{Conn: raw, set: s}
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
@@ -51,7 +50,7 @@ func (s *conns) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-func (s *conns) close() {
+func (s *connSet) close() {
 	s.mu.Lock()
 	s.closed = true
 	open := s.open
@@ -63,28 +62,28 @@ func (s *conns) close() {
 	}
 }
 
-// conn is a connection that leaves the list when it is closed.
-type conn struct {
+// trackedConn is a connection that removes itself from its connSet when it is closed.
+type trackedConn struct {
 	net.Conn
-	all        *conns
-	first      []byte // that came
-	turnedAway atomic.Bool
+	set         *connSet
+	firstBytes  []byte // the start of the input, to compare with secure.PlainHTTP2
+	tlsRequired atomic.Bool
 }
 
-// Read implements net.Conn. It notes whether the node has turned this process away.
-func (c *conn) Read(b []byte) (int, error) {
+// Read implements net.Conn. It detects the response with which a node rejects a caller that does not use TLS.
+func (c *trackedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if missing := len(secure.PlainHTTP2) - len(c.first); missing > 0 && n > 0 {
-		c.first = append(c.first, b[:min(n, missing)]...)
-		c.turnedAway.Store(string(c.first) == secure.PlainHTTP2)
+	if missing := len(secure.PlainHTTP2) - len(c.firstBytes); missing > 0 && n > 0 {
+		c.firstBytes = append(c.firstBytes, b[:min(n, missing)]...)
+		c.tlsRequired.Store(string(c.firstBytes) == secure.PlainHTTP2)
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
-func (c *conn) Close() error {
-	c.all.mu.Lock()
-	delete(c.all.open, c)
-	c.all.mu.Unlock()
+func (c *trackedConn) Close() error {
+	c.set.mu.Lock()
+	delete(c.set.open, c)
+	c.set.mu.Unlock()
 	return c.Conn.Close()
 }

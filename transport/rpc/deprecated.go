@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// deprecatedCluster is a ClusterServiceHandler that also has the two methods of the first release.
+// deprecatedCluster has the two deprecated methods that a ClusterServiceHandler may also implement.
 type deprecatedCluster interface {
 	AddMember(context.Context, *pb.AddMemberRequest) (*pb.AddMemberResponse, error)
 	Promote(context.Context, *pb.PromoteRequest) (*pb.PromoteResponse, error)

@@ -36,33 +36,31 @@ package rpc
 import "time"
 
 const (
-	// maxMessage is the largest answer. A list comes in pages far below.
-	maxMessage = 8 << 20
+	// maxMessageSize limits a response. The pages of a list are far smaller.
+	maxMessageSize = 8 << 20
 
 	dialTimeout = 5 * time.Second
 	pingAfter   = 5 * time.Second // of silence on a connection
 	pingTimeout = 3 * time.Second
 	idleTimeout = 2 * time.Minute
-	// requestTimeout is how long a request may take to arrive, and an answer to be read, and
-	// readTimeout how long a connection may take no byte.
-	requestTimeout = 10 * time.Second
-	readTimeout    = 10 * time.Second
+	// requestTimeout is how long a request may take to arrive, and a response to be read. writeStallTimeout is how
+	// long a connection may accept no bytes.
+	requestTimeout    = 10 * time.Second
+	writeStallTimeout = 10 * time.Second
 
-	// lateTimeout is how long Server.Close waits for handlers that are still
-	// busy after their contexts and their connections have ended.
-	lateTimeout = time.Second
+	// handlerExitTimeout is how long Server.Close waits for handlers that are still running after their contexts
+	// and their connections have ended.
+	handlerExitTimeout = time.Second
 
-	// answerTimeout is how long clients have to read their last answers.
-	answerTimeout = time.Second
-	drainRound    = 100 * time.Millisecond
+	// drainTimeout is how long clients have to read their last responses.
+	drainTimeout      = time.Second
+	drainPollInterval = 100 * time.Millisecond
 
-	// maxConns is how many connections a client may have to one node. It needs one; but
-	// while there is none net/http opens one for every call that waits, and one that the
-	// node is closing still counts.
+	// maxConns limits a client's connections to one node. The client needs only one. But until it has one, net/http
+	// dials for every waiting call, and a connection that the node is closing still counts.
 	maxConns = 8
 
-	// maxStreams is the number of calls under way on one connection; every
-	// parked waiter is one. For more a client would open other connections, one for
-	// each call that finds no place.
+	// maxStreams limits the calls in flight on one connection; every waiting acquire is one. Beyond that, a client
+	// would open another connection for each further call.
 	maxStreams = 1 << 14
 )

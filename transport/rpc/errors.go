@@ -9,9 +9,9 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// codes are the Connect codes by which clients that do not read details tell
-// errors apart (proto/raftlease/v1/lease.proto).
-var codes = map[pb.ErrorCode]connect.Code{
+// connectCodes maps error codes to Connect codes, for clients that do not read error details.
+// proto/raftlease/v1/lease.proto documents the mapping.
+var connectCodes = map[pb.ErrorCode]connect.Code{
 	pb.ErrorCode_ERROR_CODE_INVALID:         connect.CodeInvalidArgument,
 	pb.ErrorCode_ERROR_CODE_HELD:            connect.CodeFailedPrecondition,
 	pb.ErrorCode_ERROR_CODE_LOST:            connect.CodeAborted,
@@ -25,7 +25,7 @@ var codes = map[pb.ErrorCode]connect.Code{
 // Error returns the error with which a handler sends d and a human-readable text to its caller. The
 // Connect code follows from the code of d.
 func Error(d *pb.ErrorDetail, text string) error {
-	code, ok := codes[d.GetCode()]
+	code, ok := connectCodes[d.GetCode()]
 	if !ok {
 		code = connect.CodeUnknown
 	}

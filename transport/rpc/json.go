@@ -10,9 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// jsonCodec is how messages are JSON over HTTP: as JSON has them. Protobuf's own
-// mapping writes tokens as strings and durations as text; it is understood in
-// requests.
+// jsonCodec is the JSON encoding of the HTTP API; see MarshalJSON. It also accepts requests in protobuf's standard
+// mapping, which writes tokens as strings and durations as text.
 type jsonCodec struct{ name string }
 
 // Name implements connect.Codec.
@@ -25,12 +24,12 @@ func (c jsonCodec) Marshal(m any) ([]byte, error) { return MarshalJSON(m.(proto.
 // JSON numbers, durations are whole milliseconds rounded down, enum values are lower case without their
 // prefix, and bytes are base64. Fields with a zero value are omitted, except lists. The fields of a
 // nested lease are inlined, so a token is always at the top level.
-func MarshalJSON(m proto.Message) ([]byte, error) { return json.Marshal(object(m.ProtoReflect())) }
+func MarshalJSON(m proto.Message) ([]byte, error) { return json.Marshal(jsonObject(m.ProtoReflect())) }
 
-func object(m protoreflect.Message) map[string]any {
+func jsonObject(m protoreflect.Message) map[string]any {
 	fields := map[string]any{}
 	if lease := m.Descriptor().Fields().ByName("lease"); lease != nil && m.Has(lease) {
-		fields = object(m.Get(lease).Message())
+		fields = jsonObject(m.Get(lease).Message())
 	}
 	for i := range m.Descriptor().Fields().Len() {
 		f := m.Descriptor().Fields().Get(i)
@@ -39,24 +38,24 @@ func object(m protoreflect.Message) map[string]any {
 		case f.IsList():
 			list := make([]any, m.Get(f).List().Len())
 			for i := range list {
-				list[i] = value(f, m.Get(f).List().Get(i))
+				list[i] = jsonValue(f, m.Get(f).List().Get(i))
 			}
 			fields[f.JSONName()] = list
 		case m.Has(f):
-			fields[f.JSONName()] = value(f, m.Get(f))
+			fields[f.JSONName()] = jsonValue(f, m.Get(f))
 		}
 	}
 	return fields
 }
 
-// value returns one value of the field f for encoding/json.
-func value(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
+// jsonValue converts one value of the field f for encoding/json.
+func jsonValue(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 	switch f.Kind() {
 	case protoreflect.MessageKind:
 		if d, ok := v.Message().Interface().(*durationpb.Duration); ok {
 			return d.AsDuration().Milliseconds()
 		}
-		return object(v.Message())
+		return jsonObject(v.Message())
 	case protoreflect.EnumKind:
 		known := f.Enum().Values().ByNumber(v.Enum())
 		if known == nil { // from a later version
@@ -69,17 +68,17 @@ func value(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 	return v.Interface()
 }
 
-// enumPrefix is what all values of the enum of f begin with, such as ERROR_CODE_.
+// enumPrefix returns the common prefix of the values of f's enum, such as ERROR_CODE_.
 func enumPrefix(f protoreflect.FieldDescriptor) string {
 	return strings.TrimSuffix(string(f.Enum().Values().Get(0).Name()), "UNSPECIFIED")
 }
 
-// maxLevels is above what any message has. A decoder calls itself for each, and keeps a stack of
-// megabytes for thousands.
-const maxLevels = 16
+// maxJSONDepth exceeds the nesting depth of every message. The decoder recurses at each level, so thousands of
+// levels would take megabytes of stack.
+const maxJSONDepth = 16
 
-// shallow reports whether text has no more than maxLevels of objects and lists.
-func shallow(text []byte) bool {
+// withinDepthLimit reports whether text has at most maxJSONDepth levels of objects and arrays.
+func withinDepthLimit(text []byte) bool {
 	level, quoted := 0, false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
@@ -89,7 +88,7 @@ func shallow(text []byte) bool {
 			quoted = !quoted
 		case quoted:
 		case c == '{' || c == '[':
-			if level++; level > maxLevels {
+			if level++; level > maxJSONDepth {
 				return false
 			}
 		case c == '}' || c == ']':

@@ -16,7 +16,7 @@ import (
 // ErrorJSON returns the "error" object of the HTTP API: the fields of d as MarshalJSON encodes them,
 // and text as "message".
 func ErrorJSON(d *pb.ErrorDetail, text string) map[string]any {
-	fields := object(d.ProtoReflect())
+	fields := jsonObject(d.ProtoReflect())
 	fields["message"] = text
 	if len(d.GetFaults()) == 0 {
 		delete(fields, "faults")
@@ -24,36 +24,36 @@ func ErrorJSON(d *pb.ErrorDetail, text string) map[string]any {
 	return fields
 }
 
-// withJSONErrors adds the detail of an error that is answered as JSON in readable form:
-// Connect has it as protobuf in base64.
+// withJSONErrors adds a readable form of the error detail to JSON error responses. Connect sends the detail only as
+// protobuf in base64.
 func withJSONErrors(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") {
 			next(w, r)
 			return
 		}
-		answer := &errorAnswer{ResponseWriter: w}
-		next(answer, r)
-		if answer.status != 0 {
-			status, body := readable(answer.status, answer.body.Bytes(), r.Header.Get("Connect-Protocol-Version") != "")
+		buffer := &errorBuffer{ResponseWriter: w}
+		next(buffer, r)
+		if buffer.status != 0 {
+			status, body := rewriteError(buffer.status, buffer.body.Bytes(), r.Header.Get("Connect-Protocol-Version") != "")
 			w.WriteHeader(status)
-			_, _ = w.Write(body) // the caller is gone otherwise
+			_, _ = w.Write(body) // fails only if the caller is gone
 		}
 	})
 }
 
-// errorAnswer keeps the body of an error back.
-type errorAnswer struct {
+// errorBuffer is a ResponseWriter that holds back a JSON error response.
+type errorBuffer struct {
 	http.ResponseWriter
-	status int // 0 unless it is an error
+	status int // 0 unless the response is an error
 	body   bytes.Buffer
 }
 
 // Unwrap is for http.ResponseController.
-func (a *errorAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *errorBuffer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *errorAnswer) WriteHeader(status int) {
+func (a *errorBuffer) WriteHeader(status int) {
 	if status < http.StatusBadRequest || !strings.HasPrefix(a.Header().Get("Content-Type"), "application/json") {
 		a.ResponseWriter.WriteHeader(status)
 		return
@@ -63,16 +63,16 @@ func (a *errorAnswer) WriteHeader(status int) {
 }
 
 // Write implements http.ResponseWriter.
-func (a *errorAnswer) Write(b []byte) (int, error) {
+func (a *errorBuffer) Write(b []byte) (int, error) {
 	if a.status == 0 {
 		return a.ResponseWriter.Write(b)
 	}
 	return a.body.Write(b)
 }
 
-// readable returns the status and the body of an error with its detail. Only clients of Connect
-// can read the one in base64.
-func readable(status int, body []byte, forConnect bool) (int, []byte) {
+// rewriteError returns the status and the body of an error response with a readable detail. It keeps the base64
+// form only for Connect clients, because no others can read it.
+func rewriteError(status int, body []byte, forConnect bool) (int, []byte) {
 	var e struct {
 		Code    string            `json:"code"`
 		Message string            `json:"message,omitempty"`
@@ -82,14 +82,14 @@ func readable(status int, body []byte, forConnect bool) (int, []byte) {
 	if json.Unmarshal(body, &e) != nil {
 		return status, body
 	}
-	d := detailIn(e.Details)
+	d := decodeDetail(e.Details)
 	switch {
-	case d == nil && e.Code == connect.CodeInvalidArgument.String(): // what is no JSON does not come to a handler
+	case d == nil && e.Code == connect.CodeInvalidArgument.String(): // malformed JSON never reaches a handler
 		d = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID}
 	case d == nil:
 		return status, body
 	case d.Code == pb.ErrorCode_ERROR_CODE_HELD:
-		status = http.StatusConflict // as for a lost one; Connect has 400
+		status = http.StatusConflict // as for a lost lease; Connect would send 400
 	}
 	if e.Error = ErrorJSON(d, e.Message); !forConnect {
 		e.Details = nil
@@ -101,8 +101,8 @@ func readable(status int, body []byte, forConnect bool) (int, []byte) {
 	return status, text
 }
 
-// detailIn returns the detail in an answer of Connect, or nil.
-func detailIn(details []json.RawMessage) *pb.ErrorDetail {
+// decodeDetail returns the ErrorDetail among the details of a Connect error, or nil.
+func decodeDetail(details []json.RawMessage) *pb.ErrorDetail {
 	var detail struct{ Value string }
 	if len(details) == 0 || json.Unmarshal(details[0], &detail) != nil {
 		return nil

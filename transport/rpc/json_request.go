@@ -20,15 +20,15 @@ import (
 	"github.com/raftlease/raftlease/internal/input"
 )
 
-// Unmarshal implements connect.Codec. It rewrites a request into protobuf's JSON mapping, and
-// rejects one that would be executed with another meaning than its author's.
+// Unmarshal implements connect.Codec. It rewrites a request into protobuf's JSON mapping, and rejects a request
+// that would be executed with another meaning than its author intended.
 func (c jsonCodec) Unmarshal(body []byte, to any) error {
 	text := input.Decode(body)
 	if !utf8.ValidString(text) { // encoding/json would replace the bytes, which gives another lease name
 		return errors.New("the request is not valid UTF-8, want JSON in UTF-8")
 	}
-	if !shallow([]byte(text)) {
-		return fmt.Errorf("the JSON is nested too deeply, want at most %d levels", maxLevels)
+	if !withinDepthLimit([]byte(text)) {
+		return fmt.Errorf("the JSON is nested too deeply, want at most %d levels", maxJSONDepth)
 	}
 	var fields map[string]any
 	d := json.NewDecoder(strings.NewReader(text))
@@ -175,7 +175,7 @@ func parseDuration(text string) (*durationpb.Duration, error) {
 			return d, nil
 		}
 	}
-	// Protobuf's own form reaches further than a time.Duration.
+	// Protobuf's own format has a wider range than time.Duration.
 	if d := new(durationpb.Duration); protojson.Unmarshal(strconv.AppendQuote(nil, text), d) == nil {
 		return d, nil
 	}

@@ -38,18 +38,18 @@ func TestMarshalJSON(t *testing.T) {
 }
 
 func TestShallow(t *testing.T) {
-	deep := strings.Repeat("[", maxLevels+1)
+	deep := strings.Repeat("[", maxJSONDepth+1)
 	for text, want := range map[string]bool{
-		`{"a":[{"b":1},{"b":2}]}`:                true,
-		deep[1:]:                                 true,
-		deep:                                     false,
-		strings.Repeat("[]", 100):                true,
-		`{"a":"` + deep + `"}`:                   true,
-		`{"a":"\\\"` + deep + `"}`:               true,
-		`{"a":"\\",` + deep:                      false,
-		strings.Repeat(`{"a":`, maxLevels) + "{": false,
+		`{"a":[{"b":1},{"b":2}]}`:  true,
+		deep[1:]:                   true,
+		deep:                       false,
+		strings.Repeat("[]", 100):  true,
+		`{"a":"` + deep + `"}`:     true,
+		`{"a":"\\\"` + deep + `"}`: true,
+		`{"a":"\\",` + deep:        false,
+		strings.Repeat(`{"a":`, maxJSONDepth) + "{": false,
 	} {
-		if got := shallow([]byte(text)); got != want {
+		if got := withinDepthLimit([]byte(text)); got != want {
 			t.Errorf("%s: got %v", text, got)
 		}
 	}

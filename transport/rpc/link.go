@@ -14,13 +14,13 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// A busy client sends the calls of holders over a link (package link), where one costs a fraction of
-// what it does over HTTP/2. The link is only a faster way to the same handlers, under the same limits:
-// whatever it does not carry goes over HTTP. It is opened by an upgrade of HTTP/1.1 (RFC 9110, 7.8).
+// A busy client sends acquires, renewals and releases over a link (package link), where a call costs a fraction of
+// what it does over HTTP/2. The link is only a faster path to the same handlers, under the same limits. Any call
+// that it declines goes over HTTP. An HTTP/1.1 upgrade opens it (RFC 9110, section 7.8).
 //
-// A request is the procedure (1 byte), the time that the caller waits (varint of nanoseconds, 0 for
-// no limit) and the message. An answer is its kind (1 byte), and then what that kind says. The
-// numbers are part of the wire format.
+// A request consists of the procedure (1 byte), the caller's timeout (a varint of nanoseconds, 0 for none) and the
+// message. A response consists of its kind (1 byte) and the content listed for that kind. The numbers are part of
+// the wire format.
 const (
 	linkPath     = "/raftlease.link"
 	linkProtocol = "raftlease-link/2"
@@ -29,12 +29,12 @@ const (
 	linkRenew   = 2
 	linkRelease = 4
 
-	linkAnswered = 1 // the message
-	linkRefused  = 2 // an ErrorDetail behind its length, and a text
-	linkFailed   = 3 // a text: it may have been carried out
-	linkDeclined = 4 // nothing was done: ask over HTTP
+	linkSucceeded = 1 // the response message
+	linkRefused   = 2 // an ErrorDetail prefixed with its length, and a text
+	linkFailed    = 3 // a text; the outcome is unknown
+	linkDeclined  = 4 // no content; the call was not executed, so send it over HTTP
 
-	// maxLinkCalls is how many calls may be under way on one link: more than a member takes.
+	// maxLinkCalls limits the calls in flight on one link. It is more than a member admits.
 	maxLinkCalls = 1 << 16
 )
 
@@ -54,7 +54,7 @@ func encodeRequest(procedure byte, timeout time.Duration, m proto.Message) ([]by
 	return proto.MarshalOptions{}.MarshalAppend(b, m)
 }
 
-// decodeRequest returns nil for what is no request.
+// decodeRequest returns nil if b is not a valid request.
 func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	if len(b) == 0 {
 		return nil, 0
@@ -81,16 +81,16 @@ func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	return request, time.Duration(ns)
 }
 
-// encodeAnswer returns the answer for what a handler has returned. The caller must not modify it.
-func encodeAnswer(m proto.Message, err error) []byte {
+// encodeResponse encodes the result of a handler. The caller must not modify the returned slice.
+func encodeResponse(m proto.Message, err error) []byte {
 	if err == nil && proto.Size(m) == 0 {
-		return emptyAnswer
+		return emptyResponse
 	}
 	b := make([]byte, 0, 32)
 	if err == nil {
-		answer, failure := proto.MarshalOptions{}.MarshalAppend(append(b, linkAnswered), m)
+		response, failure := proto.MarshalOptions{}.MarshalAppend(append(b, linkSucceeded), m)
 		if err = failure; err == nil {
-			return answer
+			return response
 		}
 	}
 	if errors.Is(err, errDeclined) {
@@ -102,11 +102,11 @@ func encodeAnswer(m proto.Message, err error) []byte {
 	return append(append(b, linkFailed), err.Error()...)
 }
 
-// decodeAnswer fills m, or returns the error of the handler, or errDeclined.
-func decodeAnswer(b []byte, m proto.Message) error {
+// decodeResponse fills m, or returns the handler's error or errDeclined.
+func decodeResponse(b []byte, m proto.Message) error {
 	if len(b) > 0 {
 		switch kind, rest := b[0], b[1:]; kind {
-		case linkAnswered:
+		case linkSucceeded:
 			return proto.Unmarshal(rest, m)
 		case linkRefused:
 			var d pb.ErrorDetail

@@ -23,26 +23,26 @@ import (
 )
 
 const (
-	// A call opens its link if HTTP has just brought busyCalls answers within busyTime, or when so many
-	// acquires wait. A client with a few leases gains nothing from a second connection.
-	busyCalls = 8
-	busyTime  = time.Second
+	// A call opens its link if busyCalls HTTP responses have just arrived within busyWindow, or if that many
+	// acquires are waiting. A client with a few leases gains nothing from a second connection.
+	busyCalls  = 8
+	busyWindow = time.Second
 
-	// linkPause is the time until the next try when the upgrade has failed. A proxy may not pass it on.
-	linkPause = 10 * time.Second
+	// linkRetryDelay is the time until the next attempt after a failed upgrade. A proxy may not support upgrades.
+	linkRetryDelay = 10 * time.Second
 )
 
 // Lease returns a client of the lease service at addr. Reuse it: when it is busy, it opens multiplexed
 // connections (links), on which acquires, renewals and releases cost less than over HTTP.
 func (o *Cluster) Lease(addr string) raftleasev1connect.LeaseServiceClient {
-	l := &linked{cluster: o, addr: addr}
-	l.LeaseServiceClient = o.clients.lease(addr, connect.UnaryInterceptorFunc(l.counting))
+	l := &linkClient{cluster: o, addr: addr}
+	l.LeaseServiceClient = o.clients.lease(addr, connect.UnaryInterceptorFunc(l.countResponses))
 	return l
 }
 
-// linked is a lease service that has links beside HTTP. Only acquires that wait anyway wait for one to be
-// opened.
-type linked struct {
+// linkClient is a lease service client that uses links as well as HTTP. Only blocking acquires wait for a link to
+// be opened.
+type linkClient struct {
 	raftleasev1connect.LeaseServiceClient // over HTTP
 	cluster                               *Cluster
 	addr                                  string
@@ -50,24 +50,24 @@ type linked struct {
 
 	// Renewals share their link with nothing: other calls would use up the priority that renewals earn
 	// (see package httplimit). Acquires and releases stay together, and so in order.
-	renewals, changes lane
+	renewals, changes managedLink
 
-	mu      sync.Mutex
-	answers int       // over HTTP
-	since   time.Time // when they were 0
-	busyAt  time.Time // when they were last busyCalls or more
+	mu            sync.Mutex
+	httpResponses int // counted since windowStart
+	windowStart   time.Time
+	busyAt        time.Time // when httpResponses was last busyCalls or more
 }
 
-// lane is the place of one link. linked.mu guards next and opened.
-type lane struct {
-	link   atomic.Pointer[link.Conn] // nil while there is none
-	next   time.Time                 // before that no link is opened
-	opened chan struct{}             // closed when the last try has worked or failed
+// managedLink holds one link and the state of the attempts to open it. linkClient.mu guards retryAt and opened.
+type managedLink struct {
+	link    atomic.Pointer[link.Conn] // nil while there is none
+	retryAt time.Time                 // no link is opened before this time
+	opened  chan struct{}             // closed when the latest attempt has succeeded or failed
 }
 
-// Acquire implements raftleasev1connect.LeaseServiceClient. On a link a waiter costs the member a
-// tenth of the memory, and it takes eight times as many.
-func (l *linked) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+// Acquire implements raftleasev1connect.LeaseServiceClient. On a link, a waiter costs the member a tenth of the
+// memory, and the member admits eight times as many.
+func (l *linkClient) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	if r.GetWait() {
 		defer l.waiters.Add(-1)
 		if l.waiters.Add(1) > busyCalls {
@@ -81,35 +81,35 @@ func (l *linked) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.Acquire
 }
 
 // Renew implements raftleasev1connect.LeaseServiceClient.
-func (l *linked) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+func (l *linkClient) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
 	return send(ctx, l, linkRenew, r, l.LeaseServiceClient.Renew)
 }
 
 // Release implements raftleasev1connect.LeaseServiceClient.
-func (l *linked) Release(ctx context.Context, r *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
+func (l *linkClient) Release(ctx context.Context, r *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
 	return send(ctx, l, linkRelease, r, l.LeaseServiceClient.Release)
 }
 
-// message is a pointer to the generated type T.
-type message[T any] interface {
+// messagePtr is a pointer to the generated type T.
+type messagePtr[T any] interface {
 	*T
 	proto.Message
 }
 
-// send makes one call. It goes over HTTP only when it is certain that the link has not carried it,
-// so it is carried out once at most (G6).
-func send[T any, Response message[T], Request proto.Message](
-	ctx context.Context, l *linked, procedure byte, r Request, overHTTP func(context.Context, Request) (Response, error),
+// send makes one call. It falls back to HTTP only if the link has certainly not executed the call, so the call is
+// executed at most once (G6).
+func send[T any, Response messagePtr[T], Request proto.Message](
+	ctx context.Context, l *linkClient, procedure byte, r Request, overHTTP func(context.Context, Request) (Response, error),
 ) (Response, error) {
-	way := &l.changes
+	managed := &l.changes
 	if procedure == linkRenew {
-		way = &l.renewals
+		managed = &l.renewals
 	}
-	if c := way.link.Load(); c != nil {
+	if c := managed.link.Load(); c != nil {
 		res := Response(new(T))
-		switch err := overLink(ctx, c, procedure, r, res); {
+		switch err := callOverLink(ctx, c, procedure, r, res); {
 		case err == nil:
-			if procedure == linkAcquire { // this grant has earned its renewal no priority over HTTP
+			if procedure == linkAcquire { // a grant on a link earns no priority for renewals over HTTP
 				l.open(&l.renewals)
 			}
 			return res, nil
@@ -118,12 +118,12 @@ func send[T any, Response message[T], Request proto.Message](
 		case ctx.Err() != nil:
 			return nil, notSentError{context.Cause(ctx)}
 		}
-	} else if l.busy() { // the link is there for the next attempt, if this one gets stuck behind other calls
-		l.open(way)
+	} else if l.busy() { // if this attempt gets stuck behind other calls, the retry has a link
+		l.open(managed)
 	}
 	res, err := overHTTP(ctx, r)
-	if ordinary(err) && l.busy() {
-		l.open(way)
+	if isNormalResult(err) && l.busy() {
+		l.open(managed)
 		if err == nil && procedure == linkAcquire {
 			l.open(&l.renewals)
 		}
@@ -131,24 +131,24 @@ func send[T any, Response message[T], Request proto.Message](
 	return res, err
 }
 
-// overLink fills res with the answer to r. The error is errDeclined when nothing was done.
-func overLink(ctx context.Context, c *link.Conn, procedure byte, r, res proto.Message) error {
+// callOverLink sends r and fills res with the response. It returns errDeclined if the call was not executed.
+func callOverLink(ctx context.Context, c *link.Conn, procedure byte, r, res proto.Message) error {
 	request, err := encodeRequest(procedure, Timeout(ctx), r)
 	if err != nil {
 		return errDeclined
 	}
-	answer, err := c.Call(ctx, request)
+	response, err := c.Call(ctx, request)
 	switch {
 	case err == nil:
-		return decodeAnswer(answer, res)
+		return decodeResponse(response, res)
 	case link.NotSent(err):
 		return errDeclined
 	}
 	return err
 }
 
-// ordinary reports whether err is a usual end of a call, at a member that would take a link.
-func ordinary(err error) bool {
+// isNormalResult reports whether err is a routine result of a call, from a member that would accept a link.
+func isNormalResult(err error) bool {
 	if err == nil {
 		return true
 	}
@@ -156,55 +156,55 @@ func ordinary(err error) bool {
 	return code == pb.ErrorCode_ERROR_CODE_HELD || code == pb.ErrorCode_ERROR_CODE_NOT_FOUND
 }
 
-// counting counts the answers over HTTP.
-func (l *linked) counting(next connect.UnaryFunc) connect.UnaryFunc {
+// countResponses is the interceptor that counts HTTP responses.
+func (l *linkClient) countResponses(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, r)
-		if !ordinary(err) {
+		if !isNormalResult(err) {
 			return res, err
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		now := time.Now()
-		if now.Sub(l.since) > busyTime {
-			l.since, l.answers = now, 0
+		if now.Sub(l.windowStart) > busyWindow {
+			l.windowStart, l.httpResponses = now, 0
 		}
-		if l.answers++; l.answers >= busyCalls {
+		if l.httpResponses++; l.httpResponses >= busyCalls {
 			l.busyAt = now
 		}
 		return res, err
 	}
 }
 
-// busy reports whether a link would pay.
-func (l *linked) busy() bool {
+// busy reports whether the client makes enough calls to benefit from a link.
+func (l *linkClient) busy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.busyAt) < busyTime
+	return time.Since(l.busyAt) < busyWindow
 }
 
-// open opens a link, unless there is one or that was tried lately. The channel is closed when it has
-// worked or failed. Why it has failed matters to nobody: calls go over HTTP, and tell what is wrong with
-// the member.
-func (l *linked) open(way *lane) <-chan struct{} {
+// open starts to open a link, unless it is open or a recent attempt forbids that. The returned channel is closed
+// when the attempt has succeeded or failed. The error is dropped: calls then go over HTTP, which reports any
+// problem with the member.
+func (l *linkClient) open(managed *managedLink) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if way.opened != nil && (way.link.Load() != nil || time.Now().Before(way.next)) {
-		return way.opened
+	if managed.opened != nil && (managed.link.Load() != nil || time.Now().Before(managed.retryAt)) {
+		return managed.opened
 	}
 	opened := make(chan struct{})
-	way.next, way.opened = time.Now().Add(linkPause), opened
-	go func() { // it ends with its connection at Clients.Close, as those of net/http do
+	managed.retryAt, managed.opened = time.Now().Add(linkRetryDelay), opened
+	go func() { // ends when Clients.Close closes its connection, like the goroutines of net/http
 		c, err := l.connect()
-		way.link.Store(c)
-		if !errors.Is(err, errNoUpgrade) { // a member that is away, or goes, may be back in a moment
+		managed.link.Store(c)
+		if !errors.Is(err, errNoUpgrade) { // an unavailable or stopping member may be back soon
 			l.mu.Lock()
-			way.next = time.Time{}
+			managed.retryAt = time.Time{}
 			l.mu.Unlock()
 		}
 		close(opened)
 		if c != nil {
-			_ = c.Run(func() { way.link.CompareAndSwap(c, nil) })
+			_ = c.Run(func() { managed.link.CompareAndSwap(c, nil) })
 		}
 	}()
 	return opened
@@ -212,8 +212,8 @@ func (l *linked) open(way *lane) <-chan struct{} {
 
 var errNoUpgrade = errors.New("link upgrade failed")
 
-// connect returns a new link, which is for the cluster of this client alone.
-func (l *linked) connect() (*link.Conn, error) {
+// connect returns a new link, which is bound to this client's cluster.
+func (l *linkClient) connect() (*link.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()
 	if !l.cluster.Known() {
@@ -233,7 +233,7 @@ func (l *linked) connect() (*link.Conn, error) {
 	return link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: httplimit.MaxRequest, Idle: idleTimeout}), nil
 }
 
-// upgrade asks the member at addr to take conn as a link for the cluster with this id.
+// upgrade asks the member at addr to turn conn into a link for the cluster with this ID.
 func upgrade(conn net.Conn, addr, cluster string) error {
 	r, err := http.NewRequest(http.MethodGet, "http://"+addr+linkPath, nil)
 	if err != nil {

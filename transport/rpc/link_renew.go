@@ -17,25 +17,25 @@ import (
 
 // HasRenewalLink reports whether StartRenew is likely to send its request. Only Renew and Acquire open
 // the link.
-func (l *linked) HasRenewalLink() bool { return l.renewals.link.Load() != nil }
+func (l *linkClient) HasRenewalLink() bool { return l.renewals.link.Load() != nil }
 
-// StartRenew is Renew for a valid request, by the rules of package async and over the link only. The member
-// responds within timeout. If NotSent reports true for the error, the renewal was not executed, and Renew
-// can still send it over HTTP.
-func (l *linked) StartRenew(t *async.Task, r renewal.Request, timeout time.Duration, done func(wantedBy string, err error)) {
+// StartRenew is an asynchronous Renew (see package async) for a valid request, and uses only the link. The member
+// responds within timeout. If NotSent reports true for the error, the renewal was not executed, and Renew can still
+// send it over HTTP.
+func (l *linkClient) StartRenew(t *async.Task, r renewal.Request, timeout time.Duration, done func(wantedBy string, err error)) {
 	c := l.renewals.link.Load()
 	if c == nil {
 		done("", notSentError{errDeclined})
 		return
 	}
-	c.Start(t, encodeRenewal(r, timeout), func(answer []byte, err error) {
-		if err == nil && bytes.Equal(answer, emptyAnswer) {
+	c.Start(t, encodeRenewal(r, timeout), func(response []byte, err error) {
+		if err == nil && bytes.Equal(response, emptyResponse) {
 			done("", nil)
 			return
 		}
 		var res pb.RenewResponse
 		if err == nil {
-			err = decodeAnswer(answer, &res)
+			err = decodeResponse(response, &res)
 		}
 		if link.NotSent(err) || errors.Is(err, errDeclined) {
 			err = notSentError{err}
@@ -44,8 +44,8 @@ func (l *linked) StartRenew(t *async.Task, r renewal.Request, timeout time.Durat
 	})
 }
 
-// emptyAnswer is the answer to a call that succeeded and has no result, like nearly every renewal.
-var emptyAnswer = []byte{linkAnswered}
+// emptyResponse is the response to a call that succeeded and has no result, like nearly every renewal.
+var emptyResponse = []byte{linkSucceeded}
 
 // Field numbers of RenewRequest in lease.proto, and of google.protobuf.Duration.
 const (
@@ -75,21 +75,21 @@ func encodeRenewal(r renewal.Request, timeout time.Duration) []byte {
 // decodeRenewal is proto.Unmarshal for the message of encodeRenewal. It returns nil for a message with other
 // fields or another order of fields.
 func decodeRenewal(b []byte) *pb.RenewRequest {
-	both := &struct {
+	decoded := &struct {
 		request pb.RenewRequest
 		ttl     durationpb.Duration
 	}{}
 	message := protofield.NewReader(b)
-	both.request.Name = message.Text(fieldName)
-	both.request.Owner = message.Text(fieldOwner)
-	both.request.Token = message.Number(fieldToken)
+	decoded.request.Name = message.Text(fieldName)
+	decoded.request.Owner = message.Text(fieldOwner)
+	decoded.request.Token = message.Number(fieldToken)
 	encodedTTL, hasTTL := message.Message(fieldTTL)
 	ttl := protofield.NewReader(encodedTTL)
-	both.ttl.Seconds = int64(ttl.Number(fieldSeconds))
-	both.ttl.Nanos = int32(ttl.Number(fieldNanos))
+	decoded.ttl.Seconds = int64(ttl.Number(fieldSeconds))
+	decoded.ttl.Nanos = int32(ttl.Number(fieldNanos))
 	if !hasTTL || !message.Complete() || !ttl.Complete() {
 		return nil
 	}
-	both.request.Ttl = &both.ttl
-	return &both.request
+	decoded.request.Ttl = &decoded.ttl
+	return &decoded.request
 }

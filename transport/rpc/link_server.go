@@ -21,27 +21,27 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this path requires an HTTP/1.1 upgrade to "+linkProtocol, http.StatusBadRequest)
 		return
 	}
-	conn, early, err := http.NewResponseController(w).Hijack()
+	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	defer context.AfterFunc(s.late, func() { conn.Close() })()
+	defer context.AfterFunc(s.abortCtx, func() { conn.Close() })()
 	conn.SetDeadline(time.Now().Add(s.cfg.RequestTimeout))
 	_, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+linkProtocol+"\r\n\r\n")
-	if err != nil || early.Reader.Buffered() > 0 {
+	if err != nil || buffered.Reader.Buffered() > 0 {
 		return
 	}
 	conn.SetDeadline(time.Time{})
 	cluster, pace := r.Header.Get(clusterHeader), httplimit.PacedOf(r.Context())
 	cfg := link.Config{MaxCalls: maxLinkCalls, MaxRequest: httplimit.MaxRequest, Unread: s.limits.Unread(), Idle: idleTimeout}
 	if pace != nil {
-		cfg.HeldUp = pace.Waits
+		cfg.HeldUp = pace.IsQueued
 	}
 	c := link.Serving(r.Context(), conn, cfg,
-		func(t *async.Task, request []byte, answer func([]byte)) {
-			if !s.startOnLink(t, cluster, pace, request, answer) {
-				answer(encodeAnswer(nil, errDeclined)) // over HTTP the caller is told what is wrong
+		func(t *async.Task, request []byte, respond func([]byte)) {
+			if !s.startOnLink(t, cluster, pace, request, respond) {
+				respond(encodeResponse(nil, errDeclined)) // the retry over HTTP gets a detailed error
 			}
 		})
 	defer context.AfterFunc(r.Context(), c.Close)()
@@ -50,7 +50,7 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 
 // startOnLink starts a call, or reports that the link does not carry it. A grant or renewal gives pace,
 // which may be nil, priority.
-func (s *Server) startOnLink(t *async.Task, cluster string, pace httplimit.Paced, b []byte, answer func([]byte)) (started bool) {
+func (s *Server) startOnLink(t *async.Task, cluster string, pace httplimit.Paced, b []byte, respond func([]byte)) (started bool) {
 	request, timeout := decodeRequest(b)
 	k := httplimit.LinkUrgent
 	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
@@ -61,23 +61,23 @@ func (s *Server) startOnLink(t *async.Task, cluster string, pace httplimit.Paced
 	if request == nil || cluster != s.cfg.ClusterID() {
 		return false
 	}
-	if begun, _ := s.begin(k); !begun {
+	if admitted, _ := s.beginCall(k); !admitted {
 		return false
 	}
-	var answered atomic.Bool
+	var responded atomic.Bool
 	done := func(response proto.Message, err error) {
-		if !answered.Swap(true) {
-			s.end(k)
+		if !responded.Swap(true) {
+			s.endCall(k)
 			if _, released := response.(*pb.ReleaseResponse); pace != nil && err == nil && !released {
 				pace.Prefer()
 			}
-			answer(encodeAnswer(response, err))
+			respond(encodeResponse(response, err))
 		}
 	}
 	defer func() {
 		if v := recover(); v != nil {
 			started = true
-			done(nil, s.cfg.panicked(linkPath, v))
+			done(nil, s.cfg.reportPanic(linkPath, v))
 		}
 	}()
 	s.cfg.Start(t, timeout, request, done)

@@ -23,7 +23,7 @@ const cameOverHTTP, cameOverLink = 1, 2
 
 // linkedPair is a client that has a link to a member.
 type linkedPair struct {
-	*linked
+	*linkClient
 	server *served
 	id     atomic.Value // of the member's cluster
 }
@@ -62,7 +62,7 @@ func newLinkedPair(t *testing.T, do func(context.Context, *pb.AcquireRequest) er
 			t.Error(err)
 		}
 	})
-	p.linked = clients(t, dialTCP).OneCluster().Lease(p.server.addr).(*linked)
+	p.linkClient = clients(t, dialTCP).OneCluster().Lease(p.server.addr).(*linkClient)
 	for ctx := within(t); ; {
 		res, err := p.Acquire(ctx, &pb.AcquireRequest{})
 		if err != nil {
@@ -126,14 +126,14 @@ func TestLink_LeavesRoom(t *testing.T) {
 	p := newLinkedPair(t, func(ctx context.Context, _ *pb.AcquireRequest) error {
 		arrived <- struct{}{}
 		<-ctx.Done()
-		return Error(closed, "stopping")
+		return Error(closedDetail, "stopping")
 	})
 	const most = 100
 	p.server.leave(httplimit.LinkWaiter, most)
 	var all sync.WaitGroup
 	for range most {
 		all.Go(func() {
-			if _, err := p.Acquire(within(t), &pb.AcquireRequest{Name: "x", Wait: true}); Detail(err).GetCode() != closed.Code {
+			if _, err := p.Acquire(within(t), &pb.AcquireRequest{Name: "x", Wait: true}); Detail(err).GetCode() != closedDetail.Code {
 				t.Errorf("got %v, want the handler's answer", err)
 			}
 		})
@@ -190,7 +190,7 @@ func TestLink_DeclinesWhatItCannotRead(t *testing.T) {
 	p := newLinkedPair(t, nil)
 	for _, request := range []string{"", "\x01", "\x63\x00", "\x01\x00\xff", "\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
 		answer, err := p.changes.link.Load().Call(within(t), []byte(request))
-		if err != nil || !errors.Is(decodeAnswer(answer, nil), errDeclined) {
+		if err != nil || !errors.Is(decodeResponse(answer, nil), errDeclined) {
 			t.Errorf("%q: got %q, %v", request, answer, err)
 		}
 	}
@@ -201,10 +201,10 @@ func TestLink_Format(t *testing.T) {
 	request, _ := encodeRequest(linkRenew, 5, &pb.RenewRequest{Name: "x"})
 	for want, got := range map[string][]byte{
 		"\x02\x05\x0a\x01x":  request,
-		"\x01\x08\x07":       encodeAnswer(&pb.AcquireResponse{Token: 7}, nil),
-		"\x02\x02\x08\x02no": encodeAnswer(nil, Error(&pb.ErrorDetail{Code: 2}, "no")),
-		"\x03no":             encodeAnswer(nil, errors.New("no")),
-		"\x04":               encodeAnswer(nil, errDeclined),
+		"\x01\x08\x07":       encodeResponse(&pb.AcquireResponse{Token: 7}, nil),
+		"\x02\x02\x08\x02no": encodeResponse(nil, Error(&pb.ErrorDetail{Code: 2}, "no")),
+		"\x03no":             encodeResponse(nil, errors.New("no")),
+		"\x04":               encodeResponse(nil, errDeclined),
 	} {
 		if string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -218,8 +218,8 @@ func FuzzLink_Answer(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		err := decodeAnswer(b, &pb.AcquireResponse{})
-		if err == nil && b[0] != linkAnswered || Detail(err) != nil && b[0] != linkRefused || errors.Is(err, errDeclined) && b[0] != linkDeclined {
+		err := decodeResponse(b, &pb.AcquireResponse{})
+		if err == nil && b[0] != linkSucceeded || Detail(err) != nil && b[0] != linkRefused || errors.Is(err, errDeclined) && b[0] != linkDeclined {
 			t.Errorf("%q is read as %v", b, err)
 		}
 	})

@@ -48,7 +48,7 @@ func (s *Server) refuseUnknownMethod(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	text += "; there is no server reflection, so use the files in proto/raftlease/v1"
-	_ = s.stopped.Write(w, r, connect.NewError(connect.CodeUnimplemented, errors.New(text))) // fails only if the caller is gone
+	_ = s.errorWriter.Write(w, r, connect.NewError(connect.CodeUnimplemented, errors.New(text))) // fails only if the caller is gone
 }
 
 // withDefaultContentType treats a request as JSON if it has no content type, or the one that its

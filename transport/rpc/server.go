@@ -44,20 +44,20 @@ type ServerConfig struct {
 // Server serves the services of a node on one listener. It takes the caller's identity from the
 // connection with secure.PeerOf. It is safe for concurrent use.
 type Server struct {
-	http    http.Server
-	mux     *http.ServeMux
-	cfg     ServerConfig
-	limits  *httplimit.Limiter
-	cancel  context.CancelFunc
-	late    context.Context      // ends when Close stops waiting for clients
-	cut     context.CancelFunc   // cancels late
-	stopped *connect.ErrorWriter // for calls that are not executed
+	http        http.Server
+	mux         *http.ServeMux
+	cfg         ServerConfig
+	limits      *httplimit.Limiter
+	cancel      context.CancelFunc
+	abortCtx    context.Context      // ends when Close stops waiting for clients
+	abort       context.CancelFunc   // cancels abortCtx
+	errorWriter *connect.ErrorWriter // for calls that are not executed
 
-	mu       sync.Mutex
-	closed   bool
-	calls    int           // in flight
-	answered time.Time     // when the latest call ended
-	ended    chan struct{} // closed when Close has begun and no call is in flight
+	mu          sync.Mutex
+	closed      bool
+	calls       int           // in flight
+	lastCallEnd time.Time     // when the latest call ended
+	drained     chan struct{} // closed when Close has begun and no call is in flight
 }
 
 // NewServer returns a server for cfg. It accepts no connections until Serve is called.
@@ -77,10 +77,10 @@ func NewServer(cfg ServerConfig) *Server {
 		connect.WithCodec(jsonCodec{"json; charset=utf-8"}),
 		// A small compressed request could expand to any size, and compression delays responses.
 		connect.WithCompression("gzip", nil, nil),
-		connect.WithSendMaxBytes(maxMessage),
+		connect.WithSendMaxBytes(maxMessageSize),
 		limits.Interceptors(),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
-			return cfg.panicked(spec.Procedure, v)
+			return cfg.reportPanic(spec.Procedure, v)
 		}),
 	)
 	mux := http.NewServeMux()
@@ -93,13 +93,13 @@ func NewServer(cfg ServerConfig) *Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{mux: mux, cfg: cfg, limits: limits, cancel: cancel, stopped: connect.NewErrorWriter(opts), ended: make(chan struct{})}
-	s.late, s.cut = context.WithCancel(context.Background())
+	s := &Server{mux: mux, cfg: cfg, limits: limits, cancel: cancel, errorWriter: connect.NewErrorWriter(opts), drained: make(chan struct{})}
+	s.abortCtx, s.abort = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler:   withDefaultContentType(withJSONErrors(s.handle)),
 		Protocols: &protocols,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: readTimeout,
+			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: writeStallTimeout,
 			MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: httplimit.MaxRenewMany, // each connection can buffer this much
 		},
 		BaseContext:                  func(net.Listener) context.Context { return ctx },
@@ -122,7 +122,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 		s.refuseUnknownMethod(w, r)
 		return
 	}
-	if err := mayCall(r); err != nil {
+	if err := authorize(r); err != nil {
 		if Caller(r.Context()).Role == secure.Stranger {
 			w.Header().Set("Connection", "close") // a new connection may have better credentials, such as a renewed certificate
 		}
@@ -133,21 +133,21 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == linkPath {
 		kind = httplimit.Link
 	}
-	switch begun, stopping := s.begin(kind); {
+	switch admitted, stopping := s.beginCall(kind); {
 	case stopping:
-		s.refuse(w, r, Error(closed, "this member is stopping"))
-	case !begun:
-		s.refuse(w, r, s.limits.Busy(kind))
+		s.refuse(w, r, Error(closedDetail, "this member is stopping"))
+	case !admitted:
+		s.refuse(w, r, s.limits.BusyError(kind))
 	default:
-		defer s.end(kind)
+		defer s.endCall(kind)
 		s.execute(w, r)
 	}
 }
 
 // execute reads the body of an admitted request, and passes the request to its service.
 func (s *Server) execute(w http.ResponseWriter, r *http.Request) {
-	if !s.cfg.fits(w, r) {
-		s.refuse(w, r, Error(closed, "this node is in another cluster than the caller: "+otherCluster))
+	if !s.cfg.matchCluster(w, r) {
+		s.refuse(w, r, Error(closedDetail, "this node is in another cluster than the caller: "+otherClusterAdvice))
 		return
 	}
 	switch err := s.limits.ReadBody(w, r); {
@@ -167,8 +167,8 @@ func (s *Server) execute(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// panicked logs the panic of a handler, and returns the error for its caller.
-func (cfg *ServerConfig) panicked(procedure string, v any) error {
+// reportPanic logs the panic of a handler, and returns the error for its caller.
+func (cfg *ServerConfig) reportPanic(procedure string, v any) error {
 	cfg.Logger.Error("handler panicked", "procedure", procedure, "panic", v, "stack", string(debug.Stack()))
 	return connect.NewError(connect.CodeInternal, fmt.Errorf("internal error in %s", procedure))
 }
@@ -196,8 +196,8 @@ func (s *Server) Use() (all []Use) {
 	return all
 }
 
-// begin counts a call, unless the limit of its kind is reached or the server is stopping.
-func (s *Server) begin(k httplimit.Kind) (begun, stopping bool) {
+// beginCall counts a call, unless the limit of its kind is reached or the server is stopping.
+func (s *Server) beginCall(k httplimit.Kind) (admitted, stopping bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || !s.limits.Begin(k) {
@@ -207,47 +207,46 @@ func (s *Server) begin(k httplimit.Kind) (begun, stopping bool) {
 	return true, false
 }
 
-func (s *Server) end(k httplimit.Kind) {
+func (s *Server) endCall(k httplimit.Kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls--
 	s.limits.End(k)
-	s.answered = time.Now()
+	s.lastCallEnd = time.Now()
 	if s.closed && s.calls == 0 {
-		close(s.ended)
+		close(s.drained)
 	}
 }
 
-// closed tells the caller that the call was not executed, and to try another member.
-var closed = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}
+// closedDetail reports that the call was not executed, and that the caller should try another member.
+var closedDetail = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}
 
 // refuse responds to a call that is not executed. err must have a detail, or the caller could not know that.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	_ = s.stopped.Write(w, r, err) // fails only if the caller is gone
+	_ = s.errorWriter.Write(w, r, err) // fails only if the caller is gone
 }
 
-// drain waits until the answers have been read and all connections are closed, at
-// most until ctx ends, or answerTimeout after the last handler returned: connections
-// that only lie idle take a second to close by themselves.
+// drain blocks until all responses have been read and all connections are closed. It returns earlier if ctx ends,
+// or drainTimeout after the last handler has returned, because idle connections take a second to close.
 //
-// Shutdown tells the HTTP/2 connections that exist to finish. It does not tell
-// one that begins just then, but waits for it, so it is asked again.
+// Shutdown tells the existing HTTP/2 connections to finish. It misses a connection that starts at that moment but
+// still waits for it, so drain calls Shutdown repeatedly.
 func (s *Server) drain(ctx context.Context) {
 	for ctx.Err() == nil {
-		round, cancel := context.WithTimeout(ctx, drainRound)
+		round, cancel := context.WithTimeout(ctx, drainPollInterval)
 		err := s.http.Shutdown(round)
 		cancel()
-		if err == nil { // links are not its business
+		if err == nil { // Shutdown does not wait for links
 			select {
-			case <-s.ended:
+			case <-s.drained:
 			case <-ctx.Done():
 			}
 			return
 		}
 		s.mu.Lock()
-		read := s.calls == 0 && time.Since(s.answered) > answerTimeout
+		drained := s.calls == 0 && time.Since(s.lastCallEnd) > drainTimeout
 		s.mu.Unlock()
-		if read {
+		if drained {
 			return
 		}
 	}
@@ -259,21 +258,21 @@ func (s *Server) drain(ctx context.Context) {
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	if !s.closed && s.calls == 0 {
-		close(s.ended)
+		close(s.drained)
 	}
 	s.closed = true
 	s.mu.Unlock()
 	s.cancel()
 	s.drain(ctx)
-	s.cut()
+	s.abort()
 	err := s.http.Close()
-	late := time.NewTimer(lateTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(handlerExitTimeout)
+	defer timeout.Stop()
 	select {
-	case <-s.ended:
-	case <-late.C:
+	case <-s.drained:
+	case <-timeout.C:
 		s.mu.Lock()
-		err = errors.Join(err, fmt.Errorf("close server: %d calls are still running %v after their contexts were cancelled", s.calls, lateTimeout))
+		err = errors.Join(err, fmt.Errorf("close server: %d calls are still running %v after their contexts were cancelled", s.calls, handlerExitTimeout))
 		s.mu.Unlock()
 	}
 	return err

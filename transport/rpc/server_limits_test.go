@@ -174,7 +174,7 @@ type queued struct {
 	waits atomic.Bool
 }
 
-func (c *queued) Waits() bool { return c.waits.Load() }
+func (c *queued) IsQueued() bool { return c.waits.Load() }
 
 // leave takes all but free slots of kind k.
 func (s *served) leave(k httplimit.Kind, free int) {

@@ -204,8 +204,8 @@ func TestServer_WatcherThatDoesNotRead(t *testing.T) {
 		start := time.Now()
 		io.WriteString(c, "POST /raftlease.v1.LeaseService/Watch HTTP/1.1\r\nHost: a\r\nContent-Type: application/connect+json\r\nContent-Length: 7\r\n\r\n\x00\x00\x00\x00\x02{}")
 		<-ended
-		if took := time.Since(start) - time.Hour; took < readTimeout || took > 2*readTimeout {
-			t.Errorf("it was given up after %v, want %v", took, readTimeout)
+		if took := time.Since(start) - time.Hour; took < writeStallTimeout || took > 2*writeStallTimeout {
+			t.Errorf("it was given up after %v, want %v", took, writeStallTimeout)
 		}
 		s.Close(within(t))
 	})
@@ -386,7 +386,7 @@ func TestServer_Close(t *testing.T) {
 		}})
 		s.mu.Lock()
 		s.closed = true // the first step of Close
-		close(s.ended)
+		close(s.drained)
 		s.mu.Unlock()
 		c := clients(t, dialTCP).Lease(s.addr)
 		_, err := c.Acquire(within(t), &pb.AcquireRequest{})

@@ -33,10 +33,10 @@ import (
 type Certificates struct {
 	config func() (*tls.Config, error)
 	warn   func(error)
-	expiry atomic.Pointer[expiry] // cached by Validity
+	expiry atomic.Pointer[expiryCache] // cached by Validity
 
-	mu   sync.Mutex
-	told string // the last warning
+	mu          sync.Mutex
+	lastWarning string
 }
 
 var _ Credentials = (*Certificates)(nil)
@@ -57,18 +57,18 @@ func NewCertificates(config func() (*tls.Config, error), warn func(error)) (*Cer
 	return c, err
 }
 
-// current returns a configuration of its own for one connection.
+// current returns a private copy of the configuration, for one connection.
 func (c *Certificates) current() (*tls.Config, error) {
 	given, err := c.config()
 	if given == nil {
 		return nil, cmp.Or(err, errors.New("the TLS function returned no configuration"))
 	}
-	c.report(err)
-	return complete(given)
+	c.warnOnce(err)
+	return completeConfig(given)
 }
 
-// mayDial returns an error if c has a certificate only for those who dial it.
-func (c *Certificates) mayDial() error {
+// checkCanDial returns an error if c has a certificate only for the server side of a handshake.
+func (c *Certificates) checkCanDial() error {
 	cfg, err := c.current()
 	if err == nil && len(cfg.Certificates) == 0 && cfg.GetClientCertificate == nil {
 		return errors.New("GetCertificate is used only by servers: set Certificates or GetClientCertificate")
@@ -76,8 +76,8 @@ func (c *Certificates) mayDial() error {
 	return err
 }
 
-// complete returns a copy of given as it is used, or what it lacks.
-func complete(given *tls.Config) (*tls.Config, error) {
+// completeConfig returns a copy of given with defaults and mandatory settings, or an error for an invalid setting.
+func completeConfig(given *tls.Config) (*tls.Config, error) {
 	cfg := given.Clone()
 	if cfg.RootCAs == nil {
 		cfg.RootCAs = cfg.ClientCAs
@@ -101,16 +101,16 @@ func complete(given *tls.Config) (*tls.Config, error) {
 	return cfg, nil
 }
 
-func (c *Certificates) report(err error) {
+func (c *Certificates) warnOnce(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
 	c.mu.Lock()
-	news := text != c.told
-	c.told = text
+	changed := text != c.lastWarning
+	c.lastWarning = text
 	c.mu.Unlock()
-	if news && err != nil && c.warn != nil {
+	if changed && err != nil && c.warn != nil {
 		c.warn(err)
 	}
 }
@@ -124,20 +124,20 @@ func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error
 		return nil, err
 	}
 	cfg.NextProtos = nil
-	raw := &bounded{Conn: conn, left: maxHandshake}
+	raw := &limitedConn{Conn: conn, remaining: maxHandshakeSize}
 	t := tls.Client(raw, cfg)
-	if err := raw.finish(t.HandshakeContext(ctx)); err != nil {
+	if err := raw.finishHandshake(t.HandshakeContext(ctx)); err != nil {
 		conn.Close()
 		if bad := (*tls.CertificateVerificationError)(nil); errors.As(err, &bad) {
-			err = &DeniedError{"cannot verify the server's certificate: " + reason(bad.Err)}
+			err = &DeniedError{"cannot verify the server's certificate: " + describeVerifyError(bad.Err)}
 		}
 		return nil, err
 	}
-	if !named(shown(t.ConnectionState()), cfg.ServerName) {
+	if !hasExactName(peerCertificate(t.ConnectionState()), cfg.ServerName) {
 		conn.Close()
 		return nil, &DeniedError{"the server's certificate matches " + cfg.ServerName + " only through a wildcard, want that exact DNS name"}
 	}
-	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member, Node: nodeIn(shown(t.ConnectionState()), cfg.ServerName)}}, nil
+	return &Conn{Conn: t, raw: conn, peer: Peer{Role: Member, Node: nodeIDIn(peerCertificate(t.ConnectionState()), cfg.ServerName)}}, nil
 }
 
 // Accept implements [Credentials]. The caller's certificate determines its role.
@@ -147,21 +147,21 @@ func (c *Certificates) Accept(conn net.Conn) (*Conn, error) {
 		return nil, err
 	}
 	cfg.ClientAuth = tls.RequestClientCert
-	believed := cfg.ClientCAs
-	cfg.ClientCAs = nil // else the caller is sent the names of all of them, 17 KB for those that a system believes
+	trusted := cfg.ClientCAs
+	cfg.ClientCAs = nil // or the caller is sent the names of all CAs: 17 KB for a system's trust store
 	cfg.NextProtos = []string{"h2", "http/1.1"}
-	raw := &bounded{Conn: conn, left: maxHandshake}
+	raw := &limitedConn{Conn: conn, remaining: maxHandshakeSize}
 	t := tls.Server(raw, cfg)
 	if err := t.Handshake(); err != nil {
 		return nil, err
 	}
-	raw.left = -1
-	return &Conn{Conn: t, raw: conn, peer: peer(cfg, believed, t.ConnectionState().PeerCertificates)}, nil
+	raw.remaining = -1
+	return &Conn{Conn: t, raw: conn, peer: identifyPeer(cfg, trusted, t.ConnectionState().PeerCertificates)}, nil
 }
 
-// reason is why a certificate is not believed. It stays the same until that changes, so
-// that it is logged once: x509 names the time of day.
-func reason(err error) string {
+// describeVerifyError returns why a certificate is not trusted. It omits the current time, which x509 includes, so
+// that the text stays the same and is logged only once.
+func describeVerifyError(err error) string {
 	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
 		return fmt.Sprintf("the certificate is not valid now by this machine's clock (expired or not yet valid): it is valid from %s to %s",
 			bad.Cert.NotBefore.Format(time.RFC3339), bad.Cert.NotAfter.Format(time.RFC3339))
@@ -169,16 +169,16 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// named reports whether c has this name in full: one for *.example is no operator's.
-func named(c *x509.Certificate, name string) bool {
-	full := *c // which connections share
-	full.DNSNames = slices.DeleteFunc(slices.Clone(c.DNSNames), func(n string) bool { return strings.HasPrefix(n, "*") })
-	return full.VerifyHostname(name) == nil
+// hasExactName reports whether c has this DNS name without a wildcard. *.example must not grant the operator role.
+func hasExactName(c *x509.Certificate, name string) bool {
+	exact := *c // a copy, because connections share c
+	exact.DNSNames = slices.DeleteFunc(slices.Clone(c.DNSNames), func(n string) bool { return strings.HasPrefix(n, "*") })
+	return exact.VerifyHostname(name) == nil
 }
 
-// nodeIn returns the id of the node that c names, "" for none. A URI with a mistake is returned whole,
-// which is no node's id: it must not make a certificate good for all of them.
-func nodeIn(c *x509.Certificate, serverName string) string {
+// nodeIDIn returns the node ID in c, or "" if it has none. It returns a malformed URI whole, which matches no
+// node's ID: a typo must not make a certificate valid for all nodes.
+func nodeIDIn(c *x509.Certificate, serverName string) string {
 	for _, u := range c.URIs {
 		if u.Scheme != "raftlease" {
 			continue
@@ -191,9 +191,9 @@ func nodeIn(c *x509.Certificate, serverName string) string {
 	return ""
 }
 
-// verify returns why the first certificate of chain is not one for this use by an authority that is believed.
-func verify(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate, use x509.ExtKeyUsage) error {
-	o := x509.VerifyOptions{Roots: believed, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{use}}
+// verifyChain returns an error unless chain[0] is valid for this use and issued by one of the trusted CAs.
+func verifyChain(cfg *tls.Config, trusted *x509.CertPool, chain []*x509.Certificate, use x509.ExtKeyUsage) error {
+	o := x509.VerifyOptions{Roots: trusted, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{use}}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
@@ -204,28 +204,28 @@ func verify(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate,
 	return err
 }
 
-// peer returns who has shown these certificates, its own first.
-func peer(cfg *tls.Config, believed *x509.CertPool, chain []*x509.Certificate) Peer {
+// identifyPeer returns the identity of the peer that presented chain, whose first element is its own certificate.
+func identifyPeer(cfg *tls.Config, trusted *x509.CertPool, chain []*x509.Certificate) Peer {
 	if len(chain) == 0 {
 		return Peer{Doubt: "it presented no certificate"}
 	}
-	own := chain[0]
-	if err := verify(cfg, believed, chain, x509.ExtKeyUsageAny); err != nil {
-		return Peer{Doubt: reason(err)}
+	leaf := chain[0]
+	if err := verifyChain(cfg, trusted, chain, x509.ExtKeyUsageAny); err != nil {
+		return Peer{Doubt: describeVerifyError(err)}
 	}
-	if named(own, cfg.ServerName) {
-		return Peer{Role: Member, Node: nodeIn(own, cfg.ServerName)}
+	if hasExactName(leaf, cfg.ServerName) {
+		return Peer{Role: Member, Node: nodeIDIn(leaf, cfg.ServerName)}
 	}
-	if named(own, "operator."+cfg.ServerName) {
+	if hasExactName(leaf, "operator."+cfg.ServerName) {
 		return Peer{Role: Operator}
 	}
-	for _, dns := range own.DNSNames {
-		name, of := strings.CutSuffix(strings.ToLower(dns), strings.ToLower(".client."+cfg.ServerName))
-		if of && IsName(name) {
+	for _, dns := range leaf.DNSNames {
+		name, isClient := strings.CutSuffix(strings.ToLower(dns), strings.ToLower(".client."+cfg.ServerName))
+		if isClient && IsName(name) {
 			return Peer{Role: Client, Name: name}
 		}
 	}
-	if named(own, "client."+cfg.ServerName) {
+	if hasExactName(leaf, "client."+cfg.ServerName) {
 		return Peer{Role: Client}
 	}
 	return Peer{Doubt: "its certificate has none of the DNS names " + cfg.ServerName + ", operator." + cfg.ServerName + ", client." + cfg.ServerName}

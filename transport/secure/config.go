@@ -37,7 +37,7 @@ func Choose(node bool, secret string, config func() (*tls.Config, error), warn f
 	case config != nil:
 		c, err := NewCertificates(config, warn)
 		if err == nil && !node {
-			err = c.mayDial()
+			err = c.checkCanDial()
 		}
 		if err != nil {
 			return nil, &ConfigError{"TLS", "not usable", "a valid configuration for this cluster: " + err.Error()}

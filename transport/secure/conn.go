@@ -11,9 +11,9 @@ import (
 // Conn is a TLS connection that has completed its handshake. It is plumbing: [Credentials] return it.
 type Conn struct {
 	*tls.Conn
-	raw   net.Conn
-	peer  Peer
-	ended func() // nil for none
+	raw     net.Conn
+	peer    Peer
+	onClose func() // may be nil
 }
 
 // Peer returns the authenticated identity of the other end.
@@ -23,44 +23,44 @@ func (c *Conn) Peer() Peer { return c.peer }
 // 5 s if the peer is not reading. All raftlease protocols frame their messages, so they detect
 // truncation without it.
 func (c *Conn) Close() error {
-	if c.ended != nil {
-		c.ended()
+	if c.onClose != nil {
+		c.onClose()
 	}
 	return c.raw.Close()
 }
 
-// maxHandshake is the most bytes of a handshake that are read from the other side.
-// Go takes a certificate of 256 KiB, which costs milliseconds to parse.
-const maxHandshake = 16 << 10
+// maxHandshakeSize limits the bytes that are read from the peer during a handshake. Go would accept a certificate
+// of 256 KiB, which takes milliseconds to parse.
+const maxHandshakeSize = 16 << 10
 
 var errHandshakeSize error = &DeniedError{"the peer's TLS handshake exceeds 16 KiB: shorten its certificate chain"}
 
-// bounded is a connection during its handshake.
-type bounded struct {
+// limitedConn limits the input of a connection during its handshake.
+type limitedConn struct {
 	net.Conn
-	left int // bytes that may be read; negative for any number
+	remaining int // bytes that may still be read; negative for no limit
 }
 
 // Read implements net.Conn.
-func (b *bounded) Read(p []byte) (int, error) {
-	if b.left < 0 {
+func (b *limitedConn) Read(p []byte) (int, error) {
+	if b.remaining < 0 {
 		return b.Conn.Read(p)
 	}
-	if b.left == 0 {
+	if b.remaining == 0 {
 		return 0, errHandshakeSize
 	}
-	n, err := b.Conn.Read(p[:min(len(p), b.left)])
-	b.left -= n
+	n, err := b.Conn.Read(p[:min(len(p), b.remaining)])
+	b.remaining -= n
 	return n, err
 }
 
-// finish ends the handshake on b, and says what its error means to the dialler.
-func (b *bounded) finish(err error) error {
+// finishHandshake lifts the limit if the handshake has succeeded. Otherwise it translates err for the dialer.
+func (b *limitedConn) finishHandshake(err error) error {
 	var plain tls.RecordHeaderError
 	var denied *DeniedError
 	switch {
 	case err == nil:
-		b.left = -1
+		b.remaining = -1
 		return nil
 	case errors.As(err, &denied):
 		return denied
@@ -72,17 +72,17 @@ func (b *bounded) finish(err error) error {
 	return err
 }
 
-// common is what all TLS configurations have here.
-func common() *tls.Config {
+// baseTLSConfig returns the settings that all connections with a shared secret use.
+func baseTLSConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// A resumed connection would prove nothing anew.
+		// A resumed session would skip authentication.
 		SessionTicketsDisabled: true,
 	}
 }
 
-// shown returns the certificate that the other end has shown, nil for none.
-func shown(s tls.ConnectionState) *x509.Certificate {
+// peerCertificate returns the certificate that the peer has presented, or nil.
+func peerCertificate(s tls.ConnectionState) *x509.Certificate {
 	if len(s.PeerCertificates) == 0 {
 		return nil
 	}

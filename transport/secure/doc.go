@@ -71,7 +71,7 @@ type Role uint8
 
 // The roles, from the least to the most privileged.
 const (
-	Stranger Role = iota // is not authenticated and may call nothing
+	Stranger Role = iota // is an unauthenticated peer, and may call nothing
 	Client               // may acquire and read leases
 	Operator             // may also administer the cluster and break other owners' grants
 	Member               // is a node, and is fully trusted
@@ -108,7 +108,7 @@ type Peer struct {
 	Role  Role   // what the peer may do
 	Name  string // for a Client, its authenticated name; empty if it has none
 	Node  string // for a Member, the node ID in its certificate; empty if it may be any node
-	Doubt string // for a Stranger, a human-readable reason why authentication failed
+	Doubt string // for a Stranger (an unauthenticated peer), the reason why authentication failed
 }
 
 // Operates reports whether p may administer the cluster, that is, whether it is an operator or a
@@ -130,10 +130,10 @@ func (p Peer) Noun() string {
 // its prefix fit into a certificate's common name.
 const WantName = "1 to 40 lower-case letters, digits, dots, underscores or hyphens"
 
-var name = regexp.MustCompile(`^[a-z0-9._-]{1,40}$`)
+var namePattern = regexp.MustCompile(`^[a-z0-9._-]{1,40}$`)
 
 // IsName reports whether text is a valid client name; see [WantName].
-func IsName(text string) bool { return name.MatchString(text) }
+func IsName(text string) bool { return namePattern.MatchString(text) }
 
 // PeerOf returns the result of c's Peer method, such as [Conn.Peer], or a [Stranger] if c has no such
 // method. It is plumbing for servers.
@@ -168,7 +168,7 @@ type DeniedError struct{ Reason string }
 
 // Error returns e.Reason.
 func (e *DeniedError) Error() string {
-	if e.Reason == NotEncrypted { // whose value is part of the API
+	if e.Reason == NotEncrypted { // the constant's value is part of the API, so it is reworded here
 		return "the server does not encrypt: it has no credentials, or is not a raftlease node"
 	}
 	return e.Reason

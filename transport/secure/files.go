@@ -26,36 +26,36 @@ import (
 // be rotated without a restart. If a reload fails, it returns the last good configuration together with
 // the error. It is safe for concurrent use.
 func Files(name, cert, key, ca string) func() (*tls.Config, error) {
-	f := &files{name: name, paths: [3]string{cert, key, ca}}
+	f := &fileLoader{name: name, paths: [3]string{cert, key, ca}}
 	return f.config
 }
 
-type files struct {
+type fileLoader struct {
 	name  string
-	paths [3]string // certificate, key, authorities
+	paths [3]string // certificate, key, CA
 
 	mu    sync.Mutex
-	state [3]fileState // of the files that were read last
+	state [3]fileState // at the latest read
 	last  *tls.Config
 	err   error
 }
 
-// fileState differs when a file was replaced or written.
+// fileState changes when a file is replaced or written.
 type fileState struct {
 	size     int64
 	modified time.Time
 }
 
-func (f *files) config() (*tls.Config, error) {
+func (f *fileLoader) config() (*tls.Config, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var now [3]fileState
 	for i, path := range f.paths {
-		if s, err := os.Stat(path); err == nil { // else reading it says why
+		if s, err := os.Stat(path); err == nil { // otherwise reading it reports the error
 			now[i] = fileState{s.Size(), s.ModTime()}
 		}
 	}
-	if f.err == nil && f.last != nil && now == f.state { // an error may go without a trace in them, as by chmod
+	if f.err == nil && f.last != nil && now == f.state { // chmod can fix an error without changing the state
 		return f.last, nil
 	}
 	cfg, err := f.read()
@@ -66,7 +66,7 @@ func (f *files) config() (*tls.Config, error) {
 	return f.last, err
 }
 
-func (f *files) read() (*tls.Config, error) {
+func (f *fileLoader) read() (*tls.Config, error) {
 	if i := slices.Index(f.paths[:], ""); i >= 0 {
 		return nil, fmt.Errorf("the path of the %s file is empty: TLS needs a certificate, its key and the trusted CA certificates", []string{"certificate", "key", "CA"}[i])
 	}
@@ -106,20 +106,20 @@ func cleanPEM(file []byte) (clean []byte) {
 }
 
 var (
-	// secrets matches one, also when its end is cut off, and some ordinary names.
-	secrets = regexp.MustCompile(`(` + prefix + `(?:` + memberKind + `|operator|client)-)[\w.-]{20,}`)
-	// pemBlock matches a block of PEM, up to its end if it has one.
+	// secretPattern matches a secret, even a truncated one, and some ordinary names.
+	secretPattern = regexp.MustCompile(`(` + secretPrefix + `(?:` + memberKind + `|operator|client)-)[\w.-]{20,}`)
+	// pemBlock matches a PEM block, even one without an end marker.
 	pemBlock = regexp.MustCompile(`(?s)-----BEGIN(.*-----END[A-Z ]*-----|.*)`)
 )
 
 // Hide returns text with all raftlease secrets and PEM blocks redacted. Use it for messages that quote
 // user input, which may contain a secret by mistake.
 func Hide(text string) string {
-	return secrets.ReplaceAllStringFunc(pemBlock.ReplaceAllString(text, "-----BEGIN…"), func(s string) string {
-		if s == strings.ToLower(s) { // random bytes in base64 never are
+	return secretPattern.ReplaceAllStringFunc(pemBlock.ReplaceAllString(text, "-----BEGIN…"), func(s string) string {
+		if s == strings.ToLower(s) { // an ordinary name: random bytes in base64 have capitals
 			return s
 		}
-		return secrets.ReplaceAllString(s, "${1}…")
+		return secretPattern.ReplaceAllString(s, "${1}…")
 	})
 }
 
@@ -128,7 +128,7 @@ func Hide(text string) string {
 // uses it to share files with non-root processes.
 func ReadPrivate(path string) ([]byte, error) {
 	s, err := os.Stat(path)
-	if err != nil && Hide(path) != path { // and err would show it
+	if err != nil && Hide(path) != path { // err would reveal the secret
 		return nil, errors.New("got a secret or key, want the path of a file that contains it")
 	}
 	if err != nil {

@@ -15,125 +15,124 @@ import (
 	"time"
 )
 
-// pin is the SHA-256 of a public key as certificates have it.
-type pin [sha256.Size]byte
+// keyHash is the SHA-256 hash of a public key, in the encoding that certificates use.
+type keyHash [sha256.Size]byte
 
-func pinOf(key *ecdsa.PublicKey) pin {
+func hashKey(key *ecdsa.PublicKey) keyHash {
 	der, err := x509.MarshalPKIXPublicKey(key)
 	if err != nil {
-		panic("secure: public key: " + err.Error()) // the curve is known
+		panic("secure: public key: " + err.Error()) // P-256 is always supported
 	}
 	return sha256.Sum256(der)
 }
 
-// derive returns what follows from seed under this label, and says nothing of seed
-// or of what follows under another one.
-func derive(seed [seedSize]byte, label string) [seedSize]byte {
+// deriveSeed derives a new seed from seed and label with HKDF. The result reveals neither seed nor the result for
+// any other label.
+func deriveSeed(seed [seedSize]byte, label string) [seedSize]byte {
 	b, err := hkdf.Key(sha256.New, seed[:], []byte("raftlease secret 1"), label, seedSize)
 	if err != nil {
-		panic("secure: derive: " + err.Error()) // the length is allowed
+		panic("secure: derive: " + err.Error()) // the length is always valid
 	}
 	return [seedSize]byte(b)
 }
 
-// keyOf returns the key pair that follows from seed: the first candidate that is one,
-// as RFC 9180 does it (section 7.1.3).
-func keyOf(seed [seedSize]byte, label string) *ecdsa.PrivateKey {
+// deriveKey derives a key pair from seed. It takes the first candidate that is a valid private key, as in RFC 9180,
+// section 7.1.3.
+func deriveKey(seed [seedSize]byte, label string) *ecdsa.PrivateKey {
 	for n := 0; ; n++ {
-		d := derive(seed, fmt.Sprintf("%s key %d", label, n))
+		d := deriveSeed(seed, fmt.Sprintf("%s key %d", label, n))
 		if key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), d[:]); err == nil {
 			return key
 		}
 	}
 }
 
-// nodeKey is the key with which all nodes that have s serve.
-func (s secret) nodeKey() *ecdsa.PrivateKey { return keyOf(s.seed, "node") }
+// nodeKey returns the server key of all nodes that have s.
+func (s secret) nodeKey() *ecdsa.PrivateKey { return deriveKey(s.seed, "node") }
 
-// callerKey is the key with which the owners of s call nodes.
-func (s secret) callerKey() *ecdsa.PrivateKey { return keyOf(s.seed, "caller") }
+// callerKey returns the client key with which the owners of s call nodes.
+func (s secret) callerKey() *ecdsa.PrivateKey { return deriveKey(s.seed, "caller") }
 
-// keys are what a process has of one secret.
-type keys struct {
-	node   pin    // of the key with which nodes serve
-	name   string // by which a caller says that it knows the secret
-	caller tls.Certificate
+// keySet holds the keys that a process derives from one secret.
+type keySet struct {
+	nodeKeyHash keyHash // identifies the nodes' server key
+	sniLabel    string  // sent in SNI, to show that the caller knows the secret
+	callerCert  tls.Certificate
 
-	// Of a node:
-	server  *tls.Config
-	callers map[pin]Role // without a name
-	seed    *secret      // from which those with a name follow
+	// Only a node has these.
+	serverConfig *tls.Config
+	roleByKey    map[keyHash]Role // the keys of callers without a name
+	nodeSecret   *secret          // for deriving the keys of named clients
 }
 
-// issuer begins the subject of every certificate that follows from a secret.
-const issuer = "raftlease "
+// subjectPrefix begins the subject of every certificate that is derived from a secret.
+const subjectPrefix = "raftlease "
 
-// domain is below which the nodes of a secret have a name of their own.
-const domain = ".raftlease"
+// domainSuffix ends the TLS server name of nodes that use a secret.
+const domainSuffix = ".raftlease"
 
-// name is that of the nodes with this key. The key is shown only to who knows it.
-func (p pin) name() string { return hex.EncodeToString(p[:8]) }
+// sniLabel returns the DNS label of the nodes with this key. A node presents its key only to callers that send it.
+func (p keyHash) sniLabel() string { return hex.EncodeToString(p[:8]) }
 
-func newKeys(s secret) *keys {
-	k := &keys{node: s.node, caller: certificate(s.callerKey(), subject(s.role, s.name), "")}
+func newKeySet(s secret) *keySet {
+	k := &keySet{nodeKeyHash: s.nodeKeyHash, callerCert: selfSign(s.callerKey(), subjectFor(s.role, s.name), "")}
 	if s.role == Member {
 		key := s.nodeKey()
-		k.node = pinOf(&key.PublicKey)
-		k.callers = map[pin]Role{pinOf(&s.callerKey().PublicKey): Member}
+		k.nodeKeyHash = hashKey(&key.PublicKey)
+		k.roleByKey = map[keyHash]Role{hashKey(&s.callerKey().PublicKey): Member}
 		for _, r := range []Role{Client, Operator} {
-			k.callers[pinOf(&s.derived(r, "").callerKey().PublicKey)] = r
+			k.roleByKey[hashKey(&s.deriveFor(r, "").callerKey().PublicKey)] = r
 		}
-		k.seed = &s
-		k.server = common()
-		k.server.Certificates = []tls.Certificate{certificate(key, "node", k.node.name()+domain)}
-		k.server.ClientAuth = tls.RequestClientCert
-		k.server.NextProtos = []string{"h2", "http/1.1"} // curl and gRPC insist on it
+		k.nodeSecret = &s
+		k.serverConfig = baseTLSConfig()
+		k.serverConfig.Certificates = []tls.Certificate{selfSign(key, "node", k.nodeKeyHash.sniLabel()+domainSuffix)}
+		k.serverConfig.ClientAuth = tls.RequestClientCert
+		k.serverConfig.NextProtos = []string{"h2", "http/1.1"} // curl and gRPC insist on it
 	}
-	k.name = k.node.name()
+	k.sniLabel = k.nodeKeyHash.sniLabel()
 	return k
 }
 
-// peer returns who has shown the certificate c, which may be nil.
-func (k *keys) peer(c *x509.Certificate) Peer {
+// identifyPeer returns the identity of the peer that presented the certificate c, which may be nil.
+func (k *keySet) identifyPeer(c *x509.Certificate) Peer {
 	if c == nil {
 		return Peer{Doubt: "it presented no certificate"}
 	}
-	shown := pin(sha256.Sum256(c.RawSubjectPublicKeyInfo))
-	if r := k.callers[shown]; r != Stranger {
+	presented := keyHash(sha256.Sum256(c.RawSubjectPublicKeyInfo))
+	if r := k.roleByKey[presented]; r != Stranger {
 		return Peer{Role: r}
 	}
-	// Anybody can write a name into a certificate. Its key is that of the name only for who
-	// has the secret that was made for it.
-	name, named := strings.CutPrefix(c.Subject.CommonName, issuer+Client.String()+" ")
-	if named && IsName(name) && pinOf(&k.seed.derived(Client, name).callerKey().PublicKey) == shown {
+	// Anyone can write a name into a certificate. Only the owner of the secret that was derived for that name has
+	// the matching key.
+	name, named := strings.CutPrefix(c.Subject.CommonName, subjectPrefix+Client.String()+" ")
+	if named && IsName(name) && hashKey(&k.nodeSecret.deriveFor(Client, name).callerKey().PublicKey) == presented {
 		return Peer{Role: Client, Name: name}
 	}
 	return Peer{Doubt: "its certificate is not derived from the cluster's secret"}
 }
 
-// certificate returns key in a certificate that it has signed itself. Only other
-// programs than this one read more of it than the key. It is the same to the last byte
-// each time, so that they can be told which one the nodes will show. With a dns
-// name it is for serving under that, else for calling; it cannot issue others.
-func certificate(key *ecdsa.PrivateKey, subject, dns string) tls.Certificate {
+// selfSign returns a self-signed certificate for key. This package verifies only the key; other TLS clients check
+// the rest. The certificate is identical each time, so those clients can be configured to trust it. With a dns name
+// it is a server certificate for that name, and otherwise a client certificate. It cannot issue others.
+func selfSign(key *ecdsa.PrivateKey, subject, dns string) tls.Certificate {
 	use := x509.ExtKeyUsageClientAuth
 	var names []string
 	if dns != "" {
 		use, names = x509.ExtKeyUsageServerAuth, []string{dns}
 	}
-	id := pinOf(&key.PublicKey)
+	id := hashKey(&key.PublicKey)
 	template := &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(id[:8]),
-		Subject:      pkix.Name{CommonName: issuer + subject},
+		Subject:      pkix.Name{CommonName: subjectPrefix + subject},
 		DNSNames:     names,
 		NotBefore:    time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC),
-		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // none, by RFC 5280, section 4.1.2.5
+		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // no expiry (RFC 5280, section 4.1.2.5)
 		KeyUsage:     x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{use},
 		BasicConstraintsValid: true,
 	}
-	der, err := x509.CreateCertificate(nil, template, template, &key.PublicKey, key) // without chance: RFC 6979
+	der, err := x509.CreateCertificate(nil, template, template, &key.PublicKey, key) // deterministic signature (RFC 6979)
 	if err != nil {
-		panic("secure: certificate: " + err.Error()) // nothing in it depends on a caller
+		panic("secure: certificate: " + err.Error()) // no unvalidated input reaches the template
 	}
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {

@@ -14,7 +14,7 @@ func nameFor(t testing.TB, name, text string) secret {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := parse(made)
+	s, err := parseSecret(made)
 	if err != nil || s.text() != made || s.name != name {
 		t.Fatalf("%s is read as %s, %v", made, s.text(), err)
 	}
@@ -39,31 +39,31 @@ func TestSecrets_Names(t *testing.T) {
 // Nobody speaks as another client, whatever is written into a secret or a certificate.
 func TestSecrets_NobodyHasTheNameOfAnother(t *testing.T) {
 	own := nameFor(t, "reports", known(1))
-	nodes, err := parse(known(1))
+	nodes, err := parseSecret(known(1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	renamed := own
 	renamed.name = "billing" // with a checksum that is right
-	further := own.derived(Client, "billing")
-	further.node = own.node
+	further := own.deriveFor(Client, "billing")
+	further.nodeKeyHash = own.nodeKeyHash
 	elsewhere := nameFor(t, "billing", known(2))
-	elsewhere.node = own.node
+	elsewhere.nodeKeyHash = own.nodeKeyHash
 	for what, s := range map[string]secret{
 		"a secret that was renamed": renamed, "one that was made from that of another client": further,
 		"that name in another cluster": elsewhere,
-		"the secret without a name":    {role: Client, name: "billing", seed: nodes.derived(Client, "").seed, node: own.node},
-		"that of an operator":          {role: Client, name: "billing", seed: nodes.derived(Operator, "").seed, node: own.node},
+		"the secret without a name":    {role: Client, name: "billing", seed: nodes.deriveFor(Client, "").seed, nodeKeyHash: own.nodeKeyHash},
+		"that of an operator":          {role: Client, name: "billing", seed: nodes.deriveFor(Operator, "").seed, nodeKeyHash: own.nodeKeyHash},
 	} {
 		if m := meet(t, caller(t, s.text()), node(t, known(1))); m.nodeErr != nil || m.node.Peer().Name != "" {
 			t.Errorf("with %s it is %s, %v", what, m.node.Peer().Noun(), m.nodeErr)
 		}
 	}
 	t.Run("with the certificate of the other", func(t *testing.T) {
-		stolen := newKeys(nameFor(t, "billing", known(1))).caller
+		stolen := newKeySet(nameFor(t, "billing", known(1))).callerCert
 		stolen.PrivateKey = own.callerKey()
 		from := caller(t, own.text())
-		from.keys[0].caller = stolen
+		from.keys[0].callerCert = stolen
 		if m := meet(t, from, node(t, known(1))); m.nodeErr == nil {
 			t.Errorf("it is %s", m.node.Peer().Noun())
 		}

@@ -32,7 +32,7 @@ func TestOfNode(t *testing.T) {
 		{func(cfg *tls.Config) { cfg.ClientCAs = other.config().RootCAs }, "cannot verify the certificate"},
 		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = nil, nil }, "RootCAs is empty"},
 		{func(cfg *tls.Config) { cfg.Certificates[0].PrivateKey = good.Certificates[0].PrivateKey }, "private key"},
-		{shows(&x509.Certificate{EmailAddresses: []string{strings.Repeat("x", maxChain) + "@example"}}), "bytes"},
+		{shows(&x509.Certificate{EmailAddresses: []string{strings.Repeat("x", maxChainSize) + "@example"}}), "bytes"},
 		{func(cfg *tls.Config) {
 			cfg.Certificates, cfg.GetCertificate = nil, func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &good.Certificates[0], nil }
 		}, "both"},

@@ -14,15 +14,15 @@ import (
 // three PEM blocks: the client's certificate, its private key, and the nodes' certificate, which the
 // client must trust as its CA. Protect file like a secret.
 func PEM(p Peer, text string) (name string, file []byte, err error) {
-	theirs, err := For(p, text)
+	derived, err := For(p, text)
 	if err != nil {
 		return "", nil, err
 	}
-	caller, err := parse(theirs)
+	caller, err := parseSecret(derived)
 	if err != nil {
 		return "", nil, err
 	}
-	nodes, err := parse(text)
+	nodeSecret, err := parseSecret(text)
 	if err != nil {
 		return "", nil, err
 	}
@@ -30,16 +30,16 @@ func PEM(p Peer, text string) (name string, file []byte, err error) {
 	if err != nil {
 		return "", nil, fmt.Errorf("encode the key of %s: %w", p.Noun(), err)
 	}
-	all := newKeys(nodes)
+	nodeKeys := newKeySet(nodeSecret)
 	var b bytes.Buffer
 	for _, block := range []pem.Block{
-		{Type: "CERTIFICATE", Bytes: newKeys(caller).caller.Certificate[0]},
+		{Type: "CERTIFICATE", Bytes: newKeySet(caller).callerCert.Certificate[0]},
 		{Type: "PRIVATE KEY", Bytes: key},
-		{Type: "CERTIFICATE", Bytes: all.server.Certificates[0].Certificate[0]},
+		{Type: "CERTIFICATE", Bytes: nodeKeys.serverConfig.Certificates[0].Certificate[0]},
 	} {
 		if err := pem.Encode(&b, &block); err != nil {
 			return "", nil, err
 		}
 	}
-	return all.name + domain, b.Bytes(), nil
+	return nodeKeys.sniLabel + domainSuffix, b.Bytes(), nil
 }

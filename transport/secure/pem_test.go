@@ -100,12 +100,12 @@ func TestPEM_Curl(t *testing.T) {
 // impostors are certificates that the owner of a client's secret can show.
 func impostors(t testing.TB, name string) map[string]tls.Certificate {
 	t.Helper()
-	s, err := parse(forRole(t, Client, known(1)))
+	s, err := parseSecret(forRole(t, Client, known(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := newKeys(s).caller
-	forged := certificate(s.callerKey(), "client", name)
+	own := newKeySet(s).callerCert
+	forged := selfSign(s.callerKey(), "client", name)
 	issued := forged
 	issued.Certificate = append(issued.Certificate[:1:1], own.Certificate...)
 	return map[string]tls.Certificate{"its own": own, "with the nodes' name": forged, "issued by its own": issued}

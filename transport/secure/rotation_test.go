@@ -29,7 +29,7 @@ func TestSecrets_Rotation(t *testing.T) {
 
 func newRole(t testing.TB, text string) Role {
 	t.Helper()
-	s, err := parse(strings.Fields(text)[0])
+	s, err := parseSecret(strings.Fields(text)[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,18 +10,18 @@ import (
 // These bytes are what makes two builds understand each other, and what curl is told
 // to expect: they never change for one format of secrets.
 func TestSecret_KnownAnswers(t *testing.T) {
-	s, err := parse("raftlease-secret-AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQHi4voP")
+	s, err := parseSecret("raftlease-secret-AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQHi4voP")
 	if err != nil {
 		t.Fatalf("%v; the text is %s", err, known(1))
 	}
-	k := newKeys(s)
+	k := newKeySet(s)
 	sum := func(b []byte) string { h := sha256.Sum256(b); return hex.EncodeToString(h[:]) }
 	for _, c := range []struct{ what, got, want string }{
-		{"key of nodes", hex.EncodeToString(k.node[:]), "65fb0f6d78b6013ed02997ad97265d4d969c8327c0c0bf0c4205de1860dd444a"},
-		{"name of nodes", k.name, "65fb0f6d78b6013e"},
-		{"certificate of nodes", sum(k.server.Certificates[0].Certificate[0]), "ad3b5bff4dda6bf6d1d0fd3d49e57672285b4df4954655c226c23f8bcb346c68"},
-		{"secret of clients", s.derived(Client, "").text(), "raftlease-client-YmMg0uXBlmk-GhDydaGReFkA1i4uh_rUwpq_e88z8Tdl-w9teLYBPtApl62XJl1NlpyDJ8DAvwxCBd4YYN1ESnWBimk"},
-		{"secret of operators", s.derived(Operator, "").text(), "raftlease-operator-gkKeeN93gwNQEnkdr9C0IE_uu1Ixei3xUyvgbd2q5eRl-w9teLYBPtApl62XJl1NlpyDJ8DAvwxCBd4YYN1ESoGl2mo"},
+		{"key of nodes", hex.EncodeToString(k.nodeKeyHash[:]), "65fb0f6d78b6013ed02997ad97265d4d969c8327c0c0bf0c4205de1860dd444a"},
+		{"name of nodes", k.sniLabel, "65fb0f6d78b6013e"},
+		{"certificate of nodes", sum(k.serverConfig.Certificates[0].Certificate[0]), "ad3b5bff4dda6bf6d1d0fd3d49e57672285b4df4954655c226c23f8bcb346c68"},
+		{"secret of clients", s.deriveFor(Client, "").text(), "raftlease-client-YmMg0uXBlmk-GhDydaGReFkA1i4uh_rUwpq_e88z8Tdl-w9teLYBPtApl62XJl1NlpyDJ8DAvwxCBd4YYN1ESnWBimk"},
+		{"secret of operators", s.deriveFor(Operator, "").text(), "raftlease-operator-gkKeeN93gwNQEnkdr9C0IE_uu1Ixei3xUyvgbd2q5eRl-w9teLYBPtApl62XJl1NlpyDJ8DAvwxCBd4YYN1ESoGl2mo"},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: got %s, want %s", c.what, c.got, c.want)
@@ -35,7 +35,7 @@ func TestNew_IsAnotherOneEachTime(t *testing.T) {
 		t.Errorf("twice %s", a)
 	}
 	for _, text := range []string{a, b, forRole(t, Client, a), forRole(t, Operator, a)} {
-		if s, err := parse(text); err != nil || s.text() != text {
+		if s, err := parseSecret(text); err != nil || s.text() != text {
 			t.Errorf("%s is read as %s, %v", text, s.text(), err)
 		}
 	}
@@ -50,7 +50,7 @@ func TestParse_RefusesWhatIsNotRandom(t *testing.T) {
 		member + "=", client[:len(client)-1] + string(client[len(client)-1]+1), // the same bytes, written otherwise
 		strings.Replace(client, "client", "secret", 1), strings.Replace(client, "client", "operator", 1),
 	} {
-		_, err := parse(text)
+		_, err := parseSecret(text)
 		if err == nil {
 			t.Errorf("%q is taken for a secret", text)
 		} else if len(text) > 20 && strings.Contains(err.Error(), text[17:]) {

@@ -19,11 +19,11 @@ import (
 //
 // It is plumbing: nodes and clients create it from their Secret setting.
 type Secrets struct {
-	nodes bool // they are a node's
+	forNode bool // the credentials can also accept connections
 
 	mu   sync.Mutex
-	keys []*keys         // and not the text, which fmt would show
-	open map[*Conn]*keys // on which each rests
+	keys []*keySet         // not the text of the secrets, which fmt could print
+	open map[*Conn]*keySet // the keys that authenticated each connection
 }
 
 var _ Credentials = (*Secrets)(nil)
@@ -36,8 +36,8 @@ func ForNode(text string) (*Secrets, error) { return newSecrets(text, true) }
 // separated by a space. Any error is a [*ConfigError]. It is plumbing.
 func ForClient(text string) (*Secrets, error) { return newSecrets(text, false) }
 
-func newSecrets(text string, nodes bool) (*Secrets, error) {
-	s := &Secrets{nodes: nodes, open: map[*Conn]*keys{}}
+func newSecrets(text string, forNode bool) (*Secrets, error) {
+	s := &Secrets{forNode: forNode, open: map[*Conn]*keySet{}}
 	return s, s.Set(text)
 }
 
@@ -52,31 +52,31 @@ func (s *Secrets) Set(text string) error {
 	if strings.Contains(text, "-----BEGIN ") {
 		return &ConfigError{"Secret", "in PEM format (meant for curl and other TLS clients)", wantSecret}
 	}
-	if len(fields) > maxInChange {
+	if len(fields) > maxSecrets {
 		return &ConfigError{"Secret", Description(fmt.Sprintf("%d secrets", len(fields))), "one, or two during a rotation"}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var now []*keys
+	var updated []*keySet
 	for _, field := range fields {
-		one, err := parse(field)
-		if err == nil && s.nodes && one.role != Member {
-			err = &ConfigError{"Secret", Description(one.role.Noun() + " secret"), "the node secret from which it was derived"}
+		parsed, err := parseSecret(field)
+		if err == nil && s.forNode && parsed.role != Member {
+			err = &ConfigError{"Secret", Description(parsed.role.Noun() + " secret"), "the node secret from which it was derived"}
 		}
 		if err != nil {
 			return err
 		}
-		k := newKeys(one)
-		for _, old := range s.keys { // what rests on it stays
-			if old.node == k.node && old.caller.Leaf.Equal(k.caller.Leaf) {
+		k := newKeySet(parsed)
+		for _, old := range s.keys { // reuse unchanged keys, so that their connections stay open
+			if old.nodeKeyHash == k.nodeKeyHash && old.callerCert.Leaf.Equal(k.callerCert.Leaf) {
 				k = old
 			}
 		}
-		now = append(now, k)
+		updated = append(updated, k)
 	}
-	s.keys = now
+	s.keys = updated
 	for c, k := range s.open {
-		if !slices.Contains(now, k) {
+		if !slices.Contains(updated, k) {
 			delete(s.open, c)
 			c.raw.Close()
 		}
@@ -84,7 +84,7 @@ func (s *Secrets) Set(text string) error {
 	return nil
 }
 
-func (s *Secrets) current() []*keys {
+func (s *Secrets) current() []*keySet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.keys
@@ -93,31 +93,31 @@ func (s *Secrets) current() []*keys {
 // Connect implements [Credentials]. It sends this process's certificate only after the server has
 // authenticated as a node of the cluster.
 func (s *Secrets) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
-	var on *keys
+	var matched *keySet
 	all := s.current()
-	cfg := common()
+	cfg := baseTLSConfig()
 	for _, k := range all {
-		cfg.ServerName += k.name + "."
+		cfg.ServerName += k.sniLabel + "."
 	}
-	cfg.ServerName = strings.TrimSuffix(cfg.ServerName, ".") + domain
-	cfg.InsecureSkipVerify = true // the key is compared instead:
+	cfg.ServerName = strings.TrimSuffix(cfg.ServerName, ".") + domainSuffix
+	cfg.InsecureSkipVerify = true // VerifyConnection compares the key instead
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		node := pin(sha256.Sum256(shown(state).RawSubjectPublicKeyInfo))
-		i := slices.IndexFunc(all, func(k *keys) bool { return k.node == node })
+		node := keyHash(sha256.Sum256(peerCertificate(state).RawSubjectPublicKeyInfo))
+		i := slices.IndexFunc(all, func(k *keySet) bool { return k.nodeKeyHash == node })
 		if i < 0 {
 			return &DeniedError{"the server's key does not match the secret, so it is not a node of this cluster"}
 		}
-		on = all[i]
+		matched = all[i]
 		return nil
 	}
-	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &on.caller, nil }
-	raw := &bounded{Conn: conn, left: maxHandshake}
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &matched.callerCert, nil }
+	raw := &limitedConn{Conn: conn, remaining: maxHandshakeSize}
 	c := tls.Client(raw, cfg)
-	if err := raw.finish(c.HandshakeContext(ctx)); err != nil {
+	if err := raw.finishHandshake(c.HandshakeContext(ctx)); err != nil {
 		conn.Close()
 		return nil, err
 	}
-	return s.add(&Conn{Conn: c, raw: conn, peer: Peer{Role: Member}}, on)
+	return s.track(&Conn{Conn: c, raw: conn, peer: Peer{Role: Member}}, matched)
 }
 
 var errUnknownSecret = errors.New("the caller does not have this node's secret")
@@ -126,30 +126,30 @@ var errUnknownSecret = errors.New("the caller does not have this node's secret")
 // ClientHello identifies none of the node's secrets, Accept returns an error before doing any
 // cryptography.
 func (s *Secrets) Accept(conn net.Conn) (*Conn, error) {
-	var on *keys
-	cfg := common()
+	var matched *keySet
+	cfg := baseTLSConfig()
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		names := strings.Split(strings.TrimSuffix(hello.ServerName, domain), ".")
+		names := strings.Split(strings.TrimSuffix(hello.ServerName, domainSuffix), ".")
 		for _, k := range s.current() {
-			if slices.Contains(names, k.name) {
-				on = k
-				return k.server, nil
+			if slices.Contains(names, k.sniLabel) {
+				matched = k
+				return k.serverConfig, nil
 			}
 		}
 		return nil, errUnknownSecret
 	}
-	raw := &bounded{Conn: conn, left: maxHandshake}
+	raw := &limitedConn{Conn: conn, remaining: maxHandshakeSize}
 	c := tls.Server(raw, cfg)
 	if err := c.Handshake(); err != nil {
 		return nil, err
 	}
-	raw.left = -1
-	return s.add(&Conn{Conn: c, raw: conn, peer: on.peer(shown(c.ConnectionState()))}, on)
+	raw.remaining = -1
+	return s.track(&Conn{Conn: c, raw: conn, peer: matched.identifyPeer(peerCertificate(c.ConnectionState()))}, matched)
 }
 
-// add notes a connection that rests on k, so that it ends with that.
-func (s *Secrets) add(c *Conn, k *keys) (*Conn, error) {
-	c.ended = func() {
+// track registers a connection that k has authenticated, so that removing k closes it.
+func (s *Secrets) track(c *Conn, k *keySet) (*Conn, error) {
+	c.onClose = func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.open, c)

@@ -43,7 +43,7 @@ type rogue struct {
 }
 
 func (r rogue) Accept(conn net.Conn) (*Conn, error) {
-	cfg := common()
+	cfg := baseTLSConfig()
 	cfg.Certificates, cfg.ClientAuth = []tls.Certificate{r.shows}, tls.RequestClientCert
 	c := tls.Server(conn, cfg)
 	err := c.Handshake()
@@ -56,7 +56,7 @@ func (r rogue) Accept(conn net.Conn) (*Conn, error) {
 // Whoever answers without the nodes' key hears nothing: no request, and not who calls.
 func TestConnect_ManInTheMiddle(t *testing.T) {
 	member := known(1)
-	s, err := parse(member)
+	s, err := parseSecret(member)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,18 +64,18 @@ func TestConnect_ManInTheMiddle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := newKeys(s).name + domain
-	stolen := newKeys(s).server.Certificates[0]
+	name := newKeySet(s).sniLabel + domainSuffix
+	stolen := newKeySet(s).serverConfig.Certificates[0]
 	stolen.PrivateKey = own
 	for what, shown := range map[string]tls.Certificate{
-		"with a key of its own":                  certificate(own, "node", name),
+		"with a key of its own":                  selfSign(own, "node", name),
 		"with a certificate that it saw":         stolen,
-		"with the secret of a client":            certificate(s.derived(Client, "").callerKey(), "node", name),
-		"with the secret of an operator":         certificate(s.derived(Operator, "").callerKey(), "node", name),
-		"with another key of the nodes' secret":  certificate(s.callerKey(), "node", name),
-		"with the seed of a client as a node's":  certificate(s.derived(Client, "").nodeKey(), "node", name),
-		"with the secret of another cluster":     newKeys(secret{role: Member}).server.Certificates[0],
-		"with the certificate of a known client": newKeys(s.derived(Client, "")).caller,
+		"with the secret of a client":            selfSign(s.deriveFor(Client, "").callerKey(), "node", name),
+		"with the secret of an operator":         selfSign(s.deriveFor(Operator, "").callerKey(), "node", name),
+		"with another key of the nodes' secret":  selfSign(s.callerKey(), "node", name),
+		"with the seed of a client as a node's":  selfSign(s.deriveFor(Client, "").nodeKey(), "node", name),
+		"with the secret of another cluster":     newKeySet(secret{role: Member}).serverConfig.Certificates[0],
+		"with the certificate of a known client": newKeySet(s.deriveFor(Client, "")).callerCert,
 	} {
 		t.Run(what, func(t *testing.T) {
 			for _, text := range []string{member, forRole(t, Client, member), forRole(t, Operator, member)} {
@@ -148,7 +148,7 @@ func TestAccept_ShowsNothingToStrangers(t *testing.T) {
 func TestAccept_WhoRepeatsTheName(t *testing.T) {
 	dialled, accepted := wire(t)
 	member := node(t, known(1))
-	name := member.keys[0].name + domain
+	name := member.keys[0].sniLabel + domainSuffix
 	shaken := make(chan error, 1)
 	go func() {
 		shaken <- tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name}).Handshake()
@@ -166,14 +166,14 @@ func TestAccept_WhoRepeatsTheName(t *testing.T) {
 // nodes, as by "raftlease secret --curl".
 func standard(t testing.TB, text string) *tls.Config {
 	t.Helper()
-	s, err := parse(text)
+	s, err := parseSecret(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := newKeys(s)
+	k := newKeySet(s)
 	roots := x509.NewCertPool()
-	roots.AddCert(k.server.Certificates[0].Leaf)
-	return &tls.Config{RootCAs: roots, ServerName: k.name + domain, NextProtos: []string{"h2"}}
+	roots.AddCert(k.serverConfig.Certificates[0].Leaf)
+	return &tls.Config{RootCAs: roots, ServerName: k.sniLabel + domainSuffix, NextProtos: []string{"h2"}}
 }
 
 func TestAccept_StandardClients(t *testing.T) {
@@ -205,11 +205,11 @@ func TestAccept_StandardClients(t *testing.T) {
 	})
 	t.Run("are clients with that of one", func(t *testing.T) {
 		cfg := standard(t, member)
-		s, err := parse(forRole(t, Client, member))
+		s, err := parseSecret(forRole(t, Client, member))
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg.Certificates = []tls.Certificate{newKeys(s).caller}
+		cfg.Certificates = []tls.Certificate{newKeySet(s).callerCert}
 		if _, n, err := accept(t, cfg); err != nil || n.Peer().Role != Client {
 			t.Errorf("got %+v, %v", n, err)
 		}
@@ -289,7 +289,7 @@ func TestConnect_ClocksDoNotMatter(t *testing.T) {
 		defer dialled.Close()
 		defer accepted.Close()
 		from, to := caller(t, known(1)), node(t, known(1))
-		if begin := to.keys[0].server.Certificates[0].Leaf.NotBefore; !time.Now().Before(begin) {
+		if begin := to.keys[0].serverConfig.Certificates[0].Leaf.NotBefore; !time.Now().Before(begin) {
 			t.Fatalf("it is %v, and certificates begin at %v", time.Now(), begin)
 		}
 		m := meetOver(t, from, to, dialled, accepted)

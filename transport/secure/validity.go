@@ -24,24 +24,24 @@ func Validity(c Credentials) (notBefore, notAfter time.Time) {
 		return time.Time{}, time.Time{}
 	}
 	own := slices.IndexFunc(cfg.Certificates, func(c tls.Certificate) bool {
-		return c.Leaf != nil && named(c.Leaf, cfg.ServerName)
+		return c.Leaf != nil && hasExactName(c.Leaf, cfg.ServerName)
 	})
 	pair := cfg.Certificates[max(own, 0)]
 	der := slices.Concat(pair.Certificate...)
-	known := certificates.expiry.Load()
-	if known == nil || known.roots != cfg.RootCAs || !bytes.Equal(known.chain, der) {
-		chain, err := chainOf(pair)
+	cached := certificates.expiry.Load()
+	if cached == nil || cached.roots != cfg.RootCAs || !bytes.Equal(cached.chain, der) {
+		chain, err := parseChain(pair)
 		if err != nil {
 			return time.Time{}, time.Time{}
 		}
-		known = &expiry{chain: der, roots: cfg.RootCAs, first: firstToExpire(chain, cfg.RootCAs)}
-		certificates.expiry.Store(known)
+		cached = &expiryCache{chain: der, roots: cfg.RootCAs, first: firstToExpire(chain, cfg.RootCAs)}
+		certificates.expiry.Store(cached)
 	}
-	return known.first.NotBefore, known.first.NotAfter
+	return cached.first.NotBefore, cached.first.NotAfter
 }
 
-// expiry is the result of firstToExpire, with its arguments.
-type expiry struct {
+// expiryCache is the result of firstToExpire, with its arguments.
+type expiryCache struct {
 	chain []byte
 	roots *x509.CertPool
 	first *x509.Certificate
@@ -54,7 +54,7 @@ func firstToExpire(chain []*x509.Certificate, roots *x509.CertPool) *x509.Certif
 		o.Intermediates.AddCert(c)
 	}
 	paths, err := chain[0].Verify(o)
-	if err != nil { // something may have expired already, so look at the time of issue
+	if err != nil { // a certificate may have expired already, so verify at the time of issue
 		o.CurrentTime = chain[0].NotBefore
 		paths, err = chain[0].Verify(o)
 	}

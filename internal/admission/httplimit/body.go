@@ -14,12 +14,12 @@ import (
 
 // Limits of requests, in bytes. A name or owner has up to 255 bytes, and six times as many in escaped JSON.
 const (
-	MaxRequest    = 8 << 10   // every procedure without a limit of its own
-	MaxRenewMany  = 512 << 10 // 512 renewals
-	maxPut        = 128 << 10 // 64 KiB of data in base64
-	maxAcquireAll = 128 << 10 // 64 names
-	maxHeader     = 8 << 10
-	maxArriving   = 32 << 20 // all incomplete bodies together
+	MaxRequest         = 8 << 10   // every procedure without a limit of its own
+	MaxRenewMany       = 512 << 10 // 512 renewals
+	maxPut             = 128 << 10 // 64 KiB of data in base64
+	maxAcquireAll      = 128 << 10 // 64 names
+	maxHeader          = 8 << 10
+	maxIncompleteBytes = 32 << 20 // all incomplete bodies together
 )
 
 const (
@@ -31,12 +31,12 @@ const (
 // hundred times the size of a short field for the duration of the call.
 func (l *Limiter) CheckHeader(r *http.Request) error {
 	if n := len(r.Header) + len(r.Trailer); n > maxFields {
-		return l.invalid("header fields", fmt.Sprint(n), fmt.Sprintf("at most %d", maxFields), fmt.Sprintf("the request has %d header fields", n))
+		return l.invalidError("header fields", fmt.Sprint(n), fmt.Sprintf("at most %d", maxFields), fmt.Sprintf("the request has %d header fields", n))
 	}
 	return nil
 }
 
-func (l *Limiter) invalid(field, value, allowed, problem string) error {
+func (l *Limiter) invalidError(field, value, allowed, problem string) error {
 	d := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: []*pb.Fault{{Field: field, Value: value, Allowed: allowed}}}
 	return l.cfg.Error(d, "invalid argument: "+problem+", want "+allowed)
 }
@@ -51,31 +51,31 @@ func (l *Limiter) ReadBody(w http.ResponseWriter, r *http.Request) error {
 	}
 	limit := maxBody(r.URL.Path)
 	if r.ContentLength > limit {
-		return l.tooLarge(limit)
+		return l.tooLargeError(limit)
 	}
 	expects := r.Header.Get("Expect") != "" // the first read writes "100 Continue", which the caller may not read
 	if expects {
 		_ = conn.SetWriteDeadline(time.Now().Add(l.cfg.Timeout)) // fails only on a closed connection
-		defer func() { _ = conn.SetWriteDeadline(time.Now().Add(never)) }()
+		defer func() { _ = conn.SetWriteDeadline(time.Now().Add(noDeadline)) }()
 	}
-	message := l.arriving.Begin(func() {
+	message := l.incomplete.Begin(func() {
 		if _ = conn.SetReadDeadline(time.Unix(1, 0)); expects {
 			_ = conn.SetWriteDeadline(time.Unix(1, 0))
 		}
 	})
 	defer message.Done()
 	if KindOf(r.URL.Path) == Urgent {
-		message.Add(maxArriving / maxStalled)
+		message.Add(maxIncompleteBytes / maxStalled)
 	}
 	body, err := io.ReadAll(io.LimitReader(countingReader{r.Body, message}, limit+1))
 	switch {
 	case err != nil:
 		return err // keep the deadline: net/http reads on before it responds
 	case int64(len(body)) > limit:
-		return l.tooLarge(limit)
+		return l.tooLargeError(limit)
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(never)) // net/http would take a read timeout for a disconnect
-	r.Trailer = nil                                 // unannounced trailers escape CheckHeader
+	_ = conn.SetReadDeadline(time.Now().Add(noDeadline)) // net/http would take a read timeout for a disconnect
+	r.Trailer = nil                                      // unannounced trailers escape CheckHeader
 	r.Body = struct {
 		io.Reader
 		io.Closer
@@ -95,8 +95,8 @@ func maxBody(path string) int64 {
 	return MaxRequest
 }
 
-func (l *Limiter) tooLarge(limit int64) error {
-	return l.invalid("request", "longer", fmt.Sprintf("at most %d bytes", limit), "the request body is too large")
+func (l *Limiter) tooLargeError(limit int64) error {
+	return l.invalidError("request", "longer", fmt.Sprintf("at most %d bytes", limit), "the request body is too large")
 }
 
 // countingReader adds the bytes that it reads to a message.

@@ -20,21 +20,21 @@ const (
 	batchShare = 4
 )
 
-// bulk limits the calls that can cost a thousand times as much as a renewal. Paced reads cannot: the
-// work of these calls starts after a quorum check, for all at once, and possibly on another member.
-type bulk struct {
+// bulkLimiter limits the calls that can cost a thousand times as much as a renewal. Pacing the connection's reads
+// cannot limit them: their work starts after a quorum check, for all at once, and possibly on another member.
+type bulkLimiter struct {
 	cfg Config
 	// Semaphores. Reads that need no leader must not queue behind those that wait for one.
 	lists, staleLists, histories, waiters, gets chan struct{}
 	batched                                     atomic.Int64
 }
 
-func newBulk(cfg Config) *bulk {
+func newBulkLimiter(cfg Config) *bulkLimiter {
 	pages := func() chan struct{} { return make(chan struct{}, maxPages) }
-	return &bulk{cfg: cfg, lists: pages(), staleLists: pages(), histories: pages(), waiters: pages(), gets: make(chan struct{}, maxGets)}
+	return &bulkLimiter{cfg: cfg, lists: pages(), staleLists: pages(), histories: pages(), waiters: pages(), gets: make(chan struct{}, maxGets)}
 }
 
-func (b *bulk) use() []Use {
+func (b *bulkLimiter) use() []Use {
 	of := func(name string, slots chan struct{}) Use { return Use{"calls of " + name, len(slots), cap(slots)} }
 	return []Use{
 		of("List", b.lists), of("stale List", b.staleLists), of("History", b.histories), of("Waiters", b.waiters), of("Get", b.gets),
@@ -42,8 +42,8 @@ func (b *bulk) use() []Use {
 	}
 }
 
-// slots returns the semaphore for request, or nil.
-func (b *bulk) slots(request any) chan struct{} {
+// semaphoreFor returns the semaphore that limits request, or nil.
+func (b *bulkLimiter) semaphoreFor(request any) chan struct{} {
 	switch r := request.(type) {
 	case *pb.ListRequest:
 		if r.Stale {
@@ -64,7 +64,7 @@ func (b *bulk) slots(request any) chan struct{} {
 
 // limit is a connect.UnaryInterceptorFunc. Reads queue. A batch that does not fit is rejected, because
 // it would occupy an urgent slot while it queued.
-func (b *bulk) limit(next connect.UnaryFunc) connect.UnaryFunc {
+func (b *bulkLimiter) limit(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		if batch, is := r.Any().(*pb.RenewManyRequest); is {
 			n := min(len(batch.Renewals), maxBatched/batchShare) // the handler rejects a longer batch as invalid
@@ -73,7 +73,7 @@ func (b *bulk) limit(next connect.UnaryFunc) connect.UnaryFunc {
 			}
 			defer b.batched.Add(-int64(n))
 		}
-		slots := b.slots(r.Any())
+		slots := b.semaphoreFor(r.Any())
 		if slots == nil {
 			return next(ctx, r)
 		}
@@ -86,7 +86,7 @@ func (b *bulk) limit(next connect.UnaryFunc) connect.UnaryFunc {
 }
 
 // acquire waits for one of slots until ctx ends or the timeout passes. A free slot always wins.
-func (b *bulk) acquire(ctx context.Context, slots chan struct{}) bool {
+func (b *bulkLimiter) acquire(ctx context.Context, slots chan struct{}) bool {
 	select {
 	case slots <- struct{}{}:
 		return true
@@ -101,6 +101,6 @@ func (b *bulk) acquire(ctx context.Context, slots chan struct{}) bool {
 	return false
 }
 
-func (b *bulk) unavailable(format string, n int) error {
+func (b *bulkLimiter) unavailable(format string, n int) error {
 	return b.cfg.Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, fmt.Sprintf(format, n))
 }

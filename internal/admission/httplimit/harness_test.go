@@ -55,7 +55,7 @@ func newServer(service raftleasev1connect.LeaseServiceHandler, timeout time.Dura
 	s.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		kind := KindOf(r.URL.Path)
 		if !s.Begin(kind) {
-			http.Error(w, s.Busy(kind).Error(), http.StatusServiceUnavailable)
+			http.Error(w, s.BusyError(kind).Error(), http.StatusServiceUnavailable)
 			return
 		}
 		defer s.End(kind)

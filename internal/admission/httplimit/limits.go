@@ -70,46 +70,46 @@ type Config struct {
 
 // Limiter holds the limits of one server. It is safe for concurrent use.
 type Limiter struct {
-	cfg      Config
-	open     [kindCount]atomic.Int64
-	bulk     *bulk
-	arriving *admission.Bytes // request bodies
-	unread   *admission.Bytes // responses
+	cfg        Config
+	inFlight   [kindCount]atomic.Int64
+	bulk       *bulkLimiter
+	incomplete *admission.Bytes // request bodies
+	unread     *admission.Bytes // responses
 }
 
 // New returns a Limiter with no calls in flight.
 func New(cfg Config) *Limiter {
-	return &Limiter{cfg: cfg, bulk: newBulk(cfg), arriving: admission.NewBytes(maxArriving), unread: admission.NewBytes(maxUnread)}
+	return &Limiter{cfg: cfg, bulk: newBulkLimiter(cfg), incomplete: admission.NewBytes(maxIncompleteBytes), unread: admission.NewBytes(maxUnread)}
 }
 
-// never stands in for no deadline. If net/http starts a timer for an HTTP/2 stream or connection that
-// has already ended, the timer keeps the connection in memory until it fires. That happens with the
+// noDeadline is a timeout that never expires in practice. If net/http starts a timer for an HTTP/2 stream or
+// connection that has already ended, the timer keeps the connection in memory until it fires. That happens with the
 // idle timer and with a stream's first deadline, but not with a timer that existed from the start.
-const never = 100 * 365 * 24 * time.Hour
+const noDeadline = 100 * 365 * 24 * time.Hour
 
 // Configure wraps s.Handler, and sets the ConnContext, the timeouts and the header size of s.
 func (l *Limiter) Configure(s *http.Server) {
 	s.Handler = countHandled(limitSmallResponses(l.limitResponses(s.Handler)))
 	s.ConnContext = withConn
 	s.ReadTimeout = l.cfg.Timeout // for the body of a rejected request
-	s.WriteTimeout = never
-	s.IdleTimeout = -1 // see never; the connection limit evicts idle connections first
+	s.WriteTimeout = noDeadline
+	s.IdleTimeout = -1 // see noDeadline; the connection limit evicts idle connections first
 	s.MaxHeaderBytes = maxHeader
 }
 
 // Interceptors returns the option that applies priority and the limits of large calls to a service.
 func (l *Limiter) Interceptors() connect.HandlerOption {
-	return connect.WithInterceptors(pacing{}, connect.UnaryInterceptorFunc(l.bulk.limit))
+	return connect.WithInterceptors(priorityInterceptor{}, connect.UnaryInterceptorFunc(l.bulk.limit))
 }
 
 // Unread returns the budget for unread responses, which links share with HTTP.
 func (l *Limiter) Unread() *admission.Bytes { return l.unread }
 
 // Begin takes a slot for a call of kind k, and reports whether one was free. It does not block.
-func (l *Limiter) Begin(k Kind) bool { return reserve(&l.open[k], 1, kinds[k].max-1) }
+func (l *Limiter) Begin(k Kind) bool { return reserve(&l.inFlight[k], 1, kinds[k].max-1) }
 
 // End frees the slot of a successful Begin.
-func (l *Limiter) End(k Kind) { l.open[k].Add(-1) }
+func (l *Limiter) End(k Kind) { l.inFlight[k].Add(-1) }
 
 // reserve adds n to used unless that exceeds ceiling already, and reports whether it did.
 func reserve(used *atomic.Int64, n, ceiling int) bool {
@@ -121,9 +121,9 @@ func reserve(used *atomic.Int64, n, ceiling int) bool {
 	return false
 }
 
-// Busy returns the error for a call that Begin rejected. An urgent call gets no Fault, so that the
+// BusyError returns the error for a call that Begin rejected. An urgent call gets no Fault, so that the
 // client retries at another member at once. With a Fault it reports a lease.FullError.
-func (l *Limiter) Busy(k Kind) error {
+func (l *Limiter) BusyError(k Kind) error {
 	d, limit := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, kinds[k].max
 	if k != Urgent {
 		d.Faults = []*pb.Fault{{Field: "calls to this member", Value: fmt.Sprint(limit), Allowed: fmt.Sprintf("at most %d at a time", limit)}}
@@ -140,7 +140,7 @@ type Use struct {
 // Use returns the use of all limits. Used is 0 for the limits on request size.
 func (l *Limiter) Use() (all []Use) {
 	for _, k := range []Kind{Urgent, Watch, Follow, Other, Link, LinkWaiter, LinkUrgent, LinkAcquire} {
-		all = append(all, Use{kinds[k].name, int(l.open[k].Load()), kinds[k].max})
+		all = append(all, Use{kinds[k].name, int(l.inFlight[k].Load()), kinds[k].max})
 	}
 	all = append(all, Use{"bytes of a Put", 0, maxPut}, Use{"bytes of an AcquireAll", 0, maxAcquireAll},
 		Use{"bytes of a RenewMany", 0, MaxRenewMany}, Use{"bytes of any other request", 0, MaxRequest})

@@ -120,9 +120,9 @@ func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 		t.Skip("slow: waits for the garbage collector")
 	}
 	for _, reset := range []bool{false, true} {
-		arrived := make(chan weak.Pointer[unhandled], 1)
+		arrived := make(chan weak.Pointer[requestCountingConn], 1)
 		n := &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-			arrived <- weak.Make(ctx.Value(connKey{}).(*unhandled))
+			arrived <- weak.Make(ctx.Value(connKey{}).(*requestCountingConn))
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}

@@ -13,9 +13,9 @@ import (
 // Paced is a connection that yields to holders and members, as admission.Conn does.
 type Paced interface {
 	Wait()
-	Waits() bool
-	Call(pipelined bool)
-	TakeSlot() bool
+	IsQueued() bool
+	ChargeCall(pipelined bool)
+	TakePrioritySlot() bool
 	Prefer()
 }
 
@@ -25,24 +25,24 @@ func PacedOf(ctx context.Context) Paced {
 	return p
 }
 
-// pacing is the interceptor that gives holders and members priority.
-type pacing struct{}
+// priorityInterceptor gives the connections of holders and members priority.
+type priorityInterceptor struct{}
 
 // WrapUnary implements connect.Interceptor. A request is unknown until it is read, so priority goes to
 // the connection on which a grant, a renewal or a member's discovery probe has just succeeded.
-func (pacing) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (priorityInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, r)
 		if p, procedure := PacedOf(ctx), r.Spec().Procedure; p != nil && err == nil &&
-			(procedure == raftleasev1connect.PeerServiceHelloProcedure || holds(procedure, res) && p.TakeSlot()) {
+			(procedure == raftleasev1connect.PeerServiceHelloProcedure || grantedOrRenewed(procedure, res) && p.TakePrioritySlot()) {
 			p.Prefer()
 		}
 		return res, err
 	}
 }
 
-// holds reports whether a successful call of procedure has granted or renewed a lease.
-func holds(procedure string, res connect.AnyResponse) bool {
+// grantedOrRenewed reports whether a successful call of procedure has granted or renewed a lease.
+func grantedOrRenewed(procedure string, res connect.AnyResponse) bool {
 	switch procedure {
 	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure,
 		raftleasev1connect.LeaseServiceRenewProcedure:
@@ -55,12 +55,12 @@ func holds(procedure string, res connect.AnyResponse) bool {
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (pacing) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (priorityInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (pacing) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (priorityInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, stream connect.StreamingHandlerConn) error {
 		if p := PacedOf(ctx); p != nil {
 			stream = pacedStream{stream, p}

@@ -23,11 +23,11 @@ type noting struct {
 	waits  atomic.Bool
 }
 
-func (c *noting) Call(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
-func (c *noting) Wait()               { c.told += "wait" }
-func (c *noting) Waits() bool         { return c.waits.Load() }
-func (c *noting) TakeSlot() bool      { return !c.noSlot }
-func (c *noting) Prefer()             { c.told += "prefer" }
+func (c *noting) ChargeCall(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
+func (c *noting) Wait()                     { c.told += "wait" }
+func (c *noting) IsQueued() bool            { return c.waits.Load() }
+func (c *noting) TakePrioritySlot() bool    { return !c.noSlot }
+func (c *noting) Prefer()                   { c.told += "prefer" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -51,7 +51,7 @@ func TestPacing_PrefersHolders(t *testing.T) {
 	} {
 		conn := &noting{}
 		ctx := withConn(t.Context(), conn)
-		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
+		call := priorityInterceptor{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
 		if _, err := call(ctx, requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
 			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
 		}
@@ -62,7 +62,7 @@ func TestPacing_OnlyMembersNeedNoSlot(t *testing.T) {
 	var _ Paced = (*admission.Conn)(nil)
 	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "prefer"} {
 		conn := &noting{noSlot: true}
-		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
+		call := priorityInterceptor{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 		if _, err := call(withConn(t.Context(), conn), requestFor{procedure: procedure}); err != nil || conn.told != want {
 			t.Errorf("%s: got %q, %v, want %q", procedure, conn.told, err, want)
 		}
@@ -77,7 +77,7 @@ func TestPacing_RenewManyHasToRenew(t *testing.T) {
 		want    string
 	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "prefer"}} {
 		conn := &noting{}
-		call := pacing{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+		call := priorityInterceptor{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
 			return connect.NewResponse(&pb.RenewManyResponse{Results: c.results}), nil
 		})
 		_, err := call(withConn(t.Context(), conn), requestFor{procedure: raftleasev1connect.LeaseServiceRenewManyProcedure})

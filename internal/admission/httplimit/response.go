@@ -68,8 +68,8 @@ func (w *timedWriter) Flush() {
 	if w.request.ProtoMajor == 2 && KindOf(w.request.URL.Path) != Watch {
 		return
 	}
-	_ = w.control.Flush()                                 // an error shows at the next Write
-	_ = w.control.SetWriteDeadline(time.Now().Add(never)) // a watch may be silent for long
+	_ = w.control.Flush()                                      // an error shows at the next Write
+	_ = w.control.SetWriteDeadline(time.Now().Add(noDeadline)) // a watch may be silent for long
 	w.buffered = 0
 }
 

@@ -27,7 +27,7 @@ func Listener(ln net.Listener) net.Listener { return listener{ln, admission.NewB
 
 type listener struct {
 	net.Listener
-	all *admission.Bytes
+	budget *admission.Bytes
 }
 
 // Accept implements net.Listener.
@@ -36,7 +36,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &unhandled{Conn: conn, all: l.all}, nil
+	return &requestCountingConn{Conn: conn, budget: l.budget}, nil
 }
 
 type connKey struct{}
@@ -48,32 +48,32 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 // Conn returns the connection of a request's context as it was before Listener wrapped it, or nil.
 func Conn(ctx context.Context) net.Conn {
 	conn, _ := ctx.Value(connKey{}).(net.Conn)
-	if c, wrapped := conn.(*unhandled); wrapped {
+	if c, wrapped := conn.(*requestCountingConn); wrapped {
 		return c.Conn
 	}
 	return conn
 }
 
-// countHandled takes each request that reaches the handler off its connection's count, and
-// charges it to the connection's credit.
+// countHandled removes each request that reaches the handler from its connection's count, and charges it to the
+// connection's credit.
 func countHandled(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if c, wrapped := r.Context().Value(connKey{}).(*unhandled); wrapped {
-			c.handled()
+		if c, wrapped := r.Context().Value(connKey{}).(*requestCountingConn); wrapped {
+			c.requestHandled()
 		}
 		if p := PacedOf(r.Context()); p != nil {
-			p.Call(r.ProtoMajor == 1)
+			p.ChargeCall(r.ProtoMajor == 1)
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// unhandled is a connection that counts the HEADERS frames that it reads, and never alters the stream.
-// Trailers and dropped frames count too, until the connection closes: a peer could mislead any guess
-// at what net/http has done with a frame.
-type unhandled struct {
+// requestCountingConn is a connection that counts the HEADERS frames that it reads, and never alters the stream.
+// Trailers and dropped frames count too, until the connection closes, because a peer could defeat any guess at what
+// net/http has done with a frame.
+type requestCountingConn struct {
 	net.Conn
-	all *admission.Bytes
+	budget *admission.Bytes
 
 	// Only Read uses these.
 	preface int // bytes of the preface read so far; -1 if the protocol is not HTTP/2
@@ -87,7 +87,7 @@ type unhandled struct {
 }
 
 // Read implements net.Conn.
-func (c *unhandled) Read(b []byte) (int, error) {
+func (c *requestCountingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	for b = b[:n]; len(b) > 0 && c.preface >= 0; {
 		b = b[c.scan(b):]
@@ -96,7 +96,7 @@ func (c *unhandled) Read(b []byte) (int, error) {
 }
 
 // scan consumes b up to the end of a frame's head or payload, and returns the number of bytes.
-func (c *unhandled) scan(b []byte) (n int) {
+func (c *requestCountingConn) scan(b []byte) (n int) {
 	switch {
 	case c.preface < len(h2Preface):
 		if c.preface++; b[0] != h2Preface[c.preface-1] {
@@ -113,25 +113,25 @@ func (c *unhandled) scan(b []byte) (n int) {
 		}
 	}
 	if c.filled == 0 && c.payload == 0 && c.head[3] == h2Headers { // not earlier: reading the payload may wait for idle time
-		c.arrived()
+		c.requestArrived()
 	}
 	return n
 }
 
-func (c *unhandled) arrived() {
+func (c *requestCountingConn) requestArrived() {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return
 	}
-	request := c.all.Begin(func() { c.Conn.Close() }) // net/http then closes c
+	request := c.budget.Begin(func() { c.Conn.Close() }) // net/http then closes c
 	c.requests = append(c.requests, request)
 	c.mu.Unlock()
 	request.Add(1)
 }
 
-// handled uncounts the oldest request, so that a busy connection has only recent ones.
-func (c *unhandled) handled() {
+// requestHandled removes the oldest request from the count, so that a busy connection has only recent ones.
+func (c *requestCountingConn) requestHandled() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.requests) > 0 {
@@ -141,7 +141,7 @@ func (c *unhandled) handled() {
 }
 
 // Close implements net.Conn.
-func (c *unhandled) Close() error {
+func (c *requestCountingConn) Close() error {
 	err := c.Conn.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -69,7 +69,7 @@ func (c reading) Read(b []byte) (int, error) { return c.r.Read(b) }
 func TestUnhandled_CountsRequests(t *testing.T) {
 	for stream, want := range map[string]int{string(forbidden(7)): 7, string(forbidden(7)[:len(forbidden(7))-1]): 6, "POST / HTTP/1.1\r\n\r\n" + string(forbidden(7)): 0} {
 		for _, r := range []io.Reader{strings.NewReader(stream), iotest.OneByteReader(strings.NewReader(stream))} {
-			c := &unhandled{Conn: reading{r: r}, all: admission.NewBytes(100)}
+			c := &requestCountingConn{Conn: reading{r: r}, budget: admission.NewBytes(100)}
 			if _, err := io.Copy(io.Discard, c); err != nil || len(c.requests) != want {
 				t.Errorf("got %d, %v, want %d", len(c.requests), err, want)
 			}

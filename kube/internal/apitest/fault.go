@@ -7,29 +7,29 @@ import (
 	"strconv"
 )
 
-// Fault is what goes wrong with one request. The zero value is none.
+// Fault describes a failure to inject into one request. The zero value injects none.
 type Fault struct {
-	// Status is answered instead of doing what is asked, with Body.
+	// Status is returned with Body, and the request is not executed.
 	Status int
 	Body   string
 	// RetryAfter is the Retry-After header that goes with Status.
 	RetryAfter string
-	// LoseRequest resets the connection before anything is done.
+	// LoseRequest resets the connection before the request is executed.
 	LoseRequest bool
-	// LoseAnswer resets the connection when everything is done.
-	LoseAnswer bool
-	// HalfAnswer resets the connection in the middle of the answer.
-	HalfAnswer bool
-	// Silent does what is asked, calls Done, and says nothing until the client has gone.
+	// LoseResponse resets the connection after the request is executed.
+	LoseResponse bool
+	// TruncateResponse resets the connection in the middle of the response.
+	TruncateResponse bool
+	// Silent executes the request, calls Done, and sends nothing until the client disconnects.
 	Silent bool
 	Done   func()
-	// Twice does what is asked a second time, as a proxy may, and answers with that.
+	// Twice executes the request twice, as a proxy may, and returns the second response.
 	Twice bool
 }
 
-// Fail asks fault about every request from now on, when it has come whole; nil ends
-// that. It may be called concurrently.
-func (s *Server) Fail(fault func(r *http.Request) Fault) {
+// InjectFaults makes the server call fault for every later request, after reading its body. Nil stops that. fault
+// may be called concurrently.
+func (s *Server) InjectFaults(fault func(r *http.Request) Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fault = fault
@@ -46,10 +46,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if fault != nil {
 		f = fault(r)
 	}
-	do := func() *httptest.ResponseRecorder {
-		answer := httptest.NewRecorder()
-		s.serve(answer, r, body.Bytes())
-		return answer
+	execute := func() *httptest.ResponseRecorder {
+		response := httptest.NewRecorder()
+		s.serve(response, r, body.Bytes())
+		return response
 	}
 	switch {
 	case f.LoseRequest:
@@ -63,12 +63,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Write([]byte(f.Body))
 		return
 	}
-	answer := do()
+	response := execute()
 	if f.Twice {
-		answer = do()
+		response = execute()
 	}
 	switch {
-	case f.LoseAnswer:
+	case f.LoseResponse:
 		panic(http.ErrAbortHandler)
 	case f.Silent:
 		if f.Done != nil {
@@ -78,12 +78,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Content-Length", strconv.Itoa(answer.Body.Len()))
-	w.WriteHeader(answer.Code)
-	if f.HalfAnswer {
-		w.Write(answer.Body.Bytes()[:answer.Body.Len()/2])
+	w.Header().Set("Content-Length", strconv.Itoa(response.Body.Len()))
+	w.WriteHeader(response.Code)
+	if f.TruncateResponse {
+		w.Write(response.Body.Bytes()[:response.Body.Len()/2])
 		http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	}
-	w.Write(answer.Body.Bytes())
+	w.Write(response.Body.Bytes())
 }

@@ -12,13 +12,12 @@ import (
 	"strings"
 )
 
-// serve answers a request to /api/v1/namespaces/NAMESPACE/RESOURCE[/NAME], or to
-// /apis/GROUP/v1/…
+// serve handles a request to /api/v1/namespaces/NAMESPACE/RESOURCE[/NAME], or to /apis/GROUP/v1/…
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.authentic(r) {
-		refuse(w, http.StatusUnauthorized, "Unauthorized", "Unauthorized", nil)
+	if !s.hasValidToken(r) {
+		writeStatus(w, http.StatusUnauthorized, "Unauthorized", "Unauthorized", nil)
 		return
 	}
 	path := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
@@ -27,11 +26,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 		group, path = path[1], path[1:]
 	}
 	if group == "authorization.k8s.io" {
-		s.review(w, body)
+		s.reviewAccess(w, body)
 		return
 	}
 	if len(path) < 5 || path[2] != "namespaces" || path[3] != Namespace {
-		refuse(w, http.StatusNotFound, "NotFound", "the server could not find the requested resource", Object{})
+		writeStatus(w, http.StatusNotFound, "NotFound", "the server could not find the requested resource", Object{})
 		return
 	}
 	k := target{key{resource: path[4]}, group}
@@ -42,11 +41,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	if verb == "get" && k.name == "" {
 		verb = "list"
 	}
-	s.used[Right{Group: group, Resource: k.resource, Verb: verb}] = true
-	if !s.allows(Right{group, k.resource, verb, k.name}) { // the path of a create has no name
-		refuse(w, http.StatusForbidden, "Forbidden", fmt.Sprintf(
+	s.used[Permission{Group: group, Resource: k.resource, Verb: verb}] = true
+	if !s.allows(Permission{group, k.resource, verb, k.name}) { // the path of a create has no name
+		writeStatus(w, http.StatusForbidden, "Forbidden", fmt.Sprintf(
 			"%s is forbidden: User %q cannot %s resource %q in API group %q in the namespace %q",
-			strings.TrimSpace(k.in()+" "+quoted(k.name)), "system:serviceaccount:"+Namespace+":"+ServiceAccount, verb, k.resource, group, Namespace), k.details())
+			strings.TrimSpace(k.qualifiedResource()+" "+quoted(k.name)), "system:serviceaccount:"+Namespace+":"+ServiceAccount, verb, k.resource, group, Namespace), k.details())
 		return
 	}
 	switch verb {
@@ -65,33 +64,33 @@ func (s *Server) get(w http.ResponseWriter, k target, cached bool) {
 		objects = s.cache
 	}
 	if o := objects[k.key]; o != nil {
-		answer(w, http.StatusOK, o)
+		writeJSON(w, http.StatusOK, o)
 		return
 	}
-	refuse(w, http.StatusNotFound, "NotFound", fmt.Sprintf("%s %q not found", k.in(), k.name), k.details())
+	writeStatus(w, http.StatusNotFound, "NotFound", fmt.Sprintf("%s %q not found", k.qualifiedResource(), k.name), k.details())
 }
 
 func (s *Server) write(w http.ResponseWriter, k target, verb string, body []byte) {
 	var o Object
-	if err := json.Unmarshal(body, &o); err != nil || meta(o)["name"] == nil {
-		refuse(w, http.StatusBadRequest, "BadRequest", fmt.Sprintf("the object provided is unrecognized: %v", err), nil)
+	if err := json.Unmarshal(body, &o); err != nil || metadataOf(o)["name"] == nil {
+		writeStatus(w, http.StatusBadRequest, "BadRequest", fmt.Sprintf("the object provided is unrecognized: %v", err), nil)
 		return
 	}
-	k.name = meta(o)["name"].(string)
+	k.name = metadataOf(o)["name"].(string)
 	old := s.objects[k.key]
 	switch {
 	case verb == "create" && old != nil:
-		refuse(w, http.StatusConflict, "AlreadyExists", fmt.Sprintf("%s %q already exists", k.in(), k.name), k.details())
+		writeStatus(w, http.StatusConflict, "AlreadyExists", fmt.Sprintf("%s %q already exists", k.qualifiedResource(), k.name), k.details())
 		return
-	case verb == "create" && meta(o)["resourceVersion"] != nil:
-		refuse(w, http.StatusInternalServerError, "InternalError", "resourceVersion should not be set on objects to be created", nil)
+	case verb == "create" && metadataOf(o)["resourceVersion"] != nil:
+		writeStatus(w, http.StatusInternalServerError, "InternalError", "resourceVersion should not be set on objects to be created", nil)
 		return
 	case verb == "update" && old == nil:
-		refuse(w, http.StatusNotFound, "NotFound", fmt.Sprintf("%s %q not found", k.in(), k.name), k.details())
+		writeStatus(w, http.StatusNotFound, "NotFound", fmt.Sprintf("%s %q not found", k.qualifiedResource(), k.name), k.details())
 		return
-	case verb == "update" && meta(o)["resourceVersion"] != nil && meta(o)["resourceVersion"] != meta(old)["resourceVersion"]:
-		refuse(w, http.StatusConflict, "Conflict", fmt.Sprintf("Operation cannot be fulfilled on %s %q: the object has been modified; "+
-			"please apply your changes to the latest version and try again", k.in(), k.name), k.details())
+	case verb == "update" && metadataOf(o)["resourceVersion"] != nil && metadataOf(o)["resourceVersion"] != metadataOf(old)["resourceVersion"]:
+		writeStatus(w, http.StatusConflict, "Conflict", fmt.Sprintf("Operation cannot be fulfilled on %s %q: the object has been modified; "+
+			"please apply your changes to the latest version and try again", k.qualifiedResource(), k.name), k.details())
 		return
 	}
 	s.put(k.resource, o)
@@ -99,10 +98,10 @@ func (s *Server) write(w http.ResponseWriter, k target, verb string, body []byte
 	if verb == "create" {
 		status = http.StatusCreated
 	}
-	answer(w, status, s.objects[k.key])
+	writeJSON(w, status, s.objects[k.key])
 }
 
-// list answers in pages, except from the cache, which knows none.
+// list responds in pages, except from the cache, which does not support paging.
 func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) {
 	objects := s.objects
 	from, version := query.Get("continue"), query.Get("resourceVersion")
@@ -112,13 +111,13 @@ func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) 
 	}
 	label, value, _ := strings.Cut(query.Get("labelSelector"), "=")
 	if from != "" && version != "" && version != "0" {
-		refuse(w, http.StatusBadRequest, "BadRequest", "specifying resource version is not allowed when using continue", nil)
+		writeStatus(w, http.StatusBadRequest, "BadRequest", "specifying resource version is not allowed when using continue", nil)
 		return
 	}
 	limit, _ := strconv.Atoi(query.Get("limit"))
 	items, next := []Object{}, ""
 	for _, k := range slices.SortedFunc(maps.Keys(objects), func(a, b key) int { return strings.Compare(a.name, b.name) }) {
-		labels, _ := meta(objects[k])["labels"].(Object)
+		labels, _ := metadataOf(objects[k])["labels"].(Object)
 		switch {
 		case k.resource != resource || k.name < from || label != "" && labels[label] != value:
 		case limit > 0 && len(items) == limit && !cached:
@@ -127,34 +126,34 @@ func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) 
 			}
 		default:
 			o := maps.Clone(objects[k])
-			delete(o, "kind") // the list says it
+			delete(o, "kind") // the kind of the list implies it
 			delete(o, "apiVersion")
 			items = append(items, o)
 		}
 	}
 	kind := map[string]string{"pods": "PodList"}[resource]
-	answer(w, http.StatusOK, Object{"kind": kind, "apiVersion": "v1", "items": items,
+	writeJSON(w, http.StatusOK, Object{"kind": kind, "apiVersion": "v1", "items": items,
 		"metadata": Object{"resourceVersion": fmt.Sprint(s.version), "continue": next}})
 }
 
-// review answers a SelfSubjectAccessReview.
-func (s *Server) review(w http.ResponseWriter, body []byte) {
+// reviewAccess handles a SelfSubjectAccessReview.
+func (s *Server) reviewAccess(w http.ResponseWriter, body []byte) {
 	var o struct {
 		Spec struct {
 			ResourceAttributes struct{ Group, Resource, Verb, Name string }
 		}
 	}
 	if err := json.Unmarshal(body, &o); err != nil {
-		refuse(w, http.StatusBadRequest, "BadRequest", err.Error(), nil)
+		writeStatus(w, http.StatusBadRequest, "BadRequest", err.Error(), nil)
 		return
 	}
-	answer(w, http.StatusCreated, Object{"kind": "SelfSubjectAccessReview", "apiVersion": "authorization.k8s.io/v1",
-		"status": Object{"allowed": s.allows(Right(o.Spec.ResourceAttributes))}})
+	writeJSON(w, http.StatusCreated, Object{"kind": "SelfSubjectAccessReview", "apiVersion": "authorization.k8s.io/v1",
+		"status": Object{"allowed": s.allows(Permission(o.Spec.ResourceAttributes))}})
 }
 
-// authentic reports whether the token is of the present rotation. One whose pod was
-// deleted counts too: Kubernetes remembers for some seconds that it was good.
-func (s *Server) authentic(r *http.Request) bool {
+// hasValidToken reports whether the request's token is from the current rotation. The token of a deleted pod is
+// valid too, because Kubernetes caches a successful authentication for some seconds.
+func (s *Server) hasValidToken(r *http.Request) bool {
 	parts := strings.Split(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), ".")
 	if len(parts) != 3 {
 		return false
@@ -181,8 +180,8 @@ func (k target) details() Object {
 	return d
 }
 
-// in names the resource with its group, as errors do.
-func (k target) in() string { return strings.TrimSuffix(k.resource+"."+k.group, ".") }
+// qualifiedResource returns the resource with its group, as error messages name it.
+func (k target) qualifiedResource() string { return strings.TrimSuffix(k.resource+"."+k.group, ".") }
 
 func quoted(name string) string {
 	if name == "" {
@@ -191,17 +190,17 @@ func quoted(name string) string {
 	return strconv.Quote(name)
 }
 
-// refuse answers with a Status.
-func refuse(w http.ResponseWriter, code int, reason, message string, details Object) {
+// writeStatus responds with a Status object that reports a failure.
+func writeStatus(w http.ResponseWriter, code int, reason, message string, details Object) {
 	status := Object{"kind": "Status", "apiVersion": "v1", "metadata": Object{}, "status": "Failure",
 		"message": message, "reason": reason, "code": code}
 	if details != nil {
 		status["details"] = details
 	}
-	answer(w, code, status)
+	writeJSON(w, code, status)
 }
 
-func answer(w http.ResponseWriter, code int, o Object) {
+func writeJSON(w http.ResponseWriter, code int, o Object) {
 	w.WriteHeader(code)
 	json.NewEncoder(w).Encode(o)
 }

@@ -1,8 +1,8 @@
-// Package apitest is an API server of Kubernetes for the tests of package kube: HTTPS,
-// tokens that are bound to pods, rights, objects with versions, and faults on demand.
+// Package apitest is a fake Kubernetes API server for the tests of package kube. It has HTTPS, tokens that are
+// bound to pods, RBAC permissions, versioned objects and fault injection.
 //
-// It promises the answers that kube rests on, with errors in the words of Kubernetes. It
-// checks no object: whatever a test puts is there.
+// It implements the responses that kube relies on, with the error messages of Kubernetes. It does not validate
+// objects.
 package apitest
 
 import (
@@ -30,10 +30,10 @@ import (
 	"time"
 )
 
-// Namespace is the one that everything is in, and ServiceAccount that of every pod.
+// Namespace is the namespace of all objects, and ServiceAccount the service account of every pod.
 const Namespace, ServiceAccount = "shop", "orders"
 
-// Object is an object of the API as in JSON.
+// Object is an API object as decoded JSON.
 type Object = map[string]any
 
 // Server is an API server. It is safe for concurrent use.
@@ -41,37 +41,37 @@ type Server struct {
 	http        *httptest.Server
 	connections atomic.Int64
 
-	mu       sync.Mutex // guards everything below
-	version  int        // of the latest change
-	objects  map[key]Object
-	cache    map[key]Object // what requests with resourceVersion=0 see
-	rights   map[Right]bool // nil allows everything
-	used     map[Right]bool
-	rotation int // tokens of earlier ones are refused
-	fault    func(r *http.Request) Fault
+	mu          sync.Mutex // guards everything below
+	version     int        // resourceVersion of the latest change
+	objects     map[key]Object
+	cache       map[key]Object      // what requests with resourceVersion=0 see
+	permissions map[Permission]bool // nil allows everything
+	used        map[Permission]bool
+	rotation    int // tokens of earlier rotations are rejected
+	fault       func(r *http.Request) Fault
 }
 
 type key struct{ resource, name string }
 
-// Right is what a rule of a Role allows. A Name limits it to one object, as resourceNames does.
-type Right struct{ Group, Resource, Verb, Name string }
+// Permission is what a rule of a Role allows. A Name limits it to one object, as resourceNames does.
+type Permission struct{ Group, Resource, Verb, Name string }
 
-// allows reports whether the service account has a right. s.mu is held.
-func (s *Server) allows(r Right) bool {
-	return s.rights == nil || s.rights[r] || s.rights[Right{r.Group, r.Resource, r.Verb, ""}]
+// allows reports whether the service account has a permission. s.mu must be held.
+func (s *Server) allows(r Permission) bool {
+	return s.permissions == nil || s.permissions[r] || s.permissions[Permission{r.Group, r.Resource, r.Verb, ""}]
 }
 
 // Connections returns the number of TCP connections accepted so far.
 func (s *Server) Connections() int { return int(s.connections.Load()) }
 
-// New starts a server that ends with the test.
+// New starts a server that stops at the end of the test.
 func New(t testing.TB) *Server {
 	t.Helper()
-	s := &Server{objects: map[key]Object{}, used: map[Right]bool{}}
+	s := &Server{objects: map[key]Object{}, used: map[Permission]bool{}}
 	s.http = httptest.NewUnstartedServer(s)
 	// Virtual-time tests make a handshake per request, and this curve costs least under the race detector.
-	s.http.TLS = &tls.Config{Certificates: []tls.Certificate{certificate(t)}, CurvePreferences: []tls.CurveID{tls.CurveP256}}
-	s.http.Config.ErrorLog = log.New(io.Discard, "", 0) // clients that leave in the middle are usual
+	s.http.TLS = &tls.Config{Certificates: []tls.Certificate{newCertificate(t)}, CurvePreferences: []tls.CurveID{tls.CurveP256}}
+	s.http.Config.ErrorLog = log.New(io.Discard, "", 0) // clients often disconnect during a request
 	s.http.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			s.connections.Add(1)
@@ -82,8 +82,8 @@ func New(t testing.TB) *Server {
 	return s
 }
 
-// certificate returns a self-signed certificate with a key that is cheap to use.
-func certificate(t testing.TB) tls.Certificate {
+// newCertificate returns a self-signed certificate with a key that is cheap to use.
+func newCertificate(t testing.TB) tls.Certificate {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -104,8 +104,8 @@ func (s *Server) Getenv(name string) string {
 	return map[string]string{"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": port}[name]
 }
 
-// Put makes or replaces an object of a resource such as "pods", as another client
-// would. It gets a uid if it has none.
+// Put creates or replaces an object of a resource such as "pods", as another client would. It assigns a UID if the
+// object has none.
 func (s *Server) Put(resource string, o Object) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *Server) Put(resource string, o Object) {
 
 func (s *Server) put(resource string, o Object) {
 	s.version++
-	m := maps.Clone(meta(o))
+	m := maps.Clone(metadataOf(o))
 	if m["uid"] == nil {
 		m["uid"] = fmt.Sprintf("00000000-0000-4000-8000-%012d", s.version)
 	}
@@ -124,14 +124,14 @@ func (s *Server) put(resource string, o Object) {
 	s.objects[key{resource, m["name"].(string)}] = o
 }
 
-// Get returns an object, nil if there is none.
+// Get returns an object, or nil if it does not exist.
 func (s *Server) Get(resource, name string) Object {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.objects[key{resource, name}]
 }
 
-// Delete removes an object at once, as when its last finalizer has gone.
+// Delete removes an object immediately, as if it had no finalizers.
 func (s *Server) Delete(resource, name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,33 +139,33 @@ func (s *Server) Delete(resource, name string) {
 	delete(s.objects, key{resource, name})
 }
 
-// Freeze lets the server answer requests that allow a cache with what is there now.
-func (s *Server) Freeze() {
+// FreezeCache makes the server respond with the current objects to all later requests that allow a cache.
+func (s *Server) FreezeCache() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cache = maps.Clone(s.objects)
 }
 
-// Allow gives the service account these rights and no others.
-func (s *Server) Allow(rights ...Right) {
+// Allow gives the service account exactly these permissions.
+func (s *Server) Allow(permissions ...Permission) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rights = map[Right]bool{}
-	for _, r := range rights {
-		s.rights[r] = true
+	s.permissions = map[Permission]bool{}
+	for _, r := range permissions {
+		s.permissions[r] = true
 	}
 }
 
-// Used returns the rights that requests have needed so far.
-func (s *Server) Used() map[Right]bool {
+// UsedPermissions returns the permissions that requests have needed so far.
+func (s *Server) UsedPermissions() map[Permission]bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.used)
 }
 
-// Account writes the credentials of a pod as the kubelet mounts them, and returns their
-// directory. The token names the pod unless that is empty.
-func (s *Server) Account(t testing.TB, pod string) (dir string) {
+// WriteCredentials writes the credentials of a pod as the kubelet mounts them, and returns their directory. The
+// token is bound to the pod if that exists.
+func (s *Server) WriteCredentials(t testing.TB, pod string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	s.WriteToken(t, dir, pod)
@@ -180,12 +180,12 @@ func (s *Server) Account(t testing.TB, pod string) (dir string) {
 	return dir
 }
 
-// WriteToken replaces the token in dir by one that counts now.
+// WriteToken replaces the token in dir with a valid one.
 func (s *Server) WriteToken(t testing.TB, dir, pod string) {
 	t.Helper()
 	claims := Object{"namespace": Namespace, "serviceaccount": Object{"name": ServiceAccount}}
 	if o := s.Get("pods", pod); o != nil {
-		claims["pod"] = Object{"name": pod, "uid": meta(o)["uid"]}
+		claims["pod"] = Object{"name": pod, "uid": metadataOf(o)["uid"]}
 	}
 	s.mu.Lock()
 	payload, err := json.Marshal(Object{"kubernetes.io": claims, "rotation": s.rotation})
@@ -199,14 +199,14 @@ func (s *Server) WriteToken(t testing.TB, dir, pod string) {
 	}
 }
 
-// Rotate ends all tokens that were written so far.
-func (s *Server) Rotate() {
+// RotateTokens invalidates all tokens that were written so far.
+func (s *Server) RotateTokens() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rotation++
 }
 
-func meta(o Object) Object {
+func metadataOf(o Object) Object {
 	m, _ := o["metadata"].(Object)
 	return m
 }
