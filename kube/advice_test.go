@@ -16,7 +16,7 @@ func withConditions(ready, containersReady string, more ...object) func(_, spec,
 	}
 }
 
-const taint = "`kubectl taint node m1 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`"
+const taintAdvice = "`kubectl taint node m1 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`"
 
 func TestAdvise_OnAPod(t *testing.T) {
 	gated := func(_, spec, _ object) { spec["readinessGates"] = []object{{"conditionType": "load-balancer"}} }
@@ -25,18 +25,18 @@ func TestAdvise_OnAPod(t *testing.T) {
 		pod  object
 		want string
 	}{
-		"its machine is unreachable":      {running("a", withConditions("False", "True")), taint},
-		"it is evicted from that machine": {running("a", gated, deleted, withConditions("False", "False", evicted)), taint},
-		"it is ready":                     {running("a", withConditions("True", "True")), "network policies"},
-		"it is ready and terminating":     {running("a", deleted, withConditions("True", "True", evicted)), "network policies"},
-		"it crashes":                      {running("a", withConditions("False", "False")), "`kubectl describe pod a -n shop`"},
-		"it waits for a readiness gate":   {running("a", gated, withConditions("False", "True")), "kubectl describe"},
-		"it was rejected":                 {running("a", rejectedByKubelet), "rejected"},
+		"its machine is unreachable":      {runningPod("a", withConditions("False", "True")), taintAdvice},
+		"it is evicted from that machine": {runningPod("a", gated, terminating, withConditions("False", "False", evicted)), taintAdvice},
+		"it is ready":                     {runningPod("a", withConditions("True", "True")), "network policies"},
+		"it is ready and terminating":     {runningPod("a", terminating, withConditions("True", "True", evicted)), "network policies"},
+		"it crashes":                      {runningPod("a", withConditions("False", "False")), "`kubectl describe pod a -n shop`"},
+		"it waits for a readiness gate":   {runningPod("a", gated, withConditions("False", "True")), "kubectl describe"},
+		"it was rejected":                 {runningPod("a", rejectedByKubelet), "rejected"},
 	} {
 		s := apitest.New(t)
 		s.Put("pods", c.pod)
-		got := in(t, s, "").Advise(bg, "pod/a/uid/leases")
-		if !strings.Contains(got, c.want) || strings.Contains(got, "taint") != (c.want == taint) {
+		got := newRegistry(t, s, "").Advise(bg, "pod/a/uid/leases")
+		if !strings.Contains(got, c.want) || strings.Contains(got, "taint") != (c.want == taintAdvice) {
 			t.Errorf("%s: advice %q, want %q", name, got, c.want)
 		}
 	}
@@ -44,18 +44,18 @@ func TestAdvise_OnAPod(t *testing.T) {
 
 func TestAdvise_OnAClaim(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("orders-1", onClaim))
-	s.Put("pods", running("orders-2", onClaim, withConditions("False", "True")))
+	s.Put("pods", runningPod("orders-1", onClaim))
+	s.Put("pods", runningPod("orders-2", onClaim, withConditions("False", "True")))
 	s.Put("statefulsets", object{"kind": "StatefulSet", "metadata": object{"name": "orders"}, "spec": object{"replicas": 2, "ordinals": object{"start": 1}}})
-	r := in(t, s, "orders-1")
-	record := formed("a")
+	r := newRegistry(t, s, "orders-1")
+	record := recordOf("a")
 	record.Voters = [][]cluster.Voter{{{Place: "persistentvolumeclaim/leases-orders-7/uid"}}}
 	if err := r.Swap(bg, cluster.Record{}, record); err != nil {
 		t.Fatal(err)
 	}
 	for claim, want := range map[string]string{
 		"leases-orders-0": "spec.ordinals.start",
-		"leases-orders-2": taint,
+		"leases-orders-2": taintAdvice,
 		"leases-orders-3": "`kubectl scale statefulset/orders --replicas=7 -n shop`",
 		"leases-orders-9": "--replicas=9",
 		"5":               "start a replica with claim 5",

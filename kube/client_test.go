@@ -19,7 +19,7 @@ import (
 
 func TestClient_ReusesItsConnection(t *testing.T) {
 	s := apitest.New(t)
-	r := in(t, s, "")
+	r := newRegistry(t, s, "")
 	for range 20 {
 		if _, err := r.Load(bg); err != nil {
 			t.Fatal(err)
@@ -32,12 +32,12 @@ func TestClient_ReusesItsConnection(t *testing.T) {
 
 func TestClient_DropsASilentConnection(t *testing.T) {
 	s := apitest.New(t)
-	r := in(t, s, "")
+	r := newRegistry(t, s, "")
 	ctx, cancel := context.WithCancel(bg)
 	defer cancel()
 	s.InjectFaults(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true, Done: cancel} })
 	if _, err := r.Load(ctx); err == nil {
-		t.Fatal("a silent server answered")
+		t.Fatal("Load succeeded although the server was silent")
 	}
 	s.InjectFaults(nil)
 	if _, err := r.Load(bg); err != nil || s.Connections() != 2 {
@@ -47,7 +47,7 @@ func TestClient_DropsASilentConnection(t *testing.T) {
 
 func TestClient_FollowsAChangedCA(t *testing.T) {
 	s := apitest.New(t)
-	r := in(t, s, "")
+	r := newRegistry(t, s, "")
 	if _, err := r.Load(bg); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestClient_HonoursRetryAfter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
-			r := in(t, s, "")
+			r := newRegistry(t, s, "")
 			r.api.keepAlive = 0
 			var once sync.Once
 			s.InjectFaults(func(*http.Request) (f apitest.Fault) {
@@ -98,7 +98,7 @@ func TestClient_HonoursRetryAfter(t *testing.T) {
 
 func TestClient_RetriesAThrottledRequestALimitedNumberOfTimes(t *testing.T) {
 	s := apitest.New(t)
-	r := in(t, s, "")
+	r := newRegistry(t, s, "")
 	r.api.keepAlive = 0
 	s.InjectFaults(func(*http.Request) apitest.Fault {
 		return apitest.Fault{Status: http.StatusTooManyRequests, RetryAfter: "1"}
@@ -129,7 +129,7 @@ func TestClient_ExplainsARefusal(t *testing.T) {
 			}
 			return apitest.Fault{Status: c.status, Body: fmt.Sprintf(`{"kind":"Status","message":%q}`, c.message)}
 		})
-		text := fmt.Sprint(in(t, s, "").Swap(bg, cluster.Record{}, formed("a")))
+		text := fmt.Sprint(newRegistry(t, s, "").Swap(bg, cluster.Record{}, recordOf("a")))
 		wrong := func(a string) bool { return strings.Contains(text, a) != (a == c.want) }
 		if !strings.Contains(text, c.message) || slices.ContainsFunc(advice, wrong) {
 			t.Errorf("error %s, want the server's message and only the advice %q", text, c.want)

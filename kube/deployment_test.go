@@ -23,45 +23,45 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// deployment does with real nodes what Kubernetes does with the pods of a Deployment without volumes. As on
-// a real cluster, the nodes listen at a wildcard address, the API has a pod's address only after its
-// container has started, and the address of a dead pod is silent.
+// deployment runs real nodes the way Kubernetes runs the pods of a Deployment without volumes. As on a real
+// cluster, the nodes listen on a wildcard address, the API has a pod's address only after its container has
+// started, and the address of a dead pod does not respond.
 type deployment struct {
 	t       *testing.T
 	api     *apitest.Server
 	network *memnet.Network
-	made    int
+	created int
 	nodes   []*raftlease.Node // the oldest first; the ID is the pod's name and address
 	dead    []string
-	trouble apiTrouble
+	faults  apiFaults
 }
 
-// inDeployment calls f in virtual time, with three pods that vote. The API server is outside of the bubble: time
-// stands still during a request.
-func inDeployment(t *testing.T, f func(t *testing.T, d *deployment)) {
+// withDeployment calls f in virtual time, with three pods that vote. The API server runs outside the synctest
+// bubble, so time stands still during a request.
+func withDeployment(t *testing.T, f func(t *testing.T, d *deployment)) {
 	api := apitest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		d := &deployment{t: t, api: api, network: memnet.New()}
 		d.add(3)
-		d.votes(3)
+		d.awaitVoters(3)
 		f(t, d)
 	})
 }
 
-// virtual is a holder's clock in a bubble.
-type virtual struct{}
+// virtualClock is a holder's clock in a synctest bubble.
+type virtualClock struct{}
 
-func (virtual) Now() clock.Reading {
+func (virtualClock) Now() clock.Reading {
 	now := time.Duration(time.Now().UnixNano())
 	return clock.Reading{Boot: now, Wall: now}
 }
 
-func (d *deployment) put(name string, changes ...func(metadata, spec, status object)) {
+func (d *deployment) putPod(name string, changes ...func(metadata, spec, status object)) {
 	identify := func(metadata, _, status object) { metadata["uid"], status["podIP"] = "uid-"+name, name }
-	d.api.Put("pods", running(name, slices.Insert(changes, 0, identify)...))
+	d.api.Put("pods", runningPod(name, slices.Insert(changes, 0, identify)...))
 }
 
-// add starts so many pods, and waits for their startup probes.
+// add starts this number of pods, and waits for their startup probes.
 func (d *deployment) add(pods int) {
 	d.t.Helper()
 	d.start(pods)
@@ -85,10 +85,10 @@ type wildcardListener struct{ net.Listener }
 
 func (wildcardListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified, Port: 7400} }
 
-// silence drops all packets between a dead pod and every other pod so far.
-func (d *deployment) silence() {
+// isolateDead drops all packets between each dead pod and every pod that was created so far.
+func (d *deployment) isolateDead() {
 	for _, dead := range d.dead {
-		for i := range d.made {
+		for i := range d.created {
 			other := fmt.Sprint("10.0.0.", i+1)
 			d.network.SetLink(dead, other, memnet.Link{Cut: true})
 			d.network.SetLink(other, dead, memnet.Link{Cut: true})
@@ -96,24 +96,24 @@ func (d *deployment) silence() {
 	}
 }
 
-// start starts so many pods, and publishes their addresses 1.5 s later.
+// start starts this number of pods, and publishes their addresses 1.5 s later.
 func (d *deployment) start(pods int) {
 	d.t.Helper()
 	names := make([]string, pods)
 	for i := range names {
-		d.made++
-		names[i] = fmt.Sprint("10.0.0.", d.made)
-		d.put(names[i], inPhase("Pending"), func(_, _, status object) { status["podIP"] = "" })
+		d.created++
+		names[i] = fmt.Sprint("10.0.0.", d.created)
+		d.putPod(names[i], inPhase("Pending"), func(_, _, status object) { status["podIP"] = "" })
 	}
-	d.silence()
+	d.isolateDead()
 	for _, name := range names {
 		on := host.Machine(d.t.TempDir())
-		on.Network, on.Holder = podNetwork{d.network.Host(name), name}, virtual{}
-		registry := in(d.t, d.api, name)
+		on.Network, on.Holder = podNetwork{d.network.Host(name), name}, virtualClock{}
+		registry := newRegistry(d.t, d.api, name)
 		registry.api.keepAlive = 0 // a goroutine that reads from an idle socket would stop virtual time
-		registry.api.getenv = d.trouble.delay(registry.api.getenv)
+		registry.api.getenv = d.faults.delay(registry.api.getenv)
 		n, err := raftlease.OpenOn(raftlease.Config{
-			ID: name, Dir: dir, Listen: ":7400", Cluster: cluster.Recorded(troubled{registry, &d.trouble}), Logger: hclog.NewNullLogger(),
+			ID: name, Dir: dataDir, Listen: ":7400", Cluster: cluster.Recorded(faultyRegistry{registry, &d.faults}), Logger: hclog.NewNullLogger(),
 		}, on)
 		if err != nil {
 			d.t.Fatal(err)
@@ -123,7 +123,7 @@ func (d *deployment) start(pods int) {
 	}
 	time.Sleep(1500 * time.Millisecond)
 	for _, name := range names {
-		d.put(name)
+		d.putPod(name)
 	}
 }
 
@@ -133,7 +133,7 @@ func (d *deployment) remove(pods int) {
 	for _, n := range d.nodes[:pods] {
 		d.dead = append(d.dead, n.ID())
 		ending.Go(func() {
-			d.put(n.ID(), deleted)
+			d.putPod(n.ID(), terminating)
 			if err := n.Close(); err != nil {
 				d.t.Error(err)
 			}
@@ -141,28 +141,28 @@ func (d *deployment) remove(pods int) {
 		})
 	}
 	ending.Wait()
-	d.silence()
+	d.isolateDead()
 	d.nodes = d.nodes[pods:]
 }
 
-// lose ends the machine of the oldest pod, which stays Terminating.
-func (d *deployment) lose() (pod string) {
+// loseMachine crashes the machine of the oldest pod, which stays Terminating.
+func (d *deployment) loseMachine() (pod string) {
 	n := d.nodes[0]
 	d.nodes, d.dead = d.nodes[1:], append(d.dead, n.ID())
-	d.silence()
+	d.isolateDead()
 	d.network.Crash(n.ID())
 	n.Close()
-	d.put(n.ID(), deleted)
+	d.putPod(n.ID(), terminating)
 	return n.ID()
 }
 
-// votes waits until every node knows so many voters, all of which run, and their addresses.
-func (d *deployment) votes(want int) {
+// awaitVoters waits until every node knows want voters, all of them running, and their addresses.
+func (d *deployment) awaitVoters(want int) {
 	d.t.Helper()
 	for _, n := range d.nodes {
 		d.await(func() error {
 			voters := slices.DeleteFunc(n.Status().Members, func(m raftlease.Member) bool { return !m.Voter })
-			if len(voters) != want || slices.ContainsFunc(voters, d.ended) {
+			if len(voters) != want || slices.ContainsFunc(voters, d.isNotRunning) {
 				return fmt.Errorf("status %+v, want %d voters that run", n.Status(), want)
 			}
 			return nil
@@ -170,7 +170,7 @@ func (d *deployment) votes(want int) {
 	}
 }
 
-func (d *deployment) ended(m raftlease.Member) bool {
+func (d *deployment) isNotRunning(m raftlease.Member) bool {
 	return !slices.ContainsFunc(d.nodes, func(n *raftlease.Node) bool { return n.ID() == m.ID && m.Address == m.ID+":7400" })
 }
 
@@ -185,7 +185,7 @@ func (d *deployment) await(ok func() error) {
 	}
 }
 
-// acquire has the newest pod acquire the one lease.
+// acquire acquires the lease "job" through the newest pod.
 func (d *deployment) acquire(owner string, ttl time.Duration) lease.Grant {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(bg, time.Minute)
@@ -197,8 +197,8 @@ func (d *deployment) acquire(owner string, ttl time.Duration) lease.Grant {
 	return g
 }
 
-// keeps checks that every pod renews g.
-func (d *deployment) keeps(g lease.Grant) {
+// checkRenews checks that g can be renewed through every pod.
+func (d *deployment) checkRenews(g lease.Grant) {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(bg, 5*time.Second)
 	defer cancel()
@@ -215,7 +215,7 @@ func TestDeployment_RollingUpdate(t *testing.T) {
 		t.Skip("slow")
 	}
 	const ttl = 10 * time.Second
-	inDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
 		kept := d.acquire("owner", time.Hour)
 		for range 3 {
 			var begun, jobs sync.WaitGroup
@@ -242,32 +242,33 @@ func TestDeployment_RollingUpdate(t *testing.T) {
 			finish()
 			jobs.Wait()
 		}
-		d.votes(3)
-		d.keeps(kept)
+		d.awaitVoters(3)
+		d.checkRenews(kept)
 	})
 }
 
-// G5: from 3 pods to 5, 3, 1 and 3. The oldest go, which have the votes.
+// G5: scale from 3 pods to 5, 3, 1 and 3. The oldest pods, which are the voters, are removed first.
 func TestDeployment_Scale(t *testing.T) {
-	inDeployment(t, func(_ *testing.T, d *deployment) {
+	withDeployment(t, func(_ *testing.T, d *deployment) {
 		kept := d.acquire("owner", time.Hour)
 		for _, pods := range []int{5, 3, 1, 3} {
 			d.add(max(0, pods-len(d.nodes)))
 			d.remove(len(d.nodes) - pods)
-			d.keeps(kept)
-			d.votes(min(pods, 3))
+			d.checkRenews(kept)
+			d.awaitVoters(min(pods, 3))
 		}
 	})
 }
 
-// G5: a pod on a machine that is lost is replaced while it is still Terminating, and forgotten when it is deleted.
+// G5: a pod on a lost machine is replaced while it is still Terminating, and removed from the members when it is
+// deleted.
 func TestDeployment_LostMachine(t *testing.T) {
-	inDeployment(t, func(_ *testing.T, d *deployment) {
+	withDeployment(t, func(_ *testing.T, d *deployment) {
 		kept := d.acquire("owner", time.Hour)
-		lost := d.lose()
-		d.keeps(kept)
+		lost := d.loseMachine()
+		d.checkRenews(kept)
 		d.add(1)
-		d.votes(3)
+		d.awaitVoters(3)
 		d.api.Delete("pods", lost)
 		d.await(func() error {
 			if members := d.nodes[0].Status().Members; len(members) != 3 {
@@ -275,22 +276,23 @@ func TestDeployment_LostMachine(t *testing.T) {
 			}
 			return nil
 		})
-		d.keeps(kept)
+		d.checkRenews(kept)
 	})
 }
 
-// G1, G2: the next cluster forms only when the pods are deleted, and grants after the old ttl and above the old token.
+// G1, G2: a new cluster forms only after the old pods are deleted. It grants only after the old TTL has passed, and
+// with a higher token.
 func TestDeployment_AllPodsDeleted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	for name, replace := range map[string]func(t *testing.T, d *deployment){
-		"in good order": func(_ *testing.T, d *deployment) {
+		"gracefully": func(_ *testing.T, d *deployment) {
 			d.remove(3)
 			d.add(3)
 		},
 		"after their machines were lost": func(t *testing.T, d *deployment) {
-			lost := []string{d.lose(), d.lose(), d.lose()}
+			lost := []string{d.loseMachine(), d.loseMachine(), d.loseMachine()}
 			d.start(3)
 			time.Sleep(12 * time.Second)
 			for _, n := range d.nodes {
@@ -304,13 +306,13 @@ func TestDeployment_AllPodsDeleted(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inDeployment(t, func(t *testing.T, d *deployment) {
+			withDeployment(t, func(t *testing.T, d *deployment) {
 				before := d.acquire("before", 30*time.Second)
 				replace(t, d)
 				if after := d.acquire("after", time.Minute); before.Check() == nil || after.Token <= before.Token {
-					t.Errorf("token %d after %d, of which the holder says %v", after.Token, before.Token, before.Check())
+					t.Errorf("token %d after %d, whose Check returns %v", after.Token, before.Token, before.Check())
 				}
-				d.votes(3)
+				d.awaitVoters(3)
 			})
 		})
 	}

@@ -16,25 +16,25 @@ import (
 	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
-// A call that does not get its answer is an error. It never says that a replica is dead
-// or leaving, that there is no record, or that a swap was refused.
-func TestCalls_NothingFollowsFromAFault(t *testing.T) {
+// A request without a valid response yields an error. The registry never concludes from it that a replica is gone
+// or leaving, that there is no cluster record, or that a swap was refused.
+func TestRegistry_DrawsNoConclusionFromFailedRequests(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	faults := map[string]apitest.Fault{
-		"the request is lost":        {LoseRequest: true},
-		"the answer is lost":         {LoseResponse: true},
-		"the answer is cut in half":  {TruncateResponse: true},
-		"the answer comes too late":  {Silent: true},
-		"a page of a proxy":          {Status: 200, Body: "<html>Welcome</html>"},
-		"an empty object":            {Status: 200, Body: "{}"},
-		"null":                       {Status: 200, Body: "null"},
-		"a pod without a uid":        {Status: 200, Body: `{"kind":"Pod","metadata":{"name":"a"}}`},
-		"another pod":                {Status: 200, Body: `{"kind":"Pod","metadata":{"name":"b","uid":"1"}}`},
-		"another ConfigMap":          {Status: 200, Body: `{"kind":"ConfigMap","metadata":{"name":"b","uid":"1","resourceVersion":"1"}}`},
-		"a Status without a name":    {Status: 404, Body: `{"kind":"Status","reason":"NotFound","details":{}}`},
-		"a Status with another name": {Status: 404, Body: `{"kind":"Status","reason":"NotFound","details":{"name":"b"}}`},
+		"the request is lost":         {LoseRequest: true},
+		"the response is lost":        {LoseResponse: true},
+		"the response is cut in half": {TruncateResponse: true},
+		"the response comes too late": {Silent: true},
+		"a page of a proxy":           {Status: 200, Body: "<html>Welcome</html>"},
+		"an empty object":             {Status: 200, Body: "{}"},
+		"null":                        {Status: 200, Body: "null"},
+		"a pod without a uid":         {Status: 200, Body: `{"kind":"Pod","metadata":{"name":"a"}}`},
+		"another pod":                 {Status: 200, Body: `{"kind":"Pod","metadata":{"name":"b","uid":"1"}}`},
+		"another ConfigMap":           {Status: 200, Body: `{"kind":"ConfigMap","metadata":{"name":"b","uid":"1","resourceVersion":"1"}}`},
+		"a Status without a name":     {Status: 404, Body: `{"kind":"Status","reason":"NotFound","details":{}}`},
+		"a Status with another name":  {Status: 404, Body: `{"kind":"Status","reason":"NotFound","details":{"name":"b"}}`},
 	}
 	for _, code := range []int{204, 301, 304, 307, 400, 401, 403, 404, 408, 409, 410, 422, 429, 500, 502, 503, 504} {
 		faults[fmt.Sprint("HTTP status ", code)] = apitest.Fault{Status: code}
@@ -42,18 +42,18 @@ func TestCalls_NothingFollowsFromAFault(t *testing.T) {
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
-			s.Put("pods", running("a", onClaim, deleted))
-			s.Put("persistentvolumeclaims", claim("a"))
+			s.Put("pods", runningPod("a", onClaim, terminating))
+			s.Put("persistentvolumeclaims", claimOf("a"))
 			s.Put("statefulsets", object{"kind": "StatefulSet", "metadata": object{"name": "orders"}, "spec": object{"replicas": 1}})
-			r := in(t, s, "a")
-			place, err := r.Place(bg, self(dir))
+			r := newRegistry(t, s, "a")
+			place, err := r.Place(bg, replicaIn(dataDir))
 			if err == nil {
-				err = r.Swap(bg, cluster.Record{}, formed("a"))
+				err = r.Swap(bg, cluster.Record{}, recordOf("a"))
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, c := range calls(t, s, r, place) {
+			for _, c := range faultyCalls(t, s, r, place) {
 				for _, n := range c.requests {
 					ctx, cancel := context.WithCancel(bg)
 					var seen atomic.Int64
@@ -76,16 +76,16 @@ func TestCalls_NothingFollowsFromAFault(t *testing.T) {
 	}
 }
 
-// faultyCall is a call of a registry, with the numbers of the requests that shall meet the fault. It
-// says what is wrong with its answer.
+// faultyCall is a call of a registry method, with the numbers of the requests that get the fault. do returns a
+// description of a wrong result, or "".
 type faultyCall struct {
 	name     string
 	requests []int64
 	do       func(ctx context.Context) string
 }
 
-func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyCall {
-	record := formed("a")
+func faultyCalls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyCall {
+	record := recordOf("a")
 	swap := func(ctx context.Context) string {
 		next := record
 		next.Term++
@@ -104,7 +104,7 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 	}
 	return []faultyCall{
 		{"Find", []int64{1}, func(ctx context.Context) string {
-			if found, err := r.Find(ctx, self(dir)); err == nil && len(found) != 1 {
+			if found, err := r.Find(ctx, replicaIn(dataDir)); err == nil && len(found) != 1 {
 				return fmt.Sprintf("found %q", found)
 			}
 			return ""
@@ -121,7 +121,7 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 			return swap(ctx)
 		}},
 		{"Place", []int64{1, 2, 9}, func(ctx context.Context) string {
-			if got, err := r.Place(ctx, self(dir)); err == nil && got != place {
+			if got, err := r.Place(ctx, replicaIn(dataDir)); err == nil && got != place {
 				return fmt.Sprintf("place %s", got)
 			}
 			return ""
@@ -130,13 +130,13 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 			if gone, _ := r.Gone(ctx, place); gone {
 				return "gone"
 			}
-			if gone, _ := r.Gone(ctx, "pod/a/"+r.uid(t)); gone {
+			if gone, _ := r.Gone(ctx, "pod/a/"+r.podUID(t)); gone {
 				return "the pod is gone"
 			}
 			return ""
 		}},
 		{"Leaving", []int64{1, 2}, func(ctx context.Context) string {
-			if leaving, _ := r.Leaving(ctx, self(dir)); leaving {
+			if leaving, _ := r.Leaving(ctx, replicaIn(dataDir)); leaving {
 				return "leaving"
 			}
 			return ""
@@ -144,8 +144,8 @@ func calls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyC
 	}
 }
 
-// uid returns that of the pod, as its token has it.
-func (r *registry) uid(t testing.TB) string {
+// podUID returns the UID of the pod from its token.
+func (r *registry) podUID(t testing.TB) string {
 	t.Helper()
 	token, err := r.api.readCredential("token")
 	if err != nil {
@@ -154,74 +154,74 @@ func (r *registry) uid(t testing.TB) string {
 	return podFromToken(string(token)).UID
 }
 
-func TestCalls_GiveUpASilentServer(t *testing.T) {
+func TestRegistry_TimesOutOnSilentServer(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
-	r := in(t, s, "a")
+	s.Put("pods", runningPod("a"))
+	r := newRegistry(t, s, "a")
 	r.api.timeout = 10 * time.Millisecond
 	s.InjectFaults(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true} })
 	if got, err := r.Load(bg); err == nil {
-		t.Errorf("got %+v from a server that says nothing", got)
+		t.Errorf("got %+v from a silent server", got)
 	}
 }
 
-func TestCalls_ReadTheTokenAnew(t *testing.T) {
+func TestRegistry_RereadsToken(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
-	r := in(t, s, "a")
+	s.Put("pods", runningPod("a"))
+	r := newRegistry(t, s, "a")
 	for range 3 {
 		if _, err := r.Load(bg); err != nil {
 			t.Errorf("with the latest token: %v", err)
 		}
 		s.RotateTokens()
 		if _, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "Unauthorized") {
-			t.Errorf("with a token that has ended: error %v, want Unauthorized", err)
+			t.Errorf("with an invalidated token: error %v, want Unauthorized", err)
 		}
 		s.WriteToken(t, r.api.credentialsDir, "a")
 	}
 }
 
-func TestCalls_WithoutCredentials(t *testing.T) {
+func TestRegistry_WithoutCredentials(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
+	s.Put("pods", runningPod("a"))
 	for _, file := range []string{"token", "ca.crt", "namespace"} {
-		r := in(t, s, "a")
+		r := newRegistry(t, s, "a")
 		if err := os.Remove(filepath.Join(r.api.credentialsDir, file)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
+		if _, err := r.Place(bg, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
 			t.Errorf("without %s: error %v, want one that says how to get it", file, err)
 		}
 	}
-	r := in(t, s, "a")
+	r := newRegistry(t, s, "a")
 	r.api.getenv = func(string) string { return "" }
-	if _, err := r.Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), "cluster.Alone") {
+	if _, err := r.Place(bg, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), "cluster.Alone") {
 		t.Errorf("outside Kubernetes: error %v, want one that says what to use there", err)
 	}
 }
 
-func TestCalls_TrustOnlyTheClustersCertificate(t *testing.T) {
+func TestRegistry_TrustsOnlyClusterCA(t *testing.T) {
 	s, other := apitest.New(t), apitest.New(t)
-	s.Put("pods", running("a"))
-	r := in(t, s, "a")
+	s.Put("pods", runningPod("a"))
+	r := newRegistry(t, s, "a")
 	r.api.getenv = other.Getenv
 	if got, err := r.Load(bg); err == nil {
-		t.Errorf("another server was believed: %+v", got)
+		t.Errorf("another server was trusted: %+v", got)
 	}
 	if used := other.UsedPermissions(); len(used) > 0 {
 		t.Errorf("another server got the token: %v", used)
 	}
 }
 
-func TestCalls_InANamespaceWithoutRights(t *testing.T) {
+func TestRegistry_WithoutPermissions(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
-	r := in(t, s, "a")
+	s.Put("pods", runningPod("a"))
+	r := newRegistry(t, s, "a")
 	s.Allow()
 	_, load := r.Load(bg)
-	_, find := r.Find(bg, self(dir))
-	_, place := r.Place(bg, self(dir))
-	gone, err := r.Gone(bg, "pod/a/"+r.uid(t))
+	_, find := r.Find(bg, replicaIn(dataDir))
+	_, place := r.Place(bg, replicaIn(dataDir))
+	gone, err := r.Gone(bg, "pod/a/"+r.podUID(t))
 	if gone {
 		t.Errorf("a pod that may not be read counts as gone")
 	}

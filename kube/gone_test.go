@@ -27,31 +27,31 @@ func TestGone_APodAndItsEmptyDir(t *testing.T) {
 		then func(s *apitest.Server) // what happens to pod a
 		gone bool
 	}{
-		"nothing":                      {func(*apitest.Server) {}, false},
-		"it is being deleted":          {put("a", deleted), false},
-		"its node does not answer":     {put("a", deleted, inPhase("Running", "running")), false},
-		"its container starts again":   {put("a", inPhase("Running", "waiting")), false},
-		"its node was deleted":         {put("a", deleted, inPhase("Failed", "running")), false},
-		"it has failed, nobody saw it": {put("a", inPhase("Failed")), false},
-		"its sidecar still runs":       {put("a", withInit, inPhase("Failed", "terminated")), false},
-		"its phase is unknown":         {put("a", inPhase("Unknown", "terminated")), false},
-		"its containers will restart":  {put("a", inPhase("Running", "terminated")), false},
-		"it was evicted":               {put("a", inPhase("Failed", "terminated")), true},
-		"it has ended well":            {put("a", inPhase("Succeeded", "terminated")), true},
-		"it was deleted":               {func(s *apitest.Server) { s.Delete("pods", "a") }, true},
+		"nothing":                     {func(*apitest.Server) {}, false},
+		"it is being deleted":         {updatePod("a", terminating), false},
+		"its Node does not respond":   {updatePod("a", terminating, inPhase("Running", "running")), false},
+		"its container starts again":  {updatePod("a", inPhase("Running", "waiting")), false},
+		"its node was deleted":        {updatePod("a", terminating, inPhase("Failed", "running")), false},
+		"it has failed, no statuses":  {updatePod("a", inPhase("Failed")), false},
+		"its sidecar still runs":      {updatePod("a", withInit, inPhase("Failed", "terminated")), false},
+		"its phase is unknown":        {updatePod("a", inPhase("Unknown", "terminated")), false},
+		"its containers will restart": {updatePod("a", inPhase("Running", "terminated")), false},
+		"it was evicted":              {updatePod("a", inPhase("Failed", "terminated")), true},
+		"it has succeeded":            {updatePod("a", inPhase("Succeeded", "terminated")), true},
+		"it was deleted":              {func(s *apitest.Server) { s.Delete("pods", "a") }, true},
 		"another pod has its name": {func(s *apitest.Server) {
 			s.Delete("pods", "a")
-			s.Put("pods", running("a"))
+			s.Put("pods", runningPod("a"))
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
-			all := replicas(t, s)
-			place, err := all[0].Place(bg, self(dir))
+			all := threeRegistries(t, s)
+			place, err := all[0].Place(bg, replicaIn(dataDir))
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.FreezeCache() // a cached answer would be wrong
+			s.FreezeCache() // a cached response would be wrong
 			c.then(s)
 			if gone, err := all[1].Gone(bg, place); gone != c.gone || err != nil {
 				t.Errorf("place %s: gone %v, error %v, want %v", place, gone, err, c.gone)
@@ -60,20 +60,20 @@ func TestGone_APodAndItsEmptyDir(t *testing.T) {
 	}
 }
 
-// put changes a pod and keeps its uid.
-func put(name string, changes ...func(metadata, spec, status object)) func(s *apitest.Server) {
+// updatePod returns a function that changes a pod and keeps its UID.
+func updatePod(name string, changes ...func(metadata, spec, status object)) func(s *apitest.Server) {
 	return func(s *apitest.Server) {
 		uid := s.Get("pods", name)["metadata"].(object)["uid"]
-		s.Put("pods", running(name, append(changes, func(metadata, _, _ object) { metadata["uid"] = uid })...))
+		s.Put("pods", runningPod(name, append(changes, func(metadata, _, _ object) { metadata["uid"] = uid })...))
 	}
 }
 
 func TestGone_AClaimOutlivesItsPods(t *testing.T) {
 	s := apitest.New(t)
-	all := replicas(t, s)
-	s.Put("pods", running("orders-0", onClaim))
-	s.Put("persistentvolumeclaims", claim("orders-0"))
-	place, err := in(t, s, "orders-0").Place(bg, self(dir))
+	all := threeRegistries(t, s)
+	s.Put("pods", runningPod("orders-0", onClaim))
+	s.Put("persistentvolumeclaims", claimOf("orders-0"))
+	place, err := newRegistry(t, s, "orders-0").Place(bg, replicaIn(dataDir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,22 +85,22 @@ func TestGone_AClaimOutlivesItsPods(t *testing.T) {
 	}
 	s.Delete("pods", "orders-0")
 	gone("the pod was deleted", false)
-	s.Put("pods", running("orders-0", onClaim))
-	if again, err := in(t, s, "orders-0").Place(bg, self(dir)); again != place || err != nil {
+	s.Put("pods", runningPod("orders-0", onClaim))
+	if again, err := newRegistry(t, s, "orders-0").Place(bg, replicaIn(dataDir)); again != place || err != nil {
 		t.Errorf("a new pod with the old claim is at %s, error %v, want %s", again, err, place)
 	}
 	s.Delete("persistentvolumeclaims", "leases-orders-0")
 	gone("the claim was deleted", true)
-	s.Put("persistentvolumeclaims", claim("orders-0"))
+	s.Put("persistentvolumeclaims", claimOf("orders-0"))
 	gone("another claim has its name", true)
-	if other, err := in(t, s, "orders-0").Place(bg, self(dir)); other == place || err != nil {
+	if other, err := newRegistry(t, s, "orders-0").Place(bg, replicaIn(dataDir)); other == place || err != nil {
 		t.Errorf("a new claim is at the place of the old one, %s, error %v", other, err)
 	}
 }
 
-func TestGone_RefusesWhatIsNoPlace(t *testing.T) {
+func TestGone_RejectsInvalidPlace(t *testing.T) {
 	s := apitest.New(t)
-	r := replicas(t, s)[0]
+	r := threeRegistries(t, s)[0]
 	for _, place := range []string{"", "a", "pod", "pod/a", "pod//uid", "pod/a/", "node/a/uid", "persistentvolumeclaim//uid/x"} {
 		if gone, err := r.Gone(bg, place); gone || err == nil {
 			t.Errorf("%q: gone %v, error %v, want an error", place, gone, err)
@@ -120,24 +120,24 @@ func TestLeaving(t *testing.T) {
 		leaving bool
 	}{
 		"an emptyDir, and only the container ends":      {nil, nil, false},
-		"an emptyDir, and the pod is deleted":           {[]change{deleted}, nil, true},
+		"an emptyDir, and the pod is deleted":           {[]change{terminating}, nil, true},
 		"a claim, and only the container ends":          {[]change{onClaim}, object{"replicas": 1}, false},
-		"a claim, and the pod is replaced":              {[]change{onClaim, deleted}, object{"replicas": 3}, false},
-		"a claim, and the set gets too small":           {[]change{onClaim, deleted}, object{"replicas": 2}, true},
-		"a claim, and the set is switched off":          {[]change{onClaim, deleted}, object{"replicas": 0}, false},
-		"a claim, and the set is deleted":               {[]change{onClaim, deleted}, nil, false},
-		"a claim, of a Deployment":                      {[]change{onClaim, noOwner, deleted}, object{"replicas": 1}, false},
-		"ordinals that start at 2":                      {[]change{onClaim, deleted}, object{"replicas": 1, "ordinals": object{"start": 2}}, false},
-		"ordinals that start above it":                  {[]change{onClaim, deleted}, object{"replicas": 3, "ordinals": object{"start": 3}}, true},
-		"ordinals that start at 1, and it gets smaller": {[]change{onClaim, deleted}, object{"replicas": 1, "ordinals": object{"start": 1}}, true},
+		"a claim, and the pod is replaced":              {[]change{onClaim, terminating}, object{"replicas": 3}, false},
+		"a claim, and the set is scaled down":           {[]change{onClaim, terminating}, object{"replicas": 2}, true},
+		"a claim, and the set is scaled to zero":        {[]change{onClaim, terminating}, object{"replicas": 0}, false},
+		"a claim, and the set is deleted":               {[]change{onClaim, terminating}, nil, false},
+		"a claim, of a Deployment":                      {[]change{onClaim, noOwner, terminating}, object{"replicas": 1}, false},
+		"ordinals that start at 2":                      {[]change{onClaim, terminating}, object{"replicas": 1, "ordinals": object{"start": 2}}, false},
+		"ordinals that start above it":                  {[]change{onClaim, terminating}, object{"replicas": 3, "ordinals": object{"start": 3}}, true},
+		"ordinals that start at 1, and it gets smaller": {[]change{onClaim, terminating}, object{"replicas": 1, "ordinals": object{"start": 1}}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
-			s.Put("pods", running("orders-2", c.pod...))
+			s.Put("pods", runningPod("orders-2", c.pod...))
 			if c.set != nil {
 				s.Put("statefulsets", set(c.set))
 			}
-			if leaving, err := in(t, s, "orders-2").Leaving(bg, self(dir)); leaving != c.leaving || err != nil {
+			if leaving, err := newRegistry(t, s, "orders-2").Leaving(bg, replicaIn(dataDir)); leaving != c.leaving || err != nil {
 				t.Errorf("leaving %v, error %v, want %v", leaving, err, c.leaving)
 			}
 		})

@@ -17,23 +17,25 @@ import (
 
 type object = apitest.Object
 
-const dir = "/var/lib/raftlease"
+const dataDir = "/var/lib/raftlease"
 
 var bg = context.Background()
 
-// self is a replica whose disk has this directory.
-func self(dir string) cluster.Replica { return cluster.Replica{Dir: dir, Address: "10.0.0.1:7400"} }
+// replicaIn returns a replica with this data directory.
+func replicaIn(dir string) cluster.Replica {
+	return cluster.Replica{Dir: dir, Address: "10.0.0.1:7400"}
+}
 
-// running returns a pod as the API shows it, of a Deployment without volumes unless it
-// is changed.
-func running(name string, changes ...func(metadata, spec, status object)) object {
+// runningPod returns the API object of a running pod. Without changes, it is a pod of a Deployment with an
+// emptyDir.
+func runningPod(name string, changes ...func(metadata, spec, status object)) object {
 	metadata := object{"name": name, "labels": object{"raftlease": "orders"}}
 	spec := object{
 		"serviceAccountName":            apitest.ServiceAccount,
 		"terminationGracePeriodSeconds": 30,
 		"containers": []object{{"name": "orders", "volumeMounts": []object{
 			{"name": "token", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"},
-			{"name": "leases", "mountPath": dir},
+			{"name": "leases", "mountPath": dataDir},
 		}}},
 		"volumes": []object{{"name": "token", "projected": object{}}, {"name": "leases", "emptyDir": object{}}},
 	}
@@ -52,25 +54,25 @@ func onClaim(metadata, spec, _ object) {
 	metadata["ownerReferences"] = []object{{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "orders", "controller": true}}
 }
 
-// deleted marks a pod that may run until then; clocks differ, and the time does not matter.
-func deleted(metadata, _, _ object) { metadata["deletionTimestamp"] = "2999-01-01T00:00:00Z" }
+// terminating marks a pod for deletion. The timestamp must not matter, because clocks differ.
+func terminating(metadata, _, _ object) { metadata["deletionTimestamp"] = "2999-01-01T00:00:00Z" }
 
-func claim(pod string) object {
+func claimOf(pod string) object {
 	return object{"kind": "PersistentVolumeClaim", "apiVersion": "v1", "metadata": object{"name": "leases-" + pod}}
 }
 
-// in returns the registry of the process in a pod that the server has.
-func in(t testing.TB, s *apitest.Server, pod string) *registry {
+// newRegistry returns the registry of a process that runs in the named pod.
+func newRegistry(t testing.TB, s *apitest.Server, pod string) *registry {
 	t.Helper()
 	return &registry{name: "orders", api: apiClient{credentialsDir: s.WriteCredentials(t, pod), getenv: s.Getenv, timeout: time.Minute, keepAlive: time.Minute}}
 }
 
-// replicas returns the registries of three new pods.
-func replicas(t testing.TB, s *apitest.Server) (all []cluster.Registry) {
+// threeRegistries returns the registries of three new pods.
+func threeRegistries(t testing.TB, s *apitest.Server) (all []cluster.Registry) {
 	t.Helper()
 	for _, name := range []string{"a", "bb", "ccc"} {
-		s.Put("pods", running(name))
-		all = append(all, in(t, s, name))
+		s.Put("pods", runningPod(name))
+		all = append(all, newRegistry(t, s, name))
 	}
 	return all
 }
@@ -79,16 +81,16 @@ func TestRegistry(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	clustertest.Run(t, dir, func(t testing.TB) []cluster.Registry { return replicas(t, apitest.New(t)) })
+	clustertest.Run(t, dataDir, func(t testing.TB) []cluster.Registry { return threeRegistries(t, apitest.New(t)) })
 }
 
 func TestRegistry_OnAnUnreliableServer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	clustertest.Run(t, dir, func(t testing.TB) []cluster.Registry {
+	clustertest.Run(t, dataDir, func(t testing.TB) []cluster.Registry {
 		s := apitest.New(t)
-		all := replicas(t, s)
+		all := threeRegistries(t, s)
 		var n atomic.Int64
 		s.InjectFaults(func(*http.Request) apitest.Fault {
 			switch n.Add(1) % 29 {
@@ -118,22 +120,22 @@ func TestCluster_KeepsItsRecordInKubernetes(t *testing.T) {
 	}
 }
 
-func TestCluster_RefusesANameThatIsNone(t *testing.T) {
+func TestCluster_RejectsInvalidName(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
+	s.Put("pods", runningPod("a"))
 	for _, name := range []string{"", "Orders", "a b", "-a", "a-", "a/b", "a.b", "ü", strings.Repeat("a", 64)} {
-		r := in(t, s, "a")
+		r := newRegistry(t, s, "a")
 		r.name = name
-		_, err := r.Place(bg, self(dir))
+		_, err := r.Place(bg, replicaIn(dataDir))
 		_, loaded := r.Load(bg)
-		_, found := r.Find(bg, self(dir))
+		_, found := r.Find(bg, replicaIn(dataDir))
 		for _, err := range []error{err, loaded, found, r.Swap(bg, cluster.Record{}, cluster.Record{})} {
 			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("kube.Cluster(%q)", name)) {
 				t.Errorf("%q: error %v, want one that names the call", name, err)
 			}
 		}
 	}
-	r := in(t, s, "a")
+	r := newRegistry(t, s, "a")
 	r.name = strings.Repeat("a", 63)
 	if _, err := r.Load(bg); err != nil {
 		t.Errorf("a name of 63 letters: %v", err)
@@ -144,14 +146,14 @@ func TestFind(t *testing.T) {
 	s := apitest.New(t)
 	address := func(ip string) func(_, _, status object) { return func(_, _, status object) { status["podIP"] = ip } }
 	phase := func(p string) func(_, _, status object) { return func(_, _, status object) { status["phase"] = p } }
-	s.Put("pods", running("a", address("10.0.0.1")))
-	s.Put("pods", running("b", address("fd00::2")))
-	s.Put("pods", running("c", address("10.0.0.3"), deleted))
-	s.Put("pods", running("has ended", phase("Succeeded")))
-	s.Put("pods", running("was evicted", phase("Failed")))
-	s.Put("pods", running("has no address yet", address(""), phase("Pending")))
-	s.Put("pods", running("of another cluster", func(metadata, _, _ object) { metadata["labels"] = object{"raftlease": "orders-2"} }))
-	got, err := in(t, s, "a").Find(bg, self(dir))
+	s.Put("pods", runningPod("a", address("10.0.0.1")))
+	s.Put("pods", runningPod("b", address("fd00::2")))
+	s.Put("pods", runningPod("c", address("10.0.0.3"), terminating))
+	s.Put("pods", runningPod("has ended", phase("Succeeded")))
+	s.Put("pods", runningPod("was evicted", phase("Failed")))
+	s.Put("pods", runningPod("has no address yet", address(""), phase("Pending")))
+	s.Put("pods", runningPod("of another cluster", func(metadata, _, _ object) { metadata["labels"] = object{"raftlease": "orders-2"} }))
+	got, err := newRegistry(t, s, "a").Find(bg, replicaIn(dataDir))
 	if want := []string{"10.0.0.1:7400", "[fd00::2]:7400", "10.0.0.3:7400"}; !slices.Equal(got, want) || err != nil {
 		t.Errorf("got %q, error %v, want %q", got, err, want)
 	}
@@ -161,20 +163,20 @@ func TestFind_FiveThousandPods(t *testing.T) {
 	const n = 5000
 	s := apitest.New(t)
 	for i := range n {
-		s.Put("pods", running(fmt.Sprintf("p%04d", i), func(_, _, status object) { status["podIP"] = fmt.Sprintf("10.1.%d.%d", i/250, i%250) }))
+		s.Put("pods", runningPod(fmt.Sprintf("p%04d", i), func(_, _, status object) { status["podIP"] = fmt.Sprintf("10.1.%d.%d", i/250, i%250) }))
 	}
-	r := in(t, s, "p0000")
+	r := newRegistry(t, s, "p0000")
 	for _, server := range []string{"with a cache", "with pages"} {
 		requests := 0
 		s.InjectFaults(func(req *http.Request) apitest.Fault {
 			requests++
 			if query := req.URL.Query(); server == "with pages" && query.Get("resourceVersion") == "0" {
-				query.Del("resourceVersion") // a server without a cache does not look at it
+				query.Del("resourceVersion") // a server without a cache ignores it
 				req.URL.RawQuery = query.Encode()
 			}
 			return apitest.Fault{}
 		})
-		found, err := r.Find(bg, self(dir))
+		found, err := r.Find(bg, replicaIn(dataDir))
 		slices.Sort(found)
 		if len(slices.Compact(found)) != n || err != nil {
 			t.Errorf("%s: %d pods found, error %v, want %d", server, len(found), err, n)
@@ -187,9 +189,9 @@ func TestFind_FiveThousandPods(t *testing.T) {
 
 func TestFind_AFollowerSendsNoRequest(t *testing.T) {
 	s := apitest.New(t)
-	follower := self(dir)
+	follower := replicaIn(dataDir)
 	follower.Following = true
-	got, err := replicas(t, s)[0].Find(bg, follower)
+	got, err := threeRegistries(t, s)[0].Find(bg, follower)
 	if !slices.Equal(got, []string{follower.Address}) || err != nil || s.Connections() != 0 {
 		t.Errorf("got %q and error %v with %d connections, want only the replica itself", got, err, s.Connections())
 	}
@@ -198,12 +200,12 @@ func TestFind_AFollowerSendsNoRequest(t *testing.T) {
 func TestLocate(t *testing.T) {
 	s := apitest.New(t)
 	for _, want := range []cluster.Location{{Machine: "m1", Zone: "eu-1a"}, {Machine: "m2"}} {
-		s.Put("pods", running("a", func(metadata, spec, _ object) {
+		s.Put("pods", runningPod("a", func(metadata, spec, _ object) {
 			if spec["nodeName"] = want.Machine; want.Zone != "" {
 				metadata["labels"].(object)["topology.kubernetes.io/zone"] = want.Zone
 			}
 		}))
-		if got, err := in(t, s, "a").Locate(bg, self(dir)); got != want || err != nil {
+		if got, err := newRegistry(t, s, "a").Locate(bg, replicaIn(dataDir)); got != want || err != nil {
 			t.Errorf("got %+v, error %v, want %+v", got, err, want)
 		}
 	}

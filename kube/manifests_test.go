@@ -21,8 +21,8 @@ import (
 // workloads are the kustomizations in deploy/kubernetes, with the kind of their workload.
 var workloads = map[string]string{"deployment": "Deployment", "statefulset": "StatefulSet"}
 
-// manifests returns the objects of a kustomization and of its bases, by kind.
-func manifests(t testing.TB, dir string) map[string][]object {
+// loadManifests returns the objects of a kustomization and of its bases, by kind.
+func loadManifests(t testing.TB, dir string) map[string][]object {
 	t.Helper()
 	objects := map[string][]object{}
 	var read func(path string)
@@ -43,7 +43,7 @@ func manifests(t testing.TB, dir string) map[string][]object {
 				t.Fatalf("%s: %v", path, err)
 			}
 			objects[o["kind"].(string)] = append(objects[o["kind"].(string)], o)
-			for _, resource := range as[[]string](t, o["resources"]) {
+			for _, resource := range convert[[]string](t, o["resources"]) {
 				read(filepath.Join(filepath.Dir(path), resource))
 			}
 		}
@@ -52,8 +52,8 @@ func manifests(t testing.TB, dir string) map[string][]object {
 	return objects
 }
 
-// as reads a part of an object into a value of a type.
-func as[T any](t testing.TB, o any) (v T) {
+// convert converts a part of an object to the type T through JSON.
+func convert[T any](t testing.TB, o any) (v T) {
 	t.Helper()
 	b, err := json.Marshal(o)
 	if err == nil {
@@ -65,33 +65,33 @@ func as[T any](t testing.TB, o any) (v T) {
 	return v
 }
 
-// allow gives the service account the rights of the Roles.
-func allow(t testing.TB, s *apitest.Server, roles []object) {
+// grantRoles gives the service account the permissions of the Roles.
+func grantRoles(t testing.TB, s *apitest.Server, roles []object) {
 	t.Helper()
-	var rights []apitest.Permission
+	var permissions []apitest.Permission
 	for _, role := range roles {
-		for _, rule := range as[[]struct{ APIGroups, Resources, ResourceNames, Verbs []string }](t, role["rules"]) {
+		for _, rule := range convert[[]struct{ APIGroups, Resources, ResourceNames, Verbs []string }](t, role["rules"]) {
 			name := strings.Join(rule.ResourceNames, ",")
 			for _, verb := range rule.Verbs {
-				rights = append(rights, apitest.Permission{Group: rule.APIGroups[0], Resource: rule.Resources[0], Verb: verb, Name: name})
+				permissions = append(permissions, apitest.Permission{Group: rule.APIGroups[0], Resource: rule.Resources[0], Verb: verb, Name: name})
 			}
 		}
 	}
-	s.Allow(rights...)
+	s.Allow(permissions...)
 }
 
-// started puts the pods of a Deployment or StatefulSet, as its controller would make
-// them, and returns the directory at which they have the volume leases.
-func started(t testing.TB, s *apitest.Server, set object, names ...string) (dir string) {
+// createPods creates the pods of a Deployment or StatefulSet as its controller would, and returns the mount path of
+// their volume "leases".
+func createPods(t testing.TB, s *apitest.Server, set object, names ...string) (dir string) {
 	t.Helper()
-	spec := as[struct {
+	spec := convert[struct {
 		Template             struct{ Metadata, Spec object }
 		VolumeClaimTemplates []struct{ Metadata metadata }
 	}](t, set["spec"])
 	for _, name := range names {
-		o := as[object](t, running(name))
+		o := convert[object](t, runningPod(name))
 		o["metadata"].(object)["labels"] = spec.Template.Metadata["labels"]
-		o["spec"] = as[object](t, spec.Template.Spec)
+		o["spec"] = convert[object](t, spec.Template.Spec)
 		volumes, _ := o["spec"].(object)["volumes"].([]any)
 		for _, template := range spec.VolumeClaimTemplates {
 			claimed := template.Metadata.Name + "-" + name
@@ -103,71 +103,71 @@ func started(t testing.TB, s *apitest.Server, set object, names ...string) (dir 
 			{"apiVersion": set["apiVersion"], "kind": set["kind"], "name": set["metadata"].(object)["name"], "controller": true},
 		}
 		s.Put("pods", o)
-		for _, m := range as[pod](t, o).Spec.Containers[0].VolumeMounts {
+		for _, m := range convert[pod](t, o).Spec.Containers[0].VolumeMounts {
 			dir = m.MountPath
 		}
 	}
 	return dir
 }
 
-func TestManifests_AreWhatAReplicaNeeds(t *testing.T) {
+func TestManifests_SupportEveryRegistryCall(t *testing.T) {
 	for file, kind := range workloads {
 		t.Run(kind, func(t *testing.T) {
 			s := apitest.New(t)
-			allow(t, s, manifests(t, file)["Role"])
-			set := manifests(t, file)[kind][0]
-			s.Put("statefulsets", as[object](t, set)) // read for a StatefulSet only
-			dir := started(t, s, set, "orders-0", "orders-1", "orders-2")
-			r := in(t, s, "orders-2")
+			grantRoles(t, s, loadManifests(t, file)["Role"])
+			set := loadManifests(t, file)[kind][0]
+			s.Put("statefulsets", convert[object](t, set)) // read for a StatefulSet only
+			dir := createPods(t, s, set, "orders-0", "orders-1", "orders-2")
+			r := newRegistry(t, s, "orders-2")
 
-			place, err := r.Place(bg, self(dir))
+			place, err := r.Place(bg, replicaIn(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if found, err := r.Find(bg, self(dir)); len(found) != 3 || err != nil {
+			if found, err := r.Find(bg, replicaIn(dir)); len(found) != 3 || err != nil {
 				t.Errorf("found %q, error %v, want three", found, err)
 			}
-			if err := r.Swap(bg, cluster.Record{}, formed("a")); err != nil {
+			if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
 				t.Errorf("form the cluster: %v", err)
 			}
-			if err := r.Swap(bg, formed("a"), formed("b")); err != nil {
+			if err := r.Swap(bg, recordOf("a"), recordOf("b")); err != nil {
 				t.Errorf("change the record: %v", err)
 			}
 			if gone, err := r.Gone(bg, place); gone || err != nil {
 				t.Errorf("gone %v, error %v", gone, err)
 			}
-			pod := as[object](t, s.Get("pods", "orders-2"))
-			deleted(pod["metadata"].(object), nil, nil)
+			pod := convert[object](t, s.Get("pods", "orders-2"))
+			terminating(pod["metadata"].(object), nil, nil)
 			s.Put("pods", pod)
-			if leaving, err := r.Leaving(bg, self(dir)); leaving != (kind == "Deployment") || err != nil {
-				t.Errorf("leaving %v, error %v; only an emptyDir is left for ever", leaving, err)
+			if leaving, err := r.Leaving(bg, replicaIn(dir)); leaving != (kind == "Deployment") || err != nil {
+				t.Errorf("leaving %v, error %v; want leaving only with an emptyDir", leaving, err)
 			}
 		})
 	}
 }
 
-func TestManifests_NameEachOther(t *testing.T) {
+func TestManifests_ReferencesAreConsistent(t *testing.T) {
 	for file, kind := range workloads {
-		objects := manifests(t, file)
-		account := as[objectHeader](t, objects["ServiceAccount"][0]).Metadata.Name
+		objects := loadManifests(t, file)
+		account := convert[objectHeader](t, objects["ServiceAccount"][0]).Metadata.Name
 		for i, role := range objects["Role"] {
-			binding := as[struct {
+			binding := convert[struct {
 				RoleRef  struct{ Kind, Name string }
 				Subjects []struct{ Kind, Name string }
 			}](t, objects["RoleBinding"][i])
-			if binding.RoleRef.Name != as[objectHeader](t, role).Metadata.Name || len(binding.Subjects) != 1 || binding.Subjects[0].Name != account {
+			if binding.RoleRef.Name != convert[objectHeader](t, role).Metadata.Name || len(binding.Subjects) != 1 || binding.Subjects[0].Name != account {
 				t.Errorf("%s: the binding %+v does not bind its Role to service account %s", file, binding, account)
 			}
 		}
 		type labels = map[string]string
-		set := as[struct {
+		set := convert[struct {
 			Selector struct{ MatchLabels labels }
 			Template struct {
 				Metadata metadata
 				Spec     struct{ ServiceAccountName string }
 			}
 		}](t, objects[kind][0]["spec"])
-		budget := as[struct{ Selector struct{ MatchLabels labels } }](t, objects["PodDisruptionBudget"][0]["spec"])
+		budget := convert[struct{ Selector struct{ MatchLabels labels } }](t, objects["PodDisruptionBudget"][0]["spec"])
 		if set.Template.Spec.ServiceAccountName != account {
 			t.Errorf("%s: service account %q, want %q", file, set.Template.Spec.ServiceAccountName, account)
 		}
@@ -184,7 +184,7 @@ func TestManifests_NameEachOther(t *testing.T) {
 	}
 }
 
-// The rules that errors ask for are exactly those of the manifests.
+// The rules that error messages suggest are exactly those of the manifests.
 func TestManifests_HaveTheRulesThatErrorsAskFor(t *testing.T) {
 	for dir, resources := range map[string][]resource{"base": {pods, configMaps}, "statefulset": {claims, statefulSets}} {
 		b, err := os.ReadFile(filepath.Join("../deploy/kubernetes", dir, "rbac.yaml"))

@@ -33,30 +33,30 @@ func TestPlace_OfADirectory(t *testing.T) {
 		pod  func(_, spec, _ object)
 		want string // the place, with UID for the uid; or part of the error
 	}{
-		"a volume at the directory":              {mounts(both, []object{at("v", dir)}), "pod/a/UID/v"},
+		"a volume at the directory":              {mounts(both, []object{at("v", dataDir)}), "pod/a/UID/v"},
 		"a volume above it":                      {mounts(both, []object{at("v", "/var/")}), "pod/a/UID/v/lib/raftlease"},
 		"a volume at the root":                   {mounts(both, []object{at("v", "/")}), "pod/a/UID/v/var/lib/raftlease"},
-		"a part of a volume":                     {mounts(both, []object{at("v", dir, "subPath", "x/y")}), "pod/a/UID/v/x/y"},
-		"the inner one of two":                   {mounts(both, []object{at("v", dir), at("w", "/var")}), "pod/a/UID/v"},
-		"the inner one of two, in another order": {mounts(both, []object{at("w", "/var"), at("v", dir)}), "pod/a/UID/v"},
-		"a claim":                                {mounts(both, []object{at("w", dir), at("v", "/var")}), "persistentvolumeclaim/leases-a/UID"},
+		"a part of a volume":                     {mounts(both, []object{at("v", dataDir, "subPath", "x/y")}), "pod/a/UID/v/x/y"},
+		"the inner one of two":                   {mounts(both, []object{at("v", dataDir), at("w", "/var")}), "pod/a/UID/v"},
+		"the inner one of two, in another order": {mounts(both, []object{at("w", "/var"), at("v", dataDir)}), "pod/a/UID/v"},
+		"a claim":                                {mounts(both, []object{at("w", dataDir), at("v", "/var")}), "persistentvolumeclaim/leases-a/UID"},
 		"a part of a claim":                      {mounts(both, []object{at("w", "/var/lib")}), "persistentvolumeclaim/leases-a/UID/raftlease"},
-		"one container of two has it":            {mounts(both, []object{at("w", "/x")}, []object{at("v", dir)}), "pod/a/UID/v"},
-		"both have the same":                     {mounts(both, []object{at("v", dir)}, []object{at("v", dir)}), "pod/a/UID/v"},
-		"an ephemeral volume":                    {mounts([]object{{"name": "v", "ephemeral": object{}}}, []object{at("v", dir)}), "pod/a/UID/v"},
+		"one container of two has it":            {mounts(both, []object{at("w", "/x")}, []object{at("v", dataDir)}), "pod/a/UID/v"},
+		"both have the same":                     {mounts(both, []object{at("v", dataDir)}, []object{at("v", dataDir)}), "pod/a/UID/v"},
+		"an ephemeral volume":                    {mounts([]object{{"name": "v", "ephemeral": object{}}}, []object{at("v", dataDir)}), "pod/a/UID/v"},
 
-		"both have another one": {mounts(both, []object{at("v", dir)}, []object{at("w", dir)}), "different volumes at " + dir},
-		"none":                  {mounts(both, []object{at("v", "/x")}), "no volume at " + dir + ", so it would lose its data and its vote"},
-		"a volume whose path only begins like it": {mounts(both, []object{at("v", "/var/lib/raft")}), "no volume at " + dir},
-		"a volume in memory":                      {mounts([]object{{"name": "v", "emptyDir": object{"medium": "Memory"}}}, []object{at("v", dir)}), "remove medium: Memory"},
-		"a path of the host":                      {mounts([]object{{"name": "v", "hostPath": object{"path": "/x"}}}, []object{at("v", dir)}), "mount an emptyDir or a persistentVolumeClaim there"},
-		"a path that depends on the environment":  {mounts(both, []object{at("w", dir, "subPathExpr", "$(POD_NAME)")}), "subPathExpr"},
+		"both have another one": {mounts(both, []object{at("v", dataDir)}, []object{at("w", dataDir)}), "different volumes at " + dataDir},
+		"none":                  {mounts(both, []object{at("v", "/x")}), "no volume at " + dataDir + ", so it would lose its data and its vote"},
+		"a volume whose path only begins like it": {mounts(both, []object{at("v", "/var/lib/raft")}), "no volume at " + dataDir},
+		"a volume in memory":                      {mounts([]object{{"name": "v", "emptyDir": object{"medium": "Memory"}}}, []object{at("v", dataDir)}), "remove medium: Memory"},
+		"a path of the host":                      {mounts([]object{{"name": "v", "hostPath": object{"path": "/x"}}}, []object{at("v", dataDir)}), "mount an emptyDir or a persistentVolumeClaim there"},
+		"a path that depends on the environment":  {mounts(both, []object{at("w", dataDir, "subPathExpr", "$(POD_NAME)")}), "subPathExpr"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
-			s.Put("pods", running("a", c.pod))
-			s.Put("persistentvolumeclaims", claim("a"))
-			place, err := in(t, s, "a").Place(bg, self(dir))
+			s.Put("pods", runningPod("a", c.pod))
+			s.Put("persistentvolumeclaims", claimOf("a"))
+			place, err := newRegistry(t, s, "a").Place(bg, replicaIn(dataDir))
 			uid := strings.Split(place+"//", "/")[2]
 			if got := strings.Replace(place, uid, "UID", 1) + fmt.Sprint(err); !strings.Contains(got, c.want) || err == nil && got != c.want+"<nil>" {
 				t.Errorf("got %s, want %s", got, c.want)
@@ -65,14 +65,14 @@ func TestPlace_OfADirectory(t *testing.T) {
 	}
 }
 
-func TestPlace_SaysWhatThePodLacks(t *testing.T) {
+func TestPlace_ReportsAllPodProblems(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a", func(metadata, spec, _ object) {
+	s.Put("pods", runningPod("a", func(metadata, spec, _ object) {
 		metadata["labels"] = object{"app": "orders"}
 		spec["terminationGracePeriodSeconds"] = 0
 	}))
 	s.Allow(apitest.Permission{Resource: "pods", Verb: "get"}, apitest.Permission{Resource: "configmaps", Verb: "get"}, apitest.Permission{Resource: "configmaps", Verb: "create"})
-	_, err := in(t, s, "a").Place(bg, self(dir))
+	_, err := newRegistry(t, s, "a").Place(bg, replicaIn(dataDir))
 	for _, want := range []string{
 		"label raftlease: orders", "metadata.labels of the pod template",
 		"terminationGracePeriodSeconds: 0", "killed before it can hand over its vote",
@@ -86,7 +86,7 @@ func TestPlace_SaysWhatThePodLacks(t *testing.T) {
 		}
 	}
 	if strings.Contains(fmt.Sprint(err), "statefulsets") {
-		t.Errorf("error %v asks for rights that only a StatefulSet needs", err)
+		t.Errorf("error %v asks for permissions that only a StatefulSet needs", err)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestPlace_FindsItsPod(t *testing.T) {
 	}
 	s := apitest.New(t)
 	for _, name := range []string{host, "by-variable", "by-token"} {
-		s.Put("pods", running(name))
+		s.Put("pods", runningPod(name))
 	}
 	env := func(r *registry, podName string) *registry {
 		r.api.getenv = func(name string) string {
@@ -109,48 +109,47 @@ func TestPlace_FindsItsPod(t *testing.T) {
 		return r
 	}
 	for want, r := range map[string]*registry{
-		"by-token":    env(in(t, s, "by-token"), "by-variable"),
-		"by-variable": env(in(t, s, ""), "by-variable"),
-		host:          env(in(t, s, ""), ""),
+		"by-token":    env(newRegistry(t, s, "by-token"), "by-variable"),
+		"by-variable": env(newRegistry(t, s, ""), "by-variable"),
+		host:          env(newRegistry(t, s, ""), ""),
 	} {
-		if place, err := r.Place(bg, self(dir)); !strings.HasPrefix(place, "pod/"+want+"/") || err != nil {
+		if place, err := r.Place(bg, replicaIn(dataDir)); !strings.HasPrefix(place, "pod/"+want+"/") || err != nil {
 			t.Errorf("got %s, error %v, want pod %s", place, err, want)
 		}
 	}
-	if _, err := env(in(t, s, ""), "elsewhere").Place(bg, self(dir)); err == nil || !strings.Contains(err.Error(), "set the environment variable POD_NAME") {
+	if _, err := env(newRegistry(t, s, ""), "elsewhere").Place(bg, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), "set the environment variable POD_NAME") {
 		t.Errorf("error %v, want one that says how to name the pod", err)
 	}
 }
 
-// The pod was deleted by force, and its process still runs: it must not take the pod
-// that replaces it for its own.
+// The process of a force-deleted pod may still run. It must not mistake the replacement pod for its own.
 func TestPlace_OfAPodThatWasReplaced(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("orders-0"))
-	r := in(t, s, "orders-0")
+	s.Put("pods", runningPod("orders-0"))
+	r := newRegistry(t, s, "orders-0")
 	s.Delete("pods", "orders-0")
-	s.Put("pods", running("orders-0"))
-	if place, err := r.Place(bg, self(dir)); err == nil {
-		t.Errorf("the process is at %s, where another one is", place)
+	s.Put("pods", runningPod("orders-0"))
+	if place, err := r.Place(bg, replicaIn(dataDir)); err == nil {
+		t.Errorf("got place %s, which belongs to the replacement pod", place)
 	}
 }
 
-// The rights that a Role needs are those of the requests, no more and no fewer.
-func TestRules_AreWhatIsUsed(t *testing.T) {
+// The permissions that the package requires are exactly those that its requests use.
+func TestPermissions_MatchRequests(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("orders-0", onClaim, deleted))
-	s.Put("persistentvolumeclaims", claim("orders-0"))
-	r := in(t, s, "orders-0")
-	place, err := r.Place(bg, self(dir))
+	s.Put("pods", runningPod("orders-0", onClaim, terminating))
+	s.Put("persistentvolumeclaims", claimOf("orders-0"))
+	r := newRegistry(t, s, "orders-0")
+	place, err := r.Place(bg, replicaIn(dataDir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Find(bg, self(dir))
-	r.Leaving(bg, self(dir))
+	r.Find(bg, replicaIn(dataDir))
+	r.Leaving(bg, replicaIn(dataDir))
 	r.Gone(bg, place)
 	record, _ := r.Load(bg)
-	r.Swap(bg, record, formed("a"))
-	r.Swap(bg, formed("a"), formed("b"))
+	r.Swap(bg, record, recordOf("a"))
+	r.Swap(bg, recordOf("a"), recordOf("b"))
 	var need []apitest.Permission
 	for _, on := range []resource{pods, configMaps, claims, statefulSets} {
 		for _, verb := range on.verbs {
@@ -160,12 +159,12 @@ func TestRules_AreWhatIsUsed(t *testing.T) {
 	used := s.UsedPermissions()
 	for _, right := range need {
 		if !used[right] {
-			t.Errorf("%v is asked for and never used", right)
+			t.Errorf("%v is required but never used", right)
 		}
 		delete(used, right)
 	}
 	for right := range used {
-		t.Errorf("%v is used and not asked for", right)
+		t.Errorf("%v is used but not required", right)
 	}
 	if !slices.Contains(need, apitest.Permission{Group: "apps", Resource: "statefulsets", Verb: "get"}) {
 		t.Errorf("rights %v", need)

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
-func formed(by string) cluster.Record {
+func recordOf(by string) cluster.Record {
 	return cluster.Record{Cluster: by, Generation: 1, Voters: [][]cluster.Voter{{{Server: by, Place: by}}}}
 }
 
@@ -23,14 +23,14 @@ func configMapWith(change func(o object)) object {
 
 func TestSwap_KeepsTheRestOfTheConfigMap(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
+	s.Put("pods", runningPod("a"))
 	s.Put("configmaps", configMapWith(func(o object) {
 		o["metadata"].(object)["annotations"] = object{"argocd.argoproj.io/tracking-id": "orders"}
 		o["data"] = object{"note": "do not delete"}
 		o["binaryData"] = object{"b": "AA=="}
 	}))
-	r := in(t, s, "a")
-	if err := r.Swap(bg, cluster.Record{}, formed("a")); err != nil {
+	r := newRegistry(t, s, "a")
+	if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
 		t.Fatal(err)
 	}
 	m := s.Get("configmaps", "raftlease-orders")
@@ -38,22 +38,22 @@ func TestSwap_KeepsTheRestOfTheConfigMap(t *testing.T) {
 	if m["data"].(object)["note"] != "do not delete" || m["binaryData"].(object)["b"] != "AA==" || len(annotations) != 1 {
 		t.Errorf("the ConfigMap is now %v", m)
 	}
-	if got, err := r.Load(bg); !got.Equal(formed("a")) || err != nil {
+	if got, err := r.Load(bg); !got.Equal(recordOf("a")) || err != nil {
 		t.Errorf("got %+v, error %v", got, err)
 	}
 }
 
-// A damaged record is not an absent one: a second cluster would be formed.
+// A corrupt cluster record must not count as absent, or a second cluster would form.
 func TestLoad_DamagedRecordIsAnError(t *testing.T) {
 	for _, text := range []string{"", "{", `{"cluster": 1}`, `{"cluster":"a","generation":1`, "[]"} {
 		s := apitest.New(t)
-		s.Put("pods", running("a"))
+		s.Put("pods", runningPod("a"))
 		s.Put("configmaps", configMapWith(func(o object) { o["data"] = object{"record": text} }))
-		r := in(t, s, "a")
+		r := newRegistry(t, s, "a")
 		if got, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "data.record") {
 			t.Errorf("%q: got %+v, error %v, want one that names data.record", text, got, err)
 		}
-		if err := r.Swap(bg, cluster.Record{}, formed("a")); err == nil {
+		if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err == nil {
 			t.Errorf("%q: replaced", text)
 		}
 	}
@@ -61,22 +61,22 @@ func TestLoad_DamagedRecordIsAnError(t *testing.T) {
 
 func TestLoad_NeverFromACache(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
+	s.Put("pods", runningPod("a"))
 	s.FreezeCache()
-	r := in(t, s, "a")
-	if err := r.Swap(bg, cluster.Record{}, formed("a")); err != nil {
+	r := newRegistry(t, s, "a")
+	if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := r.Load(bg); !got.Equal(formed("a")) || err != nil {
+	if got, err := r.Load(bg); !got.Equal(recordOf("a")) || err != nil {
 		t.Errorf("got %+v, error %v, want the record that was just written", got, err)
 	}
 }
 
-func TestSwap_OthersChangeLabelsMeanwhile(t *testing.T) {
+func TestSwap_RetriesAfterLabelChange(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
+	s.Put("pods", runningPod("a"))
 	s.Put("configmaps", configMapWith(func(object) {}))
-	r := in(t, s, "a")
+	r := newRegistry(t, s, "a")
 	relabel := func(times int) {
 		s.InjectFaults(func(req *http.Request) apitest.Fault {
 			if req.Method == http.MethodPut && times != 0 {
@@ -87,11 +87,11 @@ func TestSwap_OthersChangeLabelsMeanwhile(t *testing.T) {
 		})
 	}
 	relabel(3)
-	if err := r.Swap(bg, cluster.Record{}, formed("a")); err != nil {
+	if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
 		t.Errorf("three changes of labels: %v", err)
 	}
 	relabel(-1)
-	if err := r.Swap(bg, formed("a"), formed("b")); err == nil || errors.Is(err, cluster.ErrChanged) {
+	if err := r.Swap(bg, recordOf("a"), recordOf("b")); err == nil || errors.Is(err, cluster.ErrChanged) {
 		t.Errorf("labels that change for ever: error %v, want one that is not ErrChanged", err)
 	}
 }
@@ -99,21 +99,21 @@ func TestSwap_OthersChangeLabelsMeanwhile(t *testing.T) {
 // A proxy that repeats a write gets a conflict with its own first attempt.
 func TestSwap_SentTwiceByAProxy(t *testing.T) {
 	s := apitest.New(t)
-	s.Put("pods", running("a"))
-	r := in(t, s, "a")
+	s.Put("pods", runningPod("a"))
+	r := newRegistry(t, s, "a")
 	s.InjectFaults(func(req *http.Request) apitest.Fault { return apitest.Fault{Twice: req.Method != http.MethodGet} })
-	for i, step := range [][2]cluster.Record{{{}, formed("a")}, {formed("a"), formed("b")}} {
+	for i, step := range [][2]cluster.Record{{{}, recordOf("a")}, {recordOf("a"), recordOf("b")}} {
 		if err := r.Swap(bg, step[0], step[1]); err != nil {
-			t.Errorf("swap %d: error %v, and it was done", i, err)
+			t.Errorf("swap %d: error %v, although the swap was executed", i, err)
 		}
 	}
 }
 
-// Two replicas swap at once, and neither hears how it ended. Each repeats its swap.
-func TestSwap_TwoAtOnceWhoseAnswersAreLost(t *testing.T) {
+// Two replicas swap concurrently, and both responses are lost. Each then retries its swap.
+func TestSwap_ConcurrentWithLostResponses(t *testing.T) {
 	for range 20 {
 		s := apitest.New(t)
-		all := replicas(t, s)
+		all := threeRegistries(t, s)
 		s.InjectFaults(func(req *http.Request) apitest.Fault {
 			return apitest.Fault{LoseResponse: req.Method != http.MethodGet}
 		})
@@ -121,7 +121,7 @@ func TestSwap_TwoAtOnceWhoseAnswersAreLost(t *testing.T) {
 		errs := make([]error, 2)
 		both := func() {
 			for i, name := range []string{"a", "b"} {
-				wg.Go(func() { errs[i] = all[i].Swap(bg, cluster.Record{}, formed(name)) })
+				wg.Go(func() { errs[i] = all[i].Swap(bg, cluster.Record{}, recordOf(name)) })
 			}
 			wg.Wait()
 		}
@@ -131,8 +131,8 @@ func TestSwap_TwoAtOnceWhoseAnswersAreLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, name := range []string{"a", "b"} {
-			if won := winner.Equal(formed(name)); won && (errs[i] == nil || errors.Is(errs[i], cluster.ErrChanged)) {
-				t.Errorf("%s: error %v although its answer was lost", name, errs[i])
+			if won := winner.Equal(recordOf(name)); won && (errs[i] == nil || errors.Is(errs[i], cluster.ErrChanged)) {
+				t.Errorf("%s: error %v although its response was lost", name, errs[i])
 			}
 		}
 		s.InjectFaults(nil)

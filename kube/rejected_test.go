@@ -8,15 +8,15 @@ import (
 	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
-// failed replaces the whole status, as the kubelet does when it rejects a pod.
-func failed(reason, message string) func(_, _, status object) {
+// failedWith replaces the whole status, as the kubelet does when it rejects a pod.
+func failedWith(reason, message string) func(_, _, status object) {
 	return func(_, _, status object) {
 		clear(status)
 		status["phase"], status["reason"], status["message"] = "Failed", reason, message
 	}
 }
 
-var rejectedByKubelet = failed("NodeAffinity", "Pod was rejected: Predicate NodeAffinity failed")
+var rejectedByKubelet = failedWith("NodeAffinity", "Pod was rejected: Predicate NodeAffinity failed")
 
 func TestGone_APodWithoutContainerStatuses(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -24,15 +24,15 @@ func TestGone_APodWithoutContainerStatuses(t *testing.T) {
 		gone   bool
 	}{
 		"rejected by the kubelet":         {rejectedByKubelet, true},
-		"failed by the control plane":     {failed("", ""), false},
-		"failed because its Node is lost": {failed("NodeLost", "Node m1 which was running pod a is unresponsive"), false},
+		"failed by the control plane":     {failedWith("", ""), false},
+		"failed because its Node is lost": {failedWith("NodeLost", "Node m1 which was running pod a is unresponsive"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
-			s.Put("pods", running("a"))
-			place := "pod/a/" + in(t, s, "a").uid(t)
-			put("a", c.status)(s)
-			r := in(t, s, "")
+			s.Put("pods", runningPod("a"))
+			place := "pod/a/" + newRegistry(t, s, "a").podUID(t)
+			updatePod("a", c.status)(s)
+			r := newRegistry(t, s, "")
 			r.api.keepAlive = 0
 			synctest.Test(t, func(t *testing.T) {
 				for _, wait := range []time.Duration{rejectionGrace - time.Second, time.Second} {

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
-// apiTrouble is what is wrong with the API server, for all pods.
-type apiTrouble struct {
+// apiFaults describes the latency and outages of the API server, for all pods.
+type apiFaults struct {
 	latency atomic.Int64 // of every request
 
 	mu          sync.Mutex
@@ -23,7 +23,7 @@ type apiTrouble struct {
 }
 
 // delay returns a getenv that adds the latency. Every request reads the port once.
-func (a *apiTrouble) delay(getenv func(string) string) func(string) string {
+func (a *apiFaults) delay(getenv func(string) string) func(string) string {
 	return func(name string) string {
 		if name == "KUBERNETES_SERVICE_PORT" {
 			time.Sleep(time.Duration(a.latency.Load()))
@@ -32,13 +32,13 @@ func (a *apiTrouble) delay(getenv func(string) string) func(string) string {
 	}
 }
 
-func (a *apiTrouble) outage(after, length time.Duration, drops bool) {
+func (a *apiFaults) outage(after, length time.Duration, drops bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.from, a.until, a.drops = time.Now().Add(after), time.Now().Add(after+length), drops
 }
 
-func unlessDown[T any](ctx context.Context, a *apiTrouble, call func() (T, error)) (none T, err error) {
+func unlessDown[T any](ctx context.Context, a *apiFaults, call func() (T, error)) (none T, err error) {
 	a.mu.Lock()
 	down, drops := !time.Now().Before(a.from) && time.Now().Before(a.until), a.drops
 	a.mu.Unlock()
@@ -54,36 +54,36 @@ func unlessDown[T any](ctx context.Context, a *apiTrouble, call func() (T, error
 	return none, errors.New("the API server is unreachable")
 }
 
-// troubled is a registry with outages.
-type troubled struct {
+// faultyRegistry is a registry with outages.
+type faultyRegistry struct {
 	*registry
-	trouble *apiTrouble
+	faults *apiFaults
 }
 
-func (r troubled) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
-	return unlessDown(ctx, r.trouble, func() ([]string, error) { return r.registry.Find(ctx, self) })
+func (r faultyRegistry) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
+	return unlessDown(ctx, r.faults, func() ([]string, error) { return r.registry.Find(ctx, self) })
 }
 
-func (r troubled) Load(ctx context.Context) (cluster.Record, error) {
-	return unlessDown(ctx, r.trouble, func() (cluster.Record, error) { return r.registry.Load(ctx) })
+func (r faultyRegistry) Load(ctx context.Context) (cluster.Record, error) {
+	return unlessDown(ctx, r.faults, func() (cluster.Record, error) { return r.registry.Load(ctx) })
 }
 
-func (r troubled) Swap(ctx context.Context, from, to cluster.Record) error {
-	_, err := unlessDown(ctx, r.trouble, func() (any, error) { return nil, r.registry.Swap(ctx, from, to) })
+func (r faultyRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
+	_, err := unlessDown(ctx, r.faults, func() (any, error) { return nil, r.registry.Swap(ctx, from, to) })
 	return err
 }
 
-func (r troubled) Gone(ctx context.Context, place string) (bool, error) {
-	return unlessDown(ctx, r.trouble, func() (bool, error) { return r.registry.Gone(ctx, place) })
+func (r faultyRegistry) Gone(ctx context.Context, place string) (bool, error) {
+	return unlessDown(ctx, r.faults, func() (bool, error) { return r.registry.Gone(ctx, place) })
 }
 
-func (r troubled) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
-	return unlessDown(ctx, r.trouble, func() (bool, error) { return r.registry.Leaving(ctx, self) })
+func (r faultyRegistry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
+	return unlessDown(ctx, r.faults, func() (bool, error) { return r.registry.Leaving(ctx, self) })
 }
 
 // G5: a scale-down removes all three voters while the API server is slow or unreachable. They pass their
 // votes on within a pod's grace period.
-func TestDeployment_ScaleDownWithAPITrouble(t *testing.T) {
+func TestDeployment_ScaleDownWithAPIFaults(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -101,30 +101,30 @@ func TestDeployment_ScaleDownWithAPITrouble(t *testing.T) {
 		"one pod stays":               {pods: 4, latency: s, outage: 15 * s},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inDeployment(t, func(t *testing.T, d *deployment) {
+			withDeployment(t, func(t *testing.T, d *deployment) {
 				d.add(c.pods - 3)
 				kept := d.acquire("owner", time.Hour)
 				time.Sleep(10 * s)
 				began := time.Now()
-				d.trouble.latency.Store(int64(c.latency))
-				d.trouble.outage(c.after, c.outage, c.drops)
+				d.faults.latency.Store(int64(c.latency))
+				d.faults.outage(c.after, c.outage, c.drops)
 				d.remove(3)
 				took := time.Since(began)
 				t.Logf("the voters stopped after %v", took)
 				if took > 30*s {
 					t.Error("that exceeds the grace period")
 				}
-				d.trouble.latency.Store(0)
-				d.keeps(kept)
-				d.votes(c.pods - 3)
+				d.faults.latency.Store(0)
+				d.checkRenews(kept)
+				d.awaitVoters(c.pods - 3)
 			})
 		})
 	}
 }
 
-func TestSwap_TakesOneRequestAfterAnother(t *testing.T) {
+func TestSwap_ReusesCachedVersion(t *testing.T) {
 	s := apitest.New(t)
-	all := replicas(t, s)
+	all := threeRegistries(t, s)
 	swap := func(r cluster.Registry, from, to string, want error, wantRequests int32) {
 		t.Helper()
 		var requests atomic.Int32
@@ -132,13 +132,13 @@ func TestSwap_TakesOneRequestAfterAnother(t *testing.T) {
 			requests.Add(1)
 			return apitest.Fault{}
 		})
-		err := r.Swap(bg, formed(from), formed(to))
+		err := r.Swap(bg, recordOf(from), recordOf(to))
 		if !errors.Is(err, want) || requests.Load() != wantRequests {
 			t.Errorf("from %s to %s: error %v after %d requests, want %v after %d", from, to, err, requests.Load(), want, wantRequests)
 		}
 	}
 	s.Put("configmaps", configMapWith(func(object) {}))
-	if err := all[0].Swap(bg, cluster.Record{}, formed("a")); err != nil {
+	if err := all[0].Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
 		t.Fatal(err)
 	}
 	swap(all[0], "a", "b", nil, 1)

@@ -12,22 +12,22 @@ import (
 	"github.com/raftlease/raftlease/internal/admission"
 )
 
-// connFrom is a connection from an address that says one thing.
-type connFrom struct {
+// scriptedConn is a connection from an address, with fixed input.
+type scriptedConn struct {
 	net.Conn
-	addr net.TCPAddr
-	says *strings.Reader
+	addr  net.TCPAddr
+	input *strings.Reader
 }
 
-func (c *connFrom) RemoteAddr() net.Addr        { return &c.addr }
-func (c *connFrom) Read(b []byte) (int, error)  { return c.says.Read(b) }
-func (c *connFrom) Write(b []byte) (int, error) { return len(b), nil }
-func (c *connFrom) SetDeadline(time.Time) error { return nil }
-func (c *connFrom) Close() error                { return nil }
+func (c *scriptedConn) RemoteAddr() net.Addr        { return &c.addr }
+func (c *scriptedConn) Read(b []byte) (int, error)  { return c.input.Read(b) }
+func (c *scriptedConn) Write(b []byte) (int, error) { return len(b), nil }
+func (c *scriptedConn) SetDeadline(time.Time) error { return nil }
+func (c *scriptedConn) Close() error                { return nil }
 
-// The log names a connection that has to make room, and the limit, once for each host.
-func TestMux_LogsWhomALimitCloses(t *testing.T) {
-	for name, says := range map[string]string{
+// The log names an evicted connection and the limit, once for each host.
+func TestMux_LogsEvictions(t *testing.T) {
+	for name, input := range map[string]string{
 		"client connections":     "GET",
 		"member connections":     string(appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})),
 		"handshakes in progress": "",
@@ -41,8 +41,8 @@ func TestMux_LogsWhomALimitCloses(t *testing.T) {
 			}
 			defer m.http.Close()
 			for port, host := range []byte{1, 1, 2, 3} {
-				c := &connFrom{addr: net.TCPAddr{IP: net.IPv4(192, 0, 2, host), Port: port}, says: strings.NewReader(says)}
-				if m.trackHandshake(c); says != "" {
+				c := &scriptedConn{addr: net.TCPAddr{IP: net.IPv4(192, 0, 2, host), Port: port}, input: strings.NewReader(input)}
+				if m.trackHandshake(c); input != "" {
 					go m.route(c)
 				}
 				synctest.Wait()

@@ -28,7 +28,7 @@ func TestHello_RoundTrip(t *testing.T) {
 	}
 }
 
-func TestHello_Check(t *testing.T) {
+func TestHello_Validate(t *testing.T) {
 	long := strings.Repeat("x", maxFieldSize+1)
 	for field, h := range map[string]hello{
 		"cluster id": {"", "a", "b"}, "own id": {"c", long, "b"}, "peer id": {"c", "a", ""},
@@ -44,11 +44,11 @@ func TestReadHello_Refuses(t *testing.T) {
 	t.Run("every truncation", func(t *testing.T) {
 		for n := range good {
 			if h, err := readHello(bytes.NewReader(good[:n])); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("%d bytes: got %+v and %v, want an error of the end", n, h, err)
+				t.Errorf("%d bytes: got %+v and %v, want an EOF error", n, h, err)
 			}
 		}
 	})
-	t.Run("another version, without reading on", func(t *testing.T) {
+	t.Run("another version, without reading further", func(t *testing.T) {
 		r := bytes.NewReader(append([]byte{handshakeVersion + 1}, good[1:]...))
 		if _, err := readHello(r); !errors.Is(err, errVersion) {
 			t.Errorf("got %v, want errVersion", err)
@@ -66,32 +66,32 @@ func TestReadHello_Refuses(t *testing.T) {
 	})
 }
 
-func TestAnswer(t *testing.T) {
+func TestCheckHello(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		h           hello
 		cluster, id string
 		want        Refusal
-		says        string
+		wantText    string
 	}{
-		{"the node that is meant accepts", hello{"c1", "a", "b"}, "c1", "b", accepted, ""},
+		{"the intended node accepts", hello{"c1", "a", "b"}, "c1", "b", accepted, ""},
 		{"a node without a cluster refuses", hello{"c1", "a", "b"}, "", "", RefusedNotFormed, "not in a cluster"},
 		{"a node of another cluster refuses", hello{"c2", "a", "b"}, "c1", "b", RefusedCluster, `"c1"`},
 		{"another node refuses", hello{"c1", "a", "b"}, "c1", "d", RefusedNode, `"d"`},
-		{"the dialler itself refuses", hello{"c1", "a", "b"}, "c1", "a", RefusedSelf, `"a" itself`},
-		{"one that uses the dialler's id refuses even if it is meant", hello{"c1", "a", "a"}, "c1", "a", RefusedSelf, `"a" itself`},
-		{"another cluster is told before anything else", hello{"c2", "a", "a"}, "c1", "a", RefusedCluster, `"c1"`},
+		{"the dialer itself refuses", hello{"c1", "a", "b"}, "c1", "a", RefusedSelf, `"a" itself`},
+		{"the intended node refuses if it has the dialer's ID", hello{"c1", "a", "a"}, "c1", "a", RefusedSelf, `"a" itself`},
+		{"a cluster mismatch is reported first", hello{"c2", "a", "a"}, "c1", "a", RefusedCluster, `"c1"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			why, reason := checkHello(c.h, c.cluster, c.id)
-			if why != c.want || !strings.Contains(reason, c.says) {
-				t.Errorf("got %d %q, want %d and a text with %q", why, reason, c.want, c.says)
+			refusal, reason := checkHello(c.h, c.cluster, c.id)
+			if refusal != c.want || !strings.Contains(reason, c.wantText) {
+				t.Errorf("got %d %q, want %d and a text with %q", refusal, reason, c.want, c.wantText)
 			}
 		})
 	}
 }
 
-// The numbers go over the wire.
+// The numbers are part of the wire format.
 func TestRefusal_Numbers(t *testing.T) {
 	got := []Refusal{accepted, RefusedNotFormed, RefusedCluster, RefusedNode, RefusedSelf, RefusedVersion, RefusedHello, RefusedNotSpoken}
 	for want, r := range got {
@@ -104,20 +104,20 @@ func TestRefusal_Numbers(t *testing.T) {
 func TestReply_RoundTrip(t *testing.T) {
 	long := strings.Repeat("x", maxFieldSize)
 	for _, c := range []struct {
-		why          Refusal
+		refusal      Refusal
 		reason, want string
 	}{
 		{accepted, "", ""},
 		{RefusedCluster, "this is a member of another", "this is a member of another"},
 		{RefusedNode, long + "cut", long},
-		{RefusedNode, long[1:] + "é", long[1:]}, // not half a letter
+		{RefusedNode, long[1:] + "é", long[1:]}, // no truncated character
 		{firstUnusedRefusal + 9, "news", "news"},
 		{firstUnusedRefusal + 9, "", "refusal 18"},
 	} {
-		r := bytes.NewReader(append(appendReply(nil, c.why, c.reason), "raft"...))
-		why, reason, err := readReply(r)
-		if err != nil || why != c.why || reason != c.want {
-			t.Errorf("got %d %q %v, want %d %q", why, reason, err, c.why, c.want)
+		r := bytes.NewReader(append(appendReply(nil, c.refusal, c.reason), "raft"...))
+		refusal, reason, err := readReply(r)
+		if err != nil || refusal != c.refusal || reason != c.want {
+			t.Errorf("got %d %q %v, want %d %q", refusal, reason, err, c.refusal, c.want)
 		}
 		if rest, _ := io.ReadAll(r); string(rest) != "raft" {
 			t.Errorf("got %q left for raft, want all that follows", rest)
@@ -130,14 +130,14 @@ func TestReadReply_Refuses(t *testing.T) {
 		good := appendReply(nil, RefusedNode, "why")
 		for n := range good {
 			if _, _, err := readReply(bytes.NewReader(good[:n])); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("%d bytes: got %v, want an error of the end", n, err)
+				t.Errorf("%d bytes: got %v, want an EOF error", n, err)
 			}
 		}
 	})
-	t.Run("what no node says", func(t *testing.T) {
-		why, reason, err := readReply(strings.NewReader("HTTP/1.1 400 Bad Request\r\n"))
-		if why != RefusedNotSpoken || reason == "" || err != nil {
-			t.Errorf("got %d %q %v, want %d with a reason", why, reason, err, RefusedNotSpoken)
+	t.Run("a response from another kind of server", func(t *testing.T) {
+		refusal, reason, err := readReply(strings.NewReader("HTTP/1.1 400 Bad Request\r\n"))
+		if refusal != RefusedNotSpoken || reason == "" || err != nil {
+			t.Errorf("got %d %q %v, want %d with a reason", refusal, reason, err, RefusedNotSpoken)
 		}
 	})
 }
@@ -168,16 +168,16 @@ func FuzzReadReply(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 400"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)
-		why, reason, err := readReply(r)
+		refusal, reason, err := readReply(r)
 		if err != nil {
 			return
 		}
-		if why == accepted && (b[0] != raftMagic || b[1] != 0) {
-			t.Fatalf("%x was taken for a yes", b)
+		if refusal == accepted && (b[0] != raftMagic || b[1] != 0) {
+			t.Fatalf("%x was read as an acceptance", b)
 		}
-		if why != accepted && why < firstUnusedRefusal && b[0] == raftMagic {
-			if used := b[:len(b)-r.Len()]; !bytes.Equal(appendReply(nil, why, reason), used) && len(reason) > 0 {
-				t.Fatalf("read %d %q from %x, which is not how it is sent", why, reason, used)
+		if refusal != accepted && refusal < firstUnusedRefusal && b[0] == raftMagic {
+			if used := b[:len(b)-r.Len()]; !bytes.Equal(appendReply(nil, refusal, reason), used) && len(reason) > 0 {
+				t.Fatalf("read %d %q from %x, which is not how it is sent", refusal, reason, used)
 			}
 		}
 	})

@@ -12,11 +12,11 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 )
 
-// limit is generous: it only ends tests that hang.
-const limit = 30 * time.Second
+// testTimeout only ends tests that hang.
+const testTimeout = 30 * time.Second
 
-// noLeak checks at the end of the test that no goroutine is left.
-func noLeak(t testing.TB) {
+// checkNoLeaks checks at the end of the test that no goroutine is left.
+func checkNoLeaks(t testing.TB) {
 	t.Helper()
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
@@ -52,13 +52,13 @@ func join(t testing.TB, m *Mux, id string, address func(string) (string, bool)) 
 	return r
 }
 
-// SetLimit sets the number of unanswered calls on a connection.
-func (l *Link) SetLimit(n int) { l.connConfig.MaxCalls = n }
+// SetMaxCalls sets the limit on calls in flight on a connection.
+func (l *Link) SetMaxCalls(n int) { l.connConfig.MaxCalls = n }
 
-// TakeAnyRequest lets a request be as large as an answer, to fill what lies between.
-func (l *Link) TakeAnyRequest() { l.connConfig.MaxRequest = 4 << 20 }
+// AllowLargeRequests lets a request be as large as a response, so that a test can fill the buffers.
+func (l *Link) AllowLargeRequests() { l.connConfig.MaxRequest = 4 << 20 }
 
-// connect opens a connection to m whose reads and writes end.
+// connect opens a connection to m, with a deadline.
 func connect(t testing.TB, m *Mux) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", m.Addr().String())
@@ -66,32 +66,32 @@ func connect(t testing.TB, m *Mux) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(limit))
+	c.SetDeadline(time.Now().Add(testTimeout))
 	return c
 }
 
-// say writes to c.
-func say(t testing.TB, c net.Conn, b []byte) {
+// mustWrite writes to c.
+func mustWrite(t testing.TB, c net.Conn, b []byte) {
 	t.Helper()
 	if _, err := c.Write(b); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// reply reads a handshake's answer.
-func reply(t testing.TB, c net.Conn) (Refusal, string) {
+// mustReadReply reads a handshake reply.
+func mustReadReply(t testing.TB, c net.Conn) (Refusal, string) {
 	t.Helper()
-	why, reason, err := readReply(c)
+	refusal, reason, err := readReply(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return why, reason
+	return refusal, reason
 }
 
-// ended waits until the other side has closed c.
-func ended(t testing.TB, c net.Conn) {
+// awaitClosed waits until the peer has closed c.
+func awaitClosed(t testing.TB, c net.Conn) {
 	t.Helper()
-	c.SetReadDeadline(time.Now().Add(limit))
+	c.SetReadDeadline(time.Now().Add(testTimeout))
 	_, err := c.Read(make([]byte, 1))
 	if e, ok := err.(net.Error); err == nil || ok && e.Timeout() {
 		t.Errorf("got %v, want the end of the connection", err)
@@ -104,30 +104,30 @@ func await[T any](t testing.TB, what string, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(limit):
-		t.Fatalf("no %s within %v", what, limit)
+	case <-time.After(testTimeout):
+		t.Fatalf("no %s within %v", what, testTimeout)
 		panic("unreachable")
 	}
 }
 
-// until waits for a condition.
-func until(t testing.TB, what string, ok func() bool) {
+// eventually waits for a condition.
+func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	end := time.After(limit)
+	end := time.After(testTimeout)
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-tick.C:
 		case <-end:
-			t.Fatalf("no %s within %v", what, limit)
+			t.Fatalf("no %s within %v", what, testTimeout)
 		}
 	}
 }
 
-// Call is Start for a caller who waits.
+// Call is a blocking Start.
 func (l *Link) Call(ctx context.Context, to string, request []byte) ([]byte, error) {
 	return async.Wait(ctx, func(t *async.Task, done func([]byte, error)) {
-		l.Start(t, to, request, func(answer []byte, err error) { done(bytes.Clone(answer), err) })
+		l.Start(t, to, request, func(response []byte, err error) { done(bytes.Clone(response), err) })
 	})
 }

@@ -16,35 +16,35 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// G6, in networks that delay, lose and cut, with members that close, crash and
-// start again: a call that is reported as not sent was not handled, an answer is that
-// of its own call, at most one handler runs for a call, and every call ends.
+// G6, with delays, losses and partitions, and with members that close, crash and restart: a call that is reported
+// as not sent was not executed, a response belongs to its own call, at most one handler runs for a call, and every
+// call ends.
 func TestLink_Faults(t *testing.T) {
 	var total outcomes
 	for seed := range 10 {
 		if !t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { total.add(faults(t, uint64(seed))) })
+			synctest.Test(t, func(t *testing.T) { total.add(runWithFaults(t, uint64(seed))) })
 		}) {
 			return
 		}
 	}
 	t.Logf("%+v", total)
-	if total.Answered == 0 || total.NotSent == 0 || total.Unknown == 0 || total.Doubted == 0 {
+	if total.Succeeded == 0 || total.NotSent == 0 || total.Unknown == 0 || total.UnknownButHandled == 0 {
 		t.Errorf("got %+v, want some of each", total)
 	}
 }
 
-// outcomes counts calls.
-type outcomes struct{ Answered, NotSent, Unknown, Doubted int } // doubted: unknown, and handled
+// outcomes counts calls by result. UnknownButHandled is a subset of Unknown.
+type outcomes struct{ Succeeded, NotSent, Unknown, UnknownButHandled int }
 
 func (o *outcomes) add(p outcomes) {
-	o.Answered += p.Answered
+	o.Succeeded += p.Succeeded
 	o.NotSent += p.NotSent
 	o.Unknown += p.Unknown
-	o.Doubted += p.Doubted
+	o.UnknownButHandled += p.UnknownButHandled
 }
 
-func faults(t *testing.T, seed uint64) (o outcomes) {
+func runWithFaults(t *testing.T, seed uint64) (o outcomes) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	var mu sync.Mutex // guards r within the network, handled and o
 	below := func(n int64) int64 { mu.Lock(); defer mu.Unlock(); return r.Int64N(n) }
@@ -54,7 +54,7 @@ func faults(t *testing.T, seed uint64) (o outcomes) {
 
 	n := memnet.New()
 	n.SetLink("a", "b", memnet.Link{Delay: func() time.Duration { return upTo(5 * time.Millisecond) }, Lose: func() bool { return below(1000) == 0 }})
-	_, a := member(t, n, "a", nil)
+	_, a := startMember(t, n, "a", nil)
 	open := func() (*transport.Mux, *transport.Link) {
 		m, err := transport.Listen(transport.Config{Network: n.Host("b"), Addr: "b:1"})
 		if err != nil {
@@ -84,24 +84,24 @@ func faults(t *testing.T, seed uint64) (o outcomes) {
 			ctx, cancel := context.WithTimeout(t.Context(), upTo(200*time.Millisecond))
 			defer cancel()
 			start := time.Now()
-			answer, err := a.Call(ctx, "b", append(binary.BigEndian.AppendUint64(nil, id), make([]byte, size)...))
+			response, err := a.Call(ctx, "b", append(binary.BigEndian.AppendUint64(nil, id), make([]byte, size)...))
 			mu.Lock()
 			defer mu.Unlock()
 			switch times := handled[id]; {
 			case err == nil:
-				o.Answered++
-				if times != 1 || binary.BigEndian.Uint64(answer) != id {
-					t.Errorf("call %d was answered with %x and handled %d times", id, answer, times)
+				o.Succeeded++
+				if times != 1 || binary.BigEndian.Uint64(response) != id {
+					t.Errorf("call %d got the response %x and handled %d times", id, response, times)
 				}
 			case transport.NotSent(err):
 				o.NotSent++
-				handled[id] = -1000 // whoever handles it later is seen below
+				handled[id] = -1000 // makes a later execution visible below
 				if times != 0 {
 					t.Errorf("call %d was handled %d times, and reported as not sent: %v", id, times, err)
 				}
 			default:
 				o.Unknown++
-				o.Doubted += times
+				o.UnknownButHandled += times
 			}
 			if took := time.Since(start); took > 200*time.Millisecond {
 				t.Errorf("call %d took %v, want it to end with its context", id, took)
@@ -112,13 +112,13 @@ func faults(t *testing.T, seed uint64) (o outcomes) {
 		time.Sleep(upTo(time.Second))
 		switch below(4) {
 		case 0, 1:
-			way := []string{"a", "b"}
+			hosts := []string{"a", "b"}
 			if chance(50) {
-				slices.Reverse(way)
+				slices.Reverse(hosts)
 			}
-			n.SetLink(way[0], way[1], memnet.Link{Cut: true})
+			n.SetLink(hosts[0], hosts[1], memnet.Link{Cut: true})
 			time.Sleep(upTo(4 * time.Second))
-			n.SetLink(way[0], way[1], memnet.Link{Delay: func() time.Duration { return upTo(5 * time.Millisecond) }})
+			n.SetLink(hosts[0], hosts[1], memnet.Link{Delay: func() time.Duration { return upTo(5 * time.Millisecond) }})
 		case 2:
 			b.Close()
 			m.Close()

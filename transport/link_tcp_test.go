@@ -13,9 +13,9 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// linked are two members on loopback, of which the first calls "b". Nothing may
-// be left of them.
-func linked(t testing.TB, h handler) *transport.Link {
+// linkOverTCP starts two members on loopback, and returns the Link of the first, which calls "b". It checks for
+// leaked goroutines.
+func linkOverTCP(t testing.TB, h handler) *transport.Link {
 	t.Helper()
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
@@ -35,7 +35,7 @@ func linked(t testing.TB, h handler) *transport.Link {
 }
 
 func TestLink_OverTCP(t *testing.T) {
-	l := linked(t, echo)
+	l := linkOverTCP(t, echo)
 	var wg sync.WaitGroup
 	for i := range 16 {
 		wg.Go(func() {
@@ -48,12 +48,12 @@ func TestLink_OverTCP(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	go l.Call(t.Context(), "b", make([]byte, 4<<20)) // may end in any way, but has to end
+	go l.Call(t.Context(), "b", make([]byte, 4<<20)) // may end with any result, but must not leak
 }
 
 func BenchmarkLink(b *testing.B) {
-	answer := make([]byte, 20)
-	l := linked(b, func(context.Context, string, []byte) []byte { return answer })
+	response := make([]byte, 20)
+	l := linkOverTCP(b, func(context.Context, string, []byte) []byte { return response })
 	request := make([]byte, 100)
 	for _, callers := range []int{1, 16, 256} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
@@ -77,8 +77,7 @@ func BenchmarkLink(b *testing.B) {
 	}
 }
 
-// BenchmarkLink_Waiting measures what calls cost that wait for minutes: both
-// sides, with the callers' own goroutines.
+// BenchmarkLink_Waiting measures the memory of long-running calls on both sides, including the callers' goroutines.
 func BenchmarkLink_Waiting(b *testing.B) {
 	const calls = 8000
 	heap := func() uint64 {
@@ -87,10 +86,10 @@ func BenchmarkLink_Waiting(b *testing.B) {
 		runtime.ReadMemStats(&m)
 		return m.HeapInuse + m.StackInuse
 	}
-	var most float64 // the first time: later ones use the goroutines again
+	var peak float64 // usually the first iteration, because later ones reuse goroutines
 	for b.Loop() {
 		arrived := make(chan struct{}, calls)
-		l := linked(b, func(ctx context.Context, _ string, _ []byte) []byte {
+		l := linkOverTCP(b, func(ctx context.Context, _ string, _ []byte) []byte {
 			arrived <- struct{}{}
 			<-ctx.Done()
 			return nil
@@ -105,9 +104,9 @@ func BenchmarkLink_Waiting(b *testing.B) {
 		for range calls {
 			<-arrived
 		}
-		most = max(most, float64(heap()-before)/calls)
+		peak = max(peak, float64(heap()-before)/calls)
 		cancel()
 		wg.Wait()
 	}
-	b.ReportMetric(most, "B/call")
+	b.ReportMetric(peak, "B/call")
 }

@@ -18,18 +18,17 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// handler answers before it returns.
+// handler is a blocking handler that returns its response.
 type handler func(ctx context.Context, from string, request []byte) []byte
 
 // handle is LinkConfig.Handle.
-func (h handler) handle(t *async.Task, from string, request []byte, answer func([]byte)) {
+func (h handler) handle(t *async.Task, from string, request []byte, respond func([]byte)) {
 	request = bytes.Clone(request)
-	t.Go(func(ctx context.Context) { answer(h(ctx, from, request)) })
+	t.Go(func(ctx context.Context) { respond(h(ctx, from, request)) })
 }
 
-// member listens as the host id in a network and handles calls. It closes with
-// the test.
-func member(t testing.TB, n *memnet.Network, id string, h handler) (*transport.Mux, *transport.Link) {
+// startMember listens as the host id in a network and handles calls. It closes at the end of the test.
+func startMember(t testing.TB, n *memnet.Network, id string, h handler) (*transport.Mux, *transport.Link) {
 	t.Helper()
 	m, err := transport.Listen(transport.Config{Network: n.Host(id), Addr: id + ":1"})
 	if err != nil {
@@ -37,7 +36,7 @@ func member(t testing.TB, n *memnet.Network, id string, h handler) (*transport.M
 	}
 	l := transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: id, Handle: h.handle,
 		Address: func(id string) (string, bool) { return id + ":1", id != "unknown" }})
-	l.TakeAnyRequest()
+	l.AllowLargeRequests()
 	t.Cleanup(func() {
 		if err := errors.Join(l.Close(), m.Close()); err != nil {
 			t.Errorf("close %s: %v", id, err)
@@ -46,28 +45,28 @@ func member(t testing.TB, n *memnet.Network, id string, h handler) (*transport.M
 	return m, l
 }
 
-// pair is two members, of which a calls b.
-func pair(t testing.TB, h handler) (n *memnet.Network, a, b *transport.Link) {
+// startPair starts two members, of which a calls b.
+func startPair(t testing.TB, h handler) (n *memnet.Network, a, b *transport.Link) {
 	n = memnet.New()
-	_, b = member(t, n, "b", h)
-	_, a = member(t, n, "a", nil)
+	_, b = startMember(t, n, "b", h)
+	_, a = startMember(t, n, "a", nil)
 	return n, a, b
 }
 
-// called is a call on its way.
-type called struct {
-	answer []byte
-	err    error
-	done   chan struct{}
-	took   time.Duration
+// pendingCall is a call that runs in the background.
+type pendingCall struct {
+	response []byte
+	err      error
+	done     chan struct{}
+	took     time.Duration
 }
 
-func call(ctx context.Context, l *transport.Link, request string) *called {
-	c := &called{done: make(chan struct{})}
+func startCall(ctx context.Context, l *transport.Link, request string) *pendingCall {
+	c := &pendingCall{done: make(chan struct{})}
 	start := time.Now()
 	go func() {
 		defer close(c.done)
-		c.answer, c.err = l.Call(ctx, "b", []byte(request))
+		c.response, c.err = l.Call(ctx, "b", []byte(request))
 		c.took = time.Since(start)
 	}()
 	return c
@@ -77,7 +76,7 @@ func echo(_ context.Context, from string, request []byte) []byte {
 	return append([]byte(from+" "), request...)
 }
 
-// hang waits until its caller gives up.
+// hang blocks on the request "hang" until the call is cancelled, and echoes any other request.
 func hang(ctx context.Context, _ string, request []byte) []byte {
 	if string(request) == "hang" {
 		<-ctx.Done()
@@ -85,16 +84,16 @@ func hang(ctx context.Context, _ string, request []byte) []byte {
 	return request
 }
 
-func TestLink_AnswersWhenDone(t *testing.T) {
+func TestLink_RespondsOutOfOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		_, a, _ := pair(t, func(ctx context.Context, from string, request []byte) []byte {
+		_, a, _ := startPair(t, func(ctx context.Context, from string, request []byte) []byte {
 			if string(request) == "slow" {
 				<-release
 			}
 			return echo(ctx, from, request)
 		})
-		slow := call(t.Context(), a, "slow")
+		slow := startCall(t.Context(), a, "slow")
 		synctest.Wait()
 		for i := range 100 {
 			want := fmt.Sprint("a ", i)
@@ -102,13 +101,13 @@ func TestLink_AnswersWhenDone(t *testing.T) {
 				t.Errorf("got %q and %v, want %q", got, err, want)
 			}
 		}
-		time.Sleep(time.Hour) // a call may last
+		time.Sleep(time.Hour) // a call may take any time
 		close(release)
-		if <-slow.done; string(slow.answer) != "a slow" || slow.err != nil {
-			t.Errorf("got %q and %v, want the answer of the slow call", slow.answer, slow.err)
+		if <-slow.done; string(slow.response) != "a slow" || slow.err != nil {
+			t.Errorf("got %q and %v, want the response of the slow call", slow.response, slow.err)
 		}
 		if got, err := a.Call(t.Context(), "b", nil); string(got) != "a " || err != nil {
-			t.Errorf("got %q and %v, want that a call may be empty", got, err)
+			t.Errorf("got %q and %v, want an empty request to succeed", got, err)
 		}
 	})
 }
@@ -117,20 +116,20 @@ func TestLink_SharesAConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
 		var dials atomic.Int32
-		m, err := transport.Listen(transport.Config{Network: counted{n.Host("a"), &dials}, Addr: "a:1"})
+		m, err := transport.Listen(transport.Config{Network: dialCounter{n.Host("a"), &dials}, Addr: "a:1"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer m.Close()
-		member(t, n, "b", echo)
+		startMember(t, n, "b", echo)
 		a := transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: "a",
 			Address: func(id string) (string, bool) { return id + ":1", true }})
 		if synctest.Wait(); dials.Load() != 0 {
-			t.Error("a link connects before it is asked to")
+			t.Error("the link dialed before its first call")
 		}
-		calls := make([]*called, 1000)
+		calls := make([]*pendingCall, 1000)
 		for i := range calls {
-			calls[i] = call(t.Context(), a, "x")
+			calls[i] = startCall(t.Context(), a, "x")
 		}
 		for _, c := range calls {
 			if <-c.done; c.err != nil {
@@ -139,7 +138,7 @@ func TestLink_SharesAConnection(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		a.Call(t.Context(), "b", nil)
-		n.Crash("b") // which ends the connection, and the member
+		n.Crash("b") // closes the connection and the listener
 		synctest.Wait()
 		if _, err := a.Call(t.Context(), "b", nil); !transport.NotSent(err) {
 			t.Errorf("got %v, want an error that says not sent", err)
@@ -150,13 +149,13 @@ func TestLink_SharesAConnection(t *testing.T) {
 	})
 }
 
-// counted is a network that counts connections.
-type counted struct {
+// dialCounter is a network that counts dials.
+type dialCounter struct {
 	transport.Network
 	dials *atomic.Int32
 }
 
-func (c counted) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (c dialCounter) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c.dials.Add(1)
 	return c.Network.Dial(ctx, addr)
 }
@@ -164,17 +163,17 @@ func (c counted) Dial(ctx context.Context, addr string) (net.Conn, error) {
 func TestLink_CancelEndsTheHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Int32
-		_, a, _ := pair(t, func(ctx context.Context, from string, request []byte) []byte {
+		_, a, _ := startPair(t, func(ctx context.Context, from string, request []byte) []byte {
 			defer ended.Add(1)
 			return hang(ctx, from, request)
 		})
-		why := errors.New("changed its mind")
+		cause := errors.New("changed its mind")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		c, other := call(ctx, a, "hang"), call(t.Context(), a, "hang")
+		c, other := startCall(ctx, a, "hang"), startCall(t.Context(), a, "hang")
 		synctest.Wait()
-		cancel(why)
-		if <-c.done; !errors.Is(c.err, why) || transport.NotSent(c.err) {
-			t.Errorf("got %v with NotSent %v, want the cause, and that it may have been done", c.err, transport.NotSent(c.err))
+		cancel(cause)
+		if <-c.done; !errors.Is(c.err, cause) || transport.NotSent(c.err) {
+			t.Errorf("got %v with NotSent %v, want the cause, and an unknown outcome", c.err, transport.NotSent(c.err))
 		}
 		if synctest.Wait(); ended.Load() != 1 || c.took != 0 {
 			t.Errorf("got %d handlers ended after %v, want the cancelled one at once", ended.Load(), c.took)
@@ -187,19 +186,19 @@ func TestLink_CancelEndsTheHandler(t *testing.T) {
 	})
 }
 
-// G6: nothing was done.
+// G6: these errors guarantee that the call was not executed.
 func TestLink_NotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t, hang)
-		check := func(what string, err error, says string) {
+		n, a, b := startPair(t, hang)
+		check := func(what string, err error, wantText string) {
 			t.Helper()
-			if !transport.NotSent(err) || !strings.Contains(err.Error(), says) {
-				t.Errorf("%s: got %v with NotSent %v, want an error with %q that says not sent", what, err, transport.NotSent(err), says)
+			if !transport.NotSent(err) || !strings.Contains(err.Error(), wantText) {
+				t.Errorf("%s: got %v with NotSent %v, want an error with %q that says not sent", what, err, transport.NotSent(err), wantText)
 			}
 		}
-		gone, cancel := context.WithCancel(t.Context())
+		cancelled, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err := a.Call(gone, "b", nil)
+		_, err := a.Call(cancelled, "b", nil)
 		check("a context that ended before", err, "canceled")
 		_, err = a.Call(t.Context(), "unknown", nil)
 		check("a member without an address", err, "not known yet")
@@ -214,23 +213,23 @@ func TestLink_NotSent(t *testing.T) {
 		check("a request that is too large", err, "want at most")
 
 		n.SetLink("a", "b", memnet.Link{Cut: true})
-		full := call(t.Context(), a, strings.Repeat("x", 4<<20)) // the writer is stuck with it
+		full := startCall(t.Context(), a, strings.Repeat("x", 4<<20)) // blocks the writer
 		synctest.Wait()
-		full2 := call(t.Context(), a, strings.Repeat("x", 4<<20)) // and the queue is full
+		full2 := startCall(t.Context(), a, strings.Repeat("x", 4<<20)) // fills the queue
 		synctest.Wait()
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		_, err = a.Call(short, "b", nil)
-		check("no room before the deadline", err, "deadline")
-		queued := call(t.Context(), a, "x")
+		check("a queue that is full until the deadline", err, "deadline")
+		queued := startCall(t.Context(), a, "x")
 		<-full.done
 		if transport.NotSent(full.err) || !strings.Contains(full.err.Error(), "silent") {
-			t.Errorf("got %v with NotSent %v, want that it may have arrived", full.err, transport.NotSent(full.err))
+			t.Errorf("got %v with NotSent %v, want an unknown outcome", full.err, transport.NotSent(full.err))
 		}
 		<-full2.done
 		check("a call in the queue of a connection that broke", full2.err, "silent")
 		<-queued.done
-		check("a call that waited for room", queued.err, "silent")
+		check("a call that waited for queue space", queued.err, "silent")
 
 		n.SetLink("a", "b", memnet.Link{})
 		a.Close()
@@ -240,12 +239,11 @@ func TestLink_NotSent(t *testing.T) {
 	})
 }
 
-// A call that is given up before it was written is not handled when the way is
-// free again.
-func TestLink_WithdrawsFromTheQueue(t *testing.T) {
+// A call that is cancelled before it is written is not executed when the partition heals.
+func TestLink_CancelsQueuedCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var handled atomic.Int32
-		n, a, _ := pair(t, func(_ context.Context, _ string, request []byte) []byte {
+		n, a, _ := startPair(t, func(_ context.Context, _ string, request []byte) []byte {
 			if string(request) == "withdrawn" {
 				t.Error("a call was handled that is reported as not sent")
 			}
@@ -254,13 +252,13 @@ func TestLink_WithdrawsFromTheQueue(t *testing.T) {
 		})
 		a.Call(t.Context(), "b", nil)
 		n.SetLink("a", "b", memnet.Link{Cut: true})
-		// What is read already does not count: two that fill the network's buffer.
-		calls := []*called{call(t.Context(), a, strings.Repeat("x", 1<<20))}
+		// These two calls fill the network's buffer. The first call above has been read and does not count.
+		calls := []*pendingCall{startCall(t.Context(), a, strings.Repeat("x", 1<<20))}
 		synctest.Wait()
-		calls = append(calls, call(t.Context(), a, strings.Repeat("x", 1<<19)))
+		calls = append(calls, startCall(t.Context(), a, strings.Repeat("x", 1<<19)))
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
-		before, withdrawn, after := call(t.Context(), a, "1"), call(ctx, a, "withdrawn"), call(t.Context(), a, "2")
+		before, withdrawn, after := startCall(t.Context(), a, "1"), startCall(ctx, a, "withdrawn"), startCall(t.Context(), a, "2")
 		synctest.Wait()
 		cancel()
 		if <-withdrawn.done; !transport.NotSent(withdrawn.err) {
@@ -278,21 +276,21 @@ func TestLink_WithdrawsFromTheQueue(t *testing.T) {
 	})
 }
 
-// G6: a frame that left in part was not handled, the one before it may have been.
-func TestLink_PartOfAFrame(t *testing.T) {
+// G6: a partly written frame was not executed, but the one before it may have been.
+func TestLink_PartlyWrittenFrameIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
-		member(t, n, "b", hang)
-		m, err := transport.Listen(transport.Config{Network: torn{n.Host("a")}, Addr: "a:1"})
+		startMember(t, n, "b", hang)
+		m, err := transport.Listen(transport.Config{Network: truncatingNetwork{n.Host("a")}, Addr: "a:1"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer m.Close()
 		a := transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: "a",
 			Address: func(id string) (string, bool) { return id + ":1", true }})
-		whole := call(t.Context(), a, "hang")
+		whole := startCall(t.Context(), a, "hang")
 		synctest.Wait()
-		part := call(t.Context(), a, strings.Repeat("x", 1000))
+		part := startCall(t.Context(), a, strings.Repeat("x", 1000))
 		<-whole.done
 		<-part.done
 		if whole.err == nil || transport.NotSent(whole.err) || !transport.NotSent(part.err) {
@@ -302,17 +300,17 @@ func TestLink_PartOfAFrame(t *testing.T) {
 	})
 }
 
-// torn is a network whose connections break before the last byte of a long write.
-type torn struct{ transport.Network }
+// truncatingNetwork is a network whose connections break before the last byte of a long write.
+type truncatingNetwork struct{ transport.Network }
 
-func (n torn) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n truncatingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.Network.Dial(ctx, addr)
-	return tornConn{c}, err
+	return truncatingConn{c}, err
 }
 
-type tornConn struct{ net.Conn }
+type truncatingConn struct{ net.Conn }
 
-func (c tornConn) Write(b []byte) (int, error) {
+func (c truncatingConn) Write(b []byte) (int, error) {
 	if len(b) < 1000 {
 		return c.Conn.Write(b)
 	}
@@ -320,16 +318,16 @@ func (c tornConn) Write(b []byte) (int, error) {
 	return n, net.ErrClosed
 }
 
-// A call that was given up counts until its handler has returned: a member that
-// gives up many cannot have more handled than the limit.
-func TestLink_Limit(t *testing.T) {
+// A cancelled call counts until its handler has returned. Otherwise a member could exceed the limit by cancelling
+// many calls.
+func TestLink_CancelledCallsCountTowardLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		_, a, b := pair(t, func(_ context.Context, _ string, request []byte) []byte { <-release; return request })
-		a.SetLimit(2)
-		b.SetLimit(2)
+		_, a, b := startPair(t, func(_ context.Context, _ string, request []byte) []byte { <-release; return request })
+		a.SetMaxCalls(2)
+		b.SetMaxCalls(2)
 		ctx, cancel := context.WithCancel(t.Context())
-		left, stays := call(ctx, a, ""), call(t.Context(), a, "stays")
+		left, stays := startCall(ctx, a, ""), startCall(t.Context(), a, "stays")
 		synctest.Wait()
 		cancel()
 		<-left.done
@@ -342,7 +340,7 @@ func TestLink_Limit(t *testing.T) {
 		}
 		synctest.Wait()
 		if _, err := a.Call(t.Context(), "b", nil); err != nil {
-			t.Errorf("got %v, want that there is room again", err)
+			t.Errorf("got %v, want success below the limit", err)
 		}
 	})
 }
@@ -350,7 +348,7 @@ func TestLink_Limit(t *testing.T) {
 func TestLink_BrokenConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault    func(*memnet.Network)
-		min, max time.Duration // until both sides know
+		min, max time.Duration // until both sides have noticed
 	}{
 		"a crash is noticed at once":  {func(n *memnet.Network) { n.Crash("b") }, 0, 0},
 		"silence is noticed in 3 s":   {func(n *memnet.Network) { n.SetLink("b", "a", memnet.Link{Cut: true}) }, 2 * time.Second, 3 * time.Second},
@@ -359,12 +357,12 @@ func TestLink_BrokenConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ended := make(chan time.Time, 1)
-				n, a, _ := pair(t, func(ctx context.Context, _ string, _ []byte) []byte {
+				n, a, _ := startPair(t, func(ctx context.Context, _ string, _ []byte) []byte {
 					<-ctx.Done()
 					ended <- time.Now()
 					return nil
 				})
-				waits := call(t.Context(), a, "")
+				waits := startCall(t.Context(), a, "")
 				time.Sleep(time.Minute + 100*time.Millisecond)
 				start := time.Now()
 				c.fault(n)
@@ -374,7 +372,7 @@ func TestLink_BrokenConnection(t *testing.T) {
 				}
 				for who, took := range map[string]time.Duration{"caller": time.Since(start), "handler": (<-ended).Sub(start)} {
 					if took < c.min || took > c.max {
-						t.Errorf("the %s knows after %v, want %v to %v", who, took, c.min, c.max)
+						t.Errorf("the %s noticed after %v, want %v to %v", who, took, c.min, c.max)
 					}
 				}
 			})
@@ -382,10 +380,10 @@ func TestLink_BrokenConnection(t *testing.T) {
 	}
 }
 
-// An idle connection outlives a silence that nobody can notice.
-func TestLink_IdleIsLeftAlone(t *testing.T) {
+// An idle connection sends no pings, and stays open.
+func TestLink_IdleConnectionSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, _ := pair(t, echo)
+		n, a, _ := startPair(t, echo)
 		a.Call(t.Context(), "b", nil)
 		time.Sleep(time.Minute)
 		var sent atomic.Int32
@@ -397,15 +395,15 @@ func TestLink_IdleIsLeftAlone(t *testing.T) {
 			t.Errorf("got %d messages in an idle hour, want none", got)
 		}
 		if _, err := a.Call(t.Context(), "b", nil); err != nil || sent.Load() != 2 {
-			t.Errorf("got %v and %d messages, want an answer on the old connection", err, sent.Load())
+			t.Errorf("got %v and %d messages, want a response on the old connection", err, sent.Load())
 		}
 	})
 }
 
-// Both sides send more than the network holds. Neither may stop reading for that.
+// Both sides send more than the network buffers. Neither may stop reading because of that.
 func TestLink_FullBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, _ := pair(t, echo)
+		_, a, _ := startPair(t, echo)
 		big := bytes.Repeat([]byte("x"), 300<<10)
 		var wg sync.WaitGroup
 		for range 50 {
@@ -419,9 +417,9 @@ func TestLink_FullBuffers(t *testing.T) {
 	})
 }
 
-func TestLink_AnswerTooLarge(t *testing.T) {
+func TestLink_ResponseTooLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, _ := pair(t, func(_ context.Context, _ string, request []byte) []byte {
+		_, a, _ := startPair(t, func(_ context.Context, _ string, request []byte) []byte {
 			return make([]byte, len(request)<<20)
 		})
 		if _, err := a.Call(t.Context(), "b", make([]byte, 5)); err == nil || transport.NotSent(err) || !strings.Contains(err.Error(), "want at most") {
@@ -434,21 +432,21 @@ func TestLink_AnswerTooLarge(t *testing.T) {
 }
 
 func TestLink_Close(t *testing.T) {
-	t.Run("of the handling side: calls get their answers, others were not handled", func(t *testing.T) {
+	t.Run("of the serving side: running calls get responses, later ones are not sent", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			_, a, b := pair(t, func(ctx context.Context, _ string, _ []byte) []byte {
+			_, a, b := startPair(t, func(ctx context.Context, _ string, _ []byte) []byte {
 				<-ctx.Done()
 				time.Sleep(10 * time.Millisecond)
 				return []byte("stopping")
 			})
-			first, second := call(t.Context(), a, ""), call(t.Context(), a, "")
+			first, second := startCall(t.Context(), a, ""), startCall(t.Context(), a, "")
 			synctest.Wait()
 			go b.Close()
 			synctest.Wait()
-			late := call(t.Context(), a, "")
-			for _, c := range []*called{first, second} {
-				if <-c.done; string(c.answer) != "stopping" || c.err != nil {
-					t.Errorf("got %q and %v, want the handler's last word", c.answer, c.err)
+			late := startCall(t.Context(), a, "")
+			for _, c := range []*pendingCall{first, second} {
+				if <-c.done; string(c.response) != "stopping" || c.err != nil {
+					t.Errorf("got %q and %v, want the handler's response", c.response, c.err)
 				}
 			}
 			if <-late.done; !transport.NotSent(late.err) {
@@ -463,8 +461,8 @@ func TestLink_Close(t *testing.T) {
 	})
 	t.Run("of the calling side ends calls and their handlers", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			_, a, _ := pair(t, hang)
-			c := call(t.Context(), a, "hang")
+			_, a, _ := startPair(t, hang)
+			c := startCall(t.Context(), a, "hang")
 			synctest.Wait()
 			a.Close()
 			if <-c.done; !errors.Is(c.err, net.ErrClosed) || transport.NotSent(c.err) {
@@ -474,8 +472,8 @@ func TestLink_Close(t *testing.T) {
 	})
 	t.Run("does not wait long for a member that does not read", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n, a, b := pair(t, hang)
-			call(t.Context(), a, "hang")
+			n, a, b := startPair(t, hang)
+			startCall(t.Context(), a, "hang")
 			synctest.Wait()
 			n.SetLink("b", "a", memnet.Link{Cut: true})
 			start := time.Now()
@@ -486,9 +484,9 @@ func TestLink_Close(t *testing.T) {
 	})
 	t.Run("while it connects", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n, a, _ := pair(t, hang)
+			n, a, _ := startPair(t, hang)
 			n.SetLink("a", "b", memnet.Link{Cut: true})
-			c := call(t.Context(), a, "")
+			c := startCall(t.Context(), a, "")
 			synctest.Wait()
 			a.Close()
 			if <-c.done; !transport.NotSent(c.err) || c.took != 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// encode is a message as hashicorp's transport sends it, without the byte for its kind.
+// encode encodes a message as hashicorp's transport sends it, without the byte for its type.
 func encode(t testing.TB, message any) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -25,34 +25,34 @@ func encode(t testing.TB, message any) []byte {
 	return b.Bytes()
 }
 
-func read(b []byte) (raft.WithRPCHeader, error) {
+func decodeMessage(b []byte) (raft.WithRPCHeader, error) {
 	d := newDecoder(bufio.NewReader(bytes.NewReader(b[1:])))
 	return d.readMessage(b[0])
 }
 
 var (
-	from       = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("a"), Addr: []byte("a")}
-	voters     = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}})
-	someAppend = raft.AppendEntriesRequest{RPCHeader: from, Term: 7, PrevLogEntry: 10, PrevLogTerm: 5, LeaderCommitIndex: 9, Entries: []*raft.Log{
-		{Index: 11, Term: 5, Type: raft.LogCommand, Data: make([]byte, 300<<10)}, {Index: 12, Term: 7, Type: raft.LogConfiguration, Data: voters},
+	headerFromA = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("a"), Addr: []byte("a")}
+	twoVoters   = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}})
+	someAppend  = raft.AppendEntriesRequest{RPCHeader: headerFromA, Term: 7, PrevLogEntry: 10, PrevLogTerm: 5, LeaderCommitIndex: 9, Entries: []*raft.Log{
+		{Index: 11, Term: 5, Type: raft.LogCommand, Data: make([]byte, 300<<10)}, {Index: 12, Term: 7, Type: raft.LogConfiguration, Data: twoVoters},
 	}}
-	someSnapshot = raft.InstallSnapshotRequest{RPCHeader: from, SnapshotVersion: 1, Term: 7, LastLogIndex: 100, LastLogTerm: 7, Configuration: voters, ConfigurationIndex: 12, Size: 1 << 30}
+	someSnapshot = raft.InstallSnapshotRequest{RPCHeader: headerFromA, SnapshotVersion: 1, Term: 7, LastLogIndex: 100, LastLogTerm: 7, Configuration: twoVoters, ConfigurationIndex: 12, Size: 1 << 30}
 )
 
-// What raft sends is read as raft reads it.
-func TestMessage_IsAsRaftSendsIt(t *testing.T) {
+// The decoder reads messages as the Raft library does.
+func TestMessage_DecodesLikeRaft(t *testing.T) {
 	for kind, want := range []raft.WithRPCHeader{
 		appendEntries:   &someAppend,
-		requestVote:     &raft.RequestVoteRequest{RPCHeader: from, Term: 8, LastLogIndex: 12, LastLogTerm: 7, LeadershipTransfer: true},
+		requestVote:     &raft.RequestVoteRequest{RPCHeader: headerFromA, Term: 8, LastLogIndex: 12, LastLogTerm: 7, LeadershipTransfer: true},
 		installSnapshot: &someSnapshot,
-		timeoutNow:      &raft.TimeoutNowRequest{RPCHeader: from},
-		requestPreVote:  &raft.RequestPreVoteRequest{RPCHeader: from, Term: 8, LastLogIndex: 12, LastLogTerm: 7},
+		timeoutNow:      &raft.TimeoutNowRequest{RPCHeader: headerFromA},
+		requestPreVote:  &raft.RequestPreVoteRequest{RPCHeader: headerFromA, Term: 8, LastLogIndex: 12, LastLogTerm: 7},
 	} {
-		got, err := read(append([]byte{byte(kind)}, encode(t, want)...))
+		got, err := decodeMessage(append([]byte{byte(kind)}, encode(t, want)...))
 		if err == nil {
 			err = validateMessage(got)
 		}
-		if a, ok := got.(*raft.AppendEntriesRequest); ok { // which has Entries without a location
+		if a, ok := got.(*raft.AppendEntriesRequest); ok { // decoding changes the location of AppendedAt
 			for i := range a.Entries {
 				a.Entries[i].AppendedAt = someAppend.Entries[i].AppendedAt
 			}
@@ -63,8 +63,8 @@ func TestMessage_IsAsRaftSendsIt(t *testing.T) {
 	}
 }
 
-// What raft would panic on, or go wrong for ever, does not reach it (G8).
-func TestMessage_RefusesWhatNoMemberSends(t *testing.T) {
+// A message that would crash or permanently corrupt the Raft library does not reach it (G8).
+func TestMessage_RejectsInvalidContent(t *testing.T) {
 	entry := func(change func(*raft.Log)) raft.WithRPCHeader {
 		q, e := someAppend, *someAppend.Entries[1]
 		change(&e)
@@ -77,39 +77,39 @@ func TestMessage_RefusesWhatNoMemberSends(t *testing.T) {
 		return &q
 	}
 	for what, q := range map[string]raft.WithRPCHeader{
-		"an entry that does not follow":       entry(func(e *raft.Log) { e.Index = 14 }),
-		"an entry of an earlier term":         entry(func(e *raft.Log) { e.Term = 4 }),
-		"an entry of a later term":            entry(func(e *raft.Log) { e.Term = 8 }),
-		"an entry of a kind of old":           entry(func(e *raft.Log) { e.Type = raft.LogAddPeerDeprecated }),
-		"an empty configuration":              entry(func(e *raft.Log) { e.Data = nil }),
-		"a configuration of garbage":          entry(func(e *raft.Log) { e.Data = []byte("garbage") }),
-		"a configuration without voters":      entry(func(e *raft.Log) { e.Data = raft.EncodeConfiguration(raft.Configuration{}) }),
-		"a snapshot of less than nothing":     snapshot(func(q *raft.InstallSnapshotRequest) { q.Size = -1 }),
-		"a snapshot that fills any disk":      snapshot(func(q *raft.InstallSnapshotRequest) { q.Size = math.MaxInt64 }),
-		"a snapshot of an old version":        snapshot(func(q *raft.InstallSnapshotRequest) { q.SnapshotVersion = 0 }),
-		"a snapshot of a later term":          snapshot(func(q *raft.InstallSnapshotRequest) { q.LastLogTerm = 8 }),
-		"a snapshot at the end of the log":    snapshot(func(q *raft.InstallSnapshotRequest) { q.LastLogIndex = math.MaxUint64 }),
-		"a snapshot without a configuration":  snapshot(func(q *raft.InstallSnapshotRequest) { q.Configuration = nil }),
-		"a configuration behind the snapshot": snapshot(func(q *raft.InstallSnapshotRequest) { q.ConfigurationIndex = 101 }),
+		"an entry that does not follow":      entry(func(e *raft.Log) { e.Index = 14 }),
+		"an entry of an earlier term":        entry(func(e *raft.Log) { e.Term = 4 }),
+		"an entry of a later term":           entry(func(e *raft.Log) { e.Term = 8 }),
+		"an entry of a deprecated type":      entry(func(e *raft.Log) { e.Type = raft.LogAddPeerDeprecated }),
+		"an empty configuration":             entry(func(e *raft.Log) { e.Data = nil }),
+		"a configuration of garbage":         entry(func(e *raft.Log) { e.Data = []byte("garbage") }),
+		"a configuration without voters":     entry(func(e *raft.Log) { e.Data = raft.EncodeConfiguration(raft.Configuration{}) }),
+		"a snapshot of negative size":        snapshot(func(q *raft.InstallSnapshotRequest) { q.Size = -1 }),
+		"a snapshot that fills any disk":     snapshot(func(q *raft.InstallSnapshotRequest) { q.Size = math.MaxInt64 }),
+		"a snapshot of an old version":       snapshot(func(q *raft.InstallSnapshotRequest) { q.SnapshotVersion = 0 }),
+		"a snapshot of a later term":         snapshot(func(q *raft.InstallSnapshotRequest) { q.LastLogTerm = 8 }),
+		"a snapshot at the end of the log":   snapshot(func(q *raft.InstallSnapshotRequest) { q.LastLogIndex = math.MaxUint64 }),
+		"a snapshot without a configuration": snapshot(func(q *raft.InstallSnapshotRequest) { q.Configuration = nil }),
+		"a configuration after the snapshot": snapshot(func(q *raft.InstallSnapshotRequest) { q.ConfigurationIndex = 101 }),
 	} {
 		if err := validateMessage(q); err == nil {
-			t.Errorf("%s is taken", what)
+			t.Errorf("%s is accepted", what)
 		}
 	}
 	for _, q := range []raft.WithRPCHeader{&someAppend, &someSnapshot} {
 		if err := validateMessage(q); err != nil {
-			t.Errorf("what is right is refused: %v", err)
+			t.Errorf("a valid message is rejected: %v", err)
 		}
 	}
 }
 
-// endless is a byte again and again, and counts them.
-type endless struct {
+// endlessReader repeats one byte forever, and counts the bytes read.
+type endlessReader struct {
 	b byte
 	n int
 }
 
-func (e *endless) Read(b []byte) (int, error) {
+func (e *endlessReader) Read(b []byte) (int, error) {
 	for i := range b {
 		b[i] = e.b
 	}
@@ -117,7 +117,7 @@ func (e *endless) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// A message costs no more than its kind may, whatever it says of its length.
+// A message costs no more than the limit for its type, whatever length it declares.
 func TestMessage_IsBounded(t *testing.T) {
 	entries := "\x81\xa7Entries\xdd\xff\xff\xff\xff"
 	for what, c := range map[string]struct {
@@ -127,12 +127,12 @@ func TestMessage_IsBounded(t *testing.T) {
 		"a long string":         {"\x00\x81\xa4Addr\xc6\xff\xff\xff\xff", 0},
 		"a long unknown field":  {"\x00\x81\xa4What\xc6\xff\xff\xff\xff", 0},
 		"many entries":          {"\x00" + entries, 0x80},
-		"no entries, but many":  {"\x00" + entries, 0xc0},
+		"many nil entries":      {"\x00" + entries, 0xc0},
 		"arrays in arrays":      {"\x00", 0x91},
 		"a vote with a long id": {"\x01\x81\xa2ID\xc6\xff\xff\xff\xff", 0},
 	} {
 		var before, after runtime.MemStats
-		rest := &endless{b: c.rest}
+		rest := &endlessReader{b: c.rest}
 		runtime.ReadMemStats(&before)
 		d := newDecoder(bufio.NewReader(io.MultiReader(strings.NewReader(c.begin[1:]), rest)))
 		_, err := d.readMessage(c.begin[0])
@@ -143,20 +143,20 @@ func TestMessage_IsBounded(t *testing.T) {
 	}
 }
 
-// What is taken comes back as it was.
+// An accepted message survives encoding and decoding.
 func FuzzMessage(f *testing.F) {
-	f.Add(append([]byte{appendEntries}, encode(f, &raft.AppendEntriesRequest{RPCHeader: from, Term: 7, Entries: []*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: voters}}})...))
+	f.Add(append([]byte{appendEntries}, encode(f, &raft.AppendEntriesRequest{RPCHeader: headerFromA, Term: 7, Entries: []*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: twoVoters}}})...))
 	f.Add(append([]byte{installSnapshot}, encode(f, &someSnapshot)...))
-	f.Add(append([]byte{requestVote}, encode(f, &raft.RequestVoteRequest{RPCHeader: from, Term: 8})...))
+	f.Add(append([]byte{requestVote}, encode(f, &raft.RequestVoteRequest{RPCHeader: headerFromA, Term: 8})...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return
 		}
-		q, err := read(b)
+		q, err := decodeMessage(b)
 		if err != nil || validateMessage(q) != nil {
 			return
 		}
-		again, err := read(append([]byte{b[0]}, encode(t, q)...))
+		again, err := decodeMessage(append([]byte{b[0]}, encode(t, q)...))
 		if err = errors.Join(err, validateMessage(again)); err != nil || termOf(again) != termOf(q) {
 			t.Errorf("%+v is read as %+v, %v", q, again, err)
 		}

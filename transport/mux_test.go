@@ -17,7 +17,7 @@ import (
 )
 
 func TestMux_BothProtocolsOnOnePort(t *testing.T) {
-	noLeak(t)
+	checkNoLeaks(t)
 	m := listen(t, Config{})
 	join(t, m, "b", nil)
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path) })}
@@ -26,9 +26,9 @@ func TestMux_BothProtocolsOnOnePort(t *testing.T) {
 	t.Cleanup(func() { srv.Close(); <-served })
 
 	raftConn := connect(t, m)
-	say(t, raftConn, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-	if why, reason := reply(t, raftConn); why != accepted {
-		t.Errorf("raft: got refusal %d %q, want none", why, reason)
+	mustWrite(t, raftConn, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+	if refusal, reason := mustReadReply(t, raftConn); refusal != accepted {
+		t.Errorf("raft: got refusal %d %q, want none", refusal, reason)
 	}
 	web := connect(t, m)
 	fmt.Fprint(web, "GET /here HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
@@ -41,35 +41,35 @@ func TestMux_BothProtocolsOnOnePort(t *testing.T) {
 		t.Errorf("HTTP: got %q, want /here", b)
 	}
 
-	// One side closed leaves the other alone.
+	// Closing the HTTP listener does not affect Raft.
 	srv.Close()
 	late := connect(t, m)
-	say(t, late, []byte("GET"))
-	ended(t, late)
+	mustWrite(t, late, []byte("GET"))
+	awaitClosed(t, late)
 	again := connect(t, m)
-	say(t, again, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-	if why, _ := reply(t, again); why != accepted {
-		t.Errorf("raft after HTTP was closed: got refusal %d, want none", why)
+	mustWrite(t, again, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+	if refusal, _ := mustReadReply(t, again); refusal != accepted {
+		t.Errorf("raft after HTTP was closed: got refusal %d, want none", refusal)
 	}
 }
 
-func TestMux_RefusesInWords(t *testing.T) {
-	noLeak(t)
+func TestMux_RefusalsGiveReason(t *testing.T) {
+	checkNoLeaks(t)
 	m := listen(t, Config{})
-	meant := hello{"c1", "a", "b"}
-	check := func(t *testing.T, greeting []byte, want Refusal, says string) {
+	valid := hello{"c1", "a", "b"}
+	check := func(t *testing.T, input []byte, want Refusal, wantText string) {
 		t.Helper()
 		c := connect(t, m)
-		say(t, c, greeting)
-		if why, reason := reply(t, c); why != want || !strings.Contains(reason, says) {
-			t.Errorf("got %d %q, want %d and a text with %q", why, reason, want, says)
+		mustWrite(t, c, input)
+		if refusal, reason := mustReadReply(t, c); refusal != want || !strings.Contains(reason, wantText) {
+			t.Errorf("got %d %q, want %d and a text with %q", refusal, reason, want, wantText)
 		}
 		if want != accepted {
-			ended(t, c)
+			awaitClosed(t, c)
 		}
 	}
 	t.Run("before NewRaft", func(t *testing.T) {
-		check(t, appendHello([]byte{raftMagic}, meant), RefusedNotFormed, "not in a cluster yet")
+		check(t, appendHello([]byte{raftMagic}, valid), RefusedNotFormed, "not in a cluster yet")
 	})
 	r := join(t, m, "b", nil)
 	t.Run("another cluster", func(t *testing.T) {
@@ -85,21 +85,21 @@ func TestMux_RefusesInWords(t *testing.T) {
 	t.Run("an empty id", func(t *testing.T) {
 		check(t, appendHello([]byte{raftMagic}, hello{"c1", "", "b"}), RefusedHello, "own id")
 	})
-	t.Run("nobody who is right", func(t *testing.T) { check(t, appendHello([]byte{raftMagic}, meant), accepted, "") })
+	t.Run("but not a valid hello", func(t *testing.T) { check(t, appendHello([]byte{raftMagic}, valid), accepted, "") })
 	t.Run("after Close of raft", func(t *testing.T) {
 		open := connect(t, m)
-		say(t, open, appendHello([]byte{raftMagic}, meant))
-		reply(t, open)
+		mustWrite(t, open, appendHello([]byte{raftMagic}, valid))
+		mustReadReply(t, open)
 		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
-		ended(t, open)
-		check(t, appendHello([]byte{raftMagic}, meant), RefusedNotFormed, "not in a cluster yet")
+		awaitClosed(t, open)
+		check(t, appendHello([]byte{raftMagic}, valid), RefusedNotFormed, "not in a cluster yet")
 	})
 }
 
 func TestMux_HelloTimeout(t *testing.T) {
-	noLeak(t)
+	checkNoLeaks(t)
 	m := listen(t, Config{HelloTimeout: 20 * time.Millisecond})
 	join(t, m, "b", nil)
 	for what, begin := range map[string][]byte{
@@ -109,16 +109,16 @@ func TestMux_HelloTimeout(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			c := connect(t, m)
-			say(t, c, begin)
-			io.Copy(io.Discard, c) // ends when the other side has closed
-			until(t, "end of the list", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 0 })
+			mustWrite(t, c, begin)
+			io.Copy(io.Discard, c) // returns when the Mux has closed the connection
+			eventually(t, "end of the handshake", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 0 })
 		})
 	}
-	// Who said what it is has no deadline any more.
-	t.Run("not a raft connection that shook hands", func(t *testing.T) {
+	// A connection that has identified its protocol has no deadline.
+	t.Run("not a raft connection after its handshake", func(t *testing.T) {
 		c := connect(t, m)
-		say(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-		reply(t, c)
+		mustWrite(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+		mustReadReply(t, c)
 		c.SetReadDeadline(time.Now().Add(5 * m.cfg.HelloTimeout))
 		_, err := c.Read(make([]byte, 1))
 		if e, ok := err.(net.Error); !ok || !e.Timeout() {
@@ -127,7 +127,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 	})
 	t.Run("not HTTP", func(t *testing.T) {
 		c := connect(t, m)
-		say(t, c, []byte("G"))
+		mustWrite(t, c, []byte("G"))
 		s, err := m.HTTP().Accept()
 		if err != nil {
 			t.Fatal(err)
@@ -142,7 +142,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 		timer := time.NewTimer(5 * m.cfg.HelloTimeout)
 		defer timer.Stop()
 		<-timer.C
-		say(t, c, []byte("ET"))
+		mustWrite(t, c, []byte("ET"))
 		if b := await(t, "request", got); b != "GET<nil>" {
 			t.Errorf("got %s, want GET", b)
 		}
@@ -150,35 +150,35 @@ func TestMux_HelloTimeout(t *testing.T) {
 }
 
 func TestMux_MaxUnknown(t *testing.T) {
-	noLeak(t)
-	m := listen(t, Config{MaxUnknown: 2, HelloTimeout: limit})
+	checkNoLeaks(t)
+	m := listen(t, Config{MaxUnknown: 2, HelloTimeout: testTimeout})
 	join(t, m, "b", nil)
 	unknown := func(n int) func() bool {
 		return func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == n }
 	}
-	known := connect(t, m)
-	say(t, known, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-	reply(t, known)
+	established := connect(t, m)
+	mustWrite(t, established, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+	mustReadReply(t, established)
 	first := connect(t, m)
-	until(t, "first connection", unknown(1))
+	eventually(t, "first connection", unknown(1))
 	second := connect(t, m)
-	until(t, "second connection", unknown(2))
+	eventually(t, "second connection", unknown(2))
 	third := connect(t, m)
-	ended(t, first)
+	awaitClosed(t, first)
 	for _, c := range []net.Conn{second, third} {
-		say(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-		if why, reason := reply(t, c); why != accepted {
-			t.Errorf("got %d %q, want no refusal", why, reason)
+		mustWrite(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+		if refusal, reason := mustReadReply(t, c); refusal != accepted {
+			t.Errorf("got %d %q, want no refusal", refusal, reason)
 		}
 	}
-	known.SetReadDeadline(time.Now().Add(time.Millisecond))
-	if _, err := known.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("got %v, want that a connection which shook hands is left alone", err)
+	established.SetReadDeadline(time.Now().Add(time.Millisecond))
+	if _, err := established.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("got %v, want a connection to stay open after its handshake", err)
 	}
 }
 
 func TestListen_Errors(t *testing.T) {
-	noLeak(t)
+	checkNoLeaks(t)
 	m := listen(t, Config{})
 	busy := m.Addr().String()
 	t.Run("a port that is taken", func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestListen_Errors(t *testing.T) {
 		})
 	}
 	t.Run("a name that turns out to be public", func(t *testing.T) {
-		_, err := Listen(Config{Addr: "localhost:0", Network: public{}})
+		_, err := Listen(Config{Addr: "localhost:0", Network: publicLocalhost{}})
 		if err == nil || !strings.Contains(err.Error(), "Insecure") {
 			t.Errorf("got %v, want an error that names Insecure", err)
 		}
@@ -212,7 +212,7 @@ func TestListen_Errors(t *testing.T) {
 		}
 	})
 	t.Run("localhost is allowed", func(t *testing.T) { listen(t, Config{Addr: "localhost:0"}) })
-	t.Run("all faults at once", func(t *testing.T) {
+	t.Run("all invalid fields at once", func(t *testing.T) {
 		_, err := Listen(Config{Addr: "x", HelloTimeout: -1, MaxUnknown: -1})
 		for _, field := range []string{"Addr", "HelloTimeout", "MaxUnknown"} {
 			if err == nil || !strings.Contains(err.Error(), field) {
@@ -222,30 +222,30 @@ func TestListen_Errors(t *testing.T) {
 	})
 }
 
-// public is a network whose localhost is everywhere.
-type public struct{ tcp }
+// publicLocalhost is a network on which localhost resolves to the wildcard address.
+type publicLocalhost struct{ tcp }
 
-func (public) Listen(string) (net.Listener, error) { return TCP().Listen("0.0.0.0:0") }
+func (publicLocalhost) Listen(string) (net.Listener, error) { return TCP().Listen("0.0.0.0:0") }
 
 func TestMux_Close(t *testing.T) {
-	noLeak(t)
+	checkNoLeaks(t)
 	m, err := Listen(Config{Addr: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	NewRaft(m, RaftConfig{Cluster: "c1", ID: "b"})
 	silent := connect(t, m)
-	until(t, "silent connection", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
+	eventually(t, "silent connection", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
 	stream := connect(t, m)
-	say(t, stream, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-	reply(t, stream)
-	web := connect(t, m) // nobody accepts it
-	say(t, web, []byte("GET"))
+	mustWrite(t, stream, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+	mustReadReply(t, stream)
+	web := connect(t, m) // never accepted from m.HTTP
+	mustWrite(t, web, []byte("GET"))
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []net.Conn{silent, stream, web} {
-		ended(t, c)
+		awaitClosed(t, c)
 	}
 	if err := m.Close(); err != nil {
 		t.Errorf("second Close: %v", err)
@@ -255,7 +255,7 @@ func TestMux_Close(t *testing.T) {
 	}
 	again, err := Listen(Config{Addr: m.Addr().String()})
 	if err != nil {
-		t.Fatalf("the port was not given back: %v", err)
+		t.Fatalf("the port was not released: %v", err)
 	}
 	again.Close()
 
@@ -265,33 +265,32 @@ func TestMux_Close(t *testing.T) {
 	}
 }
 
-// A listener that fails for a while, for want of file descriptors for example,
-// does not end the node's port.
-func TestMux_AcceptGoesOn(t *testing.T) {
-	noLeak(t)
-	m := listen(t, Config{Addr: "127.0.0.1:0", Network: &weak{}})
+// A temporary Accept error, such as a lack of file descriptors, does not close the node's port.
+func TestMux_SurvivesAcceptError(t *testing.T) {
+	checkNoLeaks(t)
+	m := listen(t, Config{Addr: "127.0.0.1:0", Network: &flakyNetwork{}})
 	join(t, m, "b", nil)
 	c := connect(t, m)
-	say(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
-	if why, _ := reply(t, c); why != accepted {
-		t.Errorf("got refusal %d, want none", why)
+	mustWrite(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+	if refusal, _ := mustReadReply(t, c); refusal != accepted {
+		t.Errorf("got refusal %d, want none", refusal)
 	}
 }
 
-// weak is a network whose first Accept fails.
-type weak struct{ tcp }
+// flakyNetwork is a network whose first Accept fails.
+type flakyNetwork struct{ tcp }
 
-func (weak) Listen(addr string) (net.Listener, error) {
+func (flakyNetwork) Listen(addr string) (net.Listener, error) {
 	ln, err := TCP().Listen(addr)
-	return &weakListener{Listener: ln}, err
+	return &flakyListener{Listener: ln}, err
 }
 
-type weakListener struct {
+type flakyListener struct {
 	net.Listener
 	failed bool
 }
 
-func (l *weakListener) Accept() (net.Conn, error) {
+func (l *flakyListener) Accept() (net.Conn, error) {
 	if !l.failed {
 		l.failed = true
 		return nil, syscall.EMFILE

@@ -6,30 +6,32 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// warnings is a logger that keeps its warnings.
-type warnings struct {
+// warningRecorder is a logger that records its warnings.
+type warningRecorder struct {
 	hclog.Logger
-	said chan string
+	messages chan string
 }
 
-func newWarnings() warnings { return warnings{hclog.NewNullLogger(), make(chan string, 100)} }
+func newWarningRecorder() warningRecorder {
+	return warningRecorder{hclog.NewNullLogger(), make(chan string, 100)}
+}
 
-func (w warnings) Warn(text string, _ ...any) { w.said <- text }
+func (w warningRecorder) Warn(text string, _ ...any) { w.messages <- text }
 
 func TestMux_WarnsOnceOfRefusedHandshakes(t *testing.T) {
-	log := newWarnings()
+	log := newWarningRecorder()
 	m := listen(t, Config{Logger: log})
-	greet := func(h hello, want int) {
+	checkRefused := func(h hello, want int) {
 		t.Helper()
 		c := connect(t, m)
-		say(t, c, appendHello([]byte{raftMagic}, h))
-		if why, reason := reply(t, c); why == accepted || len(log.said) != want {
-			t.Errorf("%v: got %q and %d warnings, want a refusal and %d", h, reason, len(log.said), want)
+		mustWrite(t, c, appendHello([]byte{raftMagic}, h))
+		if refusal, reason := mustReadReply(t, c); refusal == accepted || len(log.messages) != want {
+			t.Errorf("%v: got %q and %d warnings, want a refusal and %d", h, reason, len(log.messages), want)
 		}
 	}
-	greet(hello{"c1", "a", "b"}, 0)
+	checkRefused(hello{"c1", "a", "b"}, 0)
 	join(t, m, "b", nil)
-	greet(hello{"c1", "a", "former"}, 0)
-	greet(hello{"c2", "a", "b"}, 1)
-	greet(hello{"c2", "a", "b"}, 1)
+	checkRefused(hello{"c1", "a", "former"}, 0)
+	checkRefused(hello{"c2", "a", "b"}, 1)
+	checkRefused(hello{"c2", "a", "b"}, 1)
 }

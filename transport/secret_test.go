@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// secretOf returns the credentials of a role, which follow from member.
-func secretOf(t testing.TB, r secure.Role, member string) secure.Credentials {
+// credentialsFor returns the credentials of a role, derived from the node secret member.
+func credentialsFor(t testing.TB, r secure.Role, member string) secure.Credentials {
 	t.Helper()
 	text := member
 	var err error
@@ -29,7 +29,7 @@ func secretOf(t testing.TB, r secure.Role, member string) secure.Credentials {
 	return s
 }
 
-func locked(t testing.TB, member string) *Mux {
+func listenWithSecret(t testing.TB, member string) *Mux {
 	t.Helper()
 	s, err := secure.ForNode(member)
 	if err != nil {
@@ -38,89 +38,89 @@ func locked(t testing.TB, member string) *Mux {
 	return listen(t, Config{Credentials: s})
 }
 
-// Only a proven member reaches raft and the link, and only the one that is meant.
-func TestMux_TakesMembersOnly(t *testing.T) {
-	noLeak(t)
+// Only an authenticated member reaches Raft and the link, and only at the intended server.
+func TestMux_AcceptsOnlyAuthenticatedMembers(t *testing.T) {
+	checkNoLeaks(t)
 	member := secure.New()
-	m := locked(t, member)
+	m := listenWithSecret(t, member)
 	join(t, m, "b", nil)
 	l := NewLink(m, LinkConfig{Cluster: "c1", ID: "b"})
 	defer l.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for _, first := range []byte{raftMagic, linkMagic} {
-		greet := func(r secure.Role, h hello) error {
-			network := tlsNetwork{TCP(), secretOf(t, r, member)}
+		handshake := func(r secure.Role, h hello) error {
+			network := tlsNetwork{TCP(), credentialsFor(t, r, member)}
 			conn, err := dialMember(ctx, network, nil, first, h, m.Addr().String())
 			if err == nil {
 				conn.Close()
 			}
 			return err
 		}
-		if err := greet(secure.Member, hello{"c1", "a", "b"}); err != nil {
+		if err := handshake(secure.Member, hello{"c1", "a", "b"}); err != nil {
 			t.Errorf("%x: a member: %v", first, err)
 		}
 		for _, r := range []secure.Role{secure.Client, secure.Operator} {
-			if refused, ok := errors.AsType[*HandshakeError](greet(r, hello{"c1", "a", "b"})); !ok || refused.Refusal != RefusedStranger {
+			if refused, ok := errors.AsType[*HandshakeError](handshake(r, hello{"c1", "a", "b"})); !ok || refused.Refusal != RefusedStranger {
 				t.Errorf("%x: a %v got %v", first, r, refused)
 			}
 		}
-		// A reflected connection, and one that was led to another member.
+		// A reflected connection, and one that was redirected to another member.
 		for h, want := range map[hello]Refusal{{"c1", "b", "b"}: RefusedSelf, {"c1", "a", "c"}: RefusedNode} {
-			if refused, ok := errors.AsType[*HandshakeError](greet(secure.Member, h)); !ok || refused.Refusal != want {
+			if refused, ok := errors.AsType[*HandshakeError](handshake(secure.Member, h)); !ok || refused.Refusal != want {
 				t.Errorf("%x: %v got %v", first, h, refused)
 			}
 		}
 	}
 }
 
-// Who does not encrypt hears so in the words of its protocol, and nothing is done for it.
-func TestMux_TellsWhoDoesNotEncrypt(t *testing.T) {
-	noLeak(t)
-	m := locked(t, secure.New())
-	for says, want := range map[string]string{
+// A caller without TLS gets an explanation in its own protocol, and its request is not executed.
+func TestMux_RejectsPlaintextWithExplanation(t *testing.T) {
+	checkNoLeaks(t)
+	m := listenWithSecret(t, secure.New())
+	for input, want := range map[string]string{
 		"POST /raftlease.v1.LeaseService/Acquire HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}": "HTTP/1.1 400 Bad Request",
 		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n":                            "have its secret",
 		string(appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})): string([]byte{raftMagic, byte(RefusedStranger)}),
 		string(appendHello([]byte{linkMagic}, hello{"c1", "a", "b"})): string([]byte{raftMagic, byte(RefusedStranger)}),
 	} {
 		c := connect(t, m)
-		say(t, c, []byte(says))
+		mustWrite(t, c, []byte(input))
 		if got, err := io.ReadAll(c); err != nil || !strings.Contains(string(got), want) {
-			t.Errorf("%.20q got %q, %v", says, got, err)
+			t.Errorf("%.20q got %q, %v", input, got, err)
 		}
 	}
 }
 
-func TestMux_TellsWhoEncryptsInVain(t *testing.T) {
-	noLeak(t)
+func TestMux_RejectsTLSWithoutCredentials(t *testing.T) {
+	checkNoLeaks(t)
 	m := listen(t, Config{})
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	_, err := tlsNetwork{TCP(), secretOf(t, secure.Member, secure.New())}.Dial(ctx, m.Addr().String())
+	_, err := tlsNetwork{TCP(), credentialsFor(t, secure.Member, secure.New())}.Dial(ctx, m.Addr().String())
 	if denied, ok := errors.AsType[*secure.DeniedError](err); !ok || !strings.Contains(denied.Reason, "does not encrypt") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// Those that keep silent within the handshake count as unknown, and make room.
-func TestMux_SilenceWithinTheHandshake(t *testing.T) {
-	noLeak(t)
+// A connection that stalls in the TLS handshake counts toward MaxUnknown, and is evicted or times out.
+func TestMux_ClosesStalledTLSHandshake(t *testing.T) {
+	checkNoLeaks(t)
 	s, err := secure.ForNode(secure.New())
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := listen(t, Config{Credentials: s, MaxUnknown: 2, HelloTimeout: limit})
+	m := listen(t, Config{Credentials: s, MaxUnknown: 2, HelloTimeout: testTimeout})
 	oldest := connect(t, m)
-	say(t, oldest, []byte{tlsMagic, 3, 1})
-	until(t, "the first on the list", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
+	mustWrite(t, oldest, []byte{tlsMagic, 3, 1})
+	eventually(t, "first handshake", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
 	for range 2 {
-		say(t, connect(t, m), []byte{tlsMagic, 3, 1})
+		mustWrite(t, connect(t, m), []byte{tlsMagic, 3, 1})
 	}
-	ended(t, oldest)
+	awaitClosed(t, oldest)
 
 	impatient := listen(t, Config{Credentials: s, HelloTimeout: 50 * time.Millisecond})
 	c := connect(t, impatient)
-	say(t, c, []byte{tlsMagic, 3, 1})
-	ended(t, c)
+	mustWrite(t, c, []byte{tlsMagic, 3, 1})
+	awaitClosed(t, c)
 }

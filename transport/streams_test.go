@@ -8,19 +8,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Members come and go, and the leader does not keep a connection to each that there ever was.
+// The leader does not keep connections to all former members.
 func TestRaft_ForgetsFormerMembers(t *testing.T) {
 	m := listen(t, Config{})
 	leader := join(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true })
 	for i := range 2 * maxUnused {
 		id := fmt.Sprint("guest ", i)
-		guest := join(t, m, id, nil)
-		go func() { (<-guest.Consumer()).RespChan <- raft.RPCResponse{Response: &raft.TimeoutNowResponse{}} }()
+		member := join(t, m, id, nil)
+		go func() { (<-member.Consumer()).RespChan <- raft.RPCResponse{Response: &raft.TimeoutNowResponse{}} }()
 		q := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ID: []byte("a")}}
 		if err := leader.TimeoutNow(raft.ServerID(id), "", q, &raft.TimeoutNowResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		guest.Close()
+		member.Close()
 		for c := range leader.streams.open {
 			c.(*outboundConn).lastUsed = time.Now().Add(-time.Minute)
 		}
@@ -30,7 +30,7 @@ func TestRaft_ForgetsFormerMembers(t *testing.T) {
 	}
 }
 
-// The second connection to a member mostly rests. However many members there are, they keep theirs.
+// The second connection to a member is mostly idle. It stays open, however many members there are.
 func TestRaft_KeepsSpareConnectionsToMembers(t *testing.T) {
 	m := listen(t, Config{})
 	s := join(t, listen(t, Config{}), "a", nil).streams
@@ -39,7 +39,7 @@ func TestRaft_KeepsSpareConnectionsToMembers(t *testing.T) {
 		id := fmt.Sprint("member ", i)
 		member := join(t, m, id, nil)
 		for _, used := range []time.Duration{time.Hour, -time.Hour} { // in use, and spare
-			c, err := s.Dial(raft.ServerAddress(id+"@"+m.Addr().String()), limit)
+			c, err := s.Dial(raft.ServerAddress(id+"@"+m.Addr().String()), testTimeout)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -49,11 +49,12 @@ func TestRaft_KeepsSpareConnectionsToMembers(t *testing.T) {
 	}
 }
 
-// A former leader has kept connections to a member that has restarted since. Its next election must not fail on them.
+// A former leader has pooled connections to a member that has since restarted. They must not make its next election
+// fail.
 func TestRaft_VotesReachAMemberThatHasRestarted(t *testing.T) {
 	m, from := listen(t, Config{}), raft.RPCHeader{ID: []byte("a")}
 	a := join(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true })
-	for name, ask := range map[string]func() error{
+	for name, send := range map[string]func() error{
 		"vote": func() error {
 			return a.RequestVote("b", "", &raft.RequestVoteRequest{RPCHeader: from, Term: 1}, &raft.RequestVoteResponse{})
 		},
@@ -64,19 +65,19 @@ func TestRaft_VotesReachAMemberThatHasRestarted(t *testing.T) {
 			return a.TimeoutNow("b", "", &raft.TimeoutNowRequest{RPCHeader: from}, &raft.TimeoutNowResponse{})
 		},
 	} {
-		for _, atOnce := range []int{a.streams.cfg.MaxPool, 1} { // fills the pool, and then finds it dead
-			b, errs := join(t, m, "b", nil), make(chan error, atOnce)
-			var asked []raft.RPC
-			for range atOnce {
-				go func() { errs <- ask() }()
+		for _, concurrent := range []int{a.streams.cfg.MaxPool, 1} { // fills the pool, and then finds it dead
+			b, errs := join(t, m, "b", nil), make(chan error, concurrent)
+			var received []raft.RPC
+			for range concurrent {
+				go func() { errs <- send() }()
 				select {
 				case rpc := <-b.Consumer():
-					asked = append(asked, rpc)
+					received = append(received, rpc)
 				case err := <-errs:
 					t.Fatalf("%s: %v", name, err)
 				}
 			}
-			for _, rpc := range asked {
+			for _, rpc := range received {
 				rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 				if err := <-errs; err != nil {
 					t.Fatalf("%s: %v", name, err)

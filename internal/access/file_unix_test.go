@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Nobody may ever write to a pipe, and a node that closes waits for its last look.
-func TestOpen_Pipe(t *testing.T) {
+// Opening a pipe blocks until it has a writer, and Node.Close waits for a reload in progress.
+func TestOpen_RejectsPipe(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rules")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/internal/granter"
 )
 
-// Who may read little makes no node read all leases for that.
-func TestGuard_ListAsksForWhatMayBeRead(t *testing.T) {
+// A client that may read few leases must not make the node read all of them.
+func TestGuard_ListRequestsOnlyReadablePrefixes(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rules")
 	for text, want := range map[string][]string{"billing hold billing\n* read public": {"public"}, "billing hold billing": {"\x00"}} {
@@ -21,13 +21,13 @@ func TestGuard_ListAsksForWhatMayBeRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var asked []string
+		var requested []string
 		_, err = guard.Page(t.Context(), granter.Request{Verb: granter.List}, func(r granter.Request) (granter.Answer, error) {
-			asked = r.Names
+			requested = r.Names
 			return granter.Answer{}, nil
 		})
-		if err != nil || !slices.Equal(asked, want) {
-			t.Errorf("asks for %q, %v, want %q", asked, err, want)
+		if err != nil || !slices.Equal(requested, want) {
+			t.Errorf("requested the prefixes %q, %v, want %q", requested, err, want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-const text = `
+const sampleRules = `
 # client  may   leases
 billing   hold  billing invoices   # both
 reports   read  billing
@@ -18,7 +18,7 @@ auditor   read  *
 `
 
 func TestRules_Allow(t *testing.T) {
-	r, err := Parse(text)
+	r, err := Parse(sampleRules)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestRules_Allow(t *testing.T) {
 	}
 }
 
-func TestParse_OrdinarySpellings(t *testing.T) {
+func TestParse_AcceptsFormattingVariants(t *testing.T) {
 	want, err := Parse("a hold x \"y z\"\nb read x\n")
 	if err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestRules_Readable(t *testing.T) {
 }
 
 func TestRules_Explain(t *testing.T) {
-	r, err := Parse(text)
+	r, err := Parse(sampleRules)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestRules_Explain(t *testing.T) {
 	}
 }
 
-func TestParse_Refuses(t *testing.T) {
+func TestParse_RejectsInvalidRules(t *testing.T) {
 	for text, want := range map[string]string{
 		"billing hold":                       "line 1: want a client",
 		"billing raed x":                     `line 1: right is "raed", want read or hold`,
@@ -128,7 +128,7 @@ func TestParse_Refuses(t *testing.T) {
 		`billing hold billing, invoices`:     `"billing," has a comma`,
 		`billing hold "x`:                    "unterminated quote",
 		`billing hold ""`:                    "1 to 255 bytes",
-		`billing hold "billing/eu"*`:         "line 1: unexpected \"*\" after a closing quote", // and not all leases
+		`billing hold "billing/eu"*`:         "line 1: unexpected \"*\" after a closing quote", // must not grant all leases
 		`billing hold "billing"/eu`:          "quote the whole name",
 		strings.Repeat("x\n", 1000):          "line 10: want a client, \"read\" or \"hold\", and lease names; and 990 more lines",
 		"a hold x\nb hold\nc holds x\n":      "line 3: right is",
@@ -136,7 +136,7 @@ func TestParse_Refuses(t *testing.T) {
 		"a hold " + strings.Repeat("x", 256): "1 to 255 bytes",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.40q: got %v, want a word about %q", text, err, want)
+			t.Errorf("%.40q: got %v, want an error with %q", text, err, want)
 		}
 	}
 }
@@ -155,11 +155,11 @@ func TestRules_String(t *testing.T) {
 		t.Errorf("the same rules are %s and %s", one, other)
 	}
 	if other := name("a hold x\nb read z"); other == one {
-		t.Error("other rules have the same name")
+		t.Error("different rules have the same digest")
 	}
 }
 
-func TestFile_Look(t *testing.T) {
+func TestFile_Reload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rules")
 	write := func(text string, mode os.FileMode) {
 		t.Helper()
@@ -171,44 +171,44 @@ func TestFile_Look(t *testing.T) {
 		}
 	}
 	if _, err := Open(path); err == nil {
-		t.Error("a file that is not there is taken")
+		t.Error("Open accepted a missing file")
 	}
 	write("a hold x", 0o644)
 	f, err := Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	look := func(what string, news bool, name string, fault string) {
+	checkReload := func(what string, wantChanged bool, name string, wantErr string) {
 		t.Helper()
-		if f.Reload() { // one that was written just now may be half of what it will be
-			t.Errorf("%s: taken at first sight", what)
+		if f.Reload() { // a file that was just written may be incomplete
+			t.Errorf("%s: loaded after a single read", what)
 		}
-		if got := f.Reload(); got != news {
-			t.Errorf("%s: news %v", what, got)
+		if got := f.Reload(); got != wantChanged {
+			t.Errorf("%s: Reload returned %v", what, got)
 		}
 		if !f.Rules().Allow("a", Hold, name) {
 			t.Errorf("%s: %q is denied", what, name)
 		}
-		if err := f.Err(); (err == nil) != (fault == "") || err != nil && !strings.Contains(err.Error(), fault) {
-			t.Errorf("%s: fault %v, want %q", what, err, fault)
+		if err := f.Err(); (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+			t.Errorf("%s: error %v, want %q", what, err, wantErr)
 		}
 	}
-	look("nothing", false, "x", "")
+	checkReload("nothing", false, "x", "")
 	write("a hold y", 0o644)
-	look("another rule", true, "y", "")
+	checkReload("another rule", true, "y", "")
 	write("a holds z", 0o644)
-	look("a mistake", true, "y", "line 1")
-	look("the same mistake", false, "y", "line 1")
+	checkReload("an invalid rule", true, "y", "line 1")
+	checkReload("the same invalid rule", false, "y", "line 1")
 	write("a hold z", 0o666)
-	look("everybody can write", true, "y", "chmod o-w")
+	checkReload("a world-writable file", true, "y", "chmod o-w")
 	write("a hold y", 0o644)
-	look("the rules of before", true, "y", "")
+	checkReload("the previous rules", true, "y", "")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	look("it is gone", true, "y", "no such file")
+	checkReload("a deleted file", true, "y", "no such file")
 	if err := os.Mkdir(path, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	look("a folder", true, "y", "not a regular file")
+	checkReload("a directory", true, "y", "not a regular file")
 }

@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// guest is a connection that adds its name to closed.
-type guest struct {
+// namedConn is a connection whose Close appends its name to closed.
+type namedConn struct {
 	net.Conn
 	name   string
 	closed *string
 }
 
-func (g guest) Close() error {
+func (g namedConn) Close() error {
 	*g.closed += g.name
 	return nil
 }
@@ -24,12 +24,12 @@ func TestAcceptQueue_HostsTakeTurns(t *testing.T) {
 	var served, closed string
 	add := func(names ...string) {
 		for _, name := range names {
-			q.Add(guest{name: name, closed: &closed}, name[:1])
+			q.Add(namedConn{name: name, closed: &closed}, name[:1])
 		}
 	}
 	add("a1", "z1", "z2", "z3", "z4", "z5", "a2")
 	for range 4 {
-		served += q.Next().(guest).name
+		served += q.Next().(namedConn).name
 	}
 	if served != "a1z3a2z4" || closed != "z1z2" {
 		t.Errorf("served %s and closed %s, want a1z3a2z4 and z1z2", served, closed)
@@ -45,11 +45,11 @@ func TestAcceptQueue_HostsTakeTurns(t *testing.T) {
 func TestAcceptQueue_ALongQueueServesTheNewest(t *testing.T) {
 	q := NewAcceptQueue(2 * longQueue)
 	for i := range longQueue + 2 {
-		q.Add(guest{name: strconv.Itoa(i)}, "z")
+		q.Add(namedConn{name: strconv.Itoa(i)}, "z")
 	}
-	q.Add(guest{name: "-1"}, "a")
+	q.Add(namedConn{name: "-1"}, "a")
 	for _, want := range []int{longQueue + 1, -1, longQueue, 0, 1} {
-		if got := q.Next().(guest).name; got != strconv.Itoa(want) {
+		if got := q.Next().(namedConn).name; got != strconv.Itoa(want) {
 			t.Errorf("served %s, want %d", got, want)
 		}
 	}

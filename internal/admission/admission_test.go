@@ -11,16 +11,16 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// ends notes which connections were closed.
-type ends struct {
+// fakeConn is a connection that always has input, and whose Close appends its name to closed.
+type fakeConn struct {
 	net.Conn
 	name   string
 	closed *[]string
 }
 
-func (c ends) Close() error { *c.closed = append(*c.closed, c.name); return nil }
+func (c fakeConn) Close() error { *c.closed = append(*c.closed, c.name); return nil }
 
-func (c ends) Read(b []byte) (int, error) { return len(b), nil }
+func (c fakeConn) Read(b []byte) (int, error) { return len(b), nil }
 
 // A full set evicts the longest-idle connection of the host that has the most.
 func TestConns(t *testing.T) {
@@ -29,7 +29,7 @@ func TestConns(t *testing.T) {
 		s := NewConns(4, nil, nil)
 		add := func(name, from string) *Conn {
 			time.Sleep(time.Second)
-			c, _ := s.Add(ends{name: name, closed: &closed}, from)
+			c, _ := s.Add(fakeConn{name: name, closed: &closed}, from)
 			return c
 		}
 		add("honest", "x")
@@ -39,7 +39,7 @@ func TestConns(t *testing.T) {
 		if _, err := busy.Read(make([]byte, 1)); err != nil {
 			t.Fatal(err)
 		}
-		add("fourth", "y") // ends the second, since the first has just said something
+		add("fourth", "y") // evicts the second, because the first has just been read
 		if want := []string{"second"}; !slices.Equal(closed, want) {
 			t.Errorf("closed %v, want %v", closed, want)
 		}
@@ -53,28 +53,28 @@ func TestConns(t *testing.T) {
 	})
 }
 
-// A message that stalls makes room for those that come.
+// A stalled message is evicted to make space for newer ones.
 func TestBytes(t *testing.T) {
 	s := NewBytes(100)
-	var ended []string
-	begin := func(name string) *Message { return s.Begin(func() { ended = append(ended, name) }) }
-	stalls, comes, last := begin("stalls"), begin("comes"), begin("last")
-	stalls.Add(60)
-	comes.Add(40)
+	var evicted []string
+	begin := func(name string) *Message { return s.Begin(func() { evicted = append(evicted, name) }) }
+	stalled, arriving, last := begin("stalls"), begin("arrives"), begin("last")
+	stalled.Add(60)
+	arriving.Add(40)
 	last.Add(1)
-	if want := []string{"stalls"}; !slices.Equal(ended, want) {
-		t.Errorf("ended %v, want %v", ended, want)
+	if want := []string{"stalls"}; !slices.Equal(evicted, want) {
+		t.Errorf("evicted %v, want %v", evicted, want)
 	}
-	stalls.Add(1000) // bytes that arrive after an eviction are not counted
-	comes.Done()
-	comes.Done()
+	stalled.Add(1000) // bytes that arrive after an eviction are not counted
+	arriving.Done()
+	arriving.Done()
 	last.Add(99)
-	if len(ended) != 1 {
-		t.Errorf("ended %v, want no more: there was room", ended)
+	if len(evicted) != 1 {
+		t.Errorf("evicted %v, want no more, because the budget was met", evicted)
 	}
-	last.Add(1) // too long by itself
-	if want := []string{"stalls", "last"}; !slices.Equal(ended, want) || s.used != 0 {
-		t.Errorf("ended %v with %d bytes left, want %v and none", ended, s.used, want)
+	last.Add(1) // exceeds the budget by itself
+	if want := []string{"stalls", "last"}; !slices.Equal(evicted, want) || s.used != 0 {
+		t.Errorf("evicted %v with %d bytes left, want %v and none", evicted, s.used, want)
 	}
 }
 
@@ -89,14 +89,14 @@ func TestRefusals(t *testing.T) {
 		if !r.ShouldLog(host(1, 3)) {
 			t.Error("want another line after a minute")
 		}
-		said := 0
+		logged := 0
 		for i := range 3 * maxHosts {
 			if r.ShouldLog(host(i, 1)) {
-				said++
+				logged++
 			}
 		}
-		if said > maxHosts || len(r.logged) > maxHosts+1 {
-			t.Errorf("%d lines for %d hosts, and %d are remembered", said, 3*maxHosts, len(r.logged))
+		if logged > maxHosts || len(r.logged) > maxHosts+1 {
+			t.Errorf("%d lines for %d hosts, and %d are remembered", logged, 3*maxHosts, len(r.logged))
 		}
 		time.Sleep(time.Minute)
 		if !r.ShouldLog(host(5, 1)) || len(r.logged) != 1 {
@@ -106,7 +106,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // Only some connections of a host get priority, and they take no slot of another host.
-func TestConn_TakeSlot(t *testing.T) {
+func TestConn_TakePrioritySlot(t *testing.T) {
 	all := NewConns(1000, nil, nil)
 	add := func(from string) *Conn {
 		conn, _ := net.Pipe()
@@ -115,7 +115,7 @@ func TestConn_TakeSlot(t *testing.T) {
 	}
 	first, closed := add("a"), add("a")
 	closed.Close()
-	closed.TakePrioritySlot() // its last call ends
+	closed.TakePrioritySlot() // as when its last call ends after Close
 	first.TakePrioritySlot()
 	for i := 1; i < maxPrioritySlots; i++ {
 		if !add("a").TakePrioritySlot() || !first.TakePrioritySlot() {

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// What comes from outside overtakes those who wait in the queue, however many they are.
-func TestIdleQueue_IsOvertaken(t *testing.T) {
+// Network input overtakes the goroutines in the queue, however many there are.
+func TestIdleQueue_YieldsToNetworkInput(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	q := NewIdleQueue()
 	defer q.Close()
@@ -39,8 +39,8 @@ func TestIdleQueue_IsOvertaken(t *testing.T) {
 	}
 }
 
-// A queue moves in a process that is never idle, and when it is closed.
-func TestIdleQueue_Moves(t *testing.T) {
+// The queue makes progress in a process that is never idle, and after Close.
+func TestIdleQueue_MakesProgress(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	q := NewIdleQueue()
 	var passed atomic.Int32
@@ -68,7 +68,7 @@ func TestConn_ReadsWhileTheQueueIsBlocked(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
 			q.head <- struct{}{}
-			c := paced(q, q)
+			c := newPacedConn(q, q)
 			for range v.renewals {
 				c.Prefer()
 			}
@@ -87,9 +87,9 @@ func TestConn_ReadsWhileTheQueueIsBlocked(t *testing.T) {
 	}
 }
 
-// A process that its own work keeps busy never has a free processor. The measure is how often that
-// work had the processor, so the speed of the machine does not matter.
-func TestIdleQueue_OpensInABusyProcess(t *testing.T) {
+// A process that is busy with its own work never has a free processor. The test counts the time slices of that
+// work, so the speed of the machine does not matter.
+func TestIdleQueue_IsBypassedInABusyProcess(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	q := NewIdleQueue()
 	defer q.Close()
@@ -111,11 +111,11 @@ func TestIdleQueue_OpensInABusyProcess(t *testing.T) {
 	}
 }
 
-// Any number of other calls may come before a holder's next renewal. They do not wait behind strangers.
+// Any number of other calls may precede a holder's next renewal. They do not wait behind clients without a lease.
 func TestConn_HoldersHaveTheirOwnQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stands, holders := &IdleQueue{head: make(chan struct{})}, &IdleQueue{head: make(chan struct{}, 1), passes: 500}
-		c := paced(stands, holders)
+		blocked, holders := &IdleQueue{head: make(chan struct{})}, &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+		c := newPacedConn(blocked, holders)
 		c.Prefer()
 		for range 500 {
 			_, _ = c.Read(make([]byte, 1))
@@ -126,40 +126,41 @@ func TestConn_HoldersHaveTheirOwnQueue(t *testing.T) {
 	})
 }
 
-// working is a poller that is late as long as there is work.
-type working struct {
+// busyPoller is a poller that is late for as long as work is left.
+type busyPoller struct {
 	syscall.RawConn
 	left time.Duration
 }
 
-func (w *working) Read(func(uintptr) bool) error {
+func (w *busyPoller) Read(func(uintptr) bool) error {
 	slice := min(w.left, 10*time.Millisecond)
 	w.left -= slice
 	time.Sleep(slice)
 	return nil
 }
 
-// Work that has passed the queue is not taken for that of a busy process.
-func TestIdleQueue_FloodDoesNotOpenIt(t *testing.T) {
+// Work that has passed the queue must not be mistaken for the process's own load.
+func TestIdleQueue_FloodDoesNotCauseBypass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		work := &working{}
+		work := &busyPoller{}
 		q := &IdleQueue{head: make(chan struct{}, 1), poller: work}
 		for i := range 100 {
 			work.left += 30 * time.Millisecond
 			q.passes = 0
 			if q.Wait(); q.bypassing() {
-				t.Fatalf("open after %d calls", i)
+				t.Fatalf("the queue is bypassed after %d calls", i)
 			}
 		}
 	})
 }
 
-// A turn is a few small calls, or 64 KiB: neither a flood of calls nor one of batches, and no crawl for a large Put.
-func TestConn_Turns(t *testing.T) {
+// A turn allows a few small calls, or 64 KiB. That stops floods of calls and of batches, but does not slow a large
+// Put.
+func TestConn_TurnLength(t *testing.T) {
 	for size, want := range map[int]int{9: 10, 16 << 10: 40} {
 		synctest.Test(t, func(t *testing.T) {
 			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
-			c := paced(q, q)
+			c := newPacedConn(q, q)
 			for range 160 {
 				_, _ = c.Read(make([]byte, size))
 			}
@@ -170,25 +171,25 @@ func TestConn_Turns(t *testing.T) {
 	}
 }
 
-// A link asks Waits before it takes a reader that is held up for a silent peer.
-func TestConn_Waits(t *testing.T) {
+// A link checks IsQueued so that it does not mistake a delayed reader for a silent peer.
+func TestConn_IsQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
 		q.head <- struct{}{}
-		c := paced(q, q)
+		c := newPacedConn(q, q)
 		go c.Wait()
 		if synctest.Wait(); !c.IsQueued() {
-			t.Error("Waits is false while the connection is queued")
+			t.Error("IsQueued is false while the connection is queued")
 		}
 		<-q.head
 		if synctest.Wait(); c.IsQueued() {
-			t.Error("Waits is true after its turn")
+			t.Error("IsQueued is true after its turn")
 		}
 	})
 }
 
-func paced(others, holders *IdleQueue) *Conn {
-	c, _ := NewConns(1, others, holders).Add(ends{}, "host")
+func newPacedConn(others, holders *IdleQueue) *Conn {
+	c, _ := NewConns(1, others, holders).Add(fakeConn{}, "host")
 	return c
 }
 
@@ -197,7 +198,7 @@ func TestConn_CallsUseUpTheCredit(t *testing.T) {
 	for _, pipelined := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
-			c := paced(q, q)
+			c := newPacedConn(q, q)
 			c.Prefer()
 			for call, want := range []int{500, 499} {
 				if c.ChargeCall(pipelined); !pipelined {

@@ -15,27 +15,27 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// A node warns before and after its certificate expires, until it is renewed. The other members pass the
-// warning on, because no new client can ask that node.
+// A node warns before and after its certificate expires, until it is renewed. The other members relay the warning,
+// because no new client can connect to that node.
 func TestTLS_WarnsOfExpiry(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:2], func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
-		authority, roots := issued(t, nil, ""), x509.NewCertPool()
+		authority, roots := issue(t, nil, ""), x509.NewCertPool()
 		roots.AddCert(authority.Leaf)
 		config := func(c *tls.Certificate) *tls.Config {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*c}}
 		}
 		end := time.Now().Add(time.Minute)
-		lasting := config(issued(t, authority, service))
-		var ofB atomic.Pointer[tls.Config]
-		ofB.Store(config(issuedUntil(t, authority, service, end)))
+		lasting := config(issue(t, authority, service))
+		var configOfB atomic.Pointer[tls.Config]
+		configOfB.Store(config(issueUntil(t, authority, service, end)))
 		c.TLS = func() (*tls.Config, error) { return lasting, nil }
 		c.Start("a")
-		c.TLS = func() (*tls.Config, error) { return ofB.Load(), nil }
+		c.TLS = func() (*tls.Config, error) { return configOfB.Load(), nil }
 		b := c.Start("b")
 		c.Ready()
 		cl := c.Client(client.Config{Addrs: []string{c.Peers["a"]}, TLS: func() (*tls.Config, error) { return lasting, nil }})
-		warns := func(text string, expiry time.Time) {
+		checkWarning := func(text string, expiry time.Time) {
 			t.Helper()
 			time.Sleep(10 * time.Second)
 			s, err := cl.Status(nodetest.Context(t), c.Peers["a"])
@@ -51,10 +51,10 @@ func TestTLS_WarnsOfExpiry(t *testing.T) {
 				t.Errorf("no metric says that the certificate expires at %v", expiry)
 			}
 		}
-		warns("expires at", end)
+		checkWarning("expires at", end)
 		time.Sleep(time.Until(end))
-		warns("expired at", end)
-		ofB.Store(lasting)
-		warns("", authority.Leaf.NotAfter)
+		checkWarning("expired at", end)
+		configOfB.Store(lasting)
+		checkWarning("", authority.Leaf.NotAfter)
 	})
 }

@@ -29,7 +29,7 @@ func secretFor(t testing.TB, r secure.Role, member string) string {
 	return text
 }
 
-func TestSecret_WhoMayDoWhat(t *testing.T) {
+func TestSecret_AuthorizesByRole(t *testing.T) {
 	t.Parallel()
 	member := secure.New()
 	c := nodetest.OpenWith(t, member, "a")
@@ -54,52 +54,52 @@ func TestSecret_WhoMayDoWhat(t *testing.T) {
 			t.Errorf("%v breaks a lease: %v", role, err)
 		}
 		if !may.cluster && (!errors.Is(err, lease.ErrDenied) || !strings.Contains(err.Error(), "operator")) {
-			t.Errorf("%v is told %v, want who may", role, err)
+			t.Errorf("%v got %v, want an error that names the required role", role, err)
 		}
 	}
 }
 
-// Both sides say at once what is wrong with a secret. Nothing was done (G6).
+// A client reports a wrong or missing secret immediately, and the call is not executed (G6).
 func TestSecret_WrongOrMissing(t *testing.T) {
 	t.Parallel()
-	locked, open := nodetest.OpenWith(t, secure.New(), "a"), nodetest.OpenWith(t, "", "a")
+	withSecret, withoutSecret := nodetest.OpenWith(t, secure.New(), "a"), nodetest.OpenWith(t, "", "a")
 	for what, c := range map[string]struct {
-		secret string
-		to     *nodetest.Cluster
-		says   string
+		secret   string
+		to       *nodetest.Cluster
+		wantText string
 	}{
-		"another secret":             {secretFor(t, secure.Client, secure.New()), locked, "another secret"},
-		"none":                       {"", locked, "this client has neither"},
-		"one, and the node has none": {secure.New(), open, "Secret is set on the client only (member"},
+		"another secret":             {secretFor(t, secure.Client, secure.New()), withSecret, "another secret"},
+		"none":                       {"", withSecret, "this client has neither"},
+		"one, and the node has none": {secure.New(), withoutSecret, "Secret is set on the client only (member"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			cl := c.to.ClientWith(c.secret, c.to.Nodes["a"].Addr())
 			_, err := cl.Acquire(nodetest.Context(t), "job", "x", nodetest.TTL)
-			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("got %v, want a word about %q", err, c.says)
+			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.wantText) {
+				t.Errorf("got %v, want an error with %q", err, c.wantText)
 			}
 			err = c.to.ClientWith(c.secret, c.to.Nodes["a"].Addr()).Watch(nodetest.Context(t), "", 0, func(lease.Event) error { return nil })
-			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("a watch got %v, want a word about %q", err, c.says)
+			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.wantText) {
+				t.Errorf("a watch got %v, want an error with %q", err, c.wantText)
 			}
 		})
 	}
 }
 
-// A replica with another secret says why it does not come into the cluster.
-func TestSecret_NodeWithAnother(t *testing.T) {
+// A replica with another secret reports why it cannot join the cluster.
+func TestSecret_NodeWithWrongSecretReportsIt(t *testing.T) {
 	t.Parallel()
 	c := nodetest.Prepare(t, "a", "b")
 	c.Secret = secure.New()
 	c.Start("a")
 	c.Secret = secure.New()
 	n := c.Start("b")
-	c.Eventually("it tells why", func() bool {
+	c.Eventually("the node reports the reason", func() bool {
 		return strings.Contains(n.Status().Waiting, "another secret") && n.Started() != nil
 	})
 }
 
-// Whoever prints what has a secret does not see it.
+// Printing a value that holds a secret does not reveal the secret.
 func TestConfig_ShowsNoSecret(t *testing.T) {
 	t.Parallel()
 	member := secure.New()
@@ -111,17 +111,17 @@ func TestConfig_ShowsNoSecret(t *testing.T) {
 	if nodetest.Config(n).Secret != "" {
 		t.Error("a node keeps its secret where fmt shows it")
 	}
-	proof, err := secure.ForNode(member)
+	credentials, err := secure.ForNode(member)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range []any{
 		raftlease.Config{Secret: member}, &raftlease.Config{Secret: member}, client.Config{Secret: member}, struct{ C raftlease.Config }{raftlease.Config{Secret: member}},
-		proof, struct{ p *secure.Secrets }{proof},
+		credentials, struct{ p *secure.Secrets }{credentials},
 	} {
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q"} {
 			if text := fmt.Sprintf(verb, v); strings.Contains(text, member) {
-				t.Errorf("%s shows it: %s", verb, text)
+				t.Errorf("%s reveals the secret: %s", verb, text)
 			}
 		}
 	}
@@ -131,19 +131,18 @@ func TestConfig_ShowsNoSecret(t *testing.T) {
 	}
 }
 
-// holders are a hundred jobs that hold their leases through clients while something is
-// done to the cluster.
+// holders are a hundred jobs that hold their leases through clients while a test changes the cluster.
 type holders struct {
 	t        testing.TB
 	c        *nodetest.Cluster
 	renewals atomic.Int64
 }
 
-const manyHolders = 100
+const holderCount = 100
 
-// hold begins them, and returns when all have their leases. At the end of the test none
-// may have lost it.
-func hold(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holders {
+// startHolders starts the jobs, and returns when all have their leases. The test fails if one of them loses its
+// lease.
+func startHolders(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holders {
 	t.Helper()
 	h := &holders{t: t, c: c}
 	ctx, stop := context.WithCancel(context.Background())
@@ -152,8 +151,8 @@ func hold(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holders
 		stop()
 		running.Wait()
 	})
-	held := make(chan struct{}, manyHolders)
-	for i := range manyHolders {
+	held := make(chan struct{}, holderCount)
+	for i := range holderCount {
 		running.Go(func() {
 			job := lease.Job{Name: fmt.Sprint("job ", i), TTL: time.Minute, Events: func(e lease.HoldEvent) {
 				if e.Kind == lease.HoldRenewed {
@@ -170,22 +169,22 @@ func hold(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holders
 			}
 		})
 	}
-	for range manyHolders {
+	for range holderCount {
 		<-held
 	}
 	return h
 }
 
-// goOn waits until they have renewed.
-func (h *holders) goOn(after string) {
+// awaitRenewals waits until the holders have renewed.
+func (h *holders) awaitRenewals(after string) {
 	h.t.Helper()
 	n := h.renewals.Load()
-	h.c.Eventually("renewals after "+after, func() bool { return h.renewals.Load() > n+manyHolders })
-	time.Sleep(time.Minute) // who renews no more has lost its lease by then
+	h.c.Eventually("renewals after "+after, func() bool { return h.renewals.Load() > n+holderCount })
+	time.Sleep(time.Minute) // a holder that has stopped renewing loses its lease in this time
 }
 
-// restart restarts one node after the other.
-func restart(c *nodetest.Cluster) {
+// rollingRestart restarts one node after the other.
+func rollingRestart(c *nodetest.Cluster) {
 	c.T.Helper()
 	for _, id := range slices.Sorted(maps.Keys(c.Peers)) {
 		c.Close(c.Nodes[id])
@@ -196,7 +195,7 @@ func restart(c *nodetest.Cluster) {
 
 // G3: a hundred holders renew while the secret of a cluster is replaced and all its nodes
 // are restarted. None loses its lease, and lease.Run returns no error.
-func TestSecret_RotatesUnderHolders(t *testing.T) {
+func TestSecret_RotationKeepsLeases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -209,7 +208,7 @@ func TestSecret_RotatesUnderHolders(t *testing.T) {
 		c.Ready()
 		addrs := slices.Collect(maps.Values(c.Peers))
 		one, other := c.ClientWith(secretFor(t, secure.Client, before), addrs...), c.ClientWith(before, addrs...)
-		h := hold(t, c, one, other)
+		h := startHolders(t, c, one, other)
 		set := func(secret string) {
 			t.Helper()
 			c.Secret = secret
@@ -225,9 +224,9 @@ func TestSecret_RotatesUnderHolders(t *testing.T) {
 			t.Error(err)
 		}
 		set(after)
-		h.goOn("the old secret is gone")
-		restart(c)
-		h.goOn("a rolling restart")
+		h.awaitRenewals("the old secret is gone")
+		rollingRestart(c)
+		h.awaitRenewals("a rolling restart")
 		if _, err := c.ClientWith(before, addrs...).Acquire(nodetest.Context(t), "late", "x", nodetest.TTL); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("the old secret got %v", err)
 		}

@@ -25,13 +25,13 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// issued returns a certificate for this DNS name, or of an authority for "".
-func issued(t testing.TB, by *tls.Certificate, name string) *tls.Certificate {
+// issue returns a certificate for this DNS name, or a CA certificate if by is nil.
+func issue(t testing.TB, by *tls.Certificate, name string) *tls.Certificate {
 	t.Helper()
-	return issuedUntil(t, by, name, time.Now().Add(time.Hour))
+	return issueUntil(t, by, name, time.Now().Add(time.Hour))
 }
 
-func issuedUntil(t testing.TB, by *tls.Certificate, name string, end time.Time, uris ...*url.URL) *tls.Certificate {
+func issueUntil(t testing.TB, by *tls.Certificate, name string, end time.Time, uris ...*url.URL) *tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -58,24 +58,24 @@ func issuedUntil(t testing.TB, by *tls.Certificate, name string, end time.Time, 
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// G3: the authority of a cluster is replaced while a hundred holders renew, and all nodes
-// are restarted. None loses its lease.
-func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
+// G3: a cluster's CA is replaced while a hundred holders renew, and all nodes are restarted. No holder loses its
+// lease.
+func TestTLS_CARotationKeepsLeases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
-		before, after := issued(t, nil, ""), issued(t, nil, "")
-		// source returns the source of a process's certificates, and what replaces them.
-		source := func(name string) (func() (*tls.Config, error), func(by *tls.Certificate, believed ...*tls.Certificate)) {
+		before, after := issue(t, nil, ""), issue(t, nil, "")
+		// source returns a process's TLS function, and a function that replaces its certificates.
+		source := func(name string) (func() (*tls.Config, error), func(by *tls.Certificate, trusted ...*tls.Certificate)) {
 			var now atomic.Pointer[tls.Config]
-			set := func(by *tls.Certificate, believed ...*tls.Certificate) {
+			set := func(by *tls.Certificate, trusted ...*tls.Certificate) {
 				roots := x509.NewCertPool()
-				for _, c := range believed {
+				for _, c := range trusted {
 					roots.AddCert(c.Leaf)
 				}
-				now.Store(&tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*issued(t, by, name)}})
+				now.Store(&tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*issue(t, by, name)}})
 			}
 			set(before, before)
 			return func() (*tls.Config, error) { return now.Load(), nil }, set
@@ -92,14 +92,14 @@ func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
 			return c.Client(client.Config{Addrs: addrs, TLS: source})
 		}
 		cl := open(clients)
-		h := hold(t, c, cl)
+		h := startHolders(t, c, cl)
 		setNodes(before, before, after)
 		setClients(after, before, after)
 		setNodes(after, before, after)
-		restart(c)
+		rollingRestart(c)
 		setNodes(after, after)
-		restart(c)
-		h.goOn("the old authority is gone")
+		rollingRestart(c)
+		h.awaitRenewals("the old authority is gone")
 		if _, err := cl.Break(nodetest.Context(t), "job 0"); !errors.Is(err, lease.ErrDenied) {
 			t.Errorf("a client breaks a lease: %v", err)
 		}
@@ -110,31 +110,31 @@ func TestTLS_AuthorityChangesUnderHolders(t *testing.T) {
 	})
 }
 
-// The certificate of a client expires while its service runs. Its schedule goes on when there is a new one,
-// and tells meanwhile what is wrong.
-func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
+// A client's certificate expires while its service runs. Its schedule reports the error, and continues once there
+// is a new certificate.
+func TestTLS_ScheduleSurvivesExpiredCertificate(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
-		authority := issued(t, nil, "")
+		authority := issue(t, nil, "")
 		roots := x509.NewCertPool()
 		roots.AddCert(authority.Leaf)
 		config := func(c *tls.Certificate) *tls.Config {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*c}}
 		}
-		nodes := config(issued(t, authority, service))
+		nodes := config(issue(t, authority, service))
 		c.TLS = func() (*tls.Config, error) { return nodes, nil }
 		c.Start("a")
 		c.Ready()
 		var now atomic.Pointer[tls.Config]
-		now.Store(config(issued(t, authority, "client."+service)))
+		now.Store(config(issue(t, authority, "client."+service)))
 		cl := c.Client(client.Config{Addrs: []string{c.Peers["a"]}, TLS: func() (*tls.Config, error) { return now.Load(), nil }})
 		ctx, stop := context.WithCancel(nodetest.Context(t))
 		defer stop()
-		runs, told, ended := make(chan struct{}, 1000), make(chan error, 1000), make(chan error, 1)
+		runs, reported, ended := make(chan struct{}, 1000), make(chan error, 1000), make(chan error, 1)
 		go func() {
 			job := lease.Job{Name: "x", TTL: time.Second, Events: func(e lease.HoldEvent) {
 				if errors.Is(e.Err, lease.ErrDenied) {
-					told <- e.Err
+					reported <- e.Err
 				}
 			}}
 			ended <- lease.RunSchedule(ctx, cl, job, lease.Every(time.Second), func(context.Context, time.Time, lease.Grant) error {
@@ -143,19 +143,19 @@ func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
 			})
 		}()
 		<-runs
-		now.Store(config(issuedUntil(t, authority, "client."+service, time.Now().Add(-time.Minute))))
-		c.Close(c.Nodes["a"]) // connections that exist go on
+		now.Store(config(issueUntil(t, authority, "client."+service, time.Now().Add(-time.Minute))))
+		c.Close(c.Nodes["a"]) // open connections would keep working
 		c.Start("a")
 		c.Ready()
 		select {
-		case err := <-told:
+		case err := <-reported:
 			if !strings.Contains(err.Error(), "not valid now") {
-				t.Errorf("it tells %v", err)
+				t.Errorf("the schedule reported %v", err)
 			}
 		case err := <-ended:
 			t.Fatalf("the schedule ended: %v", err)
 		}
-		now.Store(config(issued(t, authority, "client."+service)))
+		now.Store(config(issue(t, authority, "client."+service)))
 		for len(runs) > 0 {
 			<-runs
 		}
@@ -171,30 +171,30 @@ func TestTLS_CertificateExpiresUnderASchedule(t *testing.T) {
 	})
 }
 
-// nodeCertificates returns an authority, which issues a node's certificate with a URI for each id.
+// nodeCertificates returns a function that issues node certificates from one CA, with a URI for each ID.
 func nodeCertificates(t *testing.T) func(ids ...string) func() (*tls.Config, error) {
 	const service = "leases.example"
-	authority, roots := issued(t, nil, ""), x509.NewCertPool()
+	authority, roots := issue(t, nil, ""), x509.NewCertPool()
 	roots.AddCert(authority.Leaf)
 	return func(ids ...string) func() (*tls.Config, error) {
 		var uris []*url.URL
 		for _, id := range ids {
 			uris = append(uris, &url.URL{Scheme: "raftlease", Host: service, Path: "/node/" + id})
 		}
-		own := issuedUntil(t, authority, service, time.Now().Add(time.Hour), uris...)
+		own := issueUntil(t, authority, service, time.Now().Add(time.Hour), uris...)
 		return func() (*tls.Config, error) {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*own}}, nil
 		}
 	}
 }
 
-// A certificate that names a node is good for no other member, whoever dials.
-func TestTLS_NodeCannotPlayAnother(t *testing.T) {
+// A certificate that names a node is valid for no other member, whichever side dials.
+func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		of := nodeCertificates(t)
+		configFor := nodeCertificates(t)
 		check := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -202,22 +202,22 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 			}
 		}
 		for _, id := range nodetest.ABC {
-			c.TLS = of(id)
+			c.TLS = configFor(id)
 			c.Start(id)
 		}
 		c.Ready()
-		a, diskOfB := c.Nodes["a"], nodetest.Parts(c.Nodes["b"]).Members.Self()
+		a, serverOfB := c.Nodes["a"], nodetest.Parts(c.Nodes["b"]).Members.Self()
 		c.Eventually("all know b", func() bool {
-			return nodetest.Parts(a).Members.Node(diskOfB) == "b" && nodetest.Parts(c.Nodes["c"]).Members.Node(diskOfB) == "b"
+			return nodetest.Parts(a).Members.Node(serverOfB) == "b" && nodetest.Parts(c.Nodes["c"]).Members.Node(serverOfB) == "b"
 		})
 		expect := func(id, server string, want bool) {
 			t.Helper()
-			proof, err := secure.NewCertificates(of(id), nil)
+			credentials, err := secure.NewCertificates(configFor(id), nil)
 			check(err)
 			for _, protocol := range []byte{0x1d, 0x1e} { // raft and the link
 				raw, err := c.Network.Host("c").Dial(t.Context(), a.Addr())
 				check(err)
-				conn, err := proof.Connect(t.Context(), raw)
+				conn, err := credentials.Connect(t.Context(), raw)
 				check(err)
 				defer conn.Close()
 				hello := []byte{protocol, 1}
@@ -234,73 +234,73 @@ func TestTLS_NodeCannotPlayAnother(t *testing.T) {
 				}
 			}
 		}
-		expect("b", diskOfB, true)
-		expect("c", diskOfB, false)
-		expect("", diskOfB, false) // a URI with a mistake
+		expect("b", serverOfB, true)
+		expect("c", serverOfB, false)
+		expect("", serverOfB, false) // a malformed URI
 		expect("d", "joining", true)
 
 		c.Close(c.Nodes["b"])
-		thief := c.Config("b")
-		thief.TLS = of("c")
-		if _, err := c.OpenAs(thief); !errors.Is(err, lease.ErrInvalid) {
+		impostor := c.Config("b")
+		impostor.TLS = configFor("c")
+		if _, err := c.OpenAs(impostor); !errors.Is(err, lease.ErrInvalid) {
 			t.Fatalf("node b with the certificate of c: got %v, want ErrInvalid", err)
 		}
-		// With the directory and the address of b, it tells everybody that this server is node c now.
-		// Callbacks hide the certificate from its own checks.
-		hidden, err := thief.TLS()
+		// With the directory and the address of b, the impostor announces that this server is now node c. Callbacks
+		// hide the certificate from the node's own checks.
+		hidden, err := impostor.TLS()
 		check(err)
 		own := &hidden.Certificates[0]
 		hidden.Certificates = nil
 		hidden.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }
 		hidden.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
-		thief.ID, thief.TLS = "c", func() (*tls.Config, error) { return hidden, nil }
-		n, err := c.OpenAs(thief)
+		impostor.ID, impostor.TLS = "c", func() (*tls.Config, error) { return hidden, nil }
+		n, err := c.OpenAs(impostor)
 		check(err)
 		defer n.Close()
-		c.Eventually("a hears of it", func() bool {
-			return nodetest.Parts(a).Members.Server(diskOfB).Incarnation == nodetest.Parts(n).Members.Identity().Incarnation
+		c.Eventually("a learns of the restart", func() bool {
+			return nodetest.Parts(a).Members.Server(serverOfB).Incarnation == nodetest.Parts(n).Members.Identity().Incarnation
 		})
 		time.Sleep(10 * time.Second)
-		expect("c", diskOfB, false)
-		if _, err := nodetest.Parts(a).Peers.Confirm(nodetest.Context(t), diskOfB); err == nil || !strings.Contains(err.Error(), `certificate was issued for node "c"`) {
-			t.Errorf("a call to b got %v, want that the certificate is another node's", err)
+		expect("c", serverOfB, false)
+		if _, err := nodetest.Parts(a).Peers.Confirm(nodetest.Context(t), serverOfB); err == nil || !strings.Contains(err.Error(), `certificate was issued for node "c"`) {
+			t.Errorf("a call to b got %v, want an error about another node's certificate", err)
 		}
 		if leader := n.Status().Leader; leader != "" {
-			t.Errorf("it follows %q, want that no leader talks to it", leader)
+			t.Errorf("it follows %q, want no leader to contact it", leader)
 		}
 	})
 }
 
-// A node neither starts with a certificate that members would refuse, nor changes to one: it would go on over
-// its open connections, and be missing after the next restart of the others.
+// A node neither starts with a certificate that members would reject, nor changes to one. Otherwise it would keep
+// working over its open connections, and drop out at the next restart of the others.
 func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		of := nodeCertificates(t)
-		ofClient := func() (*tls.Config, error) {
-			cfg, err := of()()
-			cfg.Certificates = []tls.Certificate{*issued(t, nil, "client.leases.example")}
+		configFor := nodeCertificates(t)
+		clientConfig := func() (*tls.Config, error) {
+			cfg, err := configFor()()
+			cfg.Certificates = []tls.Certificate{*issue(t, nil, "client.leases.example")}
 			return cfg, err
 		}
 		foreign := func() (*tls.Config, error) {
-			cfg, err := of()()
-			cfg.Certificates = []tls.Certificate{*issued(t, issued(t, nil, ""), "leases.example")}
+			cfg, err := configFor()()
+			cfg.Certificates = []tls.Certificate{*issue(t, issue(t, nil, ""), "leases.example")}
 			return cfg, err
 		}
-		c.TLS = ofClient
+		c.TLS = clientConfig
 		if _, err := c.Open("a"); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), `needs "leases.example"`) {
 			t.Fatalf("with the certificate of a client: got %v, want ErrInvalid and the name that it lacks", err)
 		}
 		var now atomic.Value
-		now.Store(of("a"))
+		now.Store(configFor("a"))
 		c.TLS = func() (*tls.Config, error) { return now.Load().(func() (*tls.Config, error))() }
 		c.Start("a")
-		for _, wrong := range []func() (*tls.Config, error){of("b"), ofClient, foreign} {
+		for _, wrong := range []func() (*tls.Config, error){configFor("b"), clientConfig, foreign} {
 			now.Store(wrong)
 			for _, id := range []string{"b", "c"} {
 				if n := c.Nodes[id]; n != nil {
 					c.Close(n)
 				}
-				c.TLS = of(id)
+				c.TLS = configFor(id)
 				c.Start(id)
 			}
 			c.Ready()
@@ -309,27 +309,27 @@ func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 	})
 }
 
-// Members would refuse a known server with the certificate of another node. So that node does not start,
-// and a rollout that renames nodes or mixes their volumes up stops at the first one.
+// Members would reject a known server with the certificate of another node. So that node does not start, and a
+// rollout that renames nodes or mixes up their volumes stops at the first one.
 func TestTLS_DirectoryOfAnotherNode(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		of := nodeCertificates(t)
-		c.TLS = of()
+		configFor := nodeCertificates(t)
+		c.TLS = configFor()
 		for _, id := range nodetest.ABC {
 			c.Start(id)
 		}
 		c.Ready()
 		c.Close(c.Nodes["a"])
 		renamed := c.Config("a")
-		renamed.ID, renamed.TLS = "x", of("x")
+		renamed.ID, renamed.TLS = "x", configFor("x")
 		n, err := c.OpenAs(renamed)
 		if err == nil {
 			n.Close()
 		}
 		if !errors.Is(err, raftlease.ErrDirectory) || !strings.Contains(err.Error(), `node "a"`) {
-			t.Fatalf("got %v, want ErrDirectory and whose directory it is", err)
+			t.Fatalf("got %v, want ErrDirectory and the directory's owner", err)
 		}
-		c.TLS = of("a")
+		c.TLS = configFor("a")
 		c.Start("a")
 		c.Ready()
 	})

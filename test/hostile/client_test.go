@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Somebody has the secret of a client, and knows name, owner and token of every lease. With access
-// rules he sees and ends none of those that this client may not hold, whichever member he asks.
+// A caller has a leaked client secret, and knows the name, owner and token of every lease. With access rules it can
+// neither read nor end the leases of other clients, at any member.
 func TestLeakedSecret(t *testing.T) {
 	t.Parallel()
 	rules := filepath.Join(t.TempDir(), "rules")
@@ -31,9 +31,9 @@ func TestLeakedSecret(t *testing.T) {
 		}
 		return text
 	}
-	c := start(t, proof{Secret: nodes}, "--rules", rules)
-	c.hold(crew{N: 12, TTL: 15 * time.Second, Proof: proof{Secret: secretOf("crew")}})
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	c := startCluster(t, credentials{Secret: nodes}, "--rules", rules)
+	c.startHolders(holderSpec{N: 12, TTL: 15 * time.Second, Credentials: credentials{Secret: secretOf("crew")}})
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	held, err := c.cl.List(ctx, "held/")
 	if err != nil || len(held) != 12 {
@@ -78,8 +78,8 @@ func TestLeakedSecret(t *testing.T) {
 		}
 		all.Wait()
 	}
-	c.renew(t)
-	if _, _, _, lost := c.holders.look(); len(lost) > 0 {
+	c.awaitRenewals(t)
+	if _, _, _, lost := c.holders.takeStats(); len(lost) > 0 {
 		t.Errorf("%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
 	after, err := c.cl.List(ctx, "held/")

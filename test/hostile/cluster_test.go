@@ -18,31 +18,30 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// patience bounds the wait for what must happen, on a machine of any speed.
-var patience = 60 * time.Second
+// waitTimeout limits the wait for an expected event, on a machine of any speed.
+var waitTimeout = 60 * time.Second
 
-// cluster is three runs of the program that users run.
+// cluster is three processes of the raftlease command.
 type cluster struct {
-	t       testing.TB
-	cl      *client.Client
-	nodes   map[string]*node
-	id      string // of the cluster, as every member tells
-	keys    keys
-	addrs   []string // of the nodes
-	holders *holders
+	t           testing.TB
+	cl          *client.Client
+	nodes       map[string]*node
+	id          string // the cluster ID
+	credentials clusterCredentials
+	addrs       []string // of the nodes
+	holders     *holders
 }
 
 // node is one member.
 type node struct {
-	id, addr, disk string
-	cmd            *exec.Cmd
-	log            bytes.Buffer // to be read when it has ended
-	done           chan struct{}
+	id, addr, serverID string
+	cmd                *exec.Cmd
+	log                bytes.Buffer // read it only after the process has exited
+	done               chan struct{}
 }
 
-// start starts a cluster and waits until it serves. Its nodes have this proof, and flags
-// besides their own.
-func start(t testing.TB, p proof, flags ...string) *cluster {
+// startCluster starts a cluster and waits until it serves. Its nodes get these credentials and extra flags.
+func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, nodes: map[string]*node{}}
 	for _, id := range []string{"a", "b", "c"} {
@@ -50,7 +49,7 @@ func start(t testing.TB, p proof, flags ...string) *cluster {
 		c.nodes[id], c.addrs = n, append(c.addrs, n.addr)
 	}
 	for _, n := range c.nodes {
-		c.run(n, p, flags...)
+		c.startNode(n, p, flags...)
 	}
 	var err error
 	if c.cl, err = p.open(c.addrs...); err != nil {
@@ -68,13 +67,13 @@ func start(t testing.TB, p proof, flags ...string) *cluster {
 	s := c.status(c.nodes["a"])
 	c.id = s.Cluster
 	for _, m := range s.Members {
-		c.nodes[m.ID].disk = m.Server
+		c.nodes[m.ID].serverID = m.Server
 	}
 	return c
 }
 
-// run starts the process of n, which ends with the test.
-func (c *cluster) run(n *node, p proof, flags ...string) {
+// startNode starts the process of n, which is killed at the end of the test.
+func (c *cluster) startNode(n *node, p credentials, flags ...string) {
 	n.cmd = exec.Command(program, append([]string{"node", "--id", n.id, "--dir", filepath.Join(c.t.TempDir(), n.id), "--listen", n.addr,
 		"--cluster", "founders:" + strings.Join(c.addrs, ",")}, flags...)...)
 	if *full && c.nodes[n.id] == nil { // ten more nodes on this machine delay even a bystander's renewals
@@ -85,7 +84,7 @@ func (c *cluster) run(n *node, p proof, flags ...string) {
 	n.done = make(chan struct{})
 	go func() {
 		defer close(n.done)
-		_ = n.cmd.Wait() // its log tells
+		_ = n.cmd.Wait() // the log shows any failure
 	}()
 	c.t.Cleanup(func() {
 		if n.kill(); c.t.Failed() && c.nodes[n.id] == n {
@@ -95,12 +94,12 @@ func (c *cluster) run(n *node, p proof, flags ...string) {
 }
 
 func (n *node) kill() {
-	_ = n.cmd.Process.Kill() // it may have ended
+	_ = n.cmd.Process.Kill() // it may have exited already
 	<-n.done
 }
 
-// used returns how much there is at n of what is limited; -1 when it does not tell.
-func (c *cluster) used(n *node, of string) int {
+// limitUse returns the current use of the named limit at n, or -1 if n does not report it.
+func (c *cluster) limitUse(n *node, of string) int {
 	for _, l := range c.status(n).Limits {
 		if l.Of == of {
 			return l.Used
@@ -111,7 +110,7 @@ func (c *cluster) used(n *node, of string) int {
 
 func tail(s string) string { return s[max(0, len(s)-8000):] }
 
-// status is what a member knows; zero when it does not answer.
+// status returns the status of a member, or the zero value if it does not respond.
 func (c *cluster) status(n *node) client.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -122,7 +121,7 @@ func (c *cluster) status(n *node) client.Status {
 // roles returns the leader, a follower, and the term.
 func (c *cluster) roles() (leader, follower *node, term uint64) {
 	c.t.Helper()
-	c.eventually("the leader answers", func() bool {
+	c.eventually("the leader responds", func() bool {
 		for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
 			if s := c.status(c.nodes[id]); s.Leader == id {
 				leader, term = c.nodes[id], s.Term
@@ -145,7 +144,7 @@ func (n *node) alive() bool {
 	}
 }
 
-// memory is what n has in memory of its own, in MiB: pages of its files can always go.
+// memory returns the anonymous resident memory of n, in MiB. The kernel can always reclaim file-backed pages.
 func (n *node) memory() int {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
 	_, after, _ := strings.Cut(string(b), "RssAnon:")
@@ -154,7 +153,7 @@ func (n *node) memory() int {
 	return kB >> 10
 }
 
-// memory is that of all members.
+// memory returns the memory of each member, in MiB.
 func (c *cluster) memory() map[string]int {
 	m := map[string]int{}
 	for id, n := range c.nodes {
@@ -163,7 +162,7 @@ func (c *cluster) memory() map[string]int {
 	return m
 }
 
-// watchMemory samples the memory of all members. peak ends that, and returns the highest value in MiB.
+// watchMemory samples the memory of all members. peak stops the sampling, and returns the highest value in MiB.
 func (c *cluster) watchMemory() (peak func() int) {
 	stop, result := make(chan struct{}), make(chan int)
 	go func() {
@@ -189,8 +188,8 @@ func (c *cluster) watchMemory() (peak func() int) {
 func (c *cluster) eventually(what string, ok func() bool) {
 	c.t.Helper()
 	for began := time.Now(); !ok(); {
-		if time.Since(began) > patience {
-			c.t.Fatalf("waited %v and it did not happen: %s", patience, what)
+		if time.Since(began) > waitTimeout {
+			c.t.Fatalf("waited %v and it did not happen: %s", waitTimeout, what)
 		}
 		<-time.After(20 * time.Millisecond)
 	}

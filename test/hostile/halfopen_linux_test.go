@@ -10,11 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func init() { attacks = slices.Insert(attacks, 0, attack{"half-open connections", halfOpen, 20, 2000}) }
+func init() {
+	attacks = slices.Insert(attacks, 0, attack{"half-open connections", halfOpenConns, 20, 2000})
+}
 
-// Callers wait for a lease, and their hosts vanish without a word. With full force the test stays
-// until the member has noticed.
-func halfOpen(t testing.TB, c *cluster, to *node, size int) {
+// halfOpenConns queues waiters whose hosts then disappear silently. At full size, the test waits until the member
+// has noticed.
+func halfOpenConns(t testing.TB, c *cluster, to *node, size int) {
 	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
 	var conns []*net.TCPConn
 	for i := range size {
@@ -22,10 +24,10 @@ func halfOpen(t testing.TB, c *cluster, to *node, size int) {
 		t.Cleanup(func() { conn.Close() })
 		must(t, conn.SetKeepAlive(false))
 		must(t, conn.SetLinger(0))
-		_, _ = io.WriteString(conn, call("LeaseService/Acquire", fmt.Sprintf(`{"name":"held/0","owner":"%s %d","ttl":"60s","wait":true}`, to.id, i)))
+		_, _ = io.WriteString(conn, httpRequest("LeaseService/Acquire", fmt.Sprintf(`{"name":"held/0","owner":"%s %d","ttl":"60s","wait":true}`, to.id, i)))
 		conns = append(conns, conn)
 	}
-	c.eventually("they wait", func() bool { return c.used(to, "other calls") >= size })
+	c.eventually("the waiters are queued", func() bool { return c.limitUse(to, "other calls") >= size })
 	for _, conn := range conns {
 		raw, err := conn.SyscallConn()
 		must(t, err)
@@ -33,8 +35,10 @@ func halfOpen(t testing.TB, c *cluster, to *node, size int) {
 			must(t, unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll))
 		}))
 	}
-	c.outlast(t)
+	c.sustainLoad(t)
 	if *full {
-		t.Cleanup(func() { c.eventually("their calls end", func() bool { return c.used(to, "other calls") == 0 }) })
+		t.Cleanup(func() {
+			c.eventually("the waiters' calls end", func() bool { return c.limitUse(to, "other calls") == 0 })
+		})
 	}
 }

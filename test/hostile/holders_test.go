@@ -19,86 +19,86 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// holdEnv makes this test binary a process whose jobs run under leases: attacks are hard work,
-// and a holder must not wait for the attacker. Its value is a crew.
+// holdEnv makes this test binary run the holders' jobs. They get their own process, so that the CPU use of the load
+// generator does not delay them. Its value is a holderSpec in JSON.
 const holdEnv = "RAFTLEASE_TEST_HOLD"
 
-// crew is N jobs that run under a lease each, through a client of each address.
-type crew struct {
-	Addrs []string
-	Proof proof         // of the clients
-	Probe time.Duration // between the renewals of probe; 0 for none
-	N     int
-	TTL   time.Duration
+// holderSpec describes N jobs that each run under a lease, spread over one client per address.
+type holderSpec struct {
+	Addrs       []string
+	Credentials credentials   // for the clients
+	Probe       time.Duration // interval between the renewals of probe; 0 disables it
+	N           int
+	TTL         time.Duration
 }
 
-// news is what has happened to a crew since it last told.
-type news struct {
+// holderReport lists the events in the holder process since its previous report.
+type holderReport struct {
 	Began int
-	Took  []time.Duration // of renewals
+	Took  []time.Duration // the latency of each renewal
 	Lost  []string        // why jobs ended
 }
 
-// timed measures the renewals of a client.
-type timed struct {
+// timedClient measures the latency of a client's renewals.
+type timedClient struct {
 	*client.Client
-	tell func(func(*news))
+	report func(func(*holderReport))
 }
 
 // Renew implements lease.Store.
-func (s timed) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (s timedClient) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	start := time.Now()
 	next, err := s.Client.Renew(ctx, g, ttl)
-	s.tell(func(n *news) { n.Took = append(n.Took, time.Since(start)) })
+	s.report(func(n *holderReport) { n.Took = append(n.Took, time.Since(start)) })
 	return next, err
 }
 
-// work runs the jobs of spec until standard input ends, and writes news.
-func work(spec string) error {
-	var c crew
+// runHolders runs the jobs of spec until standard input ends, and writes reports to standard output.
+func runHolders(spec string) error {
+	var c holderSpec
 	if err := json.Unmarshal([]byte(spec), &c); err != nil {
 		return err
 	}
 	var mu sync.Mutex
-	var now news
-	tell := func(f func(*news)) {
+	var pending holderReport
+	report := func(f func(*holderReport)) {
 		mu.Lock()
 		defer mu.Unlock()
-		f(&now)
+		f(&pending)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop()
 	}()
-	var through []*client.Client
+	var clients []*client.Client
 	for _, addr := range c.Addrs {
-		cl, err := c.Proof.open(addr)
+		cl, err := c.Credentials.open(addr)
 		if err != nil {
 			return err
 		}
 		defer cl.Close()
-		through = append(through, cl)
+		clients = append(clients, cl)
 	}
 	var jobs sync.WaitGroup
 	for i := range c.N {
 		jobs.Go(func() {
 			job := lease.Job{Name: fmt.Sprint("held/", i), Owner: fmt.Sprint("holder ", i), TTL: c.TTL}
-			err := lease.Run(ctx, timed{through[i%len(through)], tell}, job, func(ctx context.Context, _ lease.Grant) error {
-				tell(func(n *news) { n.Began++ })
+			err := lease.Run(ctx, timedClient{clients[i%len(clients)], report}, job, func(ctx context.Context, _ lease.Grant) error {
+				report(func(n *holderReport) { n.Began++ })
 				<-ctx.Done()
 				return context.Cause(ctx)
 			})
 			if ctx.Err() == nil {
-				tell(func(n *news) { n.Lost = append(n.Lost, err.Error()) })
+				report(func(n *holderReport) { n.Lost = append(n.Lost, err.Error()) })
 			}
 		})
 	}
 	if c.Probe > 0 {
 		for _, addr := range c.Addrs {
 			jobs.Go(func() {
-				if err := c.probe(ctx, addr, tell); ctx.Err() == nil {
-					tell(func(n *news) { n.Lost = append(n.Lost, err.Error()) })
+				if err := c.probe(ctx, addr, report); ctx.Err() == nil {
+					report(func(n *holderReport) { n.Lost = append(n.Lost, err.Error()) })
 				}
 			})
 		}
@@ -111,8 +111,8 @@ func work(spec string) error {
 		case <-ctx.Done():
 		}
 		mu.Lock()
-		last := now
-		now = news{}
+		last := pending
+		pending = holderReport{}
 		mu.Unlock()
 		if err := out.Encode(last); err != nil {
 			return err
@@ -122,18 +122,18 @@ func work(spec string) error {
 	return nil
 }
 
-// probe renews one more lease at addr again and again: jobs renew too seldom for a 99th
-// percentile. It does not wait for answers, which would hide how long a stall was. Every other
-// renewal is made by a busy client, which has a link, and the rest by clients that stay with HTTP.
-func (c crew) probe(ctx context.Context, addr string, tell func(func(*news))) error {
-	var clients []timed
+// probe renews an extra lease at addr at a fixed rate, because the jobs renew too rarely for a 99th percentile. It
+// does not wait for responses, which would hide the length of a stall. A busy client with a link makes every other
+// renewal, and clients that use only HTTP make the rest.
+func (c holderSpec) probe(ctx context.Context, addr string, report func(func(*holderReport))) error {
+	var clients []timedClient
 	for range 11 {
-		cl, err := c.Proof.open(addr)
+		cl, err := c.Credentials.open(addr)
 		if err != nil {
 			return err
 		}
 		defer cl.Close()
-		clients = append(clients, timed{cl, tell})
+		clients = append(clients, timedClient{cl, report})
 	}
 	g, err := clients[0].Acquire(ctx, "held/probe "+addr, "probe", c.TTL)
 	if err != nil {
@@ -154,17 +154,17 @@ func (c crew) probe(ctx context.Context, addr string, tell func(func(*news))) er
 	return renewals.Wait()
 }
 
-// holders are what is known of the crew that works on a cluster.
+// holders accumulates the reports of the holder process.
 type holders struct {
-	mu    sync.Mutex
-	began int
-	lost  []error
-	count int             // of renewals
-	took  []time.Duration // the same since the last look
+	mu        sync.Mutex
+	began     int
+	lost      []error
+	count     int             // all renewals so far
+	latencies []time.Duration // their latencies since the last takeStats
 }
 
-// hold runs the jobs of spec, through all members, until the test ends.
-func (c *cluster) hold(spec crew) {
+// startHolders runs the jobs of spec, through all members, until the test ends.
+func (c *cluster) startHolders(spec holderSpec) {
 	c.t.Helper()
 	spec.Addrs = c.addrs
 	b, err := json.Marshal(spec)
@@ -181,8 +181,8 @@ func (c *cluster) hold(spec crew) {
 	h, done := &holders{}, make(chan struct{})
 	go func() {
 		defer close(done)
-		h.follow(stdout)
-		_ = cmd.Wait() // it has told what there was
+		h.readReports(stdout)
+		_ = cmd.Wait() // the reports show any failure
 	}()
 	c.t.Cleanup(func() {
 		stdin.Close()
@@ -196,16 +196,16 @@ func (c *cluster) hold(spec crew) {
 	})
 }
 
-func (h *holders) follow(out io.Reader) {
+func (h *holders) readReports(out io.Reader) {
 	for d := json.NewDecoder(out); ; {
-		var n news
+		var n holderReport
 		if d.Decode(&n) != nil {
 			return
 		}
 		h.mu.Lock()
 		h.began += n.Began
 		h.count += len(n.Took)
-		h.took = append(h.took, n.Took...)
+		h.latencies = append(h.latencies, n.Took...)
 		for _, why := range n.Lost {
 			h.lost = append(h.lost, errors.New(why))
 		}
@@ -213,8 +213,8 @@ func (h *holders) follow(out io.Reader) {
 	}
 }
 
-// renew waits until some leases were renewed.
-func (c *cluster) renew(t testing.TB) {
+// awaitRenewals waits until some leases have been renewed.
+func (c *cluster) awaitRenewals(t testing.TB) {
 	t.Helper()
 	count := func() int {
 		c.holders.mu.Lock()
@@ -225,27 +225,27 @@ func (c *cluster) renew(t testing.TB) {
 	c.eventually("leases are renewed", func() bool { return count() >= before+5 })
 }
 
-// outlast keeps an attack up while leases are renewed: with full force, for a second.
-func (c *cluster) outlast(t testing.TB) {
+// sustainLoad keeps a load running while leases are renewed, and at full size for at least a second.
+func (c *cluster) sustainLoad(t testing.TB) {
 	if *full {
 		<-time.After(time.Second)
 	}
-	c.renew(t)
+	c.awaitRenewals(t)
 }
 
-// seen returns how many renewals there were since the last look.
-func (h *holders) seen() int {
+// sampleCount returns the number of renewals since the last takeStats.
+func (h *holders) sampleCount() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return len(h.took)
+	return len(h.latencies)
 }
 
-// look returns the slow end of the renewals since the last look, and what was lost ever.
-func (h *holders) look() (p99, worst time.Duration, n int, lost []error) {
+// takeStats returns the latency of the renewals since its last call, and all losses so far.
+func (h *holders) takeStats() (p99, worst time.Duration, n int, lost []error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	took := h.took
-	h.took = nil
+	took := h.latencies
+	h.latencies = nil
 	slices.Sort(took)
 	if len(took) > 0 {
 		p99, worst = took[len(took)*99/100], took[len(took)-1]

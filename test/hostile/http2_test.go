@@ -34,23 +34,23 @@ func frame(kind, flags byte, stream uint32, payload []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(b, stream), payload...)
 }
 
-// request is the headers of a call.
-func request(procedure string) []byte {
+// requestHeaders returns the HPACK-encoded headers of a call.
+func requestHeaders(procedure string) []byte {
 	path := "/raftlease.v1." + procedure
 	b := append([]byte{0x83, 0x86, 0x04, byte(len(path))}, path...) // POST, http, :path
 	return append(b, 0x01, 1, 'x')                                  // :authority
 }
 
-// Requests that are reset as soon as they are sent (CVE-2023-44487), and headers that go on for
-// ever (CVE-2023-45288), size of each.
-func frames(t testing.TB, _ *cluster, to *node, size int) {
+// resetsAndContinuations sends size requests that are reset immediately (CVE-2023-44487), and headers with size
+// CONTINUATION frames (CVE-2023-45288).
+func resetsAndContinuations(t testing.TB, _ *cluster, to *node, size int) {
 	var wg sync.WaitGroup
 	send := func(next func(i int) []byte) {
-		conn, err := net.DialTimeout("tcp", to.addr, patience)
+		conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 		wg.Go(func() {
 			defer conn.Close()
@@ -63,11 +63,11 @@ func frames(t testing.TB, _ *cluster, to *node, size int) {
 	for range 4 {
 		send(func(i int) []byte {
 			stream := uint32(2*i + 1)
-			return append(frame(h2Headers, h2EndHeaders|h2EndStream, stream, request("ClusterService/Status")), frame(h2Reset, 0, stream, []byte{0, 0, 0, 8})...)
+			return append(frame(h2Headers, h2EndHeaders|h2EndStream, stream, requestHeaders("ClusterService/Status")), frame(h2Reset, 0, stream, []byte{0, 0, 0, 8})...)
 		})
 		send(func(i int) []byte {
 			if i == 0 {
-				return frame(h2Headers, h2EndStream, 1, request("ClusterService/Status"))
+				return frame(h2Headers, h2EndStream, 1, requestHeaders("ClusterService/Status"))
 			}
 			return frame(h2Continuation, 0, 1, append([]byte{0x00, 1, 'a', 100}, make([]byte, 100)...))
 		})
@@ -75,44 +75,44 @@ func frames(t testing.TB, _ *cluster, to *node, size int) {
 	wg.Wait()
 }
 
-// A holder renews its lease on size connections, without waiting for answers.
+// ownRenewals renews a held lease on size connections, without waiting for responses.
 func ownRenewals(t testing.TB, c *cluster, to *node, size int) {
 	g := c.attackersLease(t)
 	floodHTTP(t, c, to, size, "LeaseService/Renew", &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)})
 }
 
-// The same with acquires, which succeed too.
+// ownAcquires is ownRenewals with acquires by the holder, which also succeed.
 func ownAcquires(t testing.TB, c *cluster, to *node, size int) {
 	g := c.attackersLease(t)
 	floodHTTP(t, c, to, size, "LeaseService/Acquire", &pb.AcquireRequest{Name: g.Name, Owner: g.Owner, Ttl: durationpb.New(time.Minute)})
 }
 
-// floodHTTP sends a call many times on each of n connections. With full force that is more than the node
-// reads before they are closed.
+// floodHTTP sends a call many times on each of n connections. At full size that is more than the node reads before
+// they are closed.
 func floodHTTP(t testing.TB, c *cluster, to *node, n int, procedure string, m proto.Message) {
 	body, err := proto.Marshal(m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	headers := append(request(procedure), "\x0f\x10\x11application/proto"...) // content-type
+	headers := append(requestHeaders(procedure), "\x0f\x10\x11application/proto"...) // content-type
 	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...)
 	flood = append(flood, frame(h2Window, 0, 0, []byte{0x70, 0, 0, 0})...)
 	for i := range uint32(100 + 10*n) {
 		flood = append(flood, frame(h2Headers, h2EndHeaders, 2*i+1, headers)...)
 		flood = append(flood, frame(h2Data, h2EndStream, 2*i+1, body)...)
 	}
-	defer pour(t, to, n, flood)()
-	c.outlast(t)
+	defer startFlood(t, to, n, flood)()
+	c.sustainLoad(t)
 }
 
-// pour sends flood on each of n connections and reads what comes, until stop is called.
-func pour(t testing.TB, to *node, n int, flood []byte) (stop func()) {
+// startFlood sends flood on each of n connections and discards the responses, until stop is called.
+func startFlood(t testing.TB, to *node, n int, flood []byte) (stop func()) {
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
 	for range n {
 		conn := dial(t, to)
 		context.AfterFunc(ctx, func() { conn.Close() })
-		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
+		wg.Go(func() { _, _ = conn.Write(flood) }) // the node may close the connection
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 	}
 	return func() {
@@ -121,12 +121,12 @@ func pour(t testing.TB, to *node, n int, flood []byte) (stop func()) {
 	}
 }
 
-// Renewals that have no time at all, a thousand on each of size connections, which are admitted first. They
-// need no lease, and take 15 bytes each.
-func expired(t testing.TB, c *cluster, to *node, size int) {
+// expiredRenewals sends a thousand renewals with a timeout of 0 on each of size connections, after the node has
+// admitted all connections. These renewals need no lease, and take 15 bytes each.
+func expiredRenewals(t testing.TB, c *cluster, to *node, size int) {
 	const path = "/raftlease.v1.LeaseService/Renew"
 	first := append([]byte{0x83, 0x86, 0x44, byte(len(path))}, path+"\x41\x01x\x5f\x11application/proto\x40\x12connect-timeout-ms\x010"...)
-	again := []byte{0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe} // the same headers, from the table of HPACK
+	again := []byte{0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe} // the same headers, from the HPACK table
 	flood := append(frame(h2Settings, 1, 0, nil), frame(h2Window, 0, 0, []byte{0x70, 0, 0, 0})...)
 	flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 1, first)...)
 	for i := range uint32(1000) {
@@ -138,53 +138,53 @@ func expired(t testing.TB, c *cluster, to *node, size int) {
 	for i := range conns {
 		conns[i] = dial(t, to)
 		defer conns[i].Close()
-		_ = conns[i].(*net.TCPConn).SetLinger(0) // else the node reads on when they are closed
+		_ = conns[i].(*net.TCPConn).SetLinger(0) // otherwise the node keeps reading after the close
 		_, _ = conns[i].Write(append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...))
 		_, _ = conns[i].Read(make([]byte, 1))
 	}
 	for _, conn := range conns {
-		wg.Go(func() { _, _ = conn.Write(flood) }) // it may be cut off
+		wg.Go(func() { _, _ = conn.Write(flood) }) // the node may close the connection
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 	}
 	if *full {
-		<-time.After(6 * time.Second) // longer than the ttl of the holders
+		<-time.After(6 * time.Second) // longer than the holders' TTL
 	}
-	c.renew(t)
+	c.awaitRenewals(t)
 }
 
-// Requests with a forbidden header, twenty on each of size connections. net/http answers them by itself, and may
-// send no byte of that.
-func forbidden(t testing.TB, c *cluster, to *node, size int) {
+// forbiddenHeaders sends twenty requests with a forbidden header on each of size connections. net/http rejects them
+// itself, but the flow-control window of 0 blocks its responses.
+func forbiddenHeaders(t testing.TB, c *cluster, to *node, size int) {
 	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
 	for i := range uint32(20) {
-		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, append(request("x"), "\x00\x02te\x01x"...))...)
+		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, append(requestHeaders("x"), "\x00\x02te\x01x"...))...)
 	}
-	defer pour(t, to, size, flood)()
+	defer startFlood(t, to, size, flood)()
 	if *full {
 		<-time.After(6 * time.Second)
 	}
-	c.renew(t)
+	c.awaitRenewals(t)
 }
 
-// Valid calls on size connections whose flow-control window is 0. net/http keeps each response after
-// its call has ended.
+// unreadResponses sends valid calls on size connections whose flow-control window is 0. net/http keeps each
+// response after its call has ended.
 func unreadResponses(t testing.TB, c *cluster, to *node, size int) {
-	headers := append(request("ClusterService/Status"), "\x0f\x10\x11application/proto"...) // content-type
+	headers := append(requestHeaders("ClusterService/Status"), "\x0f\x10\x11application/proto"...) // content-type
 	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
 	for i := range uint32(1000 * size) {
 		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, headers)...)
 	}
-	defer pour(t, to, size, flood)()
+	defer startFlood(t, to, size, flood)()
 	if *full {
 		<-time.After(11 * time.Second) // longer than the node keeps an unread response
 	}
-	c.renew(t)
+	c.awaitRenewals(t)
 }
 
-// Many want to hear of everything, and read nothing.
-func watchers(t testing.TB, c *cluster, to *node, size int) {
+// stalledWatchers opens size watches of all leases, and never reads them.
+func stalledWatchers(t testing.TB, c *cluster, to *node, size int) {
 	for range size {
-		conn, err := net.DialTimeout("tcp", to.addr, patience)
+		conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -192,5 +192,5 @@ func watchers(t testing.TB, c *cluster, to *node, size int) {
 		_, _ = io.WriteString(conn, "POST /raftlease.v1.LeaseService/Watch HTTP/1.1\r\nHost: x\r\n"+
 			"Content-Type: application/connect+json\r\nContent-Length: 7\r\n\r\n\x00\x00\x00\x00\x02{}")
 	}
-	hoard(t, c, to, 20) // which they would hear of
+	storeData(t, c, to, 20) // produces events for the watchers
 }

@@ -22,9 +22,9 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// post sends a request and waits for what is answered, if anything is.
+// post sends a request and discards any response.
 func post(to *node, procedure string, header map[string]string, body io.Reader) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+to.addr+"/raftlease.v1."+procedure, body)
 	if err != nil {
@@ -40,8 +40,8 @@ func post(to *node, procedure string, header map[string]string, body io.Reader) 
 	}
 }
 
-// at16 does something 16 times at once.
-func at16(f func()) {
+// run16Concurrently calls f in 16 goroutines and waits for them.
+func run16Concurrently(f func()) {
 	var wg sync.WaitGroup
 	for range 16 {
 		wg.Go(f)
@@ -49,8 +49,8 @@ func at16(f func()) {
 	wg.Wait()
 }
 
-// A small request that unpacks to size MiB.
-func bombs(t testing.TB, _ *cluster, to *node, size int) {
+// compressionBombs sends small requests that expand to size MiB.
+func compressionBombs(t testing.TB, _ *cluster, to *node, size int) {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	_, _ = io.WriteString(z, `{"name":"`)
@@ -58,24 +58,24 @@ func bombs(t testing.TB, _ *cluster, to *node, size int) {
 		_, _ = z.Write(blank)
 	}
 	z.Close()
-	at16(func() {
+	run16Concurrently(func() {
 		post(to, "LeaseService/Acquire", map[string]string{"Content-Encoding": "gzip"}, bytes.NewReader(b.Bytes()))
 	})
 }
 
-// Requests of size MiB.
-func bodies(t testing.TB, _ *cluster, to *node, size int) {
+// hugeBodies sends requests of size MiB, and deeply nested ones.
+func hugeBodies(t testing.TB, _ *cluster, to *node, size int) {
 	large := `{"name":[` + strings.Repeat(`{"a":1},`, size<<17) + `0]}`
 	deep := strings.Repeat(`{"lease":`, 9000) + "1" + strings.Repeat("}", 9000)
-	at16(func() {
+	run16Concurrently(func() {
 		post(to, "LeaseService/Acquire", nil, strings.NewReader(large))
 		post(to, "LeaseService/RenewMany", nil, strings.NewReader(deep))
 	})
 }
 
-// Connections that begin something and go no further.
-func stalls(t testing.TB, c *cluster, to *node, size int) {
-	says := []string{
+// stalledConns opens connections that start a request or a handshake and then stall.
+func stalledConns(t testing.TB, c *cluster, to *node, size int) {
+	prefixes := []string{
 		"GET / HTTP/1.1\r\nHost: x\r\n", // slow headers
 		"POST /raftlease.v1.ClusterService/Status HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}", // idle
 		"POST /raftlease.v1.ClusterService/Status HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{",
@@ -83,18 +83,18 @@ func stalls(t testing.TB, c *cluster, to *node, size int) {
 		"\x1d\x01", "",
 	}
 	for i := range size {
-		conn, err := net.DialTimeout("tcp", to.addr, patience)
+		conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
 		if err != nil {
 			t.Fatalf("connection %d: %v", i, err)
 		}
 		defer conn.Close()
-		_, _ = io.WriteString(conn, says[i%len(says)])
+		_, _ = io.WriteString(conn, prefixes[i%len(prefixes)])
 	}
-	c.outlast(t)
+	c.sustainLoad(t)
 }
 
-// Connections that send one request and stay. At full size they evict a waiter that came before them.
-func idlers(t testing.TB, c *cluster, to *node, size int) {
+// idleConns opens connections that send one request and stay open. At full size they evict an earlier waiter.
+func idleConns(t testing.TB, c *cluster, to *node, size int) {
 	const acquire = `{"name": "idlers/%s", "owner": %q, "ttl": "600s", "wait": true}`
 	post(to, "LeaseService/Acquire", nil, strings.NewReader(fmt.Sprintf(acquire, to.addr, "first")))
 	waiter, body := dial(t, to), fmt.Sprintf(acquire, to.addr, "second")
@@ -107,14 +107,14 @@ func idlers(t testing.TB, c *cluster, to *node, size int) {
 		_, _ = io.WriteString(conn, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
 	}
 	if *full {
-		_ = waiter.SetDeadline(time.Now().Add(patience))
-		hangsUp(t, waiter, io.Discard)
+		_ = waiter.SetDeadline(time.Now().Add(waitTimeout))
+		awaitClose(t, waiter, io.Discard)
 	}
-	c.outlast(t)
+	c.sustainLoad(t)
 }
 
-// Headers that come one by one and never end. With full force they go on until the member has closed
-// every connection.
+// slowloris sends header fields one at a time and never ends them. At full size it continues until the member has
+// closed every connection.
 func slowloris(t testing.TB, c *cluster, to *node, size int) {
 	conns := make([]net.Conn, size)
 	for i := range conns {
@@ -123,7 +123,7 @@ func slowloris(t testing.TB, c *cluster, to *node, size int) {
 		_ = conns[i].SetDeadline(time.Time{})
 		_, _ = io.WriteString(conns[i], "GET / HTTP/1.1\r\n")
 	}
-	c.eventually("the member hangs up", func() bool {
+	c.eventually("the member closes the connections", func() bool {
 		<-time.After(100 * time.Millisecond)
 		conns = slices.DeleteFunc(conns, func(conn net.Conn) bool {
 			_, err := io.WriteString(conn, "a: b\r\n")
@@ -133,54 +133,54 @@ func slowloris(t testing.TB, c *cluster, to *node, size int) {
 	})
 }
 
-// Many wait for one name.
-func crowd(t testing.TB, c *cluster, to *node, size int) {
+// manyWaiters queues size waiters for one name.
+func manyWaiters(t testing.TB, c *cluster, to *node, size int) {
 	cl, err := client.Dial(to.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	c.queue(t, to, size, func(ctx context.Context, owner string) { _, _ = cl.AcquireWait(ctx, "held/0", owner, time.Minute) })
+	c.queueWaiters(t, to, size, func(ctx context.Context, owner string) { _, _ = cl.AcquireWait(ctx, "held/0", owner, time.Minute) })
 }
 
-// The same without a link, as clients in other languages wait.
-func crowdOverHTTP(t testing.TB, c *cluster, to *node, size int) {
+// manyWaitersOverHTTP is manyWaiters without a link, as clients in other languages wait.
+func manyWaitersOverHTTP(t testing.TB, c *cluster, to *node, size int) {
 	clients := rpc.NewClients(transport.TCP().Dial)
 	defer clients.Close()
 	leases := clients.Lease(to.addr)
-	c.queue(t, to, size, func(ctx context.Context, owner string) {
+	c.queueWaiters(t, to, size, func(ctx context.Context, owner string) {
 		_, _ = leases.Acquire(ctx, &pb.AcquireRequest{Name: "held/0", Owner: owner, Ttl: durationpb.New(time.Minute), Wait: true})
 	})
 }
 
-// queue lets size owners wait, and then leave all at once.
-func (c *cluster) queue(t testing.TB, to *node, size int, wait func(ctx context.Context, owner string)) {
+// queueWaiters queues size waiters, and then cancels them all at once.
+func (c *cluster) queueWaiters(t testing.TB, to *node, size int, wait func(ctx context.Context, owner string)) {
 	ctx, leave := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for i := range size {
 		wg.Go(func() { wait(ctx, fmt.Sprint("waiter ", i)) })
 	}
 	waiting := 0
-	c.eventually("they wait", func() bool {
+	c.eventually("the waiters are queued", func() bool {
 		leader, _, _ := c.roles()
-		waiting = c.used(leader, "waiting acquires")
+		waiting = c.limitUse(leader, "waiting acquires")
 		return waiting >= min(size, 3500)
 	})
-	c.outlast(t)
+	c.sustainLoad(t)
 	t.Logf("memory with %d waiters at %s: %v", waiting, to.id, c.memory())
 	leave()
 	wg.Wait()
-	c.eventually("they have left", func() bool { return c.used(to, "other calls") == 0 })
+	c.eventually("the waiters have left", func() bool { return c.limitUse(to, "other calls") == 0 })
 }
 
-// Names with as much data as they may have, which is taken away in the end.
-func hoard(t testing.TB, c *cluster, to *node, size int) {
+// storeData acquires size leases with data of the maximum size, and removes the data at the end.
+func storeData(t testing.TB, c *cluster, to *node, size int) {
 	cl, err := client.Dial(to.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	refused := make(chan error, size)
@@ -190,7 +190,7 @@ func hoard(t testing.TB, c *cluster, to *node, size int) {
 				g, err := cl.Acquire(ctx, fmt.Sprintf("hoard/%s/%d", to.id, j), "hoarder", time.Minute)
 				if err == nil {
 					err = cl.Put(ctx, g, make([]byte, 64<<10))
-					defer func() { _, _ = cl.Put(ctx, g, nil), cl.Release(ctx, g) }() // else it runs out
+					defer func() { _, _ = cl.Put(ctx, g, nil), cl.Release(ctx, g) }() // after an error, the lease expires instead
 				}
 				if err != nil {
 					refused <- err

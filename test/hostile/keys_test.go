@@ -16,62 +16,62 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// service is the name in the certificates of nodes.
-const service = "leases.example"
+// serverName is the DNS name in the certificates of nodes.
+const serverName = "leases.example"
 
-// proof is what a process proves itself with: a secret, certificates, or nothing.
-type proof struct {
+// credentials authenticate a process: a secret, certificates, or nothing.
+type credentials struct {
 	Secret  string
-	Own, CA string // files: its certificate with the key, and the authorities that it believes
+	Own, CA string // paths of its certificate with the key, and of the trusted CAs
 }
 
-func (p proof) tls() func() (*tls.Config, error) {
+func (p credentials) tls() func() (*tls.Config, error) {
 	if p.Own == "" {
 		return nil
 	}
-	return secure.Files(service, p.Own, p.Own, p.CA)
+	return secure.Files(serverName, p.Own, p.Own, p.CA)
 }
 
-func (p proof) open(addrs ...string) (*client.Client, error) {
+func (p credentials) open(addrs ...string) (*client.Client, error) {
 	return client.Open(client.Config{Addrs: addrs, Secret: p.Secret, TLS: p.tls()})
 }
 
-func (p proof) environment() []string {
+func (p credentials) environment() []string {
 	if p.Own == "" {
 		return []string{"RAFTLEASE_SECRET=" + p.Secret}
 	}
-	return []string{"RAFTLEASE_TLS_NAME=" + service, "RAFTLEASE_TLS_CERT=" + p.Own, "RAFTLEASE_TLS_KEY=" + p.Own, "RAFTLEASE_TLS_CA=" + p.CA}
+	return []string{"RAFTLEASE_TLS_NAME=" + serverName, "RAFTLEASE_TLS_CERT=" + p.Own, "RAFTLEASE_TLS_KEY=" + p.Own, "RAFTLEASE_TLS_CA=" + p.CA}
 }
 
-// keys are the proofs for one cluster; zero for one that does not encrypt.
-type keys struct {
-	node, client proof
-	wrong        map[string]proof // by what is wrong with them
+// clusterCredentials are all credentials for one cluster. The zero value is for a cluster without TLS.
+type clusterCredentials struct {
+	node, client credentials
+	wrong        map[string]credentials // invalid credentials, by description
 }
 
-func secrets(t testing.TB) keys {
+func newSecrets(t testing.TB) clusterCredentials {
 	nodes := secure.New()
 	clients, err := secure.For(secure.Peer{Role: secure.Client}, nodes)
 	must(t, err)
-	return keys{proof{Secret: nodes}, proof{Secret: clients}, map[string]proof{"no secret": {}, "wrong secret": {Secret: secure.New()}}}
+	return clusterCredentials{credentials{Secret: nodes}, credentials{Secret: clients}, map[string]credentials{"no secret": {}, "wrong secret": {Secret: secure.New()}}}
 }
 
-func certificates(t testing.TB) keys {
+func newCertificates(t testing.TB) clusterCredentials {
 	ca := issue(t, nil, "", time.Hour)
-	believed := file(t, ca)
-	of := func(by []byte, name string, valid time.Duration) proof {
-		return proof{Own: file(t, issue(t, by, name, valid)), CA: believed}
+	caFile := writeTempFile(t, ca)
+	issueCredentials := func(by []byte, name string, valid time.Duration) credentials {
+		return credentials{Own: writeTempFile(t, issue(t, by, name, valid)), CA: caFile}
 	}
-	return keys{of(ca, service, time.Hour), of(ca, "client."+service, time.Hour), map[string]proof{
+	return clusterCredentials{issueCredentials(ca, serverName, time.Hour), issueCredentials(ca, "client."+serverName, time.Hour), map[string]credentials{
 		"no certificate":  {},
-		"wrong authority": of(issue(t, nil, "", time.Hour), service, time.Hour),
-		"wrong name":      of(ca, "other.example", time.Hour),
-		"wildcard":        of(ca, "*.example", time.Hour),
-		"expired":         of(ca, service, -time.Minute),
+		"wrong authority": issueCredentials(issue(t, nil, "", time.Hour), serverName, time.Hour),
+		"wrong name":      issueCredentials(ca, "other.example", time.Hour),
+		"wildcard":        issueCredentials(ca, "*.example", time.Hour),
+		"expired":         issueCredentials(ca, serverName, -time.Minute),
 	}}
 }
 
-// issue returns a certificate with its key in PEM; that of an authority if by is nil.
+// issue returns a certificate with its key in PEM. It is a CA certificate if by is nil.
 func issue(t testing.TB, by []byte, name string, valid time.Duration) []byte {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
@@ -89,8 +89,8 @@ func issue(t testing.TB, by []byte, name string, valid time.Duration) []byte {
 	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: public}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 }
 
-// file returns the path of a new file with this content.
-func file(t testing.TB, content []byte) string {
+// writeTempFile returns the path of a new file with this content.
+func writeTempFile(t testing.TB, content []byte) string {
 	path := filepath.Join(t.TempDir(), "pem")
 	must(t, os.WriteFile(path, content, 0o600))
 	return path

@@ -22,8 +22,8 @@ import (
 
 const requestFrame, pingFrame = 1, 5
 
-// Links of clients, on each of which size renewals of a foreign lease are sent.
-func links(t testing.TB, c *cluster, to *node, size int) {
+// floodedLinks opens client links, and sends size renewals of another owner's lease on each.
+func floodedLinks(t testing.TB, c *cluster, to *node, size int) {
 	request := linkRenewal(t, lease.Grant{Name: "held/0", Owner: "zz", Token: 1})
 	var flood []byte
 	for id := range size {
@@ -32,7 +32,7 @@ func links(t testing.TB, c *cluster, to *node, size int) {
 	floodLinks(t, c, to, 16, flood)
 }
 
-// So many links, each with a valid renewal now and then among its pings: they pass for holders.
+// holdingLinks opens size links that get a holder's priority, because valid renewals are mixed into their pings.
 func holdingLinks(t testing.TB, c *cluster, to *node, size int) {
 	g := c.attackersLease(t)
 	var flood []byte
@@ -44,7 +44,7 @@ func holdingLinks(t testing.TB, c *cluster, to *node, size int) {
 }
 
 func (c *cluster) attackersLease(t testing.TB) lease.Grant {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	g, err := c.cl.Acquire(ctx, "of the attacker", "zz", time.Minute)
 	if err != nil {
@@ -67,17 +67,17 @@ func appendFrame(b []byte, kind byte, id int, payload []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(b, uint64(id)), payload...)
 }
 
-// floodLinks sends flood on n links at once, as fast as can be. On every other one it reads the answers,
-// until the node has read all.
+// floodLinks sends flood on n links concurrently, at full speed. On every other link it reads the responses until
+// the node has read everything.
 func floodLinks(t testing.TB, c *cluster, to *node, n int, flood []byte) {
 	conns := make([]net.Conn, n)
 	for i := range conns {
-		conn, err := net.DialTimeout("tcp", to.addr, patience)
+		conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 		fmt.Fprintf(conn, "GET /raftlease.link HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: raftlease-link/2\r\nRaftlease-Cluster: %s\r\n\r\n", c.id)
 		if res, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || res.StatusCode != http.StatusSwitchingProtocols {
 			t.Fatalf("no link: %v, %v", res, err)
@@ -86,7 +86,7 @@ func floodLinks(t testing.TB, c *cluster, to *node, n int, flood []byte) {
 	}
 	var wg sync.WaitGroup
 	for i, conn := range conns {
-		wg.Go(func() { // it may be cut off
+		wg.Go(func() { // the node may close the connection
 			_, _ = conn.Write(flood)
 			_ = conn.(*net.TCPConn).CloseWrite()
 		})

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// First bytes of connections among members, and of raft's messages.
+// The first bytes of connections between members, and of Raft messages.
 const (
 	raftStream = 0x1d
 	memberLink = 0x1e
@@ -23,9 +23,9 @@ const (
 	installSnapshot = 2
 )
 
-// member opens a connection as the server from, which need not exist: what it takes to know is
-// told by Status.
-func (c *cluster) member(t testing.TB, first byte, from string, to *node) net.Conn {
+// dialAsMember opens a connection as the server from, which need not exist. Status reveals all the IDs that this
+// requires.
+func (c *cluster) dialAsMember(t testing.TB, first byte, from string, to *node) net.Conn {
 	t.Helper()
 	conn := dial(t, to)
 	t.Cleanup(func() { conn.Close() })
@@ -39,10 +39,10 @@ func (c *cluster) member(t testing.TB, first byte, from string, to *node) net.Co
 	return conn
 }
 
-// hello is what such a connection begins with.
+// hello returns the handshake with which a member's connection begins.
 func (c *cluster) hello(first byte, from string, to *node) []byte {
 	hello := []byte{first, 1}
-	for _, s := range []string{c.id, from, to.disk} {
+	for _, s := range []string{c.id, from, to.serverID} {
 		hello = append(append(hello, byte(len(s))), s...)
 	}
 	return hello
@@ -57,28 +57,28 @@ func encode(t testing.TB, kind byte, message any) []byte {
 	return b.Bytes()
 }
 
-// say sends b to a member as somebody who is none, and waits until the member ends the connection or answers.
-func (c *cluster) say(t testing.TB, to *node, b []byte) (answer []byte) {
-	conn := c.member(t, raftStream, "zz", to)
+// sendRaft sends b to a member as an unknown server, and waits until the member responds or closes the connection.
+func (c *cluster) sendRaft(t testing.TB, to *node, b []byte) (response []byte) {
+	conn := c.dialAsMember(t, raftStream, "zz", to)
 	defer conn.Close()
-	_, _ = conn.Write(b) // it may be cut off
-	answer = make([]byte, 64)
-	n, _ := conn.Read(answer)
-	return answer[:n]
+	_, _ = conn.Write(b) // the node may close the connection
+	response = make([]byte, 64)
+	n, _ := conn.Read(response)
+	return response[:n]
 }
 
-// Terms that leap: the last one there is would be the end of the cluster.
-func terms(t testing.TB, c *cluster, to *node, _ int) {
+// termJumps sends messages with huge terms. Accepting the highest term would prevent all further elections.
+func termJumps(t testing.TB, c *cluster, to *node, _ int) {
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("zz"), Addr: []byte("zz")}
 	for _, term := range []uint64{math.MaxUint64, math.MaxUint64 - 1, 1 << 63, 1 << 40} {
-		c.say(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}))
-		c.say(t, to, encode(t, requestVote, &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogTerm: term, LastLogIndex: 1 << 40, LeadershipTransfer: true}))
-		c.say(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: 1 << 40, LastLogTerm: term, Size: 1 << 40}))
+		c.sendRaft(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}))
+		c.sendRaft(t, to, encode(t, requestVote, &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogTerm: term, LastLogIndex: 1 << 40, LeadershipTransfer: true}))
+		c.sendRaft(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: 1 << 40, LastLogTerm: term, Size: 1 << 40}))
 	}
 }
 
-// Configurations that nobody can read, and entries that follow nothing.
-func entries(t testing.TB, c *cluster, to *node, _ int) {
+// invalidEntries sends undecodable configurations, and entries that do not follow the log.
+func invalidEntries(t testing.TB, c *cluster, to *node, _ int) {
 	term := c.status(to).Term
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("zz"), Addr: []byte("zz")}
 	for _, e := range []raft.Log{
@@ -86,18 +86,18 @@ func entries(t testing.TB, c *cluster, to *node, _ int) {
 		{Index: math.MaxUint64, Term: term, Type: raft.LogCommand, Data: []byte("garbage")},
 		{Index: 1, Term: math.MaxUint64, Type: raft.LogCommand},
 	} {
-		c.say(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: []*raft.Log{&e}}))
+		c.sendRaft(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: []*raft.Log{&e}}))
 	}
-	c.say(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{
+	c.sendRaft(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{
 		SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: math.MaxUint64, LastLogTerm: term, Configuration: []byte("garbage"), Size: 10,
 	}))
 }
 
-// Byte strings of 256 MiB, and frames and arrays that say they are as long as can be.
-func lengths(t testing.TB, c *cluster, to *node, size int) {
+// hugeLengths sends byte strings of 256 MiB, and frames and arrays that declare the maximum length.
+func hugeLengths(t testing.TB, c *cluster, to *node, size int) {
 	var wg sync.WaitGroup
 	send := func(first byte, head []byte, n int) {
-		conn := c.member(t, first, "zz", to)
+		conn := c.dialAsMember(t, first, "zz", to)
 		wg.Go(func() {
 			defer conn.Close()
 			_, err := conn.Write(head)

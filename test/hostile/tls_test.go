@@ -17,103 +17,103 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-var onEncryption = []attack{
-	{"proofs that are wrong", impostors, 1, 100},
-	{"a client that plays a member", upstart, 1, 100},
+var tlsAttacks = []attack{
+	{"wrong credentials", wrongCredentials, 1, 100},
+	{"a client that impersonates a member", clientAsMember, 1, 100},
 	{"handshakes that are replayed", replays, 16, 2000},
 	{"handshakes that are reflected", reflections, 2, 200},
-	{"handshakes that are never finished", handshakes, 50, 5000},
+	{"handshakes that are never finished", unfinishedHandshakes, 50, 5000},
 }
 
-// Without the right proof nothing is carried out, and holders do not suffer from the attempts.
-func TestAttacks_Secret(t *testing.T) { besiege(t, secrets(t), onEncryption) }
+// Without valid credentials no call is executed, and the attempts do not affect holders.
+func TestAttacks_Secret(t *testing.T) { runAttacks(t, newSecrets(t), tlsAttacks) }
 
 // The same holds with certificates.
-func TestAttacks_Certificates(t *testing.T) { besiege(t, certificates(t), onEncryption) }
+func TestAttacks_Certificates(t *testing.T) { runAttacks(t, newCertificates(t), tlsAttacks) }
 
-// connect shakes hands over conn, if p proves anything.
-func (p proof) connect(t testing.TB, conn net.Conn) (net.Conn, error) {
-	as, err := secure.Choose(false, p.Secret, p.tls(), nil)
+// connect performs the TLS handshake over conn, unless p is empty.
+func (p credentials) connect(t testing.TB, conn net.Conn) (net.Conn, error) {
+	creds, err := secure.Choose(false, p.Secret, p.tls(), nil)
 	must(t, err)
-	if as == nil {
+	if creds == nil {
 		return conn, nil
 	}
-	return as.Connect(context.Background(), conn)
+	return creds.Connect(context.Background(), conn)
 }
 
-// ask sends a request over conn, and reports whether the answer begins with yes. It closes conn.
-func (p proof) ask(t testing.TB, conn net.Conn, request, yes string) bool {
+// isAccepted sends a request over conn, and reports whether the response begins with wantPrefix. It closes conn.
+func (p credentials) isAccepted(t testing.TB, conn net.Conn, request, wantPrefix string) bool {
 	defer conn.Close()
 	conn, err := p.connect(t, conn)
 	if err != nil {
 		return false
 	}
-	_, _ = io.WriteString(conn, request) // it may be cut off
-	answer, _ := io.ReadAll(io.LimitReader(conn, int64(len(yes))))
-	return string(answer) == yes
+	_, _ = io.WriteString(conn, request) // the node may close the connection
+	response, _ := io.ReadAll(io.LimitReader(conn, int64(len(wantPrefix))))
+	return string(response) == wantPrefix
 }
 
-const done = "HTTP/1.1 200"
+const statusOK = "HTTP/1.1 200"
 
-func call(procedure, body string) string {
+func httpRequest(procedure, body string) string {
 	return fmt.Sprintf("POST /raftlease.v1.%s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", procedure, len(body), body)
 }
 
-// doors returns what a member lets the owner of p use.
-func (c *cluster) doors(t testing.TB, to *node, p proof) string {
+// accessibleServices returns the names of the services that a member lets a caller with p use.
+func (c *cluster) accessibleServices(t testing.TB, to *node, p credentials) string {
 	var open []string
-	for _, d := range []struct{ name, request, yes string }{
-		{"leases", call("LeaseService/Get", `{"name":"held/0"}`), done},
-		{"peers", call("PeerService/Hello", "{}"), done},
+	for _, d := range []struct{ name, request, wantPrefix string }{
+		{"leases", httpRequest("LeaseService/Get", `{"name":"held/0"}`), statusOK},
+		{"peers", httpRequest("PeerService/Hello", "{}"), statusOK},
 		{"raft", string(c.hello(raftStream, "zz", to)), "\x1d\x00"},
 		{"link", string(c.hello(memberLink, "zz", to)), "\x1d\x00"},
 	} {
-		if p.ask(t, dial(t, to), d.request, d.yes) {
+		if p.isAccepted(t, dial(t, to), d.request, d.wantPrefix) {
 			open = append(open, d.name)
 		}
 	}
 	return strings.Join(open, " ")
 }
 
-// Every wrong proof is tried at every service.
-func impostors(t testing.TB, c *cluster, to *node, size int) {
-	if got := c.doors(t, to, c.keys.node); got != "leases peers raft link" {
-		t.Fatalf("the right proof opens only %q", got)
+// wrongCredentials tries all invalid credentials at every service.
+func wrongCredentials(t testing.TB, c *cluster, to *node, size int) {
+	if got := c.accessibleServices(t, to, c.credentials.node); got != "leases peers raft link" {
+		t.Fatalf("valid credentials open only %q", got)
 	}
 	for range size {
-		for what, p := range c.keys.wrong {
-			if got := c.doors(t, to, p); got != "" {
+		for what, p := range c.credentials.wrong {
+			if got := c.accessibleServices(t, to, p); got != "" {
 				t.Fatalf("%s opens %q", what, got)
 			}
 		}
 	}
 }
 
-// A client's proof is tried at the services of members.
-func upstart(t testing.TB, c *cluster, to *node, size int) {
+// clientAsMember tries a client's credentials at the services for members.
+func clientAsMember(t testing.TB, c *cluster, to *node, size int) {
 	for range size {
-		if got := c.doors(t, to, c.keys.client); got != "leases" {
-			t.Fatalf("a client's proof opens %q", got)
+		if got := c.accessibleServices(t, to, c.credentials.client); got != "leases" {
+			t.Fatalf("a client's credentials open %q", got)
 		}
 	}
 }
 
-// tapped is a connection that an eavesdropper records.
-type tapped struct {
+// recordingConn records what is written to a connection, as an eavesdropper would.
+type recordingConn struct {
 	net.Conn
 	sent [][]byte // the first is the ClientHello
 }
 
 // Write implements net.Conn.
-func (c *tapped) Write(b []byte) (int, error) {
+func (c *recordingConn) Write(b []byte) (int, error) {
 	c.sent = append(c.sent, bytes.Clone(b))
 	return c.Conn.Write(b)
 }
 
-// record returns all that a member has sent to acquire the lease "recorded", which is free again.
-func (c *cluster) record(t testing.TB, to *node) [][]byte {
-	conn := &tapped{Conn: dial(t, to)}
-	if !c.keys.node.ask(t, conn, call("LeaseService/Acquire", `{"name":"recorded","owner":"x","ttl":"600s"}`), done) {
+// recordAcquire returns all that a member sends to acquire the lease "recorded", and frees that lease again.
+func (c *cluster) recordAcquire(t testing.TB, to *node) [][]byte {
+	conn := &recordingConn{Conn: dial(t, to)}
+	if !c.credentials.node.isAccepted(t, conn, httpRequest("LeaseService/Acquire", `{"name":"recorded","owner":"x","ttl":"600s"}`), statusOK) {
 		t.Fatal("the call to be recorded was refused")
 	}
 	_, err := c.cl.Break(t.Context(), "recorded")
@@ -121,9 +121,9 @@ func (c *cluster) record(t testing.TB, to *node) [][]byte {
 	return conn.sent
 }
 
-// A whole connection is sent again.
+// replays sends a recorded connection again.
 func replays(t testing.TB, c *cluster, to *node, size int) {
-	all := bytes.Join(c.record(t, to), nil)
+	all := bytes.Join(c.recordAcquire(t, to), nil)
 	for range size / 16 {
 		var conns [16]net.Conn
 		for i := range conns {
@@ -131,7 +131,7 @@ func replays(t testing.TB, c *cluster, to *node, size int) {
 			_, _ = conns[i].Write(all)
 		}
 		for _, conn := range conns {
-			hangsUp(t, conn, io.Discard)
+			awaitClose(t, conn, io.Discard)
 		}
 	}
 	if held, err := c.cl.List(t.Context(), "recorded"); err != nil || len(held) > 0 {
@@ -139,25 +139,26 @@ func replays(t testing.TB, c *cluster, to *node, size int) {
 	}
 }
 
-// A member is sent its own half of the handshake, with its proof in it.
+// reflections sends a member its own half of the handshake, which contains its certificate.
 func reflections(t testing.TB, c *cluster, to *node, size int) {
-	hello := c.record(t, to)[0]
+	hello := c.recordAcquire(t, to)[0]
 	for range size {
 		conn := dial(t, to)
 		_, _ = conn.Write(hello)
-		hangsUp(t, conn, conn)
+		awaitClose(t, conn, conn)
 	}
 }
 
-// A recorded hello costs its sender nothing, and the member a key exchange and a signature.
-func handshakes(t testing.TB, c *cluster, to *node, size int) {
-	hello := c.record(t, to)[0]
+// unfinishedHandshakes replays a ClientHello. That costs the sender nothing, and the member a key exchange and a
+// signature.
+func unfinishedHandshakes(t testing.TB, c *cluster, to *node, size int) {
+	hello := c.recordAcquire(t, to)[0]
 	for range size {
 		conn := dial(t, to)
 		defer conn.Close()
 		_, _ = conn.Write(hello)
 	}
-	if !c.keys.client.ask(t, dial(t, to), call("ClusterService/Status", "{}"), done) {
+	if !c.credentials.client.isAccepted(t, dial(t, to), httpRequest("ClusterService/Status", "{}"), statusOK) {
 		t.Error("a client that comes after them is not served")
 	}
 }
@@ -167,34 +168,34 @@ func TestAttacks_HellosWhileTheLeaderDies(t *testing.T) {
 	if !*full {
 		t.Skip("needs -hostile.full: a small flood delays nobody")
 	}
-	k := secrets(t)
-	c := start(t, k.node)
-	c.keys = k
-	c.hold(crew{N: 100, TTL: 5 * time.Second, Proof: k.client})
+	k := newSecrets(t)
+	c := startCluster(t, k.node)
+	c.credentials = k
+	c.startHolders(holderSpec{N: 100, TTL: 5 * time.Second, Credentials: k.client})
 	leader, _, _ := c.roles()
-	hello := c.record(t, leader)[0]
+	hello := c.recordAcquire(t, leader)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	var flood sync.WaitGroup
 	for _, n := range c.nodes {
 		for i := 0; i < 3000 && n != leader; i++ {
-			flood.Go(func() { repeat(ctx, n, hello) })
+			flood.Go(func() { replayHello(ctx, n, hello) })
 		}
 	}
 	<-time.After(3 * time.Second)
 	leader.kill()
 	flood.Wait()
-	if _, _, _, lost := c.holders.look(); len(lost) > 0 {
+	if _, _, _, lost := c.holders.takeStats(); len(lost) > 0 {
 		t.Errorf("%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
 }
 
-// repeat sends hello on a new connection whenever the member has closed the last one.
-func repeat(ctx context.Context, to *node, hello []byte) {
+// replayHello sends hello on a new connection whenever the member has closed the previous one.
+func replayHello(ctx context.Context, to *node, hello []byte) {
 	end, _ := ctx.Deadline()
 	for ctx.Err() == nil {
 		if conn, err := new(net.Dialer).DialContext(ctx, "tcp", to.addr); err == nil {
-			_ = conn.(*net.TCPConn).SetLinger(0) // else the ports run out
+			_ = conn.(*net.TCPConn).SetLinger(0) // otherwise the ports run out
 			_ = conn.SetDeadline(end)
 			_, _ = conn.Write(hello)
 			_, _ = io.Copy(io.Discard, conn)
@@ -203,20 +204,20 @@ func repeat(ctx context.Context, to *node, hello []byte) {
 	}
 }
 
-// TLS is spoken to a member that does not encrypt.
-func hellos(t testing.TB, _ *cluster, to *node, size int) {
+// tlsAtPlainPort starts TLS handshakes with a member that does not use TLS.
+func tlsAtPlainPort(t testing.TB, _ *cluster, to *node, size int) {
 	for range size {
 		conn := dial(t, to)
-		err := tls.Client(conn, &tls.Config{ServerName: service}).Handshake()
+		err := tls.Client(conn, &tls.Config{ServerName: serverName}).Handshake()
 		conn.Close()
 		if _, plain := errors.AsType[tls.RecordHeaderError](err); !plain {
-			t.Fatalf("got %v, want an answer in clear text", err)
+			t.Fatalf("got %v, want a plaintext response", err)
 		}
 	}
 }
 
-// hangsUp copies what a member sends until it ends the connection, which it has to.
-func hangsUp(t testing.TB, conn net.Conn, to io.Writer) {
+// awaitClose copies what a member sends until it closes the connection. The test fails if it does not.
+func awaitClose(t testing.TB, conn net.Conn, to io.Writer) {
 	defer conn.Close()
 	if _, err := io.Copy(to, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("the member keeps the connection")
@@ -224,8 +225,8 @@ func hangsUp(t testing.TB, conn net.Conn, to io.Writer) {
 }
 
 func dial(t testing.TB, to *node) net.Conn {
-	conn, err := net.DialTimeout("tcp", to.addr, patience)
+	conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
 	must(t, err)
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 	return conn
 }

@@ -14,14 +14,14 @@ func TestAddr(t *testing.T) {
 			t.Fatalf("%s twice", addr)
 		}
 		seen[addr] = true
-		if sign, err := net.ListenPacket("udp", addr); err == nil {
-			sign.Close()
-			t.Errorf("nothing keeps other processes from %s", addr)
+		if lock, err := net.ListenPacket("udp", addr); err == nil {
+			lock.Close()
+			t.Errorf("%s is not locked against other processes", addr)
 		}
 		ln, err := net.Listen("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		ln.Close() // it is not chosen again, though it is free
+		ln.Close() // it stays reserved
 	}
 }

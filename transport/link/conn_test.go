@@ -15,27 +15,27 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// G8: callers that keep no rule lose their connection before they cost much. Package transport has the
-// tests with two good sides.
-func TestConn_EndsForCallersThat(t *testing.T) {
-	hangs := func(t *async.Task, _ []byte, answer func([]byte)) {
-		t.Go(func(ctx context.Context) { <-ctx.Done(); answer(nil) })
+// G8: a caller that violates the protocol or a limit loses its connection before it costs much. Package transport
+// has the tests with two well-behaved sides.
+func TestConn_DisconnectsCallersThat(t *testing.T) {
+	hangs := func(t *async.Task, _ []byte, respond func([]byte)) {
+		t.Go(func(ctx context.Context) { <-ctx.Done(); respond(nil) })
 	}
 	for name, c := range map[string]struct {
 		handle Handler
-		step   uint64 // from one id to the next
+		step   uint64 // from one call ID to the next
 	}{
 		"make too many calls": {hangs, 1},
 		"use one id for all":  {hangs, 0},
-		"read no answers":     {func(_ *async.Task, _ []byte, answer func([]byte)) { answer(make([]byte, 2*smallWrite)) }, 1},
+		"read no responses":   {func(_ *async.Task, _ []byte, respond func([]byte)) { respond(make([]byte, 2*smallWrite)) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const most = 10
+				const maxCalls = 10
 				caller, member := net.Pipe()
 				defer caller.Close()
-				go Serving(t.Context(), member, Config{MaxCalls: most, Unread: admission.NewBytes(most * 2 * smallWrite)}, c.handle).Run(func() {})
-				for i := range uint64(most + 2) {
+				go Serving(t.Context(), member, Config{MaxCalls: maxCalls, Unread: admission.NewBytes(maxCalls * 2 * smallWrite)}, c.handle).Run(func() {})
+				for i := range uint64(maxCalls + 2) {
 					if _, err := caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, i*c.step)); err != nil {
 						return
 					}
@@ -47,7 +47,7 @@ func TestConn_EndsForCallersThat(t *testing.T) {
 	}
 }
 
-// G8, G6: a caller that never says anything is told that nothing was handled, and loses its connection.
+// G8, G6: a caller that never sends anything gets frameBye, and loses its connection.
 func TestConn_EndsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
@@ -55,59 +55,59 @@ func TestConn_EndsWhenIdle(t *testing.T) {
 		go Serving(t.Context(), member, Config{Idle: time.Minute}, nil).Run(func() {})
 		caller.SetDeadline(time.Now().Add(2 * time.Minute))
 		if got, err := io.ReadAll(caller); err != nil || len(got) < frameHeaderSize || got[4] != frameBye {
-			t.Errorf("got %q, %v, want a goodbye", got, err)
+			t.Errorf("got %q, %v, want frameBye", got, err)
 		}
 	})
 }
 
-// G8: one goroutine has the answers for all holders, so a caller who does not read must not hold it up.
-func TestConn_AnAnswerNeverWaits(t *testing.T) {
+// G8: one goroutine delivers the responses of all holders, so a caller that does not read must not block it.
+func TestConn_RespondNeverBlocks(t *testing.T) {
 	for _, unread := range []*admission.Bytes{nil, admission.NewBytes(8 * maxQueued)} {
 		synctest.Test(t, func(t *testing.T) {
 			caller, member := net.Pipe()
 			defer caller.Close()
-			answers := make(chan func([]byte), 1)
-			go Serving(t.Context(), member, Config{MaxCalls: 10, Unread: unread}, func(_ *async.Task, _ []byte, answer func([]byte)) {
-				answers <- answer
+			responders := make(chan func([]byte), 1)
+			go Serving(t.Context(), member, Config{MaxCalls: 10, Unread: unread}, func(_ *async.Task, _ []byte, respond func([]byte)) {
+				responders <- respond
 			}).Run(func() {})
 			began := time.Now()
 			for id, size := range []int{1, maxQueued, maxQueued, 1} {
 				caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, uint64(id)))
-				if (<-answers)(make([]byte, size)); time.Since(began) > 0 {
-					t.Fatalf("answer %d waited for %v", id, time.Since(began))
+				if (<-responders)(make([]byte, size)); time.Since(began) > 0 {
+					t.Fatalf("response %d waited for %v", id, time.Since(began))
 				}
 			}
 		})
 	}
 }
 
-// For the race detector: the map of handlers is replaced when a crowd has left, while the next frame arrives.
-func TestConn_ShrinksBesideItsReader(t *testing.T) {
+// For the race detector: the map of handlers is replaced after many calls have ended, while the next frame arrives.
+func TestConn_ShrinksHandlerMapWhileReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const crowd = 1100
+		const calls = 1100
 		caller, member := net.Pipe()
 		defer caller.Close()
-		answers := make(chan func([]byte), crowd)
-		go Serving(t.Context(), member, Config{MaxCalls: crowd, MaxRequest: 1}, func(_ *async.Task, _ []byte, answer func([]byte)) {
-			answers <- answer
+		responders := make(chan func([]byte), calls)
+		go Serving(t.Context(), member, Config{MaxCalls: calls, MaxRequest: 1}, func(_ *async.Task, _ []byte, respond func([]byte)) {
+			responders <- respond
 		}).Run(func() {})
-		for id := range uint64(crowd) {
+		for id := range uint64(calls) {
 			caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, id))
 		}
-		caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 1, frameRequest}, crowd))
-		for range crowd {
-			(<-answers)(nil)
+		caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 1, frameRequest}, calls))
+		for range calls {
+			(<-responders)(nil)
 		}
 	})
 }
 
-// A task remembers its last call, and may be cancelled long after the answer.
+// A task remembers its last call, and may be cancelled long after the response.
 func TestConn_ALateCancellationEndsNoOtherCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
 		defer caller.Close()
-		cfg, answers, outcomes := Config{MaxCalls: 10}, make(chan func([]byte), 1), make(chan error, 1)
-		go Serving(t.Context(), member, cfg, func(_ *async.Task, _ []byte, answer func([]byte)) { answers <- answer }).Run(func() {})
+		cfg, responders, outcomes := Config{MaxCalls: 10}, make(chan func([]byte), 1), make(chan error, 1)
+		go Serving(t.Context(), member, cfg, func(_ *async.Task, _ []byte, respond func([]byte)) { responders <- respond }).Run(func() {})
 		c := Calling(caller, cfg)
 		go c.Run(func() {})
 		first, second := async.New(t.Context()), async.New(t.Context())
@@ -116,7 +116,7 @@ func TestConn_ALateCancellationEndsNoOtherCall(t *testing.T) {
 			if task == second {
 				first.Cancel(context.Canceled)
 			}
-			(<-answers)(nil)
+			(<-responders)(nil)
 			if err := <-outcomes; err != nil {
 				t.Errorf("call %d: %v", i, err)
 			}
@@ -132,9 +132,9 @@ func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 		var handled []time.Duration
 		began := time.Now()
 		cfg := Config{MaxCalls: 1, Pace: func() { time.Sleep(time.Millisecond) }}
-		go Serving(t.Context(), member, cfg, func(_ *async.Task, _ []byte, answer func([]byte)) {
+		go Serving(t.Context(), member, cfg, func(_ *async.Task, _ []byte, respond func([]byte)) {
 			handled = append(handled, time.Since(began))
-			answer(nil)
+			respond(nil)
 		}).Run(func() {})
 		var frames []byte
 		for _, kind := range []byte{frameCancel, framePong, frameCancel, frameRequest} {
@@ -147,17 +147,17 @@ func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 	})
 }
 
-// G8: a caller's ping waits behind its own requests. It must not give up a member that is still reading those,
-// and has no answer yet.
-func TestConn_OutlastsItsBacklog(t *testing.T) {
+// G8: a caller's ping waits behind its own requests. The caller must not close the connection to a member that is
+// still reading those and has not responded yet.
+func TestConn_SurvivesRequestBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const calls, pace = 1000, 10 * time.Millisecond
 		caller, member := net.Pipe()
 		var begun atomic.Int32
 		cfg := Config{MaxCalls: calls, MaxRequest: smallWrite, Pace: func() { time.Sleep(pace) }}
-		go Serving(t.Context(), member, cfg, func(t *async.Task, _ []byte, answer func([]byte)) {
+		go Serving(t.Context(), member, cfg, func(t *async.Task, _ []byte, respond func([]byte)) {
 			begun.Add(1)
-			t.Go(func(ctx context.Context) { <-ctx.Done(); answer(nil) })
+			t.Go(func(ctx context.Context) { <-ctx.Done(); respond(nil) })
 		}).Run(func() {})
 		c, ended := Calling(caller, cfg), make(chan error, 1)
 		go func() { ended <- c.Run(func() {}) }()

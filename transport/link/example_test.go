@@ -18,8 +18,8 @@ func Example() {
 	cfg := link.Config{MaxCalls: 16, MaxRequest: 1024}
 	near, far := net.Pipe()
 	caller := link.Calling(near, cfg)
-	server := link.Serving(ctx, far, cfg, func(_ *async.Task, request []byte, answer func([]byte)) {
-		answer(bytes.ToUpper(request))
+	server := link.Serving(ctx, far, cfg, func(_ *async.Task, request []byte, respond func([]byte)) {
+		respond(bytes.ToUpper(request))
 	})
 	var running sync.WaitGroup
 	running.Go(func() { caller.Run(func() {}) })

@@ -32,7 +32,7 @@ func echoLink(t *testing.T) (c *Conn, conn *countedConn, stop func()) {
 	conn = &countedConn{Conn: caller, buffer: make(chan []byte, 1<<16)}
 	cfg := Config{MaxCalls: 1000, MaxRequest: 100}
 	c = Calling(conn, cfg)
-	server := Serving(t.Context(), member, cfg, func(_ *async.Task, request []byte, answer func([]byte)) { answer(request) })
+	server := Serving(t.Context(), member, cfg, func(_ *async.Task, request []byte, respond func([]byte)) { respond(request) })
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Run(func() {}) })
 	running.Go(func() {
@@ -58,12 +58,12 @@ func echo(t *testing.T, c *Conn, workers, calls int, after func(succeeded int64)
 		all.Go(func() {
 			for i := range calls {
 				request := fmt.Append(nil, worker, i)
-				answer, err := c.Call(t.Context(), request)
+				response, err := c.Call(t.Context(), request)
 				if err != nil {
 					return
 				}
-				if !bytes.Equal(answer, request) {
-					t.Errorf("response %q to %q", answer, request)
+				if !bytes.Equal(response, request) {
+					t.Errorf("response %q to %q", response, request)
 				}
 				after(succeeded.Add(1))
 			}

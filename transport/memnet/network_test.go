@@ -15,24 +15,24 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// pair returns both ends of a connection from host a to host b.
-func pair(t testing.TB, n *Network) (here, there net.Conn) {
+// connPair returns both ends of a connection from host a to host b.
+func connPair(t testing.TB, n *Network) (atA, atB net.Conn) {
 	t.Helper()
 	ln, err := n.Host("b").Listen("b:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	here, err = n.Host("a").Dial(t.Context(), ln.Addr().String())
+	atA, err = n.Host("a").Dial(t.Context(), ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	there, err = ln.Accept()
+	atB, err = ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { here.Close(); there.Close() })
-	return here, there
+	t.Cleanup(func() { atA.Close(); atB.Close() })
+	return atA, atB
 }
 
 func write(t testing.TB, c net.Conn, s string) {
@@ -56,7 +56,7 @@ func read(t testing.TB, c net.Conn, want string) {
 func TestNetwork_DelaysEveryMessageInOneDirection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
+		atA, atB := connPair(t, n)
 		delays := []time.Duration{3 * time.Second, time.Second}
 		n.SetLink("a", "b", Link{Delay: func() (d time.Duration) {
 			if len(delays) > 0 {
@@ -65,15 +65,15 @@ func TestNetwork_DelaysEveryMessageInOneDirection(t *testing.T) {
 			return d
 		}})
 		start := time.Now()
-		write(t, here, "slow ")
-		write(t, here, "quick") // does not overtake
-		read(t, there, "slow quick")
+		write(t, atA, "slow ")
+		write(t, atA, "quick") // does not overtake
+		read(t, atB, "slow quick")
 		if got := time.Since(start); got != 3*time.Second {
 			t.Errorf("arrived after %v, want 3s", got)
 		}
 		start = time.Now()
-		write(t, there, "back")
-		read(t, here, "back")
+		write(t, atB, "back")
+		read(t, atA, "back")
 		if got := time.Since(start); got != 0 {
 			t.Errorf("the way back took %v, want 0s", got)
 		}
@@ -83,8 +83,8 @@ func TestNetwork_DelaysEveryMessageInOneDirection(t *testing.T) {
 func TestNetwork_LimitsTheBandwidthOfEachConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
-		otherHere, otherThere := pair(t, n)
+		atA, atB := connPair(t, n)
+		otherAtA, otherAtB := connPair(t, n)
 		n.SetLink("a", "b", Link{Bandwidth: segmentSize, Delay: func() time.Duration { return time.Minute }})
 		start, one := time.Now(), strings.Repeat("x", segmentSize)
 		arrives := func(c net.Conn, s string, want time.Duration) {
@@ -93,51 +93,51 @@ func TestNetwork_LimitsTheBandwidthOfEachConnection(t *testing.T) {
 				t.Errorf("%d bytes arrived after %v, want %v", len(s), time.Since(start), want)
 			}
 		}
-		write(t, here, one+one)
-		write(t, here, one)
-		write(t, otherHere, one)
-		write(t, there, one)
-		arrives(here, one, 0) // the other direction
-		arrives(otherThere, one, time.Minute+time.Second)
-		arrives(there, one, time.Minute+time.Second)
-		arrives(there, one+one, time.Minute+3*time.Second)
+		write(t, atA, one+one)
+		write(t, atA, one)
+		write(t, otherAtA, one)
+		write(t, atB, one)
+		arrives(atA, one, 0) // the other direction
+		arrives(otherAtB, one, time.Minute+time.Second)
+		arrives(atB, one, time.Minute+time.Second)
+		arrives(atB, one+one, time.Minute+3*time.Second)
 
 		start = time.Now()
-		write(t, here, one) // an idle link saves no credit
-		arrives(there, one, time.Minute+time.Second)
+		write(t, atA, one) // an idle link saves no credit
+		arrives(atB, one, time.Minute+time.Second)
 	})
 }
 
-func TestNetwork_CutKeepsBackUntilItIsMended(t *testing.T) {
+func TestNetwork_CutDelaysDataUntilHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
+		atA, atB := connPair(t, n)
 		n.SetLink("a", "b", Link{Cut: true})
-		write(t, here, "kept")
-		there.SetReadDeadline(time.Now().Add(time.Minute))
-		if _, err := there.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		write(t, atA, "kept")
+		atB.SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err := atB.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("Read over a cut link: %v, want deadline exceeded", err)
 		}
-		write(t, there, "back") // only one way is cut
-		read(t, here, "back")
+		write(t, atB, "back") // only one direction is cut
+		read(t, atA, "back")
 
-		there.SetReadDeadline(time.Time{})
-		mended := time.AfterFunc(time.Hour, func() { n.SetLink("a", "b", Link{}) })
-		defer mended.Stop()
-		read(t, there, "kept")
+		atB.SetReadDeadline(time.Time{})
+		heal := time.AfterFunc(time.Hour, func() { n.SetLink("a", "b", Link{}) })
+		defer heal.Stop()
+		read(t, atB, "kept")
 	})
 }
 
-func TestNetwork_CutKeepsBackTheEndOfAConnection(t *testing.T) {
+func TestNetwork_CutDelaysClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
+		atA, atB := connPair(t, n)
 		n.SetLink("a", "b", Link{Cut: true})
-		here.Close()
-		write(t, there, strings.Repeat("x", window)) // it knows nothing yet
+		atA.Close()
+		write(t, atB, strings.Repeat("x", window)) // the close has not arrived yet
 		wrote := make(chan error, 1)
 		go func() {
-			_, err := io.WriteString(there, "more")
+			_, err := io.WriteString(atB, "more")
 			wrote <- err
 		}()
 		synctest.Wait()
@@ -150,7 +150,7 @@ func TestNetwork_CutKeepsBackTheEndOfAConnection(t *testing.T) {
 		if err := <-wrote; !errors.Is(err, syscall.EPIPE) {
 			t.Errorf("Write after the end arrived: %v, want EPIPE", err)
 		}
-		if _, err := there.Read(make([]byte, 1)); err != io.EOF {
+		if _, err := atB.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("Read after the end arrived: %v, want EOF", err)
 		}
 	})
@@ -159,10 +159,10 @@ func TestNetwork_CutKeepsBackTheEndOfAConnection(t *testing.T) {
 func TestNetwork_LostMessageResetsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
+		atA, atB := connPair(t, n)
 		n.SetLink("a", "b", Link{Lose: func() bool { return true }})
-		write(t, here, "lost") // the writer does not know
-		for _, c := range []net.Conn{here, there} {
+		write(t, atA, "lost") // the write succeeds
+		for _, c := range []net.Conn{atA, atB} {
 			if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("Read: %v, want a reset", err)
 			}
@@ -219,16 +219,16 @@ func TestNetwork_Dial(t *testing.T) {
 func TestNetwork_CloseDeliversWhatWasWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
-		write(t, here, "last words")
-		here.Close()
-		if got, err := io.ReadAll(there); err != nil || string(got) != "last words" {
+		atA, atB := connPair(t, n)
+		write(t, atA, "last words")
+		atA.Close()
+		if got, err := io.ReadAll(atB); err != nil || string(got) != "last words" {
 			t.Errorf("ReadAll: %q, %v", got, err)
 		}
-		if _, err := here.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+		if _, err := atA.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Read of a closed connection: %v, want closed", err)
 		}
-		there.Close()
+		atB.Close()
 		if len(n.pipes) != 0 {
 			t.Errorf("%d pipes are left, want 0", len(n.pipes))
 		}
@@ -238,21 +238,21 @@ func TestNetwork_CloseDeliversWhatWasWritten(t *testing.T) {
 func TestLink_HoldsBackLargeMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
-		here, there := pair(t, n)
+		atA, atB := connPair(t, n)
 		n.SetLink("a", "b", Link{MaxMessage: 2})
 		for _, message := range []string{"ab", "large", "c"} {
-			if _, err := here.Write([]byte(message)); err != nil {
+			if _, err := atA.Write([]byte(message)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		here.Close()
-		there.SetReadDeadline(time.Now().Add(time.Minute))
-		if got, err := io.ReadAll(there); string(got) != "ab" || !errors.Is(err, os.ErrDeadlineExceeded) {
+		atA.Close()
+		atB.SetReadDeadline(time.Now().Add(time.Minute))
+		if got, err := io.ReadAll(atB); string(got) != "ab" || !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("under the limit: %q, %v", got, err)
 		}
 		n.SetLink("a", "b", Link{})
-		there.SetReadDeadline(time.Time{})
-		if got, err := io.ReadAll(there); string(got) != "largec" || err != nil {
+		atB.SetReadDeadline(time.Time{})
+		if got, err := io.ReadAll(atB); string(got) != "largec" || err != nil {
 			t.Errorf("after the limit: %q, %v", got, err)
 		}
 	})
@@ -265,9 +265,9 @@ func TestNetwork_ResetKeepsListeners(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	here, _ := pair(t, n)
+	atA, _ := connPair(t, n)
 	n.Reset("b")
-	if _, err := here.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+	if _, err := atA.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("read: %v, want a reset", err)
 	}
 	if _, err := n.Host("a").Dial(t.Context(), "b:1"); err != nil {

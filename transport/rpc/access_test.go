@@ -13,15 +13,15 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-func TestServer_AsksWhoCalls(t *testing.T) {
+func TestServer_AuthorizesByRole(t *testing.T) {
 	for _, role := range []secure.Role{secure.Stranger, secure.Client, secure.Operator, secure.Member} {
 		t.Run(role.String(), func(t *testing.T) {
-			n := &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+			n := &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 				return &pb.AcquireResponse{}, nil
 			}}
 			s := serveTo(t, secure.Peer{Role: role, Doubt: "it wears a mask"}, ServerConfig{Lease: n, Cluster: n, Peer: n})
-			t.Cleanup(func() { s.Close(within(t)) })
-			c, ctx := clients(t, dialTCP), within(t)
+			t.Cleanup(func() { s.Close(testContext(t)) })
+			c, ctx := newTestClients(t, dialTCP), testContext(t)
 			for _, call := range []struct {
 				name  string
 				needs secure.Role
@@ -38,20 +38,19 @@ func TestServer_AsksWhoCalls(t *testing.T) {
 					t.Errorf("%s: got %v", call.name, err)
 				}
 				if refused && (!strings.Contains(err.Error(), call.needs.String()) || role == secure.Stranger && !strings.Contains(err.Error(), "mask")) {
-					t.Errorf("%s: it is not told why: %v", call.name, err)
+					t.Errorf("%s: the error does not give the reason: %v", call.name, err)
 				}
 			}
 		})
 	}
 	if requiredRole("/grpc.health.v1.Health/Check") != secure.Member {
-		t.Error("what is new is open to others than members")
+		t.Error("an unknown procedure is not restricted to members")
 	}
 }
 
-// Whatever a call ends with that a node has turned away, its caller knows that nothing was
-// done, and why (G6).
-func TestClients_TurnedAway(t *testing.T) {
-	noLeak(t)
+// When a node rejects a caller without TLS, every call fails as not sent, and the caller learns the reason (G6).
+func TestClients_RejectedForMissingTLS(t *testing.T) {
+	checkNoLeaks(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -75,14 +74,14 @@ func TestClients_TurnedAway(t *testing.T) {
 	var calls sync.WaitGroup
 	for range 200 {
 		calls.Go(func() {
-			_, err := c.Lease(ln.Addr().String()).Acquire(within(t), &pb.AcquireRequest{})
+			_, err := c.Lease(ln.Addr().String()).Acquire(testContext(t), &pb.AcquireRequest{})
 			if !NotSent(err) {
 				t.Errorf("got %v", err)
 			}
 		})
 	}
 	calls.Wait()
-	_, err = c.Lease(ln.Addr().String()).Acquire(within(t), &pb.AcquireRequest{})
+	_, err = c.Lease(ln.Addr().String()).Acquire(testContext(t), &pb.AcquireRequest{})
 	if _, ok := errors.AsType[*secure.DeniedError](err); !ok {
 		t.Errorf("got %v", err)
 	}

@@ -20,21 +20,21 @@ import (
 )
 
 func TestClients_Acquire(t *testing.T) {
-	asked := make(chan *pb.AcquireRequest, 1)
-	s := serve(t, &node{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-		asked <- r
+	requests := make(chan *pb.AcquireRequest, 1)
+	s := serve(t, &fakeNode{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		requests <- r
 		return &pb.AcquireResponse{Token: 7, Ttl: r.Ttl}, nil
 	}})
-	c := clients(t, dialTCP)
+	c := newTestClients(t, dialTCP)
 	for range 3 {
-		res, err := c.Lease(s.addr).Acquire(within(t), &pb.AcquireRequest{Name: "report", Owner: "a", Ttl: durationpb.New(time.Second)})
+		res, err := c.Lease(s.addr).Acquire(testContext(t), &pb.AcquireRequest{Name: "report", Owner: "a", Ttl: durationpb.New(time.Second)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if res.Token != 7 || res.Ttl.AsDuration() != time.Second {
 			t.Errorf("got token %d and ttl %v, want 7 and 1s", res.Token, res.Ttl.AsDuration())
 		}
-		if r := await(t, "request", asked); r.Name != "report" || r.Owner != "a" {
+		if r := await(t, "request", requests); r.Name != "report" || r.Owner != "a" {
 			t.Errorf("got a request for %q by %q, want report by a", r.Name, r.Owner)
 		}
 	}
@@ -45,12 +45,12 @@ func TestClients_Acquire(t *testing.T) {
 
 func TestClients_NoCompression(t *testing.T) {
 	encodings := make(chan []string, 1)
-	s := serve(t, &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		info, _ := connect.CallInfoForHandlerContext(ctx)
 		encodings <- append(info.RequestHeader().Values("Accept-Encoding"), info.RequestHeader().Values("Content-Encoding")...)
 		return &pb.AcquireResponse{}, nil
 	}})
-	if _, err := clients(t, dialTCP).Lease(s.addr).Acquire(within(t), &pb.AcquireRequest{}); err != nil {
+	if _, err := newTestClients(t, dialTCP).Lease(s.addr).Acquire(testContext(t), &pb.AcquireRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := await(t, "request", encodings); slices.Contains(got, "gzip") {
@@ -62,7 +62,7 @@ func TestNotSent(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
 	arrived := make(chan struct{}, 1)
-	s := serve(t, &node{acquire: func(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		arrived <- struct{}{}
 		switch r.Name {
 		case "refused":
@@ -83,7 +83,7 @@ func TestNotSent(t *testing.T) {
 			t.Fatal(err)
 		}
 		ln.Close()
-		err = acquire(within(t), clients(t, dialTCP), ln.Addr().String(), "x")
+		err = acquire(testContext(t), newTestClients(t, dialTCP), ln.Addr().String(), "x")
 		if !NotSent(err) {
 			t.Errorf("NotSent(%v) is false", err)
 		}
@@ -94,7 +94,7 @@ func TestNotSent(t *testing.T) {
 	t.Run("true when the context ends while the connection is being opened", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		dialled := make(chan struct{})
-		c := clients(t, func(ctx context.Context, _ string) (net.Conn, error) {
+		c := newTestClients(t, func(ctx context.Context, _ string) (net.Conn, error) {
 			close(dialled)
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -105,17 +105,17 @@ func TestNotSent(t *testing.T) {
 			t.Errorf("got %v with NotSent %v, want context canceled and true", err, NotSent(err))
 		}
 	})
-	t.Run("false for a call that was answered with an error", func(t *testing.T) {
-		err := acquire(within(t), clients(t, dialTCP), s.addr, "refused")
+	t.Run("false for a call that got an error response", func(t *testing.T) {
+		err := acquire(testContext(t), newTestClients(t, dialTCP), s.addr, "refused")
 		<-arrived
 		if err == nil || NotSent(err) {
 			t.Errorf("NotSent(%v) is true", err)
 		}
 	})
-	t.Run("false for a call whose context ended while it was under way", func(t *testing.T) {
+	t.Run("false for a call whose context ended while it was in flight", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		go func() { <-arrived; cancel() }()
-		err := acquire(ctx, clients(t, dialTCP), s.addr, "hanging")
+		err := acquire(ctx, newTestClients(t, dialTCP), s.addr, "hanging")
 		if err == nil || NotSent(err) {
 			t.Errorf("NotSent(%v) is true", err)
 		}
@@ -123,7 +123,7 @@ func TestNotSent(t *testing.T) {
 	t.Run("false for a call whose connection broke", func(t *testing.T) {
 		var mu sync.Mutex
 		var conn net.Conn
-		c := clients(t, func(ctx context.Context, addr string) (net.Conn, error) {
+		c := newTestClients(t, func(ctx context.Context, addr string) (net.Conn, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			var err error
@@ -136,7 +136,7 @@ func TestNotSent(t *testing.T) {
 			defer mu.Unlock()
 			conn.Close()
 		}()
-		err := acquire(within(t), c, s.addr, "hanging")
+		err := acquire(testContext(t), c, s.addr, "hanging")
 		if err == nil || NotSent(err) {
 			t.Errorf("NotSent(%v) is true", err)
 		}
@@ -149,9 +149,9 @@ func TestNotSent(t *testing.T) {
 }
 
 func TestClients_Close(t *testing.T) {
-	t.Run("ends a call under way and its connection", func(t *testing.T) {
+	t.Run("ends a call in flight and its connection", func(t *testing.T) {
 		arrived := make(chan struct{})
-		s := serve(t, &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		s := serve(t, &fakeNode{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 			close(arrived)
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -169,8 +169,8 @@ func TestClients_Close(t *testing.T) {
 		}
 		c.Close()
 	})
-	t.Run("gives up a connection that is being opened", func(t *testing.T) {
-		noLeak(t)
+	t.Run("cancels a connection that is being opened", func(t *testing.T) {
+		checkNoLeaks(t)
 		dialled := make(chan struct{})
 		c := NewClients(func(ctx context.Context, _ string) (net.Conn, error) {
 			close(dialled)
@@ -189,7 +189,7 @@ func TestClients_Close(t *testing.T) {
 		}
 	})
 	t.Run("closes a connection that opens too late", func(t *testing.T) {
-		noLeak(t)
+		checkNoLeaks(t)
 		near, far := net.Pipe()
 		defer far.Close()
 		dialled, open := make(chan struct{}), make(chan struct{})
@@ -215,10 +215,10 @@ func TestClients_Close(t *testing.T) {
 		}
 	})
 	t.Run("makes later calls fail as not sent", func(t *testing.T) {
-		s := serve(t, &node{})
+		s := serve(t, &fakeNode{})
 		c := NewClients(dialTCP)
 		c.Close()
-		_, err := c.Lease(s.addr).Get(within(t), &pb.GetRequest{})
+		_, err := c.Lease(s.addr).Get(testContext(t), &pb.GetRequest{})
 		if !NotSent(err) {
 			t.Errorf("NotSent(%v) is false", err)
 		}
@@ -226,32 +226,32 @@ func TestClients_Close(t *testing.T) {
 }
 
 func TestClients_NoRedirect(t *testing.T) {
-	noLeak(t)
+	checkNoLeaks(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
-	asked := make(chan string, 8)
+	requests := make(chan string, 8)
 	srv := http.Server{Protocols: &protocols, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked <- r.URL.Path
+		requests <- r.URL.Path
 		w.Header().Set("Location", "/elsewhere")
 		w.WriteHeader(http.StatusTemporaryRedirect)
 	})}
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(ln) }()
 	t.Cleanup(func() { srv.Close(); <-done })
-	if _, err := clients(t, dialTCP).Lease(ln.Addr().String()).Get(within(t), &pb.GetRequest{}); err == nil {
+	if _, err := newTestClients(t, dialTCP).Lease(ln.Addr().String()).Get(testContext(t), &pb.GetRequest{}); err == nil {
 		t.Error("a redirected call succeeded")
 	}
-	if got := len(asked); got != 1 {
+	if got := len(requests); got != 1 {
 		t.Errorf("got %d requests, want 1", got)
 	}
 }
 
-// A proxy that drains may send every connection away before it looks at a request.
-func TestClients_DoNotDialWithoutEnd(t *testing.T) {
+// A draining proxy may send GOAWAY on every connection before it processes a request.
+func TestClients_LimitDialsPerCall(t *testing.T) {
 	const goAway = "\x00\x00\x00\x04\x00\x00\x00\x00\x00" + // SETTINGS
 		"\x00\x00\x08\x07\x00\x00\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00" // GOAWAY: no stream, no error
 	synctest.Test(t, func(t *testing.T) {
@@ -268,7 +268,7 @@ func TestClients_DoNotDialWithoutEnd(t *testing.T) {
 		defer c.Close()
 		_, err := c.Lease("proxy:1").Acquire(t.Context(), &pb.AcquireRequest{})
 		if n := dials.Load(); n > 20 || !NotSent(err) {
-			t.Errorf("%d connections for one call and %v, want a few, and that it was not sent", n, err)
+			t.Errorf("%d connections for one call and %v, want a few, and not sent", n, err)
 		}
 	})
 }

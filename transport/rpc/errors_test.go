@@ -14,13 +14,13 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// G6: what kind of no it was survives the way.
+// G6: the error detail, which says whether a call was executed, reaches the caller unchanged.
 func TestDetail(t *testing.T) {
 	var d *pb.ErrorDetail
-	s := serve(t, &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		return nil, Error(d, "some text")
 	}})
-	c := clients(t, dialTCP).Lease(s.addr)
+	c := newTestClients(t, dialTCP).Lease(s.addr)
 	// As proto/raftlease/v1/lease.proto says.
 	for code, want := range map[pb.ErrorCode]connect.Code{
 		pb.ErrorCode_ERROR_CODE_UNSPECIFIED:     connect.CodeUnknown,
@@ -37,7 +37,7 @@ func TestDetail(t *testing.T) {
 				Code: code, Name: "report", Owner: "b", Token: 1<<53 - 1, Remaining: durationpb.New(1500 * time.Millisecond),
 				Faults: []*pb.Fault{{Field: "ttl", Value: "0s", Allowed: "1s or more"}},
 			}
-			_, err := c.Acquire(within(t), &pb.AcquireRequest{})
+			_, err := c.Acquire(testContext(t), &pb.AcquireRequest{})
 			if got := connect.CodeOf(err); got != want {
 				t.Errorf("got Connect code %v, want %v", got, want)
 			}
@@ -52,8 +52,8 @@ func TestDetail(t *testing.T) {
 }
 
 func TestDetail_Absent(t *testing.T) {
-	s := serve(t, &node{})
-	_, unimplemented := clients(t, dialTCP).Lease(s.addr).Get(within(t), &pb.GetRequest{})
+	s := serve(t, &fakeNode{})
+	_, unimplemented := newTestClients(t, dialTCP).Lease(s.addr).Get(testContext(t), &pb.GetRequest{})
 	for name, err := range map[string]error{
 		"no error":                 nil,
 		"an error of another kind": errors.New("x"),

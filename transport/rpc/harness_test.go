@@ -16,11 +16,11 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// limit is generous: it only ends tests that hang.
-const limit = 30 * time.Second
+// testTimeout only ends tests that hang.
+const testTimeout = 30 * time.Second
 
-// node is a made-up member: what its calls do is said by functions.
-type node struct {
+// fakeNode is a member whose handlers are functions supplied by the test.
+type fakeNode struct {
 	raftleasev1connect.UnimplementedLeaseServiceHandler
 	raftleasev1connect.UnimplementedClusterServiceHandler
 	raftleasev1connect.UnimplementedPeerServiceHandler
@@ -30,57 +30,59 @@ type node struct {
 	list    func() *pb.ListResponse
 }
 
-func (n *node) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) { return n.list(), nil }
+func (n *fakeNode) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) {
+	return n.list(), nil
+}
 
-func (n *node) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+func (n *fakeNode) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	return n.acquire(ctx, r)
 }
 
-func (n *node) Watch(ctx context.Context, r *pb.WatchRequest, s *connect.ServerStream[pb.WatchResponse]) error {
+func (n *fakeNode) Watch(ctx context.Context, r *pb.WatchRequest, s *connect.ServerStream[pb.WatchResponse]) error {
 	return n.watch(ctx, r, s)
 }
 
-// served is a Server for a node on a loopback port.
-type served struct {
+// testServer is a Server on a loopback port.
+type testServer struct {
 	*Server
 	addr  string
-	conns atomic.Int32 // that were opened to it
+	conns atomic.Int32 // accepted so far
 }
 
-// counting counts the connections of a listener, which are those of a peer.
-type counting struct {
+// peerListener counts its connections, and attributes them to peer.
+type peerListener struct {
 	net.Listener
 	conns *atomic.Int32
 	peer  secure.Peer
 }
 
-// ofMembers is a listener whose connections are those of members.
-func ofMembers(ln net.Listener) net.Listener {
-	return counting{ln, new(atomic.Int32), secure.Peer{Role: secure.Member}}
+// memberListener returns a listener whose connections count as those of members.
+func memberListener(ln net.Listener) net.Listener {
+	return peerListener{ln, new(atomic.Int32), secure.Peer{Role: secure.Member}}
 }
 
-// from is a connection of a peer.
-type from struct {
+// peerConn is a connection with an authenticated peer.
+type peerConn struct {
 	net.Conn
 	peer secure.Peer
 }
 
-func (f from) Peer() secure.Peer { return f.peer }
+func (f peerConn) Peer() secure.Peer { return f.peer }
 
-func (l counting) Accept() (net.Conn, error) {
+func (l peerListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err == nil {
 		l.conns.Add(1)
 	}
-	return from{c, l.peer}, err
+	return peerConn{c, l.peer}, err
 }
 
-// serve starts a server, which ends with the test. Nothing may be left then.
-func serve(t testing.TB, n *node) *served {
+// serve starts a server that is closed at the end of the test, and checks for leaked goroutines.
+func serve(t testing.TB, n *fakeNode) *testServer {
 	t.Helper()
 	s := serveUnclosed(t, n)
 	t.Cleanup(func() {
-		if err := s.Close(within(t)); err != nil {
+		if err := s.Close(testContext(t)); err != nil {
 			t.Errorf("Close: %v", err)
 		}
 	})
@@ -88,28 +90,28 @@ func serve(t testing.TB, n *node) *served {
 }
 
 // serveUnclosed starts a server that the test closes.
-func serveUnclosed(t testing.TB, n *node) *served {
+func serveUnclosed(t testing.TB, n *fakeNode) *testServer {
 	t.Helper()
 	return serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
 }
 
-// serveWith is serveUnclosed with everything that can be set.
-func serveWith(t testing.TB, cfg ServerConfig) *served {
+// serveWith is serveUnclosed with a full configuration.
+func serveWith(t testing.TB, cfg ServerConfig) *testServer {
 	t.Helper()
 	return serveTo(t, secure.Peer{Role: secure.Member}, cfg)
 }
 
-// serveTo is serveWith for connections of a peer.
-func serveTo(t testing.TB, p secure.Peer, cfg ServerConfig) *served {
+// serveTo is serveWith for connections from the peer p.
+func serveTo(t testing.TB, p secure.Peer, cfg ServerConfig) *testServer {
 	t.Helper()
-	noLeak(t)
+	checkNoLeaks(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &served{Server: NewServer(cfg), addr: ln.Addr().String()}
+	s := &testServer{Server: NewServer(cfg), addr: ln.Addr().String()}
 	done := make(chan error, 1)
-	go func() { done <- s.Serve(counting{ln, &s.conns, p}) }()
+	go func() { done <- s.Serve(peerListener{ln, &s.conns, p}) }()
 	t.Cleanup(func() {
 		if err := await(t, "end of Serve", done); err != nil {
 			t.Errorf("Serve: %v", err)
@@ -118,7 +120,7 @@ func serveTo(t testing.TB, p secure.Peer, cfg ServerConfig) *served {
 	return s
 }
 
-func noLeak(t testing.TB) {
+func checkNoLeaks(t testing.TB) {
 	t.Helper()
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
@@ -130,17 +132,17 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-func clients(t testing.TB, dial Dialer) *Clients {
+func newTestClients(t testing.TB, dial Dialer) *Clients {
 	t.Helper()
 	c := NewClients(dial)
 	t.Cleanup(c.Close)
 	return c
 }
 
-// within is a context that ends long after a test should have passed.
-func within(t testing.TB) context.Context {
+// testContext returns a context that ends long after a test should have passed.
+func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -151,8 +153,8 @@ func await[T any](t testing.TB, what string, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(limit):
-		t.Fatalf("no %s within %v", what, limit)
+	case <-time.After(testTimeout):
+		t.Fatalf("no %s within %v", what, testTimeout)
 		panic("unreachable")
 	}
 }

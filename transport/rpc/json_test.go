@@ -37,7 +37,7 @@ func TestMarshalJSON(t *testing.T) {
 	}
 }
 
-func TestShallow(t *testing.T) {
+func TestWithinDepthLimit(t *testing.T) {
 	deep := strings.Repeat("[", maxJSONDepth+1)
 	for text, want := range map[string]bool{
 		`{"a":[{"b":1},{"b":2}]}`:  true,
@@ -75,7 +75,7 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 	if err := json.Unmarshal(text, &doc); err != nil {
 		t.Fatal(err)
 	}
-	// properties of an object with those that come from elsewhere.
+	// properties returns the properties of an object, including those from allOf.
 	var properties func(s *schema) map[string]*schema
 	properties = func(s *schema) map[string]*schema {
 		all := maps.Clone(s.Properties)
@@ -122,7 +122,7 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 	for name, s := range doc.Components.Schemas {
 		kind, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName("raftlease.v1." + name))
 		if err != nil {
-			continue // what is around an error
+			continue // not a message, such as the envelope of an error
 		}
 		found++
 		m := kind.New()

@@ -18,18 +18,18 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// The tokens with which a linkedPair's member says how a call has come.
+// The tokens with which the member of a linkedPair reports how a call arrived.
 const cameOverHTTP, cameOverLink = 1, 2
 
 // linkedPair is a client that has a link to a member.
 type linkedPair struct {
 	*linkClient
-	server *served
-	id     atomic.Value // of the member's cluster
+	server *testServer
+	id     atomic.Value // the member's cluster ID
 }
 
 // start is ServerConfig.Start, for acquires.
-func (n *node) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
+func (n *fakeNode) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
 	r := request.(*pb.AcquireRequest)
 	if r.Name == "panics" {
 		done(n.Acquire(t.Context(), r))
@@ -41,10 +41,10 @@ func (n *node) start(t *async.Task, timeout time.Duration, request proto.Message
 	})
 }
 
-// newLinkedPair has acquires with a name handled by do.
+// newLinkedPair returns a pair whose member passes every acquire with a non-empty name to do.
 func newLinkedPair(t *testing.T, do func(context.Context, *pb.AcquireRequest) error) *linkedPair {
 	t.Helper()
-	n := &node{acquire: func(ctx context.Context, r *pb.AcquireRequest) (_ *pb.AcquireResponse, err error) {
+	n := &fakeNode{acquire: func(ctx context.Context, r *pb.AcquireRequest) (_ *pb.AcquireResponse, err error) {
 		if r.Name != "" {
 			err = do(ctx, r)
 		}
@@ -58,12 +58,12 @@ func newLinkedPair(t *testing.T, do func(context.Context, *pb.AcquireRequest) er
 	p.server = serveTo(t, secure.Peer{Role: secure.Client, Name: "orders"},
 		ServerConfig{Lease: n, Start: n.start, Cluster: n, Peer: n, ClusterID: func() string { return p.id.Load().(string) }})
 	t.Cleanup(func() {
-		if err := p.server.Close(within(t)); err != nil {
+		if err := p.server.Close(testContext(t)); err != nil {
 			t.Error(err)
 		}
 	})
-	p.linkClient = clients(t, dialTCP).OneCluster().Lease(p.server.addr).(*linkClient)
-	for ctx := within(t); ; {
+	p.linkClient = newTestClients(t, dialTCP).OneCluster().Lease(p.server.addr).(*linkClient)
+	for ctx := testContext(t); ; {
 		res, err := p.Acquire(ctx, &pb.AcquireRequest{})
 		if err != nil {
 			t.Fatalf("no link: %v", err)
@@ -74,24 +74,24 @@ func newLinkedPair(t *testing.T, do func(context.Context, *pb.AcquireRequest) er
 	}
 }
 
-func (p *linkedPair) goes(t *testing.T, r *pb.AcquireRequest, want uint64) {
+func (p *linkedPair) checkRoute(t *testing.T, r *pb.AcquireRequest, want uint64) {
 	t.Helper()
-	if res, err := p.Acquire(within(t), r); res.GetToken() != want {
-		t.Errorf("the call came by way %d with %v, want %d", res.GetToken(), err, want)
+	if res, err := p.Acquire(testContext(t), r); res.GetToken() != want {
+		t.Errorf("the call came by route %d with %v, want %d", res.GetToken(), err, want)
 	}
 }
 
 func TestLink_HandlersKnowCallerAndDeadline(t *testing.T) {
 	p := newLinkedPair(t, func(ctx context.Context, _ *pb.AcquireRequest) error {
-		if at, ok := ctx.Deadline(); !ok || time.Until(at) > limit || Caller(ctx).Name != "orders" {
+		if at, ok := ctx.Deadline(); !ok || time.Until(at) > testTimeout || Caller(ctx).Name != "orders" {
 			t.Errorf("deadline %v, caller %+v", at, Caller(ctx))
 		}
 		return nil
 	})
-	p.goes(t, &pb.AcquireRequest{Name: "x"}, cameOverLink)
+	p.checkRoute(t, &pb.AcquireRequest{Name: "x"}, cameOverLink)
 }
 
-// G6: a call that may have been carried out says so, and is not repeated over HTTP.
+// G6: a call that may have been executed has an unknown outcome, and is not repeated over HTTP.
 func TestLink_Outcomes(t *testing.T) {
 	var p atomic.Pointer[linkedPair]
 	var calls atomic.Int32
@@ -108,17 +108,17 @@ func TestLink_Outcomes(t *testing.T) {
 		return nil
 	}))
 	for _, name := range []string{"refused", "panics", "cut"} {
-		_, err := p.Load().Acquire(within(t), &pb.AcquireRequest{Name: name})
+		_, err := p.Load().Acquire(testContext(t), &pb.AcquireRequest{Name: name})
 		if n := calls.Swap(0); err == nil || NotSent(err) || (Detail(err).GetToken() == 7) != (name == "refused") || n != 1 {
 			t.Errorf("%s: %v with detail %v, after %d calls", name, err, Detail(err), n)
 		}
 	}
-	p.Load().goes(t, &pb.AcquireRequest{}, cameOverHTTP)
+	p.Load().checkRoute(t, &pb.AcquireRequest{}, cameOverHTTP)
 }
 
-// Those who wait leave room on the link, and calls on links leave room over HTTP. All get their answer
-// when the member stops.
-func TestLink_LeavesRoom(t *testing.T) {
+// Waiters do not use the slots of other calls on a link, and calls on links do not use the HTTP slots. All get
+// their response when the member stops.
+func TestLink_HasSeparateSlotsPerKind(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -128,54 +128,54 @@ func TestLink_LeavesRoom(t *testing.T) {
 		<-ctx.Done()
 		return Error(closedDetail, "stopping")
 	})
-	const most = 100
-	p.server.leave(httplimit.LinkWaiter, most)
+	const waiters = 100
+	p.server.fillSlots(httplimit.LinkWaiter, waiters)
 	var all sync.WaitGroup
-	for range most {
+	for range waiters {
 		all.Go(func() {
-			if _, err := p.Acquire(within(t), &pb.AcquireRequest{Name: "x", Wait: true}); Detail(err).GetCode() != closedDetail.Code {
-				t.Errorf("got %v, want the handler's answer", err)
+			if _, err := p.Acquire(testContext(t), &pb.AcquireRequest{Name: "x", Wait: true}); Detail(err).GetCode() != closedDetail.Code {
+				t.Errorf("got %v, want the handler's response", err)
 			}
 		})
 		await(t, "call", arrived)
 	}
-	p.goes(t, &pb.AcquireRequest{Wait: true}, cameOverHTTP)
-	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
-	p.server.leave(httplimit.LinkAcquire, 0)
-	p.goes(t, &pb.AcquireRequest{}, cameOverHTTP)
-	if err := p.server.Close(within(t)); err != nil {
+	p.checkRoute(t, &pb.AcquireRequest{Wait: true}, cameOverHTTP)
+	p.checkRoute(t, &pb.AcquireRequest{}, cameOverLink)
+	p.server.fillSlots(httplimit.LinkAcquire, 0)
+	p.checkRoute(t, &pb.AcquireRequest{}, cameOverHTTP)
+	if err := p.server.Close(testContext(t)); err != nil {
 		t.Error(err)
 	}
 	all.Wait()
 }
 
-// G8: calls over HTTP that keep their places do not drive holders off their links.
-func TestLink_HasPlacesBesideAFloodOverHTTP(t *testing.T) {
+// G8: HTTP calls that occupy all their slots do not displace holders from their links.
+func TestLink_KeepsSlotsDuringHTTPFlood(t *testing.T) {
 	p := newLinkedPair(t, nil)
-	p.server.leave(httplimit.Other, 0)
-	p.server.leave(httplimit.Urgent, 0)
-	p.goes(t, &pb.AcquireRequest{}, cameOverLink)
-	answered := make(chan []byte, 1)
+	p.server.fillSlots(httplimit.Other, 0)
+	p.server.fillSlots(httplimit.Urgent, 0)
+	p.checkRoute(t, &pb.AcquireRequest{}, cameOverLink)
+	responses := make(chan []byte, 1)
 	renewal, _ := encodeRequest(linkRenew, 0, &pb.RenewRequest{})
-	if !p.server.startOnLink(async.New(t.Context()), "ours", nil, renewal, func(b []byte) { answered <- b }) {
+	if !p.server.startOnLink(async.New(t.Context()), "ours", nil, renewal, func(b []byte) { responses <- b }) {
 		t.Error("a renewal is declined")
 	}
 }
 
-// G1: nothing is carried out for a client of another cluster.
+// G1: no call is executed for a client of another cluster.
 func TestLink_StaysWithItsCluster(t *testing.T) {
 	p := newLinkedPair(t, nil)
 	p.id.Store("theirs")
-	if _, err := p.Acquire(within(t), &pb.AcquireRequest{}); !IsOtherCluster(err) {
+	if _, err := p.Acquire(testContext(t), &pb.AcquireRequest{}); !IsOtherCluster(err) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestLink_IsNotForStrangers(t *testing.T) {
-	n := &node{}
+func TestLink_RejectsUnauthenticatedPeers(t *testing.T) {
+	n := &fakeNode{}
 	s := serveTo(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n})
-	defer s.Close(within(t))
-	conn, err := dialTCP(within(t), s.addr)
+	defer s.Close(testContext(t))
+	conn, err := dialTCP(testContext(t), s.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,13 +185,13 @@ func TestLink_IsNotForStrangers(t *testing.T) {
 	}
 }
 
-// G8: garbage, and procedures of a later version.
-func TestLink_DeclinesWhatItCannotRead(t *testing.T) {
+// G8: the link declines garbage, and procedures of a later version.
+func TestLink_DeclinesMalformedRequests(t *testing.T) {
 	p := newLinkedPair(t, nil)
 	for _, request := range []string{"", "\x01", "\x63\x00", "\x01\x00\xff", "\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
-		answer, err := p.changes.link.Load().Call(within(t), []byte(request))
-		if err != nil || !errors.Is(decodeResponse(answer, nil), errDeclined) {
-			t.Errorf("%q: got %q, %v", request, answer, err)
+		response, err := p.changes.link.Load().Call(testContext(t), []byte(request))
+		if err != nil || !errors.Is(decodeResponse(response, nil), errDeclined) {
+			t.Errorf("%q: got %q, %v", request, response, err)
 		}
 	}
 }
@@ -212,7 +212,7 @@ func TestLink_Format(t *testing.T) {
 	}
 }
 
-// G6: only the word of the member makes an answer a success, a refusal or not done.
+// G6: a response counts as a success, a refusal or not executed only if its kind says so.
 func FuzzLink_Answer(f *testing.F) {
 	for _, seed := range []string{"", "\x01\x08\x07", "\x02\x02\x08\x02no", "\x02\xff", "\x04", "\x05"} {
 		f.Add([]byte(seed))

@@ -19,7 +19,7 @@ func postOverHTTP2(t *testing.T, url string, header http.Header, body io.Reader)
 	transport := &http.Transport{Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	defer transport.CloseIdleConnections()
-	request, err := http.NewRequestWithContext(within(t), http.MethodPost, url, body)
+	request, err := http.NewRequestWithContext(testContext(t), http.MethodPost, url, body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,9 +38,9 @@ func postOverHTTP2(t *testing.T, url string, header http.Header, body io.Reader)
 
 // Server reflection keeps its request open until it has a response.
 func TestServer_RefusesUnknownMethodsWithoutReadingTheBody(t *testing.T) {
-	n := &node{}
+	n := &fakeNode{}
 	s := serveTo(t, secure.Peer{Role: secure.Client}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: time.Hour})
-	t.Cleanup(func() { s.Close(within(t)) })
+	t.Cleanup(func() { s.Close(testContext(t)) })
 	for _, path := range []string{"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "/raftlease.v1.LeaseService/Aquire"} {
 		open, _ := io.Pipe()
 		response, _ := postOverHTTP2(t, "http://"+s.addr+path, http.Header{"Content-Type": {"application/grpc"}}, open)
@@ -56,7 +56,7 @@ func TestServer_RefusesUnknownMethodsWithoutReadingTheBody(t *testing.T) {
 }
 
 func TestServer_DefaultContentType(t *testing.T) {
-	s := serve(t, &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		return &pb.AcquireResponse{Token: 7}, nil
 	}})
 	url := "http://" + s.addr + raftleasev1connect.LeaseServiceAcquireProcedure

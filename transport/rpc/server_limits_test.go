@@ -26,14 +26,13 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// G8: a caller that stalls in the middle of its request is given up; one whose call
-// takes long, as a wait in line does, is not.
+// G8: a request that stalls times out, but a long call, such as a waiting acquire, does not.
 func TestServer_RequestTimeout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	const timeout = 200 * time.Millisecond
-	n := &node{acquire: func(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	n := &fakeNode{acquire: func(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		select {
 		case <-time.After(3 * timeout):
 			return &pb.AcquireResponse{Token: 7}, nil
@@ -43,7 +42,7 @@ func TestServer_RequestTimeout(t *testing.T) {
 	}}
 	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: timeout})
 	t.Cleanup(func() {
-		if err := s.Close(within(t)); err != nil {
+		if err := s.Close(testContext(t)); err != nil {
 			t.Errorf("Close: %v", err)
 		}
 	})
@@ -57,11 +56,11 @@ func TestServer_RequestTimeout(t *testing.T) {
 			"Content-Type: application/json\r\nContent-Length: 1000\r\n\r\n{"); err != nil {
 			t.Fatal(err)
 		}
-		if deadline, ok := within(t).Deadline(); ok {
-			_ = c.SetReadDeadline(deadline) // a live connection takes it
+		if deadline, ok := testContext(t).Deadline(); ok {
+			_ = c.SetReadDeadline(deadline) // fails only on a closed connection
 		}
 		if _, err := io.Copy(io.Discard, c); err != nil {
-			t.Errorf("got %v, want an answer and the end of the connection", err)
+			t.Errorf("got %v, want a response and the end of the connection", err)
 		}
 	})
 	t.Run("a call that takes long over HTTP/1.1", func(t *testing.T) {
@@ -70,7 +69,7 @@ func TestServer_RequestTimeout(t *testing.T) {
 		}
 	})
 	t.Run("a call that takes long over HTTP/2", func(t *testing.T) {
-		r, err := clients(t, dialTCP).Lease(s.addr).Acquire(within(t), &pb.AcquireRequest{Name: "n", Ttl: durationpb.New(time.Second)})
+		r, err := newTestClients(t, dialTCP).Lease(s.addr).Acquire(testContext(t), &pb.AcquireRequest{Name: "n", Ttl: durationpb.New(time.Second)})
 		if err != nil || r.Token != 7 {
 			t.Errorf("got %v, %v, want token 7", r, err)
 		}
@@ -79,12 +78,12 @@ func TestServer_RequestTimeout(t *testing.T) {
 
 // G8: net/http keeps a hundred times the bytes of a short header field for as long as the call takes.
 func TestServer_TooManyHeaderFields(t *testing.T) {
-	n := &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
+	n := &fakeNode{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
 	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
-	defer s.Close(within(t))
+	defer s.Close(testContext(t))
 	for fields, want := range map[int]int{64: http.StatusOK, 129: http.StatusBadRequest} {
 		r := httptest.NewRequest(http.MethodPost, raftleasev1connect.LeaseServiceListProcedure, strings.NewReader("{}"))
-		r = r.WithContext(s.http.ConnContext(t.Context(), from{peer: secure.Peer{Role: secure.Client}}))
+		r = r.WithContext(s.http.ConnContext(t.Context(), peerConn{peer: secure.Peer{Role: secure.Client}}))
 		r.Header.Set("Content-Type", "application/json")
 		r.Trailer = http.Header{}
 		for i := range fields {
@@ -97,35 +96,35 @@ func TestServer_TooManyHeaderFields(t *testing.T) {
 	}
 }
 
-// G8: a refusal ends a stranger's connection, whatever was asked.
-func TestServer_StrangersKeepNoConnection(t *testing.T) {
-	n := &node{}
+// G8: the server closes the connection of an unauthenticated peer after any request.
+func TestServer_ClosesUnauthenticatedConnections(t *testing.T) {
+	n := &fakeNode{}
 	s := serveTo(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 100 * time.Millisecond})
-	defer s.Close(within(t))
-	for _, say := range []string{"POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"} {
+	defer s.Close(testContext(t))
+	for _, request := range []string{"POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"} {
 		conn, err := net.Dial("tcp", s.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(limit))
-		_, _ = io.WriteString(conn, say)
+		_ = conn.SetDeadline(time.Now().Add(testTimeout))
+		_, _ = io.WriteString(conn, request)
 		if _, err := io.Copy(io.Discard, conn); os.IsTimeout(err) {
-			t.Errorf("%q: still open", say)
+			t.Errorf("%q: still open", request)
 		}
 	}
 }
 
-// G8: the size of a header bounds what one of those requests takes.
+// G8: the limit on header size bounds the memory of one request.
 func TestServer_HeaderTooLong(t *testing.T) {
-	s := serve(t, &node{list: func() *pb.ListResponse { return &pb.ListResponse{} }})
+	s := serve(t, &fakeNode{list: func() *pb.ListResponse { return &pb.ListResponse{} }})
 	for size, want := range map[int]string{7 << 10: "200", 13 << 10: "431"} {
 		conn, err := net.Dial("tcp", s.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(limit))
+		_ = conn.SetDeadline(time.Now().Add(testTimeout))
 		fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/proto\r\nA: %s\r\n\r\n",
 			raftleasev1connect.LeaseServiceListProcedure, strings.Repeat("x", size))
 		if got, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(got, want) {
@@ -143,16 +142,16 @@ func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), nil), nil
 }
 
-// G8: a member that holds up its own reader does not take that for the silence of the caller, whose waiters would
-// lose their places.
-func TestServer_PacingIsNoSilenceOfALink(t *testing.T) {
+// G8: a member that delays its own reader must not mistake that for the caller's silence, or the caller's waiters
+// would lose their positions in the wait queue.
+func TestServer_PacingDoesNotTimeOutLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
 		go func() { _, _ = io.Copy(io.Discard, caller) }()
 		request, _ := encodeRequest(linkAcquire, 0, &pb.AcquireRequest{Wait: true})
 		head := append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), 1)
 		go caller.Write(append(binary.BigEndian.AppendUint64(head, 1), request...))
-		n, conn := &node{}, &queued{}
+		n, conn := &fakeNode{}, &queuedConn{}
 		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n, Start: func(t *async.Task, _ time.Duration, _ proto.Message, done func(proto.Message, error)) {
 			t.Go(func(ctx context.Context) { <-ctx.Done(); done(nil, ctx.Err()) })
 		}})
@@ -167,17 +166,17 @@ func TestServer_PacingIsNoSilenceOfALink(t *testing.T) {
 	})
 }
 
-// queued is a paced connection that waits for idle time for as long as the test says.
-type queued struct {
+// queuedConn is a paced connection that is queued for as long as the test sets waits.
+type queuedConn struct {
 	net.Conn
 	httplimit.Paced
 	waits atomic.Bool
 }
 
-func (c *queued) IsQueued() bool { return c.waits.Load() }
+func (c *queuedConn) IsQueued() bool { return c.waits.Load() }
 
-// leave takes all but free slots of kind k.
-func (s *served) leave(k httplimit.Kind, free int) {
+// fillSlots takes all but free slots of kind k.
+func (s *testServer) fillSlots(k httplimit.Kind, free int) {
 	for s.limits.Begin(k) {
 		continue
 	}

@@ -27,7 +27,7 @@ func post(t testing.TB, url, contentType string, body []byte, header ...string) 
 	t.Helper()
 	tr := &http.Transport{DisableKeepAlives: true, DisableCompression: true}
 	defer tr.CloseIdleConnections()
-	r, err := http.NewRequestWithContext(within(t), http.MethodPost, url, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(testContext(t), http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,13 +50,13 @@ func post(t testing.TB, url, contentType string, body []byte, header ...string) 
 const acquirePath = "/raftlease.v1.LeaseService/Acquire"
 
 func TestServer_JSON(t *testing.T) {
-	s := serve(t, &node{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		if r.Name == "held" {
 			return nil, Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_HELD, Owner: "b"}, "held by b")
 		}
 		return &pb.AcquireResponse{Token: 7, Ttl: r.Ttl}, nil
 	}})
-	t.Run("a call over HTTP/1.1 is answered", func(t *testing.T) {
+	t.Run("a call over HTTP/1.1 succeeds", func(t *testing.T) {
 		res, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":"report","owner":"a","ttl":"1.5s"}`))
 		var got struct{ Token, TTL int }
 		if err := json.Unmarshal([]byte(body), &got); err != nil {
@@ -77,7 +77,7 @@ func TestServer_JSON(t *testing.T) {
 			t.Errorf("got %s, want the detail that clients of Connect read", body)
 		}
 	})
-	t.Run("G8: what is no JSON is refused", func(t *testing.T) {
+	t.Run("G8: malformed JSON is rejected", func(t *testing.T) {
 		res, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":`))
 		if res.StatusCode != http.StatusBadRequest || !strings.Contains(body, `"error":{"code":"invalid",`) {
 			t.Errorf("got %s %s, want 400 invalid", res.Status, body)
@@ -90,9 +90,9 @@ func TestServer_JSON(t *testing.T) {
 	})
 }
 
-// G8.
+// G8: the size of a request is limited.
 func TestServer_RequestSize(t *testing.T) {
-	s := serve(t, &node{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		if proto.Size(r) > httplimit.MaxRequest {
 			t.Errorf("the handler got %d bytes, want at most %d", proto.Size(r), httplimit.MaxRequest)
 		}
@@ -130,53 +130,53 @@ func TestServer_RequestSize(t *testing.T) {
 			}
 		}
 	})
-	t.Run("the client's error names it, and nothing was done", func(t *testing.T) {
+	t.Run("the client's error names it, and the call was not executed", func(t *testing.T) {
 		var r pb.AcquireRequest
 		if err := proto.Unmarshal(message(httplimit.MaxRequest+1), &r); err != nil {
 			t.Fatal(err)
 		}
-		_, err := clients(t, dialTCP).Lease(s.addr).Acquire(within(t), &r)
+		_, err := newTestClients(t, dialTCP).Lease(s.addr).Acquire(testContext(t), &r)
 		if d := Detail(err); d.GetCode() != pb.ErrorCode_ERROR_CODE_INVALID || d.Faults[0].Allowed != "at most 8192 bytes" {
 			t.Errorf("got %v with %v, want the limit", err, d)
 		}
 	})
-	t.Run("a request that would grow is not unpacked", func(t *testing.T) {
+	t.Run("a compressed request is rejected", func(t *testing.T) {
 		if res, body := post(t, url, "application/proto", []byte("any"), "Content-Encoding", "gzip"); res.StatusCode != http.StatusNotImplemented && res.StatusCode != http.StatusNotFound {
-			t.Errorf("got %s %s, want that there is no such compression", res.Status, body)
+			t.Errorf("got %s %s, want an unsupported encoding", res.Status, body)
 		}
 	})
 }
 
-// Those who have a lease keep it while everybody else asks for one.
-func TestServer_HoldersComeFirst(t *testing.T) {
+// Holders can renew while acquires occupy all their slots.
+func TestServer_AdmitsRenewalsWhenAcquiresAreFull(t *testing.T) {
 	begun, end := make(chan struct{}), make(chan struct{})
-	s := serve(t, &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	s := serve(t, &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 		begun <- struct{}{}
 		<-end
 		return &pb.AcquireResponse{}, nil
 	}})
-	s.leave(httplimit.Other, 2)
-	s.leave(httplimit.Urgent, 1)
-	member := clients(t, dialTCP).Lease(s.addr)
+	s.fillSlots(httplimit.Other, 2)
+	s.fillSlots(httplimit.Urgent, 1)
+	member := newTestClients(t, dialTCP).Lease(s.addr)
 	var wg sync.WaitGroup
 	for range 2 {
-		wg.Go(func() { _, _ = member.Acquire(within(t), &pb.AcquireRequest{}) })
+		wg.Go(func() { _, _ = member.Acquire(testContext(t), &pb.AcquireRequest{}) })
 		<-begun
 	}
-	if _, err := member.Acquire(within(t), &pb.AcquireRequest{}); Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_UNAVAILABLE {
+	if _, err := member.Acquire(testContext(t), &pb.AcquireRequest{}); Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_UNAVAILABLE {
 		t.Errorf("one acquire too many: got %v, want unavailable", err)
 	}
-	if _, err := member.Renew(within(t), &pb.RenewRequest{}); connect.CodeOf(err) != connect.CodeUnimplemented {
-		t.Errorf("a renewal: got %v, want that it comes to the handler", err)
+	if _, err := member.Renew(testContext(t), &pb.RenewRequest{}); connect.CodeOf(err) != connect.CodeUnimplemented {
+		t.Errorf("a renewal: got %v, want it to reach the handler", err)
 	}
-	if _, err := clients(t, dialTCP).Cluster(s.addr).Status(within(t), &pb.StatusRequest{}); connect.CodeOf(err) != connect.CodeUnimplemented {
-		t.Errorf("a look at what is wrong: got %v, want that it comes to the handler", err)
+	if _, err := newTestClients(t, dialTCP).Cluster(s.addr).Status(testContext(t), &pb.StatusRequest{}); connect.CodeOf(err) != connect.CodeUnimplemented {
+		t.Errorf("a status request: got %v, want it to reach the handler", err)
 	}
 	close(end)
 	wg.Wait()
 }
 
-// Who watches and does not read is given up: it would keep what it is sent.
+// A watcher that does not read is disconnected, because its unread events would stay in memory.
 func TestServer_WatcherThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host("a")
@@ -185,8 +185,8 @@ func TestServer_WatcherThatDoesNotRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		ended := make(chan error, 1)
-		n := &node{watch: func(_ context.Context, _ *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
-			time.Sleep(time.Hour) // nothing happens for long, which is no fault of the watcher
+		n := &fakeNode{watch: func(_ context.Context, _ *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
+			time.Sleep(time.Hour) // a long time without events must not end the watch
 			for {
 				if err := to.Send(&pb.WatchResponse{Lease: &pb.Lease{Data: make([]byte, 64<<10)}}); err != nil {
 					ended <- err
@@ -195,7 +195,7 @@ func TestServer_WatcherThatDoesNotRead(t *testing.T) {
 			}
 		}}
 		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n})
-		go s.Serve(ofMembers(ln))
+		go s.Serve(memberListener(ln))
 		c, err := host.Dial(t.Context(), "a:1")
 		if err != nil {
 			t.Fatal(err)
@@ -205,14 +205,14 @@ func TestServer_WatcherThatDoesNotRead(t *testing.T) {
 		io.WriteString(c, "POST /raftlease.v1.LeaseService/Watch HTTP/1.1\r\nHost: a\r\nContent-Type: application/connect+json\r\nContent-Length: 7\r\n\r\n\x00\x00\x00\x00\x02{}")
 		<-ended
 		if took := time.Since(start) - time.Hour; took < writeStallTimeout || took > 2*writeStallTimeout {
-			t.Errorf("it was given up after %v, want %v", took, writeStallTimeout)
+			t.Errorf("the watch ended after %v, want %v", took, writeStallTimeout)
 		}
-		s.Close(within(t))
+		s.Close(testContext(t))
 	})
 }
 
 func TestServer_Panic(t *testing.T) {
-	s := serve(t, &node{
+	s := serve(t, &fakeNode{
 		acquire: func(_ context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 			if r.Name == "bad" {
 				panic("secret")
@@ -223,7 +223,7 @@ func TestServer_Panic(t *testing.T) {
 			panic("secret")
 		},
 	})
-	c := clients(t, dialTCP).Lease(s.addr)
+	c := newTestClients(t, dialTCP).Lease(s.addr)
 	check := func(err error) {
 		t.Helper()
 		if connect.CodeOf(err) != connect.CodeInternal || strings.Contains(err.Error(), "secret") {
@@ -233,9 +233,9 @@ func TestServer_Panic(t *testing.T) {
 			t.Errorf("NotSent(%v) is true", err)
 		}
 	}
-	_, err := c.Acquire(within(t), &pb.AcquireRequest{Name: "bad"})
+	_, err := c.Acquire(testContext(t), &pb.AcquireRequest{Name: "bad"})
 	check(err)
-	stream, err := c.Watch(within(t), &pb.WatchRequest{})
+	stream, err := c.Watch(testContext(t), &pb.WatchRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func TestServer_Panic(t *testing.T) {
 	}
 	check(stream.Err())
 	stream.Close()
-	if _, err := c.Acquire(within(t), &pb.AcquireRequest{Name: "good"}); err != nil {
+	if _, err := c.Acquire(testContext(t), &pb.AcquireRequest{Name: "good"}); err != nil {
 		t.Errorf("after the panics: %v", err)
 	}
 }
@@ -254,7 +254,7 @@ func TestServer_Close(t *testing.T) {
 	}
 	t.Run("ends a hanging call and a hanging stream", func(t *testing.T) {
 		arrived := make(chan struct{}, 2)
-		s := serve(t, &node{
+		s := serve(t, &fakeNode{
 			acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 				arrived <- struct{}{}
 				<-ctx.Done()
@@ -267,7 +267,7 @@ func TestServer_Close(t *testing.T) {
 				return Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}, "stopping")
 			},
 		})
-		c := clients(t, dialTCP).Lease(s.addr)
+		c := newTestClients(t, dialTCP).Lease(s.addr)
 		unary, streamed := make(chan error, 1), make(chan error, 1)
 		go func() {
 			_, err := c.Acquire(context.Background(), &pb.AcquireRequest{})
@@ -286,21 +286,21 @@ func TestServer_Close(t *testing.T) {
 		}()
 		await(t, "call", arrived)
 		await(t, "call", arrived)
-		if err := s.Close(within(t)); err != nil {
+		if err := s.Close(testContext(t)); err != nil {
 			t.Errorf("Close: %v", err)
 		}
 		for what, c := range map[string]chan error{"call": unary, "stream": streamed} {
 			if err := await(t, "end of the "+what, c); Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_CLOSED {
-				t.Errorf("%s: got %v, want the handler's last word", what, err)
+				t.Errorf("%s: got %v, want the handler's error", what, err)
 			}
 		}
-		if err := s.Close(within(t)); err != nil {
+		if err := s.Close(testContext(t)); err != nil {
 			t.Errorf("second Close: %v", err)
 		}
 	})
 	t.Run("does not wait for a handler that never returns", func(t *testing.T) {
 		arrived, release := make(chan struct{}), make(chan struct{})
-		s := serveUnclosed(t, &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		s := serveUnclosed(t, &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 			close(arrived)
 			<-release
 			return &pb.AcquireResponse{}, nil
@@ -308,7 +308,7 @@ func TestServer_Close(t *testing.T) {
 		defer close(release)
 		done := make(chan error, 1)
 		go func() {
-			_, err := clients(t, dialTCP).Lease(s.addr).Acquire(context.Background(), &pb.AcquireRequest{})
+			_, err := newTestClients(t, dialTCP).Lease(s.addr).Acquire(context.Background(), &pb.AcquireRequest{})
 			done <- err
 		}()
 		await(t, "call", arrived)
@@ -324,9 +324,9 @@ func TestServer_Close(t *testing.T) {
 		}
 	})
 	t.Run("does not wait for a connection without calls", func(t *testing.T) {
-		for name, says := range map[string]string{
+		for name, input := range map[string]string{
 			"that is silent": "",
-			// net/http forgets to end one that begins while it shuts down.
+			// net/http does not close a connection that starts during Shutdown.
 			"that turns to HTTP/2 meanwhile": "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -336,8 +336,8 @@ func TestServer_Close(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
-					go s.Serve(ofMembers(ln))
+					s := NewServer(ServerConfig{Lease: &fakeNode{}, Cluster: &fakeNode{}, Peer: &fakeNode{}})
+					go s.Serve(memberListener(ln))
 					c, err := host.Dial(t.Context(), "a:1")
 					if err != nil {
 						t.Fatal(err)
@@ -346,9 +346,9 @@ func TestServer_Close(t *testing.T) {
 					go io.Copy(io.Discard, c)
 					synctest.Wait()
 					start, closed := time.Now(), make(chan error, 1)
-					go func() { closed <- s.Close(within(t)) }()
+					go func() { closed <- s.Close(testContext(t)) }()
 					time.Sleep(time.Millisecond)
-					io.WriteString(c, says)
+					io.WriteString(c, input)
 					if err := <-closed; err != nil || time.Since(start) > 2*time.Second {
 						t.Errorf("Close took %v and returned %v, want 1 s and no error", time.Since(start), err)
 					}
@@ -358,14 +358,14 @@ func TestServer_Close(t *testing.T) {
 	})
 	t.Run("waits for a handler that is still busy", func(t *testing.T) {
 		arrived, returned := make(chan struct{}), make(chan struct{})
-		s := serve(t, &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		s := serve(t, &fakeNode{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 			defer close(returned)
 			close(arrived)
 			<-ctx.Done()
 			time.Sleep(20 * time.Millisecond)
 			return &pb.AcquireResponse{}, nil
 		}})
-		go clients(t, dialTCP).Lease(s.addr).Acquire(context.Background(), &pb.AcquireRequest{})
+		go newTestClients(t, dialTCP).Lease(s.addr).Acquire(context.Background(), &pb.AcquireRequest{})
 		await(t, "call", arrived)
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -378,9 +378,9 @@ func TestServer_Close(t *testing.T) {
 			t.Error("Close returned before the handler")
 		}
 	})
-	// G6: nothing was done, and the caller can tell.
+	// G6: the error shows that the call was not executed.
 	t.Run("refuses a call that comes on an open connection", func(t *testing.T) {
-		s := serve(t, &node{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		s := serve(t, &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 			t.Error("the handler was called")
 			return &pb.AcquireResponse{}, nil
 		}})
@@ -388,12 +388,12 @@ func TestServer_Close(t *testing.T) {
 		s.closed = true // the first step of Close
 		close(s.drained)
 		s.mu.Unlock()
-		c := clients(t, dialTCP).Lease(s.addr)
-		_, err := c.Acquire(within(t), &pb.AcquireRequest{})
+		c := newTestClients(t, dialTCP).Lease(s.addr)
+		_, err := c.Acquire(testContext(t), &pb.AcquireRequest{})
 		if Detail(err).GetCode() != pb.ErrorCode_ERROR_CODE_CLOSED || connect.CodeOf(err) != connect.CodeUnavailable {
 			t.Errorf("got %v, want closed", err)
 		}
-		st, err := c.Watch(within(t), &pb.WatchRequest{})
+		st, err := c.Watch(testContext(t), &pb.WatchRequest{})
 		if err == nil {
 			for st.Receive() {
 			}
@@ -405,9 +405,9 @@ func TestServer_Close(t *testing.T) {
 		}
 	})
 	t.Run("before Serve makes Serve return", func(t *testing.T) {
-		noLeak(t)
-		s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
-		if err := s.Close(within(t)); err != nil {
+		checkNoLeaks(t)
+		s := NewServer(ServerConfig{Lease: &fakeNode{}, Cluster: &fakeNode{}, Peer: &fakeNode{}})
+		if err := s.Close(testContext(t)); err != nil {
 			t.Errorf("Close: %v", err)
 		}
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -415,16 +415,16 @@ func TestServer_Close(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer ln.Close()
-		if err := s.Serve(ofMembers(ln)); err != nil {
+		if err := s.Serve(memberListener(ln)); err != nil {
 			t.Errorf("Serve: %v", err)
 		}
 	})
 }
 
-func TestServer_ServeReportsItsListener(t *testing.T) {
-	noLeak(t)
-	s := NewServer(ServerConfig{Lease: &node{}, Cluster: &node{}, Peer: &node{}})
-	defer s.Close(within(t))
+func TestServer_ServeErrorNamesAddress(t *testing.T) {
+	checkNoLeaks(t)
+	s := NewServer(ServerConfig{Lease: &fakeNode{}, Cluster: &fakeNode{}, Peer: &fakeNode{}})
+	defer s.Close(testContext(t))
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-const service = "leases.example"
+const serverName = "leases.example"
 
 // authority issues certificates.
 type authority struct {
@@ -60,15 +60,15 @@ func (a *authority) issue(c *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// config is that of a process whose certificate has these names.
+// config returns the configuration of a process whose certificate has these names.
 func (a *authority) config(names ...string) *tls.Config {
 	a.t.Helper()
 	roots := x509.NewCertPool()
 	roots.AddCert(a.cert)
-	return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{a.issue(&x509.Certificate{DNSNames: names})}}
+	return &tls.Config{ServerName: serverName, RootCAs: roots, Certificates: []tls.Certificate{a.issue(&x509.Certificate{DNSNames: names})}}
 }
 
-func with(t testing.TB, cfg *tls.Config) *Certificates {
+func newCertificates(t testing.TB, cfg *tls.Config) *Certificates {
 	t.Helper()
 	c, err := NewCertificates(func() (*tls.Config, error) { return cfg, nil }, nil)
 	if err != nil {
@@ -79,32 +79,32 @@ func with(t testing.TB, cfg *tls.Config) *Certificates {
 
 func TestCertificates_Roles(t *testing.T) {
 	a := newAuthority(t)
-	node := with(t, a.config(service))
+	node := newCertificates(t, a.config(serverName))
 	for name, role := range map[string]Role{
-		service: Member, "operator." + service: Operator, "client." + service: Client,
+		serverName: Member, "operator." + serverName: Operator, "client." + serverName: Client,
 		"other.example": Stranger, "client.other.example": Stranger, "example": Stranger,
-		"*." + service: Stranger, "*.example": Stranger,
+		"*." + serverName: Stranger, "*.example": Stranger,
 	} {
-		m := meet(t, with(t, a.config(name)), node)
-		m.talks(t, role)
-		if p := m.node.Peer(); role == Stranger && !strings.Contains(p.Doubt, service) {
-			t.Errorf("%s is a stranger because %q", name, p.Doubt)
+		m := handshake(t, newCertificates(t, a.config(name)), node)
+		m.checkConnected(t, role)
+		if p := m.node.Peer(); role == Stranger && !strings.Contains(p.Doubt, serverName) {
+			t.Errorf("%s is unauthenticated because %q", name, p.Doubt)
 		}
 	}
 }
 
-func TestCertificates_ThatProveNothing(t *testing.T) {
+func TestCertificates_RejectsUntrusted(t *testing.T) {
 	a := newAuthority(t)
-	expired := a.config(service)
-	expired.Certificates[0] = a.issue(&x509.Certificate{DNSNames: []string{service}, NotAfter: time.Now().Add(-time.Minute), NotBefore: time.Now().Add(-time.Hour)})
-	other := newAuthority(t).config(service)
+	expired := a.config(serverName)
+	expired.Certificates[0] = a.issue(&x509.Certificate{DNSNames: []string{serverName}, NotAfter: time.Now().Add(-time.Minute), NotBefore: time.Now().Add(-time.Hour)})
+	other := newAuthority(t).config(serverName)
 	other.RootCAs = a.config().RootCAs
 	for what, cfg := range map[string]*tls.Config{"expired": expired, "of another authority": other} {
 		t.Run(what, func(t *testing.T) {
-			m := meet(t, with(t, cfg), with(t, a.config(service)))
-			m.talks(t, Stranger)
-			back := meet(t, with(t, a.config(service)), with(t, cfg))
-			back.denied(t)
+			m := handshake(t, newCertificates(t, cfg), newCertificates(t, a.config(serverName)))
+			m.checkConnected(t, Stranger)
+			back := handshake(t, newCertificates(t, a.config(serverName)), newCertificates(t, cfg))
+			back.checkDenied(t)
 			for _, why := range []string{m.node.Peer().Doubt, fmt.Sprint(back.callerErr)} {
 				if strings.Contains(why, "current time") { // it would be logged again every second
 					t.Errorf("the reason changes with time: %s", why)
@@ -113,36 +113,36 @@ func TestCertificates_ThatProveNothing(t *testing.T) {
 		})
 	}
 	t.Run("in a long chain", func(t *testing.T) {
-		cfg := a.config(service)
+		cfg := a.config(serverName)
 		for range 50 {
 			cfg.Certificates[0].Certificate = append(cfg.Certificates[0].Certificate, a.cert.Raw)
 		}
-		meet(t, with(t, a.config(service)), with(t, cfg)).denied(t)
+		handshake(t, newCertificates(t, a.config(serverName)), newCertificates(t, cfg)).checkDenied(t)
 	})
 	t.Run("of a client, as a node's", func(t *testing.T) {
-		meet(t, with(t, a.config(service)), with(t, a.config("client."+service))).denied(t)
+		handshake(t, newCertificates(t, a.config(serverName)), newCertificates(t, a.config("client."+serverName))).checkDenied(t)
 	})
 	t.Run("a wildcard, as a node's", func(t *testing.T) {
-		meet(t, with(t, a.config(service)), with(t, a.config("*.example"))).denied(t)
+		handshake(t, newCertificates(t, a.config(serverName)), newCertificates(t, a.config("*.example"))).checkDenied(t)
 	})
 	t.Run("none", func(t *testing.T) {
 		cfg := a.config()
 		cfg.Certificates, cfg.GetClientCertificate = nil, func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &tls.Certificate{}, nil }
-		meet(t, with(t, cfg), with(t, a.config(service))).talks(t, Stranger)
+		handshake(t, newCertificates(t, cfg), newCertificates(t, a.config(serverName))).checkConnected(t, Stranger)
 	})
 }
 
-// Whoever names the authorities of the operating system believes some 150.
-func TestCertificates_OfOneAuthorityOfMany(t *testing.T) {
+// A configuration that uses the system's trust store has about 150 CAs.
+func TestCertificates_ManyTrustedCAs(t *testing.T) {
 	a := newAuthority(t)
-	cfg := a.config(service)
+	cfg := a.config(serverName)
 	for i := range 150 {
 		cfg.RootCAs.AddCert(a.issue(&x509.Certificate{IsCA: true, Subject: pkix.Name{CommonName: fmt.Sprintf("%060d", i), Organization: []string{strings.Repeat("x", 60)}}}).Leaf)
 	}
-	meet(t, with(t, cfg), with(t, cfg)).talks(t, Member)
+	handshake(t, newCertificates(t, cfg), newCertificates(t, cfg)).checkConnected(t, Member)
 }
 
-func TestNewCertificates_Refuses(t *testing.T) {
+func TestNewCertificates_RejectsInvalidConfig(t *testing.T) {
 	a := newAuthority(t)
 	for what, spoil := range map[string]func(*tls.Config){
 		"ServerName":         func(c *tls.Config) { c.ServerName = "" },
@@ -150,10 +150,10 @@ func TestNewCertificates_Refuses(t *testing.T) {
 		"InsecureSkipVerify": func(c *tls.Config) { c.InsecureSkipVerify = true },
 		"Certificates":       func(c *tls.Config) { c.Certificates = nil },
 	} {
-		cfg := a.config(service)
+		cfg := a.config(serverName)
 		spoil(cfg)
 		if _, err := NewCertificates(func() (*tls.Config, error) { return cfg, nil }, nil); err == nil || !strings.Contains(err.Error(), what) {
-			t.Errorf("got %v, want a word about %s", err, what)
+			t.Errorf("got %v, want an error that names %s", err, what)
 		}
 	}
 }
@@ -177,34 +177,34 @@ func (a *authority) write(dir string, cfg *tls.Config) (cert, key, ca string) {
 	return paths[0], paths[1], paths[2]
 }
 
-func TestFiles_AreReadAgain(t *testing.T) {
+func TestFiles_Reloads(t *testing.T) {
 	dir := t.TempDir()
 	first, second := newAuthority(t), newAuthority(t)
-	cert, key, ca := first.write(dir, first.config(service))
+	cert, key, ca := first.write(dir, first.config(serverName))
 	var warnings []error
-	node, err := NewCertificates(Files(service, cert, key, ca), func(err error) { warnings = append(warnings, err) })
+	node, err := NewCertificates(Files(serverName, cert, key, ca), func(err error) { warnings = append(warnings, err) })
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := meet(t, with(t, first.config(service)), node)
-	m.talks(t, Member)
-	t.Run("not while they do not fit", func(t *testing.T) {
+	m := handshake(t, newCertificates(t, first.config(serverName)), node)
+	m.checkConnected(t, Member)
+	t.Run("not while they are invalid", func(t *testing.T) {
 		if err := os.WriteFile(key, []byte("not yet"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			meet(t, with(t, first.config(service)), node).talks(t, Member)
+			handshake(t, newCertificates(t, first.config(serverName)), node).checkConnected(t, Member)
 		}
 		if len(warnings) != 1 || !strings.Contains(warnings[0].Error(), key) {
 			t.Errorf("got the warnings %v, want one that names the key", warnings)
 		}
 	})
-	t.Run("when the mode of the key is mended", func(t *testing.T) {
-		first.write(dir, first.config(service))
+	t.Run("when the mode of the key is fixed", func(t *testing.T) {
+		first.write(dir, first.config(serverName))
 		if err := os.Chmod(key, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		meet(t, with(t, first.config(service)), node).talks(t, Member)
+		handshake(t, newCertificates(t, first.config(serverName)), node).checkConnected(t, Member)
 		if len(warnings) != 2 || !strings.Contains(warnings[1].Error(), "chmod 600") {
 			t.Errorf("got the warnings %v, want another one with what to do", warnings)
 		}
@@ -215,20 +215,20 @@ func TestFiles_AreReadAgain(t *testing.T) {
 			t.Errorf("after chmod 600: %v", err)
 		}
 	})
-	t.Run("not with authorities that everybody can change", func(t *testing.T) {
+	t.Run("not with a world-writable CA file", func(t *testing.T) {
 		if err := os.Chmod(ca, 0o666); err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = os.Chmod(ca, 0o644) }()
-		if cfg, err := Files(service, cert, key, ca)(); cfg != nil || !strings.Contains(fmt.Sprint(err), "chmod 644") {
+		if cfg, err := Files(serverName, cert, key, ca)(); cfg != nil || !strings.Contains(fmt.Sprint(err), "chmod 644") {
 			t.Errorf("got %v, want a refusal with what to do", err)
 		}
 	})
-	t.Run("when they are others", func(t *testing.T) {
-		second.write(dir, second.config(service))
-		meet(t, with(t, second.config(service)), node).talks(t, Member)
-		meet(t, with(t, first.config(service)), node).denied(t)
-		m.talks(t, Member) // what was open goes on
+	t.Run("when they are replaced", func(t *testing.T) {
+		second.write(dir, second.config(serverName))
+		handshake(t, newCertificates(t, second.config(serverName)), node).checkConnected(t, Member)
+		handshake(t, newCertificates(t, first.config(serverName)), node).checkDenied(t)
+		m.checkConnected(t, Member) // an open connection keeps working
 	})
 }
 

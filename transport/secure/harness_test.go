@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// limit is generous: it only ends tests that hang.
-const limit = 30 * time.Second
+// testTimeout only ends tests that hang.
+const testTimeout = 30 * time.Second
 
-// known are the secrets of the tests; the bytes of each are one number.
-func known(n byte) string {
+// fixedSecret returns a node secret whose bytes are all n.
+func fixedSecret(n byte) string {
 	s := secret{role: Member}
 	for i := range s.seed {
 		s.seed[i] = n
@@ -22,7 +22,7 @@ func known(n byte) string {
 	return s.text()
 }
 
-func forRole(t testing.TB, r Role, text string) string {
+func secretFor(t testing.TB, r Role, text string) string {
 	t.Helper()
 	s, err := For(Peer{Role: r}, text)
 	if err != nil {
@@ -31,7 +31,7 @@ func forRole(t testing.TB, r Role, text string) string {
 	return s
 }
 
-func node(t testing.TB, text string) *Secrets {
+func nodeCredentials(t testing.TB, text string) *Secrets {
 	t.Helper()
 	s, err := ForNode(text)
 	if err != nil {
@@ -40,7 +40,7 @@ func node(t testing.TB, text string) *Secrets {
 	return s
 }
 
-func caller(t testing.TB, text string) *Secrets {
+func callerCredentials(t testing.TB, text string) *Secrets {
 	t.Helper()
 	s, err := ForClient(text)
 	if err != nil {
@@ -49,8 +49,8 @@ func caller(t testing.TB, text string) *Secrets {
 	return s
 }
 
-// wire returns both ends of a TCP connection.
-func wire(t testing.TB) (dialled, accepted net.Conn) {
+// tcpPair returns both ends of a TCP connection.
+func tcpPair(t testing.TB) (dialled, accepted net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -66,43 +66,43 @@ func wire(t testing.TB) (dialled, accepted net.Conn) {
 		t.Fatal(err)
 	}
 	for _, c := range []net.Conn{dialled, accepted} {
-		c.SetDeadline(time.Now().Add(limit))
+		c.SetDeadline(time.Now().Add(testTimeout))
 		t.Cleanup(func() { c.Close() })
 	}
 	return dialled, accepted
 }
 
-// met is what came of a handshake at both ends.
-type met struct {
+// handshakeResult is the result of a handshake at both ends.
+type handshakeResult struct {
 	caller, node       *Conn
 	callerErr, nodeErr error
 }
 
-// meet lets a caller and a node shake hands.
-func meet(t testing.TB, from, to Credentials) met {
+// handshake performs the handshake between a caller and a node.
+func handshake(t testing.TB, from, to Credentials) handshakeResult {
 	t.Helper()
-	dialled, accepted := wire(t)
-	return meetOver(t, from, to, dialled, accepted)
+	dialled, accepted := tcpPair(t)
+	return handshakeOver(t, from, to, dialled, accepted)
 }
 
-func meetOver(t testing.TB, from, to Credentials, dialled, accepted net.Conn) met {
+func handshakeOver(t testing.TB, from, to Credentials, dialled, accepted net.Conn) handshakeResult {
 	t.Helper()
-	var m met
+	var m handshakeResult
 	var both sync.WaitGroup
 	both.Go(func() {
 		if m.node, m.nodeErr = to.Accept(accepted); m.nodeErr != nil {
 			accepted.Close()
 		}
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	m.caller, m.callerErr = from.Connect(ctx, dialled)
 	both.Wait()
 	return m
 }
 
-// talks checks that both ends have agreed, and that what one writes the other reads.
-func (m met) talks(t testing.TB, as Role) {
+// checkConnected checks that the handshake succeeded with the role as, and that data flows in both directions.
+func (m handshakeResult) checkConnected(t testing.TB, as Role) {
 	t.Helper()
 	if m.callerErr != nil || m.nodeErr != nil {
 		t.Fatalf("caller: %v; node: %v", m.callerErr, m.nodeErr)
@@ -110,27 +110,27 @@ func (m met) talks(t testing.TB, as Role) {
 	if got := m.node.Peer(); got.Role != as {
 		t.Errorf("the caller is a %v (%s), want %v", got.Role, got.Doubt, as)
 	}
-	for _, way := range [][2]*Conn{{m.caller, m.node}, {m.node, m.caller}} {
-		if _, err := way[0].Write([]byte("ping")); err != nil {
+	for _, ends := range [][2]*Conn{{m.caller, m.node}, {m.node, m.caller}} {
+		if _, err := ends[0].Write([]byte("ping")); err != nil {
 			t.Fatal(err)
 		}
 		b := make([]byte, 4)
-		if _, err := io.ReadFull(way[1], b); err != nil || string(b) != "ping" {
+		if _, err := io.ReadFull(ends[1], b); err != nil || string(b) != "ping" {
 			t.Errorf("read %q, %v", b, err)
 		}
 	}
 }
 
-// denied checks that the caller was told at once, and sent nothing.
-func (m met) denied(t testing.TB) {
+// checkDenied checks that the caller's handshake failed with a *DeniedError, so that it sent no request.
+func (m handshakeResult) checkDenied(t testing.TB) {
 	t.Helper()
 	if _, ok := errors.AsType[*DeniedError](m.callerErr); !ok {
 		t.Errorf("the caller got %v, want a *DeniedError", m.callerErr)
 	}
 }
 
-func closed(c net.Conn) bool {
-	c.SetReadDeadline(time.Now().Add(limit))
+func isClosedByPeer(c net.Conn) bool {
+	c.SetReadDeadline(time.Now().Add(testTimeout))
 	_, err := c.Read(make([]byte, 1))
 	e, ok := errors.AsType[net.Error](err)
 	return err != nil && !(ok && e.Timeout())

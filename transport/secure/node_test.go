@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-// A node keeps its last good configuration when members would not take the new one, in either direction.
+// A node keeps its last good configuration when members would reject the new one, in either direction.
 func TestOfNode(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	name := ca.config().ServerName
 	good := ca.config(name)
-	shows := func(c *x509.Certificate) func(*tls.Config) {
+	withCert := func(c *x509.Certificate) func(*tls.Config) {
 		c.DNSNames = []string{name}
 		return func(cfg *tls.Config) { cfg.Certificates = []tls.Certificate{ca.issue(c)} }
 	}
@@ -21,9 +21,9 @@ func TestOfNode(t *testing.T) {
 		change func(*tls.Config)
 		want   string
 	}{
-		{shows(&x509.Certificate{}), ""},
-		{shows(&x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}), "serverAuth"},
-		{shows(&x509.Certificate{URIs: []*url.URL{{Scheme: "raftlease", Host: name, Path: "/node/b"}}}), `node "b"`},
+		{withCert(&x509.Certificate{}), ""},
+		{withCert(&x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}), "serverAuth"},
+		{withCert(&x509.Certificate{URIs: []*url.URL{{Scheme: "raftlease", Host: name, Path: "/node/b"}}}), `node "b"`},
 		{func(cfg *tls.Config) {
 			cfg.Certificates[0].Certificate = append(cfg.Certificates[0].Certificate, []byte("x"))
 		}, "parse the certificate chain"},
@@ -32,7 +32,7 @@ func TestOfNode(t *testing.T) {
 		{func(cfg *tls.Config) { cfg.ClientCAs = other.config().RootCAs }, "cannot verify the certificate"},
 		{func(cfg *tls.Config) { cfg.RootCAs, cfg.ClientCAs = nil, nil }, "RootCAs is empty"},
 		{func(cfg *tls.Config) { cfg.Certificates[0].PrivateKey = good.Certificates[0].PrivateKey }, "private key"},
-		{shows(&x509.Certificate{EmailAddresses: []string{strings.Repeat("x", maxChainSize) + "@example"}}), "bytes"},
+		{withCert(&x509.Certificate{EmailAddresses: []string{strings.Repeat("x", maxChainSize) + "@example"}}), "bytes"},
 		{func(cfg *tls.Config) {
 			cfg.Certificates, cfg.GetCertificate = nil, func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &good.Certificates[0], nil }
 		}, "both"},
@@ -54,7 +54,7 @@ func TestOfNode(t *testing.T) {
 		c.change(now)
 		switch got, err := config(); {
 		case c.want == "" && (got != now || err != nil):
-			t.Errorf("a good one is not taken: %v", err)
+			t.Errorf("a valid configuration is rejected: %v", err)
 		case c.want != "" && (got != good || err == nil || !strings.Contains(err.Error(), c.want)):
 			t.Errorf("got %v, and kept the good one: %v; want %q", err, got == good, c.want)
 		}

@@ -14,10 +14,10 @@ import (
 	"testing"
 )
 
-// file is what PEM gives for a client of the nodes with the secret known(1).
-func file(t testing.TB) (name, path string) {
+// writeClientPEM writes the result of PEM for a client of the nodes with the secret fixedSecret(1).
+func writeClientPEM(t testing.TB) (name, path string) {
 	t.Helper()
-	name, pem, err := PEM(Peer{Role: Client}, known(1))
+	name, pem, err := PEM(Peer{Role: Client}, fixedSecret(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,8 +28,8 @@ func file(t testing.TB) (name, path string) {
 	return name, path
 }
 
-// answering serves HTTP on connections that credentials accept, and says who calls.
-func answering(t testing.TB, c Credentials) (addr string) {
+// serveRole serves HTTP on the connections that c accepts, and responds with the caller's role.
+func serveRole(t testing.TB, c Credentials) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -45,7 +45,7 @@ func answering(t testing.TB, c Credentials) (addr string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = server.Serve(accepting{ln, c})
+		_ = server.Serve(tlsListener{ln, c})
 	}()
 	t.Cleanup(func() {
 		server.Close()
@@ -54,19 +54,19 @@ func answering(t testing.TB, c Credentials) (addr string) {
 	return ln.Addr().String()
 }
 
-// accepting is a listener whose connections have shaken hands.
-type accepting struct {
+// tlsListener is a listener whose connections have completed the handshake.
+type tlsListener struct {
 	net.Listener
-	as Credentials
+	credentials Credentials
 }
 
-func (l accepting) Accept() (net.Conn, error) {
+func (l tlsListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		if c, err := l.as.Accept(conn); err == nil {
+		if c, err := l.credentials.Accept(conn); err == nil {
 			return c, nil
 		}
 		conn.Close()
@@ -78,29 +78,29 @@ func TestPEM_Curl(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no curl")
 	}
-	name, path := file(t)
+	name, path := writeClientPEM(t)
 	call := func(addr string) (string, error) {
 		out, err := exec.Command(curl, "--silent", "--show-error", "--http1.1", "--cacert", path, "--cert", path,
 			"--connect-to", "::"+addr, "https://"+name+"/").CombinedOutput()
 		return string(out), err
 	}
-	if out, err := call(answering(t, node(t, known(1)))); err != nil || out != "client" {
+	if out, err := call(serveRole(t, nodeCredentials(t, fixedSecret(1)))); err != nil || out != "client" {
 		t.Errorf("curl is a %q, %v", out, err)
 	}
-	// The same file cannot play the node, whatever certificate its key signs.
-	for what, shown := range impostors(t, name) {
-		if out, err := call(answering(t, rogue{shows: shown})); err == nil {
-			t.Errorf("%s: curl takes it for the node: %s", what, out)
+	// The same file cannot impersonate the node, whatever certificate its key signs.
+	for what, shown := range forgedCertificates(t, name) {
+		if out, err := call(serveRole(t, rogueNode{cert: shown})); err == nil {
+			t.Errorf("%s: curl accepts it as the node: %s", what, out)
 		} else if !strings.Contains(out, "certificate") {
 			t.Errorf("%s: %s", what, out)
 		}
 	}
 }
 
-// impostors are certificates that the owner of a client's secret can show.
-func impostors(t testing.TB, name string) map[string]tls.Certificate {
+// forgedCertificates returns certificates that the owner of a client secret can present.
+func forgedCertificates(t testing.TB, name string) map[string]tls.Certificate {
 	t.Helper()
-	s, err := parseSecret(forRole(t, Client, known(1)))
+	s, err := parseSecret(secretFor(t, Client, fixedSecret(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func impostors(t testing.TB, name string) map[string]tls.Certificate {
 }
 
 func TestPEM_OtherClientsInGo(t *testing.T) {
-	name, path := file(t)
+	name, path := writeClientPEM(t)
 	pem, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -123,11 +123,11 @@ func TestPEM_OtherClientsInGo(t *testing.T) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
-	for what, shown := range impostors(t, name) {
-		dialled, accepted := wire(t)
-		go func() { _, _ = rogue{shows: shown}.Accept(accepted) }()
+	for what, shown := range forgedCertificates(t, name) {
+		dialled, accepted := tcpPair(t)
+		go func() { _, _ = rogueNode{cert: shown}.Accept(accepted) }()
 		if err := tls.Client(dialled, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{pair}}).Handshake(); err == nil {
-			t.Errorf("%s: taken for the node", what)
+			t.Errorf("%s: accepted as the node", what)
 		}
 	}
 }

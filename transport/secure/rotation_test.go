@@ -5,29 +5,28 @@ import (
 	"testing"
 )
 
-// While one secret replaces the other, any two processes understand each other that a
-// rollout puts side by side.
+// During a rotation, any two processes that a rollout runs side by side can authenticate each other.
 func TestSecrets_Rotation(t *testing.T) {
-	before, after := known(1), known(2)
+	before, after := fixedSecret(1), fixedSecret(2)
 	both := after + "\n" + before
 	for _, c := range []struct {
 		caller, node string
 		works        bool
 	}{
 		{before, both, true}, {both, before, true}, {both, both, true}, {after, both, true}, {both, after, true},
-		{forRole(t, Client, before), both, true}, {forRole(t, Client, after), both, true},
-		{before, after, false}, {after, before, false}, {forRole(t, Client, before), after, false},
+		{secretFor(t, Client, before), both, true}, {secretFor(t, Client, after), both, true},
+		{before, after, false}, {after, before, false}, {secretFor(t, Client, before), after, false},
 	} {
-		m := meet(t, caller(t, c.caller), node(t, c.node))
+		m := handshake(t, callerCredentials(t, c.caller), nodeCredentials(t, c.node))
 		if c.works {
-			m.talks(t, newRole(t, c.caller))
+			m.checkConnected(t, roleOf(t, c.caller))
 		} else {
-			m.denied(t)
+			m.checkDenied(t)
 		}
 	}
 }
 
-func newRole(t testing.TB, text string) Role {
+func roleOf(t testing.TB, text string) Role {
 	t.Helper()
 	s, err := parseSecret(strings.Fields(text)[0])
 	if err != nil {
@@ -37,50 +36,50 @@ func newRole(t testing.TB, text string) Role {
 }
 
 func TestSecrets_Set(t *testing.T) {
-	before, after := known(1), known(2)
-	from, to := caller(t, before), node(t, before)
-	old := meet(t, from, to)
-	old.talks(t, Member)
+	before, after := fixedSecret(1), fixedSecret(2)
+	from, to := callerCredentials(t, before), nodeCredentials(t, before)
+	old := handshake(t, from, to)
+	old.checkConnected(t, Member)
 	set := func(s *Secrets, text string) {
 		t.Helper()
 		if err := s.Set(text); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Run("adds one and ends nothing", func(t *testing.T) {
+	t.Run("adds a secret and closes no connection", func(t *testing.T) {
 		set(to, after+" "+before)
 		set(from, after+" "+before)
-		old.talks(t, Member)
+		old.checkConnected(t, Member)
 	})
-	fresh := meet(t, from, to)
-	fresh.talks(t, Member)
-	t.Run("keeps all when a new one is wrong", func(t *testing.T) {
+	fresh := handshake(t, from, to)
+	fresh.checkConnected(t, Member)
+	t.Run("keeps all secrets when a new one is invalid", func(t *testing.T) {
 		if err := to.Set(after[:30]); err == nil {
-			t.Error("taken")
+			t.Error("Set accepted a truncated secret")
 		}
-		old.talks(t, Member)
+		old.checkConnected(t, Member)
 	})
-	t.Run("ends what rests on the one that goes, and nothing else", func(t *testing.T) {
+	t.Run("closes only the connections of a removed secret", func(t *testing.T) {
 		set(to, after)
-		if !closed(old.caller) {
-			t.Error("a connection goes on with the old secret")
+		if !isClosedByPeer(old.caller) {
+			t.Error("a connection with the old secret is still open")
 		}
-		fresh.talks(t, Member)
+		fresh.checkConnected(t, Member)
 	})
-	t.Run("ends it on the caller's side, too", func(t *testing.T) {
-		m := meet(t, caller(t, after), to)
+	t.Run("closes the caller's side too", func(t *testing.T) {
+		m := handshake(t, callerCredentials(t, after), to)
 		from := m.caller
 		set(to, before)
-		if !closed(from) {
-			t.Error("it goes on")
+		if !isClosedByPeer(from) {
+			t.Error("the connection is still open")
 		}
 	})
 }
 
-func TestSecrets_ForgetWhatIsClosed(t *testing.T) {
-	from, to := caller(t, known(1)), node(t, known(1))
-	m := meet(t, from, to)
-	m.talks(t, Member)
+func TestSecrets_UntracksClosedConnections(t *testing.T) {
+	from, to := callerCredentials(t, fixedSecret(1)), nodeCredentials(t, fixedSecret(1))
+	m := handshake(t, from, to)
+	m.checkConnected(t, Member)
 	m.caller.Close()
 	m.node.Close()
 	if len(from.open)+len(to.open) > 0 {

@@ -7,12 +7,12 @@ import (
 	"testing"
 )
 
-// These bytes are what makes two builds understand each other, and what curl is told
-// to expect: they never change for one format of secrets.
+// Different builds interoperate through these bytes, and curl is configured to expect them. They must never change
+// for this format of secrets.
 func TestSecret_KnownAnswers(t *testing.T) {
 	s, err := parseSecret("raftlease-secret-AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQHi4voP")
 	if err != nil {
-		t.Fatalf("%v; the text is %s", err, known(1))
+		t.Fatalf("%v; the text is %s", err, fixedSecret(1))
 	}
 	k := newKeySet(s)
 	sum := func(b []byte) string { h := sha256.Sum256(b); return hex.EncodeToString(h[:]) }
@@ -29,40 +29,40 @@ func TestSecret_KnownAnswers(t *testing.T) {
 	}
 }
 
-func TestNew_IsAnotherOneEachTime(t *testing.T) {
+func TestNew_ReturnsDistinctSecrets(t *testing.T) {
 	a, b := New(), New()
 	if a == b {
 		t.Errorf("twice %s", a)
 	}
-	for _, text := range []string{a, b, forRole(t, Client, a), forRole(t, Operator, a)} {
+	for _, text := range []string{a, b, secretFor(t, Client, a), secretFor(t, Operator, a)} {
 		if s, err := parseSecret(text); err != nil || s.text() != text {
 			t.Errorf("%s is read as %s, %v", text, s.text(), err)
 		}
 	}
 }
 
-// A secret that somebody chose could be guessed by whoever records a connection.
-func TestParse_RefusesWhatIsNotRandom(t *testing.T) {
-	member, client := known(1), forRole(t, Client, known(1))
+// An attacker that records a connection could guess a secret that a person chose.
+func TestParseSecret_RejectsMalformedText(t *testing.T) {
+	member, client := fixedSecret(1), secretFor(t, Client, fixedSecret(1))
 	for _, text := range []string{
 		"", "correct horse battery staple", strings.Repeat("ab", 32), "raftlease-secret-", "raftlease-secret-hunter2",
 		member[:len(member)-1], member + "A", strings.ToUpper(member), strings.Replace(member, "AQ", "AR", 1),
-		member + "=", client[:len(client)-1] + string(client[len(client)-1]+1), // the same bytes, written otherwise
+		member + "=", client[:len(client)-1] + string(client[len(client)-1]+1), // the same bytes in another encoding
 		strings.Replace(client, "client", "secret", 1), strings.Replace(client, "client", "operator", 1),
 	} {
 		_, err := parseSecret(text)
 		if err == nil {
-			t.Errorf("%q is taken for a secret", text)
+			t.Errorf("%q is accepted as a secret", text)
 		} else if len(text) > 20 && strings.Contains(err.Error(), text[17:]) {
 			t.Errorf("the error shows the secret: %v", err)
 		}
 	}
 }
 
-func TestFor_OnlyFromThatOfTheNodes(t *testing.T) {
-	member := known(1)
+func TestFor_RequiresNodeSecret(t *testing.T) {
+	member := fixedSecret(1)
 	for _, r := range []Role{Client, Operator} {
-		if text, err := For(Peer{Role: r}, forRole(t, Client, member)); err == nil {
+		if text, err := For(Peer{Role: r}, secretFor(t, Client, member)); err == nil {
 			t.Errorf("a client's secret gives one for a %v: %s", r, text)
 		}
 	}
@@ -71,14 +71,14 @@ func TestFor_OnlyFromThatOfTheNodes(t *testing.T) {
 	}
 }
 
-func TestForNode_RefusesWhatNodesCannotUse(t *testing.T) {
-	member := known(1)
+func TestForNode_RejectsUnusableSecrets(t *testing.T) {
+	member := fixedSecret(1)
 	for what, text := range map[string]string{
-		"nothing": " \n", "a client's": forRole(t, Client, member), "an operator's": forRole(t, Operator, member),
-		"three": known(1) + " " + known(2) + " " + known(3), "one that is cut": member + " " + member[:30],
+		"nothing": " \n", "a client's": secretFor(t, Client, member), "an operator's": secretFor(t, Operator, member),
+		"three": fixedSecret(1) + " " + fixedSecret(2) + " " + fixedSecret(3), "one that is cut": member + " " + member[:30],
 	} {
 		if _, err := ForNode(text); err == nil {
-			t.Errorf("%s is taken", what)
+			t.Errorf("%s is accepted", what)
 		} else {
 			t.Log(err)
 		}

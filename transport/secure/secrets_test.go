@@ -20,15 +20,15 @@ import (
 )
 
 func TestSecrets_Roles(t *testing.T) {
-	member := known(1)
+	member := fixedSecret(1)
 	for role, text := range map[Role]string{
-		Member: member, Operator: forRole(t, Operator, member), Client: forRole(t, Client, member),
+		Member: member, Operator: secretFor(t, Operator, member), Client: secretFor(t, Client, member),
 	} {
 		t.Run(role.String(), func(t *testing.T) {
-			m := meet(t, caller(t, text), node(t, member))
-			m.talks(t, role)
+			m := handshake(t, callerCredentials(t, text), nodeCredentials(t, member))
+			m.checkConnected(t, role)
 			state := m.node.ConnectionState()
-			// What was recorded stays secret when the secret leaks later.
+			// Forward secrecy: recorded traffic stays confidential if the secret leaks later.
 			if state.Version != tls.VersionTLS13 || state.CurveID != tls.X25519MLKEM768 || state.DidResume {
 				t.Errorf("got version %x, key exchange %v, resumed %v", state.Version, state.CurveID, state.DidResume)
 			}
@@ -36,15 +36,15 @@ func TestSecrets_Roles(t *testing.T) {
 	}
 }
 
-// rogue is a node that has a certificate of its own choice.
-type rogue struct {
+// rogueNode is a server that presents a certificate of its own choice.
+type rogueNode struct {
 	Credentials
-	shows tls.Certificate
+	cert tls.Certificate
 }
 
-func (r rogue) Accept(conn net.Conn) (*Conn, error) {
+func (r rogueNode) Accept(conn net.Conn) (*Conn, error) {
 	cfg := baseTLSConfig()
-	cfg.Certificates, cfg.ClientAuth = []tls.Certificate{r.shows}, tls.RequestClientCert
+	cfg.Certificates, cfg.ClientAuth = []tls.Certificate{r.cert}, tls.RequestClientCert
 	c := tls.Server(conn, cfg)
 	err := c.Handshake()
 	if len(c.ConnectionState().PeerCertificates) > 0 {
@@ -53,9 +53,9 @@ func (r rogue) Accept(conn net.Conn) (*Conn, error) {
 	return &Conn{Conn: c, raw: conn}, err
 }
 
-// Whoever answers without the nodes' key hears nothing: no request, and not who calls.
+// A server without the nodes' key receives neither a request nor the caller's certificate.
 func TestConnect_ManInTheMiddle(t *testing.T) {
-	member := known(1)
+	member := fixedSecret(1)
 	s, err := parseSecret(member)
 	if err != nil {
 		t.Fatal(err)
@@ -78,10 +78,10 @@ func TestConnect_ManInTheMiddle(t *testing.T) {
 		"with the certificate of a known client": newKeySet(s.deriveFor(Client, "")).callerCert,
 	} {
 		t.Run(what, func(t *testing.T) {
-			for _, text := range []string{member, forRole(t, Client, member), forRole(t, Operator, member)} {
-				m := meet(t, caller(t, text), rogue{shows: shown})
+			for _, text := range []string{member, secretFor(t, Client, member), secretFor(t, Operator, member)} {
+				m := handshake(t, callerCredentials(t, text), rogueNode{cert: shown})
 				if m.callerErr == nil {
-					t.Error("the caller takes it for a node")
+					t.Error("the caller accepted it as a node")
 				}
 				if m.nodeErr == nil || strings.Contains(m.nodeErr.Error(), "has shown") {
 					t.Errorf("it got %v", m.nodeErr)
@@ -93,11 +93,11 @@ func TestConnect_ManInTheMiddle(t *testing.T) {
 
 func TestSecrets_AnotherSecret(t *testing.T) {
 	t.Parallel()
-	member := known(1)
-	for what, text := range map[string]string{"member": known(2), "client": forRole(t, Client, known(2))} {
+	member := fixedSecret(1)
+	for what, text := range map[string]string{"member": fixedSecret(2), "client": secretFor(t, Client, fixedSecret(2))} {
 		t.Run(what, func(t *testing.T) {
-			m := meet(t, caller(t, text), node(t, member))
-			m.denied(t)
+			m := handshake(t, callerCredentials(t, text), nodeCredentials(t, member))
+			m.checkDenied(t)
 			if !errors.Is(m.nodeErr, errUnknownSecret) {
 				t.Errorf("the node got %v", m.nodeErr)
 			}
@@ -105,29 +105,29 @@ func TestSecrets_AnotherSecret(t *testing.T) {
 	}
 }
 
-func TestConnect_WhatDoesNotEncrypt(t *testing.T) {
-	m := meet(t, caller(t, known(1)), plain("HTTP/1.1 400 Bad Request\r\n\r\n"))
-	m.denied(t)
+func TestConnect_PlaintextServer(t *testing.T) {
+	m := handshake(t, callerCredentials(t, fixedSecret(1)), plaintextServer("HTTP/1.1 400 Bad Request\r\n\r\n"))
+	m.checkDenied(t)
 	if !strings.Contains(m.callerErr.Error(), "does not encrypt") {
 		t.Errorf("got %v", m.callerErr)
 	}
 }
 
-// plain is a process that answers in plain text.
-type plain string
+// plaintextServer is a server that responds without TLS.
+type plaintextServer string
 
-func (p plain) Connect(context.Context, net.Conn) (*Conn, error) { panic("not called") }
-func (p plain) Accept(conn net.Conn) (*Conn, error) {
+func (p plaintextServer) Connect(context.Context, net.Conn) (*Conn, error) { panic("not called") }
+func (p plaintextServer) Accept(conn net.Conn) (*Conn, error) {
 	_, err := conn.Write([]byte(p))
 	return nil, errors.Join(err, errors.New("plain text"))
 }
 
-// Who names no secret sees no key to guess against, and nothing is computed for it.
-func TestAccept_ShowsNothingToStrangers(t *testing.T) {
-	member := node(t, known(1))
+// A caller that identifies no secret gets no key to test guesses against, and causes no cryptography.
+func TestAccept_HidesCertificateFromUnknownCallers(t *testing.T) {
+	member := nodeCredentials(t, fixedSecret(1))
 	for what, name := range map[string]string{"another name": "0123456789abcdef.raftlease", "none": "", "the domain": "raftlease"} {
 		t.Run(what, func(t *testing.T) {
-			dialled, accepted := wire(t)
+			dialled, accepted := tcpPair(t)
 			go func() {
 				_, _ = member.Accept(accepted)
 				accepted.Close()
@@ -144,17 +144,17 @@ func TestAccept_ShowsNothingToStrangers(t *testing.T) {
 	}
 }
 
-// The name in a ClientHello can be read by everybody on the way. It proves nothing.
-func TestAccept_WhoRepeatsTheName(t *testing.T) {
-	dialled, accepted := wire(t)
-	member := node(t, known(1))
+// Any observer can read the server name in a ClientHello, so it does not authenticate the caller.
+func TestAccept_ReplayedServerNameDoesNotAuthenticate(t *testing.T) {
+	dialled, accepted := tcpPair(t)
+	member := nodeCredentials(t, fixedSecret(1))
 	name := member.keys[0].sniLabel + domainSuffix
-	shaken := make(chan error, 1)
+	clientErr := make(chan error, 1)
 	go func() {
-		shaken <- tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name}).Handshake()
+		clientErr <- tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name}).Handshake()
 	}()
 	c, err := member.Accept(accepted)
-	if err := errors.Join(err, <-shaken); err != nil {
+	if err := errors.Join(err, <-clientErr); err != nil {
 		t.Fatal(err)
 	}
 	if p := c.Peer(); p.Role != Stranger {
@@ -162,9 +162,9 @@ func TestAccept_WhoRepeatsTheName(t *testing.T) {
 	}
 }
 
-// standard is the configuration of any TLS client that was told the certificate of the
-// nodes, as by "raftlease secret --curl".
-func standard(t testing.TB, text string) *tls.Config {
+// standardClientConfig returns the configuration of an ordinary TLS client that trusts the nodes' certificate, as
+// "raftlease secret --curl" sets up.
+func standardClientConfig(t testing.TB, text string) *tls.Config {
 	t.Helper()
 	s, err := parseSecret(text)
 	if err != nil {
@@ -177,13 +177,13 @@ func standard(t testing.TB, text string) *tls.Config {
 }
 
 func TestAccept_StandardClients(t *testing.T) {
-	member := known(1)
+	member := fixedSecret(1)
 	accept := func(t *testing.T, cfg *tls.Config) (client *tls.Conn, served *Conn, err error) {
 		t.Helper()
-		dialled, accepted := wire(t)
+		dialled, accepted := tcpPair(t)
 		var both sync.WaitGroup
 		both.Go(func() {
-			if served, err = node(t, member).Accept(accepted); err != nil {
+			if served, err = nodeCredentials(t, member).Accept(accepted); err != nil {
 				accepted.Close()
 			}
 		})
@@ -194,8 +194,8 @@ func TestAccept_StandardClients(t *testing.T) {
 		both.Wait()
 		return client, served, err
 	}
-	t.Run("are strangers without a certificate", func(t *testing.T) {
-		c, n, err := accept(t, standard(t, member))
+	t.Run("are unauthenticated without a certificate", func(t *testing.T) {
+		c, n, err := accept(t, standardClientConfig(t, member))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -203,9 +203,9 @@ func TestAccept_StandardClients(t *testing.T) {
 			t.Errorf("got %+v, protocol %q", n.Peer(), c.ConnectionState().NegotiatedProtocol)
 		}
 	})
-	t.Run("are clients with that of one", func(t *testing.T) {
-		cfg := standard(t, member)
-		s, err := parseSecret(forRole(t, Client, member))
+	t.Run("are clients with a client's certificate", func(t *testing.T) {
+		cfg := standardClientConfig(t, member)
+		s, err := parseSecret(secretFor(t, Client, member))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,15 +215,15 @@ func TestAccept_StandardClients(t *testing.T) {
 		}
 	})
 	t.Run("are refused with TLS 1.2", func(t *testing.T) {
-		cfg := standard(t, member)
+		cfg := standardClientConfig(t, member)
 		cfg.MaxVersion = tls.VersionTLS12
 		if _, _, err := accept(t, cfg); err == nil {
-			t.Error("taken")
+			t.Error("the handshake succeeded")
 		}
 	})
 	t.Run("get no ticket to resume with", func(t *testing.T) {
-		cfg := standard(t, member)
-		cache := &counting{}
+		cfg := standardClientConfig(t, member)
+		cache := &ticketCounter{}
 		cfg.ClientSessionCache = cache
 		c, n, err := accept(t, cfg)
 		if err != nil {
@@ -237,7 +237,7 @@ func TestAccept_StandardClients(t *testing.T) {
 		}
 	})
 	t.Run("are refused with a handshake that is too long", func(t *testing.T) {
-		cfg := standard(t, member)
+		cfg := standardClientConfig(t, member)
 		cfg.NextProtos = nil
 		for range 200 {
 			cfg.NextProtos = append(cfg.NextProtos, strings.Repeat("x", 200))
@@ -248,11 +248,11 @@ func TestAccept_StandardClients(t *testing.T) {
 	})
 }
 
-// counting counts the tickets that a client gets.
-type counting struct{ put int }
+// ticketCounter counts the session tickets that a client receives.
+type ticketCounter struct{ put int }
 
-func (*counting) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
-func (c *counting) Put(_ string, s *tls.ClientSessionState)  { c.put++ }
+func (*ticketCounter) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
+func (c *ticketCounter) Put(_ string, s *tls.ClientSessionState)  { c.put++ }
 
 // recorder records what is written to a connection.
 type recorder struct {
@@ -266,33 +266,33 @@ func (r *recorder) Write(b []byte) (int, error) {
 }
 
 func TestAccept_Replay(t *testing.T) {
-	member := node(t, known(1))
-	dialled, accepted := wire(t)
+	member := nodeCredentials(t, fixedSecret(1))
+	dialled, accepted := tcpPair(t)
 	record := &recorder{Conn: dialled}
-	m := meetOver(t, caller(t, known(1)), member, record, accepted)
-	m.talks(t, Member)
+	m := handshakeOver(t, callerCredentials(t, fixedSecret(1)), member, record, accepted)
+	m.checkConnected(t, Member)
 
-	dialled, accepted = wire(t)
+	dialled, accepted = tcpPair(t)
 	go func() {
 		_, _ = dialled.Write(record.sent)
 		_, _ = io.Copy(io.Discard, dialled)
 	}()
 	if c, err := member.Accept(accepted); err == nil {
-		t.Errorf("a recorded connection is taken, from a %v", c.Peer().Role)
+		t.Errorf("a replayed connection is accepted, from a %v", c.Peer().Role)
 	}
 }
 
-// In a bubble it is the year 2000, long before the certificates begin.
+// In a synctest bubble it is the year 2000, long before the certificates become valid.
 func TestConnect_ClocksDoNotMatter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled, accepted := net.Pipe()
 		defer dialled.Close()
 		defer accepted.Close()
-		from, to := caller(t, known(1)), node(t, known(1))
+		from, to := callerCredentials(t, fixedSecret(1)), nodeCredentials(t, fixedSecret(1))
 		if begin := to.keys[0].serverConfig.Certificates[0].Leaf.NotBefore; !time.Now().Before(begin) {
 			t.Fatalf("it is %v, and certificates begin at %v", time.Now(), begin)
 		}
-		m := meetOver(t, from, to, dialled, accepted)
+		m := handshakeOver(t, from, to, dialled, accepted)
 		if m.callerErr != nil || m.nodeErr != nil || m.node.Peer().Role != Member {
 			t.Errorf("caller: %v; node: %v", m.callerErr, m.nodeErr)
 		}
@@ -300,10 +300,10 @@ func TestConnect_ClocksDoNotMatter(t *testing.T) {
 }
 
 // Close must not wait for a peer that reads nothing.
-func TestConn_CloseSaysNothing(t *testing.T) {
+func TestConn_CloseDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled, accepted := net.Pipe()
-		m := meetOver(t, caller(t, known(1)), node(t, known(1)), dialled, accepted)
+		m := handshakeOver(t, callerCredentials(t, fixedSecret(1)), nodeCredentials(t, fixedSecret(1)), dialled, accepted)
 		if m.callerErr != nil || m.nodeErr != nil {
 			t.Fatal(m.callerErr, m.nodeErr)
 		}

@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-func TestSecrets_OrdinarySpellings(t *testing.T) {
-	a, b := known(1), known(2)
+func TestSecrets_AcceptsFormattingVariants(t *testing.T) {
+	a, b := fixedSecret(1), fixedSecret(2)
 	for _, text := range []string{
 		`"` + a + `"` + "\r\n", "\ufeff" + a, b + "," + a, "'" + b + " " + a + "'", "# orders\r\n" + b + "\r\n" + a + " # old\r\n",
 	} {
-		meet(t, caller(t, a), node(t, text)).talks(t, Member)
+		handshake(t, callerCredentials(t, a), nodeCredentials(t, text)).checkConnected(t, Member)
 	}
 }
 
-func TestFiles_OrdinarySpellings(t *testing.T) {
+func TestFiles_AcceptsFormattingVariants(t *testing.T) {
 	issuer := newAuthority(t)
-	cert, key, ca := issuer.write(t.TempDir(), issuer.config(service))
+	cert, key, ca := issuer.write(t.TempDir(), issuer.config(serverName))
 	for _, path := range []string{cert, key, ca} {
 		clean, err := os.ReadFile(path)
 		if err == nil {
@@ -27,9 +27,9 @@ func TestFiles_OrdinarySpellings(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	node, err := NewCertificates(Files(service, cert, key, ca), nil)
+	node, err := NewCertificates(Files(serverName, cert, key, ca), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	meet(t, with(t, issuer.config(service)), node).talks(t, Member)
+	handshake(t, newCertificates(t, issuer.config(serverName)), node).checkConnected(t, Member)
 }

@@ -13,7 +13,7 @@ func TestValidity(t *testing.T) {
 		ca, now := newAuthority(t), time.Now()
 		valid := func(d time.Duration) *tls.Config {
 			cfg := ca.config()
-			cfg.Certificates[0] = ca.issue(&x509.Certificate{DNSNames: []string{service}, NotBefore: now, NotAfter: now.Add(d)})
+			cfg.Certificates[0] = ca.issue(&x509.Certificate{DNSNames: []string{serverName}, NotBefore: now, NotAfter: now.Add(d)})
 			return cfg
 		}
 		cfg := valid(time.Minute)
@@ -42,7 +42,7 @@ func TestValidity(t *testing.T) {
 }
 
 func TestValidity_WithoutCertificates(t *testing.T) {
-	for _, c := range []Credentials{nil, node(t, known(1))} {
+	for _, c := range []Credentials{nil, nodeCredentials(t, fixedSecret(1))} {
 		if from, to := Validity(c); !from.IsZero() || !to.IsZero() {
 			t.Errorf("%T: got %v to %v", c, from, to)
 		}

@@ -16,51 +16,51 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// slowNode takes a second for each call, and counts those that have begun.
-type slowNode struct {
-	node
+// slowService takes a second for each call, and counts the calls that have started.
+type slowService struct {
+	fakeService
 	begun atomic.Int32
 }
 
-func slowly[T any](n *slowNode) (*T, error) {
+func respondSlowly[T any](n *slowService) (*T, error) {
 	n.begun.Add(1)
 	<-time.After(time.Second)
 	return new(T), nil
 }
 
-func (n *slowNode) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) {
-	return slowly[pb.ListResponse](n)
+func (n *slowService) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) {
+	return respondSlowly[pb.ListResponse](n)
 }
 
-func (n *slowNode) Get(context.Context, *pb.GetRequest) (*pb.GetResponse, error) {
-	return slowly[pb.GetResponse](n)
+func (n *slowService) Get(context.Context, *pb.GetRequest) (*pb.GetResponse, error) {
+	return respondSlowly[pb.GetResponse](n)
 }
 
-func (n *slowNode) History(context.Context, *pb.HistoryRequest) (*pb.HistoryResponse, error) {
-	return slowly[pb.HistoryResponse](n)
+func (n *slowService) History(context.Context, *pb.HistoryRequest) (*pb.HistoryResponse, error) {
+	return respondSlowly[pb.HistoryResponse](n)
 }
 
-func (n *slowNode) Waiters(context.Context, *pb.WaitersRequest) (*pb.WaitersResponse, error) {
-	return slowly[pb.WaitersResponse](n)
+func (n *slowService) Waiters(context.Context, *pb.WaitersRequest) (*pb.WaitersResponse, error) {
+	return respondSlowly[pb.WaitersResponse](n)
 }
 
-func (n *slowNode) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
-	return slowly[pb.RenewManyResponse](n)
+func (n *slowService) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
+	return respondSlowly[pb.RenewManyResponse](n)
 }
 
-func serveSlowly(t *testing.T) (*slowNode, raftleasev1connect.LeaseServiceClient) {
-	n, network := &slowNode{}, memnet.New()
+func serveSlowly(t *testing.T) (*slowService, raftleasev1connect.LeaseServiceClient) {
+	n, network := &slowService{}, memnet.New()
 	ln, err := network.Host("a").Listen("a:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newServer(n, limit)
+	s := newServer(n, testTimeout)
 	s.start(t, ln)
 	return n, s.client(t, network.Host("b").Dial)
 }
 
-// begins sends request so many times at once, and checks how many of these calls n begins.
-func begins[Q, A any](t *testing.T, n *slowNode, call func(context.Context, Q) (A, error), request Q, sent, want int, errs chan<- error) {
+// checkStarted sends request sent times concurrently, and checks that n starts want of these calls.
+func checkStarted[Q, A any](t *testing.T, n *slowService, call func(context.Context, Q) (A, error), request Q, sent, want int, errs chan<- error) {
 	t.Helper()
 	n.begun.Store(0)
 	for range sent {
@@ -80,11 +80,11 @@ func TestLimiter_LargeReadsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := serveSlowly(t)
 		errs := make(chan error, 4*10+maxGets+1)
-		begins(t, n, c.List, &pb.ListRequest{}, 10, maxPages, errs)
-		begins(t, n, c.List, &pb.ListRequest{Stale: true}, 10, maxPages, errs)
-		begins(t, n, c.History, &pb.HistoryRequest{}, 10, maxPages, errs)
-		begins(t, n, c.Waiters, &pb.WaitersRequest{}, 10, maxPages, errs)
-		begins(t, n, c.Get, &pb.GetRequest{}, maxGets+1, maxGets, errs)
+		checkStarted(t, n, c.List, &pb.ListRequest{}, 10, maxPages, errs)
+		checkStarted(t, n, c.List, &pb.ListRequest{Stale: true}, 10, maxPages, errs)
+		checkStarted(t, n, c.History, &pb.HistoryRequest{}, 10, maxPages, errs)
+		checkStarted(t, n, c.Waiters, &pb.WaitersRequest{}, 10, maxPages, errs)
+		checkStarted(t, n, c.Get, &pb.GetRequest{}, maxGets+1, maxGets, errs)
 		for range cap(errs) {
 			if err := <-errs; err != nil {
 				t.Error(err)
@@ -93,30 +93,30 @@ func TestLimiter_LargeReadsTakeTurns(t *testing.T) {
 	})
 }
 
-// A batch counts with all its renewals, and large ones leave room for a smaller one.
+// A batch counts as the number of its renewals, and large batches leave capacity for a smaller one.
 func TestLimiter_BatchesCountTheirRenewals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := serveSlowly(t)
-		for range 2 { // the room comes back
+		for range 2 { // the capacity is freed after each round
 			errs := make(chan error, 11)
-			begins(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 512)}, 10, 5, errs)
-			begins(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 100)}, 1, 1, errs)
+			checkStarted(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 512)}, 10, 5, errs)
+			checkStarted(t, n, c.RenewMany, &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, 100)}, 1, 1, errs)
 			for range cap(errs) {
 				if err := <-errs; err != nil && connect.CodeOf(err) != connect.CodeUnavailable {
-					t.Errorf("got %v, want that nothing was done", err)
+					t.Errorf("got %v, want unavailable", err)
 				}
 			}
 		}
 	})
 }
 
-// A flood of batches that are refused must not keep out one that fits.
-func TestBulk_RefusedBatchesTakeNoRoom(t *testing.T) {
-	synctest.Test(t, refusedBatchesTakeNoRoom)
+// A flood of rejected batches must not exclude a batch that fits.
+func TestBulkLimiter_RejectedBatchesUseNoCapacity(t *testing.T) {
+	synctest.Test(t, testRejectedBatchesUseNoCapacity)
 }
 
-func refusedBatchesTakeNoRoom(t *testing.T) {
-	b := newLimiter(limit).bulk
+func testRejectedBatchesUseNoCapacity(t *testing.T) {
+	b := newLimiter(testTimeout).bulk
 	b.batched.Store(5 * 512)
 	call := b.limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 	var callers sync.WaitGroup

@@ -16,19 +16,21 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// limit only ends tests that hang.
-const limit = 30 * time.Second
+// testTimeout only ends tests that hang.
+const testTimeout = 30 * time.Second
 
-// node is a lease service whose calls are functions of the test.
-type node struct {
+// fakeService is a lease service that calls functions supplied by the test.
+type fakeService struct {
 	raftleasev1connect.UnimplementedLeaseServiceHandler
 	acquire func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error)
 	list    func() *pb.ListResponse
 }
 
-func (n *node) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) { return n.list(), nil }
+func (n *fakeService) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error) {
+	return n.list(), nil
+}
 
-func (n *node) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+func (n *fakeService) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	return n.acquire(ctx, r)
 }
 
@@ -85,7 +87,7 @@ func (s *server) start(t *testing.T, ln net.Listener) {
 }
 
 // serve starts a server on a loopback port.
-func serve(t *testing.T, n *node, timeout time.Duration) *server {
+func serve(t *testing.T, n *fakeService, timeout time.Duration) *server {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -108,8 +110,8 @@ func (s *server) client(t *testing.T, dial func(context.Context, string) (net.Co
 	return raftleasev1connect.NewLeaseServiceClient(&http.Client{Transport: transport}, "http://"+s.addr)
 }
 
-func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

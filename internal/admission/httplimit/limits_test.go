@@ -18,77 +18,77 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// Who asks and does not read the answers keeps neither memory nor the places of others. By HTTP/2
-// a caller says how much it will read; this one says nothing.
-func TestLimiter_CallersWhoDoNotRead(t *testing.T) {
+// A caller that does not read its responses can occupy neither memory nor slots indefinitely. This one sets its
+// HTTP/2 flow-control window to 0.
+func TestLimiter_EndsCallsWithUnreadResponses(t *testing.T) {
 	for _, c := range []struct {
-		name               string
-		calls, ends, stays int
-		within             time.Duration
+		name                       string
+		calls, wantEnded, wantLeft int
+		within                     time.Duration
 	}{
-		{"too much for all", 50, 50 - maxUnread>>20, maxUnread >> 20, 2 * limit},
-		{"for too long", 5, 5, 0, 100 * time.Millisecond},
+		{"over the shared budget", 50, 50 - maxUnread>>20, maxUnread >> 20, 2 * testTimeout},
+		{"past the timeout", 5, 5, 0, 100 * time.Millisecond},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			page := &pb.ListResponse{Leases: []*pb.Lease{{Name: "n", Data: make([]byte, 1<<20)}}}
-			n := &node{list: func() *pb.ListResponse { return page }}
+			n := &fakeService{list: func() *pb.ListResponse { return page }}
 			s := serve(t, n, c.within)
 			conn, err := net.Dial("tcp", s.addr)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			_ = conn.SetDeadline(time.Now().Add(limit))
-			if _, err := conn.Write(lists(c.calls)); err != nil {
+			_ = conn.SetDeadline(time.Now().Add(testTimeout))
+			if _, err := conn.Write(zeroWindowLists(c.calls)); err != nil {
 				t.Fatal(err)
 			}
-			awaitFrames(t, conn, 3, c.ends) // RST_STREAM
-			for began := time.Now(); s.Use()[3].Used > c.stays; <-time.After(time.Millisecond) {
-				if time.Since(began) > limit {
-					t.Fatalf("%d calls go on", s.Use()[3].Used)
+			awaitFrames(t, conn, 3, c.wantEnded) // RST_STREAM
+			for began := time.Now(); s.Use()[3].Used > c.wantLeft; <-time.After(time.Millisecond) {
+				if time.Since(began) > testTimeout {
+					t.Fatalf("%d calls are still in flight", s.Use()[3].Used)
 				}
 			}
 		})
 	}
 }
 
-// lists are calls of List by HTTP/2 whose answers may have no byte.
-func lists(calls int) []byte {
-	return deafCalls(raftleasev1connect.LeaseServiceListProcedure, calls, true)
+// zeroWindowLists returns an HTTP/2 stream of List calls with a flow-control window of 0.
+func zeroWindowLists(calls int) []byte {
+	return zeroWindowCalls(raftleasev1connect.LeaseServiceListProcedure, calls, true)
 }
 
-// deafCalls is lists for any path. Unless they are complete, their bodies never end.
-func deafCalls(path string, calls int, complete bool) []byte {
+// zeroWindowCalls is zeroWindowLists for any path. Unless complete is true, the request bodies never end.
+func zeroWindowCalls(path string, calls int, complete bool) []byte {
 	frame := func(kind, flags byte, stream int, payload string) []byte {
 		b := binary.BigEndian.AppendUint32([]byte{0, 0, byte(len(payload)), kind, flags}, uint32(stream))
 		return append(b, payload...)
 	}
-	headers := "\x83\x86\x04" + string(rune(len(path))) + path + "\x01\x01x" + "\x0f\x10\x11application/proto" // POST, http, :path, :authority, content-type
-	say := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(4, 0, 0, "\x00\x04\x00\x00\x00\x00")...)   // SETTINGS: a window of 0
+	headers := "\x83\x86\x04" + string(rune(len(path))) + path + "\x01\x01x" + "\x0f\x10\x11application/proto"  // POST, http, :path, :authority, content-type
+	stream := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(4, 0, 0, "\x00\x04\x00\x00\x00\x00")...) // SETTINGS: a window of 0
 	for i := range calls {
-		if say = append(say, frame(1, 4, 2*i+1, headers)...); complete {
-			say = append(say, frame(0, 1, 2*i+1, "")...)
+		if stream = append(stream, frame(1, 4, 2*i+1, headers)...); complete {
+			stream = append(stream, frame(0, 1, 2*i+1, "")...)
 		}
 	}
-	return say
+	return stream
 }
 
 // sendTo starts a server and sends it b. It returns the connection.
 func sendTo(t *testing.T, b []byte) net.Conn {
 	t.Helper()
-	n := &node{}
-	s := serve(t, n, 2*limit)
+	n := &fakeService{}
+	s := serve(t, n, 2*testTimeout)
 	conn, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(limit))
-	go func() { _, _ = conn.Write(b) }() // it may be cut off
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
+	go func() { _, _ = conn.Write(b) }() // the server may close the connection
 	return conn
 }
 
-// awaitFrames reads until so many HTTP/2 frames of this kind have come.
+// awaitFrames reads until want HTTP/2 frames of this kind have arrived.
 func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 	t.Helper()
 	for head, got := make([]byte, 9), 0; got < want; {
@@ -104,24 +104,24 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 	}
 }
 
-// Renewals whose bodies never come are given up before they have all the places of holders.
-func TestLimiter_StalledRenewalsLeaveRoom(t *testing.T) {
-	conn := sendTo(t, deafCalls(raftleasev1connect.LeaseServiceRenewProcedure, maxStalled+1, false))
+// Renewals whose bodies never arrive are evicted before they take all urgent slots.
+func TestLimiter_StalledRenewalsLeaveFreeSlots(t *testing.T) {
+	conn := sendTo(t, zeroWindowCalls(raftleasev1connect.LeaseServiceRenewProcedure, maxStalled+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
 	if left := kinds[Urgent].max - maxStalled - maxStuckCalls; left < 512 {
-		t.Errorf("with unread answers they leave %d places to a holder's new connection, want 512", left)
+		t.Errorf("stalled calls and unread responses leave %d slots for a holder's new connection, want 512", left)
 	}
 }
 
-// A connection that ends in the middle of a call leaves nothing behind. Else memory would grow with
-// the rate of connections, which no limit bounds.
+// A connection that ends during a call must not leak. Otherwise memory would grow with the connection rate, which
+// is not limited.
 func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: waits for the garbage collector")
 	}
 	for _, reset := range []bool{false, true} {
 		arrived := make(chan weak.Pointer[requestCountingConn], 1)
-		n := &node{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+		n := &fakeService{acquire: func(ctx context.Context, _ *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 			arrived <- weak.Make(ctx.Value(connKey{}).(*requestCountingConn))
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -132,7 +132,7 @@ func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 			conn, err := dialTCP(ctx, addr)
 			dialed <- conn
 			return conn, err
-		}), within(t)
+		}), testContext(t)
 		call, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _, _ = c.Acquire(call, &pb.AcquireRequest{}) }()
@@ -148,8 +148,8 @@ func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 		}
 		if reset {
 			cancel()
-			until("the call goes on", func() bool { return !slices.ContainsFunc(s.Use(), func(u Use) bool { return u.Used > 0 }) })
-			_, _ = c.Get(ctx, &pb.GetRequest{}) // behind its answer
+			until("the call is still in flight", func() bool { return !slices.ContainsFunc(s.Use(), func(u Use) bool { return u.Used > 0 }) })
+			_, _ = c.Get(ctx, &pb.GetRequest{}) // returns after the response to the cancelled call
 		}
 		(<-dialed).Close()
 		until("the server still has the connection in memory", func() bool {
@@ -159,10 +159,10 @@ func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 	}
 }
 
-// A connection outlives the time that there was for reading its first answer.
-func TestLimiter_AnswersOnOneConnection(t *testing.T) {
+// A connection outlives the write deadline of its first response.
+func TestLimiter_ConnectionOutlivesWriteDeadline(t *testing.T) {
 	const timeout = 100 * time.Millisecond
-	n := &node{list: func() *pb.ListResponse {
+	n := &fakeService{list: func() *pb.ListResponse {
 		<-time.After(2 * timeout)
 		return &pb.ListResponse{}
 	}}
@@ -185,11 +185,11 @@ func TestLimiter_AnswersOnOneConnection(t *testing.T) {
 	}
 }
 
-// Small answers that are not read cannot pile up.
-func TestLimiter_SmallAnswersThatAreNotRead(t *testing.T) {
+// Unread small responses cannot accumulate.
+func TestLimiter_LimitsUnreadSmallResponses(t *testing.T) {
 	defer func(was int) { maxSmallResponses = was }(maxSmallResponses)
 	maxSmallResponses = sampleEvery
-	if _, err := io.Copy(io.Discard, sendTo(t, deafCalls("/none", 30*sampleEvery, true))); os.IsTimeout(err) {
+	if _, err := io.Copy(io.Discard, sendTo(t, zeroWindowCalls("/none", 30*sampleEvery, true))); os.IsTimeout(err) {
 		t.Error("the connection stays open")
 	}
 }

@@ -15,19 +15,19 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// noting is a paced connection that notes what it was told.
-type noting struct {
+// recordingConn is a Paced connection that records the calls of its methods.
+type recordingConn struct {
 	net.Conn
-	told   string
+	calls  string
 	noSlot bool
 	waits  atomic.Bool
 }
 
-func (c *noting) ChargeCall(pipelined bool) { c.told += fmt.Sprint("call ", pipelined) }
-func (c *noting) Wait()                     { c.told += "wait" }
-func (c *noting) IsQueued() bool            { return c.waits.Load() }
-func (c *noting) TakePrioritySlot() bool    { return !c.noSlot }
-func (c *noting) Prefer()                   { c.told += "prefer" }
+func (c *recordingConn) ChargeCall(pipelined bool) { c.calls += fmt.Sprint("call ", pipelined) }
+func (c *recordingConn) Wait()                     { c.calls += "wait" }
+func (c *recordingConn) IsQueued() bool            { return c.waits.Load() }
+func (c *recordingConn) TakePrioritySlot() bool    { return !c.noSlot }
+func (c *recordingConn) Prefer()                   { c.calls += "prefer" }
 
 type requestFor struct {
 	connect.AnyRequest
@@ -37,7 +37,7 @@ type requestFor struct {
 func (r requestFor) Spec() connect.Spec { return connect.Spec{Procedure: r.procedure} }
 func (r requestFor) Any() any           { return nil }
 
-// Neither a refused renewal nor another call brings a connection forward.
+// Only a successful grant or renewal gives a connection priority.
 func TestPacing_PrefersHolders(t *testing.T) {
 	for _, c := range []struct {
 		procedure string
@@ -49,11 +49,11 @@ func TestPacing_PrefersHolders(t *testing.T) {
 		{raftleasev1connect.LeaseServiceRenewProcedure, errors.New("lost"), ""},
 		{raftleasev1connect.ClusterServiceStatusProcedure, nil, ""},
 	} {
-		conn := &noting{}
+		conn := &recordingConn{}
 		ctx := withConn(t.Context(), conn)
 		call := priorityInterceptor{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, c.err })
-		if _, err := call(ctx, requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.told != c.want {
-			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.told, err, c.want, c.err)
+		if _, err := call(ctx, requestFor{procedure: c.procedure}); !errors.Is(err, c.err) || conn.calls != c.want {
+			t.Errorf("%s: got %q, %v, want %q, %v", c.procedure, conn.calls, err, c.want, c.err)
 		}
 	}
 }
@@ -61,10 +61,10 @@ func TestPacing_PrefersHolders(t *testing.T) {
 func TestPacing_OnlyMembersNeedNoSlot(t *testing.T) {
 	var _ Paced = (*admission.Conn)(nil)
 	for procedure, want := range map[string]string{raftleasev1connect.LeaseServiceRenewProcedure: "", raftleasev1connect.PeerServiceHelloProcedure: "prefer"} {
-		conn := &noting{noSlot: true}
+		conn := &recordingConn{noSlot: true}
 		call := priorityInterceptor{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
-		if _, err := call(withConn(t.Context(), conn), requestFor{procedure: procedure}); err != nil || conn.told != want {
-			t.Errorf("%s: got %q, %v, want %q", procedure, conn.told, err, want)
+		if _, err := call(withConn(t.Context(), conn), requestFor{procedure: procedure}); err != nil || conn.calls != want {
+			t.Errorf("%s: got %q, %v, want %q", procedure, conn.calls, err, want)
 		}
 	}
 }
@@ -76,25 +76,25 @@ func TestPacing_RenewManyHasToRenew(t *testing.T) {
 		results []*pb.RenewResult
 		want    string
 	}{{nil, ""}, {[]*pb.RenewResult{refused}, ""}, {[]*pb.RenewResult{refused, renewed}, "prefer"}} {
-		conn := &noting{}
+		conn := &recordingConn{}
 		call := priorityInterceptor{}.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
 			return connect.NewResponse(&pb.RenewManyResponse{Results: c.results}), nil
 		})
 		_, err := call(withConn(t.Context(), conn), requestFor{procedure: raftleasev1connect.LeaseServiceRenewManyProcedure})
-		if err != nil || conn.told != c.want {
-			t.Errorf("%v: got %q, %v, want %q", c.results, conn.told, err, c.want)
+		if err != nil || conn.calls != c.want {
+			t.Errorf("%v: got %q, %v, want %q", c.results, conn.calls, err, c.want)
 		}
 	}
 }
 
-type discarding struct{ connect.StreamingHandlerConn }
+type discardStream struct{ connect.StreamingHandlerConn }
 
-func (discarding) Send(any) error { return nil }
+func (discardStream) Send(any) error { return nil }
 
 // One write wakes all watchers, so each event waits for idle time.
 func TestPacing_EventsWait(t *testing.T) {
-	conn := &noting{}
-	if err := (pacedStream{discarding{}, conn}).Send(&pb.Lease{Data: make([]byte, 64<<10)}); err != nil || conn.told != "wait" {
-		t.Errorf("got %v, %q", err, conn.told)
+	conn := &recordingConn{}
+	if err := (pacedStream{discardStream{}, conn}).Send(&pb.Lease{Data: make([]byte, 64<<10)}); err != nil || conn.calls != "wait" {
+		t.Errorf("got %v, %q", err, conn.calls)
 	}
 }

@@ -15,37 +15,37 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// clogged is an HTTP/2 connection that takes no byte, not even the reset of a stream.
-type clogged struct {
+// blockedConn is an HTTP/2 connection that accepts no bytes, not even the reset of a stream.
+type blockedConn struct {
 	net.Conn
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (c *clogged) Close() error {
+func (c *blockedConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return nil
 }
 
-// cloggedStream blocks when net/http would: at a flush, and when its buffer is full.
-type cloggedStream struct {
+// blockedStream blocks when net/http would: at a flush, and when its buffer is full.
+type blockedStream struct {
 	*httptest.ResponseRecorder
-	conn    *clogged
+	conn    *blockedConn
 	written int
 }
 
-func (w *cloggedStream) SetWriteDeadline(time.Time) error { return nil }
-func (w *cloggedStream) Flush()                           { <-w.conn.closed }
+func (w *blockedStream) SetWriteDeadline(time.Time) error { return nil }
+func (w *blockedStream) Flush()                           { <-w.conn.closed }
 
-func (w *cloggedStream) Write(b []byte) (int, error) {
+func (w *blockedStream) Write(b []byte) (int, error) {
 	if w.written += len(b); w.written > smallResponse {
 		w.Flush()
 	}
 	return len(b), nil
 }
 
-// No form of answer lets a caller who reads nothing keep places or handlers without a bound.
-func TestLimiter_CloggedConnection(t *testing.T) {
+// No form of response lets a caller that never reads occupy unlimited slots or handlers.
+func TestLimiter_BlockedConnection(t *testing.T) {
 	const calls, list, empty = 1600, raftleasev1connect.LeaseServiceListProcedure, "\x00\x00\x00\x00\x00"
 	for _, c := range []struct {
 		name, path, contentType, body string
@@ -53,15 +53,15 @@ func TestLimiter_CloggedConnection(t *testing.T) {
 	}{
 		{"gRPC flushes", list, "application/grpc", empty, 1},
 		{"small writes add up", list, "application/grpc", empty, smallResponse - 8},
-		{"a large answer", list, "application/proto", "", smallResponse},
+		{"a large response", list, "application/proto", "", smallResponse},
 		{"a long refusal", list, "application/json", `{"stale":"` + strings.Repeat("x", smallResponse) + `"}`, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				page := &pb.ListResponse{Leases: []*pb.Lease{{Data: make([]byte, c.data)}}}
-				n := &node{list: func() *pb.ListResponse { return page }}
-				s := newServer(n, limit)
-				conn := &clogged{closed: make(chan struct{})}
+				n := &fakeService{list: func() *pb.ListResponse { return page }}
+				s := newServer(n, testTimeout)
+				conn := &blockedConn{closed: make(chan struct{})}
 				defer conn.Close()
 				ctx := withConn(t.Context(), conn)
 				var ended atomic.Int32
@@ -70,7 +70,7 @@ func TestLimiter_CloggedConnection(t *testing.T) {
 					r.ProtoMajor = 2
 					r.Header.Set("Content-Type", c.contentType)
 					go func() {
-						s.http.Handler.ServeHTTP(&cloggedStream{ResponseRecorder: httptest.NewRecorder(), conn: conn}, r)
+						s.http.Handler.ServeHTTP(&blockedStream{ResponseRecorder: httptest.NewRecorder(), conn: conn}, r)
 						ended.Add(1)
 					}()
 				}
