@@ -11,56 +11,56 @@ import (
 // acquisition acquires the lease for one tenure.
 type acquisition struct {
 	*runner
-	unused   bool   // the store may have granted the lease without this process using it
-	reported string // the kind of reason in the last HoldWaiting
+	maybeGranted bool   // the store may hold a grant for this owner that the job does not use
+	lastWaitKind string // the kind of error in the last HoldWaiting event
 }
 
-// acquire returns a grant with the margin taken off, or an error. With an error it
-// has given back what the store may have granted, as far as the store answers.
+// acquire returns a grant whose deadline is shortened by Job.Margin. Before it returns an error, it tries to
+// release any grant that the store may have made.
 func (a *acquisition) acquire(ctx context.Context) (Grant, error) {
-	returnBy := a.job.waitsUntil()
-	wait, cancel := a.job.early(ctx)
+	returnBy := a.job.waitDeadline()
+	waitCtx, cancel := a.job.withMaxWait(ctx)
 	defer cancel()
-	g, err := a.loop(wait)
+	g, err := a.acquireWithRetry(waitCtx)
 	if err == nil && ctx.Err() != nil {
-		a.unused, err = true, context.Cause(ctx)
+		a.maybeGranted, err = true, context.Cause(ctx)
 	}
 	if err == nil {
 		return g, nil
 	}
-	if a.unused {
-		a.giveBackUnused(ctx, returnBy)
+	if a.maybeGranted {
+		a.releaseUnusedGrant(ctx, returnBy)
 	}
 	if ctx.Err() != nil {
 		if cause := context.Cause(ctx); !errors.Is(err, cause) || errors.Is(err, ErrHeld) {
 			err = fmt.Errorf("%w; last error: %v", cause, err)
 		}
-	} else if wait.Err() != nil {
+	} else if waitCtx.Err() != nil {
 		err = fmt.Errorf("waited %v: %w", a.job.MaxWait, err)
 	}
 	return Grant{}, fmt.Errorf("acquire lease %q: %w", a.job.Name, err)
 }
 
-// loop tries until it has the lease, ctx ends, or another try cannot help. It gets
-// in line only behind a refusal, because that says who has the lease.
-func (a *acquisition) loop(ctx context.Context) (Grant, error) {
+// acquireWithRetry retries until it has the lease, ctx ends, or a retry cannot succeed. It joins the wait queue
+// only after a refusal, because the refusal identifies the holder for HoldWaiting.
+func (a *acquisition) acquireWithRetry(ctx context.Context) (Grant, error) {
 	var hint <-chan struct{}
-	var stop func() // nil until the first refusal: a free name costs no notification
+	var unsubscribe func() // nil until the first refusal, so that a free lease needs no subscription
 	defer func() {
-		if stop != nil {
-			stop()
+		if unsubscribe != nil {
+			unsubscribe()
 		}
 	}()
 	waiter, _ := a.store.(Waiter)
 	for failures := 0; ; failures++ {
-		// A grant is over when its answer takes longer.
-		one, cancel := context.WithTimeout(ctx, min(a.job.usable(), longestCall))
-		g, err := a.try(one, a.store.Acquire)
+		// The timeout is at most the grant's lifetime, because a later response would carry an expired grant.
+		callCtx, cancel := context.WithTimeout(ctx, min(a.job.usableTTL(), maxCallTimeout))
+		g, err := a.tryAcquire(callCtx, a.store.Acquire)
 		cancel()
 		var held *HeldError
 		if errors.As(err, &held) && waiter != nil && !a.job.NoWait {
 			a.reportWaiting(err)
-			g, err = a.try(ctx, waiter.AcquireWait)
+			g, err = a.tryAcquire(ctx, waiter.AcquireWait)
 			if err != nil && ctx.Err() != nil {
 				err = held
 			}
@@ -71,41 +71,40 @@ func (a *acquisition) loop(ctx context.Context) (Grant, error) {
 		a.reportWaiting(err)
 		pause := backoff(failures, a.job.TTL)
 		if errors.As(err, &held) && errors.Is(err, ErrHeld) {
-			failures, pause = 0, a.job.poll(held.Remaining)
-			if n, ok := a.store.(Notifier); ok && stop == nil {
-				hint, stop = n.Released(a.job.Name)
+			failures, pause = 0, a.job.pollDelay(held.Remaining)
+			if n, ok := a.store.(Notifier); ok && unsubscribe == nil {
+				hint, unsubscribe = n.Released(a.job.Name)
 			}
 		}
-		if !sleepUntil(ctx, pause, hint) {
+		if !sleepOrWake(ctx, pause, hint) {
 			return Grant{}, err
 		}
 	}
 }
 
-// try calls acquire once, and returns a grant with the margin taken off under which
-// a job can begin.
-func (a *acquisition) try(ctx context.Context, acquire func(context.Context, string, string, time.Duration) (Grant, error)) (Grant, error) {
+// tryAcquire calls acquire once and shortens the grant's deadline by Job.Margin. It rejects a grant that has
+// already expired or that has the previous tenure's token.
+func (a *acquisition) tryAcquire(ctx context.Context, acquire func(context.Context, string, string, time.Duration) (Grant, error)) (Grant, error) {
 	g, err := acquire(ctx, a.job.Name, a.job.Owner, a.job.TTL)
-	mine := g.WithMargin(a.job.Margin)
+	shortened := g.WithMargin(a.job.Margin)
 	switch {
-	case err == nil && g.Token == a.last:
-		a.unused = true
-		_ = a.job.call(ctx, func(ctx context.Context) error { return a.store.Release(ctx, g) })
+	case err == nil && g.Token == a.lastToken:
+		a.maybeGranted = true
+		_ = a.job.callStore(ctx, func(ctx context.Context) error { return a.store.Release(ctx, g) })
 		err = fmt.Errorf("token %d belongs to a grant that this job has already given up: %w", g.Token, ErrUnavailable)
-	case err == nil && mine.Remaining() <= 0:
-		a.unused = true
+	case err == nil && shortened.Remaining() <= 0:
+		a.maybeGranted = true
 		err = fmt.Errorf("the grant expired before the response arrived: %w",
 			&LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: ReasonExpired})
 	case err == nil:
-		return mine, nil
+		return shortened, nil
 	case !errors.Is(err, ErrHeld) && !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrInvalid):
-		a.unused = true
+		a.maybeGranted = true
 	}
 	return Grant{}, err
 }
 
-// reportWaiting reports why the lease could not be acquired, if the kind of reason
-// is another than before.
+// reportWaiting reports why the lease could not be acquired, unless the last report had the same kind of error.
 func (a *acquisition) reportWaiting(err error) {
 	kind := "other"
 	for _, k := range []error{ErrHeld, ErrDenied, ErrUnavailable, ErrUnknownOutcome} {
@@ -114,26 +113,25 @@ func (a *acquisition) reportWaiting(err error) {
 			break
 		}
 	}
-	if kind != a.reported {
-		a.reported = kind
+	if kind != a.lastWaitKind {
+		a.lastWaitKind = kind
 		a.events.add(HoldEvent{Kind: HoldWaiting, Err: err,
 			Grant: Grant{Name: a.job.Name, Owner: a.job.Owner, TTL: a.job.TTL}})
 	}
 }
 
-// poll returns the pause before the next try for a lease that another owner holds
-// for remaining. The holder may renew or release before that, so Poll limits the
-// pause.
-func (j Job) poll(remaining time.Duration) time.Duration {
+// pollDelay returns the delay before the next attempt to acquire a lease that another owner holds for remaining.
+// The holder may release the lease earlier, so Job.Poll caps the delay.
+func (j Job) pollDelay(remaining time.Duration) time.Duration {
 	d := min(max(remaining, j.TTL/50), j.Poll)
 	return d + rand.N(d/4+1)
 }
 
-// sleep waits for d, and returns false when ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool { return sleepUntil(ctx, d, nil) }
+// sleep waits for d or until ctx ends. It returns false if ctx has ended.
+func sleep(ctx context.Context, d time.Duration) bool { return sleepOrWake(ctx, d, nil) }
 
-// sleepUntil is sleep that a hint ends early.
-func sleepUntil(ctx context.Context, d time.Duration, hint <-chan struct{}) bool {
+// sleepOrWake is like sleep, but also returns when it receives from hint.
+func sleepOrWake(ctx context.Context, d time.Duration, hint <-chan struct{}) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// held lets another owner hold x for d.
-func held(t testing.TB, s *faulty, d time.Duration) lease.Grant {
+// holdAsOther acquires the lease x for another owner with a TTL of d.
+func holdAsOther(t testing.TB, s *faultyStore, d time.Duration) lease.Grant {
 	t.Helper()
 	g, err := s.Store.Acquire(bg, "x", "other", d)
 	if err != nil {
@@ -23,18 +23,18 @@ func TestRun_WaitsUntilTheNameIsFree(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		poll bool
-		late time.Duration // that the job may begin after the release
+		late time.Duration // the maximum delay between the release and the start of the job
 	}{
 		{"a store that can wait", false, 0},
 		{"a store that is polled", true, ttl/3*5/4 + 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				var store lease.Store = s
 				if c.poll {
-					store = polled{s}
+					store = polledStore{s}
 				}
-				g := held(t, s, time.Hour)
+				g := holdAsOther(t, s, time.Hour)
 				var freed time.Time
 				time.AfterFunc(10*time.Minute, func() {
 					freed = time.Now()
@@ -42,8 +42,8 @@ func TestRun_WaitsUntilTheNameIsFree(t *testing.T) {
 						t.Error(err)
 					}
 				})
-				var told events
-				err := lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(context.Context, lease.Grant) error {
+				var rec eventRecorder
+				err := lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(context.Context, lease.Grant) error {
 					if d := time.Since(freed); d > c.late {
 						t.Errorf("began %v after the release", d)
 					}
@@ -55,29 +55,29 @@ func TestRun_WaitsUntilTheNameIsFree(t *testing.T) {
 				if !c.poll {
 					return
 				}
-				wantKinds(t, &told, lease.HoldWaiting, lease.HoldAcquired, lease.HoldReleased)
-				if e, _ := told.first(t, lease.HoldWaiting); !errors.Is(e.Err, lease.ErrHeld) {
+				assertEventKinds(t, &rec, lease.HoldWaiting, lease.HoldAcquired, lease.HoldReleased)
+				if e, _ := rec.first(t, lease.HoldWaiting); !errors.Is(e.Err, lease.ErrHeld) {
 					t.Errorf("waiting because %v", e.Err)
 				}
-				if n := len(told.all); n > 10 {
+				if n := len(rec.all); n > 10 {
 					t.Errorf("%d events, want one for all the waiting", n)
 				}
 				if n := s.count("acquire"); n > 200 {
-					t.Errorf("asked %d times in 10 minutes", n)
+					t.Errorf("%d acquires in 10 minutes", n)
 				}
 			})
 		})
 	}
 }
 
-// The remaining time guides the polling: soon after it, the job begins.
+// Polling uses the holder's remaining time, so the job starts soon after the other grant expires.
 func TestRun_PollsWhenTheHolderExpires(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		begun := time.Now()
-		held(t, s, 2*time.Second)
-		err := lease.Run(bg, polled{s}, lease.Job{Name: "x", TTL: time.Minute}, func(context.Context, lease.Grant) error {
-			if d := time.Since(begun); d > 3*time.Second {
-				t.Errorf("began after %v, the other's ttl being 2s", d)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		start := time.Now()
+		holdAsOther(t, s, 2*time.Second)
+		err := lease.Run(bg, polledStore{s}, lease.Job{Name: "x", TTL: time.Minute}, func(context.Context, lease.Grant) error {
+			if d := time.Since(start); d > 3*time.Second {
+				t.Errorf("began after %v, although the other owner's TTL is 2s", d)
 			}
 			return nil
 		})
@@ -88,16 +88,16 @@ func TestRun_PollsWhenTheHolderExpires(t *testing.T) {
 }
 
 func TestRun_NoWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		held(t, s, time.Hour)
-		begun := time.Now()
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		holdAsOther(t, s, time.Hour)
+		start := time.Now()
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, NoWait: true}, notCalled(t))
 		var h *lease.HeldError
 		if !errors.As(err, &h) || h.Owner != "other" {
 			t.Errorf("%v, want the refusal", err)
 		}
-		if time.Since(begun) != 0 {
-			t.Errorf("took %v", time.Since(begun))
+		if time.Since(start) != 0 {
+			t.Errorf("took %v", time.Since(start))
 		}
 	})
 }
@@ -109,9 +109,9 @@ func notCalled(t testing.TB) func(context.Context, lease.Grant) error {
 	}
 }
 
-// Case 15: what bounds the acquire does not bound the hold.
+// Case 15: the limit on the acquire does not apply to the job.
 func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second}, func(ctx context.Context, g lease.Grant) error {
 			if _, bounded := ctx.Deadline(); bounded {
 				t.Error("the job's context has the deadline of the acquire")
@@ -125,29 +125,28 @@ func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
 	})
 }
 
-// When MaxWait is over the error says who has the lease, or that the store was
-// not there.
-func TestRun_MaxWaitIsOver(t *testing.T) {
+// When MaxWait has passed, the error names the holder or reports that the store was unavailable.
+func TestRun_MaxWaitExpires(t *testing.T) {
 	for _, poll := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faulty) {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
 			var store lease.Store = s
 			if poll {
-				store = polled{s}
+				store = polledStore{s}
 			}
-			held(t, s, time.Hour)
-			begun := time.Now()
+			holdAsOther(t, s, time.Hour)
+			start := time.Now()
 			err := lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Minute}, notCalled(t))
 			if !errors.Is(err, lease.ErrHeld) {
-				t.Errorf("%v, want that it is held", err)
+				t.Errorf("%v, want ErrHeld", err)
 			}
-			if d := time.Since(begun); d != time.Minute {
+			if d := time.Since(start); d != time.Minute {
 				t.Errorf("waited %v", d)
 			}
 
-			s.sets(func() { s.acquires = fails })
+			s.configure(func() { s.onAcquire = failCall })
 			err = lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Minute}, notCalled(t))
 			if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrHeld) {
-				t.Errorf("%v, want that it is unavailable", err)
+				t.Errorf("%v, want ErrUnavailable", err)
 			}
 			if n := s.count("acquire") + s.count("wait"); n > 150 {
 				t.Errorf("%d calls in two minutes", n)
@@ -156,16 +155,16 @@ func TestRun_MaxWaitIsOver(t *testing.T) {
 	}
 }
 
-// Case 19: whoever gave up waiting gets nothing, and says why it gave up.
+// Case 19: a canceled waiter is not granted the lease, and returns the cause of the cancellation.
 func TestRun_WaiterGivesUp(t *testing.T) {
 	for _, poll := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faulty) {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
 			var store lease.Store = s
 			if poll {
-				store = polled{s}
+				store = polledStore{s}
 			}
-			g := held(t, s, time.Hour)
-			why := errors.New("going home")
+			g := holdAsOther(t, s, time.Hour)
+			why := errors.New("shutting down")
 			ctx, cancel := context.WithCancelCause(bg)
 			time.AfterFunc(time.Minute, func() { cancel(why) })
 			err := lease.Run(ctx, store, lease.Job{Name: "x", TTL: ttl}, notCalled(t))
@@ -175,26 +174,25 @@ func TestRun_WaiterGivesUp(t *testing.T) {
 			if err := s.Store.Release(bg, g); err != nil {
 				t.Error(err)
 			}
-			isFree(t, s, "x")
+			assertFree(t, s, "x")
 		})
 	}
 }
 
-// Case 16, for an acquire: cancelled while its outcome is unknown, nothing is
-// left behind.
+// Case 16, for an acquire: canceling it while its outcome is unknown leaves no lease behind.
 func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 	for _, poll := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faulty) {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
 			var store lease.Store = s
 			if poll {
-				store = polled{s}
+				store = polledStore{s}
 			}
 			ctx, cancel := context.WithCancel(bg)
-			s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 				if _, err := call(ctx); err != nil {
 					t.Error(err)
 				}
-				s.noCut()
+				s.clearFaults()
 				cancel()
 				return lease.Grant{}, errors.Join(lease.ErrUnknownOutcome, context.Canceled)
 			}
@@ -202,17 +200,16 @@ func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 			if !errors.Is(err, context.Canceled) {
 				t.Error(err)
 			}
-			isFree(t, s, "x")
+			assertFree(t, s, "x")
 		})
 	}
 }
 
-// Cancelled at the very moment at which the lease was granted, the job does not
-// begin.
+// The job does not start if ctx is canceled at the moment of the grant.
 func TestRun_CancelledWhenGranted(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
-		s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
 			cancel()
 			return g, err
@@ -220,12 +217,12 @@ func TestRun_CancelledWhenGranted(t *testing.T) {
 		if err := lease.Run(ctx, s, lease.Job{Name: "x", TTL: ttl}, notCalled(t)); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
-func TestRun_ContextEndedBefore(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+func TestRun_ContextAlreadyCanceled(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		cancel()
 		for _, disabled := range []bool{false, true} {
@@ -237,21 +234,21 @@ func TestRun_ContextEndedBefore(t *testing.T) {
 		if err := lease.RunLoop(ctx, s, lease.Job{Name: "x"}, notCalled(t)); err != nil {
 			t.Errorf("loop: %v, want nil", err)
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
 // Input that can never succeed is not retried.
 func TestRun_StoreRefusesTheTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: 100 * time.Millisecond}, notCalled(t))
 		if !errors.Is(err, lease.ErrInvalid) {
-			t.Errorf("%v, want that it is invalid", err)
+			t.Errorf("%v, want ErrInvalid", err)
 		}
 		s.Close()
 		err = lease.Run(bg, s, lease.Job{Name: "x"}, notCalled(t))
 		if !errors.Is(err, lease.ErrClosed) {
-			t.Errorf("%v, want that it is closed", err)
+			t.Errorf("%v, want ErrClosed", err)
 		}
 	})
 }

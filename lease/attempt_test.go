@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-func alwaysFails(context.Context, lease.Grant) error { return errCable }
+func alwaysFails(context.Context, lease.Grant) error { return errInjected }
 
 func retryAfter(d time.Duration) func(error) time.Duration {
 	return func(error) time.Duration { return d }
@@ -44,23 +44,23 @@ func TestJob_ReportsEveryFailure(t *testing.T) {
 			var log strings.Builder
 			defer slog.SetDefault(slog.Default())
 			slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				ctx, cancel := context.WithTimeout(bg, 10*time.Minute+time.Second)
 				defer cancel()
 				var calls, reported atomic.Int32
-				var all events
+				var all eventRecorder
 				count := func(e lease.HoldEvent) {
-					if e.Kind == lease.HoldFailed && errors.Is(e.Err, errCable) {
+					if e.Kind == lease.HoldFailed && errors.Is(e.Err, errInjected) {
 						reported.Add(1)
 					}
 				}
 				job := lease.Job{Name: "x", Retry: retryAfter(10 * time.Second), Events: lease.CombineEvents(count, nil, all.add)}
 				_ = run(ctx, s, job, func(context.Context, lease.Grant) error {
 					calls.Add(1)
-					return errCable
+					return errInjected
 				})
 				logged := strings.Count(log.String(), `level=ERROR msg="job failed" lease=x`)
-				if n := calls.Load(); n < 10 || reported.Load() != n || logged != int(n) || !strings.Contains(log.String(), errCable.Error()) {
+				if n := calls.Load(); n < 10 || reported.Load() != n || logged != int(n) || !strings.Contains(log.String(), errInjected.Error()) {
 					t.Errorf("%d failures, %d events, %d log lines", n, reported.Load(), logged)
 				}
 				all.first(t, lease.HoldFailed)
@@ -70,12 +70,12 @@ func TestJob_ReportsEveryFailure(t *testing.T) {
 }
 
 func TestJob_LogsALostLeaseAndNothingRoutine(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var log strings.Builder
 		job := lease.Job{Name: "x", TTL: ttl, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-		held(t, s, ttl)
-		time.AfterFunc(time.Minute, s.cut)
-		_ = lease.Run(bg, s, job, untilEnd)
+		holdAsOther(t, s, ttl)
+		time.AfterFunc(time.Minute, s.disconnect)
+		_ = lease.Run(bg, s, job, runUntilCanceled)
 		lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 		if len(lines) != 3 || !strings.Contains(lines[0], "cannot renew") || !strings.Contains(lines[1], "lost its lease") || !strings.Contains(lines[2], "cannot release") {
 			t.Errorf("log:\n%swant one line each for the renewals, the loss and the release", log.String())
@@ -83,13 +83,13 @@ func TestJob_LogsALostLeaseAndNothingRoutine(t *testing.T) {
 	})
 }
 
-func TestJob_GivesWayToAHealthyReplica(t *testing.T) {
+func TestJob_YieldsToAHealthyReplica(t *testing.T) {
 	for _, name := range []string{"RunLoop", "RunSchedule", "Spread"} {
 		for _, waits := range []bool{true, false} {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				var store lease.Store = s
 				if !waits {
-					store = table{s, s, s}
+					store = sqlLikeStore{s, s, s}
 				}
 				ctx, cancel := context.WithTimeout(bg, 5*time.Minute)
 				defer cancel()
@@ -115,8 +115,8 @@ func TestJob_GivesWayToAHealthyReplica(t *testing.T) {
 	}
 }
 
-// table is a store with the abilities of a SQL table.
-type table struct {
+// sqlLikeStore implements only the interfaces of a SQL store.
+type sqlLikeStore struct {
 	lease.Store
 	lease.Inspector
 	lease.DataStore
@@ -125,16 +125,16 @@ type table struct {
 func TestJob_MaxFailures(t *testing.T) {
 	for _, c := range []struct {
 		function      string
-		limit, called int // under the first grant, in 100 s
+		limit, called int // calls under the first grant within 100 s
 	}{{"Run", 0, 100}, {"Run", 3, 3}, {"Once", 0, 100}, {"RunLoop", 0, lease.DefaultMaxFailures}, {"RunLoop", -1, 100}} {
-		inBubble(t, func(t *testing.T, s *faulty) {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
 			ctx, cancel := context.WithTimeout(bg, 100*time.Second-1)
 			defer cancel()
 			calls := map[uint64]int{}
 			_ = jobFunctions[c.function](ctx, s, lease.Job{Name: "x", MaxFailures: c.limit, Retry: retryAfter(time.Second)},
 				func(_ context.Context, g lease.Grant) error {
 					calls[g.Token]++
-					return errCable
+					return errInjected
 				})
 			if calls[1] != c.called {
 				t.Errorf("%s with MaxFailures %d: %d calls, want %d", c.function, c.limit, calls[1], c.called)
@@ -143,17 +143,17 @@ func TestJob_MaxFailures(t *testing.T) {
 	}
 }
 
-// recording is a store that keeps the outcome of each release of the job "x" or its shard.
-type recording struct {
-	*faulty
+// outcomeRecorder is a store that records the outcome of each release of the job "x" or its shard.
+type outcomeRecorder struct {
+	*faultyStore
 	outcomes chan lease.Outcome
 }
 
-func (r recording) Release(ctx context.Context, g lease.Grant) error {
+func (r outcomeRecorder) Release(ctx context.Context, g lease.Grant) error {
 	if g.Name == "x" || g.Name == "x/shard/0" {
 		r.outcomes <- g.Outcome()
 	}
-	return r.faulty.Release(ctx, g)
+	return r.faultyStore.Release(ctx, g)
 }
 
 func TestJob_RecordsTheOutcome(t *testing.T) {
@@ -164,13 +164,13 @@ func TestJob_RecordsTheOutcome(t *testing.T) {
 		}{
 			{func(context.Context, lease.Grant) error { return nil }, lease.OutcomeSucceeded, lease.OutcomeFailed},
 			{alwaysFails, lease.OutcomeFailed, lease.OutcomeFailed},
-			{untilEnd, lease.OutcomeInterrupted, ""},
+			{runUntilCanceled, lease.OutcomeInterrupted, ""},
 			{func(ctx context.Context, _ lease.Grant) error { <-ctx.Done(); return nil }, lease.OutcomeInterrupted, ""},
 		} {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				ctx, cancel := context.WithTimeout(bg, 70*time.Second)
 				defer cancel()
-				store, want := recording{s, make(chan lease.Outcome, 100)}, c.want
+				store, want := outcomeRecorder{s, make(chan lease.Outcome, 100)}, c.want
 				if name == "Spread" {
 					want = c.ofAShard
 				}
@@ -184,8 +184,8 @@ func TestJob_RecordsTheOutcome(t *testing.T) {
 }
 
 func TestRun_RecordsAPanicAsAFailure(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		store := recording{s, make(chan lease.Outcome, 1)}
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		store := outcomeRecorder{s, make(chan lease.Outcome, 1)}
 		defer func() {
 			if p, got := recover(), <-store.outcomes; p == nil || got != lease.OutcomeFailed {
 				t.Errorf("panic %v, outcome %q", p, got)

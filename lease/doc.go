@@ -35,8 +35,8 @@
 //   - A job is a function that runs under a lease. [Job] has its settings.
 //   - A handover is a request that the holder finish its work and release the lease to a chosen
 //     owner.
-//   - A slot is one scheduled time of a job. In [Job.Slots], it is one of several interchangeable
-//     leases.
+//   - A slot is one scheduled time of a job. In [Job.Slots] only, the word means a permit: one of
+//     several interchangeable leases.
 //
 // # Guarantees
 //
@@ -100,7 +100,7 @@
 // Applications do not need the remaining names. They are for implementing a [Store], which package
 // leasetest can then test:
 //
-//   - Deadlines: [NewAnchor], [Anchor], [Shorter] and [Longer].
+//   - Deadlines: [NewAnchor], [Anchor] (the send time of a request), [Shorter] and [Longer].
 //   - Argument validation: [CheckAcquire], [CheckAcquireAll], [CheckRenew], [CheckGrant],
 //     [CheckPut], [CheckHandover], [CheckName], [CheckPrefix] and [Faults].
 //   - Cooperation with running jobs: [Notifier], [Drainer] and [Grant.WithWanted].

@@ -20,31 +20,31 @@ type Drainer interface {
 	Hold() (drain context.Context, release func())
 }
 
-// register makes the caller a running job of s, if s wants to know.
-func register(s Store) (drain context.Context, release func()) {
+// registerJob registers the caller as a running job if s is a Drainer.
+func registerJob(s Store) (drain context.Context, release func()) {
 	if d, ok := s.(Drainer); ok {
 		return d.Hold()
 	}
 	return context.Background(), func() {}
 }
 
-// idle waits for d between two runs of j. It returns early when ctx ends, and with the
-// reason when s is about to close.
+// idle waits for d between two runs of j. It returns early with nil if ctx ends, and with ErrClosed if s starts to
+// close.
 func (j Job) idle(ctx context.Context, s Store, d time.Duration) error {
 	if j.Disabled {
 		s = nil
 	}
-	drain, release := register(s)
+	drain, release := registerJob(s)
 	defer release()
-	if !sleepUntil(ctx, d, drain.Done()) {
+	if !sleepOrWake(ctx, d, drain.Done()) {
 		return nil
 	}
-	return closing(j.Name, drain)
+	return drainError(j.Name, drain)
 }
 
-// closing returns the cause of a job's context that ends because the store closes, or
-// nil while it does not. It is ErrClosed. The lease is not lost.
-func closing(name string, drain context.Context) error {
+// drainError returns nil until the store starts to close, and then the cause with which a job's context is
+// canceled. The error matches ErrClosed and not ErrLost, because the lease is still held.
+func drainError(name string, drain context.Context) error {
 	if drain.Err() == nil {
 		return nil
 	}

@@ -12,134 +12,134 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// draining is a store that lets jobs stop before it closes.
-type draining struct {
-	*faulty
+// drainingStore is a store that lets jobs stop before it closes.
+type drainingStore struct {
+	*faultyStore
 	drain context.Context
 	close context.CancelCauseFunc
 
-	counting sync.Mutex
-	closing  bool
-	held     sync.WaitGroup
+	jobsMu  sync.Mutex
+	closing bool
+	jobs    sync.WaitGroup
 }
 
 var errDisk = errors.New("disk failed")
 
-func newDraining(s *faulty) *draining {
-	d := &draining{faulty: s}
+func newDrainingStore(s *faultyStore) *drainingStore {
+	d := &drainingStore{faultyStore: s}
 	d.drain, d.close = context.WithCancelCause(bg)
 	return d
 }
 
-func (d *draining) Hold() (context.Context, func()) {
-	d.counting.Lock()
-	defer d.counting.Unlock()
+func (d *drainingStore) Hold() (context.Context, func()) {
+	d.jobsMu.Lock()
+	defer d.jobsMu.Unlock()
 	if d.closing {
 		return d.drain, func() {}
 	}
-	d.held.Add(1)
-	return d.drain, d.held.Done
+	d.jobs.Add(1)
+	return d.drain, d.jobs.Done
 }
 
-// closes is what a Node does: it closes the store when the jobs have returned.
-func (d *draining) closes() {
-	d.counting.Lock()
+// drainAndClose closes the store after its jobs have returned, as a Node does.
+func (d *drainingStore) drainAndClose() {
+	d.jobsMu.Lock()
 	d.closing = true
 	d.close(errDisk)
-	d.counting.Unlock()
-	d.held.Wait()
+	d.jobsMu.Unlock()
+	d.jobs.Wait()
 	d.Close()
 }
 
 func TestRun_StoreDrains(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		d := newDraining(s)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		d := newDrainingStore(s)
 		err := lease.Run(bg, d, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			time.Sleep(time.Second)
-			go d.closes()
+			go d.drainAndClose()
 			<-ctx.Done()
 			if cause := context.Cause(ctx); !errors.Is(cause, lease.ErrClosed) || !errors.Is(cause, errDisk) || errors.Is(cause, lease.ErrLost) {
-				t.Errorf("cause %v, want that the store closes, why, and that nothing is lost", cause)
+				t.Errorf("cause %v, want ErrClosed with its reason, and not ErrLost", cause)
 			}
-			for range 5 { // it takes its time to stop, and still has the lease
+			for range 5 { // the job stops slowly and keeps the lease meanwhile
 				time.Sleep(ttl)
 				if err := g.Check(); err != nil {
 					t.Error(err)
 				}
-				isHeld(t, s, "x")
+				assertHeld(t, s, "x")
 			}
 			return ctx.Err()
 		})
 		if !errors.Is(err, lease.ErrClosed) {
-			t.Errorf("%v, want that the store closes", err)
+			t.Errorf("%v, want ErrClosed", err)
 		}
 		if n := s.count("release"); n != 1 {
 			t.Errorf("%d releases, want one before the store was closed", n)
 		}
-		d.held.Wait()
+		d.jobs.Wait()
 	})
 }
 
 func TestRun_StoreDrainsWhileWaiting(t *testing.T) {
 	for _, before := range []time.Duration{0, time.Second} {
-		inBubble(t, func(t *testing.T, s *faulty) {
-			d := newDraining(s)
-			held(t, s, time.Hour)
+		inBubble(t, func(t *testing.T, s *faultyStore) {
+			d := newDrainingStore(s)
+			holdAsOther(t, s, time.Hour)
 			if before == 0 {
-				d.closes()
+				d.drainAndClose()
 			} else {
-				time.AfterFunc(before, d.closes)
+				time.AfterFunc(before, d.drainAndClose)
 			}
-			begun := time.Now()
+			start := time.Now()
 			for _, run := range []func() error{
 				func() error { return lease.Run(bg, d, lease.Job{Name: "x", TTL: ttl}, notCalled(t)) },
 				func() error { return lease.RunLoop(bg, d, lease.Job{Name: "x", TTL: ttl}, notCalled(t)) },
 			} {
 				if err := run(); !errors.Is(err, lease.ErrClosed) {
-					t.Errorf("%v, want that the store closes", err)
+					t.Errorf("%v, want ErrClosed", err)
 				}
 			}
-			if got := time.Since(begun); got != before {
+			if got := time.Since(start); got != before {
 				t.Errorf("returned after %v, want %v", got, before)
 			}
-			d.held.Wait()
+			d.jobs.Wait()
 		})
 	}
 }
 
-// The loop ends with the store, also when the job returns nil when it is told to.
+// The loop ends with ErrClosed when the store closes, even if the canceled job returns nil.
 func TestRunLoop_StoreDrains(t *testing.T) {
-	for _, returns := range []error{nil, context.Canceled, errCable} {
-		inBubble(t, func(t *testing.T, s *faulty) {
-			d := newDraining(s)
-			time.AfterFunc(time.Minute, d.closes)
-			begun := time.Now()
+	for _, returns := range []error{nil, context.Canceled, errInjected} {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
+			d := newDrainingStore(s)
+			time.AfterFunc(time.Minute, d.drainAndClose)
+			start := time.Now()
 			err := lease.RunLoop(bg, d, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 				<-ctx.Done()
 				return returns
 			})
 			want := lease.ErrClosed
-			if returns == errCable {
-				want = errCable
+			if returns == errInjected {
+				want = errInjected
 			}
 			if !errors.Is(err, want) {
 				t.Errorf("job returned %v: %v, want %v", returns, err, want)
 			}
-			if d := time.Since(begun); d != time.Minute {
+			if d := time.Since(start); d != time.Minute {
 				t.Errorf("returned after %v, want when the store closed", d)
 			}
 		})
 	}
 }
 
-func TestRunLoop_GoesOnAfterALoss(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+func TestRunLoop_ContinuesAfterALoss(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
-		var told events
+		var rec eventRecorder
 		var last uint64
 		n := 0
-		job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: told.add}
+		job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add}
 		err := lease.RunLoop(ctx, s, job, func(ctx context.Context, g lease.Grant) error {
 			if g.Token <= last {
 				t.Errorf("token %d after %d (G2)", g.Token, last)
@@ -151,14 +151,14 @@ func TestRunLoop_GoesOnAfterALoss(t *testing.T) {
 					t.Error(err)
 				}
 				<-ctx.Done()
-				return errCable
+				return errInjected
 			case 2:
-				s.cut()
-				time.AfterFunc(time.Minute, s.noCut)
+				s.disconnect()
+				time.AfterFunc(time.Minute, s.clearFaults)
 				<-ctx.Done()
 				return nil
 			case 3:
-				return nil // and begins again
+				return nil // the loop continues
 			}
 			cancel()
 			return ctx.Err()
@@ -166,14 +166,13 @@ func TestRunLoop_GoesOnAfterALoss(t *testing.T) {
 		if err != nil || n != 4 {
 			t.Errorf("%v after %d tenures", err, n)
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
-// Rule 11: a renewal whose answer came too late is still the store's grant. The
-// next tenure does not take it for its own.
-func TestRunLoop_NeverComesBackToALostToken(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// Rule 11: the store can still have a grant that the holder considers lost. The next tenure must not reuse it.
+func TestRunLoop_NeverReusesALostToken(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		var tokens []uint64
@@ -184,9 +183,9 @@ func TestRunLoop_NeverComesBackToALostToken(t *testing.T) {
 				cancel()
 				return nil
 			}
-			s.clock.jumps(ttl, 0) // the store knows nothing of it
-			s.releases = func(ctx context.Context, call func(context.Context) error) error {
-				s.releases = nil
+			s.clock.jump(ttl, 0) // the grant expires only on the holder's clock
+			s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
+				s.onRelease = nil
 				return lease.ErrUnavailable
 			}
 			<-ctx.Done()
@@ -202,28 +201,28 @@ func TestRunLoop_NeverComesBackToALostToken(t *testing.T) {
 }
 
 func TestRunLoop_ReturnsTheErrorOfTheJob(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		n := 0
 		err := lease.RunLoop(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
 			if n++; n == 3 {
-				return fmt.Errorf("third time: %w", errCable)
+				return fmt.Errorf("third time: %w", errInjected)
 			}
 			return nil
 		})
-		if !errors.Is(err, errCable) || n != 3 {
+		if !errors.Is(err, errInjected) || n != 3 {
 			t.Errorf("%v after %d tenures", err, n)
 		}
 
 		ctx, cancel := context.WithCancel(bg)
 		err = lease.RunLoop(ctx, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
 			cancel()
-			return errCable
+			return errInjected
 		})
-		if !errors.Is(err, errCable) {
-			t.Errorf("%v, want what the job said at the end", err)
+		if !errors.Is(err, errInjected) {
+			t.Errorf("%v, want the job's last error", err)
 		}
 
-		held(t, s, time.Hour)
+		holdAsOther(t, s, time.Hour)
 		err = lease.RunLoop(bg, s, lease.Job{Name: "x", TTL: ttl, NoWait: true}, notCalled(t))
 		if !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("%v, want the refusal", err)
@@ -231,16 +230,16 @@ func TestRunLoop_ReturnsTheErrorOfTheJob(t *testing.T) {
 	})
 }
 
-// A job that returns at once leaves others a turn.
+// A job that returns quickly gives other replicas a turn.
 func TestRunLoop_Pauses(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithTimeout(bg, 5*time.Minute)
 		defer cancel()
 		var turns [2]int
 		var all sync.WaitGroup
 		for i := range turns {
 			all.Go(func() {
-				err := lease.RunLoop(ctx, polled{s}, lease.Job{Name: "x", TTL: ttl, Pause: 5 * time.Second}, func(context.Context, lease.Grant) error {
+				err := lease.RunLoop(ctx, polledStore{s}, lease.Job{Name: "x", TTL: ttl, Pause: 5 * time.Second}, func(context.Context, lease.Grant) error {
 					turns[i]++
 					time.Sleep(2 * time.Second)
 					return nil
@@ -257,19 +256,18 @@ func TestRunLoop_Pauses(t *testing.T) {
 	})
 }
 
-// Tokens that begin anew are those of a cluster that was rebuilt: the loop says so
-// and goes on, and uses up no token for it.
+// Tokens restart when a cluster is rebuilt. The loop reports this and continues, without wasting a token.
 func TestRunLoop_StoreWasRebuilt(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		withStore(t, func(t *testing.T, rebuilt *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		withStore(t, func(t *testing.T, rebuilt *faultyStore) {
 			ctx, cancel := context.WithTimeout(bg, time.Minute)
 			defer cancel()
 			for range 9 {
-				isFree(t, s, "x") // which takes a token
+				assertFree(t, s, "x") // uses up one token
 			}
-			var told events
+			var rec eventRecorder
 			var tokens []uint64
-			err := lease.RunLoop(ctx, s, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(_ context.Context, g lease.Grant) error {
+			err := lease.RunLoop(ctx, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(_ context.Context, g lease.Grant) error {
 				switch tokens = append(tokens, g.Token); len(tokens) {
 				case 1:
 					s.Store = rebuilt.Store
@@ -282,13 +280,13 @@ func TestRunLoop_StoreWasRebuilt(t *testing.T) {
 				t.Errorf("%v, tokens %v, want 10, 1 and 2", err, tokens)
 			}
 			var warned []uint64
-			for _, e := range told.all {
+			for _, e := range rec.all {
 				if e.Kind == lease.HoldAcquired && e.Err != nil {
 					warned = append(warned, e.Grant.Token)
 				}
 			}
 			if !slices.Equal(warned, []uint64{1}) {
-				t.Errorf("told of smaller tokens at %v, want at 1", warned)
+				t.Errorf("lower tokens reported: %v, want only 1", warned)
 			}
 		})
 	})

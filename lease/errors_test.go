@@ -10,7 +10,7 @@ import (
 
 var sentinels = []error{ErrHeld, ErrLost, ErrNotFound, ErrInvalid, ErrUnavailable, ErrUnknownOutcome, ErrClosed}
 
-// G6: each answer is one kind of failure and no other.
+// G6: each error matches exactly one kind of failure.
 func TestErrors_AreOfOneKind(t *testing.T) {
 	for _, c := range []struct {
 		err  error
@@ -31,7 +31,7 @@ func TestErrors_AreOfOneKind(t *testing.T) {
 	}
 }
 
-func TestErrors_CarryWhatACallerActsOn(t *testing.T) {
+func TestErrors_MessagesAndDetails(t *testing.T) {
 	held := &HeldError{Name: "x", Owner: "b", Token: 9, Remaining: 1500*time.Millisecond + 400*time.Microsecond}
 	lost := &LostError{Name: "x", Owner: "a", Token: 7, Reason: ReasonTaken, NewOwner: "b", NewToken: 9}
 	expired := &LostError{Name: "x", Owner: "a", Token: 7, Reason: ReasonExpired}

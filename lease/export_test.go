@@ -2,8 +2,8 @@ package lease
 
 import "time"
 
-// WithWallClock returns j for a replica whose time of day is now().
+// WithWallClock returns j for a replica whose wall clock is now.
 func WithWallClock(j Job, now func() time.Time) Job {
-	j.wall = now
+	j.wallClock = now
 	return j
 }

@@ -62,7 +62,7 @@ func AnchorOn(c clock.Holder) Anchor { return Anchor{clock: c, at: c.Now()} }
 func (a Anchor) Grant(name, owner string, token uint64, ttl, parked time.Duration) Grant {
 	return Grant{
 		Name: name, Owner: owner, Token: token, TTL: ttl,
-		deadline: &deadline{anchor: a, elapsed: new(atomic.Int64), after: Shorter(max(parked, 0)) + Shorter(ttl)},
+		deadline: &deadline{anchor: a, maxElapsed: new(atomic.Int64), after: Shorter(max(parked, 0)) + Shorter(ttl)},
 	}
 }
 
@@ -84,31 +84,30 @@ type Grant struct {
 	Token uint64        // the fencing token, from 1 to MaxToken; 0 with Job.Disabled
 	TTL   time.Duration // the TTL of the acquire or renewal that returned the grant
 
-	deadline *deadline // nil in a Grant built by hand
-	tenure   *tenure   // only in the Grant that Run gives to a job
-	wanted   string    // the owner who is to have the lease next, "" for nobody
-	outcome  Outcome   // what a release records
-	marked   bool      // the lease's data is the mark of a schedule; only in the Grant that Once gives to a job
+	deadline   *deadline // nil in a Grant built by hand
+	tenure     *tenure   // only in the Grant that Run gives to a job
+	handoverTo string    // the target of a requested handover; empty if there is none
+	outcome    Outcome   // the outcome that a release records
+	dataIsMark bool      // the lease's data is a schedule's mark; only in the Grant that Once gives to a job
 }
 
-// deadline is the moment, on the holder's clock, at which a grant is over.
+// deadline is the time, on the holder's clock, at which a grant ends.
 type deadline struct {
 	anchor Anchor
-	after  time.Duration // since the anchor
-	// elapsed is the largest elapsed time ever read for this anchor, in
-	// nanoseconds. It makes a lost grant lost for ever, also when a wall clock
-	// that had jumped forward is set back (rule 11).
-	elapsed *atomic.Int64
+	after  time.Duration // measured from the anchor
+	// maxElapsed is the largest elapsed time ever read for this anchor, in nanoseconds. It keeps an expired grant
+	// expired, even if a wall clock that jumped forward is set back (rule 11).
+	maxElapsed *atomic.Int64
 }
 
 func (d *deadline) remaining() time.Duration {
 	now := int64(d.anchor.Elapsed())
 	for {
-		seen := d.elapsed.Load()
+		seen := d.maxElapsed.Load()
 		if now <= seen {
 			return d.after - time.Duration(seen)
 		}
-		if d.elapsed.CompareAndSwap(seen, now) {
+		if d.maxElapsed.CompareAndSwap(seen, now) {
 			return d.after - time.Duration(now)
 		}
 	}
@@ -133,7 +132,7 @@ func (g Grant) WithMargin(margin time.Duration) Grant {
 //
 // It is for store authors, who use it on the result of Renew to request a handover.
 func (g Grant) WithWanted(owner string) Grant {
-	g.wanted = owner
+	g.handoverTo = owner
 	return g
 }
 
@@ -144,7 +143,7 @@ func (g Grant) Wanted() string {
 	if g.tenure != nil {
 		g = g.tenure.latest()
 	}
-	return g.wanted
+	return g.handoverTo
 }
 
 // Remaining returns the time until the deadline, on the local clock. It returns zero if the
@@ -192,7 +191,7 @@ func (g Grant) Check() error {
 	return &LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: ReasonExpired}
 }
 
-// clock returns the clock on which the deadline of g counts.
+// clock returns the clock on which the deadline of g is measured.
 func (g Grant) clock() clock.Holder {
 	if g.deadline == nil {
 		return clock.System()

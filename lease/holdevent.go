@@ -90,12 +90,12 @@ func CombineEvents(handlers ...func(HoldEvent)) func(HoldEvent) {
 type eventQueue struct {
 	job  Job
 	slot time.Time // the default of HoldEvent.Slot
-	work sync.WaitGroup
+	wg   sync.WaitGroup
 
-	mu       sync.Mutex
-	queue    []queuedEvent
-	busy     bool // the goroutine exists
-	jeopardy bool // the last event was HoldJeopardy; only the first of a series is logged
+	mu         sync.Mutex
+	queue      []queuedEvent
+	delivering bool // the delivering goroutine is running
+	inJeopardy bool // the last event was HoldJeopardy; only the first of a series is logged
 }
 
 type queuedEvent struct {
@@ -107,8 +107,8 @@ func (q *eventQueue) add(e HoldEvent) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	_, message := logLine(e)
-	logged := message != "" && !(q.jeopardy && e.Kind == HoldJeopardy)
-	q.jeopardy = e.Kind == HoldJeopardy
+	logged := message != "" && !(q.inJeopardy && e.Kind == HoldJeopardy)
+	q.inJeopardy = e.Kind == HoldJeopardy
 	if !logged && q.job.Events == nil {
 		return
 	}
@@ -116,9 +116,9 @@ func (q *eventQueue) add(e HoldEvent) {
 		e.Slot = q.slot
 	}
 	q.queue = append(q.queue, queuedEvent{e, logged})
-	if !q.busy {
-		q.busy = true
-		q.work.Go(q.run)
+	if !q.delivering {
+		q.delivering = true
+		q.wg.Go(q.deliver)
 	}
 }
 
@@ -129,11 +129,11 @@ func (q *eventQueue) setSlot(slot time.Time) {
 	q.slot = slot
 }
 
-func (q *eventQueue) run() {
+func (q *eventQueue) deliver() {
 	for {
 		q.mu.Lock()
 		if len(q.queue) == 0 {
-			q.busy = false
+			q.delivering = false
 			q.mu.Unlock()
 			return
 		}
@@ -150,4 +150,4 @@ func (q *eventQueue) run() {
 }
 
 // wait returns when all events have been delivered.
-func (q *eventQueue) wait() { q.work.Wait() }
+func (q *eventQueue) wait() { q.wg.Wait() }

@@ -21,11 +21,11 @@ const MaxSlots = 1000
 
 const (
 	defaultReleaseTimeout = 5 * time.Second
-	defaultTry            = 5 * time.Second  // of an acquire with Job.NoWait
-	maxPoll               = 5 * time.Second  // unless Job.Poll says otherwise
-	longestCall           = 10 * time.Second // of the store; then it is called again
+	defaultNoWaitTimeout  = 5 * time.Second  // the default of Job.MaxWait with Job.NoWait
+	maxPoll               = 5 * time.Second  // caps the default of Job.Poll
+	maxCallTimeout        = 10 * time.Second // caps the timeout of one call to the store
 
-	// minJobTTL keeps a third of a ttl longer than timers are late.
+	// minJobTTL keeps the renewal interval, a third of the TTL, above the typical lateness of a timer.
 	minJobTTL = 10 * time.Millisecond
 )
 
@@ -35,10 +35,10 @@ type Job struct {
 	// Name is the name of the lease. Replicas that use the same name exclude each other.
 	Name string
 
-	// Slots is the number of replicas that may run the job at once, up to MaxSlots. Each holds one
-	// of the leases Name/slot/1, Name/slot/2 and so on. Waiting replicas get a free one in no
-	// particular order. If replicas use different values, the largest applies. The store must be an
-	// Inspector. The default, 0, means one holder, of the lease Name itself.
+	// Slots is the number of replicas that may run the job at once, up to MaxSlots: the permits of a semaphore, not
+	// the slots of a schedule. Each replica holds one of the leases Name/slot/1, Name/slot/2 and so on. Waiting
+	// replicas get a free one in no particular order. If replicas use different values, the largest applies. The
+	// store must be an Inspector. The default, 0, means one holder, of the lease Name itself.
 	Slots int
 
 	// Owner is a human-readable holder name. Each call appends a random suffix, so all replicas may
@@ -132,9 +132,9 @@ type Job struct {
 	// slog.New(slog.DiscardHandler) to turn logging off.
 	Logger *slog.Logger
 
-	endless  bool             // the function fails if it returns nil before its context ends
-	nextSlot time.Time        // in RunSchedule, when the slot after the current one is due
-	wall     func() time.Time // replaces time.Now for slots, in tests
+	runsUntilCanceled bool             // returning nil before the context ends counts as a failure
+	nextSlot          time.Time        // in RunSchedule, when the slot after the current one is due
+	wallClock         func() time.Time // replaces time.Now for slots, in tests
 }
 
 // Validate returns an [*InvalidError] that lists every invalid field of j, or nil. The job
@@ -172,7 +172,7 @@ func (j Job) withDefaults() Job {
 		j.TTL = DefaultTTL
 	}
 	if j.NoWait && j.MaxWait == 0 {
-		j.MaxWait = defaultTry
+		j.MaxWait = defaultNoWaitTimeout
 	}
 	if j.ReleaseTimeout == 0 {
 		j.ReleaseTimeout = defaultReleaseTimeout
@@ -186,49 +186,49 @@ func (j Job) withDefaults() Job {
 	return j
 }
 
-// now returns the time of day by which slots are due.
+// now returns the wall-clock time that decides whether a slot is due.
 func (j Job) now() time.Time {
-	if j.wall != nil {
-		return j.wall()
+	if j.wallClock != nil {
+		return j.wallClock()
 	}
 	return time.Now()
 }
 
-// usable is the part of a ttl in which the job may run.
-func (j Job) usable() time.Duration { return Shorter(j.TTL) - j.Margin }
+// usableTTL returns the part of the TTL during which the job may run.
+func (j Job) usableTTL() time.Duration { return Shorter(j.TTL) - j.Margin }
 
-// waitsUntil returns the end of a MaxWait that begins now, or the zero time when there is none.
-func (j Job) waitsUntil() time.Time {
+// waitDeadline returns the end of a MaxWait that starts now, or the zero time if there is no limit.
+func (j Job) waitDeadline() time.Time {
 	if j.MaxWait == 0 {
 		return time.Time{}
 	}
 	return time.Now().Add(j.MaxWait)
 }
 
-// early returns a context that ends with MaxWait.
-func (j Job) early(ctx context.Context) (context.Context, context.CancelFunc) {
+// withMaxWait returns a context that ends after MaxWait, if that is set.
+func (j Job) withMaxWait(ctx context.Context) (context.Context, context.CancelFunc) {
 	if j.MaxWait == 0 {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, j.MaxWait)
 }
 
-// callTimeout bounds one call of the store.
+// callTimeout returns the timeout of one call to the store.
 func (j Job) callTimeout() time.Duration {
-	return min(max(j.TTL/5, 100*time.Millisecond), longestCall)
+	return min(max(j.TTL/5, 100*time.Millisecond), maxCallTimeout)
 }
 
-// call calls f with a ctx that ends after callTimeout.
-func (j Job) call(ctx context.Context, f func(context.Context) error) error {
+// callStore calls f with a context that ends after callTimeout.
+func (j Job) callStore(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, j.callTimeout())
 	defer cancel()
 	return f(ctx)
 }
 
-// retry calls f until it works, cannot work, or ctx ends.
+// retry calls f, with backoff, until it succeeds, fails permanently, or ctx ends.
 func (j Job) retry(ctx context.Context, f func(context.Context) error) error {
 	for failures := 0; ; failures++ {
-		err := j.call(ctx, f)
+		err := j.callStore(ctx, f)
 		for _, final := range []error{nil, ErrHeld, ErrLost, ErrInvalid, ErrClosed} {
 			if errors.Is(err, final) {
 				return err
@@ -240,7 +240,7 @@ func (j Job) retry(ctx context.Context, f func(context.Context) error) error {
 	}
 }
 
-// uniqueOwner is an owner that no other call has. It begins with name.
+// uniqueOwner appends a random suffix to name, which defaults to the host name and process ID.
 func uniqueOwner(name string) string {
 	if name == "" {
 		host, _ := os.Hostname()

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-func TestJob_ValidateNamesEveryFault(t *testing.T) {
+func TestJob_ValidateReportsEveryInvalidField(t *testing.T) {
 	if err := (lease.Job{Name: "x"}).Validate(); err != nil {
 		t.Errorf("a name alone: %v", err)
 	}
@@ -42,26 +42,26 @@ func TestJob_ValidateNamesEveryFault(t *testing.T) {
 				t.Errorf("%+v: fault of %q, want %q", c.job, f.Field, c.fields[i])
 			}
 		}
-		if err := lease.Run(bg, polled{}, c.job, notCalled(t)); !errors.Is(err, lease.ErrInvalid) {
+		if err := lease.Run(bg, polledStore{}, c.job, notCalled(t)); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("run: %v", err)
 		}
 	}
 }
 
-// eventually is a store with the weaker guarantee.
-type eventually struct{ *faulty }
+// eventualStore is a store with the weaker guarantee.
+type eventualStore struct{ *faultyStore }
 
-func (eventually) Guarantee() lease.Guarantee { return lease.Eventual }
+func (eventualStore) Guarantee() lease.Guarantee { return lease.Eventual }
 
 func TestRun_Require(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		for _, c := range []struct {
 			store   lease.Store
 			require lease.Guarantee
 			enough  bool
 		}{
 			{s, 0, true}, {s, lease.Eventual, true}, {s, lease.Exclusive, true},
-			{eventually{s}, 0, true}, {eventually{s}, lease.Eventual, true}, {eventually{s}, lease.Exclusive, false},
+			{eventualStore{s}, 0, true}, {eventualStore{s}, lease.Eventual, true}, {eventualStore{s}, lease.Exclusive, false},
 		} {
 			ran := false
 			err := lease.Run(bg, c.store, lease.Job{Name: "x", Require: c.require}, func(context.Context, lease.Grant) error {
@@ -72,20 +72,20 @@ func TestRun_Require(t *testing.T) {
 				t.Errorf("%v on a store that is %v: %v, ran: %v", c.require, c.store.Guarantee(), err, ran)
 			}
 			if err != nil && (!errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), "Require")) {
-				t.Errorf("%v, want that it names the field", err)
+				t.Errorf("%v, want ErrInvalid that names the field", err)
 			}
 		}
 	})
 }
 
-// untouchable is a store that must not be called.
-type untouchable struct{ lease.Store }
+// panickingStore is a store that panics on any call.
+type panickingStore struct{ lease.Store }
 
 func TestRun_DisabledCallsNoStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, store := range []lease.Store{nil, untouchable{}} {
-			var told events
-			job := lease.Job{Name: "x", Disabled: true, Require: lease.Exclusive, Events: told.add}
+		for _, store := range []lease.Store{nil, panickingStore{}} {
+			var rec eventRecorder
+			job := lease.Job{Name: "x", Disabled: true, Require: lease.Exclusive, Events: rec.add}
 			var kept lease.Grant
 			err := lease.Run(bg, store, job, func(ctx context.Context, g lease.Grant) error {
 				time.Sleep(time.Hour)
@@ -98,27 +98,27 @@ func TestRun_DisabledCallsNoStore(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			lostBecause(t, kept.Check(), lease.ReasonReleased)
-			wantKinds(t, &told, lease.HoldAcquired, lease.HoldReleased)
+			assertLost(t, kept.Check(), lease.ReasonReleased)
+			assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldReleased)
 		}
 	})
 }
 
-// Case 10: the replicas of a service have one configuration, and so one Job.Owner. Each call is
-// another owner all the same (G1).
+// Case 10: the replicas of a service share their configuration, including Job.Owner. Each call still gets its own
+// owner (G1).
 func TestRun_OwnersAreUnique(t *testing.T) {
 	for _, owner := range []string{"", "orders"} {
-		inBubble(t, func(t *testing.T, s *faulty) {
-			var running, most atomic.Int32
+		inBubble(t, func(t *testing.T, s *faultyStore) {
+			var running, maxRunning atomic.Int32
 			var all sync.WaitGroup
 			for range 20 {
 				all.Go(func() {
 					job := lease.Job{Name: "x", Owner: owner, TTL: ttl}
-					err := lease.Run(bg, s.beside(), job, func(_ context.Context, g lease.Grant) error {
+					err := lease.Run(bg, s.otherProcess(), job, func(_ context.Context, g lease.Grant) error {
 						if !strings.HasPrefix(g.Owner, owner) {
 							t.Errorf("owner %q, want it to begin with %q", g.Owner, owner)
 						}
-						most.Store(max(most.Load(), running.Add(1)))
+						maxRunning.Store(max(maxRunning.Load(), running.Add(1)))
 						defer running.Add(-1)
 						time.Sleep(ttl)
 						return nil
@@ -129,48 +129,48 @@ func TestRun_OwnersAreUnique(t *testing.T) {
 				})
 			}
 			all.Wait()
-			if most.Load() != 1 {
-				t.Errorf("%d at once with Owner %q", most.Load(), owner)
+			if maxRunning.Load() != 1 {
+				t.Errorf("%d at once with Owner %q", maxRunning.Load(), owner)
 			}
 		})
 	}
 }
 
-// A handler that blocks delays no deadline and no release, and gets every event
-// in order once it goes on.
+// A blocked handler delays neither the deadline nor the release, and receives every event in order once it
+// continues.
 func TestRun_EventsHandlerBlocks(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
 		free := make(chan struct{})
 		job := lease.Job{Name: "x", TTL: ttl, Events: func(e lease.HoldEvent) {
 			<-free
-			told.add(e)
+			rec.add(e)
 		}}
 		done := make(chan error, 1)
-		begun := time.Now()
+		start := time.Now()
 		go func() {
 			done <- lease.Run(bg, s, job, func(ctx context.Context, _ lease.Grant) error {
 				time.Sleep(ttl)
-				s.cut()
+				s.disconnect()
 				<-ctx.Done()
-				if d := time.Since(begun); d > 2*ttl {
+				if d := time.Since(start); d > 2*ttl {
 					t.Errorf("stopped after %v", d)
 				}
-				s.noCut()
+				s.clearFaults()
 				return nil
 			})
 		}()
 		time.Sleep(time.Hour)
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 		select {
 		case err := <-done:
-			t.Errorf("returned before its events were told: %v", err)
+			t.Errorf("returned before its events were delivered: %v", err)
 		default:
 		}
 		close(free)
-		lostBecause(t, <-done, lease.ReasonExpired)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost)
-		if n := len(told.all); n < 6 {
+		assertLost(t, <-done, lease.ReasonExpired)
+		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost)
+		if n := len(rec.all); n < 6 {
 			t.Errorf("%d events, some were dropped", n)
 		}
 	})

@@ -11,50 +11,50 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// notifying is a store that is polled and gives hints when the test says so.
-type notifying struct {
-	polled
-	freed chan struct{} // nil is a store that never does
+// notifyingStore is a polled store whose notifications the test sends.
+type notifyingStore struct {
+	polledStore
+	freed chan struct{} // nil for a store without notifications
 
 	mu  sync.Mutex
 	log []string
 }
 
-func newNotifying(s *faulty) *notifying {
-	return &notifying{polled: polled{s}, freed: make(chan struct{}, 1)}
+func newNotifyingStore(s *faultyStore) *notifyingStore {
+	return &notifyingStore{polledStore: polledStore{s}, freed: make(chan struct{}, 1)}
 }
 
 // Released implements lease.Notifier.
-func (n *notifying) Released(name string) (<-chan struct{}, func()) {
-	n.note("begin " + name)
-	return n.freed, func() { n.note("end " + name) }
+func (n *notifyingStore) Released(name string) (<-chan struct{}, func()) {
+	n.record("begin " + name)
+	return n.freed, func() { n.record("end " + name) }
 }
 
-func (n *notifying) note(what string) {
+func (n *notifyingStore) record(what string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.log = append(n.log, what)
 }
 
-// noted checks what was asked of n.
-func (n *notifying) noted(t testing.TB, want ...string) {
+// assertSubscriptions checks the sequence of subscriptions and cancellations.
+func (n *notifyingStore) assertSubscriptions(t testing.TB, want ...string) {
 	t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !slices.Equal(n.log, want) {
-		t.Errorf("the store was asked for notifications in the order %q, want %q", n.log, want)
+		t.Errorf("subscriptions %q, want %q", n.log, want)
 	}
 }
 
-// seldom is a job that by itself asks too late for every test.
-var seldom = lease.Job{Name: "x", TTL: time.Minute, Poll: time.Hour}
+// rarelyPollingJob polls so rarely that only a notification can start it promptly.
+var rarelyPollingJob = lease.Job{Name: "x", TTL: time.Minute, Poll: time.Hour}
 
-// A hint at the release is what lets the job begin, since the next poll is far
-// away; the one that comes first, without a release, is answered by a refusal.
+// The notification of the release starts the job long before the next poll. An earlier, spurious notification only
+// causes one refused acquire.
 func TestRun_IsNotified(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		n := newNotifying(s)
-		g := held(t, s, 3*time.Hour)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		n := newNotifyingStore(s)
+		g := holdAsOther(t, s, 3*time.Hour)
 		n.freed <- struct{}{}
 		var freed time.Time
 		time.AfterFunc(10*time.Minute, func() {
@@ -64,74 +64,73 @@ func TestRun_IsNotified(t *testing.T) {
 			}
 			n.freed <- struct{}{}
 		})
-		err := lease.Run(bg, n, seldom, func(context.Context, lease.Grant) error {
+		err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error {
 			if d := time.Since(freed); d != 0 {
 				t.Errorf("began %v after the notification", d)
 			}
-			n.noted(t, "begin x", "end x") // nobody waits while the job runs
+			n.assertSubscriptions(t, "begin x", "end x") // the subscription ends before the job starts
 			return nil
 		})
 		if err != nil {
 			t.Error(err)
 		}
 		if got := s.count("acquire"); got != 3 {
-			t.Errorf("asked %d times, want 3: at first, for the first hint, for the release", got)
+			t.Errorf("%d acquires, want 3: at first, for the first hint, for the release", got)
 		}
 	})
 }
 
-// A notification that never comes costs time and nothing else.
+// A lost notification only delays the job until the next poll.
 func TestRun_NotificationIsLost(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		for _, hints := range []chan struct{}{make(chan struct{}), nil} {
-			n := newNotifying(s)
+			n := newNotifyingStore(s)
 			n.freed = hints
-			g := held(t, s, 3*time.Hour)
-			begun := time.Now()
+			g := holdAsOther(t, s, 3*time.Hour)
+			start := time.Now()
 			time.AfterFunc(time.Minute, func() {
 				if err := s.Store.Release(bg, g); err != nil {
 					t.Error(err)
 				}
 			})
-			err := lease.Run(bg, n, seldom, func(context.Context, lease.Grant) error {
-				if d := time.Since(begun); d < seldom.Poll || d > seldom.Poll*5/4+1 {
-					t.Errorf("began after %v, want that of a poll, %v", d, seldom.Poll)
+			err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error {
+				if d := time.Since(start); d < rarelyPollingJob.Poll || d > rarelyPollingJob.Poll*5/4+1 {
+					t.Errorf("began after %v, want that of a poll, %v", d, rarelyPollingJob.Poll)
 				}
 				return nil
 			})
 			if err != nil {
 				t.Error(err)
 			}
-			n.noted(t, "begin x", "end x")
+			n.assertSubscriptions(t, "begin x", "end x")
 		}
 	})
 }
 
-// Whoever does not wait, or need not, asks for no notifications; whoever gives up
-// ends them.
-func TestRun_AsksForNotificationsOnlyToWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		n := newNotifying(s)
-		if err := lease.Run(bg, n, seldom, func(context.Context, lease.Grant) error { return nil }); err != nil {
+// A job subscribes to notifications only if it has to wait, and unsubscribes when it gives up.
+func TestRun_SubscribesOnlyWhileWaiting(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		n := newNotifyingStore(s)
+		if err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error { return nil }); err != nil {
 			t.Error(err)
 		}
-		held(t, s, 3*time.Hour)
-		job := seldom
+		holdAsOther(t, s, 3*time.Hour)
+		job := rarelyPollingJob
 		job.NoWait = true
 		if err := lease.Run(bg, n, job, notCalled(t)); !errors.Is(err, lease.ErrHeld) {
-			t.Errorf("%v, want that it is held", err)
+			t.Errorf("%v, want ErrHeld", err)
 		}
-		n.noted(t)
+		n.assertSubscriptions(t)
 
 		ctx, cancel := context.WithCancel(bg)
 		time.AfterFunc(time.Minute, cancel)
-		begun := time.Now()
-		if err := lease.Run(ctx, n, seldom, notCalled(t)); !errors.Is(err, context.Canceled) {
-			t.Errorf("%v, want that it was cancelled", err)
+		start := time.Now()
+		if err := lease.Run(ctx, n, rarelyPollingJob, notCalled(t)); !errors.Is(err, context.Canceled) {
+			t.Errorf("%v, want context.Canceled", err)
 		}
-		if d := time.Since(begun); d != time.Minute {
+		if d := time.Since(start); d != time.Minute {
 			t.Errorf("gave up after %v", d)
 		}
-		n.noted(t, "begin x", "end x")
+		n.assertSubscriptions(t, "begin x", "end x")
 	})
 }

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	firstLook = 20 * time.Millisecond
+	firstMarkPoll = 20 * time.Millisecond
 
-	// markLimit is how long a call with Job.NoWait waits for the holder to mark its slot. The time
-	// for four calls of the store is added.
-	markLimit = time.Second
+	// baseMarkWait is how long a call with Job.NoWait waits for the holder to mark its slot. The duration of four
+	// calls to the store is added.
+	baseMarkWait = time.Second
 
-	// farAhead is how far in the future a slot that blocks earlier ones may lie before Once
-	// returns an error.
-	farAhead = 24 * time.Hour
+	// maxBlockingSlotLead is how far in the future a slot that blocks earlier ones may be before Once returns an
+	// error.
+	maxBlockingSlotLead = 24 * time.Hour
 )
 
-// errBegun ends the wait for a slot that another call has marked.
-var errBegun = errors.New("the slot has already run")
+// errSlotTaken cancels the wait for a slot that another call has marked.
+var errSlotTaken = errors.New("the slot has already run")
 
 // Once runs f for one slot of a schedule, unless that slot or a later one has already run on any
 // replica. It holds the lease as [Run] does, and reports whether it called f. Use it with your own
@@ -51,78 +51,79 @@ var errBegun = errors.New("the slot has already run")
 // ahead, Once returns [ErrInvalid]. To forget all recorded slots, write empty data with
 // [DataStore.Put].
 func Once(ctx context.Context, store Store, job Job, slot time.Time, f func(context.Context, Grant) error) (ran bool, err error) {
-	o := &once{slot: slot}
+	o := &slotRun{slot: slot}
 	e := o.run(ctx, store, job, f)
-	return o.ran, cmp.Or(e.err, o.blocked)
+	return o.ran, cmp.Or(e.err, o.blockedErr)
 }
 
-// once is one call for one slot.
-type once struct {
+// slotRun is one attempt by Once or RunSchedule to run a slot. A slot is open until it is recorded in the mark,
+// which is the lease's data (see package slotmark).
+type slotRun struct {
 	slot     time.Time
 	schedule Schedule // nil outside RunSchedule
 
 	*runner
-	data  DataStore
-	read  Inspector
-	until time.Time // end of Job.MaxWait; zero for no limit
+	data         DataStore
+	inspector    Inspector
+	waitDeadline time.Time // end of Job.MaxWait; zero for no limit
 
-	ran     bool  // the function was called
-	settled bool  // the slot is not open any more
-	blocked error // the slot is blocked by one far in the future
+	ran        bool  // the function was called
+	slotDone   bool  // the slot is no longer open
+	blockedErr error // set if a slot far in the future blocks this one
 }
 
-// run does the work of Once.
-func (o *once) run(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) end {
+// run implements Once.
+func (o *slotRun) run(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) tenureEnd {
 	var err error
 	if o.runner, err = newRunner(store, job, f); err != nil {
-		return end{err: err}
+		return tenureEnd{err: err}
 	}
 	defer o.close()
 	o.events.slot = o.slot
-	attempts := o.f
-	o.f = func(ctx context.Context, g Grant) error { return o.work(ctx, g, attempts) }
-	limit := markLimit
+	retrying := o.f
+	o.f = func(ctx context.Context, g Grant) error { return o.runUnderLease(ctx, g, retrying) }
+	markWait := baseMarkWait
 	if !job.Disabled {
-		early, cancel := o.job.early(ctx)
+		waitCtx, cancel := o.job.withMaxWait(ctx)
 		defer cancel()
-		o.until = o.job.waitsUntil()
-		asked := time.Now()
+		o.waitDeadline = o.job.waitDeadline()
+		readStart := time.Now()
 		// Read without the lease first: most replicas arrive after the slot has run.
-		if err = o.on(store); err == nil {
-			err = o.job.call(early, o.look)
+		if err = o.setStore(store); err == nil {
+			err = o.job.callStore(waitCtx, o.refreshSlotDone)
 		}
-		if o.settled {
-			return end{}
+		if o.slotDone {
+			return tenureEnd{}
 		}
-		if errors.Is(err, ErrInvalid) || err != nil && early.Err() != nil {
-			return end{err: fmt.Errorf("run once under lease %q: %w", job.Name, err)}
+		if errors.Is(err, ErrInvalid) || err != nil && waitCtx.Err() != nil {
+			return tenureEnd{err: fmt.Errorf("run once under lease %q: %w", job.Name, err)}
 		}
-		limit += 4 * time.Since(asked)
+		markWait += 4 * time.Since(readStart)
 		if o.job.MaxWait > 0 {
-			o.job.MaxWait = max(time.Until(o.until), 1)
+			o.job.MaxWait = max(time.Until(o.waitDeadline), 1)
 		}
-		o.pointless = o.settledElsewhere
+		o.waitSlotDone = o.pollSlotDone
 	}
-	e := o.runner.run(ctx)
+	e := o.runner.runTenure(ctx)
 	if !o.ran && job.NoWait && errors.Is(e.err, ErrHeld) { // the holder may be about to mark this slot
-		marking, cancel := context.WithTimeout(ctx, min(limit, time.Until(o.until)))
+		markCtx, cancel := context.WithTimeout(ctx, min(markWait, time.Until(o.waitDeadline)))
 		defer cancel()
-		if o.settledElsewhere(marking) {
-			e.err = errBegun
+		if o.pollSlotDone(markCtx) {
+			e.err = errSlotTaken
 		}
 	}
-	if errors.Is(e.err, errBegun) {
-		return end{}
+	if errors.Is(e.err, errSlotTaken) {
+		return tenureEnd{}
 	}
 	return e
 }
 
-// on sets the store and validates the arguments.
-func (o *once) on(s Store) error {
+// setStore sets the store and validates the arguments.
+func (o *slotRun) setStore(s Store) error {
 	var f Faults
 	var canPut, canGet bool
 	o.data, canPut = s.(DataStore)
-	o.read, canGet = s.(Inspector)
+	o.inspector, canGet = s.(Inspector)
 	if !canPut || !canGet {
 		f.Add("store", fmt.Sprintf("a %T", s), "a store that implements lease.DataStore and lease.Inspector")
 	}
@@ -135,9 +136,9 @@ func (o *once) on(s Store) error {
 	return f.Err()
 }
 
-// mark reads the mark from the store.
-func (o *once) mark(ctx context.Context) (slotmark.Mark, error) {
-	r, err := o.read.Get(ctx, o.job.Name)
+// readMark reads the mark from the store.
+func (o *slotRun) readMark(ctx context.Context) (slotmark.Mark, error) {
+	r, err := o.inspector.Get(ctx, o.job.Name)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return slotmark.Mark{}, err
 	}
@@ -150,57 +151,57 @@ func (o *once) mark(ctx context.Context) (slotmark.Mark, error) {
 	return m, nil
 }
 
-// look reads the mark and sets o.settled.
-func (o *once) look(ctx context.Context) error {
-	m, err := o.mark(ctx)
+// refreshSlotDone reads the mark and updates o.slotDone.
+func (o *slotRun) refreshSlotDone(ctx context.Context) error {
+	m, err := o.readMark(ctx)
 	if err == nil {
-		o.judge(m)
+		o.updateSlotDone(m)
 	}
 	return err
 }
 
-// judge sets o.settled if the slot is not open in m, and reports a skipped slot.
-func (o *once) judge(m slotmark.Mark) {
+// updateSlotDone sets o.slotDone if the slot is not open in m, and reports it if it was skipped.
+func (o *slotRun) updateSlotDone(m slotmark.Mark) {
 	now := o.job.now()
-	if o.settled || m.Open(o.slot, now) {
+	if o.slotDone || m.Open(o.slot, now) {
 		return
 	}
-	o.settled = true
+	o.slotDone = true
 	why := m.Skipped(o.slot, now)
 	if why == nil {
 		return
 	}
-	o.skip(o.slot, why)
-	if m.Latest.After(o.slot) && m.Latest.Sub(now) > farAhead {
-		o.blocked = fmt.Errorf("run once under lease %q: %w: %w", o.job.Name, ErrInvalid, why)
+	o.reportSkipped(o.slot, why)
+	if m.Latest.After(o.slot) && m.Latest.Sub(now) > maxBlockingSlotLead {
+		o.blockedErr = fmt.Errorf("run once under lease %q: %w: %w", o.job.Name, ErrInvalid, why)
 	}
 }
 
-// skip reports that slot did not run.
-func (o *once) skip(slot time.Time, why error) {
+// reportSkipped reports that slot did not run.
+func (o *slotRun) reportSkipped(slot time.Time, why error) {
 	o.events.add(HoldEvent{Kind: HoldSkipped, Grant: Grant{Name: o.job.Name, Owner: o.job.Owner, TTL: o.job.TTL}, Slot: slot, Err: why})
 }
 
-// settledElsewhere waits until another call has marked the slot. It returns false if ctx ends first.
-func (o *once) settledElsewhere(ctx context.Context) bool {
-	for pause := firstLook; !o.settled && sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
-		_ = o.job.call(ctx, o.look) // the acquire reports a store that does not answer
+// pollSlotDone waits until another call has marked the slot. It returns false if ctx ends first.
+func (o *slotRun) pollSlotDone(ctx context.Context) bool {
+	for pause := firstMarkPoll; !o.slotDone && sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
+		_ = o.job.callStore(ctx, o.refreshSlotDone) // the concurrent acquire reports an unavailable store
 	}
-	return o.settled
+	return o.slotDone
 }
 
-// work runs under the lease. It calls f if the slot is open, and marks the slot before or after that.
-func (o *once) work(ctx context.Context, g Grant, f func(context.Context, Grant) error) error {
-	m, err := o.begin(ctx, g)
-	if o.settled || err != nil {
+// runUnderLease calls f if the slot is open. It marks the slot before the call, or after it with Job.UntilSuccess.
+func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Context, Grant) error) error {
+	m, err := o.prepareSlot(ctx, g)
+	if o.slotDone || err != nil {
 		o.job.AtLeast = 0 // nothing has run, and another replica may still run the slot
-		o.returnBy = o.until
+		o.returnBy = o.waitDeadline
 		return err
 	}
 	o.ran = true
-	g.marked = !o.job.Disabled
+	g.dataIsMark = !o.job.Disabled
 	err = f(ctx, g)
-	o.repair(ctx, g, m)
+	o.repairMark(ctx, g, m)
 	if o.result.outcome == OutcomeInterrupted {
 		o.events.add(HoldEvent{Kind: HoldInterrupted, Grant: g.WithMargin(0), Err: context.Cause(ctx)})
 	}
@@ -211,83 +212,83 @@ func (o *once) work(ctx context.Context, g Grant, f func(context.Context, Grant)
 		o.job.AtLeast = 0 // the next attempt must not wait
 		return err
 	}
-	if err = o.put(ctx, g, m, o.slot); err != nil && ctx.Err() != nil { // a shutdown must not discard a success
-		last, cancel := beyond(ctx, o.job.ReleaseTimeout)
+	if err = o.writeMark(ctx, g, m, o.slot); err != nil && ctx.Err() != nil { // a shutdown must not discard a success
+		finalCtx, cancel := detachedTimeout(ctx, o.job.ReleaseTimeout)
 		defer cancel()
-		err = o.put(last, g, m, o.slot)
+		err = o.writeMark(finalCtx, g, m, o.slot)
 	}
-	if o.settled = err == nil; !o.settled {
+	if o.slotDone = err == nil; !o.slotDone {
 		err = fmt.Errorf("record the success of slot %s, which may therefore run again: %w", slotmark.Stamp(o.slot), err)
 		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: err})
 	}
 	return err
 }
 
-// repair stores m again if the function has replaced it with other data, which would end the schedule
+// repairMark stores m again if the function has replaced it with other data, which would end the schedule
 // on all replicas. CheckPut cannot prevent that for a grant rebuilt from its token, as by "raftlease put".
-func (o *once) repair(ctx context.Context, g Grant, m slotmark.Mark) {
+func (o *slotRun) repairMark(ctx context.Context, g Grant, m slotmark.Mark) {
 	if o.job.Disabled || g.Check() != nil {
 		return
 	}
-	ctx, cancel := beyond(ctx, o.job.callTimeout())
+	ctx, cancel := detachedTimeout(ctx, o.job.callTimeout())
 	defer cancel()
-	if _, err := o.mark(ctx); errors.Is(err, ErrInvalid) {
+	if _, err := o.readMark(ctx); errors.Is(err, ErrInvalid) {
 		err = errors.Join(err, o.data.Put(ctx, g, m.Encode()))
 		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: fmt.Errorf("discard the data that the run wrote over its schedule: %w", err)})
 	}
 }
 
 // moveToLatest replaces the slot if a later one became due while this call waited (Job.Latest).
-func (o *once) moveToLatest(m slotmark.Mark) {
+func (o *slotRun) moveToLatest(m slotmark.Mark) {
 	latest := o.job.Latest(o.slot)
 	if !latest.After(o.slot) {
 		return
 	}
-	if o.schedule == nil || m.Before(latest).IsZero() { // otherwise put reports all missed slots
-		o.skip(o.slot, fmt.Errorf("slot %s does not run because the later slot %s is due", slotmark.Stamp(o.slot), slotmark.Stamp(latest)))
+	if o.schedule == nil || m.Before(latest).IsZero() { // otherwise writeMark reports all missed slots
+		o.reportSkipped(o.slot, fmt.Errorf("slot %s does not run because the later slot %s is due", slotmark.Stamp(o.slot), slotmark.Stamp(latest)))
 	}
 	o.slot = latest
 	o.events.setSlot(latest)
 	if o.schedule != nil && o.job.Retry != nil {
 		o.job.nextSlot = o.schedule(latest)
 	}
-	o.judge(m)
+	o.updateSlotDone(m)
 }
 
-// begin reads the mark under the lease and, if the slot is open, writes what must be stored before
-// the function is called. It returns the mark that is then stored.
-func (o *once) begin(ctx context.Context, g Grant) (m slotmark.Mark, err error) {
+// prepareSlot reads the mark under the lease and, if the slot is open, writes what must be stored before the
+// function is called. It returns the stored mark.
+func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, err error) {
 	if o.job.Disabled {
 		return m, nil
 	}
-	if !o.until.IsZero() {
+	if !o.waitDeadline.IsZero() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, o.until)
+		ctx, cancel = context.WithDeadline(ctx, o.waitDeadline)
 		defer cancel()
 	}
 	err = o.job.retry(ctx, func(ctx context.Context) (err error) {
-		m, err = o.mark(ctx)
+		m, err = o.readMark(ctx)
 		return err
 	})
 	if err == nil {
-		o.judge(m)
+		o.updateSlotDone(m)
 	}
-	if err == nil && !o.settled && o.job.Latest != nil {
+	if err == nil && !o.slotDone && o.job.Latest != nil {
 		o.moveToLatest(m)
 	}
 	switch {
-	case err != nil || o.settled:
+	case err != nil || o.slotDone:
 	case !o.job.UntilSuccess:
-		err = o.put(ctx, g, m, o.slot)
+		err = o.writeMark(ctx, g, m, o.slot)
 		m = m.With(o.slot)
 	case m.Latest.IsZero():
 		// RunSchedule catches up only on a job that has a mark. Without one, a restart of all
 		// replicas would drop an unfinished first run.
-		err = o.put(ctx, g, m, o.slot.Add(-1))
+		err = o.writeMark(ctx, g, m, o.slot.Add(-1))
 		m = m.With(o.slot.Add(-1))
 	}
-	if !o.settled && err == nil {
-		return m, g.Check() // the answer may have arrived after the end of the grant
+	if !o.slotDone && err == nil {
+		return m, g.Check() // the grant may have expired before the response arrived
 	}
 	if ctx.Err() != nil && err != nil {
 		err = fmt.Errorf("record the slot: %w; last error: %w", context.Cause(ctx), err)
@@ -295,9 +296,9 @@ func (o *once) begin(ctx context.Context, g Grant) (m slotmark.Mark, err error) 
 	return m, err
 }
 
-// put stores m with slot added. It reports the slots of the schedule that this passes over, so
-// that exactly one replica reports them.
-func (o *once) put(ctx context.Context, g Grant, m slotmark.Mark, slot time.Time) error {
+// writeMark stores m with slot added. It also reports the slots of the schedule that this skips, so that exactly
+// one replica reports them.
+func (o *slotRun) writeMark(ctx context.Context, g Grant, m slotmark.Mark, slot time.Time) error {
 	if o.job.Disabled {
 		return nil
 	}
@@ -305,7 +306,7 @@ func (o *once) put(ctx context.Context, g Grant, m slotmark.Mark, slot time.Time
 	err := o.job.retry(ctx, func(ctx context.Context) error { return o.data.Put(ctx, g, data) })
 	if previous := m.Before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
 		if missed := o.schedule(previous.Local()); !missed.IsZero() && missed.Before(slot) {
-			o.skip(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.Stamp(missed), slotmark.Stamp(slot)))
+			o.reportSkipped(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.Stamp(missed), slotmark.Stamp(slot)))
 		}
 	}
 	return err

@@ -20,8 +20,8 @@ func TestRunSchedule_SurvivesPutInsideARun(t *testing.T) {
 		want         error
 	}{
 		"the run's grant":                {grant: func(g lease.Grant) lease.Grant { return g }, want: lease.ErrInvalid},
-		"a rebuilt grant":                {grant: rebuild},
-		"a rebuilt grant, until success": {grant: rebuild, untilSuccess: true},
+		"a rebuilt grant":                {grant: rebuildGrant},
+		"a rebuilt grant, until success": {grant: rebuildGrant, untilSuccess: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestRunSchedule_SurvivesPutInsideARun(t *testing.T) {
 	}
 }
 
-func rebuild(g lease.Grant) lease.Grant {
+func rebuildGrant(g lease.Grant) lease.Grant {
 	return lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token}
 }
 

@@ -13,21 +13,21 @@ import (
 
 var noon = time.Date(1999, 12, 4, 12, 0, 0, 0, time.UTC)
 
-// once calls Once with a job that counts.
-func once(t testing.TB, s lease.Store, slot time.Time, ran *int) bool {
+// countOnce calls Once with a job that increments *ran.
+func slotRun(t testing.TB, s lease.Store, slot time.Time, ran *int) bool {
 	t.Helper()
-	did, err := lease.Once(bg, s, lease.Job{Name: "x", TTL: ttl}, slot, func(context.Context, lease.Grant) error {
+	didRun, err := lease.Once(bg, s, lease.Job{Name: "x", TTL: ttl}, slot, func(context.Context, lease.Grant) error {
 		*ran++
 		return nil
 	})
 	if err != nil {
 		t.Errorf("once at %v: %v", slot, err)
 	}
-	return did
+	return didRun
 }
 
-func TestOnce_SlotsRise(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+func TestOnce_RunsOnlyLaterSlots(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ran := 0
 		for _, c := range []struct {
 			slot time.Time
@@ -36,8 +36,8 @@ func TestOnce_SlotsRise(t *testing.T) {
 			{noon, true}, {noon, false}, {noon.Add(-time.Hour), false}, {noon.Add(1), true}, {noon, false},
 			{noon.Add(1).In(time.FixedZone("elsewhere", 3600)), false}, {noon.Add(time.Hour), true},
 		} {
-			if did := once(t, s, c.slot, &ran); did != c.runs {
-				t.Errorf("%v ran: %v, want %v", c.slot, did, c.runs)
+			if didRun := slotRun(t, s, c.slot, &ran); didRun != c.runs {
+				t.Errorf("%v ran: %v, want %v", c.slot, didRun, c.runs)
 			}
 		}
 		if ran != 3 {
@@ -46,40 +46,40 @@ func TestOnce_SlotsRise(t *testing.T) {
 	})
 }
 
-// Replicas that come at the same moment: those who do not get the slot are told so at once, and not
-// that the lease is held, or at the end of a long job.
+// Of replicas that arrive together, those that do not run the slot return nil promptly. They neither get ErrHeld
+// nor wait for the end of a long job.
 func TestOnce_AtTheSameMoment(t *testing.T) {
 	for name, job := range map[string]lease.Job{
 		"waiting": {}, "a second": {MaxWait: time.Second}, "not waiting": {NoWait: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job.Name, job.TTL = "x", ttl
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				var ran atomic.Int32
 				var all sync.WaitGroup
 				for range 5 {
 					all.Go(func() {
-						begun, s := time.Now(), s.beside()
-						s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-							defer time.Sleep(time.Millisecond) // so nobody has marked the slot before all have asked
+						start, s := time.Now(), s.otherProcess()
+						s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+							defer time.Sleep(time.Millisecond) // so that all replicas try to acquire before the slot is marked
 							return call(ctx)
 						}
-						did, err := lease.Once(bg, s, job, noon, func(context.Context, lease.Grant) error {
+						didRun, err := lease.Once(bg, s, job, noon, func(context.Context, lease.Grant) error {
 							ran.Add(1)
 							time.Sleep(time.Hour)
 							return nil
 						})
-						if took := time.Since(begun); err != nil || did != (took > time.Hour) || took > time.Second && !did {
-							t.Errorf("ran: %v, %v after %v", did, err, took)
+						if took := time.Since(start); err != nil || didRun != (took > time.Hour) || took > time.Second && !didRun {
+							t.Errorf("ran: %v, %v after %v", didRun, err, took)
 						}
 					})
 				}
 				time.Sleep(time.Minute)
 				later := job
 				later.NoWait = true
-				_, err := lease.Once(bg, s.beside(), later, noon.Add(time.Minute), func(context.Context, lease.Grant) error { return nil })
+				_, err := lease.Once(bg, s.otherProcess(), later, noon.Add(time.Minute), func(context.Context, lease.Grant) error { return nil })
 				if !errors.Is(err, lease.ErrHeld) {
-					t.Errorf("%v for the next slot, want that the lease is held", err)
+					t.Errorf("%v for the next slot, want ErrHeld", err)
 				}
 				all.Wait()
 				if ran.Load() != 1 {
@@ -90,10 +90,9 @@ func TestOnce_AtTheSameMoment(t *testing.T) {
 	}
 }
 
-// Replicas whose ticks differ, with short jobs, and some of which die at once
-// after they began: no slot is run twice.
+// No slot runs twice on replicas whose timers are offset and whose short jobs fail.
 func TestOnce_ShiftedReplicas(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var mu sync.Mutex
 		runs := map[time.Time]int{}
 		var all sync.WaitGroup
@@ -102,13 +101,13 @@ func TestOnce_ShiftedReplicas(t *testing.T) {
 				time.Sleep(time.Duration(i) * 7 * time.Second)
 				for n := range 20 {
 					slot := noon.Add(time.Duration(n) * time.Minute)
-					_, err := lease.Once(bg, s.beside(), lease.Job{Name: "x", TTL: ttl}, slot, func(context.Context, lease.Grant) error {
+					_, err := lease.Once(bg, s.otherProcess(), lease.Job{Name: "x", TTL: ttl}, slot, func(context.Context, lease.Grant) error {
 						mu.Lock()
 						defer mu.Unlock()
 						runs[slot]++
-						return errCable // which counts as run
+						return errInjected // a failed run still uses up the slot
 					})
-					if err != nil && err != errCable {
+					if err != nil && err != errInjected {
 						t.Error(err)
 					}
 					time.Sleep(time.Minute)
@@ -127,22 +126,22 @@ func TestOnce_ShiftedReplicas(t *testing.T) {
 	})
 }
 
-// Replicas that wait for the lease together, none of which has seen a mark.
+// Only one of the replicas runs the slot, although all started to wait before it was marked.
 func TestOnce_WaitingTogether(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		held(t, s, ttl)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		holdAsOther(t, s, ttl)
 		var ran, returned int
 		var mu sync.Mutex
 		var all sync.WaitGroup
 		for range 5 {
 			all.Go(func() {
-				did, err := lease.Once(bg, s, lease.Job{Name: "x", TTL: ttl}, noon, func(context.Context, lease.Grant) error { return nil })
+				didRun, err := lease.Once(bg, s, lease.Job{Name: "x", TTL: ttl}, noon, func(context.Context, lease.Grant) error { return nil })
 				if err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if returned++; did {
+				if returned++; didRun {
 					ran++
 				}
 			})
@@ -154,22 +153,22 @@ func TestOnce_WaitingTogether(t *testing.T) {
 	})
 }
 
-// marking is a store whose Put a test stands before.
-type marking struct {
-	*faulty
+// putInterceptor is a store whose Put the test wraps.
+type putInterceptor struct {
+	*faultyStore
 	put func(call func() error) error
 }
 
-func (m marking) Put(ctx context.Context, g lease.Grant, data []byte) error {
+func (m putInterceptor) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	return m.put(func() error { return m.Store.Put(ctx, g, data) })
 }
 
-// The mark is there before the job: when its outcome is unknown it is repeated,
-// and without it nothing runs.
-func TestOnce_MarkFirst(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// The mark is written before the job starts. The write is retried if its outcome is unknown, and the job does not
+// run if it fails.
+func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ran, calls := 0, 0
-		unsure := marking{s, func(call func() error) error {
+		uncertain := putInterceptor{s, func(call func() error) error {
 			if err := call(); err != nil {
 				t.Error(err)
 			}
@@ -181,70 +180,70 @@ func TestOnce_MarkFirst(t *testing.T) {
 			}
 			return nil
 		}}
-		if !once(t, unsure, noon, &ran) || ran != 1 || calls != 4 {
+		if !slotRun(t, uncertain, noon, &ran) || ran != 1 || calls != 4 {
 			t.Errorf("ran %d times after %d calls", ran, calls)
 		}
 
-		broken := marking{s, func(call func() error) error {
+		broken := putInterceptor{s, func(call func() error) error {
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Error(err)
 			}
 			return call()
 		}}
-		did, err := lease.Once(bg, broken, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), notCalled(t))
-		if did || !errors.Is(err, lease.ErrLost) {
-			t.Errorf("%v, %v, want that the lease is lost", did, err)
+		didRun, err := lease.Once(bg, broken, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), notCalled(t))
+		if didRun || !errors.Is(err, lease.ErrLost) {
+			t.Errorf("%v, %v, want ErrLost", didRun, err)
 		}
 
 		ctx, cancel := context.WithTimeout(bg, time.Minute)
 		defer cancel()
-		never := marking{s, func(func() error) error { return lease.ErrUnavailable }}
-		did, err = lease.Once(ctx, never, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), notCalled(t))
-		if did || !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v, %v, want that it is unavailable until the context ends", did, err)
+		never := putInterceptor{s, func(func() error) error { return lease.ErrUnavailable }}
+		didRun, err = lease.Once(ctx, never, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), notCalled(t))
+		if didRun || !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%v, %v, want ErrUnavailable and the context's error", didRun, err)
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
 func TestOnce_BadInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		job := lease.Job{Name: "x", TTL: ttl}
 		for _, c := range []struct {
 			store lease.Store
 			slot  time.Time
 		}{
-			{polled{s}, noon}, {s, time.Time{}}, {s, noon.AddDate(9000, 0, 0)},
+			{polledStore{s}, noon}, {s, time.Time{}}, {s, noon.AddDate(9000, 0, 0)},
 		} {
-			if did, err := lease.Once(bg, c.store, job, c.slot, notCalled(t)); did || !errors.Is(err, lease.ErrInvalid) {
-				t.Errorf("%T at %v: %v, %v", c.store, c.slot, did, err)
+			if didRun, err := lease.Once(bg, c.store, job, c.slot, notCalled(t)); didRun || !errors.Is(err, lease.ErrInvalid) {
+				t.Errorf("%T at %v: %v, %v", c.store, c.slot, didRun, err)
 			}
 		}
-		g := held(t, s, time.Minute)
+		g := holdAsOther(t, s, time.Minute)
 		for _, data := range []string{"row 7", "raftlease-once/1 yesterday", "raftlease-once/2 2026-12-04T12:00:00Z"} {
 			if err := s.Store.Put(bg, g, []byte(data)); err != nil {
 				t.Fatal(err)
 			}
-			if did, err := lease.Once(bg, s, job, noon, notCalled(t)); did || !errors.Is(err, lease.ErrInvalid) {
-				t.Errorf("beside %q: %v, %v", data, did, err)
+			if didRun, err := lease.Once(bg, s, job, noon, notCalled(t)); didRun || !errors.Is(err, lease.ErrInvalid) {
+				t.Errorf("with data %q: %v, %v", data, didRun, err)
 			}
 		}
 	})
 }
 
 func TestOnce_Disabled(t *testing.T) {
-	did, err := lease.Once(bg, nil, lease.Job{Name: "x", Disabled: true}, noon, func(context.Context, lease.Grant) error { return errCable })
-	if !did || err != errCable {
-		t.Errorf("%v, %v", did, err)
+	didRun, err := lease.Once(bg, nil, lease.Job{Name: "x", Disabled: true}, noon, func(context.Context, lease.Grant) error { return errInjected })
+	if !didRun || err != errInjected {
+		t.Errorf("%v, %v", didRun, err)
 	}
 }
 
 // A slot that ran a year early blocks no earlier slot, and does not run again.
 func TestOnce_AfterASlotFarAhead(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		now, ran := time.Now(), 0
 		for _, slot := range []time.Time{now.AddDate(1, 0, 0), now, now, now.AddDate(1, 0, 0)} {
-			once(t, s, slot, &ran)
+			slotRun(t, s, slot, &ran)
 		}
 		if ran != 2 {
 			t.Errorf("%d runs for 2 slots", ran)
@@ -254,14 +253,14 @@ func TestOnce_AfterASlotFarAhead(t *testing.T) {
 
 // A replica that could not mark the slot leaves it to the others.
 func TestOnce_AtLeastIsForAJobThatRan(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		begun := time.Now()
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		start := time.Now()
 		job := lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second, AtLeast: time.Hour}
-		ran, err := lease.Once(bg, dataAway{faulty: s, puts: begun.Add(time.Minute)}, job, noon, untilEnd)
-		if ran || err == nil || time.Since(begun) > job.MaxWait {
-			t.Errorf("ran: %v, %v after %v; want an error after %v", ran, err, time.Since(begun), job.MaxWait)
+		ran, err := lease.Once(bg, dataOutageStore{faultyStore: s, putsFailUntil: start.Add(time.Minute)}, job, noon, runUntilCanceled)
+		if ran || err == nil || time.Since(start) > job.MaxWait {
+			t.Errorf("ran: %v, %v after %v; want an error after %v", ran, err, time.Since(start), job.MaxWait)
 		}
-		time.Sleep(time.Millisecond) // MaxWait is over: the release goes on behind the call
-		isFree(t, s, "x")
+		time.Sleep(time.Millisecond) // MaxWait has passed, so the release runs in the background
+		assertFree(t, s, "x")
 	})
 }

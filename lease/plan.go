@@ -6,103 +6,101 @@ import (
 	"slices"
 )
 
-// plan says who is to have which shard. Every replica makes it for itself, from what
-// the store lists. A plan may be out of date and may differ from the others': it only
-// decides who asks for a lease and who gives one back, so a wrong one costs a move and
-// never gives two holders.
+// plan assigns shards to replicas. Each replica computes its own from the store's list of leases. A plan may be
+// stale or differ from those of other replicas. It only decides which replica requests or releases a lease, so a
+// wrong plan costs an extra move but never produces two holders.
 type plan struct {
 	shards   []string // sorted
-	held     map[string]holding
-	replicas []replica                  // in order of their tokens
-	failed   map[string]map[string]bool // shard → owners who did not take or keep it lately
+	held     map[string]shardHolder
+	replicas []replica                  // sorted by token
+	failed   map[string]map[string]bool // shard → owners that recently failed to acquire or keep it
 
-	// unpaced moves all surplus shards in one step. At a store that is polled, each step takes seconds.
-	unpaced bool
+	// moveAllAtOnce moves all surplus shards in one step. On a polled store, each step takes seconds.
+	moveAllAtOnce bool
 }
 
-type holding struct {
+type shardHolder struct {
 	owner string
 	token uint64
 }
 
-// replica is one that is present.
+// replica describes a replica that holds a presence lease.
 type replica struct {
-	owner  string
-	weight int
-	token  uint64 // of its presence
-	grown  bool   // is there for long enough to be given what others have
-	fixed  bool   // has other shards in its list, or fails: keeps what it has
+	owner   string
+	weight  int
+	token   uint64 // the token of its presence lease
+	settled bool   // has been present for Shards.Settle, so it may receive other replicas' shards
+	pinned  bool   // has an outdated shard list or is unhealthy, so its quota is what it already holds
 }
 
-// assign returns the owner that is to have each shard, "" for none.
+// assign returns the intended owner of each shard. The result is empty if there are no replicas.
 //
-// Everybody keeps what it has had for longest, up to its quota. What nobody present
-// has goes to those below theirs, at once. What is above a quota goes to the grown ones
-// below theirs, a tenth of a quota at a time. Each move lowers what is above a quota, and
-// none raises it, so this ends.
+// Each replica keeps its oldest shards, up to its quota. Shards that no present replica holds go immediately to
+// replicas below their quota. Surplus shards go to settled replicas below their quota, a tenth of a quota at a
+// time. Each move reduces the total surplus and none increases it, so the assignment converges.
 func (p plan) assign() map[string]string {
-	to := map[string]string{}
+	assignment := map[string]string{}
 	if len(p.replicas) == 0 {
-		return to
+		return assignment
 	}
-	have := map[string][]string{}
+	heldBy := map[string][]string{}
 	for _, r := range p.replicas {
-		have[r.owner] = nil
+		heldBy[r.owner] = nil
 	}
-	var loose, surplus []string
+	var unowned, surplus []string
 	for _, s := range p.shards {
-		if owner := p.held[s].owner; present(owner, have) {
-			have[owner] = append(have[owner], s)
+		if owner := p.held[s].owner; isPresent(owner, heldBy) {
+			heldBy[owner] = append(heldBy[owner], s)
 		} else {
-			loose = append(loose, s)
+			unowned = append(unowned, s)
 		}
 	}
-	quota := p.quotas(have)
-	room, pace := map[string]int{}, map[string]int{}
+	quota := p.quotas(heldBy)
+	capacity, moveBudget := map[string]int{}, map[string]int{}
 	for _, r := range p.replicas {
-		mine := have[r.owner]
-		slices.SortFunc(mine, func(a, b string) int { return cmp.Compare(p.held[a].token, p.held[b].token) })
-		keep := min(len(mine), quota[r.owner])
-		for _, s := range mine {
-			to[s] = r.owner // until somebody is to have it
+		owned := heldBy[r.owner]
+		slices.SortFunc(owned, func(a, b string) int { return cmp.Compare(p.held[a].token, p.held[b].token) })
+		keep := min(len(owned), quota[r.owner])
+		for _, s := range owned {
+			assignment[s] = r.owner // unless it is moved below
 		}
-		surplus = append(surplus, mine[keep:]...)
-		room[r.owner] = quota[r.owner] - keep
-		pace[r.owner] = max(1, quota[r.owner]/10)
+		surplus = append(surplus, owned[keep:]...)
+		capacity[r.owner] = quota[r.owner] - keep
+		moveBudget[r.owner] = max(1, quota[r.owner]/10)
 	}
-	free := p.match(loose, room)
-	for _, s := range loose {
-		owner := free[s]
-		if owner == "" { // those with room have failed it
-			owner = p.standIn(s)
+	matched := p.match(unowned, capacity)
+	for _, s := range unowned {
+		owner := matched[s]
+		if owner == "" { // every replica with spare capacity has failed this shard
+			owner = p.fallbackOwner(s)
 		}
-		to[s] = owner
-		room[owner]--
-		pace[owner]-- // what is free comes first
+		assignment[s] = owner
+		capacity[owner]--
+		moveBudget[owner]-- // unowned shards use up the move budget first
 	}
 	for _, r := range p.replicas {
-		if !r.grown {
-			room[r.owner] = 0
+		if !r.settled {
+			capacity[r.owner] = 0
 		}
 	}
-	moves := p.match(surplus, room)
+	moves := p.match(surplus, capacity)
 	for _, s := range surplus {
-		if owner := moves[s]; owner != "" && (p.unpaced || pace[owner] > 0) {
-			to[s] = owner
-			pace[owner]--
+		if owner := moves[s]; owner != "" && (p.moveAllAtOnce || moveBudget[owner] > 0) {
+			assignment[s] = owner
+			moveBudget[owner]--
 		}
 	}
-	return to
+	return assignment
 }
 
-func present(owner string, have map[string][]string) bool {
-	_, ok := have[owner]
+func isPresent(owner string, heldBy map[string][]string) bool {
+	_, ok := heldBy[owner]
 	return ok
 }
 
-// standIn returns who is to have a shard that has no taker: preferably somebody who has
-// not failed it.
-func (p plan) standIn(shard string) (owner string) {
+// fallbackOwner returns the owner for a shard that match left unassigned. It prefers a replica that has not failed
+// the shard.
+func (p plan) fallbackOwner(shard string) (owner string) {
 	var best uint64
 	for _, r := range p.replicas {
 		v := score(shard, r.owner) >> 1
@@ -116,85 +114,84 @@ func (p plan) standIn(shard string) (owner string) {
 	return owner
 }
 
-// quotas returns how many shards each is to have: its share by weight, rounded down, and
-// the rest to those who have more than that already, so that nothing moves for it.
-func (p plan) quotas(have map[string][]string) map[string]int {
+// quotas returns the number of shards for each replica: its share by weight, rounded down. The remainder goes first
+// to replicas that already hold more than that, which avoids moves.
+func (p plan) quotas(heldBy map[string][]string) map[string]int {
 	quota := map[string]int{}
-	n, sum := len(p.shards), 0
+	n, totalWeight := len(p.shards), 0
 	for _, r := range p.replicas {
-		if r.fixed {
-			quota[r.owner] = len(have[r.owner])
+		if r.pinned {
+			quota[r.owner] = len(heldBy[r.owner])
 			n -= quota[r.owner]
 		} else {
-			sum += r.weight
+			totalWeight += r.weight
 		}
 	}
 	left := n
-	var odd []string
+	var fractional []string
 	for _, r := range p.replicas {
-		if r.fixed {
+		if r.pinned {
 			continue
 		}
-		quota[r.owner] = n * r.weight / sum
+		quota[r.owner] = n * r.weight / totalWeight
 		left -= quota[r.owner]
-		if n*r.weight%sum > 0 {
-			odd = append(odd, r.owner)
+		if n*r.weight%totalWeight > 0 {
+			fractional = append(fractional, r.owner)
 		}
 	}
-	more := func(owner string) int { return min(1, max(0, len(have[owner])-quota[owner])) }
-	slices.SortStableFunc(odd, func(a, b string) int { return more(b) - more(a) })
-	for _, owner := range odd[:min(left, len(odd))] {
+	overQuota := func(owner string) int { return min(1, max(0, len(heldBy[owner])-quota[owner])) }
+	slices.SortStableFunc(fractional, func(a, b string) int { return overQuota(b) - overQuota(a) })
+	for _, owner := range fractional[:min(left, len(fractional))] {
 		quota[owner]++
 	}
 	return quota
 }
 
-// match gives shards to those with room. The score of a pair is the same for
-// everybody, so there is one stable matching: when one pair of it has come true, the
-// rest stays as it was, whatever the order.
-func (p plan) match(shards []string, room map[string]int) map[string]string {
-	to := map[string]string{}
-	got := map[string][]string{}
+// match assigns shards to replicas with spare capacity. All replicas compute the same score for a pair, so there is
+// exactly one stable matching: when one of its moves has happened, the others remain the same, in any order.
+func (p plan) match(shards []string, capacity map[string]int) map[string]string {
+	assignment := map[string]string{}
+	assignedTo := map[string][]string{}
 	for _, s := range shards {
-		for below := ^uint64(0); s != ""; {
+		for scoreLimit := ^uint64(0); s != ""; {
 			var best uint64
 			owner := ""
 			for _, r := range p.replicas {
-				if room[r.owner] <= 0 || p.failed[s][r.owner] {
+				if capacity[r.owner] <= 0 || p.failed[s][r.owner] {
 					continue
 				}
-				if v := score(s, r.owner); v < below && v >= best {
+				if v := score(s, r.owner); v < scoreLimit && v >= best {
 					best, owner = v, r.owner
 				}
 			}
 			if owner == "" {
-				break // more shards than room
+				break // more shards than capacity
 			}
-			to[s] = owner
-			got[owner] = append(got[owner], s)
-			if len(got[owner]) <= room[owner] {
+			assignment[s] = owner
+			assignedTo[owner] = append(assignedTo[owner], s)
+			if len(assignedTo[owner]) <= capacity[owner] {
 				break
 			}
 			worst := 0
-			for i, other := range got[owner] {
-				if score(other, owner) < score(got[owner][worst], owner) {
+			for i, other := range assignedTo[owner] {
+				if score(other, owner) < score(assignedTo[owner][worst], owner) {
 					worst = i
 				}
 			}
-			s = got[owner][worst] // has to look further down
-			got[owner] = slices.Delete(got[owner], worst, worst+1)
-			delete(to, s)
-			below = score(s, owner)
+			s = assignedTo[owner][worst] // the evicted shard tries its next-best replica
+			assignedTo[owner] = slices.Delete(assignedTo[owner], worst, worst+1)
+			delete(assignment, s)
+			scoreLimit = score(s, owner)
 		}
 	}
-	return to
+	return assignment
 }
 
-// score is how well a shard and an owner fit, by chance and the same for everybody.
+// score returns a pseudo-random preference for a pair of shard and owner. It is the same on all replicas.
 func score(shard, owner string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(shard + "\x00" + owner))
-	v := h.Sum64() // whose upper bits hardly depend on the last letters
+	v := h.Sum64() // mixed below, because FNV's upper bits barely depend on the last bytes
 	v = (v ^ v>>33) * 0xff51afd7ed558ccd
 	v = (v ^ v>>33) * 0xc4ceb9fe1a85ec53
 	return v ^ v>>33

@@ -9,15 +9,15 @@ import (
 	"testing"
 )
 
-// anyPlan returns a random state, and the fair share of each replica.
-func anyPlan(rnd *rand.Rand) (p plan, shares map[string]float64) {
-	p.held = map[string]holding{}
+// randomPlan returns a random state, and the fair share of each replica.
+func randomPlan(rnd *rand.Rand) (p plan, shares map[string]float64) {
+	p.held = map[string]shardHolder{}
 	for i := range 1 + rnd.IntN(60) {
 		p.shards = append(p.shards, fmt.Sprint(i))
 	}
 	sum := 0
 	for i := range 1 + rnd.IntN(9) {
-		r := replica{owner: fmt.Sprint("r", i), weight: 1 + rnd.IntN(3), token: uint64(i + 1), grown: true}
+		r := replica{owner: fmt.Sprint("r", i), weight: 1 + rnd.IntN(3), token: uint64(i + 1), settled: true}
 		p.replicas = append(p.replicas, r)
 		sum += r.weight
 	}
@@ -27,7 +27,7 @@ func anyPlan(rnd *rand.Rand) (p plan, shares map[string]float64) {
 	}
 	for i, s := range p.shards {
 		if rnd.IntN(5) > 0 {
-			p.held[s] = holding{fmt.Sprint("r", rnd.IntN(12)), uint64(100 + i)}
+			p.held[s] = shardHolder{fmt.Sprint("r", rnd.IntN(12)), uint64(100 + i)}
 		}
 	}
 	return p, shares
@@ -41,9 +41,9 @@ func (p plan) counts() map[string]int {
 	return n
 }
 
-// leastMoves is what has to move: what nobody present has, and what is above the best
-// choice of shares rounded up or down.
-func leastMoves(p plan, shares map[string]float64) int {
+// minMoves returns the number of shards that must move: those that no present replica holds, and the surplus under
+// the best rounding of the shares.
+func minMoves(p plan, shares map[string]float64) int {
 	have := p.counts()
 	least, ups, odd := len(p.shards), len(p.shards), 0
 	for owner, share := range shares {
@@ -57,14 +57,13 @@ func leastMoves(p plan, shares map[string]float64) int {
 	return least - min(odd, ups)
 }
 
-// From any state, with any weights and with moves that come true in any order: all is
-// owned, everybody ends within one shard of its fair share, and no more moves than have
-// to be.
+// From any state, with any weights and with moves applied in any order, every shard gets an owner, every replica
+// ends within one shard of its fair share, and the number of moves is minimal.
 func TestPlan(t *testing.T) {
 	for seed := range uint64(300) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		p, shares := anyPlan(rnd)
-		least, moves := leastMoves(p, shares), 0
+		p, shares := randomPlan(rnd)
+		least, moves := minMoves(p, shares), 0
 		for ; moves <= 1000; moves++ {
 			to := p.assign()
 			todo := slices.DeleteFunc(slices.Sorted(maps.Keys(to)), func(s string) bool { return to[s] == p.held[s].owner })
@@ -72,7 +71,7 @@ func TestPlan(t *testing.T) {
 				break
 			}
 			s := todo[rnd.IntN(len(todo))]
-			p.held[s] = holding{to[s], uint64(1000 + moves)}
+			p.held[s] = shardHolder{to[s], uint64(1000 + moves)}
 		}
 		if moves != least {
 			t.Errorf("seed %d: %d moves, %d are enough", seed, moves, least)
@@ -86,7 +85,7 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// What all who have room have failed goes to somebody all the same.
+// A shard gets an owner even if every replica has failed it.
 func TestPlan_ShardThatFailsEverywhere(t *testing.T) {
 	p := plan{shards: []string{"a"}, replicas: []replica{{owner: "r0", weight: 1}, {owner: "r1", weight: 1}}}
 	first := p.assign()["a"]
@@ -94,19 +93,19 @@ func TestPlan_ShardThatFailsEverywhere(t *testing.T) {
 	second := p.assign()["a"]
 	p.failed["a"][second] = true
 	if third := p.assign()["a"]; first == second || second == "" || third == "" {
-		t.Errorf("meant for %q, then %q, then %q", first, second, third)
+		t.Errorf("assigned to %q, then %q, then %q", first, second, third)
 	}
 }
 
 func BenchmarkPlan(b *testing.B) {
-	p := plan{held: map[string]holding{}}
+	p := plan{held: map[string]shardHolder{}}
 	for i := range 50 {
-		p.replicas = append(p.replicas, replica{owner: fmt.Sprint("r", i), weight: 1, grown: true})
+		p.replicas = append(p.replicas, replica{owner: fmt.Sprint("r", i), weight: 1, settled: true})
 	}
 	for i := range 1000 {
 		s := fmt.Sprint(i)
 		p.shards = append(p.shards, s)
-		p.held[s] = holding{fmt.Sprint("r", i%49), uint64(i)} // one has just come
+		p.held[s] = shardHolder{fmt.Sprint("r", i%49), uint64(i)} // the last replica has just joined
 	}
 	for b.Loop() {
 		p.assign()

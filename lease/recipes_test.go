@@ -61,13 +61,13 @@ func observed(logger *slog.Logger, metrics, audit func(lease.HoldEvent)) lease.J
 }
 
 func TestObserved_ReportsAFailureEverywhere(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var log strings.Builder
-		var metrics, audit events
+		var metrics, audit eventRecorder
 		_ = lease.Run(bg, s, observed(slog.New(slog.NewTextHandler(&log, nil)), metrics.add, audit.add), alwaysFails)
-		wantKinds(t, &metrics, lease.HoldAcquired, lease.HoldFailed, lease.HoldReleased)
-		wantKinds(t, &audit, lease.HoldAcquired, lease.HoldFailed, lease.HoldReleased)
-		if !strings.Contains(log.String(), errCable.Error()) {
+		assertEventKinds(t, &metrics, lease.HoldAcquired, lease.HoldFailed, lease.HoldReleased)
+		assertEventKinds(t, &audit, lease.HoldAcquired, lease.HoldFailed, lease.HoldReleased)
+		if !strings.Contains(log.String(), errInjected.Error()) {
 			t.Errorf("log %q lacks the error", log.String())
 		}
 	})
@@ -88,18 +88,18 @@ func pay(ctx context.Context, store lease.Store, from, to string, transfer func(
 		})
 }
 
-// Ten import, three at a time, and pay each other in circles.
+// Ten replicas import, three at a time, and then each pays its neighbor in a ring.
 func TestImportsAndPay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
-		var loading, most atomic.Int32
+		var loading, maxRunning atomic.Int32
 		var busy [10]atomic.Int32
 		var all sync.WaitGroup
 		for i := range busy {
 			all.Go(func() {
 				err := imports(t.Context(), store, func(context.Context, string) error {
-					most.Store(max(most.Load(), loading.Add(1)))
+					maxRunning.Store(max(maxRunning.Load(), loading.Add(1)))
 					defer loading.Add(-1)
 					time.Sleep(time.Minute)
 					return nil
@@ -107,7 +107,7 @@ func TestImportsAndPay(t *testing.T) {
 				to := (i + 1) % len(busy)
 				err = errors.Join(err, pay(t.Context(), store, strconv.Itoa(i), strconv.Itoa(to), func(context.Context, string, string) error {
 					if busy[i].Add(1) != 1 || busy[to].Add(1) != 1 {
-						t.Error("two change one account")
+						t.Error("two transfers change one account at once")
 					}
 					time.Sleep(time.Second)
 					busy[i].Add(-1)
@@ -120,8 +120,8 @@ func TestImportsAndPay(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if most.Load() != 3 {
-			t.Errorf("%d at a time, want 3", most.Load())
+		if maxRunning.Load() != 3 {
+			t.Errorf("%d at a time, want 3", maxRunning.Load())
 		}
 	})
 }
@@ -151,7 +151,7 @@ func TestNightly_ReportsOnceANight(t *testing.T) {
 	})
 }
 
-// A replica whose polls keep failing gives way, and takes over again when the other one stops.
+// A replica whose polls keep failing yields the lease, and takes over again when the other one stops.
 func TestPoller_RunsSomewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
@@ -200,7 +200,7 @@ func TestPartitions_EachOnOneReplica(t *testing.T) {
 		defer store.Close()
 		ctx, stop := context.WithCancel(t.Context())
 		var mu sync.Mutex
-		at := map[string]int{} // replica
+		at := map[string]int{} // partition → replica
 		count := make([]int, 4)
 		var replicas sync.WaitGroup
 		for i := range count {

@@ -15,46 +15,46 @@ import (
 
 // renewer renews the grant of a tenure and ends the tenure at its deadline. It has no goroutine.
 //
-// Its own timer is always set, to the deadline at the latest, and is set again before the store is
-// called. Neither a store that hangs nor another job can therefore keep the deadline from being seen.
+// Its timer is always set, to the deadline at the latest, and is reset before each call to the store. Neither a
+// hanging store nor another job can therefore delay the detection of the deadline.
 //
-// A renewal without a response after Job.callTimeout is repeated alongside and not cancelled: it may
-// be stuck on a dead connection, but in a process that is short of CPU every attempt is slow.
+// If a renewal has no response after Job.callTimeout, the renewer sends another without canceling the first. The
+// first may be stuck on a dead connection, but in a CPU-starved process every attempt is slow.
 type renewer struct {
-	ctx     context.Context // has the values for renewals, and never ends
+	ctx     context.Context // carries the values for renewals; never canceled
 	starter renewal.Starter[Grant]
 	job     Job
 	tenure  *tenure
 	events  *eventQueue
-	work    sync.WaitGroup // counts one until stop has run, and one for each renewal in flight
+	wg      sync.WaitGroup // counts one until stop has run, and one for each renewal in flight
 
-	mu        sync.Mutex // keeps the events in order, too
-	timer     *time.Timer
-	flying    []*async.Task // the renewals in flight, the oldest first
-	abandoned []*async.Task // the renewals that unlock has to cancel
-	awaiting  bool          // the timer is set to the end of the latest renewal's patience
-	failures  int           // renewals that have not worked since one did
-	renewAt   time.Duration // the next renewal is due when this much remains
+	mu               sync.Mutex // also keeps the events in order
+	timer            *time.Timer
+	inFlight         []*async.Task // the renewals in flight, oldest first
+	abandoned        []*async.Task // the renewals that unlock must cancel
+	awaitingResponse bool          // the timer is set to the latest renewal's timeout
+	failures         int           // consecutive failed renewals
+	renewAt          time.Duration // the next renewal is due when this much time remains
 }
 
-// maxFlying is how many renewals may be in flight. Each may hold a connection.
-const maxFlying = 3
+// maxRenewalsInFlight limits the concurrent renewals of one grant, because each may occupy a connection.
+const maxRenewalsInFlight = 3
 
-// A renewal waits in the store's schedule only if it is due within these bounds. The schedule is too coarse
-// for a shorter wait, and during a longer one it would keep the memory of a job that has ended.
+// A renewal uses the store's shared schedule only if it is due within these bounds. The schedule is too coarse for
+// a shorter wait, and during a longer one it would retain the memory of a job that has ended.
 const (
 	minScheduled = 100 * time.Millisecond
 	maxScheduled = time.Minute
 )
 
-// startRenewer starts a renewer for a new tenure. It takes the values of ctx, not its end.
+// startRenewer starts a renewer for a new tenure. It uses the values of ctx but ignores its cancellation.
 func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQueue) *renewer {
 	r := &renewer{ctx: context.WithoutCancel(ctx), starter: starterFor(s), job: j, tenure: t, events: events}
-	remove := lookoutsOn(t.latest().clock()).add(r, r.lookEvery())
-	r.work.Add(1)
-	t.ended = func() {
-		go func() { // t.mu is held here, and stop takes it
-			defer r.work.Done()
+	remove := clockJumpWatchersFor(t.latest().clock()).add(r, r.clockCheckInterval())
+	r.wg.Add(1)
+	t.onEnd = func() {
+		go func() { // t.mu is held here, and stop locks it
+			defer r.wg.Done()
 			remove()
 			r.stop()
 		}()
@@ -67,27 +67,28 @@ func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQ
 	return r
 }
 
-// wait returns when the tenure is over and no call of the store is under way.
-func (r *renewer) wait() { r.work.Wait() }
+// wait blocks until the tenure has ended and no renewal is in flight.
+func (r *renewer) wait() { r.wg.Wait() }
 
-// stop stops the timer, ends the renewal that is under way and reports a loss.
+// stop stops the timer, cancels the renewals in flight, and reports the loss of the lease, if any.
 func (r *renewer) stop() {
 	r.mu.Lock()
 	defer r.unlock()
 	r.timer.Stop()
-	r.abandon(len(r.flying))
+	r.abandon(len(r.inFlight))
 	if lost := r.tenure.lost(); lost != nil {
 		r.events.add(HoldEvent{Kind: HoldLost, Grant: r.tenure.latest(), Err: lost})
 	}
 }
 
-// abandon gives up the n oldest renewals in flight. r.mu is held, and must be released with unlock.
+// abandon marks the n oldest renewals in flight for cancellation. The caller holds r.mu and must release it with
+// unlock.
 func (r *renewer) abandon(n int) {
-	r.abandoned = append(r.abandoned, r.flying[:n]...)
-	r.flying = slices.Delete(r.flying, 0, n)
+	r.abandoned = append(r.abandoned, r.inFlight[:n]...)
+	r.inFlight = slices.Delete(r.inFlight, 0, n)
 }
 
-// unlock releases r.mu and then cancels the abandoned renewals, because canceling one may call handle.
+// unlock releases r.mu and then cancels the abandoned renewals, because canceling one may call handleResponse.
 func (r *renewer) unlock() {
 	abandoned := r.abandoned
 	r.abandoned = nil
@@ -101,25 +102,25 @@ func (r *renewer) unlock() {
 func (r *renewer) wake() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.timer != nil { // or else startRenewer has yet to read the clock
+	if r.timer != nil { // nil until startRenewer has read the clock
 		r.timer.Reset(0)
 	}
 }
 
-// plan sets the timer to the moment at which the time left has fallen to renewAt; with 0 that is the
-// deadline. r.mu is held.
-func (r *renewer) plan(left, renewAt time.Duration) {
+// setTimer sets the timer to fire when the remaining time has fallen from left to renewAt. A renewAt of 0 means the
+// deadline. The caller holds r.mu.
+func (r *renewer) setTimer(left, renewAt time.Duration) {
 	r.renewAt = max(renewAt, 0)
 	r.timer.Reset(left - r.renewAt)
 }
 
-// planNext plans the renewal that follows a successful one. It falls on a tick with those of other jobs,
-// so it is left to the store's schedule if there is one. r.mu is held.
-func (r *renewer) planNext(left time.Duration) {
+// scheduleNext schedules the renewal that follows a successful one. That renewal shares a tick with those of other
+// jobs, so it uses the store's schedule if there is one. The caller holds r.mu.
+func (r *renewer) scheduleNext(left time.Duration) {
 	renewAt := r.nextRenewal(left)
 	wait := left - renewAt
 	if r.starter.Schedule == nil || wait < minScheduled || wait > maxScheduled {
-		r.plan(left, renewAt)
+		r.setTimer(left, renewAt)
 		return
 	}
 	r.renewAt = renewAt
@@ -127,21 +128,21 @@ func (r *renewer) planNext(left time.Duration) {
 	r.starter.Schedule.After(wait, r.renewIfDue)
 }
 
-// renewIfDue is what the timer and the schedule call. A call at any other time is harmless.
+// renewIfDue starts a renewal if one is due. The timer and the store's schedule call it; extra calls are harmless.
 func (r *renewer) renewIfDue() {
-	attempt, timeout := r.begin()
+	attempt, timeout := r.beginRenewal()
 	if attempt == nil {
 		return
 	}
 	r.starter.Start(attempt, r.tenure.latest(), r.job.TTL, timeout, func(g Grant, err error) {
-		defer r.work.Done()
-		r.handle(attempt, g.WithMargin(r.job.Margin), err)
+		defer r.wg.Done()
+		r.handleResponse(attempt, g.WithMargin(r.job.Margin), err)
 	})
 }
 
-// begin reads the clock, which ends the tenure at its deadline. If a renewal is due, begin returns
-// its task and the time for which a response is useful, and the renewal counts as in flight.
-func (r *renewer) begin() (attempt *async.Task, timeout time.Duration) {
+// beginRenewal reads the clock, which ends the tenure if its deadline has passed. If a renewal is due, beginRenewal
+// records it as in flight and returns its task and timeout.
+func (r *renewer) beginRenewal() (attempt *async.Task, timeout time.Duration) {
 	r.mu.Lock()
 	defer r.unlock()
 	left := r.tenure.remaining()
@@ -149,74 +150,74 @@ func (r *renewer) begin() (attempt *async.Task, timeout time.Duration) {
 		return nil, 0
 	}
 	if left > r.renewAt {
-		r.plan(left, r.renewAt)
+		r.setTimer(left, r.renewAt)
 		return nil, 0
 	}
-	patience := r.job.callTimeout()
-	r.abandon(max(len(r.flying)+1-maxFlying, 0))
-	if r.awaiting {
-		late := fmt.Errorf("renew lease %q: %w: no response within %v: %w", r.tenure.latest().Name, ErrUnknownOutcome, patience, context.DeadlineExceeded)
+	callTimeout := r.job.callTimeout()
+	r.abandon(max(len(r.inFlight)+1-maxRenewalsInFlight, 0))
+	if r.awaitingResponse {
+		late := fmt.Errorf("renew lease %q: %w: no response within %v: %w", r.tenure.latest().Name, ErrUnknownOutcome, callTimeout, context.DeadlineExceeded)
 		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latest(), Remaining: left, Err: late})
 	}
-	r.plan(left, left-patience)
-	r.awaiting = true
-	r.work.Add(1)
+	r.setTimer(left, left-callTimeout)
+	r.awaitingResponse = true
+	r.wg.Add(1)
 	attempt = async.New(r.ctx)
-	r.flying = append(r.flying, attempt)
-	return attempt, min(maxFlying*patience, left)
+	r.inFlight = append(r.inFlight, attempt)
+	return attempt, min(maxRenewalsInFlight*callTimeout, left)
 }
 
-// handle takes in the answer to a renewal. A refusal ends the tenure; any other
-// error leaves the deadline where it was. It must not block: the store may call it on a goroutine that
-// also delivers the responses of other jobs.
-func (r *renewer) handle(attempt *async.Task, g Grant, err error) {
+// handleResponse processes the result of a renewal. A refusal ends the tenure; any other error leaves the deadline
+// unchanged. It must not block, because the store may call it on a goroutine that also delivers the responses of
+// other jobs.
+func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 	r.mu.Lock()
 	defer r.unlock()
-	latest := len(r.flying) > 0 && r.flying[len(r.flying)-1] == attempt
-	r.flying = slices.DeleteFunc(r.flying, func(other *async.Task) bool { return other == attempt })
+	latest := len(r.inFlight) > 0 && r.inFlight[len(r.inFlight)-1] == attempt
+	r.inFlight = slices.DeleteFunc(r.inFlight, func(other *async.Task) bool { return other == attempt })
 	var left time.Duration
 	if err == nil {
-		left, err = r.tenure.renewed(g)
+		left, err = r.tenure.applyRenewal(g)
 	}
 	switch {
 	case err == nil:
-		r.failures, r.awaiting = 0, false
+		r.failures, r.awaitingResponse = 0, false
 		if latest {
-			r.abandon(len(r.flying))
+			r.abandon(len(r.inFlight))
 		}
-		r.planNext(left)
+		r.scheduleNext(left)
 		r.events.add(HoldEvent{Kind: HoldRenewed, Grant: g, Remaining: left})
-		if asked := r.tenure.askFor(g.Wanted()); asked != nil {
-			r.events.add(HoldEvent{Kind: HoldHandover, Grant: g, Remaining: left, Err: asked})
+		if handover := r.tenure.requestHandover(g.Wanted()); handover != nil {
+			r.events.add(HoldEvent{Kind: HoldHandover, Grant: g, Remaining: left, Err: handover})
 		}
-	case r.tenure.refused(err), !latest: // a later attempt has taken over
+	case r.tenure.endIfLost(err), !latest: // the tenure has ended, or a later attempt has taken over
 	default:
 		if left = r.tenure.remaining(); left <= 0 {
 			return
 		}
-		r.plan(left, left-backoff(r.failures, r.job.TTL))
-		r.failures, r.awaiting = r.failures+1, false
+		r.setTimer(left, left-backoff(r.failures, r.job.TTL))
+		r.failures, r.awaitingResponse = r.failures+1, false
 		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latest(), Remaining: left, Err: err})
 	}
 }
 
-// lookEvery is the time between two looks at the holder's clock. With the default TTL it is one second, so
-// that the look shares its wake-up with the periodic work of a node.
-func (r *renewer) lookEvery() time.Duration { return min(r.job.TTL/15, time.Second) }
+// clockCheckInterval returns the interval between checks of the holder's clock. With the default TTL it is one
+// second, so that the check shares its wake-up with the periodic work of a node.
+func (r *renewer) clockCheckInterval() time.Duration { return min(r.job.TTL/15, time.Second) }
 
-// nextRenewal returns the time that remains of a new grant when a third of it is used up, and a
-// little more: by chance, so that leases which began together do not stay in step, and back to the
-// last tick. What is renewed at one tick shares messages and confirm rounds, and wakes the process once.
+// nextRenewal returns the remaining time at which a new grant should be renewed: shortly before a third of it has
+// passed. Jitter keeps leases that started together from staying in step. The time is then rounded back to a tick,
+// because renewals on one tick share messages, quorum checks and a wake-up of the process.
 func (r *renewer) nextRenewal(left time.Duration) time.Duration {
-	third := r.job.usable() / 3
-	at := r.job.usable() - third + rand.N(third/10+1)
-	if took := r.job.usable() - left; took > third/5 { // so that the response, and not the request, comes then
+	third := r.job.usableTTL() / 3
+	at := r.job.usableTTL() - third + rand.N(third/10+1)
+	if took := r.job.usableTTL() - left; took > third/5 { // slow store: send early, so that the response arrives on time
 		at += min(took, third/2)
 	}
 	return at + clock.SinceTick(time.Now().Add(left-at), min(r.job.TTL/40, time.Second/2))
 }
 
-// backoff returns the pause before the next call, after a number of failures.
+// backoff returns the jittered delay before the next call after the given number of failures.
 func backoff(failures int, ttl time.Duration) time.Duration {
 	first := min(ttl/50, 100*time.Millisecond)
 	longest := min(ttl/10, 10*time.Second)

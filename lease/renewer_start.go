@@ -8,10 +8,10 @@ import (
 	"github.com/raftlease/raftlease/internal/renewal"
 )
 
-// starterFor returns the way to renew the grants of s. For a store that has registered none, Start calls
-// Renew and blocks. Its Schedule is therefore nil, and each renewal runs on the goroutine of its own timer.
+// starterFor returns the Starter that renews the grants of s. If the store has registered none, Start calls Renew
+// and blocks. Its Schedule is therefore nil, and each renewal runs on the goroutine of its own timer.
 func starterFor(s Store) renewal.Starter[Grant] {
-	if wrapper, ok := s.(slots); ok { // which does not override Renew
+	if wrapper, ok := s.(semaphoreStore); ok { // the wrapper does not override Renew
 		s = wrapper.Store
 	}
 	if starter, ok := renewal.For[Grant](s); ok {
@@ -29,8 +29,8 @@ func starterFor(s Store) renewal.Starter[Grant] {
 	}}
 }
 
-// growStack(-1) gives a new goroutine a stack of 16 kB in one step. Growing costs by the number
-// of frames on the stack: deep inside a store it would cost more than the renewal itself.
+// growStack(-1) grows the stack of a new goroutine to 16 kB in one step. The cost of growing a stack depends on its
+// number of frames, so deep inside a store it would exceed that of the renewal itself.
 //
 //go:noinline
 func growStack(i int) byte {

@@ -15,9 +15,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// startingStore has registered a renewal.Starter, as a node and a client have.
-type startingStore struct {
-	*faulty
+// starterStore registers a renewal.Starter, as a node and a client do.
+type starterStore struct {
+	*faultyStore
 	schedule renewal.Schedule
 	started  atomic.Int64
 	// before runs on the caller's goroutine before a renewal starts. It may be nil.
@@ -25,32 +25,32 @@ type startingStore struct {
 }
 
 func init() {
-	renewal.Register(func(s *startingStore) renewal.Starter[lease.Grant] {
+	renewal.Register(func(s *starterStore) renewal.Starter[lease.Grant] {
 		return renewal.Starter[lease.Grant]{Start: s.start, Schedule: &s.schedule}
 	})
 }
 
-func (s *startingStore) start(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
+func (s *starterStore) start(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
 	s.started.Add(1)
 	if s.before != nil {
 		s.before(g.Name)
 	}
-	t.Go(func(ctx context.Context) { done(s.faulty.Renew(ctx, g, ttl)) })
+	t.Go(func(ctx context.Context) { done(s.faultyStore.Renew(ctx, g, ttl)) })
 }
 
 // startedTTL is the TTL of the jobs in this file, whose second renewal is the first in the store's schedule.
 const startedTTL = 12 * time.Second
 
 func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
-	type wrapper struct{ *startingStore }
+	type wrapper struct{ *starterStore }
 	for name, c := range map[string]struct {
 		wrap    bool
 		slots   int
 		started bool
 	}{"store": {started: true}, "slots": {slots: 2, started: true}, "wrapper": {wrap: true}} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, f *faulty) {
-				s := &startingStore{faulty: f}
+			inBubble(t, func(t *testing.T, f *faultyStore) {
+				s := &starterStore{faultyStore: f}
 				var store lease.Store = s
 				if c.wrap {
 					store = wrapper{s}
@@ -71,10 +71,10 @@ func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
 // Starting a renewal blocks for half of the jobs. The others renew on time, and each blocked one learns of
 // its loss at its deadline.
 func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faulty) {
+	inBubble(t, func(t *testing.T, f *faultyStore) {
 		var blocking atomic.Bool
 		unblock := make(chan struct{})
-		s := &startingStore{faulty: f, before: func(name string) {
+		s := &starterStore{faultyStore: f, before: func(name string) {
 			if blocking.Load() && name[0] == '1' {
 				<-unblock
 			}
@@ -118,12 +118,12 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 
 // Rule 11: a renewal that the store executed is of no use if its response arrives after the deadline.
 func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faulty) {
+	inBubble(t, func(t *testing.T, f *faultyStore) {
 		respond := make(chan struct{})
-		err := lease.Run(bg, &startingStore{faulty: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, g lease.Grant) error {
+		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, g lease.Grant) error {
 			time.Sleep(startedTTL)
-			f.sets(func() {
-				f.renews = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			f.configure(func() {
+				f.onRenew = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 					g, err := call(bg)
 					<-respond
 					return g, err
@@ -132,20 +132,20 @@ func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
 			<-ctx.Done()
 			close(respond)
 			synctest.Wait()
-			isHeld(t, f, "job")
-			lostBecause(t, g.Check(), lease.ReasonExpired)
+			assertHeld(t, f, "job")
+			assertLost(t, g.Check(), lease.ReasonExpired)
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
+		assertLost(t, err, lease.ReasonExpired)
 	})
 }
 
 // Rule 8: a job whose renewal waits in the schedule notices a suspend.
 func TestRun_ScheduledRenewalSeesAClockJump(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faulty) {
-		err := lease.Run(bg, &startingStore{faulty: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, _ lease.Grant) error {
+	inBubble(t, func(t *testing.T, f *faultyStore) {
+		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, _ lease.Grant) error {
 			time.Sleep(startedTTL/3 + time.Millisecond)
-			f.clock.jumps(time.Hour, 0)
+			f.clock.jump(time.Hour, 0)
 			jumped := time.Now()
 			<-ctx.Done()
 			if took := time.Since(jumped); took > startedTTL/15 {
@@ -153,21 +153,21 @@ func TestRun_ScheduledRenewalSeesAClockJump(t *testing.T) {
 			}
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
+		assertLost(t, err, lease.ReasonExpired)
 	})
 }
 
 // Started renewals have no timeout of their own, so the renewer must cancel them.
 func TestRun_CancelsStartedRenewalsThatHang(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faulty) {
+	inBubble(t, func(t *testing.T, f *faultyStore) {
 		var inFlight atomic.Int64
-		f.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		f.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			inFlight.Add(1)
 			defer inFlight.Add(-1)
-			return hangs(ctx, call)
+			return hangCall(ctx, call)
 		}
 		job := lease.Job{Name: "job", TTL: 5 * time.Minute}
-		err := lease.Run(bg, &startingStore{faulty: f}, job, func(context.Context, lease.Grant) error {
+		err := lease.Run(bg, &starterStore{faultyStore: f}, job, func(context.Context, lease.Grant) error {
 			time.Sleep(4 * time.Minute)
 			synctest.Wait()
 			if n, all := inFlight.Load(), f.count("renew"); n != 3 || all < 10 {

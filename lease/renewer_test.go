@@ -28,7 +28,7 @@ func (s *slowRenewals) Renew(ctx context.Context, g lease.Grant, ttl time.Durati
 	}
 }
 
-func TestRun_RepeatsASlowRenewalAlongside(t *testing.T) {
+func TestRun_RetriesASlowRenewalConcurrently(t *testing.T) {
 	for name, delay := range map[string]func(int32) time.Duration{
 		"every renewal is slow":  func(int32) time.Duration { return 5 * time.Second },
 		"two of three never end": func(n int32) time.Duration { return time.Duration(n%3) * time.Hour },

@@ -42,7 +42,7 @@ func Run(ctx context.Context, store Store, job Job, f func(context.Context, Gran
 		return err
 	}
 	defer r.close()
-	return r.run(ctx).err
+	return r.runTenure(ctx).err
 }
 
 // RunLoop calls f whenever this replica holds the lease, until ctx ends. Use it for leader election
@@ -60,19 +60,19 @@ func Run(ctx context.Context, store Store, job Job, f func(context.Context, Gran
 // Each iteration has a higher token than the previous one, unless the store was recreated or rolled
 // back, which [HoldAcquired] reports.
 func RunLoop(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) error {
-	r, err := newRunner(store, job.resumable(), f)
+	r, err := newRunner(store, job.withDefaultMaxFailures(), f)
 	if err != nil {
 		return err
 	}
 	defer r.close()
 	for {
-		e := r.run(ctx)
-		if over, err := e.last(ctx); over {
+		e := r.runTenure(ctx)
+		if over, err := e.endsLoop(ctx); over {
 			return err
 		}
 		pause := r.job.Pause
-		if e.gaveWay {
-			pause = max(pause, r.job.standBack(e.result))
+		if e.yielded {
+			pause = max(pause, r.job.yieldDelay(e.result))
 		}
 		if err := r.job.idle(ctx, r.store, pause); err != nil {
 			return err
@@ -80,7 +80,7 @@ func RunLoop(ctx context.Context, store Store, job Job, f func(context.Context, 
 	}
 }
 
-// runner runs the tenures of one call.
+// runner runs the tenures of one call to a job function such as Run.
 type runner struct {
 	store  Store
 	job    Job
@@ -88,43 +88,43 @@ type runner struct {
 	events *eventQueue
 	result *result // shared by the runners of one RunAll
 
-	// pointless waits until f need not be called any more, and returns false when ctx
-	// ended first. It is called while the lease is waited for. nil for Run.
-	pointless func(ctx context.Context) bool
+	// waitSlotDone, if not nil, runs concurrently with the acquire and cancels it by returning true. It blocks until
+	// another call has marked the slot, or returns false when ctx ends. Only Once and RunSchedule set it.
+	waitSlotDone func(ctx context.Context) bool
 
-	// returnBy is when the call stops waiting for its release: the end of Job.MaxWait if
-	// Once did not get to its function, and else zero.
+	// returnBy is the time at which the call stops waiting for its release. It is the end of Job.MaxWait if Once did
+	// not call its function, and zero otherwise.
 	returnBy time.Time
 
-	// last is the token of the tenure before. Its grant is over, also when the store
-	// still gives it to its owner: its release may be under way (rules 11 and 15).
-	last uint64
+	// lastToken is the token of the previous tenure. That grant must not be used again even if the store returns it,
+	// because its release may still be in flight (rules 11 and 15).
+	lastToken uint64
 }
 
-// end is how a tenure ended.
-type end struct {
+// tenureEnd describes how a tenure ended.
+type tenureEnd struct {
 	result
-	err    error
-	began  bool  // f was called
-	lost   bool  // while f ran
-	asked  bool  // f was asked to hand the lease over
-	closes error // why the store closes, nil if it does not
+	err               error
+	started           bool  // f was called
+	lost              bool  // the lease was lost while f ran
+	handoverRequested bool  // a handover was requested
+	closeErr          error // the reason why the store is closing; nil if it is not
 }
 
-// last reports whether no tenure follows this one in a loop, and the error of the
-// loop. A loss, a handover or giving way ends no loop.
-func (e end) last(ctx context.Context) (over bool, err error) {
-	gone := e.began && (e.lost || e.asked || e.gaveWay)
+// endsLoop reports whether a loop of tenures must stop after this one, and the error that it then returns. A loop
+// continues after a loss, a handover or yielding the lease.
+func (e tenureEnd) endsLoop(ctx context.Context) (stop bool, err error) {
+	leaseMovedOn := e.started && (e.lost || e.handoverRequested || e.yielded)
 	switch {
 	case ctx.Err() != nil:
-		if !e.began || gone || errors.Is(e.err, ctx.Err()) || errors.Is(e.err, context.Cause(ctx)) {
+		if !e.started || leaseMovedOn || errors.Is(e.err, ctx.Err()) || errors.Is(e.err, context.Cause(ctx)) {
 			return true, nil
 		}
 		return true, e.err
-	case e.closes != nil && e.err == nil:
-		return true, e.closes
+	case e.closeErr != nil && e.err == nil:
+		return true, e.closeErr
 	}
-	return e.err != nil && !gone, e.err
+	return e.err != nil && !leaseMovedOn, e.err
 }
 
 func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, error) {
@@ -135,13 +135,13 @@ func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, e
 		panic("lease: Run: the store is nil")
 	}
 	if j.Slots > 0 {
-		s = slots{s, j.Slots}
+		s = semaphoreStore{s, j.Slots}
 	}
 	r := &runner{store: s, job: j.withDefaults(), events: &eventQueue{job: j}, result: &result{}}
-	r.f = r.attempts(f)
+	r.f = r.withRetries(f)
 	err := j.Validate()
 	if err == nil && !j.Disabled {
-		err = guarantees(s, j.Require)
+		err = checkGuarantee(s, j.Require)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("run under lease %q: %w", j.Name, err)
@@ -149,8 +149,8 @@ func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, e
 	return r, nil
 }
 
-// guarantees refuses a store that guarantees less than is required.
-func guarantees(s Store, required Guarantee) error {
+// checkGuarantee returns an error if the guarantee of s is weaker than required.
+func checkGuarantee(s Store, required Guarantee) error {
 	var f Faults
 	if has := s.Guarantee(); has < required {
 		f.Add("Require", required, fmt.Sprintf("at most the store's guarantee (%v); use a store that is %v", has, required))
@@ -160,116 +160,115 @@ func guarantees(s Store, required Guarantee) error {
 
 func (r *runner) close() { r.events.wait() }
 
-// run is one tenure.
-func (r *runner) run(ctx context.Context) end {
+// runTenure acquires the lease, runs the job and releases the lease.
+func (r *runner) runTenure(ctx context.Context) tenureEnd {
 	*r.result = result{}
 	if r.job.Disabled {
-		return r.runFree(ctx)
+		return r.runWithoutLease(ctx)
 	}
-	drain, release := register(r.store)
+	drain, release := registerJob(r.store)
 	defer release()
 	g, err := r.acquire(ctx, drain)
 	if err != nil {
-		return end{err: err}
+		return tenureEnd{err: err}
 	}
 	return r.runJob(ctx, g, drain)
 }
 
-// acquire returns a grant, or an error, also when the store is about to close.
+// acquire waits for the lease. It gives up when ctx ends, the store starts to close, or waitSlotDone returns true.
 func (r *runner) acquire(ctx, drain context.Context) (Grant, error) {
-	waiting, cancel := context.WithCancelCause(ctx)
+	waitCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(drain, func() { cancel(closing(r.job.Name, drain)) })()
-	if err := closing(r.job.Name, drain); err != nil {
+	defer context.AfterFunc(drain, func() { cancel(drainError(r.job.Name, drain)) })()
+	if err := drainError(r.job.Name, drain); err != nil {
 		cancel(err)
 	}
-	if waiting.Err() != nil {
-		return Grant{}, fmt.Errorf("acquire lease %q: %w", r.job.Name, context.Cause(waiting))
+	if waitCtx.Err() != nil {
+		return Grant{}, fmt.Errorf("acquire lease %q: %w", r.job.Name, context.Cause(waitCtx))
 	}
-	var look sync.WaitGroup
-	if r.pointless != nil {
-		look.Go(func() {
-			if r.pointless(waiting) {
-				cancel(errBegun)
+	var slotPoller sync.WaitGroup
+	if r.waitSlotDone != nil {
+		slotPoller.Go(func() {
+			if r.waitSlotDone(waitCtx) {
+				cancel(errSlotTaken)
 			}
 		})
 	}
 	a := acquisition{runner: r}
-	g, err := a.acquire(waiting)
+	g, err := a.acquire(waitCtx)
 	cancel(nil)
-	look.Wait()
+	slotPoller.Wait()
 	return g, err
 }
 
-// runJob runs f under g. The lease is given back in a deferred call, so that a
-// panic passes through with its stack.
-func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) end {
+// runJob runs f under g. It releases the lease in a deferred call, so that a panic propagates with its stack.
+func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) tenureEnd {
 	jobCtx, cancel := context.WithCancelCause(ctx)
 	began := time.Now()
 	t := newTenure(g, cancel)
-	r.events.add(HoldEvent{Kind: HoldAcquired, Grant: g, Remaining: g.Remaining(), Err: r.follows(g.Token)})
+	r.events.add(HoldEvent{Kind: HoldAcquired, Grant: g, Remaining: g.Remaining(), Err: r.recordToken(g.Token)})
 	renewer := startRenewer(ctx, r.store, r.job, t, r.events)
-	stop := context.AfterFunc(drain, func() { cancel(closing(r.job.Name, drain)) })
+	stop := context.AfterFunc(drain, func() { cancel(drainError(r.job.Name, drain)) })
 	returned := false
 	defer func() {
 		stop()
-		cancel(nil) // what f left running ends before another owner begins
+		cancel(nil) // cancel what f left running before another owner starts
 		t.jobDone()
-		renewer.wait() // a renewal under way must not come after the release
-		r.giveBack(ctx, drain, t, began.Add(r.job.AtLeast), returned)
+		renewer.wait() // a renewal in flight must not arrive after the release
+		r.endGrant(ctx, drain, t, began.Add(r.job.AtLeast), returned)
 	}()
 
 	err := r.f(jobCtx, t.jobGrant())
 	returned = true
 	t.remaining() // ends t if the deadline has passed
-	lost, asked, closes := t.lost(), t.handover(), closing(r.job.Name, drain)
-	return end{
-		result: *r.result, err: r.tenureError(ctx, err, lost, asked, closes), began: true,
-		lost: lost != nil, asked: asked != nil, closes: closes,
+	lost, handover, closeErr := t.lost(), t.handover(), drainError(r.job.Name, drain)
+	return tenureEnd{
+		result: *r.result, err: r.tenureError(ctx, err, lost, handover, closeErr), started: true,
+		lost: lost != nil, handoverRequested: handover != nil, closeErr: closeErr,
 	}
 }
 
-// follows notes the token of a new tenure. It returns an error when the token is
-// smaller than the one before, which no store gives that has its memory (G2).
-func (r *runner) follows(token uint64) (err error) {
-	if token < r.last {
+// recordToken records the token of a new tenure. It returns an error if the token is lower than the previous one,
+// which happens only if the store has lost its state (G2: tokens increase).
+func (r *runner) recordToken(token uint64) (err error) {
+	if token < r.lastToken {
 		err = fmt.Errorf("lease %q has token %d after %d: the store was recreated or rolled back; resources that check fencing tokens will reject this token until their highest seen token is reset",
-			r.job.Name, token, r.last)
+			r.job.Name, token, r.lastToken)
 	}
-	r.last = token
+	r.lastToken = token
 	return err
 }
 
-// tenureError is the error of a tenure in which f returned err.
-func (r *runner) tenureError(ctx context.Context, err error, lost *LostError, asked *HandoverError, closes error) error {
+// tenureError combines err, which f returned, with the reason for which the job's context was canceled.
+func (r *runner) tenureError(ctx context.Context, err error, lost *LostError, handover *HandoverError, closeErr error) error {
 	switch {
 	case lost != nil && err == nil:
 		return fmt.Errorf("run under lease %q: %w", r.job.Name, lost)
 	case lost != nil && !errors.Is(err, ErrLost):
 		return fmt.Errorf("%w; %w", lost, err)
-	case closes != nil && ctx.Err() == nil && err != nil && !errors.Is(err, ErrClosed):
-		return fmt.Errorf("%w; %w", closes, err)
-	case asked != nil && ctx.Err() == nil && errors.Is(err, context.Canceled):
-		return fmt.Errorf("%w; %w", asked, err)
+	case closeErr != nil && ctx.Err() == nil && err != nil && !errors.Is(err, ErrClosed):
+		return fmt.Errorf("%w; %w", closeErr, err)
+	case handover != nil && ctx.Err() == nil && errors.Is(err, context.Canceled):
+		return fmt.Errorf("%w; %w", handover, err)
 	}
 	return err
 }
 
-// runFree runs f without a lease.
-func (r *runner) runFree(ctx context.Context) end {
+// runWithoutLease runs f with Job.Disabled.
+func (r *runner) runWithoutLease(ctx context.Context) tenureEnd {
 	if ctx.Err() != nil {
-		return end{err: fmt.Errorf("run %q: %w", r.job.Name, context.Cause(ctx))}
+		return tenureEnd{err: fmt.Errorf("run %q: %w", r.job.Name, context.Cause(ctx))}
 	}
 	jobCtx, cancel := context.WithCancelCause(ctx)
 	t := newTenure(Grant{Name: r.job.Name, Owner: r.job.Owner, TTL: r.job.TTL}, cancel)
-	t.free = true
+	t.disabled = true
 	g := t.latest()
 	r.events.add(HoldEvent{Kind: HoldAcquired, Grant: g, Remaining: g.TTL})
 	defer func() {
 		cancel(nil)
 		t.jobDone()
-		r.events.add(HoldEvent{Kind: HoldReleased, Grant: g.WithOutcome(r.recorded())})
+		r.events.add(HoldEvent{Kind: HoldReleased, Grant: g.WithOutcome(r.outcomeToRecord())})
 	}()
 	err := r.f(jobCtx, t.jobGrant())
-	return end{result: *r.result, err: err, began: true}
+	return tenureEnd{result: *r.result, err: err, started: true}
 }

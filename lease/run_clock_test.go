@@ -10,8 +10,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// late carries the call out at once and holds the answer back, whatever ctx does.
-func late(d time.Duration) through {
+// delayResponse returns an interceptor that executes the call immediately and delays the response by d, ignoring
+// ctx.
+func delayResponse(d time.Duration) interceptor {
 	return func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 		g, err := call(ctx)
 		time.Sleep(d)
@@ -19,65 +20,63 @@ func late(d time.Duration) through {
 	}
 }
 
-// Case 3 (G4, rules 6 and 11): the answer to a renewal comes after the deadline
-// that it was to move. The job ends at the old one, and nothing revives it.
-func TestRun_AnswerToARenewalIsLate(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
-		s.renews = late(ttl * 9 / 10) // its grant is still good for a moment
-		begun := time.Now()
-		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: told.add}, func(ctx context.Context, g lease.Grant) error {
+// Case 3 (G4, rules 6 and 11): the response to a renewal arrives after the deadline that it should have extended.
+// The job ends at that deadline, and the response does not revive it.
+func TestRun_RenewalResponseIsLate(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
+		s.onRenew = delayResponse(ttl * 9 / 10) // the renewed grant is still briefly live on arrival
+		start := time.Now()
+		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 			<-ctx.Done()
-			if got, want := time.Since(begun), lease.Shorter(ttl); got != want {
+			if got, want := time.Since(start), lease.Shorter(ttl); got != want {
 				t.Errorf("stopped after %v, want %v", got, want)
 			}
 			for range 200 {
-				lostBecause(t, g.Check(), lease.ReasonExpired)
+				assertLost(t, g.Check(), lease.ReasonExpired)
 				time.Sleep(ttl / 50)
 			}
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldJeopardy, lease.HoldLost)
-		isFree(t, s, "x")
+		assertLost(t, err, lease.ReasonExpired)
+		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldJeopardy, lease.HoldLost)
+		assertFree(t, s, "x")
 	})
 }
 
-// Rule 11: the process freezes while a renewal is under way and wakes with the
-// answer in its hands, past the old deadline and before the new one. Nothing has
-// seen that deadline pass, and yet it has.
-func TestRun_WakesWithTheAnswer(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
-		s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+// Rule 11: the process freezes during a renewal, and resumes with the response after the old deadline but before
+// the new one. The lease is lost, although no timer or Check observed the old deadline.
+func TestRun_FrozenDuringARenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
+		s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
-			s.clock.jumps(ttl*8/10, 0)
+			s.clock.jump(ttl*8/10, 0)
 			if err := g.Check(); err != nil {
-				t.Errorf("the answer is over, too, which tests nothing: %v", err)
+				t.Errorf("invalid test: the renewed grant has expired too: %v", err)
 			}
 			return g, err
 		}
-		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(ctx context.Context, g lease.Grant) error {
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 			<-ctx.Done()
-			lostBecause(t, context.Cause(ctx), lease.ReasonExpired)
+			assertLost(t, context.Cause(ctx), lease.ReasonExpired)
 			synctest.Wait()
 			return g.Check()
 		})
-		lostBecause(t, err, lease.ReasonExpired)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost)
+		assertLost(t, err, lease.ReasonExpired)
+		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldLost)
 	})
 }
 
-// Case 3: the answer to an acquire comes later than the ttl. The job does not
-// begin by it.
-func TestRun_AnswerToAnAcquireIsLate(t *testing.T) {
+// Case 3: the response to an acquire takes longer than the TTL. The job does not start under that grant.
+func TestRun_AcquireResponseIsLate(t *testing.T) {
 	for _, wait := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faulty) {
-			s.acquires = late(ttl + time.Second)
-			time.AfterFunc(ttl/2, s.noCut)
+		inBubble(t, func(t *testing.T, s *faultyStore) {
+			s.onAcquire = delayResponse(ttl + time.Second)
+			time.AfterFunc(ttl/2, s.clearFaults)
 			var store lease.Store = s
 			if !wait {
-				store = polled{s}
+				store = polledStore{s}
 			}
 			err := lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl}, func(_ context.Context, g lease.Grant) error {
 				if g.Token != 2 {
@@ -88,28 +87,28 @@ func TestRun_AnswerToAnAcquireIsLate(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			isFree(t, s, "x")
+			assertFree(t, s, "x")
 		})
 	}
 }
 
-func TestRun_AnswerToTheOnlyAcquireIsLate(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		s.acquires = late(ttl - time.Second) // within the ttl, but not with the margin
-		time.AfterFunc(time.Second, s.noCut)
+func TestRun_AcquireResponseIsLateWithNoWait(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		s.onAcquire = delayResponse(ttl - time.Second) // within the TTL, but not within the TTL minus the margin
+		time.AfterFunc(time.Second, s.clearFaults)
 		job := lease.Job{Name: "x", TTL: ttl, Margin: 2 * time.Second, NoWait: true}
 		err := lease.Run(bg, s, job, func(context.Context, lease.Grant) error {
 			t.Error("the job began")
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
-		synctest.Wait() // the caller does not: its time was over
-		isFree(t, s, "x")
+		assertLost(t, err, lease.ReasonExpired)
+		synctest.Wait() // Run did not wait for the release, because MaxWait had passed
+		assertFree(t, s, "x")
 	})
 }
 
-// Case 22 (G4, rule 8): suspended, and a wall clock that is set. Timers stand
-// still in a suspend: here they do, because the jump takes no virtual time.
+// Case 22 (G4, rule 8): suspends and steps of the wall clock. Timers stop during a suspend, and here too, because
+// the jump takes no virtual time.
 func TestRun_ClocksThatJump(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -123,10 +122,10 @@ func TestRun_ClocksThatJump(t *testing.T) {
 		{"suspended for a moment", 4 * time.Second, 4 * time.Second, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 					time.Sleep(time.Minute)
-					s.clock.jumps(c.boot, c.wall)
+					s.clock.jump(c.boot, c.wall)
 					jumped := time.Now()
 					if !c.lost {
 						time.Sleep(time.Minute)
@@ -136,7 +135,7 @@ func TestRun_ClocksThatJump(t *testing.T) {
 					if d := time.Since(jumped); d > ttl/15 {
 						t.Errorf("the context ended %v after the jump", d)
 					}
-					s.clock.jumps(-c.boot, -c.wall)
+					s.clock.jump(-c.boot, -c.wall)
 					return g.Check()
 				})
 				if !c.lost {
@@ -145,51 +144,50 @@ func TestRun_ClocksThatJump(t *testing.T) {
 					}
 					return
 				}
-				lostBecause(t, err, lease.ReasonExpired)
+				assertLost(t, err, lease.ReasonExpired)
 			})
 		})
 	}
 }
 
-// G4: after a freeze the very first Check fails, and ends the context with it.
+// G4: the first Check after a freeze fails and cancels the job's context.
 func TestRun_FirstCheckAfterAFreeze(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		for range 200 {
 			err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
-				s.clock.jumps(ttl, 0)
+				s.clock.jump(ttl, 0)
 				err := g.Check()
 				if err == nil {
-					t.Fatal("good after the freeze")
+					t.Fatal("Check succeeds after the freeze")
 				}
 				if ctx.Err() == nil {
-					t.Error("the check knows of the loss, and the context does not")
+					t.Error("Check failed, but the context is not canceled")
 				}
 				return err
 			})
-			lostBecause(t, err, lease.ReasonExpired)
+			assertLost(t, err, lease.ReasonExpired)
 		}
 	})
 }
 
-// A job that was frozen past the deadline and returns before anything looked has
-// run without the lease.
+// Run reports a loss if the job was frozen past the deadline, even if it returns before anything reads the clock.
 func TestRun_ReturnsAfterAFreeze(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
-			s.clock.jumps(ttl, 0)
+			s.clock.jump(ttl, 0)
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
+		assertLost(t, err, lease.ReasonExpired)
 	})
 }
 
-// Case 21: A freezes, B holds and dies, A wakes: its old work is told that it is
-// lost, and its new grant has a token above both.
+// Case 21: A freezes, B acquires the lease and dies, and A resumes. A's old job is canceled with a loss, and its
+// new grant has a higher token than both earlier ones.
 func TestRunLoop_FreezesAndWakes(t *testing.T) {
-	inBubble(t, func(t *testing.T, a *faulty) {
+	inBubble(t, func(t *testing.T, a *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
-		b := a.beside()
+		b := a.otherProcess()
 		var tokens []uint64
 		err := lease.RunLoop(ctx, a, lease.Job{Name: "x", Owner: "a", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			tokens = append(tokens, g.Token)
@@ -197,18 +195,18 @@ func TestRunLoop_FreezesAndWakes(t *testing.T) {
 				cancel()
 				return nil
 			}
-			a.clock.freezes() // and sends nothing
-			a.cut()
+			a.clock.freeze() // a frozen process also sends nothing
+			a.disconnect()
 			other, err := b.AcquireWait(bg, "x", "b", ttl)
 			if err != nil || other.Token != 2 {
 				t.Errorf("b: %v, %v", other, err)
 			}
-			time.Sleep(3 * ttl) // b is dead by now
-			a.clock.thaws()
-			a.noCut()
-			lostBecause(t, g.Check(), lease.ReasonExpired)
+			time.Sleep(3 * ttl) // b's grant has expired by now
+			a.clock.thaw()
+			a.clearFaults()
+			assertLost(t, g.Check(), lease.ReasonExpired)
 			synctest.Wait()
-			lostBecause(t, context.Cause(ctx), lease.ReasonExpired)
+			assertLost(t, context.Cause(ctx), lease.ReasonExpired)
 			return nil
 		})
 		if err != nil {
@@ -220,46 +218,45 @@ func TestRunLoop_FreezesAndWakes(t *testing.T) {
 	})
 }
 
-// A store that takes no notice of its ctx cannot keep the deadline from being
-// seen (G4).
+// A store that ignores its ctx cannot delay the detection of the deadline (G4).
 func TestRun_RenewalThatHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		free := make(chan struct{})
-		s.renews = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		s.onRenew = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			<-free
 			return lease.Grant{}, lease.ErrUnknownOutcome
 		}
-		begun := time.Now()
+		start := time.Now()
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 			<-ctx.Done()
-			if got, want := time.Since(begun), lease.Shorter(ttl); got != want {
+			if got, want := time.Since(start), lease.Shorter(ttl); got != want {
 				t.Errorf("stopped after %v, want %v", got, want)
 			}
 			close(free)
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
+		assertLost(t, err, lease.ReasonExpired)
 	})
 }
 
-// G4, rule 8: nor can such a store hide a suspend, or hold back the report of the loss.
+// G4, rule 8: a hanging store can neither hide a suspend nor delay the report of the loss.
 func TestRun_SuspendedWhileARenewalHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
-		s.renews = late(time.Hour)
-		begun := time.Now()
-		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(ctx context.Context, _ lease.Grant) error {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
+		s.onRenew = delayResponse(time.Hour)
+		start := time.Now()
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(ctx context.Context, _ lease.Grant) error {
 			time.Sleep(ttl / 2)
-			s.clock.jumps(ttl/4, 0)
+			s.clock.jump(ttl/4, 0)
 			<-ctx.Done()
-			if got, want := time.Since(begun), lease.Shorter(ttl)-ttl/4; got != want {
+			if got, want := time.Since(start), lease.Shorter(ttl)-ttl/4; got != want {
 				t.Errorf("stopped after %v, want %v", got, want)
 			}
 			synctest.Wait()
-			wantKinds(t, &told, lease.HoldAcquired, lease.HoldJeopardy, lease.HoldLost)
+			assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldJeopardy, lease.HoldLost)
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonExpired)
+		assertLost(t, err, lease.ReasonExpired)
 		if got := s.count("renew"); got > 4 {
 			t.Errorf("%d renewals, want one for each fifth of the TTL that they hung", got)
 		}

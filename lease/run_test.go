@@ -14,12 +14,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// A job gets what it asked for, for as long as it runs, and no longer.
+// A job holds its lease for as long as it runs, and no longer.
 func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
 		began := false
-		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: told.add},
+		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add},
 			func(ctx context.Context, g lease.Grant) error {
 				began = true
 				if g.Name != "x" || !strings.HasPrefix(g.Owner, "a/") || g.Token != 1 || g.TTL != ttl {
@@ -36,7 +36,7 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 					if until := time.Until(g.Deadline()); until != g.Remaining() {
 						t.Errorf("the deadline is in %v, and %v remain", until, g.Remaining())
 					}
-					if h := isHeld(t, s, "x"); h.Owner != g.Owner || h.Token != 1 {
+					if h := assertHeld(t, s, "x"); h.Owner != g.Owner || h.Token != 1 {
 						t.Errorf("held by %q with token %d", h.Owner, h.Token)
 					}
 				}
@@ -45,14 +45,14 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 		if err != nil || !began {
 			t.Errorf("run: %v, began: %v", err, began)
 		}
-		isFree(t, s, "x")
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldReleased)
+		assertFree(t, s, "x")
+		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldReleased)
 		for _, kind := range []lease.HoldEventKind{lease.HoldAcquired, lease.HoldRenewed} {
-			if e, _ := told.first(t, kind); e.Remaining != lease.Shorter(ttl) {
+			if e, _ := rec.first(t, kind); e.Remaining != lease.Shorter(ttl) {
 				t.Errorf("%s with %v remaining", kind, e.Remaining)
 			}
 		}
-		if e, _ := told.first(t, lease.HoldReleased); e.Err != nil || e.Remaining != 0 {
+		if e, _ := rec.first(t, lease.HoldReleased); e.Err != nil || e.Remaining != 0 {
 			t.Errorf("released: %+v", e)
 		}
 		// Every third of a ttl, or up to a fifth earlier.
@@ -63,32 +63,32 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 }
 
 func TestRun_ReturnsTheErrorOfTheJob(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var kept lease.Grant
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(_ context.Context, g lease.Grant) error {
 			kept = g
-			return errCable
+			return errInjected
 		})
-		if err != errCable {
+		if err != errInjected {
 			t.Errorf("%v, want the error of the job", err)
 		}
-		isFree(t, s, "x")
-		lostBecause(t, kept.Check(), lease.ReasonReleased)
+		assertFree(t, s, "x")
+		assertLost(t, kept.Check(), lease.ReasonReleased)
 		if kept.Remaining() != 0 {
 			t.Errorf("%v remain of a released grant", kept.Remaining())
 		}
 	})
 }
 
-// Case 13 (G4): the loss comes from the local clock, at the nanosecond, with the
-// reason, whatever is asked first.
+// Case 13 (G4): the holder detects the loss on its own clock, exactly at the deadline. The context, Check and Run
+// all report the reason.
 func TestRun_StoreIsCutOff(t *testing.T) {
 	for _, margin := range []time.Duration{0, 3 * time.Second} {
-		inBubble(t, func(t *testing.T, s *faulty) {
-			var told events
-			job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Margin: margin, Events: told.add}
+		inBubble(t, func(t *testing.T, s *faultyStore) {
+			var rec eventRecorder
+			job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Margin: margin, Events: rec.add}
 			var sent, stopped time.Time
-			s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 				sent = time.Now()
 				return call(ctx)
 			}
@@ -99,22 +99,22 @@ func TestRun_StoreIsCutOff(t *testing.T) {
 					t.Errorf("begins with %v remaining, want %v", got, want)
 				}
 				time.Sleep(time.Minute)
-				s.cut()
-				s.sets(func() {
-					s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+				s.disconnect()
+				s.configure(func() {
+					s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 						if until, ok := ctx.Deadline(); !ok || until.After(time.Now().Add(g.Remaining())) {
 							t.Errorf("a renewal may take until %v, which is past the deadline", until)
 						}
-						return hangs(ctx, call)
+						return hangCall(ctx, call)
 					}
 				})
 				<-ctx.Done()
 				stopped = time.Now()
-				lostBecause(t, context.Cause(ctx), lease.ReasonExpired)
-				lostBecause(t, g.Check(), lease.ReasonExpired)
+				assertLost(t, context.Cause(ctx), lease.ReasonExpired)
+				assertLost(t, g.Check(), lease.ReasonExpired)
 				return nil
 			})
-			lostBecause(t, err, lease.ReasonExpired)
+			assertLost(t, err, lease.ReasonExpired)
 			if want := fmt.Sprintf("run under lease %q: lease %q of owner %q with token 1 is lost: expired", "x", "x", owner); err == nil || err.Error() != want {
 				t.Errorf("%v, want %s", err, want)
 			}
@@ -124,55 +124,55 @@ func TestRun_StoreIsCutOff(t *testing.T) {
 			if d := time.Since(stopped); d > ttl/5 {
 				t.Errorf("tried to release for %v what had expired", d)
 			}
-			wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost, lease.HoldExpiring)
-			e, at := told.first(t, lease.HoldJeopardy)
+			assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost, lease.HoldExpiring)
+			e, at := rec.first(t, lease.HoldJeopardy)
 			if got, want := e.Remaining, stopped.Sub(at); got != want || !errors.Is(e.Err, lease.ErrUnknownOutcome) {
 				t.Errorf("in jeopardy with %v left because %v, and it ends in %v", got, e.Err, want)
 			}
-			if _, at := told.first(t, lease.HoldLost); !at.Equal(stopped) {
-				t.Errorf("told of the loss %v after it", at.Sub(stopped))
+			if _, at := rec.first(t, lease.HoldLost); !at.Equal(stopped) {
+				t.Errorf("the loss was reported %v late", at.Sub(stopped))
 			}
 		})
 	}
 }
 
-// Case 14: one renewal fails, and the hold goes on.
+// Case 14: the job keeps its lease when one renewal fails.
 func TestRun_OneRenewalFails(t *testing.T) {
 	for _, fault := range []struct {
-		name string
-		by   through
+		name      string
+		intercept interceptor
 	}{
-		{"not done", fails},
-		{"unknown", hangs},
+		{"not executed", failCall},
+		{"outcome unknown", hangCall},
 		{"an error of another kind", func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-			return lease.Grant{}, errCable
+			return lease.Grant{}, errInjected
 		}},
-		{"the answer of another grant", func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		{"a response with another grant", func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
 			g.Token++
 			return g, err
 		}},
-		{"an answer with an earlier deadline", func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		{"a response with an earlier deadline", func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
 			return g.WithMargin(ttl - 2*time.Second), err
 		}},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
-				var told events
+			inBubble(t, func(t *testing.T, s *faultyStore) {
+				var rec eventRecorder
 				var now atomic.Pointer[lease.Grant]
 				var calls atomic.Int32
-				s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+				s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 					n := calls.Add(1)
 					if n == 3 {
-						return fault.by(ctx, call)
+						return fault.intercept(ctx, call)
 					}
 					if left := now.Load().Remaining(); n > 4 && left < ttl/2 {
-						t.Errorf("renewal %d comes with %v left, want that all is as before", n, left)
+						t.Errorf("renewal %d comes with %v left, want at least half of the TTL", n, left)
 					}
 					return call(ctx)
 				}
-				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(ctx context.Context, g lease.Grant) error {
+				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 					now.Store(&g)
 					time.Sleep(time.Minute)
 					return errors.Join(ctx.Err(), g.Check())
@@ -180,20 +180,20 @@ func TestRun_OneRenewalFails(t *testing.T) {
 				if err != nil {
 					t.Error(err)
 				}
-				wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldRenewed, lease.HoldReleased)
+				assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldRenewed, lease.HoldReleased)
 			})
 		})
 	}
 }
 
-// Case 4: a store that has no leader for a while loses nobody.
+// Case 4: the job keeps its lease while the store briefly has no leader.
 func TestRun_RenewalsRetryThroughAnElection(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			for range 20 {
-				s.sets(func() { s.renews = fails })
+				s.configure(func() { s.onRenew = failCall })
 				time.Sleep(5 * time.Second)
-				s.noCut()
+				s.clearFaults()
 				time.Sleep(3 * time.Second)
 				if err := errors.Join(ctx.Err(), g.Check()); err != nil {
 					return err
@@ -207,19 +207,18 @@ func TestRun_RenewalsRetryThroughAnElection(t *testing.T) {
 	})
 }
 
-// A store that fails for long is not asked in a tight loop, and yet soon enough;
-// and soon again when it fails again later.
+// Failed renewals are retried quickly at first and then with backoff. A success resets the backoff.
 func TestRun_RenewalsBackOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var at []time.Time
-		s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			if at = append(at, time.Now()); len(at) == 9 {
 				return call(ctx)
 			}
-			return fails(ctx, call)
+			return failCall(ctx, call)
 		}
-		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: time.Minute}, untilEnd)
-		lostBecause(t, err, lease.ReasonExpired)
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: time.Minute}, runUntilCanceled)
+		assertLost(t, err, lease.ReasonExpired)
 		if n := len(at); n < 17 || n > 50 {
 			t.Fatalf("%d renewals", n)
 		}
@@ -234,37 +233,37 @@ func TestRun_RenewalsBackOff(t *testing.T) {
 	})
 }
 
-// A copy with a margin of its own is a value like every other grant.
+// WithMargin returns a copy with a fixed deadline, which does not track renewals.
 func TestRun_GrantWithMargin(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(_ context.Context, g lease.Grant) error {
 			early := g.WithMargin(time.Second)
 			if got, want := early.Remaining(), g.Remaining()-time.Second; got != want {
 				t.Errorf("%v remain, want %v", got, want)
 			}
 			time.Sleep(ttl)
-			lostBecause(t, early.Check(), lease.ReasonExpired)
+			assertLost(t, early.Check(), lease.ReasonExpired)
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(ttl / 2)
-			lostBecause(t, g.Check(), lease.ReasonBroken)
+			assertLost(t, g.Check(), lease.ReasonBroken)
 			if left := g.WithMargin(0).Remaining(); left != 0 {
 				t.Errorf("%v remain in a copy of a lost grant", left)
 			}
 			return g.Check()
 		})
-		lostBecause(t, err, lease.ReasonBroken)
+		assertLost(t, err, lease.ReasonBroken)
 	})
 }
 
-// A refusal ends the hold at once and says who has the name now.
+// A refused renewal ends the job immediately, and the error names the new holder.
 func TestRun_RefusedRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
 		var kept lease.Grant
-		begun := time.Now()
-		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: told.add}, func(ctx context.Context, g lease.Grant) error {
+		start := time.Now()
+		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 			kept = g
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Fatal(err)
@@ -274,59 +273,59 @@ func TestRun_RefusedRenewal(t *testing.T) {
 			}
 			<-ctx.Done()
 			if err := g.Check(); err == nil {
-				t.Error("the context has ended, and the check is good")
+				t.Error("the context has ended, but Check succeeds")
 			}
 			return context.Cause(ctx)
 		})
-		l := lostBecause(t, err, lease.ReasonTaken)
+		l := assertLost(t, err, lease.ReasonTaken)
 		if want := (lease.LostError{Name: "x", Owner: kept.Owner, Token: 1, Reason: lease.ReasonTaken, NewOwner: "b", NewToken: 2}); *l != want {
 			t.Errorf("lost: %+v, want %+v", *l, want)
 		}
-		if d := time.Since(begun); d > ttl/3 {
+		if d := time.Since(start); d > ttl/3 {
 			t.Errorf("stopped after %v, want at the first renewal", d)
 		}
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldLost)
-		lostBecause(t, kept.Check(), lease.ReasonTaken)
+		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldLost)
+		assertLost(t, kept.Check(), lease.ReasonTaken)
 		if n := s.count("release"); n != 0 {
-			t.Errorf("%d releases of a grant that is another's", n)
+			t.Errorf("%d releases of a lease that another owner holds", n)
 		}
-		isHeld(t, s, "x")
+		assertHeld(t, s, "x")
 	})
 }
 
 func TestRun_BrokenByAnOperator(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Fatal(err)
 			}
-			return untilEnd(ctx, g)
+			return runUntilCanceled(ctx, g)
 		})
-		lostBecause(t, err, lease.ReasonBroken)
+		assertLost(t, err, lease.ReasonBroken)
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("%v, want that it is also what the job returned", err)
+			t.Errorf("%v, want it to wrap the job's error too", err)
 		}
 	})
 }
 
 func TestRun_StoreWasClosed(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 			s.Close()
 			<-ctx.Done()
 			return nil
 		})
-		lostBecause(t, err, lease.ReasonClosed)
+		assertLost(t, err, lease.ReasonClosed)
 	})
 }
 
-// Case 17: a slow job keeps the lease through the shutdown, until it returned.
+// Case 17: during a shutdown, a slow job keeps the lease until it returns.
 func TestRun_SlowJobOnShutdown(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		var returned time.Time
 		var releasedAt time.Time
-		s.releases = func(ctx context.Context, call func(context.Context) error) error {
+		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
 			releasedAt = time.Now()
 			if err := ctx.Err(); err != nil {
 				t.Errorf("the release's context has ended: %v", err)
@@ -341,7 +340,7 @@ func TestRun_SlowJobOnShutdown(t *testing.T) {
 				if err := g.Check(); err != nil {
 					t.Errorf("while stopping: %v", err)
 				}
-				isHeld(t, s, "x")
+				assertHeld(t, s, "x")
 			}
 			returned = time.Now()
 			return nil
@@ -352,31 +351,31 @@ func TestRun_SlowJobOnShutdown(t *testing.T) {
 		if !releasedAt.Equal(returned) {
 			t.Errorf("released %v after the job returned", releasedAt.Sub(returned))
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
-// Case 16: cancelled during a renewal, the lease is really free at once.
+// Case 16: the lease is released promptly if ctx is canceled during a renewal.
 func TestRun_CancelledDuringARenewal(t *testing.T) {
 	for _, done := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faulty) {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
 			ctx, cancel := context.WithCancel(bg)
 			var slow time.Duration
-			var under atomic.Bool
-			s.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-				under.Store(true)
-				defer under.Store(false)
+			var inFlight atomic.Bool
+			s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+				inFlight.Store(true)
+				defer inFlight.Store(false)
 				cancel()
-				<-ctx.Done() // which must not wait for a timeout
+				<-ctx.Done() // Run must cancel the renewal, not wait for its timeout
 				if !done {
 					return lease.Grant{}, lease.ErrUnknownOutcome
 				}
 				time.Sleep(slow)
-				return call(context.WithoutCancel(ctx)) // it arrives at the store after all
+				return call(context.WithoutCancel(ctx)) // the request reaches the store anyway
 			}
-			s.releases = func(ctx context.Context, call func(context.Context) error) error {
-				if under.Load() {
-					t.Error("released while a renewal was under way")
+			s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
+				if inFlight.Load() {
+					t.Error("released while a renewal was in flight")
 				}
 				return call(ctx)
 			}
@@ -386,57 +385,57 @@ func TestRun_CancelledDuringARenewal(t *testing.T) {
 			var at time.Time
 			err := lease.Run(ctx, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 				defer func() { at = time.Now() }()
-				return untilEnd(ctx, g)
+				return runUntilCanceled(ctx, g)
 			})
 			if !errors.Is(err, context.Canceled) || errors.Is(err, lease.ErrLost) {
-				t.Errorf("%v, want that it was cancelled", err)
+				t.Errorf("%v, want context.Canceled", err)
 			}
 			if d := time.Since(at); d != slow {
 				t.Errorf("returned %v after the job", d)
 			}
-			isFree(t, s, "x")
+			assertFree(t, s, "x")
 		})
 	}
 }
 
-// A release that does not work at first is repeated; one that never does is told
-// and bounded, and is no error of the job.
+// A failed release is retried. If it keeps failing, Run reports it, gives up after ReleaseTimeout and returns no
+// error.
 func TestRun_ReleaseFails(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		n := 0
-		s.releases = func(ctx context.Context, call func(context.Context) error) error {
+		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
 			if n++; n < 4 {
 				return lease.ErrUnavailable
 			}
 			return call(ctx)
 		}
-		var told events
-		job := lease.Job{Name: "x", TTL: ttl, Events: told.add}
+		var rec eventRecorder
+		job := lease.Job{Name: "x", TTL: ttl, Events: rec.add}
 		nothing := func(context.Context, lease.Grant) error { return nil }
 		if err := lease.Run(bg, s, job, nothing); err != nil {
 			t.Error(err)
 		}
-		isFree(t, s, "x")
-		if e, _ := told.first(t, lease.HoldReleased); e.Err != nil {
+		assertFree(t, s, "x")
+		if e, _ := rec.first(t, lease.HoldReleased); e.Err != nil {
 			t.Errorf("released: %v", e.Err)
 		}
 
-		s.releases = func(context.Context, func(context.Context) error) error { return lease.ErrUnavailable }
-		told = events{}
-		begun := time.Now()
+		s.onRelease = func(context.Context, func(context.Context) error) error { return lease.ErrUnavailable }
+		rec = eventRecorder{}
+		start := time.Now()
 		if err := lease.Run(bg, s, job, nothing); err != nil {
 			t.Error(err)
 		}
-		if d := time.Since(begun); d > 5*time.Second {
+		if d := time.Since(start); d > 5*time.Second {
 			t.Errorf("tried for %v", d)
 		}
-		if e, _ := told.first(t, lease.HoldExpiring); !errors.Is(e.Err, lease.ErrUnavailable) {
-			t.Errorf("released: %v, want why it was not", e.Err)
+		if e, _ := rec.first(t, lease.HoldExpiring); !errors.Is(e.Err, lease.ErrUnavailable) {
+			t.Errorf("released: %v, want ErrUnavailable", e.Err)
 		}
 	})
 }
 
-// Case 20: a job that returns or panics or ends its goroutine is renewed no more.
+// Case 20: renewals stop when the job returns or panics.
 func TestRun_RenewingStops(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -446,13 +445,13 @@ func TestRun_RenewingStops(t *testing.T) {
 		{"panic", func() { panic("boom") }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				func() {
 					defer func() {
 						if r := recover(); (r != nil) != (c.name == "panic") || r != nil && r != "boom" {
 							t.Errorf("recovered %v", r)
 						}
-						isFree(t, s, "x") // before the panic goes on
+						assertFree(t, s, "x") // released before the panic reaches the caller
 					}()
 					_ = lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
 						time.Sleep(4 * time.Second)
@@ -474,7 +473,7 @@ func TestRun_RenewingStops(t *testing.T) {
 }
 
 func TestRun_JobThatEndsItsGoroutine(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -485,6 +484,6 @@ func TestRun_JobThatEndsItsGoroutine(t *testing.T) {
 		}()
 		<-done
 		synctest.Wait()
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }

@@ -25,9 +25,9 @@ func RunAll(ctx context.Context, store Store, job Job, names []string, f func(co
 	if err := validateAll(store, job, names); err != nil {
 		return fmt.Errorf("run under leases %q: %w", names, err)
 	}
-	all := &together{Store: store, names: names}
+	group := &leaseGroup{Store: store, names: names}
 	job.Name = names[0]
-	r, err := newRunner(all, job, func(context.Context, Grant) error { return nil })
+	r, err := newRunner(group, job, func(context.Context, Grant) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -35,31 +35,31 @@ func RunAll(ctx context.Context, store Store, job Job, names []string, f func(co
 	drain := context.Background()
 	if !job.Disabled {
 		var release func()
-		drain, release = register(store)
+		drain, release = registerJob(store)
 		defer release()
 		if _, err := r.acquire(ctx, drain); err != nil {
 			return err
 		}
 	}
 	var held []Grant
-	work := r.attempts(func(ctx context.Context, _ Grant) error { return f(ctx, held) })
-	// Each lease has a tenure of its own, within that of the name before.
-	var under func(ctx context.Context, i int) error
-	under = func(ctx context.Context, i int) error {
-		one := *r
-		one.store, one.job.Name = store, names[i]
-		one.f = func(ctx context.Context, g Grant) error {
+	work := r.withRetries(func(ctx context.Context, _ Grant) error { return f(ctx, held) })
+	// Each lease has its own tenure, nested within that of the previous name.
+	var runNested func(ctx context.Context, i int) error
+	runNested = func(ctx context.Context, i int) error {
+		nested := *r
+		nested.store, nested.job.Name = store, names[i]
+		nested.f = func(ctx context.Context, g Grant) error {
 			if held = append(held, g); len(held) == len(names) {
 				return work(ctx, held[0])
 			}
-			return under(ctx, i+1)
+			return runNested(ctx, i+1)
 		}
-		if one.job.Disabled {
-			return one.runFree(ctx).err
+		if nested.job.Disabled {
+			return nested.runWithoutLease(ctx).err
 		}
-		return one.runJob(ctx, all.grants[i].WithMargin(one.job.Margin), drain).err
+		return nested.runJob(ctx, group.grants[i].WithMargin(nested.job.Margin), drain).err
 	}
-	return under(ctx, 0)
+	return runNested(ctx, 0)
 }
 
 func validateAll(store Store, job Job, names []string) error {
@@ -80,26 +80,26 @@ func validateAll(store Store, job Job, names []string) error {
 	return f.Err()
 }
 
-// together is a store on which an acquire of any name is one of all names, and a release one of
-// all grants.
-type together struct {
+// leaseGroup adapts a MultiStore so that a runner can treat several leases as one: Acquire acquires all names, and
+// Release releases all grants.
+type leaseGroup struct {
 	Store
-	names  []string
-	grants []Grant // of the last acquire
-	taken  string  // the name for which an acquire was refused last
+	names     []string
+	grants    []Grant // the result of the last successful acquire
+	blockedOn string  // the name that caused the last refusal
 
-	hint chan struct{} // gets a value when that may have become free,
-	stop func()        // until this is called; nil while nobody wants to know
+	hint        chan struct{} // signaled when blockedOn may have become free
+	unsubscribe func()        // ends the subscription for hint; nil if there is none
 }
 
-// Acquire implements Store. The grant of the first name stands for all.
-func (t *together) Acquire(ctx context.Context, _, owner string, ttl time.Duration) (Grant, error) {
+// Acquire implements Store. The grant of the first name represents all of them.
+func (t *leaseGroup) Acquire(ctx context.Context, _, owner string, ttl time.Duration) (Grant, error) {
 	grants, err := t.Store.(MultiStore).AcquireAll(ctx, t.names, owner, ttl)
 	var held *HeldError
-	if errors.As(err, &held) && held.Name != t.taken {
-		if t.taken = held.Name; t.stop != nil {
-			t.stop()
-			t.listen()
+	if errors.As(err, &held) && held.Name != t.blockedOn {
+		if t.blockedOn = held.Name; t.unsubscribe != nil {
+			t.unsubscribe()
+			t.subscribe()
 		}
 	}
 	if err != nil {
@@ -110,7 +110,7 @@ func (t *together) Acquire(ctx context.Context, _, owner string, ttl time.Durati
 }
 
 // Release implements Store.
-func (t *together) Release(ctx context.Context, _ Grant) error {
+func (t *leaseGroup) Release(ctx context.Context, _ Grant) error {
 	for _, g := range t.grants {
 		if err := t.Store.Release(ctx, g); err != nil {
 			return err
@@ -119,18 +119,20 @@ func (t *together) Release(ctx context.Context, _ Grant) error {
 	return nil
 }
 
-// Released implements Notifier. Only the name that is in the way matters: the others may as well
-// be free.
-func (t *together) Released(string) (<-chan struct{}, func()) {
+// Released implements Notifier. It watches only the name that caused the last refusal, because an acquire cannot
+// succeed until that name is free.
+func (t *leaseGroup) Released(string) (<-chan struct{}, func()) {
 	t.hint = make(chan struct{}, 1)
-	t.listen()
+	t.subscribe()
 	return t.hint, func() {
-		t.stop()
-		t.stop = nil
+		t.unsubscribe()
+		t.unsubscribe = nil
 	}
 }
 
-func (t *together) listen() { t.stop = released(t.Store, t.hint, t.taken, t.taken) }
+func (t *leaseGroup) subscribe() {
+	t.unsubscribe = notifyOnRelease(t.Store, t.hint, t.blockedOn, t.blockedOn)
+}
 
 // Hold implements Drainer.
-func (t *together) Hold() (context.Context, func()) { return register(t.Store) }
+func (t *leaseGroup) Hold() (context.Context, func()) { return registerJob(t.Store) }

@@ -16,7 +16,7 @@ import (
 var accounts = []string{"account/1", "account/2", "account/3"}
 
 func TestRunAll(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		other, err := s.Store.Acquire(bg, accounts[1], "other", time.Hour)
 		if err != nil {
 			t.Fatal(err)
@@ -24,21 +24,21 @@ func TestRunAll(t *testing.T) {
 		var freed time.Time
 		time.AfterFunc(10*time.Minute, func() {
 			for _, name := range []string{accounts[0], accounts[2]} {
-				isFree(t, s, name) // nothing is kept while one is missing
+				assertFree(t, s, name) // RunAll holds none of the leases while it waits
 			}
 			freed = time.Now()
 			if err := s.Store.Release(bg, other); err != nil {
 				t.Error(err)
 			}
 		})
-		var told events
-		err = lease.RunAll(bg, s, lease.Job{TTL: time.Minute, Poll: time.Hour, Events: told.add}, accounts, func(ctx context.Context, all []lease.Grant) error {
+		var rec eventRecorder
+		err = lease.RunAll(bg, s, lease.Job{TTL: time.Minute, Poll: time.Hour, Events: rec.add}, accounts, func(ctx context.Context, all []lease.Grant) error {
 			if d := time.Since(freed); d > time.Second {
 				t.Errorf("began %v after the last name was free", d)
 			}
 			time.Sleep(10 * time.Minute)
 			for i, g := range all {
-				if h := isHeld(t, s, accounts[i]); g.Name != accounts[i] || g.Check() != nil || h.Token != g.Token || h.Owner != all[0].Owner {
+				if h := assertHeld(t, s, accounts[i]); g.Name != accounts[i] || g.Check() != nil || h.Token != g.Token || h.Owner != all[0].Owner {
 					t.Errorf("grant %+v, %v of a lease that is held as %+v", g, g.Check(), h)
 				}
 			}
@@ -48,29 +48,29 @@ func TestRunAll(t *testing.T) {
 			t.Error(err)
 		}
 		for _, name := range accounts {
-			isFree(t, s, name)
+			assertFree(t, s, name)
 		}
-		wantKinds(t, &told, lease.HoldWaiting, lease.HoldAcquired, lease.HoldRenewed, lease.HoldReleased)
+		assertEventKinds(t, &rec, lease.HoldWaiting, lease.HoldAcquired, lease.HoldRenewed, lease.HoldReleased)
 	})
 }
 
-// watched counts the watches that are open.
-type watched struct {
-	*faulty
-	open, most atomic.Int32
+// watchCounter is a store that counts its open watches.
+type watchCounter struct {
+	*faultyStore
+	open, maxOpen atomic.Int32
 }
 
-func (w *watched) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+func (w *watchCounter) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	defer w.open.Add(-1)
-	w.most.Store(max(w.most.Load(), w.open.Add(1)))
-	return w.faulty.Watch(ctx, prefix, after, fn)
+	w.maxOpen.Store(max(w.maxOpen.Load(), w.open.Add(1)))
+	return w.faultyStore.Watch(ctx, prefix, after, fn)
 }
 
-// A member carries out a few hundred watches: a call that waits for many names takes one, on the
-// name that is in its way.
+// A member serves only a few hundred watches, so a call that waits for many names uses one watch, on the name that
+// blocks it.
 func TestRunAll_WaitsWithOneWatch(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		w, began := &watched{faulty: s}, time.Now()
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		w, began := &watchCounter{faultyStore: s}, time.Now()
 		for i, name := range []string{accounts[1], accounts[0], accounts[2]} {
 			other, err := s.Store.Acquire(bg, name, "other", time.Hour)
 			if err != nil {
@@ -88,8 +88,8 @@ func TestRunAll_WaitsWithOneWatch(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil || w.most.Load() != 1 || w.open.Load() != 0 {
-			t.Errorf("%v after %d watches at a time, of which %d are still open; want 1 and none", err, w.most.Load(), w.open.Load())
+		if err != nil || w.maxOpen.Load() != 1 || w.open.Load() != 0 {
+			t.Errorf("%v after %d watches at a time, of which %d are still open; want 1 and none", err, w.maxOpen.Load(), w.open.Load())
 		}
 	})
 }
@@ -97,7 +97,7 @@ func TestRunAll_WaitsWithOneWatch(t *testing.T) {
 func TestRunAll_EndsWhenAnyIsLost(t *testing.T) {
 	for i, name := range accounts {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				time.AfterFunc(time.Minute, func() {
 					if _, err := s.Break(bg, name); err != nil {
 						t.Error(err)
@@ -105,7 +105,7 @@ func TestRunAll_EndsWhenAnyIsLost(t *testing.T) {
 				})
 				err := lease.RunAll(bg, s, lease.Job{TTL: ttl}, accounts, func(ctx context.Context, all []lease.Grant) error {
 					<-ctx.Done()
-					if l := lostBecause(t, context.Cause(ctx), lease.ReasonBroken); l.Name != name {
+					if l := assertLost(t, context.Cause(ctx), lease.ReasonBroken); l.Name != name {
 						t.Errorf("lost %q, want %q", l.Name, name)
 					}
 					for j, g := range all {
@@ -115,31 +115,31 @@ func TestRunAll_EndsWhenAnyIsLost(t *testing.T) {
 					}
 					return ctx.Err()
 				})
-				if l := lostBecause(t, err, lease.ReasonBroken); l.Name != name {
+				if l := assertLost(t, err, lease.ReasonBroken); l.Name != name {
 					t.Errorf("lost %q, want %q", l.Name, name)
 				}
 				for _, name := range accounts {
-					isFree(t, s, name)
+					assertFree(t, s, name)
 				}
 			})
 		})
 	}
 }
 
-// Five want two neighbouring forks each, as fast as they can: none waits for ever.
+// Dining philosophers: five callers each need two adjacent forks, and none waits forever.
 func TestRunAll_NoDeadlock(t *testing.T) { // G1
-	inBubble(t, func(t *testing.T, s *faulty) {
-		const seats, meals = 5, 20
-		var forks [seats]atomic.Int32
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		const philosophers, meals = 5, 20
+		var forks [philosophers]atomic.Int32
 		var all sync.WaitGroup
-		for i := range seats {
+		for i := range philosophers {
 			all.Go(func() {
-				left, right := i, (i+1)%seats
+				left, right := i, (i+1)%philosophers
 				names := []string{fmt.Sprint("fork/", left), fmt.Sprint("fork/", right)}
 				for range meals {
-					err := lease.RunAll(bg, s.beside(), lease.Job{TTL: ttl}, names, func(context.Context, []lease.Grant) error {
+					err := lease.RunAll(bg, s.otherProcess(), lease.Job{TTL: ttl}, names, func(context.Context, []lease.Grant) error {
 						if forks[left].Add(1) != 1 || forks[right].Add(1) != 1 {
-							t.Error("two have one fork")
+							t.Error("two callers hold one fork")
 						}
 						time.Sleep(time.Second)
 						forks[left].Add(-1)
@@ -156,12 +156,12 @@ func TestRunAll_NoDeadlock(t *testing.T) { // G1
 	})
 }
 
-// What may have been granted to a call that gave up is released (rule 18).
-func TestRunAll_GivesBackAfterALostAnswer(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// RunAll releases the grants of an acquire that it abandoned with an unknown outcome (rule 18).
+func TestRunAll_ReleasesAfterALostResponse(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
-		s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-			s.sets(func() { s.acquires = nil })
+		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			s.configure(func() { s.onAcquire = nil })
 			_, _ = call(ctx)
 			cancel()
 			return lease.Grant{}, lease.ErrUnknownOutcome
@@ -175,13 +175,13 @@ func TestRunAll_GivesBackAfterALostAnswer(t *testing.T) {
 		}
 		synctest.Wait()
 		for _, name := range accounts {
-			isFree(t, s, name)
+			assertFree(t, s, name)
 		}
 	})
 }
 
 func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		tries := 0
 		job := lease.Job{Disabled: true, Retry: func(error) time.Duration { return time.Second }}
 		err := lease.RunAll(bg, nil, job, accounts, func(_ context.Context, all []lease.Grant) error {
@@ -189,7 +189,7 @@ func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
 				t.Errorf("grants %+v", all)
 			}
 			if tries++; tries < 3 {
-				return errCable
+				return errInjected
 			}
 			return nil
 		})
@@ -202,7 +202,7 @@ func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
 			lease.RunAll(bg, s, job, nil, never),
 			lease.RunAll(bg, s, job, []string{"a", "a"}, never),
 			lease.RunAll(bg, s, job, make([]string, lease.MaxNames+1), never),
-			lease.RunAll(bg, polled{s}, job, accounts, never),
+			lease.RunAll(bg, polledStore{s}, job, accounts, never),
 			lease.RunAll(bg, s, lease.Job{Name: "x"}, accounts, never),
 			lease.RunAll(bg, s, lease.Job{Owner: "x"}, accounts, never),
 			lease.RunAll(bg, s, lease.Job{Slots: 1}, accounts, never),

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/internal/slotmark"
 )
 
-// maxRepeatPause caps the growing pause before a replica repeats a slot (Job.UntilSuccess).
-const maxRepeatPause = 5 * time.Minute
+// maxRepeatDelay caps the growing delay before a replica repeats a slot (Job.UntilSuccess).
+const maxRepeatDelay = 5 * time.Minute
 
 // RunSchedule calls f for each slot of schedule, on one of the replicas that call RunSchedule with
 // the same job name. It blocks until ctx or the schedule ends, and then returns nil. Each run
@@ -34,7 +34,7 @@ const maxRepeatPause = 5 * time.Minute
 // When a [Drainer] closes, RunSchedule returns [ErrClosed] immediately, even between two slots.
 func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f func(ctx context.Context, slot time.Time, g Grant) error) error {
 	if job.UntilSuccess {
-		job = job.resumable()
+		job = job.withDefaultMaxFailures()
 	}
 	job.Latest = func(slot time.Time) time.Time {
 		now := job.now()
@@ -43,13 +43,13 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 		}
 		return slot
 	}
-	slot, err := schedule.first(ctx, store, job)
+	slot, err := schedule.firstSlot(ctx, store, job)
 	if err != nil {
 		return err
 	}
 	var delay time.Duration // after a failure, so that another replica gets the lease first
 	for repeats := 0; ; {
-		if slot, err = schedule.await(ctx, store, job, slot); err == nil && delay > 0 {
+		if slot, err = schedule.waitForSlot(ctx, store, job, slot); err == nil && delay > 0 {
 			err = job.idle(ctx, store, delay)
 		}
 		if err != nil || slot.IsZero() || ctx.Err() != nil {
@@ -58,42 +58,42 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 		if job.Retry != nil {
 			job.nextSlot = schedule(slot)
 		}
-		o := &once{slot: slot, schedule: schedule}
+		o := &slotRun{slot: slot, schedule: schedule}
 		e := o.run(ctx, store, job, func(ctx context.Context, g Grant) error { return f(ctx, o.slot, g) })
 		slot = o.slot
-		repeat := job.UntilSuccess && o.ran && !o.settled
+		repeat := job.UntilSuccess && o.ran && !o.slotDone
 		if repeat && (job.Retry == nil || e.outcome != OutcomeFailed) {
-			e.gaveWay = true // Job.Retry has not declared the error final
+			e.yielded = true // Job.Retry has not declared the error final
 		}
 		if o.ran || errors.Is(e.err, ErrInvalid) || errors.Is(e.err, ErrClosed) {
-			if over, err := e.last(ctx); over {
+			if over, err := e.endsLoop(ctx); over {
 				return err
 			}
 		}
-		if delay = 0; !o.ran && e.began && (e.asked || errors.Is(e.err, ErrLost)) { // perhaps before the slot was marked
+		if delay = 0; !o.ran && e.started && (e.handoverRequested || errors.Is(e.err, ErrLost)) { // perhaps before the slot was marked
 			delay = backoff(0, o.job.TTL)
 			continue
 		}
-		if !o.ran && !o.settled && e.err != nil && ctx.Err() == nil && !errors.Is(e.err, ErrHeld) {
-			o.skip(slot, fmt.Errorf("this replica skips slot %s: %w", slotmark.Stamp(slot), e.err))
+		if !o.ran && !o.slotDone && e.err != nil && ctx.Err() == nil && !errors.Is(e.err, ErrHeld) {
+			o.reportSkipped(slot, fmt.Errorf("this replica skips slot %s: %w", slotmark.Stamp(slot), e.err))
 			o.close()
 		}
 		next := slotmark.Due(schedule, slot, job.now())
 		if left := next.Sub(job.now()); repeat && (next.IsZero() || left > 0) {
-			delay = max(e.pause, min(o.job.standBack(result{})<<min(repeats, 16), maxRepeatPause))
+			delay = max(e.retryDelay, min(o.job.yieldDelay(result{})<<min(repeats, 16), maxRepeatDelay))
 			repeats++
 			if next.IsZero() || delay < left {
 				continue
 			}
 		}
-		if slot, repeats, delay = next, 0, 0; e.gaveWay {
-			delay = schedule.limitDelay(o.job.standBack(result{}), slot, job.now())
+		if slot, repeats, delay = next, 0, 0; e.yielded {
+			delay = schedule.limitDelay(o.job.yieldDelay(result{}), slot, job.now())
 		}
 	}
 }
 
-// limitDelay shortens a delay before slot to half of the time that is left for it, so that standing
-// back for other replicas never costs the slot.
+// limitDelay caps a delay before slot at half of the time until the following slot, so that yielding to other
+// replicas never causes the slot to be missed.
 func (s Schedule) limitDelay(delay time.Duration, slot, now time.Time) time.Duration {
 	if slot.IsZero() {
 		return delay
@@ -105,10 +105,10 @@ func (s Schedule) limitDelay(delay time.Duration, slot, now time.Time) time.Dura
 	return min(delay, following.Sub(slot)/2, following.Sub(now)/2)
 }
 
-// await waits until slot is due or ctx ends, and returns the slot. If the local clock is set back
-// meanwhile, the slot came from a wrong clock, and await continues with the next one by the new time.
-// The mark keeps slots from running twice, so a job without one (Job.Disabled) stays with its slot.
-func (s Schedule) await(ctx context.Context, store Store, job Job, slot time.Time) (time.Time, error) {
+// waitForSlot waits until slot is due or ctx ends, and returns the slot. If the local clock is set back meanwhile,
+// the slot came from a wrong clock, and waitForSlot switches to the next slot by the new time. Only the mark keeps
+// slots from running twice, so a job without one (Job.Disabled) keeps its slot.
+func (s Schedule) waitForSlot(ctx context.Context, store Store, job Job, slot time.Time) (time.Time, error) {
 	var before time.Time
 	for !slot.IsZero() && ctx.Err() == nil {
 		now := job.now().Round(0) // compare wall clock readings, not monotonic ones
@@ -128,9 +128,9 @@ func (s Schedule) await(ctx context.Context, store Store, job Job, slot time.Tim
 	return slot, nil
 }
 
-// first returns the slot with which a replica begins: the latest that was missed since the job
-// last ran, or else the next. Its error is ErrInvalid.
-func (s Schedule) first(ctx context.Context, store Store, job Job) (time.Time, error) {
+// firstSlot returns the slot with which a replica starts: the latest one missed since the job last ran, or else the
+// next one. The only error that it returns is ErrInvalid.
+func (s Schedule) firstSlot(ctx context.Context, store Store, job Job) (time.Time, error) {
 	now := job.now()
 	next := s(now)
 	r, err := newRunner(store, job, func(context.Context, Grant) error { return nil })
@@ -138,17 +138,17 @@ func (s Schedule) first(ctx context.Context, store Store, job Job) (time.Time, e
 		return next, err
 	}
 	defer r.close()
-	ctx, cancel := r.job.early(ctx)
+	ctx, cancel := r.job.withMaxWait(ctx)
 	defer cancel()
-	if !next.IsZero() { // from then on it is the latest, whatever was missed
+	if !next.IsZero() { // once next is due, it supersedes any missed slot
 		ctx, cancel = context.WithTimeout(ctx, next.Sub(now))
 		defer cancel()
 	}
-	o, waiting := &once{runner: r, slot: now}, acquisition{runner: r}
+	o, waiting := &slotRun{runner: r, slot: now}, acquisition{runner: r}
 	var m slotmark.Mark
-	if err = o.on(store); err == nil {
+	if err = o.setStore(store); err == nil {
 		err = o.job.retry(ctx, func(call context.Context) (err error) {
-			if m, err = o.mark(call); err != nil && ctx.Err() == nil && !errors.Is(err, ErrInvalid) {
+			if m, err = o.readMark(call); err != nil && ctx.Err() == nil && !errors.Is(err, ErrInvalid) {
 				waiting.reportWaiting(err)
 			}
 			return err
@@ -158,7 +158,7 @@ func (s Schedule) first(ctx context.Context, store Store, job Job) (time.Time, e
 		return time.Time{}, fmt.Errorf("run a schedule under lease %q: %w", job.Name, err)
 	}
 	if last := m.Before(now); !last.IsZero() {
-		return slotmark.Due(s, last.Local(), job.now()), nil // a cron expression is read in the zone of its argument
+		return slotmark.Due(s, last.Local(), job.now()), nil // a cron expression is evaluated in the zone of its argument
 	}
 	return next, nil
 }

@@ -13,25 +13,25 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// hourly is a set of replicas that run the job "x" every hour.
-type hourly struct {
+// hourlyReplicas is a set of replicas that run the job "x" every hour.
+type hourlyReplicas struct {
 	t        *testing.T
-	store    *faulty
+	store    *faultyStore
 	start    time.Time
 	replicas sync.WaitGroup
 
 	mu      sync.Mutex
 	runs    map[int]int // by the hour of the slot
 	onTime  int         // runs that began within a minute after their slot, by the true clock
-	skipped []int       // hours
+	skipped []int       // the hours of the slots reported as skipped
 }
 
-func newHourly(t *testing.T, s *faulty) *hourly {
-	return &hourly{t: t, store: s, start: time.Now(), runs: map[int]int{}}
+func newHourlyReplicas(t *testing.T, s *faultyStore) *hourlyReplicas {
+	return &hourlyReplicas{t: t, store: s, start: time.Now(), runs: map[int]int{}}
 }
 
-// add starts a replica for the time d. Its clock is wrong by offset().
-func (h *hourly) add(d time.Duration, offset func() time.Duration) {
+// add starts a replica that runs for the duration d. Its clock is wrong by offset().
+func (h *hourlyReplicas) add(d time.Duration, offset func() time.Duration) {
 	job := lease.WithWallClock(lease.Job{Name: "x", Events: func(e lease.HoldEvent) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -42,7 +42,7 @@ func (h *hourly) add(d time.Duration, offset func() time.Duration) {
 	h.replicas.Go(func() {
 		ctx, cancel := context.WithTimeout(bg, d)
 		defer cancel()
-		err := lease.RunSchedule(ctx, h.store.beside(), job, lease.Every(time.Hour), func(_ context.Context, slot time.Time, _ lease.Grant) error {
+		err := lease.RunSchedule(ctx, h.store.otherProcess(), job, lease.Every(time.Hour), func(_ context.Context, slot time.Time, _ lease.Grant) error {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			hour := int(slot.Sub(h.start).Hours())
@@ -76,8 +76,8 @@ func TestRunSchedule_OneWrongClockStopsNoOtherReplica(t *testing.T) {
 		"a year behind":              {-year, 46 * time.Hour, 48, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
-				h := newHourly(t, s)
+			inBubble(t, func(t *testing.T, s *faultyStore) {
+				h := newHourlyReplicas(t, s)
 				h.add(total, offBy(0))
 				h.add(total, offBy(0))
 				time.Sleep(150 * time.Minute)
@@ -92,8 +92,8 @@ func TestRunSchedule_OneWrongClockStopsNoOtherReplica(t *testing.T) {
 }
 
 func TestRunSchedule_ContinuesWhenItsOwnClockIsCorrected(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		h := newHourly(t, s)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		h := newHourlyReplicas(t, s)
 		h.add(12*time.Hour+time.Minute, func() time.Duration {
 			if d := time.Since(h.start); d > 150*time.Minute && d < 155*time.Minute {
 				return 365 * day
@@ -107,8 +107,8 @@ func TestRunSchedule_ContinuesWhenItsOwnClockIsCorrected(t *testing.T) {
 }
 
 func TestRunSchedule_ReportsMissedSlotsOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		h := newHourly(t, s)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		h := newHourlyReplicas(t, s)
 		for range 2 {
 			for range 3 {
 				h.add(150*time.Minute, offBy(0))
@@ -121,10 +121,10 @@ func TestRunSchedule_ReportsMissedSlotsOnce(t *testing.T) {
 	})
 }
 
-// The mark of an older release does not say which earlier slots ran, so a future one blocks them.
+// The mark of an older release does not record which earlier slots ran, so a future mark blocks them.
 func TestOnce_FutureMarkOfAnOlderRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		g := held(t, s, time.Minute)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		g := holdAsOther(t, s, time.Minute)
 		if err := errors.Join(s.Store.Put(bg, g, []byte("raftlease-once/1 2001-01-01T00:00:00Z")), s.Store.Release(bg, g)); err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestOnce_FutureMarkOfAnOlderRelease(t *testing.T) {
 		if ran || !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), "clear the lease's data") {
 			t.Errorf("%v, %v; want ErrInvalid with advice", ran, err)
 		}
-		h := newHourly(t, s)
+		h := newHourlyReplicas(t, s)
 		h.add(150*time.Minute, offBy(0))
 		if h.replicas.Wait(); !slices.Equal(h.skipped, []int{1, 2}) {
 			t.Errorf("reported as skipped: %v, want 1 and 2", h.skipped)
@@ -140,8 +140,8 @@ func TestOnce_FutureMarkOfAnOlderRelease(t *testing.T) {
 	})
 }
 
-// nights runs a replica of a nightly job with Job.UntilSuccess for the time d.
-func nights(t *testing.T, s lease.Store, d time.Duration, events func(lease.HoldEvent), f func(context.Context) error) {
+// runNightly runs a replica of a nightly job with Job.UntilSuccess for the duration d.
+func runNightly(t *testing.T, s lease.Store, d time.Duration, events func(lease.HoldEvent), f func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(bg, d)
 	defer cancel()
 	err := lease.RunSchedule(ctx, s, lease.Job{Name: "x", UntilSuccess: true, Events: events}, lease.Daily(3, 0, time.UTC),
@@ -154,33 +154,33 @@ func nights(t *testing.T, s lease.Store, d time.Duration, events func(lease.Hold
 func TestRunSchedule_UntilSuccess(t *testing.T) {
 	const midRun = 3*time.Hour + time.Minute
 	blocks := func(ctx context.Context) error { <-ctx.Done(); return nil }
-	for name, first := range map[string]func(*testing.T, *faulty){
-		"a deployment replaces the only replica during the first run": func(t *testing.T, s *faulty) {
-			var e events
-			nights(t, s, midRun, e.add, blocks)
+	for name, first := range map[string]func(*testing.T, *faultyStore){
+		"a deployment replaces the only replica during the first run": func(t *testing.T, s *faultyStore) {
+			var e eventRecorder
+			runNightly(t, s, midRun, e.add, blocks)
 			if got, _ := e.first(t, lease.HoldInterrupted); got.Slot.UTC().Hour() != 3 {
 				t.Errorf("interrupted slot %v", got.Slot)
 			}
 		},
-		"the holder crashes": func(t *testing.T, s *faulty) {
-			dying := s.beside()
-			time.AfterFunc(midRun, dying.cut)
-			go nights(t, dying, 4*time.Hour, nil, blocks)
+		"the holder crashes": func(t *testing.T, s *faultyStore) {
+			dying := s.otherProcess()
+			time.AfterFunc(midRun, dying.disconnect)
+			go runNightly(t, dying, 4*time.Hour, nil, blocks)
 			time.Sleep(midRun - time.Second)
 		},
-		"one replica always fails": func(t *testing.T, s *faulty) {
-			go nights(t, s.beside(), 10*time.Hour, nil, func(context.Context) error { return errCable })
+		"one replica always fails": func(t *testing.T, s *faultyStore) {
+			go runNightly(t, s.otherProcess(), 10*time.Hour, nil, func(context.Context) error { return errInjected })
 			time.Sleep(midRun)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				first(t, s)
 				var successes atomic.Int32
 				var replicas sync.WaitGroup
 				for range 2 {
 					replicas.Go(func() {
-						nights(t, s.beside(), 12*time.Hour, nil, func(context.Context) error {
+						runNightly(t, s.otherProcess(), 12*time.Hour, nil, func(context.Context) error {
 							time.Sleep(time.Minute)
 							successes.Add(1)
 							return nil
@@ -196,13 +196,13 @@ func TestRunSchedule_UntilSuccess(t *testing.T) {
 }
 
 func TestRunSchedule_UntilSuccessBacksOffAndMovesOn(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var e events
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var e eventRecorder
 		began, failures, successes := time.Now(), 0, 0
-		nights(t, s, 2*day, e.add, func(context.Context) error {
+		runNightly(t, s, 2*day, e.add, func(context.Context) error {
 			if time.Since(began) < day+3*time.Hour {
 				failures++
-				return errCable
+				return errInjected
 			}
 			successes++
 			return nil
@@ -214,17 +214,17 @@ func TestRunSchedule_UntilSuccessBacksOffAndMovesOn(t *testing.T) {
 	})
 }
 
-// A standby that gets the lease after a success must not look like a second run in the history.
+// A replica that gets the lease after another's success must not appear as a second run in the history.
 func TestOnce_UntilSuccessRecordsOnlyRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		store := recording{s, make(chan lease.Outcome, 10)}
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		store := outcomeRecorder{s, make(chan lease.Outcome, 10)}
 		var calls atomic.Int32
 		var hosts sync.WaitGroup
 		for range 3 {
 			hosts.Go(func() {
 				_, _ = lease.Once(bg, store, lease.Job{Name: "x", UntilSuccess: true}, noon, func(context.Context, lease.Grant) error {
 					if time.Sleep(time.Minute); calls.Add(1) == 1 {
-						return errCable
+						return errInjected
 					}
 					return nil
 				})

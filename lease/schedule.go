@@ -29,7 +29,7 @@ func Every(d time.Duration) Schedule {
 func Daily(hour, minute int, zone *time.Location) Schedule {
 	return func(after time.Time) time.Time {
 		for year, month, day := after.In(zone).Date(); ; day++ {
-			if at := instant(time.Date(year, month, day, hour, minute, 0, 0, time.UTC), zone); at.After(after) {
+			if at := fromWallClock(time.Date(year, month, day, hour, minute, 0, 0, time.UTC), zone); at.After(after) {
 				return at
 			}
 		}
@@ -49,11 +49,11 @@ func Daily(hour, minute int, zone *time.Location) Schedule {
 func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 	var f Faults
 	probe := wallClock(time.Now(), time.UTC)
-	odd := time.FixedZone("", 7*60) // no real zone has this offset
+	oddZone := time.FixedZone("", 7*60) // no real zone has this offset
 	if zone == nil {
 		f.Add("zone", "nil", "a time zone, such as time.UTC")
 	}
-	if next := wall(probe); !next.IsZero() && !wallClock(wall(instant(probe, odd)), odd).Equal(next) {
+	if next := wall(probe); !next.IsZero() && !wallClock(wall(fromWallClock(probe, oddZone)), oddZone).Equal(next) {
 		f.Add("schedule", "tied to a time zone", `one that uses the zone of its argument, such as "30 2 * * *" without CRON_TZ`)
 	}
 	if err := f.Err(); err != nil {
@@ -62,7 +62,7 @@ func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 	if d := wall.interval(probe); d > 0 {
 		return Every(d), nil
 	}
-	has := func(w time.Time) bool { return wall(w.Add(-1)).Equal(w) }
+	firesAt := func(w time.Time) bool { return wall(w.Add(-1)).Equal(w) }
 	return func(after time.Time) (next time.Time) {
 		consider := func(at time.Time) {
 			if at.After(after) && (next.IsZero() || at.Before(next)) {
@@ -70,15 +70,15 @@ func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 			}
 		}
 		// Near a change of the offset, an earlier wall clock time can lie after this instant.
-		offset := min(offsetAt(after.Add(-longestJump), zone), offsetAt(after.Add(longestJump), zone))
+		offset := min(offsetAt(after.Add(-maxDSTJump), zone), offsetAt(after.Add(maxDSTJump), zone))
 		for w := wall(after.UTC().Add(offset)); !w.IsZero(); w = wall(w) {
-			at := instant(w, zone)
+			at := fromWallClock(w, zone)
 			if consider(at); at.After(after) && wallClock(at, zone).Equal(w) {
 				break
 			}
 		}
 		if at := wall(after.In(zone)); !at.IsZero() {
-			if w := wallClock(at, zone); has(w.Add(-time.Hour)) && has(w.Add(time.Hour)) {
+			if w := wallClock(at, zone); firesAt(w.Add(-time.Hour)) && firesAt(w.Add(time.Hour)) {
 				consider(at)
 			}
 		}
@@ -86,8 +86,8 @@ func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 	}, nil
 }
 
-// longestJump is more than any change of the clocks for daylight saving.
-const longestJump = 3 * time.Hour
+// maxDSTJump exceeds any change of the clocks for daylight saving time.
+const maxDSTJump = 3 * time.Hour
 
 // offsetAt returns how far zone is ahead of UTC at t.
 func offsetAt(t time.Time, zone *time.Location) time.Duration {
@@ -98,8 +98,8 @@ func offsetAt(t time.Time, zone *time.Location) time.Duration {
 // wallClock returns what the clocks in zone show at t, as a time in UTC.
 func wallClock(t time.Time, zone *time.Location) time.Time { return t.UTC().Add(offsetAt(t, zone)) }
 
-// instant is the inverse of wallClock. A time that the clocks skip maps to one after the jump.
-func instant(w time.Time, zone *time.Location) time.Time {
+// fromWallClock is the inverse of wallClock. A time that the clocks skip maps to one after the jump.
+func fromWallClock(w time.Time, zone *time.Location) time.Time {
 	at := time.Date(w.Year(), w.Month(), w.Day(), w.Hour(), w.Minute(), w.Second(), w.Nanosecond(), zone)
 	return at.Add(max(w.Sub(wallClock(at, zone)), 0))
 }

@@ -42,9 +42,9 @@ func TestSchedule(t *testing.T) {
 	}
 }
 
-// On one day of the year half past two comes twice in Berlin, and midnight in Havana; on another
-// neither comes at all. The schedule has one time for each day, which is never before its time.
-func TestDaily_ClocksAreChanged(t *testing.T) {
+// On one day of the year, 02:30 occurs twice in Berlin and midnight twice in Havana; on another day, they do not
+// occur at all. Daily still has one slot per day, never before the requested time.
+func TestDaily_DaylightSavingTime(t *testing.T) {
 	for _, c := range []struct {
 		zone         string
 		hour, minute int
@@ -59,16 +59,15 @@ func TestDaily_ClocksAreChanged(t *testing.T) {
 			slot = schedule(slot)
 			early := slot.Hour()*60+slot.Minute() < c.hour*60+c.minute
 			if slot.YearDay() != day || early {
-				t.Errorf("%v on day %d of the year, want %d:%02d or the first time behind a gap", slot, day, c.hour, c.minute)
+				t.Errorf("%v on day %d of the year, want %d:%02d or the first time after a gap", slot, day, c.hour, c.minute)
 			}
 		}
 	}
 }
 
-// Three replicas with different clocks, one of which dies at times: every time of the
-// schedule is run, and none twice.
-func TestRunSchedule_OnceEach(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// With three replicas that restart periodically, every slot runs exactly once.
+func TestRunSchedule_RunsEachSlotOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		var mu sync.Mutex
@@ -79,7 +78,7 @@ func TestRunSchedule_OnceEach(t *testing.T) {
 			all.Go(func() {
 				for ctx.Err() == nil {
 					ctx, cancel := context.WithTimeout(ctx, 7*time.Hour+time.Minute)
-					err := lease.RunSchedule(ctx, s.beside(), lease.Job{Name: "x", TTL: ttl}, lease.Every(time.Hour),
+					err := lease.RunSchedule(ctx, s.otherProcess(), lease.Job{Name: "x", TTL: ttl}, lease.Every(time.Hour),
 						func(_ context.Context, slot time.Time, _ lease.Grant) error {
 							mu.Lock()
 							defer mu.Unlock()
@@ -110,23 +109,22 @@ func TestRunSchedule_OnceEach(t *testing.T) {
 	})
 }
 
-// What was missed is made up for once, by the latest: while the job ran, and while
-// the store was away.
-func TestRunSchedule_Missed(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// Of the slots missed during a long run or an outage of the store, only the latest runs.
+func TestRunSchedule_CatchesUpOnMissedSlots(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var slots []time.Duration
-		begun := time.Now().Truncate(time.Minute)
+		start := time.Now().Truncate(time.Minute)
 		ctx, cancel := context.WithTimeout(bg, 20*time.Minute+time.Second)
 		defer cancel()
 		err := lease.RunSchedule(ctx, s, lease.Job{Name: "x", TTL: ttl}, lease.Every(time.Minute),
 			func(_ context.Context, slot time.Time, _ lease.Grant) error {
-				slots = append(slots, slot.Sub(begun)/time.Minute)
+				slots = append(slots, slot.Sub(start)/time.Minute)
 				switch len(slots) {
 				case 1:
 					time.Sleep(3*time.Minute + time.Second)
 				case 2:
-					s.cut()
-					time.AfterFunc(10*time.Minute+30*time.Second, s.noCut)
+					s.disconnect()
+					time.AfterFunc(10*time.Minute+30*time.Second, s.clearFaults)
 				}
 				return nil
 			})
@@ -140,12 +138,12 @@ func TestRunSchedule_Missed(t *testing.T) {
 }
 
 func TestRunSchedule_Ends(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		job := lease.Job{Name: "x", TTL: ttl}
 		run := func(schedule lease.Schedule, err error) error {
 			return lease.RunSchedule(bg, s, job, schedule, func(context.Context, time.Time, lease.Grant) error { return err })
 		}
-		if err := run(lease.Every(time.Hour), errCable); !errors.Is(err, errCable) {
+		if err := run(lease.Every(time.Hour), errInjected); !errors.Is(err, errInjected) {
 			t.Errorf("%v, want the error of the job", err)
 		}
 		n := 0
@@ -160,17 +158,17 @@ func TestRunSchedule_Ends(t *testing.T) {
 		}
 		job.TTL = -1
 		if err := run(lease.Every(time.Hour), nil); !errors.Is(err, lease.ErrInvalid) {
-			t.Errorf("%v, want what is wrong with the job", err)
+			t.Errorf("%v, want ErrInvalid", err)
 		}
 		job.TTL = ttl
 		time.AfterFunc(time.Minute, func() { s.Close() })
 		if err := run(lease.Every(time.Hour), nil); !errors.Is(err, lease.ErrClosed) {
-			t.Errorf("%v, want that the store is closed", err)
+			t.Errorf("%v, want ErrClosed", err)
 		}
 	})
 }
 
-// An error that passes costs neither the loop nor the slot.
+// Job.Retry repeats the function after a transient error, under the same grant.
 func TestJob_Retry(t *testing.T) {
 	for name, run := range map[string]func(lease.Store, lease.Job, func(context.Context, lease.Grant) error) error{
 		"Run": func(s lease.Store, j lease.Job, f func(context.Context, lease.Grant) error) error {
@@ -188,27 +186,27 @@ func TestJob_Retry(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
+			inBubble(t, func(t *testing.T, s *faultyStore) {
 				n := 0
 				job := lease.Job{Name: "x", TTL: ttl, Retry: func(err error) time.Duration {
-					if errors.Is(err, errCable) {
+					if errors.Is(err, errInjected) {
 						return time.Minute
 					}
 					return 0
 				}}
 				fatal := errors.New("no such table")
-				begun := time.Now()
+				start := time.Now()
 				err := run(s, job, func(ctx context.Context, g lease.Grant) error {
 					if err := errors.Join(ctx.Err(), g.Check()); err != nil || g.Token != 1 {
 						t.Errorf("try %d: %v, token %d", n, err, g.Token)
 					}
 					if n++; n < 4 {
-						return errCable
+						return errInjected
 					}
 					return fatal
 				})
-				if !errors.Is(err, fatal) || n != 4 || time.Since(begun) != 3*time.Minute {
-					t.Errorf("%v after %d tries and %v", err, n, time.Since(begun))
+				if !errors.Is(err, fatal) || n != 4 || time.Since(start) != 3*time.Minute {
+					t.Errorf("%v after %d tries and %v", err, n, time.Since(start))
 				}
 			})
 		})

@@ -90,7 +90,7 @@ func (s *singleton) Renew(ctx context.Context, name, owner string, duration time
 	if err := checkSingleton(name, owner, duration); err != nil {
 		return false, err
 	}
-	g, held, err := s.find(ctx, name, owner)
+	g, held, err := s.findGrant(ctx, name, owner)
 	if !held {
 		return false, err
 	}
@@ -101,7 +101,7 @@ func (s *singleton) Release(ctx context.Context, name, owner string) error {
 	if err := checkSingleton(name, owner, ttlUnit); err != nil {
 		return err
 	}
-	g, held, err := s.find(ctx, name, owner)
+	g, held, err := s.findGrant(ctx, name, owner)
 	if !held {
 		return err
 	}
@@ -111,8 +111,8 @@ func (s *singleton) Release(ctx context.Context, name, owner string) error {
 	return err
 }
 
-// find returns the live grant of name if it is owner's.
-func (s *singleton) find(ctx context.Context, name, owner string) (g Grant, held bool, err error) {
+// findGrant returns the live grant of name, and reports whether owner holds it.
+func (s *singleton) findGrant(ctx context.Context, name, owner string) (g Grant, held bool, err error) {
 	if err := s.finishRelease(ctx, name, owner); err != nil {
 		return Grant{}, false, err
 	}
@@ -145,7 +145,7 @@ func stillHeld(g Grant, err error) (bool, error) {
 	return err == nil && g.Check() == nil, err
 }
 
-// wholeTTL rounds d up to the unit of a ttl, so that a computed duration is accepted.
+// wholeTTL rounds d up to whole milliseconds, so that the store accepts a computed duration.
 func wholeTTL(d time.Duration) time.Duration {
 	return max(d, (d + ttlUnit - 1).Truncate(ttlUnit)) // the sum may overflow
 }

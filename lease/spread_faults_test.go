@@ -13,11 +13,10 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// One shard fails wherever it is. The others do not notice: they stay where they are,
-// and a newcomer still gets its share of them.
+// One shard fails on every replica. The other shards do not move, and a new replica still gets its share of them.
 func TestSpread_ShardThatFailsEverywhere(t *testing.T) {
-	inWorld(t, 40, false, func(t *testing.T, w *world) {
-		w.poison = w.names[0]
+	withSpreadSim(t, 40, false, func(t *testing.T, w *spreadSim) {
+		w.failingShard = w.names[0]
 		others := func() (lo, hi int) {
 			n := w.counts()
 			return n[0], n[len(n)-1]
@@ -26,8 +25,8 @@ func TestSpread_ShardThatFailsEverywhere(t *testing.T) {
 			w.add(t, lease.Shards{})
 		}
 		time.Sleep(7 * time.Minute)
-		if lo, hi := others(); lo < 9 || hi > 10 || len(w.idle) > 1 {
-			t.Errorf("%d to %d each, %d idle", lo, hi, len(w.idle))
+		if lo, hi := others(); lo < 9 || hi > 10 || len(w.idleSince) > 1 {
+			t.Errorf("%d to %d each, %d idle", lo, hi, len(w.idleSince))
 		}
 		moves, _ := w.measure(func() {
 			w.add(t, lease.Shards{})
@@ -39,9 +38,9 @@ func TestSpread_ShardThatFailsEverywhere(t *testing.T) {
 	})
 }
 
-// A newcomer that fails at everything gets nothing for long.
+// A new replica on which every shard fails causes only a few moves and short gaps.
 func TestSpread_ReplicaThatFails(t *testing.T) {
-	inWorld(t, 30, false, func(t *testing.T, w *world) {
+	withSpreadSim(t, 30, false, func(t *testing.T, w *spreadSim) {
 		for range 3 {
 			w.add(t, lease.Shards{})
 		}
@@ -59,12 +58,12 @@ func TestSpread_ReplicaThatFails(t *testing.T) {
 	})
 }
 
-// The job of a shard is told to whom it goes, and its context ends for no other reason
-// while nothing fails.
-func TestSpread_TellsWhoIsNext(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// A moved shard's context has a HandoverError that names the receiver. Without failures, only a shutdown cancels it
+// otherwise.
+func TestSpread_HandoverNamesTheReceiver(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
-		why := errors.New("going home")
+		why := errors.New("shutting down")
 		var mu sync.Mutex
 		owners, next := map[string]bool{}, map[string]bool{}
 		var all sync.WaitGroup
@@ -108,7 +107,7 @@ func TestSpread_TellsWhoIsNext(t *testing.T) {
 }
 
 func TestSpread_Weights(t *testing.T) {
-	inWorld(t, 30, false, func(t *testing.T, w *world) {
+	withSpreadSim(t, 30, false, func(t *testing.T, w *spreadSim) {
 		for _, weight := range []int{0, 2, 3} {
 			w.add(t, lease.Shards{Weight: weight})
 		}
@@ -120,7 +119,7 @@ func TestSpread_Weights(t *testing.T) {
 }
 
 func TestSpread_BadInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		for _, c := range []struct {
 			field  string
 			store  lease.Store
@@ -130,15 +129,15 @@ func TestSpread_BadInput(t *testing.T) {
 			{"Owner", s, lease.Job{Name: "x", Owner: "a"}, lease.Shards{Names: []string{"a"}}},
 			{"NoWait", s, lease.Job{Name: "x", NoWait: true}, lease.Shards{Names: []string{"a"}}},
 			{"MaxWait", s, lease.Job{Name: "x", MaxWait: time.Second}, lease.Shards{Names: []string{"a"}}},
-			{"store", polled{s}, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}}},
+			{"store", polledStore{s}, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}}},
 			{"name", s, lease.Job{}, lease.Shards{Names: []string{"a"}}},
 			{"name", s, lease.Job{Name: strings.Repeat("x", 250)}, lease.Shards{Names: []string{"a"}}},
 			{"Names", s, lease.Job{Name: "x"}, lease.Shards{}},
 			{"Names", s, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a", "b", "a"}}},
 			{"Weight", s, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}, Weight: -1}},
 			{"Settle", s, lease.Job{Name: "x"}, lease.Shards{Names: []string{"a"}, Settle: -1}},
-			{"ttl", s, lease.Job{Name: "x", TTL: 100 * time.Millisecond}, lease.Shards{Names: []string{"a"}}}, // the store says so
-			{"ttl", s, lease.Job{Name: "x", TTL: 48 * time.Hour}, lease.Shards{Names: []string{"a"}}},         // of the shards only
+			{"ttl", s, lease.Job{Name: "x", TTL: 100 * time.Millisecond}, lease.Shards{Names: []string{"a"}}}, // rejected by the store
+			{"ttl", s, lease.Job{Name: "x", TTL: 48 * time.Hour}, lease.Shards{Names: []string{"a"}}},         // rejected only for the shards' leases
 		} {
 			ctx, cancel := context.WithTimeout(bg, time.Minute)
 			defer cancel()
@@ -147,24 +146,24 @@ func TestSpread_BadInput(t *testing.T) {
 				return nil
 			})
 			if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), c.field) {
-				t.Errorf("%v, want that %s is named", err, c.field)
+				t.Errorf("%v, want ErrInvalid that names %s", err, c.field)
 			}
 		}
 	})
 }
 
 func TestSpread_StoreCloses(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		d := newDraining(s)
-		time.AfterFunc(time.Minute, d.closes)
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		d := newDrainingStore(s)
+		time.AfterFunc(time.Minute, d.drainAndClose)
 		n := 0
 		err := lease.Spread(bg, d, lease.Job{Name: "x"}, lease.Shards{Names: lease.Numbered(3)}, func(ctx context.Context, _ string, _ lease.Grant) error {
 			<-ctx.Done()
 			if cause := context.Cause(ctx); !errors.Is(cause, lease.ErrClosed) {
 				t.Errorf("ended because %v", cause)
 			}
-			d.counting.Lock()
-			defer d.counting.Unlock()
+			d.jobsMu.Lock()
+			defer d.jobsMu.Unlock()
 			n++
 			return nil
 		})
@@ -174,9 +173,9 @@ func TestSpread_StoreCloses(t *testing.T) {
 	})
 }
 
-// A single instance has all shards, without a store.
+// A single instance runs all shards, without a store.
 func TestSpread_Disabled(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *faulty) {
+	inBubble(t, func(t *testing.T, _ *faultyStore) {
 		ctx, cancel := context.WithTimeout(bg, time.Minute)
 		defer cancel()
 		var mu sync.Mutex
@@ -194,18 +193,18 @@ func TestSpread_Disabled(t *testing.T) {
 	})
 }
 
-// A ttl of a day makes nothing slow but the end of a dead replica's leases.
+// A TTL of a day slows down nothing except the expiry of a dead replica's leases.
 func TestSpread_LongTTL(t *testing.T) {
-	for _, listed := range []bool{false, true} {
-		inWorld(t, 30, listed, func(t *testing.T, w *world) {
+	for _, pollOnly := range []bool{false, true} {
+		withSpreadSim(t, 30, pollOnly, func(t *testing.T, w *spreadSim) {
 			w.ttl = 24 * time.Hour
 			for range 3 {
 				w.add(t, lease.Shards{})
 			}
 			moves, _ := w.measure(func() { time.Sleep(10 * time.Second) })
-			w.isEven(t, "start")
-			moved, gap := w.measure(func() { w.leaves(w.all[0], false) })
-			if w.isEven(t, "one leaves"); moves != 30 || moved != 10 || gap > 4*time.Second {
+			w.assertBalanced(t, "start")
+			moved, gap := w.measure(func() { w.remove(w.replicas[0], false) })
+			if w.assertBalanced(t, "one leaves"); moves != 30 || moved != 10 || gap > 4*time.Second {
 				t.Errorf("%d and %d moves, gap %v", moves, moved, gap)
 			}
 		})

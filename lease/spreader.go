@@ -10,122 +10,120 @@ import (
 	"time"
 )
 
-// spreader is one call of Spread. Every replica computes the same plan from what the
-// store lists, and follows it. All work runs inside Run, so G1 to G4 hold whatever the
-// plan says.
+// spreader is the state of one call to Spread. Every replica computes the same plan from the store's list of
+// leases, and follows it. All work runs inside Run, so the lease guarantees (G1 to G4) hold regardless of the plan.
 type spreader struct {
-	store    Store
-	job      Job // of each shard; the owners of all leases of this replica begin with Owner
-	f        func(context.Context, string, Grant) error
-	shards   []string // sorted
-	presence string   // name of the lease that tells others of this replica
-	timing
+	store         Store
+	job           Job // the settings of each shard; all owners of this replica's leases start with job.Owner
+	f             func(context.Context, string, Grant) error
+	shards        []string // sorted
+	presenceLease string   // the name of the lease that announces this replica to the others
+	spreadTiming
 
-	wake  chan struct{} // the view has changed
-	again chan struct{} // the list is too old
-	work  sync.WaitGroup
+	viewChanged chan struct{} // signaled when the view has changed
+	listNow     chan struct{} // signaled when the view is too old
+	wg          sync.WaitGroup
 
-	refused func(error) // ends the call: the store will never grant a shard as the job asks for it
+	abort func(error) // ends Spread with an error that no retry can fix
 
-	mu     sync.Mutex
-	here   bool   // the presence is held
-	joined uint64 // token of the presence under which this replica has seen a replica work
-	view   view
-	blame  blame
-	runs   map[string]*shardRun
+	mu          sync.Mutex
+	present     bool   // this replica holds its presence lease
+	joinedToken uint64 // this replica's presence token when it last saw a replica hold a shard
+	view        view
+	failures    shardFailures
+	runs        map[string]*shardRun
 }
 
-// timing is what depends on the ttl and on the store.
-type timing struct {
-	beat   time.Duration // the ttl, or DefaultTTL if that is shorter: a long one slows nothing down
-	settle time.Duration // see Shards
-	gather time.Duration // before the first takes anything when nobody has anything
-	look   time.Duration // between two lists; 0 at a store that can be watched
-	lead   time.Duration // from the plan to the gift, in which the receiver gets in line
-	late   time.Duration // after which a free shard is no longer left to whom it was meant for
+// spreadTiming holds the intervals that depend on the TTL and on the kind of store.
+type spreadTiming struct {
+	baseTTL       time.Duration // the TTL, capped at DefaultTTL so that a long TTL does not slow down moves
+	settle        time.Duration // see Shards.Settle
+	startupDelay  time.Duration // how long to wait for other replicas at startup and after an outage
+	listInterval  time.Duration // interval between calls to List; 0 if the store is a Watcher
+	handoverDelay time.Duration // delay before releasing a reassigned shard, so that its new owner can queue
+	offerTimeout  time.Duration // how long an assigned shard may stay free before its assignee counts as failed
 }
 
-// watchLead is the lead at a store that can be watched. A follower learns of a commit up to 0.1 s
-// after the leader.
-const watchLead = 150 * time.Millisecond
+// watchHandoverDelay is the handoverDelay on a Watcher. A follower learns of a commit up to 0.1 s after the leader.
+const watchHandoverDelay = 150 * time.Millisecond
 
 const (
-	// leaveLimit is the longest that a stopping replica waits for the others to queue for its shards.
-	leaveLimit = 500 * time.Millisecond
+	// maxStopDelay is the longest that a stopping replica waits for the others to queue for its shards.
+	maxStopDelay = 500 * time.Millisecond
 	// manyShards is the number of shards above which a store without a watch is listed less often.
 	manyShards = 256
 )
 
-// shardRun is a shard that this replica has or waits for.
+// shardRun is the state of a shard that this replica holds or waits for.
 type shardRun struct {
-	stop     context.CancelCauseFunc
-	grant    Grant     // while f runs
-	unwanted time.Time // since when the plan gives the shard to another; zero if it does not
+	stop         context.CancelCauseFunc
+	grant        Grant     // set once f has started
+	reassignedAt time.Time // when the plan assigned the shard to another replica; zero if it has not
 }
 
 func newSpreader(store Store, job Job, shards Shards, f func(context.Context, string, Grant) error) *spreader {
-	polls := job.Poll == 0
+	defaultPoll := job.Poll == 0
 	job.Owner = shards.Owner
-	job = job.withDefaults().resumable()
-	job.endless, job.RecordFailuresOnly = true, true // a shard that moves is not an interrupted run
-	beat := min(job.TTL, DefaultTTL)
-	if polls {
-		job.Poll = beat / 30 // the receiver of a shard asks while it is handed over
+	job = job.withDefaults().withDefaultMaxFailures()
+	job.runsUntilCanceled, job.RecordFailuresOnly = true, true // a shard that moves is not an interrupted run
+	baseTTL := min(job.TTL, DefaultTTL)
+	if defaultPoll {
+		job.Poll = baseTTL / 30 // the receiver of a shard polls during the handover
 	}
 	s := &spreader{
 		store: store, job: job, f: f, shards: slices.Sorted(slices.Values(shards.Names)),
-		timing: timing{beat: beat, settle: shards.Settle, gather: beat / 5, lead: watchLead, late: 1750 * time.Millisecond},
-		wake:   make(chan struct{}, 1), again: make(chan struct{}, 1),
-		view: view{name: job.Name, held: map[string]holding{}, seen: map[string]presence{}}, blame: newBlame(beat), runs: map[string]*shardRun{},
+		spreadTiming: spreadTiming{baseTTL: baseTTL, settle: shards.Settle, startupDelay: baseTTL / 5, handoverDelay: watchHandoverDelay, offerTimeout: 1750 * time.Millisecond},
+		viewChanged:  make(chan struct{}, 1), listNow: make(chan struct{}, 1),
+		view: view{name: job.Name, held: map[string]shardHolder{}, presences: map[string]presence{}}, failures: newShardFailures(baseTTL), runs: map[string]*shardRun{},
 	}
-	s.presence = presenceName(job.Name, s.shards, max(shards.Weight, 1), rand.Text()[:8])
-	settle := 2 * beat
+	s.presenceLease = presenceName(job.Name, s.shards, max(shards.Weight, 1), rand.Text()[:8])
+	settle := 2 * baseTTL
 	if _, ok := store.(Watcher); !ok {
-		settle, s.look = beat*4/5, beat/15
+		settle, s.listInterval = baseTTL*4/5, baseTTL/15
 		if len(s.shards) > manyShards {
-			s.look = beat / 5
+			s.listInterval = baseTTL / 5
 		}
-		s.lead = s.look * 5 / 4
-		s.late += beat / 4
+		s.handoverDelay = s.listInterval * 5 / 4
+		s.offerTimeout += baseTTL / 4
 	}
 	s.settle = cmp.Or(s.settle, settle)
 	return s
 }
 
-// run returns when ctx has ended or the store closes, after everything that it began.
+// run blocks until ctx ends or the store closes, and then waits for all goroutines that it started.
 func (s *spreader) run(ctx context.Context) error {
-	ctx, leave := context.WithCancelCause(ctx)
-	defer leave(nil)
-	var refusal error
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var abortErr error
 	var first sync.Once
-	s.refused = func(err error) {
-		first.Do(func() { refusal = err })
-		leave(err)
+	s.abort = func(err error) {
+		first.Do(func() { abortErr = err })
+		cancel(err)
 	}
 	if s.job.Disabled {
-		return s.runAll(ctx)
+		return s.runWithoutLeases(ctx)
 	}
-	working, end := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer end(nil)
+	workCtx, stopWork := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stopWork(nil)
 	if w, ok := s.store.(Watcher); ok {
-		s.work.Go(func() { s.watch(working, w) })
+		s.wg.Go(func() { s.watchLeases(workCtx, w) })
 	} else {
-		s.work.Go(func() { s.list(working, s.store.(Inspector)) })
+		s.wg.Go(func() { s.pollLeases(workCtx, s.store.(Inspector)) })
 	}
-	s.work.Go(func() { s.follow(working) })
-	// Others know first that this replica leaves, and get in line for what it has.
-	err := s.attend(ctx)
+	s.wg.Go(func() { s.planLoop(workCtx) })
+	// Release the presence lease first, so that the other replicas can queue for this replica's shards.
+	err := s.holdPresence(ctx)
 	if err == nil {
 		s.stopWaiting()
-		sleep(working, min(s.lead, leaveLimit))
-		end(context.Cause(ctx))
+		sleep(workCtx, min(s.handoverDelay, maxStopDelay))
+		stopWork(context.Cause(ctx))
 	}
-	end(err)
-	s.work.Wait()
-	return cmp.Or(err, refusal)
+	stopWork(err)
+	s.wg.Wait()
+	return cmp.Or(err, abortErr)
 }
 
-// stopWaiting takes this replica out of the line for every shard that it does not have yet.
+// stopWaiting cancels the acquires of all shards that this replica does not hold yet.
 func (s *spreader) stopWaiting() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,25 +134,24 @@ func (s *spreader) stopWaiting() {
 	}
 }
 
-// attend holds the lease by which this replica is present until ctx ends. It lasts half as
-// long as those of shards, where the store allows that: then a dead replica is out of the
-// plan before its shards are free.
-func (s *spreader) attend(ctx context.Context) error {
+// holdPresence holds this replica's presence lease until ctx ends. Its TTL is half of baseTTL if the store allows
+// that, so that a dead replica leaves the plan before its shards become free.
+func (s *spreader) holdPresence(ctx context.Context) error {
 	job := Job{
-		Name: s.presence, Owner: s.job.Owner, Require: s.job.Require, Pause: minJobTTL, ReleaseTimeout: time.Second,
+		Name: s.presenceLease, Owner: s.job.Owner, Require: s.job.Require, Pause: minJobTTL, ReleaseTimeout: time.Second,
 		RecordFailuresOnly: true, Logger: s.job.Logger,
 	}
-	here := func(yes bool) {
+	setPresent := func(present bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.here = yes
-		stir(s.again)
-		stir(s.wake)
+		s.present = present
+		notify(s.listNow)
+		notify(s.viewChanged)
 	}
-	for _, job.TTL = range []time.Duration{max(s.beat/2, minJobTTL).Truncate(ttlUnit), s.job.TTL} {
+	for _, job.TTL = range []time.Duration{max(s.baseTTL/2, minJobTTL).Truncate(ttlUnit), s.job.TTL} {
 		err := RunLoop(ctx, s.store, job, func(ctx context.Context, _ Grant) error {
-			here(true)
-			defer here(false)
+			setPresent(true)
+			defer setPresent(false)
 			<-ctx.Done()
 			return nil
 		})
@@ -165,154 +162,153 @@ func (s *spreader) attend(ctx context.Context) error {
 	return nil
 }
 
-// follow does what the plan says, whenever the view changes or something is due.
-func (s *spreader) follow(ctx context.Context) {
+// planLoop calls replan whenever the view changes or a delay ends.
+func (s *spreader) planLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.wake:
-			sleep(ctx, 5*time.Millisecond) // several changes come at once
+		case <-s.viewChanged:
+			sleep(ctx, 5*time.Millisecond) // batch changes that arrive together
 		case <-timer.C:
-			if s.look > 0 { // what is due must not rest on an old list
-				stir(s.again)
+			if s.listInterval > 0 { // list first, so that no timeout is judged on a stale view
+				notify(s.listNow)
 				continue
 			}
 		}
-		timer.Reset(s.decide(ctx))
+		timer.Reset(s.replan(ctx))
 	}
 }
 
-// decide makes a plan and begins to follow it. It returns when to do so again if nothing
-// changes before.
-func (s *spreader) decide(ctx context.Context) time.Duration {
+// replan computes a plan, and starts and stops shards accordingly. It returns the delay after which it must run
+// again even if the view does not change.
+func (s *spreader) replan(ctx context.Context) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due := &agenda{next: time.Hour}
+	due := &wakeup{next: time.Hour}
 	if !s.ready(due) {
 		return due.next
 	}
-	to := s.plan(due).assign()
-	s.blame.watch(s.shards, to, s.view.held, s.job.Owner, s.late, due)
+	assignment := s.buildPlan(due).assign()
+	s.failures.checkOffers(s.shards, assignment, s.view.held, s.job.Owner, s.offerTimeout, due)
 	for _, shard := range s.shards {
 		run := s.runs[shard]
-		switch mine := to[shard] == s.job.Owner; {
+		switch mine := assignment[shard] == s.job.Owner; {
 		case mine && run == nil:
-			s.take(ctx, shard)
+			s.startShard(ctx, shard)
 		case mine:
-			run.unwanted = time.Time{}
-		case run == nil || to[shard] == "":
+			run.reassignedAt = time.Time{}
+		case run == nil || assignment[shard] == "":
 		case run.grant.Token == 0:
-			run.stop(nil) // it only waits
-		case s.view.held[shard].token < run.grant.Token: // the plan is older than the grant
+			run.stop(nil) // not held yet, so just stop waiting
+		case s.view.held[shard].token < run.grant.Token: // the view is older than the grant
 		default:
-			if run.unwanted.IsZero() {
-				run.unwanted = time.Now()
+			if run.reassignedAt.IsZero() {
+				run.reassignedAt = time.Now()
 			}
-			if g := run.grant; due.passed(run.unwanted, s.lead) {
-				run.stop(&HandoverError{Name: g.Name, Owner: g.Owner, Token: g.Token, To: to[shard]})
+			if g := run.grant; due.elapsed(run.reassignedAt, s.handoverDelay) {
+				run.stop(&HandoverError{Name: g.Name, Owner: g.Owner, Token: g.Token, To: assignment[shard]})
 			}
 		}
 	}
 	return due.next
 }
 
-// ready reports whether this replica may take and give: it is present, knows the others,
-// and they have had the time to come, or to come back after an outage.
-func (s *spreader) ready(due *agenda) bool {
-	me, ok := s.view.seen[s.presence]
-	if !s.here || !s.view.synced || !ok || !due.passed(s.view.back, s.gather) {
+// ready reports whether this replica may acquire and release shards: it is present, its view is complete, and the
+// other replicas have had time to start or to return after an outage.
+func (s *spreader) ready(due *wakeup) bool {
+	me, ok := s.view.presences[s.presenceLease]
+	if !s.present || !s.view.synced || !ok || !due.elapsed(s.view.recoveredAt, s.startupDelay) {
 		return false
 	}
-	for _, p := range s.view.seen {
+	for _, p := range s.view.presences {
 		for _, h := range s.view.held {
 			if h.owner == p.owner {
-				s.joined = me.token
-				return true // somebody works already
+				s.joinedToken = me.token
+				return true // a present replica already holds a shard
 			}
 		}
 	}
-	return s.joined == me.token || due.passed(me.since, s.gather)
+	return s.joinedToken == me.token || due.elapsed(me.since, s.startupDelay)
 }
 
-// plan returns the present state as everybody sees it.
-func (s *spreader) plan(due *agenda) plan {
-	p := plan{shards: s.shards, held: s.view.held, unpaced: s.look > 0}
-	var unfit map[string]bool
-	p.failed, unfit = s.blame.failed(due)
-	var newest presence // whose list is the coming one while a rollout changes it
-	for _, r := range s.view.seen {
+// buildPlan returns the input of the assignment, taken from the current view.
+func (s *spreader) buildPlan(due *wakeup) plan {
+	p := plan{shards: s.shards, held: s.view.held, moveAllAtOnce: s.listInterval > 0}
+	var unhealthy map[string]bool
+	p.failed, unhealthy = s.failures.active(due)
+	var newest presence // during a rollout, the newest replica has the new shard list
+	for _, r := range s.view.presences {
 		if r.token > newest.token {
 			newest = r
 		}
 	}
-	for _, r := range s.view.seen {
-		r.grown = due.passed(r.since, s.settle)
-		r.fixed = r.list != newest.list || unfit[r.owner]
+	for _, r := range s.view.presences {
+		r.settled = due.elapsed(r.since, s.settle)
+		r.pinned = r.shardListHash != newest.shardListHash || unhealthy[r.owner]
 		p.replicas = append(p.replicas, r.replica)
 	}
 	slices.SortFunc(p.replicas, func(a, b replica) int { return int(a.token) - int(b.token) })
 	return p
 }
 
-// take gets in line for a shard, and works on it as soon as it can. s.mu is held.
-func (s *spreader) take(ctx context.Context, shard string) {
+// startShard starts a goroutine that waits for the shard's lease and then runs f. The caller holds s.mu.
+func (s *spreader) startShard(ctx context.Context, shard string) {
 	ctx, stop := context.WithCancelCause(ctx)
 	run := &shardRun{stop: stop}
 	s.runs[shard] = run
-	s.work.Go(func() {
+	s.wg.Go(func() {
 		defer stop(nil)
-		failed := s.hold(ctx, shard, func(g Grant) {
+		failed := s.runShard(ctx, shard, func(g Grant) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			run.grant = g
 		})
 		if failed {
 			s.mu.Lock()
-			s.blame.add(shard, s.job.Owner) // the others see it, too
+			s.failures.add(shard, s.job.Owner) // the other replicas detect the failure themselves
 			s.mu.Unlock()
-			sleep(ctx, s.beat)
+			sleep(ctx, s.baseTTL)
 		} else {
-			sleep(ctx, s.beat/100) // the store may refuse at once
+			sleep(ctx, s.baseTTL/100) // avoid a busy loop if Run fails immediately
 		}
 		s.mu.Lock()
 		delete(s.runs, shard)
 		s.mu.Unlock()
-		stir(s.wake)
+		notify(s.viewChanged)
 	})
 }
 
-// hold runs f under the lease of a shard, and reports whether it returned although it had
-// not to.
-func (s *spreader) hold(ctx context.Context, shard string, began func(Grant)) (failed bool) {
+// runShard runs f under the lease of a shard, and reports whether f returned before its context ended.
+func (s *spreader) runShard(ctx context.Context, shard string, onStart func(Grant)) (failed bool) {
 	job := s.job
 	job.Name = shardPrefix(job.Name) + shard
 	granted := false
 	err := Run(ctx, s.store, job, func(ctx context.Context, g Grant) error {
 		granted = true
-		began(g)
+		onStart(g)
 		err := s.f(ctx, shard, g)
 		failed = ctx.Err() == nil
 		return err
 	})
 	if !granted && errors.Is(err, ErrInvalid) {
-		s.refused(err)
+		s.abort(err)
 	}
 	return failed
 }
 
-// runAll is run of the only replica (Job.Disabled).
-func (s *spreader) runAll(ctx context.Context) error {
+// runWithoutLeases runs every shard on this replica (Job.Disabled).
+func (s *spreader) runWithoutLeases(ctx context.Context) error {
 	for _, shard := range s.shards {
-		s.work.Go(func() {
+		s.wg.Go(func() {
 			for ctx.Err() == nil {
-				s.hold(ctx, shard, func(Grant) {})
-				sleep(ctx, s.beat)
+				s.runShard(ctx, shard, func(Grant) {})
+				sleep(ctx, s.baseTTL)
 			}
 		})
 	}
-	s.work.Wait()
+	s.wg.Wait()
 	return nil
 }

@@ -8,58 +8,57 @@ import (
 	"time"
 )
 
-// tenure is the time of one job with its lease, from the acquire to the release:
-// the latest grant, and why it is over. The renewer, a late answer and the job's
-// own Check all look at the tenure; the first that sees its end ends it for all,
-// for ever (rule 11).
+// tenure is the state of one cycle of acquiring a lease, running the job and releasing: the latest grant, and why
+// it ended. The renewer, late responses and the job's own Check all consult the tenure. The first of them to detect
+// its end makes that end final for all (rule 11).
 type tenure struct {
-	cancel context.CancelCauseFunc // of the job's context
-	ended  func()                  // called when over is set, with mu held
-	free   bool                    // Job.Disabled: no lease, no deadline
+	cancel   context.CancelCauseFunc // cancels the job's context
+	onEnd    func()                  // called with mu held when endCause is set
+	disabled bool                    // Job.Disabled: no lease, no deadline
 
-	mu    sync.Mutex
-	grant Grant // of the latest renewal, with the margin
-	over  *LostError
-	done  bool           // over because the job has returned
-	asked *HandoverError // nil unless the job was asked to finish
+	mu          sync.Mutex
+	grant       Grant // the result of the latest renewal, shortened by Job.Margin
+	endCause    *LostError
+	jobReturned bool           // the tenure ended because the job returned
+	handoverErr *HandoverError // nil unless a handover was requested
 }
 
 func newTenure(g Grant, cancel context.CancelCauseFunc) *tenure {
-	return &tenure{cancel: cancel, ended: func() {}, grant: g}
+	return &tenure{cancel: cancel, onEnd: func() {}, grant: g}
 }
 
-// jobGrant returns the grant for the job, which follows the renewals.
+// jobGrant returns the Grant that the job's function receives, which tracks the renewals.
 func (t *tenure) jobGrant() Grant {
 	g := t.latest()
 	g.tenure, g.deadline = t, nil
 	return g
 }
 
-// update ends t if its deadline has passed, and returns the time left and why t is
-// over. t.mu is held.
-func (t *tenure) update() (time.Duration, *LostError) {
-	if t.over != nil {
-		return 0, t.over
+// checkDeadline ends t if its deadline has passed. It returns the remaining time and, if t has ended, the cause.
+// The caller holds t.mu.
+func (t *tenure) checkDeadline() (time.Duration, *LostError) {
+	if t.endCause != nil {
+		return 0, t.endCause
 	}
-	if t.free {
+	if t.disabled {
 		return t.grant.TTL, nil
 	}
 	left := t.grant.Remaining()
 	if left <= 0 {
 		t.end(t.lostError(ReasonExpired), false)
 	}
-	return left, t.over
+	return left, t.endCause
 }
 
-// end sets why t is over, once. t.mu is held; cancelling a context runs none of its
-// callbacks in this goroutine.
-func (t *tenure) end(lost *LostError, done bool) {
-	if t.over != nil {
+// end records why t ended; only the first call has an effect. The caller holds t.mu, which is safe because
+// canceling a context runs none of its callbacks on this goroutine.
+func (t *tenure) end(lost *LostError, jobReturned bool) {
+	if t.endCause != nil {
 		return
 	}
-	t.over, t.done = lost, done
-	t.ended()
-	if !done {
+	t.endCause, t.jobReturned = lost, jobReturned
+	t.onEnd()
+	if !jobReturned {
 		t.cancel(lost)
 	}
 }
@@ -71,64 +70,63 @@ func (t *tenure) lostError(r Reason) *LostError {
 func (t *tenure) remaining() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	left, _ := t.update()
+	left, _ := t.checkDeadline()
 	return left
 }
 
 func (t *tenure) check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, over := t.update(); over != nil {
-		lost := *over
+	if _, cause := t.checkDeadline(); cause != nil {
+		lost := *cause
 		return &lost
 	}
 	return nil
 }
 
-// snapshot returns the grant as it is now, which no longer follows renewals.
+// snapshot returns the current grant as a value that no longer tracks renewals.
 func (t *tenure) snapshot() Grant {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	g := t.grant
-	switch _, over := t.update(); {
-	case t.free:
+	switch _, cause := t.checkDeadline(); {
+	case t.disabled:
 		g.tenure = t
-	case over != nil && over.Reason != ReasonExpired:
+	case cause != nil && cause.Reason != ReasonExpired:
 		g.deadline = nil
 	}
 	return g
 }
 
-// renewed replaces the grant by the one that a renewal returned, and returns the time left.
-// It returns an error instead when t is over, or when the deadline would not move.
-func (t *tenure) renewed(g Grant) (time.Duration, error) {
+// applyRenewal replaces the grant with g, the result of a renewal, and returns the remaining time. It returns an
+// error instead if t has ended, if g is a different grant, or if g would shorten the deadline.
+func (t *tenure) applyRenewal(g Grant) (time.Duration, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	left, over := t.update()
-	longer := g.Remaining()
+	left, cause := t.checkDeadline()
+	newLeft := g.Remaining()
 	switch {
-	case over != nil:
-		return 0, over
+	case cause != nil:
+		return 0, cause
 	case g.Name != t.grant.Name || g.Owner != t.grant.Owner || g.Token != t.grant.Token:
 		return 0, fmt.Errorf("renew lease %q with token %d: the store returned a different grant (lease %q, owner %q, token %d)",
 			t.grant.Name, t.grant.Token, g.Name, g.Owner, g.Token)
-	case longer < left:
+	case newLeft < left:
 		return 0, fmt.Errorf("renew lease %q: the response arrived too late to extend the deadline: %w", g.Name, ErrUnknownOutcome)
 	}
 	t.grant = g
-	return longer, nil
+	return newLeft, nil
 }
 
-// refused ends t if err, of a renewal, says that the lease is lost, and returns
-// whether it does.
-func (t *tenure) refused(err error) bool {
+// endIfLost ends t if err, the error of a renewal, means that the lease is lost. It reports whether that is so.
+func (t *tenure) endIfLost(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	lost := t.lostError(ReasonGone)
-	var answer *LostError
+	var refusal *LostError
 	switch {
-	case errors.As(err, &answer):
-		lost.Reason, lost.NewOwner, lost.NewToken = answer.Reason, answer.NewOwner, answer.NewToken
+	case errors.As(err, &refusal):
+		lost.Reason, lost.NewOwner, lost.NewToken = refusal.Reason, refusal.NewOwner, refusal.NewToken
 	case errors.Is(err, ErrLost):
 	case errors.Is(err, ErrClosed):
 		lost.Reason = ReasonClosed
@@ -139,32 +137,31 @@ func (t *tenure) refused(err error) bool {
 	return true
 }
 
-// askFor asks the job to finish because owner is to have the lease next. It returns
-// the cause that the job sees, or nil when the job was asked before, when t is over
-// and when owner is "".
-func (t *tenure) askFor(owner string) *HandoverError {
+// requestHandover cancels the job's context because the lease should move to owner, and returns the cause. It does
+// nothing and returns nil if owner is empty, a handover was already requested, or t has ended.
+func (t *tenure) requestHandover(owner string) *HandoverError {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if owner == "" || t.asked != nil || t.over != nil {
+	if owner == "" || t.handoverErr != nil || t.endCause != nil {
 		return nil
 	}
-	t.asked = &HandoverError{Name: t.grant.Name, Owner: t.grant.Owner, Token: t.grant.Token, To: owner}
-	t.cancel(t.asked)
-	return t.asked
+	t.handoverErr = &HandoverError{Name: t.grant.Name, Owner: t.grant.Owner, Token: t.grant.Token, To: owner}
+	t.cancel(t.handoverErr)
+	return t.handoverErr
 }
 
-// handover returns the cause of askFor, or nil.
+// handover returns the cause that requestHandover set, or nil.
 func (t *tenure) handover() *HandoverError {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.asked
+	return t.handoverErr
 }
 
-// jobDone ends t because the job has returned, unless it is over already.
+// jobDone ends t because the job has returned, unless t has already ended.
 func (t *tenure) jobDone() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.update()
+	t.checkDeadline()
 	t.end(t.lostError(ReasonReleased), true)
 }
 
@@ -172,14 +169,14 @@ func (t *tenure) jobDone() {
 func (t *tenure) lost() *LostError {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.over == nil || t.done {
+	if t.endCause == nil || t.jobReturned {
 		return nil
 	}
-	lost := *t.over
+	lost := *t.endCause
 	return &lost
 }
 
-// latest returns the grant of the latest renewal, which does not follow others.
+// latest returns the grant of the latest renewal. The result does not track later renewals.
 func (t *tenure) latest() Grant {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,15 +15,15 @@ import (
 // Limits on lease names, owners, tokens and TTLs. They are the same in all stores, so that stores
 // are interchangeable.
 const (
-	MaxNameLen  = 255            // the maximum length in bytes of a lease name or an owner
-	MaxToken    = 1<<53 - 1      // the maximum fencing token; JavaScript numbers are exact up to this value
-	MaxNames    = 64             // the maximum number of names in one AcquireAll or RunAll
-	DefaultMin  = time.Second    // the default of Limits.MinTTL
-	DefaultMax  = 24 * time.Hour // the default of Limits.MaxTTL
-	ttlUnit     = time.Millisecond
-	shortestMin = time.Millisecond
-	longestMax  = 365 * 24 * time.Hour
-	shownLength = 64
+	MaxNameLen    = 255            // the maximum length in bytes of a lease name or an owner
+	MaxToken      = 1<<53 - 1      // the maximum fencing token; JavaScript numbers are exact up to this value
+	MaxNames      = 64             // the maximum number of names in one AcquireAll or RunAll
+	DefaultMin    = time.Second    // the default of Limits.MinTTL
+	DefaultMax    = 24 * time.Hour // the default of Limits.MaxTTL
+	ttlUnit       = time.Millisecond
+	lowestMinTTL  = time.Millisecond
+	highestMaxTTL = 365 * 24 * time.Hour
+	maxShownBytes = 64
 )
 
 // Limits is the range of TTLs that a store accepts. It is part of a store's configuration. The zero
@@ -59,8 +59,8 @@ type Faults struct{ list []Fault }
 func (f *Faults) Add(field string, value any, allowed string) {
 	shown := fmt.Sprint(value)
 	if s, ok := value.(string); ok {
-		if len(s) > shownLength {
-			shown = fmt.Sprintf("%q… (%d bytes)", s[:shownLength], len(s))
+		if len(s) > maxShownBytes {
+			shown = fmt.Sprintf("%q… (%d bytes)", s[:maxShownBytes], len(s))
 		} else {
 			shown = strconv.Quote(s)
 		}
@@ -119,9 +119,9 @@ func (f *Faults) identifier(field, s string) {
 // Limits checks that l, with defaults applied, is a range within 1 ms to 365 days.
 func (f *Faults) Limits(l Limits) {
 	l = l.WithDefaults()
-	if l.MinTTL < shortestMin || l.MinTTL > l.MaxTTL || l.MaxTTL > longestMax {
+	if l.MinTTL < lowestMinTTL || l.MinTTL > l.MaxTTL || l.MaxTTL > highestMaxTTL {
 		f.Add("Limits", fmt.Sprintf("%v to %v", l.MinTTL, l.MaxTTL),
-			fmt.Sprintf("a range within %v to %v, with MinTTL at most MaxTTL", shortestMin, longestMax))
+			fmt.Sprintf("a range within %v to %v, with MinTTL at most MaxTTL", lowestMinTTL, highestMaxTTL))
 	}
 }
 
@@ -150,15 +150,15 @@ func (f *Faults) Token(token uint64) {
 	}
 }
 
-// size is shown as a number of bytes.
-type size int
+// byteCount is a size that prints with its unit.
+type byteCount int
 
-func (n size) String() string { return fmt.Sprintf("%d bytes", int(n)) }
+func (n byteCount) String() string { return fmt.Sprintf("%d bytes", int(n)) }
 
 // Data checks that data is at most [MaxDataLen] bytes long.
 func (f *Faults) Data(data []byte) {
 	if len(data) > MaxDataLen {
-		f.Add("data", size(len(data)), fmt.Sprintf("at most %d bytes", MaxDataLen))
+		f.Add("data", byteCount(len(data)), fmt.Sprintf("at most %d bytes", MaxDataLen))
 	}
 }
 
@@ -207,7 +207,7 @@ func CheckPut(g Grant, data []byte) error {
 	var f Faults
 	f.grant(g)
 	f.Data(data)
-	if g.marked {
+	if g.dataIsMark {
 		if _, ok := slotmark.ParseMark(data); !ok {
 			f.Add("grant", g.Name, "a lease without a schedule, whose record the data would replace; use another lease, or a checkpoint of package jobs")
 		}

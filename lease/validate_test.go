@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// faultsOf returns what an error finds wrong, as "field: allowed".
+// faultsOf returns the validation errors in err, each as "field: allowed".
 func faultsOf(t testing.TB, err error) []string {
 	t.Helper()
 	if err == nil {
@@ -32,7 +32,7 @@ func faultsOf(t testing.TB, err error) []string {
 	return out
 }
 
-func wants(t testing.TB, what string, err error, want ...string) {
+func assertFaults(t testing.TB, what string, err error, want ...string) {
 	t.Helper()
 	if got := faultsOf(t, err); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%s: faults %q, want %q (G8)", what, got, want)
@@ -40,18 +40,18 @@ func wants(t testing.TB, what string, err error, want ...string) {
 }
 
 const (
-	length  = "1 to 255 bytes"
-	utf     = "valid UTF-8"
-	control = "no control characters"
-	space   = "no leading or trailing space"
+	lengthRule  = "1 to 255 bytes"
+	utf8Rule    = "valid UTF-8"
+	controlRule = "no control characters"
+	spaceRule   = "no leading or trailing space"
 )
 
 func TestCheckName(t *testing.T) {
 	for name, want := range map[string]string{
-		"": length, strings.Repeat("n", 256): length, strings.Repeat("é", 128): length,
-		"\xff": utf, "a\xc3": utf, "\xed\xa0\x80": utf, "\xc0\x80": utf,
-		"\x00": control, "a\x00b": control, "a\nb": control, "tab\t": control, "\x7f": control, "a\u0085": control, "\u009f": control,
-		" a": space, "a ": space, " ": space, "\u00a0a": space, "a\u3000": space, "\u2028a": space, "a\u2029": space, "\u205fa": space,
+		"": lengthRule, strings.Repeat("n", 256): lengthRule, strings.Repeat("é", 128): lengthRule,
+		"\xff": utf8Rule, "a\xc3": utf8Rule, "\xed\xa0\x80": utf8Rule, "\xc0\x80": utf8Rule,
+		"\x00": controlRule, "a\x00b": controlRule, "a\nb": controlRule, "tab\t": controlRule, "\x7f": controlRule, "a\u0085": controlRule, "\u009f": controlRule,
+		" a": spaceRule, "a ": spaceRule, " ": spaceRule, "\u00a0a": spaceRule, "a\u3000": spaceRule, "\u2028a": spaceRule, "a\u2029": spaceRule, "\u205fa": spaceRule,
 
 		"a": "", "a b": "", "a  b": "", strings.Repeat("n", 255): "", strings.Repeat("é", 127): "", "日本語": "", "\U0001f512": "",
 		"a\u00a0b": "", "\ufeffa": "", "a\u200b": "", "\ufffd": "", "'; --": "", "%": "", "/": "", "cafe\u0301": "",
@@ -60,12 +60,12 @@ func TestCheckName(t *testing.T) {
 		if want != "" {
 			faults = []string{"name: " + want}
 		}
-		wants(t, fmt.Sprintf("name %.20q", name), CheckName(name), faults...)
+		assertFaults(t, fmt.Sprintf("name %.20q", name), CheckName(name), faults...)
 	}
 }
 
-// A valid name is what a store can keep, compare and show; checking never
-// panics and does not depend on the field.
+// Validation accepts exactly the names that a store can keep, compare and print. It never panics, and treats names
+// and owners alike.
 func TestCheckName_AnyString(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := string(rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, "bytes"))
@@ -87,10 +87,10 @@ func TestCheckName_AnyString(t *testing.T) {
 func TestCheckPrefix(t *testing.T) {
 	const allowed = "prefix: at most 255 bytes of valid UTF-8"
 	for _, good := range []string{"", "a", "a ", " ", strings.Repeat("n", 255), "a\x00"} {
-		wants(t, fmt.Sprintf("%q", good), CheckPrefix(good))
+		assertFaults(t, fmt.Sprintf("%q", good), CheckPrefix(good))
 	}
 	for _, bad := range []string{strings.Repeat("n", 256), "\xff", "é"[:1]} {
-		wants(t, fmt.Sprintf("%q", bad), CheckPrefix(bad), allowed)
+		assertFaults(t, fmt.Sprintf("%q", bad), CheckPrefix(bad), allowed)
 	}
 }
 
@@ -125,35 +125,35 @@ func TestCheckTTL(t *testing.T) {
 		if c.want != "" {
 			faults = []string{"ttl: " + c.want}
 		}
-		wants(t, fmt.Sprintf("ttl %v", c.ttl), CheckAcquire("x", "a", c.ttl, c.limits), faults...)
+		assertFaults(t, fmt.Sprintf("ttl %v", c.ttl), CheckAcquire("x", "a", c.ttl, c.limits), faults...)
 	}
 }
 
 func TestCheck_ReportsAllFaultsAtOnce(t *testing.T) {
 	const (
-		name  = "name: " + length
-		owner = "owner: " + length
+		name  = "name: " + lengthRule
+		owner = "owner: " + lengthRule
 		ttl   = "ttl: 1s to 24h0m0s"
 		token = "token: 1 to 2^53-1, as returned by an acquire"
 		data  = "data: at most 65536 bytes"
 	)
 	tooMuch := make([]byte, MaxDataLen+1)
-	wants(t, "acquire", CheckAcquire("", "", 0, Limits{}), name, owner, ttl)
-	wants(t, "renew", CheckRenew(Grant{}, 0, Limits{}), name, owner, token, ttl)
-	wants(t, "grant", CheckGrant(Grant{}), name, owner, token)
-	wants(t, "put", CheckPut(Grant{}, tooMuch), name, owner, token, data)
+	assertFaults(t, "acquire", CheckAcquire("", "", 0, Limits{}), name, owner, ttl)
+	assertFaults(t, "renew", CheckRenew(Grant{}, 0, Limits{}), name, owner, token, ttl)
+	assertFaults(t, "grant", CheckGrant(Grant{}), name, owner, token)
+	assertFaults(t, "put", CheckPut(Grant{}, tooMuch), name, owner, token, data)
 
 	good := Grant{Name: "x", Owner: "a", Token: 1}
-	wants(t, "acquire", CheckAcquire("x", "a", time.Second, Limits{}))
-	wants(t, "renew", CheckRenew(good, time.Second, Limits{}))
-	wants(t, "grant", CheckGrant(good))
-	wants(t, "put", CheckPut(good, tooMuch[1:]))
-	wants(t, "put nothing", CheckPut(good, nil))
-	for _, most := range []uint64{1<<53 - 1, 1} {
-		wants(t, fmt.Sprint("token ", most), CheckGrant(Grant{Name: "x", Owner: "a", Token: most}))
+	assertFaults(t, "acquire", CheckAcquire("x", "a", time.Second, Limits{}))
+	assertFaults(t, "renew", CheckRenew(good, time.Second, Limits{}))
+	assertFaults(t, "grant", CheckGrant(good))
+	assertFaults(t, "put", CheckPut(good, tooMuch[1:]))
+	assertFaults(t, "put nothing", CheckPut(good, nil))
+	for _, valid := range []uint64{1<<53 - 1, 1} {
+		assertFaults(t, fmt.Sprint("token ", valid), CheckGrant(Grant{Name: "x", Owner: "a", Token: valid}))
 	}
 	for _, bad := range []uint64{0, 1 << 53, 1 << 63, math.MaxUint64} {
-		wants(t, fmt.Sprint("token ", bad), CheckGrant(Grant{Name: "x", Owner: "a", Token: bad}), token)
+		assertFaults(t, fmt.Sprint("token ", bad), CheckGrant(Grant{Name: "x", Owner: "a", Token: bad}), token)
 	}
 }
 

@@ -10,33 +10,33 @@ import (
 	"time"
 )
 
-// view is what one replica knows of the leases of a Spread: who has which shard, and who
-// is present since when. A replica is present while it holds a lease whose name says
-// which list of shards it has and what its weight is.
+// view is one replica's knowledge of the leases of a Spread: the holder of each shard, and which replicas are
+// present. A replica is present while it holds a presence lease, whose name encodes a hash of its shard list and
+// its weight.
 type view struct {
-	name   string    // of the whole
-	synced bool      // false until the first answer of the store
-	back   time.Time // when it was last complete again after it had been away for long
+	name        string    // the Job.Name passed to Spread
+	synced      bool      // false until the store's first complete response
+	recoveredAt time.Time // when the view was last restored after a long outage
 
-	held map[string]holding  // by shard
-	seen map[string]presence // by the name of the lease
+	held      map[string]shardHolder // by shard
+	presences map[string]presence    // by the name of the presence lease
 }
 
 type presence struct {
 	replica
-	list  string
-	since time.Time // this replica saw it first
+	shardListHash string
+	since         time.Time // when this replica first saw the presence lease
 }
 
-// replicaOf returns what the owners of all leases of one replica begin with: each has an end of
-// its own. It is never empty, as that of a free shard is.
+// replicaOf strips the random suffix from owner, which leaves the prefix that all owners of one replica share. The
+// result is never empty, because an empty owner denotes a free shard.
 func replicaOf(owner string) string { return owner[:max(strings.LastIndexByte(owner, '/'), 1)] }
 
 func shardPrefix(name string) string { return name + "/shard/" }
 
 func presencePrefix(name string) string { return name + "/replica/" }
 
-// presenceName returns the name of the lease by which a replica is present.
+// presenceName returns the name of a replica's presence lease.
 func presenceName(name string, shards []string, weight int, id string) string {
 	h := fnv.New64a()
 	for _, s := range shards {
@@ -45,49 +45,49 @@ func presenceName(name string, shards []string, weight int, id string) string {
 	return fmt.Sprintf("%s%016x/%d/%s", presencePrefix(name), h.Sum64(), weight, id)
 }
 
-// note takes in the record of a lease that is held.
-func (v *view) note(r Record, before map[string]presence) {
+// add records a held lease. A presence that is also in previous keeps the time at which it was first seen.
+func (v *view) add(r Record, previous map[string]presence) {
 	if shard, ok := strings.CutPrefix(r.Name, shardPrefix(v.name)); ok {
-		v.held[shard] = holding{replicaOf(r.Owner), r.Token}
+		v.held[shard] = shardHolder{replicaOf(r.Owner), r.Token}
 		return
 	}
 	var list, id string
 	var weight int
 	text := strings.ReplaceAll(strings.TrimPrefix(r.Name, presencePrefix(v.name)), "/", " ")
 	if n, _ := fmt.Sscan(text, &list, &weight, &id); n != 3 || weight < 1 {
-		return // somebody else's
+		return // not a presence lease
 	}
-	p, ok := before[r.Name]
+	p, ok := previous[r.Name]
 	if !ok || p.token != r.Token {
 		p = presence{replica{owner: replicaOf(r.Owner), weight: weight, token: r.Token}, list, time.Now()}
 	}
-	v.seen[r.Name] = p
+	v.presences[r.Name] = p
 }
 
-// forget takes in that a lease has ended.
-func (v *view) forget(r Record) {
+// remove records that a lease has ended.
+func (v *view) remove(r Record) {
 	delete(v.held, strings.TrimPrefix(r.Name, shardPrefix(v.name)))
-	delete(v.seen, r.Name)
+	delete(v.presences, r.Name)
 }
 
-// replace takes in everything anew. It was away since then, unless that is zero; after
-// more than patience others may not have come back yet.
-func (v *view) replace(all []Record, away time.Time, patience time.Duration) {
-	if !away.IsZero() && time.Since(away) > patience {
-		v.back = time.Now()
+// replace rebuilds the view from a complete list. outageStart is when the store became unreadable, or zero. After
+// an outage longer than maxOutage, other replicas may not have returned yet, so replace sets recoveredAt.
+func (v *view) replace(all []Record, outageStart time.Time, maxOutage time.Duration) {
+	if !outageStart.IsZero() && time.Since(outageStart) > maxOutage {
+		v.recoveredAt = time.Now()
 	}
-	before := v.seen
-	v.held, v.seen, v.synced = map[string]holding{}, map[string]presence{}, true
+	previous := v.presences
+	v.held, v.presences, v.synced = map[string]shardHolder{}, map[string]presence{}, true
 	for _, r := range all {
 		if r.Held() {
-			v.note(r, before)
+			v.add(r, previous)
 		}
 	}
 }
 
-// watch keeps the view up to date at a store that tells every change.
-func (s *spreader) watch(ctx context.Context, w Watcher) {
-	var away time.Time
+// watchLeases keeps the view current on a store that is a Watcher.
+func (s *spreader) watchLeases(ctx context.Context, w Watcher) {
+	var outageStart time.Time
 	for ctx.Err() == nil {
 		var all []Record
 		err := w.Watch(ctx, s.job.Name+"/", 0, func(e Event) error {
@@ -98,61 +98,61 @@ func (s *spreader) watch(ctx context.Context, w Watcher) {
 				all = append(all, e.Record)
 				return nil
 			case EventSynced:
-				s.view.replace(all, away, s.beat/4)
-				all, away = nil, time.Time{}
+				s.view.replace(all, outageStart, s.baseTTL/4)
+				all, outageStart = nil, time.Time{}
 			case EventGranted:
-				s.view.note(e.Record, s.view.seen)
+				s.view.add(e.Record, s.view.presences)
 			case EventReleased, EventExpired, EventBroken:
-				s.view.forget(e.Record)
+				s.view.remove(e.Record)
 			default:
 				return nil
 			}
-			stir(s.wake)
+			notify(s.viewChanged)
 			return nil
 		})
-		if away.IsZero() {
-			away = time.Now()
-			s.logBlind(ctx, err)
+		if outageStart.IsZero() {
+			outageStart = time.Now()
+			s.logReadFailure(ctx, err)
 		}
 		sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond))
 	}
 }
 
-// list keeps the view up to date at a store that can only be listed.
-func (s *spreader) list(ctx context.Context, from Inspector) {
-	var away time.Time
+// pollLeases keeps the view current on a store that can only be listed.
+func (s *spreader) pollLeases(ctx context.Context, inspector Inspector) {
+	var outageStart time.Time
 	for ctx.Err() == nil {
 		var all []Record
-		err := s.job.call(ctx, func(ctx context.Context) (err error) {
-			all, err = from.List(ctx, s.job.Name+"/")
+		err := s.job.callStore(ctx, func(ctx context.Context) (err error) {
+			all, err = inspector.List(ctx, s.job.Name+"/")
 			return err
 		})
 		switch {
 		case err == nil:
 			s.mu.Lock()
-			s.view.replace(all, away, s.beat/4)
+			s.view.replace(all, outageStart, s.baseTTL/4)
 			s.mu.Unlock()
-			away = time.Time{}
-			stir(s.wake)
+			outageStart = time.Time{}
+			notify(s.viewChanged)
 		case errors.Is(err, ErrClosed):
 			return
-		case away.IsZero():
-			away = time.Now()
-			s.logBlind(ctx, err)
+		case outageStart.IsZero():
+			outageStart = time.Now()
+			s.logReadFailure(ctx, err)
 		}
-		sleepUntil(ctx, s.look*9/10+rand.N(s.look/5), s.again)
+		sleepOrWake(ctx, s.listInterval*9/10+rand.N(s.listInterval/5), s.listNow)
 	}
 }
 
-// logBlind logs the start of a period in which the replica cannot read the leases of its job.
-func (s *spreader) logBlind(ctx context.Context, err error) {
+// logReadFailure logs the start of a period in which the replica cannot read the leases of its job.
+func (s *spreader) logReadFailure(ctx context.Context, err error) {
 	if ctx.Err() == nil && !errors.Is(err, ErrClosed) {
 		s.job.logger().Warn("cannot read the leases of the shards, retrying", "lease", s.job.Name, "error", err)
 	}
 }
 
-// stir leaves a hint in c, unless there is one.
-func stir(c chan struct{}) {
+// notify sends a signal on c, unless one is already pending.
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -9,15 +9,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G1: a release that nobody answered is carried out late, in the middle of the next tenure of a
-// loop, whose owner is the same. That tenure must not believe in the same token.
-func TestRunLoop_AfterAnUnansweredRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// G1: a release with an unknown outcome is executed late, during the loop's next tenure, which has the same owner.
+// That tenure must not use the same token.
+func TestRunLoop_LateReleaseSparesTheNextTenure(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var late func()
-		begun := time.Now()
-		s.sets(func() {
-			s.releases = func(ctx context.Context, call func(context.Context) error) error {
-				if time.Since(begun) > ttl*15/100 { // between the two tenures
+		start := time.Now()
+		s.configure(func() {
+			s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
+				if time.Since(start) > ttl*15/100 { // between the two tenures
 					return call(ctx)
 				}
 				late = func() { _ = call(bg) }
@@ -32,9 +32,9 @@ func TestRunLoop_AfterAnUnansweredRelease(t *testing.T) {
 				return nil
 			}
 			late()
-			isHeld(t, s, "x")
+			assertHeld(t, s, "x")
 			if g.Token <= first {
-				t.Errorf("token %d after %d whose release is still under way", g.Token, first)
+				t.Errorf("token %d after %d whose release is still in flight", g.Token, first)
 			}
 			cancel()
 			return nil
@@ -45,20 +45,20 @@ func TestRunLoop_AfterAnUnansweredRelease(t *testing.T) {
 	})
 }
 
-// G1: the same of a grant that was given back because its acquire was cancelled, and of the next
-// call, which is another owner.
-func TestRun_AfterAnUnansweredGiveBack(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// G1: the late release of a grant whose acquire was canceled does not affect the next call, which has another
+// owner.
+func TestRun_LateReleaseSparesTheNextCall(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		job := lease.Job{Name: "x", Owner: "a", TTL: ttl}
 		var late func()
 		ctx, cancel := context.WithCancel(bg)
-		s.sets(func() {
-			s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+		s.configure(func() {
+			s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 				g, err := call(ctx)
 				cancel()
 				return g, err
 			}
-			s.releases = func(ctx context.Context, call func(context.Context) error) error {
+			s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
 				late = func() { _ = call(bg) }
 				return lease.ErrUnknownOutcome
 			}
@@ -66,10 +66,10 @@ func TestRun_AfterAnUnansweredGiveBack(t *testing.T) {
 		if err := lease.Run(ctx, s, job, notCalled(t)); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
-		s.noCut()
+		s.clearFaults()
 		err := lease.Run(bg, s, job, func(context.Context, lease.Grant) error {
 			late()
-			isHeld(t, s, "x")
+			assertHeld(t, s, "x")
 			return nil
 		})
 		if err != nil {

@@ -9,24 +9,24 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// suspendable is a bubble's time and the time that the machine was suspended.
-type suspendable struct{ suspended, reads atomic.Int64 }
+// suspendableClock shows a bubble's virtual time plus the time for which the machine was suspended.
+type suspendableClock struct{ suspended, reads atomic.Int64 }
 
-func (c *suspendable) Now() clock.Reading {
+func (c *suspendableClock) Now() clock.Reading {
 	c.reads.Add(1)
 	return clock.Reading{Boot: time.Duration(time.Now().UnixNano() + c.suspended.Load())}
 }
 
-type wakes struct{ atomic.Int64 }
+type wakeCounter struct{ atomic.Int64 }
 
-func (w *wakes) wake() { w.Add(1) }
+func (w *wakeCounter) wake() { w.Add(1) }
 
-// G4, rule 8: one look serves all sleepers, and wakes them only after a jump.
-func TestLookouts_OneLookForAll(t *testing.T) {
+// G4, rule 8: one clock reading serves all sleepers, and they are woken only after a jump.
+func TestClockJumpWatchers_OneReadingServesAllSleepers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c suspendable
-		var first, second, slow wakes
-		ls := newLookouts(&c)
+		var c suspendableClock
+		var first, second, slow wakeCounter
+		ls := newClockJumpWatchers(&c)
 		after := func(suspend, d time.Duration, want [3]int64) {
 			t.Helper()
 			c.suspended.Add(int64(suspend))
@@ -59,21 +59,21 @@ func TestLookouts_OneLookForAll(t *testing.T) {
 	})
 }
 
-// A timer that two bubbles share ends the process.
-func TestLookouts_SharedOnlyInRealTime(t *testing.T) {
-	if lookoutsOn(clock.System()) != systemLookouts {
+// Sharing a timer between two synctest bubbles would crash the process.
+func TestClockJumpWatchers_SharedOnlyInRealTime(t *testing.T) {
+	if clockJumpWatchersFor(clock.System()) != systemClockJumpWatchers {
 		t.Error("not shared on the machine's clock")
 	}
 	type incomparable struct {
-		*suspendable
+		*suspendableClock
 		_ []int
 	}
-	if lookoutsOn(incomparable{suspendable: new(suspendable)}) == systemLookouts {
+	if clockJumpWatchersFor(incomparable{suspendableClock: new(suspendableClock)}) == systemClockJumpWatchers {
 		t.Error("shared on another clock")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		for range 2 {
-			if lookoutsOn(clock.System()) == systemLookouts {
+			if clockJumpWatchersFor(clock.System()) == systemClockJumpWatchers {
 				t.Errorf("shared in a bubble in the year %d", time.Now().Year())
 			}
 			time.Sleep(100 * 365 * 24 * time.Hour)

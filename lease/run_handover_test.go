@@ -10,19 +10,18 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// wants lets every renewal say that owner is to have the lease, "" for nobody.
-func (f *faulty) wants(owner string) {
-	f.sets(func() {
-		f.renews = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+// requestHandover makes every renewal request a handover to owner.
+func (f *faultyStore) requestHandover(owner string) {
+	f.configure(func() {
+		f.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
 			return g.WithWanted(owner), err
 		}
 	})
 }
 
-// handsOver checks that err says to whom the lease is to go, and that it is not
-// lost.
-func handsOver(t testing.TB, err error, g lease.Grant, to string) {
+// assertHandover checks that err is a HandoverError for g with the given target, and not ErrLost.
+func assertHandover(t testing.TB, err error, g lease.Grant, to string) {
 	t.Helper()
 	var h *lease.HandoverError
 	if !errors.As(err, &h) || *h != (lease.HandoverError{Name: g.Name, Owner: g.Owner, Token: g.Token, To: to}) {
@@ -33,20 +32,20 @@ func handsOver(t testing.TB, err error, g lease.Grant, to string) {
 	}
 }
 
-// The job is asked once, keeps the lease for as long as it takes to finish, and
-// then the waiter has it without a gap.
+// The handover is requested once, the job keeps the lease until it has finished, and the waiter then gets the lease
+// without a gap.
 func TestRun_HandsOver(t *testing.T) {
 	for _, returns := range []struct {
 		name string
 		err  error
-	}{{"nil", nil}, {"the end of its context", context.Canceled}, {"an error", errCable}} {
+	}{{"nil", nil}, {"the end of its context", context.Canceled}, {"an error", errInjected}} {
 		t.Run(returns.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faulty) {
-				var told events
+			inBubble(t, func(t *testing.T, s *faultyStore) {
+				var rec eventRecorder
 				var grant lease.Grant
-				var asked, done, got time.Time
-				heir := make(chan lease.Grant, 1)
-				job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: told.add}
+				var requested, done, got time.Time
+				nextGrant := make(chan lease.Grant, 1)
+				job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add}
 				err := lease.Run(bg, s, job, func(ctx context.Context, g lease.Grant) error {
 					grant = lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token}
 					go func() {
@@ -55,34 +54,34 @@ func TestRun_HandsOver(t *testing.T) {
 							t.Error(err)
 						}
 						got = time.Now()
-						heir <- g
+						nextGrant <- g
 					}()
 					time.Sleep(time.Minute)
 					if ctx.Err() != nil || g.Wanted() != "" {
-						t.Errorf("asked before anybody asked: %v, %q", context.Cause(ctx), g.Wanted())
+						t.Errorf("handover before any request: %v, %q", context.Cause(ctx), g.Wanted())
 					}
-					s.wants("b")
-					asked = time.Now()
+					s.requestHandover("b")
+					requested = time.Now()
 					<-ctx.Done()
-					if d := time.Since(asked); d > ttl/3 {
-						t.Errorf("told %v after it was asked, want with the next renewal", d)
+					if d := time.Since(requested); d > ttl/3 {
+						t.Errorf("canceled %v after the request, want with the next renewal", d)
 					}
-					handsOver(t, context.Cause(ctx), grant, "b")
+					assertHandover(t, context.Cause(ctx), grant, "b")
 					if g.Wanted() != "b" {
 						t.Errorf("wanted by %q, want b", g.Wanted())
 					}
-					s.wants("c") // it has been asked already
+					s.requestHandover("c") // a second request is ignored
 					time.Sleep(5 * ttl)
 					if err := g.Check(); err != nil {
 						t.Errorf("while it finishes: %v", err)
 					}
-					isHeld(t, s, "x")
+					assertHeld(t, s, "x")
 					done = time.Now()
 					return returns.err
 				})
 				switch returns.err {
 				case context.Canceled:
-					handsOver(t, err, grant, "b")
+					assertHandover(t, err, grant, "b")
 					if !errors.Is(err, context.Canceled) {
 						t.Errorf("%v, want also what the job returned", err)
 					}
@@ -91,33 +90,33 @@ func TestRun_HandsOver(t *testing.T) {
 						t.Errorf("%v, want what the job returned", err)
 					}
 				}
-				if g := <-heir; g.Token <= grant.Token || !got.Equal(done) {
-					t.Errorf("the heir has token %d after %d, %v after the job had returned", g.Token, grant.Token, got.Sub(done))
+				if g := <-nextGrant; g.Token <= grant.Token || !got.Equal(done) {
+					t.Errorf("the next holder has token %d after %d, %v after the job had returned", g.Token, grant.Token, got.Sub(done))
 				}
-				wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldHandover, lease.HoldRenewed, lease.HoldReleased)
-				e, at := told.first(t, lease.HoldHandover)
-				handsOver(t, e.Err, grant, "b")
-				if e.Remaining != lease.Shorter(ttl) || at.Before(asked) {
+				assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldHandover, lease.HoldRenewed, lease.HoldReleased)
+				e, at := rec.first(t, lease.HoldHandover)
+				assertHandover(t, e.Err, grant, "b")
+				if e.Remaining != lease.Shorter(ttl) || at.Before(requested) {
 					t.Errorf("event %+v at %v", e, at)
 				}
 				n := 0
-				for _, e := range told.all {
+				for _, e := range rec.all {
 					if e.Kind == lease.HoldHandover {
 						n++
 					}
 				}
 				if n != 1 {
-					t.Errorf("told %d times, want once", n)
+					t.Errorf("%d handover events, want 1", n)
 				}
 			})
 		})
 	}
 }
 
-// The loop comes back behind the new holder, whatever the job returned.
-func TestRunLoop_GoesOnAfterAHandover(t *testing.T) {
-	for _, returns := range []error{nil, context.Canceled, errCable} {
-		inBubble(t, func(t *testing.T, s *faulty) {
+// The loop queues behind the new holder, whatever the job returned.
+func TestRunLoop_ContinuesAfterAHandover(t *testing.T) {
+	for _, returns := range []error{nil, context.Canceled, errInjected} {
+		inBubble(t, func(t *testing.T, s *faultyStore) {
 			ctx, cancel := context.WithCancel(bg)
 			defer cancel()
 			held := make(chan lease.Grant, 1)
@@ -136,29 +135,28 @@ func TestRunLoop_GoesOnAfterAHandover(t *testing.T) {
 					if err != nil {
 						t.Error(err)
 					}
-					held <- g // expires
+					held <- g // left to expire
 				}()
 				synctest.Wait()
-				s.wants("b")
+				s.requestHandover("b")
 				<-ctx.Done()
-				s.noCut()
+				s.clearFaults()
 				return returns
 			})
 			if err != nil || n != 2 {
 				t.Errorf("the job returned %v: %v after %d tenures", returns, err, n)
 			}
-			isFree(t, s, "x")
+			assertFree(t, s, "x")
 		})
 	}
 }
 
-// A loop whose service ends while its job finishes for another has nothing to
-// complain about.
+// A loop returns nil if its context ends during a handover.
 func TestRunLoop_EndsDuringAHandover(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
-		s.wants("b")
+		s.requestHandover("b")
 		err := lease.RunLoop(ctx, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 			<-ctx.Done()
 			cancel()
@@ -167,43 +165,43 @@ func TestRunLoop_EndsDuringAHandover(t *testing.T) {
 		if err != nil {
 			t.Errorf("%v, want nil", err)
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
-// A handover does not shorten what a short job keeps the name taken for.
+// A handover does not shorten Job.AtLeast.
 func TestRun_AtLeastOutlivesTheHandover(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		begun := time.Now()
-		s.wants("b")
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		start := time.Now()
+		s.requestHandover("b")
 		job := lease.Job{Name: "x", TTL: ttl, AtLeast: time.Minute}
-		time.AfterFunc(time.Minute-1, func() { isHeld(t, s, "x") })
+		time.AfterFunc(time.Minute-1, func() { assertHeld(t, s, "x") })
 		err := lease.Run(bg, s, job, func(ctx context.Context, _ lease.Grant) error {
 			<-ctx.Done()
 			return nil
 		})
-		if d := time.Since(begun); err != nil || d != time.Minute {
+		if d := time.Since(start); err != nil || d != time.Minute {
 			t.Errorf("%v after %v, want a release after a minute", err, d)
 		}
-		isFree(t, s, "x")
+		assertFree(t, s, "x")
 	})
 }
 
-// What is lost cannot be handed over.
+// A loss during a handover is reported as a loss.
 func TestRun_LostWhileItHandsOver(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
-		var told events
-		s.wants("b")
-		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: told.add}, func(ctx context.Context, g lease.Grant) error {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		var rec eventRecorder
+		s.requestHandover("b")
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 			<-ctx.Done()
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(ttl)
-			lostBecause(t, g.Check(), lease.ReasonBroken)
+			assertLost(t, g.Check(), lease.ReasonBroken)
 			return context.Cause(ctx)
 		})
-		lostBecause(t, err, lease.ReasonBroken)
-		wantKinds(t, &told, lease.HoldAcquired, lease.HoldRenewed, lease.HoldHandover, lease.HoldLost)
+		assertLost(t, err, lease.ReasonBroken)
+		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldHandover, lease.HoldLost)
 	})
 }

@@ -16,7 +16,7 @@ import (
 var gpus = []string{"gpu/1", "gpu/2", "gpu/ü"}
 
 func TestAcquireAny(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var got []lease.Grant
 		for i, name := range gpus {
 			g, err := lease.AcquireAny(bg, s, gpus, fmt.Sprint("owner ", i), time.Duration(9-i)*time.Second)
@@ -29,20 +29,20 @@ func TestAcquireAny(t *testing.T) {
 		if h, ok := errors.AsType[*lease.HeldError](err); !ok || h.Name != "gpu/ü" || h.Owner != "owner 2" || h.Token != got[2].Token || h.Remaining <= 0 {
 			t.Errorf("all held: %v, want the one that may be free first", err)
 		}
-		// Again is one call (G6), also when a name before it has become free.
+		// A retry returns the same grant (G6), even if an earlier name has become free.
 		if err := s.Release(bg, got[0]); err != nil {
 			t.Fatal(err)
 		}
 		if g, err := lease.AcquireAny(bg, s, gpus, "owner 1", ttl); err != nil || g.Name != "gpu/2" || g.Token != got[1].Token {
 			t.Errorf("again: %+v, %v, want %+v", g, err, got[1])
 		}
-		isFree(t, s, "gpu/1")
+		assertFree(t, s, "gpu/1")
 	})
 }
 
-func TestAcquireAny_SomebodyElseIsFaster(t *testing.T) { // G1
-	inBubble(t, func(t *testing.T, s *faulty) {
-		s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+func TestAcquireAny_AnotherOwnerIsFaster(t *testing.T) { // G1
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			_, _ = s.Store.Acquire(ctx, "gpu/1", "faster", ttl)
 			return call(ctx)
 		}
@@ -53,14 +53,14 @@ func TestAcquireAny_SomebodyElseIsFaster(t *testing.T) { // G1
 }
 
 func TestAcquireAny_Invalid(t *testing.T) { // G8
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		for _, err := range []error{
 			errOf(lease.AcquireAny(bg, s, nil, "me", ttl)),
 			errOf(lease.AcquireAny(bg, s, gpus, "", ttl)),
-			errOf(lease.AcquireAny(bg, polled{s}, gpus, "me", ttl)),
+			errOf(lease.AcquireAny(bg, polledStore{s}, gpus, "me", ttl)),
 			errOf(lease.AcquireAny(bg, s, []string{""}, "me", ttl)),
 			lease.Run(bg, s, lease.Job{Name: "x", Slots: -1}, notCalled(t)),
-			lease.Run(bg, polled{s}, lease.Job{Name: "x", Slots: 2}, notCalled(t)),
+			lease.Run(bg, polledStore{s}, lease.Job{Name: "x", Slots: 2}, notCalled(t)),
 			lease.Spread(bg, s, lease.Job{Name: "x", Slots: 2}, lease.Shards{Names: gpus}, func(context.Context, string, lease.Grant) error { return nil }),
 			errOf(lease.Once(bg, s, lease.Job{Name: "x", Slots: 2}, time.Now(), notCalled(t))),
 		} {
@@ -73,9 +73,10 @@ func TestAcquireAny_Invalid(t *testing.T) { // G8
 
 func errOf[T any](_ T, err error) error { return err }
 
-// At most three at a time, always three while more want to, and everybody in the end.
+// At most three callers run at a time, all three permits stay in use while callers wait, and every caller
+// eventually runs.
 func TestRun_Slots(t *testing.T) { // G1
-	inBubble(t, func(t *testing.T, s *faulty) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		const callers, slots, work = 12, 3, time.Minute
 		var mu sync.Mutex
 		at := map[string]int{}
@@ -83,11 +84,11 @@ func TestRun_Slots(t *testing.T) { // G1
 		began := time.Now()
 		for range callers {
 			all.Go(func() {
-				err := lease.Run(bg, s.beside(), lease.Job{Name: "x", Slots: slots, TTL: ttl}, func(_ context.Context, g lease.Grant) error {
+				err := lease.Run(bg, s.otherProcess(), lease.Job{Name: "x", Slots: slots, TTL: ttl}, func(_ context.Context, g lease.Grant) error {
 					mu.Lock()
 					at[g.Name]++
 					if at[g.Name] != 1 || len(at) > slots {
-						t.Errorf("at work are %v", at)
+						t.Errorf("holders by lease: %v", at)
 					}
 					mu.Unlock()
 					time.Sleep(work)
@@ -106,22 +107,22 @@ func TestRun_Slots(t *testing.T) { // G1
 			t.Errorf("the leases were %q", names)
 		}
 		if d := time.Since(began); d > callers/slots*work+time.Second {
-			t.Errorf("all were done after %v, want %v: a free slot is taken at once", d, callers/slots*work)
+			t.Errorf("all were done after %v, want %v: a free permit is taken at once", d, callers/slots*work)
 		}
 	})
 }
 
-// A call that was carried out without an answer is not followed by a second slot (G6).
-func TestRun_SlotsAfterALostAnswer(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faulty) {
+// An acquire whose response was lost does not lead to a second permit (G6).
+func TestRun_LostResponseTakesOnePermit(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
 		first, err := s.Store.Acquire(bg, "x/slot/1", "other", time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.acquires = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-			s.sets(func() { s.acquires = nil })
+		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			s.configure(func() { s.onAcquire = nil })
 			_, _ = call(ctx)
-			if err := s.Store.Release(bg, first); err != nil { // and is tempting now
+			if err := s.Store.Release(bg, first); err != nil { // a naive retry would now take this permit
 				t.Error(err)
 			}
 			return lease.Grant{}, lease.ErrUnknownOutcome
@@ -130,12 +131,12 @@ func TestRun_SlotsAfterALostAnswer(t *testing.T) {
 			if g.Name != "x/slot/2" {
 				t.Errorf("runs under %q", g.Name)
 			}
-			isFree(t, s, "x/slot/1")
+			assertFree(t, s, "x/slot/1")
 			return nil
 		})
 		if err != nil {
 			t.Error(err)
 		}
-		isFree(t, s, "x/slot/2")
+		assertFree(t, s, "x/slot/2")
 	})
 }

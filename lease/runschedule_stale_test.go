@@ -12,27 +12,27 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// unreachable is a store that grants and reads nothing between two times.
-type unreachable struct {
+// outageStore is a store whose Acquire and Get fail between two times.
+type outageStore struct {
 	lease.Store
 	lease.DataStore
 	lease.Inspector
 	from, until time.Time
 }
 
-func (u unreachable) down() bool {
+func (u outageStore) down() bool {
 	now := time.Now()
 	return !now.Before(u.from) && now.Before(u.until)
 }
 
-func (u unreachable) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (u outageStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if u.down() {
 		return lease.Grant{}, lease.ErrUnavailable
 	}
 	return u.Store.Acquire(ctx, name, owner, ttl)
 }
 
-func (u unreachable) Get(ctx context.Context, name string) (lease.Record, error) {
+func (u outageStore) Get(ctx context.Context, name string) (lease.Record, error) {
 	if u.down() {
 		return lease.Record{}, lease.ErrUnavailable
 	}
@@ -52,14 +52,14 @@ func TestRunSchedule_RunsOnlyTheLatestMissedSlot(t *testing.T) {
 		"outage, three replicas":  {replicas: 3, outage: 270 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { // which begins at midnight
+			synctest.Test(t, func(t *testing.T) { // virtual time starts at midnight
 				memory := memstore.New()
 				defer memory.Close()
 				start := time.Now()
 				var store lease.Store = memory
 				if c.outage > 0 {
 					from := start.Add(time.Hour + time.Minute)
-					store = unreachable{memory, memory, memory, from, start.Add(time.Hour + c.outage)}
+					store = outageStore{memory, memory, memory, from, start.Add(time.Hour + c.outage)}
 				}
 				ctx, stop := context.WithTimeout(t.Context(), 390*time.Minute)
 				defer stop()

@@ -13,9 +13,9 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// many holds n leases at once, one goroutine of the caller's for each, and
-// returns when all are held. stop ends it. ended is called for each that ends.
-func many(s lease.Store, n int, ended func()) (stop func()) {
+// holdMany runs n jobs, each on its own goroutine, and returns when all hold their leases. stop ends them. Each job
+// calls ended when its context ends.
+func holdMany(s lease.Store, n int, ended func()) (stop func()) {
 	ctx, cancel := context.WithCancel(bg)
 	var held, done sync.WaitGroup
 	held.Add(n)
@@ -34,21 +34,21 @@ func many(s lease.Store, n int, ended func()) (stop func()) {
 	return func() { cancel(); done.Wait() }
 }
 
-// A held lease costs a goroutine besides that of its job only while it is renewed.
-func TestRun_ManyJobsCostLittle(t *testing.T) {
+// A held lease needs a goroutine besides the job's own only during a renewal.
+func TestRun_NoGoroutinePerIdleLease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	const n = 2000 // the race detector allows for some thousand goroutines
+	const n = 2000 // the race detector supports only a few thousand goroutines
 	synctest.Test(t, func(t *testing.T) {
 		before := runtime.NumGoroutine()
 		s := memstore.New()
 		defer s.Close()
-		stop := many(s, n, func() {})
+		stop := holdMany(s, n, func() {})
 		defer stop()
 		for range 5 {
 			time.Sleep(ttl)
-			synctest.Wait() // no renewal is under way
+			synctest.Wait() // no renewal is in flight
 			if got := runtime.NumGoroutine() - before; got > n+10 {
 				t.Fatalf("%d goroutines for %d jobs, want only the jobs' own", got, n)
 			}
@@ -56,7 +56,7 @@ func TestRun_ManyJobsCostLittle(t *testing.T) {
 	})
 }
 
-// What a held lease costs besides: goroutines with the job's own, and memory.
+// Reports the goroutines, including the job's own, and the memory per held lease.
 func BenchmarkRun_TenThousandHeld(b *testing.B) {
 	const n = 10_000
 	for b.Loop() {
@@ -65,7 +65,7 @@ func BenchmarkRun_TenThousandHeld(b *testing.B) {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		s := memstore.New()
-		stop := many(s, n, func() {})
+		stop := holdMany(s, n, func() {})
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(runtime.NumGoroutine()-goroutines)/n, "goroutines/job")

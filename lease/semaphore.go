@@ -25,14 +25,14 @@ func AcquireAny(ctx context.Context, s Store, names []string, owner string, ttl 
 	if len(names) == 0 {
 		f.Add("names", "empty", "at least one name")
 	}
-	from, ok := s.(Inspector)
+	inspector, ok := s.(Inspector)
 	if !ok {
 		f.Add("store", fmt.Sprintf("a %T", s), "a store that implements lease.Inspector")
 	}
 	if f.Err() != nil {
 		return Grant{}, f.Err()
 	}
-	all, err := from.List(ctx, beginning(names))
+	all, err := inspector.List(ctx, commonPrefix(names))
 	if err != nil {
 		return Grant{}, err
 	}
@@ -46,24 +46,24 @@ func AcquireAny(ctx context.Context, s Store, names []string, owner string, ttl 
 	if i := slices.IndexFunc(names, own); i > 0 {
 		names = append([]string{names[i]}, names...)
 	}
-	var first *HeldError
+	var earliest *HeldError
 	for _, name := range names {
 		refusal := &HeldError{Name: name, Owner: held[name].Owner, Token: held[name].Token, Remaining: held[name].Remaining}
 		if refusal.Owner == "" || own(name) {
 			g, err := s.Acquire(ctx, name, owner, ttl)
-			if !errors.As(err, &refusal) { // somebody else was faster
+			if !errors.As(err, &refusal) { // a refusal means that another owner was faster
 				return g, err
 			}
 		}
-		if first == nil || refusal.Remaining < first.Remaining {
-			first = refusal
+		if earliest == nil || refusal.Remaining < earliest.Remaining {
+			earliest = refusal
 		}
 	}
-	return Grant{}, first
+	return Grant{}, earliest
 }
 
-// beginning returns what all names begin with.
-func beginning(names []string) string {
+// commonPrefix returns the longest common prefix of names that is valid UTF-8.
+func commonPrefix(names []string) string {
 	b := names[0]
 	for _, name := range names {
 		for !strings.HasPrefix(name, b) || !utf8.ValidString(b) {
@@ -73,14 +73,14 @@ func beginning(names []string) string {
 	return b
 }
 
-// slots is a store on which a job acquires any of n leases. It is no Waiter: whoever stood in
-// line for several could be given two.
-type slots struct {
+// semaphoreStore adapts a store so that a job acquires any one of several leases, its permits (Job.Slots). It is
+// not a Waiter, because an owner that queued for several leases could be granted two.
+type semaphoreStore struct {
 	Store
-	n int
+	permits int
 }
 
-func slotNames(name string, n int) []string {
+func permitNames(name string, n int) []string {
 	names := make([]string, n)
 	for i := range names {
 		names[i] = fmt.Sprintf("%s/slot/%d", name, i+1)
@@ -89,15 +89,15 @@ func slotNames(name string, n int) []string {
 }
 
 // Acquire implements Store.
-func (s slots) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error) {
-	return AcquireAny(ctx, s.Store, slotNames(name, s.n), owner, ttl)
+func (s semaphoreStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error) {
+	return AcquireAny(ctx, s.Store, permitNames(name, s.permits), owner, ttl)
 }
 
 // Released implements Notifier.
-func (s slots) Released(name string) (<-chan struct{}, func()) {
-	names, hint := slotNames(name, s.n), make(chan struct{}, 1)
-	return hint, released(s.Store, hint, beginning(names), names...)
+func (s semaphoreStore) Released(name string) (<-chan struct{}, func()) {
+	names, hint := permitNames(name, s.permits), make(chan struct{}, 1)
+	return hint, notifyOnRelease(s.Store, hint, commonPrefix(names), names...)
 }
 
 // Hold implements Drainer.
-func (s slots) Hold() (context.Context, func()) { return register(s.Store) }
+func (s semaphoreStore) Hold() (context.Context, func()) { return registerJob(s.Store) }

@@ -1,0 +1,62 @@
+package lease
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Bounds of the delay before a waiter restarts its watch. The delay grows while watches fail.
+const (
+	minRewatchDelay = 300 * time.Millisecond
+	maxRewatchDelay = 10 * time.Second
+)
+
+// notifyOnRelease signals hint when one of names may have become free, if s is a Watcher or a Notifier. All names
+// must start with prefix, which should match few other leases: the names share one watch, because a store may limit
+// the number of watches. The caller must call stop.
+func notifyOnRelease(s Store, hint chan struct{}, prefix string, names ...string) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	switch s := s.(type) {
+	case Watcher:
+		wg.Go(func() {
+			for pause := minRewatchDelay; ctx.Err() == nil; pause = min(2*pause, maxRewatchDelay) {
+				_ = s.Watch(ctx, prefix, 0, func(e Event) error {
+					switch e.Kind {
+					case EventReleased, EventExpired, EventBroken:
+						if slices.Contains(names, e.Record.Name) {
+							notify(hint)
+						}
+					case EventSynced: // a release before this point was not reported
+						pause = minRewatchDelay
+						notify(hint)
+					}
+					return nil
+				})
+				sleep(ctx, pause/2+rand.N(pause/2))
+			}
+		})
+	case Notifier:
+		for _, name := range names {
+			freed, unsubscribe := s.Released(name)
+			wg.Go(func() {
+				defer unsubscribe()
+				for {
+					select {
+					case <-freed:
+						notify(hint)
+					case <-ctx.Done():
+						return
+					}
+				}
+			})
+		}
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
