@@ -2,7 +2,7 @@ package leasetest
 
 import "github.com/raftlease/raftlease/lease"
 
-var acquireCases = []one{
+var acquireCases = []testCase{
 	{"G1 a free name is granted", 0, freeNameIsGranted},
 	{"G1 a second owner is refused and told who holds the name", 0, secondOwnerIsRefused},
 	{"G2 tokens rise across releases", 0, tokensRiseAcrossReleases},
@@ -15,33 +15,33 @@ var acquireCases = []one{
 func freeNameIsGranted(e *env) {
 	for _, s := range e.stores {
 		name := e.name("free")
-		g := e.acquire(s, name, "a", e.long)
+		g := e.acquire(s, name, "a", e.longTTL)
 		if err := g.Check(); err != nil {
-			e.Errorf("Check of a new grant with a TTL of %v: %v", e.long, err)
+			e.Errorf("Check of a new grant with a TTL of %v: %v", e.longTTL, err)
 		}
 		e.release(s, g.Grant)
 	}
 }
 
 func secondOwnerIsRefused(e *env) {
-	g := e.acquire(e.store(0), e.name("held"), "a", e.long)
+	g := e.acquire(e.store(0), e.name("held"), "a", e.longTTL)
 	for _, s := range e.stores {
-		for range 2 { // being refused changes nothing
-			e.promised(s, g, g.sent.Add(e.long), e.long)
+		for range 2 { // a refusal changes nothing
+			e.assertHeldUntil(s, g, g.sent.Add(e.longTTL), e.longTTL)
 		}
 	}
 	if err := g.Check(); err != nil {
 		e.Errorf("Check of the holder's grant after another owner was refused: %v", err)
 	}
-	e.renew(e.store(0), g.Grant, e.long)
+	e.renew(e.store(0), g.Grant, e.longTTL)
 }
 
 func tokensRiseAcrossReleases(e *env) {
 	var last lease.Grant
 	for i := range 12 {
-		owner := []string{"a", "a", "b"}[i%3] // the same owner again, too
-		g := e.acquire(e.store(i), e.name("passed on"), owner, e.long)
-		e.larger(g.Grant, last)
+		owner := []string{"a", "a", "b"}[i%3] // includes the same owner twice in a row
+		g := e.acquire(e.store(i), e.name("passed on"), owner, e.longTTL)
+		e.assertHigherToken(g.Grant, last)
 		e.release(e.store(i), g.Grant)
 		last = g.Grant
 	}
@@ -49,28 +49,28 @@ func tokensRiseAcrossReleases(e *env) {
 
 func ownerAcquiresAgain(e *env) {
 	name := e.name("again")
-	first := e.acquire(e.store(0), name, "a", e.long)
+	first := e.acquire(e.store(0), name, "a", e.longTTL)
 	for _, s := range e.stores {
-		again := e.acquire(s, name, "a", e.long)
+		again := e.acquire(s, name, "a", e.longTTL)
 		if again.Token != first.Token {
 			e.Errorf("repeated acquire by the holder: token %d, want the live token %d", again.Token, first.Token)
 		}
 	}
-	e.renew(e.store(0), first.Grant, e.long) // both values are the one grant
+	e.renew(e.store(0), first.Grant, e.longTTL) // both results are the same grant
 }
 
 func acquiringAgainExtends(e *env) {
 	name := e.name("again")
-	e.acquire(e.store(0), name, "a", e.long)
-	again := e.acquire(e.store(0), name, "a", 2*e.long)
-	e.promised(e.store(1), again, again.sent.Add(2*e.long), 2*e.long)
+	e.acquire(e.store(0), name, "a", e.longTTL)
+	again := e.acquire(e.store(0), name, "a", 2*e.longTTL)
+	e.assertHeldUntil(e.store(1), again, again.sent.Add(2*e.longTTL), 2*e.longTTL)
 }
 
 func shorterAcquireShortensNothing(e *env) {
 	name := e.name("again")
-	first := e.acquire(e.store(0), name, "a", e.long)
-	again := e.acquire(e.store(0), name, "a", e.short)
-	e.promised(e.store(1), again, first.sent.Add(e.long), e.long)
+	first := e.acquire(e.store(0), name, "a", e.longTTL)
+	again := e.acquire(e.store(0), name, "a", e.shortTTL)
+	e.assertHeldUntil(e.store(1), again, first.sent.Add(e.longTTL), e.longTTL)
 }
 
 func guaranteeIsKnown(e *env) {

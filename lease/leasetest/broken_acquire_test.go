@@ -14,8 +14,8 @@ import (
 
 var bg = context.Background()
 
-// made is a grant as a broken store makes it up.
-func made(name, owner string, token uint64, ttl time.Duration) lease.Grant {
+// forgeGrant returns a grant that the store never made.
+func forgeGrant(name, owner string, token uint64, ttl time.Duration) lease.Grant {
 	return lease.AnchorOn(bubbleClock{}).Grant(name, owner, token, ttl, 0)
 }
 
@@ -25,14 +25,14 @@ func grantToAll(s *memstore.Store) hooks {
 		g, err := s.Acquire(ctx, name, owner, ttl)
 		var held *lease.HeldError
 		if errors.As(err, &held) {
-			return made(name, owner, held.Token+1, ttl), nil
+			return forgeGrant(name, owner, held.Token+1, ttl), nil
 		}
 		return g, err
 	}}
 }
 
-// toldHeld changes what a refused owner is told.
-func toldHeld(change func(h *lease.HeldError) error) func(s *memstore.Store) hooks {
+// alterHeldError changes the error of a refused acquire.
+func alterHeldError(change func(h *lease.HeldError) error) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			g, err := s.Acquire(ctx, name, owner, ttl)
@@ -45,8 +45,8 @@ func toldHeld(change func(h *lease.HeldError) error) func(s *memstore.Store) hoo
 	}
 }
 
-// granted changes the grants of an acquire.
-func granted(change func(g lease.Grant) lease.Grant) func(s *memstore.Store) hooks {
+// alterGrant changes the grants that Acquire returns.
+func alterGrant(change func(g lease.Grant) lease.Grant) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			g, err := s.Acquire(ctx, name, owner, ttl)
@@ -58,12 +58,12 @@ func granted(change func(g lease.Grant) lease.Grant) func(s *memstore.Store) hoo
 	}
 }
 
-// sameToken shows every grant with one token, if keep says so.
-func sameToken(keep func(before, g lease.Grant) bool) func(s *memstore.Store) hooks {
+// reuseToken reports a new grant with the previous token of the lease, if keep returns true.
+func reuseToken(keep func(before, g lease.Grant) bool) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		var mu sync.Mutex
-		first := map[string]lease.Grant{} // as shown
-		inner := map[string]uint64{}      // token of the live grant
+		first := map[string]lease.Grant{} // the grant as reported to the caller
+		inner := map[string]uint64{}      // the real token of the live grant
 		inside := func(g lease.Grant) lease.Grant {
 			mu.Lock()
 			defer mu.Unlock()
@@ -102,8 +102,8 @@ func sameToken(keep func(before, g lease.Grant) bool) func(s *memstore.Store) ho
 	}
 }
 
-// earlier says that a promise ends when the last call said so.
-func earlier(s *memstore.Store) hooks {
+// lastTTLWins reports the expiry that the latest call requested, even if an earlier call requested a later one.
+func lastTTLWins(s *memstore.Store) hooks {
 	var mu sync.Mutex
 	until := map[string]time.Time{}
 	note := func(name string, ttl time.Duration) {
@@ -131,8 +131,8 @@ func earlier(s *memstore.Store) hooks {
 	}
 }
 
-// shortened ends grants after nine tenths of their ttl.
-func shortened(s *memstore.Store) hooks {
+// expireEarly ends grants after nine tenths of their TTL.
+func expireEarly(s *memstore.Store) hooks {
 	return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 		g, err := s.Acquire(ctx, name, owner, ttl)
 		if err == nil && ttl == lease.DefaultMin {
@@ -142,7 +142,7 @@ func shortened(s *memstore.Store) hooks {
 	}}
 }
 
-// checkThenAct looks whether a name is free and takes it by force then.
+// checkThenAct checks that a lease is free and later takes it by force.
 func checkThenAct(s *memstore.Store) hooks {
 	return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 		if _, err := s.Get(ctx, name); !errors.Is(err, lease.ErrNotFound) {
@@ -160,47 +160,47 @@ var acquireMutants = []mutant{
 			return lease.Grant{}, &lease.HeldError{Name: name, Owner: "z", Token: 1, Remaining: time.Second}
 		}}
 	}},
-	{"grants without a token", "G1 a free name is granted", granted(func(g lease.Grant) lease.Grant { g.Token = 0; return g })},
-	{"grants with a token above 2^53", "G1 a free name is granted", granted(func(g lease.Grant) lease.Grant { g.Token |= 1 << 53; return g })},
-	{"grants another name", "G1 a free name is granted", granted(func(g lease.Grant) lease.Grant { g.Name += "x"; return g })},
-	{"grants without a deadline", "G1 a free name is granted", granted(func(g lease.Grant) lease.Grant {
+	{"grants without a token", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant { g.Token = 0; return g })},
+	{"grants with a token above 2^53", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant { g.Token |= 1 << 53; return g })},
+	{"grants another name", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant { g.Name += "x"; return g })},
+	{"grants without a deadline", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
 		return lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: g.TTL}
 	})},
 	{"grants a held name", "G1 a second owner is refused and told who holds the name", grantToAll},
-	{"refuses with a bare ErrHeld", "G1 a second owner is refused and told who holds the name", toldHeld(func(*lease.HeldError) error { return lease.ErrHeld })},
-	{"refuses without the holder", "G1 a second owner is refused and told who holds the name", toldHeld(func(h *lease.HeldError) error { h.Owner = ""; return h })},
-	{"refuses without the token", "G1 a second owner is refused and told who holds the name", toldHeld(func(h *lease.HeldError) error { h.Token = 0; return h })},
-	{"refuses without the time that remains", "G1 a second owner is refused and told who holds the name", toldHeld(func(h *lease.HeldError) error { h.Remaining = 0; return h })},
-	{"refuses with more time than the ttl", "G1 a second owner is refused and told who holds the name", toldHeld(func(h *lease.HeldError) error { h.Remaining *= 2; return h })},
-	{"lets the refused have the name earlier", "G1 a second owner is refused and told who holds the name", toldHeld(func(h *lease.HeldError) error { h.Remaining -= h.Remaining / 100; return h })},
-	{"uses a token again after a release", "G2 tokens rise across releases", sameToken(func(_, _ lease.Grant) bool { return true })},
-	{"uses a token again after expiry", "G2 a take-over after expiry gets a larger token", sameToken(func(_, _ lease.Grant) bool { return true })},
-	{"revives the same owner's token", "G2 the same owner gets a larger token after expiry", sameToken(func(b, g lease.Grant) bool { return b.Owner == g.Owner })},
-	{"makes a new grant for the owner who asks again", "G6 the owner acquires again with the same token", newEachTime},
-	{"makes a new grant for the owner who repeats", "G6 acquiring twice makes one grant", newEachTime},
-	{"does not extend for the owner who asks again", "G3 acquiring again extends the promise", func(s *memstore.Store) hooks {
+	{"refuses with a bare ErrHeld", "G1 a second owner is refused and told who holds the name", alterHeldError(func(*lease.HeldError) error { return lease.ErrHeld })},
+	{"refuses without the holder", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Owner = ""; return h })},
+	{"refuses without the token", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Token = 0; return h })},
+	{"refuses without the time that remains", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Remaining = 0; return h })},
+	{"refuses with more time than the ttl", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Remaining *= 2; return h })},
+	{"reports less remaining time than the TTL", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Remaining -= h.Remaining / 100; return h })},
+	{"uses a token again after a release", "G2 tokens rise across releases", reuseToken(func(_, _ lease.Grant) bool { return true })},
+	{"uses a token again after expiry", "G2 a take-over after expiry gets a larger token", reuseToken(func(_, _ lease.Grant) bool { return true })},
+	{"revives the same owner's token", "G2 the same owner gets a larger token after expiry", reuseToken(func(b, g lease.Grant) bool { return b.Owner == g.Owner })},
+	{"makes a new grant for a holder that acquires again", "G6 the owner acquires again with the same token", newGrantEachTime},
+	{"makes a new grant for a retried acquire", "G6 acquiring twice makes one grant", newGrantEachTime},
+	{"does not extend for a holder that acquires again", "G3 acquiring again extends the promise", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			if r, err := s.Get(ctx, name); err == nil && r.Owner == owner {
-				return made(name, owner, r.Token, ttl), nil
+				return forgeGrant(name, owner, r.Token, ttl), nil
 			}
 			return s.Acquire(ctx, name, owner, ttl)
 		}}
 	}},
-	{"shortens with a shorter acquire", "G3 acquiring again with a shorter ttl shortens no promise", earlier},
+	{"shortens with a shorter acquire", "G3 acquiring again with a shorter ttl shortens no promise", lastTTLWins},
 	{"has no guarantee", "the guarantee is exclusive or eventual", func(*memstore.Store) hooks {
 		return hooks{guarantee: func() lease.Guarantee { return 0 }}
 	}},
-	{"ends grants early", "G3 no other owner is granted a lease before its TTL has passed", shortened},
-	{"ends grants early for waiters", "G3 a waiter is granted the name after expiry and not before", shortened},
-	{"counts the holder's ttl in full", "G1 a free name is granted", granted(func(g lease.Grant) lease.Grant {
+	{"ends grants early", "G3 no other owner is granted a lease before its TTL has passed", expireEarly},
+	{"ends grants early for waiters", "G3 a waiter is granted the name after expiry and not before", expireEarly},
+	{"counts the holder's ttl in full", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
 		return lease.AnchorOn(bubbleClock{}).Grant(g.Name, g.Owner, g.Token, g.TTL, g.TTL-lease.Shorter(g.TTL))
 	})},
-	{"lets the holder believe for longer", "G4 the holder's Check fails before another owner is granted the lease", believes},
-	{"lets the holder believe without end", "G4 a grant expires on the local clock", believes},
-	{"anchors at the answer", "G4 a deadline is measured from before the request is sent", anchorLate},
-	{"anchors a renewal at the answer", "G4 a renewal's deadline is measured from before the request is sent", anchorLate},
+	{"gives the holder a late deadline", "G4 the holder's Check fails before another owner is granted the lease", doubleDeadline},
+	{"keeps a grant live past its TTL", "G4 a grant expires on the local clock", doubleDeadline},
+	{"measures the deadline from the response", "G4 a deadline is measured from before the request is sent", measureFromResponse},
+	{"measures a renewal's deadline from the response", "G4 a renewal's deadline is measured from before the request is sent", measureFromResponse},
 	{"has two winners", "G1 of 64 contenders one wins", checkThenAct},
-	{"lets contenders meet", "G1 contenders that take turns never overlap", checkThenAct},
+	{"lets contenders overlap", "G1 contenders that take turns never overlap", checkThenAct},
 	{"forgets names when it has many", "G1 many names are held at once", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			if all, err := s.List(ctx, ""); err == nil && len(all) > 100 {
@@ -209,9 +209,9 @@ var acquireMutants = []mutant{
 			return s.Acquire(ctx, name, owner, ttl)
 		}}
 	}},
-	{"leaves a name to nobody when a context ends midway", "G6 a call that is canceled in flight can be retried", func(s *memstore.Store) hooks {
+	{"leaves an orphaned grant when a call is canceled in flight", "G6 a call that is canceled in flight can be retried", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-			synctest.Wait() // the context has ended, if it does
+			synctest.Wait() // lets a pending cancellation happen
 			if ctx.Err() != nil {
 				s.Acquire(bg, name, "ghost", ttl)
 			}
@@ -220,7 +220,7 @@ var acquireMutants = []mutant{
 	}},
 }
 
-func newEachTime(s *memstore.Store) hooks {
+func newGrantEachTime(s *memstore.Store) hooks {
 	return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 		if r, err := s.Get(ctx, name); err == nil && r.Owner == owner {
 			s.Break(ctx, name)
@@ -229,7 +229,7 @@ func newEachTime(s *memstore.Store) hooks {
 	}}
 }
 
-func believes(s *memstore.Store) hooks {
+func doubleDeadline(s *memstore.Store) hooks {
 	longer := func(g lease.Grant, err error) (lease.Grant, error) {
 		if err == nil {
 			g = lease.AnchorOn(bubbleClock{}).Grant(g.Name, g.Owner, g.Token, g.TTL, g.TTL)
@@ -246,12 +246,12 @@ func believes(s *memstore.Store) hooks {
 	}
 }
 
-// anchorLate is slow to answer and counts from there.
-func anchorLate(s *memstore.Store) hooks {
+// measureFromResponse responds slowly and measures the deadline from the response.
+func measureFromResponse(s *memstore.Store) hooks {
 	late := func(g lease.Grant, err error) (lease.Grant, error) {
 		time.Sleep(50 * time.Millisecond)
 		if err == nil {
-			g = made(g.Name, g.Owner, g.Token, g.TTL)
+			g = forgeGrant(g.Name, g.Owner, g.Token, g.TTL)
 		}
 		return g, err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// deaf takes no notice of contexts that have ended.
-func deaf(s *memstore.Store) hooks {
+// ignoreContext executes calls whose context has ended.
+func ignoreContext(s *memstore.Store) hooks {
 	return hooks{
 		acquire: func(_ context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			return s.Acquire(bg, name, owner, ttl)
@@ -25,12 +25,12 @@ func deaf(s *memstore.Store) hooks {
 	}
 }
 
-// endsWith answers an acquire whose context has ended in another way.
-func endsWith(answer func(ctx context.Context) error) func(s *memstore.Store) hooks {
+// alterCanceledError replaces the error of an acquire whose context has ended.
+func alterCanceledError(errorFor func(ctx context.Context) error) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			if ctx.Err() != nil {
-				return lease.Grant{}, answer(ctx)
+				return lease.Grant{}, errorFor(ctx)
 			}
 			return s.Acquire(ctx, name, owner, ttl)
 		}}
@@ -38,19 +38,19 @@ func endsWith(answer func(ctx context.Context) error) func(s *memstore.Store) ho
 }
 
 var contextMutants = []mutant{
-	{"is deaf to contexts in acquire", "G6 an acquire whose context has ended grants nothing", deaf},
-	{"is deaf to contexts in release", "G6 a canceled renewal or release leaves the grant live", deaf},
-	{"is deaf to contexts in get", "G6 reads and writes report a canceled context", deaf},
-	{"grants and says unavailable", "G6 an acquire whose context has ended grants nothing", ghostly},
-	{"does not name the cause", "G6 an acquire whose context has ended grants nothing", endsWith(func(context.Context) error { return lease.ErrUnavailable })},
-	{"names the cause alone", "G6 an acquire whose context has ended grants nothing", endsWith(context.Cause)},
-	{"names the context's error, not its cause", "G6 an acquire whose context has ended grants nothing", endsWith(func(ctx context.Context) error {
+	{"ignores the context in acquire", "G6 an acquire whose context has ended grants nothing", ignoreContext},
+	{"ignores the context in release", "G6 a canceled renewal or release leaves the grant live", ignoreContext},
+	{"ignores the context in get", "G6 reads and writes report a canceled context", ignoreContext},
+	{"grants but reports ErrUnavailable", "G6 an acquire whose context has ended grants nothing", orphanOnCancel},
+	{"does not name the cause", "G6 an acquire whose context has ended grants nothing", alterCanceledError(func(context.Context) error { return lease.ErrUnavailable })},
+	{"names the cause alone", "G6 an acquire whose context has ended grants nothing", alterCanceledError(context.Cause)},
+	{"names the context's error, not its cause", "G6 an acquire whose context has ended grants nothing", alterCanceledError(func(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, ctx.Err())
 	})},
-	{"refuses and gives up at once", "G6 an acquire whose context has ended grants nothing", endsWith(func(ctx context.Context) error {
+	{"reports both ErrHeld and ErrUnavailable", "G6 an acquire whose context has ended grants nothing", alterCanceledError(func(ctx context.Context) error {
 		return fmt.Errorf("%w: %w: %w", lease.ErrHeld, lease.ErrUnavailable, context.Cause(ctx))
 	})},
-	{"releases and says unavailable", "G6 a canceled renewal or release leaves the grant live", func(s *memstore.Store) hooks {
+	{"releases but reports ErrUnavailable", "G6 a canceled renewal or release leaves the grant live", func(s *memstore.Store) hooks {
 		return hooks{release: func(ctx context.Context, g lease.Grant) error {
 			if ctx.Err() != nil {
 				s.Release(bg, g)
@@ -79,8 +79,8 @@ var contextMutants = []mutant{
 	}},
 }
 
-// faults changes the errors for bad input of every verb.
-func faults(change func(bad *lease.InvalidError) error) func(s *memstore.Store) hooks {
+// alterInvalidError changes the validation errors of every method.
+func alterInvalidError(change func(bad *lease.InvalidError) error) func(s *memstore.Store) hooks {
 	of := func(err error) error {
 		var bad *lease.InvalidError
 		if errors.As(err, &bad) {
@@ -115,13 +115,13 @@ func faults(change func(bad *lease.InvalidError) error) func(s *memstore.Store) 
 	}
 }
 
-var bare = faults(func(*lease.InvalidError) error { return lease.ErrInvalid })
+var bareErrInvalid = alterInvalidError(func(*lease.InvalidError) error { return lease.ErrInvalid })
 
-// lenient mends the arguments of an acquire.
-func lenient(mend func(name, owner string, ttl time.Duration) (string, string, time.Duration)) func(s *memstore.Store) hooks {
+// alterArguments changes the arguments of an acquire instead of rejecting them.
+func alterArguments(change func(name, owner string, ttl time.Duration) (string, string, time.Duration)) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-			n, o, d := mend(name, owner, ttl)
+			n, o, d := change(name, owner, ttl)
 			g, err := s.Acquire(ctx, n, o, d)
 			if err == nil {
 				g.Name, g.Owner, g.TTL = name, owner, ttl
@@ -131,62 +131,62 @@ func lenient(mend func(name, owner string, ttl time.Duration) (string, string, t
 	}
 }
 
-const badAcquire = "G8 an acquire with bad input names the fields"
+const badAcquireCase = "G8 an acquire with bad input names the fields"
 
 var invalidMutants = []mutant{
-	{"says a bare ErrInvalid to acquire", badAcquire, bare},
-	{"says a bare ErrInvalid to a waiter", "G8 a waiting acquire with bad input names the fields", bare},
-	{"says a bare ErrInvalid to renew", "G8 a renewal with bad input names the fields", bare},
-	{"says a bare ErrInvalid to release", "G8 a release with bad input names the fields", bare},
-	{"says a bare ErrInvalid to put", "G8 a put with bad input names the fields", bare},
-	{"says a bare ErrInvalid to get", "G8 a read with bad input names the fields", bare},
-	{"says a bare ErrInvalid to watch", "G8 a watch with a bad prefix names the field", bare},
-	{"names the first fault only", badAcquire, faults(func(bad *lease.InvalidError) error { bad.Faults = bad.Faults[:1]; return bad })},
-	{"does not say what is allowed", badAcquire, faults(func(bad *lease.InvalidError) error { bad.Faults[0].Allowed = ""; return bad })},
-	{"is silent about a bad release", "G8 a release with bad input names the fields", faults(func(*lease.InvalidError) error { return nil })},
-	{"calls bad input not found", "G8 a renewal with bad input names the fields", faults(func(*lease.InvalidError) error { return lease.ErrNotFound })},
-	{"trims names", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"returns a bare ErrInvalid to acquire", badAcquireCase, bareErrInvalid},
+	{"returns a bare ErrInvalid to a waiter", "G8 a waiting acquire with bad input names the fields", bareErrInvalid},
+	{"returns a bare ErrInvalid to renew", "G8 a renewal with bad input names the fields", bareErrInvalid},
+	{"returns a bare ErrInvalid to release", "G8 a release with bad input names the fields", bareErrInvalid},
+	{"returns a bare ErrInvalid to put", "G8 a put with bad input names the fields", bareErrInvalid},
+	{"returns a bare ErrInvalid to get", "G8 a read with bad input names the fields", bareErrInvalid},
+	{"returns a bare ErrInvalid to watch", "G8 a watch with a bad prefix names the field", bareErrInvalid},
+	{"reports only the first invalid field", badAcquireCase, alterInvalidError(func(bad *lease.InvalidError) error { bad.Faults = bad.Faults[:1]; return bad })},
+	{"does not say what is allowed", badAcquireCase, alterInvalidError(func(bad *lease.InvalidError) error { bad.Faults[0].Allowed = ""; return bad })},
+	{"is silent about a bad release", "G8 a release with bad input names the fields", alterInvalidError(func(*lease.InvalidError) error { return nil })},
+	{"calls bad input not found", "G8 a renewal with bad input names the fields", alterInvalidError(func(*lease.InvalidError) error { return lease.ErrNotFound })},
+	{"trims names", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return strings.TrimSpace(n), o, d
 	})},
-	{"cuts names", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"cuts names", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return strings.ToValidUTF8(n[:min(len(n), 255)], ""), o, d
 	})},
-	{"mends the encoding of owners", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"repairs the encoding of owners", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return n, strings.ToValidUTF8(o, "\ufffd"), d
 	})},
-	{"drops control characters", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"drops control characters", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return strings.ReplaceAll(n, "\x00", ""), o, d
 	})},
-	{"rounds the ttl", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"rounds the ttl", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return n, o, d.Truncate(time.Millisecond)
 	})},
-	{"has a default ttl", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"has a default ttl", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		if d == 0 {
 			d = time.Minute
 		}
 		return n, o, d
 	})},
-	{"caps the ttl", badAcquire, lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"caps the ttl", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return n, o, min(d, 24*time.Hour)
 	})},
 }
 
-const byByte = "G8 names are compared byte by byte"
+const namesByByteCase = "G8 names are compared byte by byte"
 
-func fold(change func(string) string) func(s *memstore.Store) hooks {
-	return lenient(func(n, o string, d time.Duration) (string, string, time.Duration) { return change(n), o, d })
+func alterName(change func(string) string) func(s *memstore.Store) hooks {
+	return alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) { return change(n), o, d })
 }
 
 var nameMutants = []mutant{
-	{"folds the case of names", byByte, fold(strings.ToLower)},
-	{"skips invisible characters in names", byByte, fold(strings.NewReplacer("\u200b", "", "\ufeff", "").Replace)},
-	{"normalises names", byByte, fold(strings.NewReplacer("e\u0301", "\u00e9").Replace)},
-	{"squeezes spaces in names", byByte, fold(strings.NewReplacer("  ", " ").Replace)},
-	{"unescapes names", byByte, fold(strings.NewReplacer("%20", " ", "a+b", "a b").Replace)},
-	{"unquotes names", byByte, fold(strings.NewReplacer("''", "'").Replace)},
-	{"cuts long names", byByte, fold(func(s string) string { return s[:min(len(s), 254)] })},
-	{"cleans paths in names", byByte, fold(func(s string) string { return strings.TrimRight(s, "/") })},
-	{"folds the case of owners", "G8 owners are compared byte by byte", lenient(func(n, o string, d time.Duration) (string, string, time.Duration) {
+	{"folds the case of names", namesByByteCase, alterName(strings.ToLower)},
+	{"skips invisible characters in names", namesByByteCase, alterName(strings.NewReplacer("\u200b", "", "\ufeff", "").Replace)},
+	{"normalises names", namesByByteCase, alterName(strings.NewReplacer("e\u0301", "\u00e9").Replace)},
+	{"squeezes spaces in names", namesByByteCase, alterName(strings.NewReplacer("  ", " ").Replace)},
+	{"unescapes names", namesByByteCase, alterName(strings.NewReplacer("%20", " ", "a+b", "a b").Replace)},
+	{"unquotes names", namesByByteCase, alterName(strings.NewReplacer("''", "'").Replace)},
+	{"cuts long names", namesByByteCase, alterName(func(s string) string { return s[:min(len(s), 254)] })},
+	{"cleans paths in names", namesByByteCase, alterName(func(s string) string { return strings.TrimRight(s, "/") })},
+	{"folds the case of owners", "G8 owners are compared byte by byte", alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {
 		return n, strings.ToLower(o), d
 	})},
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// gets changes what a read returns.
-func gets(change func(r lease.Record, err error) (lease.Record, error)) func(s *memstore.Store) hooks {
+// alterGet changes the result of Get.
+func alterGet(change func(r lease.Record, err error) (lease.Record, error)) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{get: func(ctx context.Context, name string) (lease.Record, error) {
 			return change(s.Get(ctx, name))
@@ -22,15 +22,15 @@ func gets(change func(r lease.Record, err error) (lease.Record, error)) func(s *
 	}
 }
 
-func record(change func(r *lease.Record)) func(s *memstore.Store) hooks {
-	return gets(func(r lease.Record, err error) (lease.Record, error) {
+func alterRecord(change func(r *lease.Record)) func(s *memstore.Store) hooks {
+	return alterGet(func(r lease.Record, err error) (lease.Record, error) {
 		change(&r)
 		return r, err
 	})
 }
 
-// lists changes what a list returns.
-func lists(change func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record) func(s *memstore.Store) hooks {
+// alterList changes the result of List.
+func alterList(change func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{list: func(ctx context.Context, prefix string) ([]lease.Record, error) {
 			rs, err := s.List(ctx, prefix)
@@ -39,23 +39,23 @@ func lists(change func(s *memstore.Store, prefix string, rs []lease.Record) []le
 	}
 }
 
-func every(s *memstore.Store) []lease.Record {
+func listAll(s *memstore.Store) []lease.Record {
 	rs, _ := s.List(bg, "")
 	return rs
 }
 
 const (
-	live1    = "get returns the live grant"
-	byPrefix = "list returns a prefix in byte order"
+	getLiveCase    = "get returns the live grant"
+	listPrefixCase = "list returns a prefix in byte order"
 )
 
 var readMutants = []mutant{
-	{"reads no ttl", live1, record(func(r *lease.Record) { r.TTL = 0 })},
-	{"reads another token", live1, record(func(r *lease.Record) { r.Token++ })},
-	{"reads no owner", live1, record(func(r *lease.Record) { r.Owner = "" })},
-	{"reads less time than promised", live1, record(func(r *lease.Record) { r.Remaining /= 2 })},
-	{"reads more time than the ttl", live1, record(func(r *lease.Record) { r.Remaining *= 2 })},
-	{"reads what was", live1, func(s *memstore.Store) hooks {
+	{"reads no ttl", getLiveCase, alterRecord(func(r *lease.Record) { r.TTL = 0 })},
+	{"reads another token", getLiveCase, alterRecord(func(r *lease.Record) { r.Token++ })},
+	{"reads no owner", getLiveCase, alterRecord(func(r *lease.Record) { r.Owner = "" })},
+	{"reads less time than promised", getLiveCase, alterRecord(func(r *lease.Record) { r.Remaining /= 2 })},
+	{"reads more time than the ttl", getLiveCase, alterRecord(func(r *lease.Record) { r.Remaining *= 2 })},
+	{"reads a stale record", getLiveCase, func(s *memstore.Store) hooks {
 		var first sync.Map
 		return hooks{get: func(ctx context.Context, name string) (lease.Record, error) {
 			r, err := s.Get(ctx, name)
@@ -65,64 +65,64 @@ var readMutants = []mutant{
 			return r, err
 		}}
 	}},
-	{"reads free names as empty records", "get of a free name is not found", gets(func(r lease.Record, err error) (lease.Record, error) {
+	{"reads free names as empty records", "get of a free name is not found", alterGet(func(r lease.Record, err error) (lease.Record, error) {
 		if errors.Is(err, lease.ErrNotFound) {
 			err = nil
 		}
 		return r, err
 	})},
-	{"lists in another order", byPrefix, lists(func(_ *memstore.Store, _ string, rs []lease.Record) []lease.Record {
+	{"lists in another order", listPrefixCase, alterList(func(_ *memstore.Store, _ string, rs []lease.Record) []lease.Record {
 		slices.SortFunc(rs, func(a, b lease.Record) int {
 			return strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name))
 		})
 		return rs
 	})},
-	{"lists everything", byPrefix, lists(func(s *memstore.Store, _ string, _ []lease.Record) []lease.Record { return every(s) })},
-	{"lists the last one not", byPrefix, lists(func(_ *memstore.Store, _ string, rs []lease.Record) []lease.Record {
+	{"lists everything", listPrefixCase, alterList(func(s *memstore.Store, _ string, _ []lease.Record) []lease.Record { return listAll(s) })},
+	{"omits the last record from a list", listPrefixCase, alterList(func(_ *memstore.Store, _ string, rs []lease.Record) []lease.Record {
 		return rs[:max(len(rs)-1, 0)]
 	})},
-	{"lists what is inside a name", byPrefix, lists(func(s *memstore.Store, prefix string, _ []lease.Record) []lease.Record {
-		return slices.DeleteFunc(every(s), func(r lease.Record) bool {
+	{"omits the name that equals the prefix", listPrefixCase, alterList(func(s *memstore.Store, prefix string, _ []lease.Record) []lease.Record {
+		return slices.DeleteFunc(listAll(s), func(r lease.Record) bool {
 			return len(r.Name) <= len(prefix) || !strings.HasPrefix(r.Name, prefix)
 		})
 	})},
-	{"takes % for a wildcard", "list compares the prefix byte by byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
+	{"takes % for a wildcard", "list compares the prefix byte by byte", alterList(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
 		if before, ok := strings.CutSuffix(prefix, "%"); ok {
 			rs, _ = s.List(bg, before)
 		}
 		return rs
 	})},
-	{"takes _ for any character", "list compares the prefix byte by byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
+	{"takes _ for any character", "list compares the prefix byte by byte", alterList(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
 		if before, ok := strings.CutSuffix(prefix, "_"); ok {
 			rs, _ = s.List(bg, before)
 		}
 		return rs
 	})},
-	{"folds the case of prefixes", "list compares the prefix byte by byte", lists(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
-		return slices.DeleteFunc(every(s), func(r lease.Record) bool {
+	{"folds the case of prefixes", "list compares the prefix byte by byte", alterList(func(s *memstore.Store, prefix string, rs []lease.Record) []lease.Record {
+		return slices.DeleteFunc(listAll(s), func(r lease.Record) bool {
 			return !strings.HasPrefix(strings.ToLower(r.Name), strings.ToLower(prefix))
 		})
 	})},
 }
 
-func puts(change func(data []byte) []byte) func(s *memstore.Store) hooks {
+func alterPut(change func(data []byte) []byte) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{put: func(ctx context.Context, g lease.Grant, data []byte) error { return s.Put(ctx, g, change(data)) }}
 	}
 }
 
 const (
-	roundTrip = "data is read as it was written"
-	stale     = "G7 a stale token writes nothing"
-	outlives  = "data outlives release and expiry and names its writer"
+	dataRoundTripCase = "data is read as it was written"
+	staleTokenCase    = "G7 a stale token writes nothing"
+	dataOutlivesCase  = "data outlives release and expiry and names its writer"
 )
 
 var dataMutants = []mutant{
-	{"cuts data at a zero byte", roundTrip, puts(func(d []byte) []byte { d, _, _ = bytes.Cut(d, []byte{0}); return d })},
-	{"trims data", roundTrip, puts(bytes.TrimSpace)},
-	{"mends the encoding of data", roundTrip, puts(func(d []byte) []byte { return bytes.ToValidUTF8(d, []byte("?")) })},
-	{"has room for less data", roundTrip, puts(func(d []byte) []byte { return d[:min(len(d), lease.MaxDataLen-1)] })},
-	{"keeps the first data", roundTrip, func(s *memstore.Store) hooks {
+	{"cuts data at a zero byte", dataRoundTripCase, alterPut(func(d []byte) []byte { d, _, _ = bytes.Cut(d, []byte{0}); return d })},
+	{"trims data", dataRoundTripCase, alterPut(bytes.TrimSpace)},
+	{"repairs the encoding of data", dataRoundTripCase, alterPut(func(d []byte) []byte { return bytes.ToValidUTF8(d, []byte("?")) })},
+	{"truncates the largest data", dataRoundTripCase, alterPut(func(d []byte) []byte { return d[:min(len(d), lease.MaxDataLen-1)] })},
+	{"keeps the first data", dataRoundTripCase, func(s *memstore.Store) hooks {
 		return hooks{put: func(ctx context.Context, g lease.Grant, data []byte) error {
 			if r, err := s.Get(ctx, g.Name); err == nil && len(r.Data) > 0 {
 				return nil
@@ -130,17 +130,17 @@ var dataMutants = []mutant{
 			return s.Put(ctx, g, data)
 		}}
 	}},
-	{"lets a stale token write", stale, func(s *memstore.Store) hooks {
+	{"lets a stale token write", staleTokenCase, func(s *memstore.Store) hooks {
 		return hooks{put: func(ctx context.Context, g lease.Grant, data []byte) error {
-			return s.Put(ctx, live(s, g, isLive), data)
+			return s.Put(ctx, asLiveGrant(s, g, anyRecord), data)
 		}}
 	}},
-	{"lets another owner write", stale, func(s *memstore.Store) hooks {
+	{"lets another owner write", staleTokenCase, func(s *memstore.Store) hooks {
 		return hooks{put: func(ctx context.Context, g lease.Grant, data []byte) error {
-			return s.Put(ctx, live(s, g, func(r lease.Record) bool { return r.Token == g.Token }), data)
+			return s.Put(ctx, asLiveGrant(s, g, func(r lease.Record) bool { return r.Token == g.Token }), data)
 		}}
 	}},
-	{"refuses a stale token and says nothing", stale, func(s *memstore.Store) hooks {
+	{"ignores a stale token without an error", staleTokenCase, func(s *memstore.Store) hooks {
 		return hooks{put: func(ctx context.Context, g lease.Grant, data []byte) error {
 			if err := s.Put(ctx, g, data); !errors.Is(err, lease.ErrLost) {
 				return err
@@ -156,14 +156,14 @@ var dataMutants = []mutant{
 			return s.Put(ctx, g, data)
 		}}
 	}},
-	{"keeps the writer of a value that was emptied", "empty data removes the value", record(func(r *lease.Record) { r.DataToken = max(r.DataToken, 1) })},
-	{"drops data at release", outlives, func(s *memstore.Store) hooks {
+	{"keeps the writer of a value that was emptied", "empty data removes the value", alterRecord(func(r *lease.Record) { r.DataToken = max(r.DataToken, 1) })},
+	{"drops data at release", dataOutlivesCase, func(s *memstore.Store) hooks {
 		return hooks{release: func(ctx context.Context, g lease.Grant) error {
 			s.Put(ctx, g, nil)
 			return s.Release(ctx, g)
 		}}
 	}},
-	{"drops data at the next grant", outlives, func(s *memstore.Store) hooks {
+	{"drops data at the next grant", dataOutlivesCase, func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			g, err := s.Acquire(ctx, name, owner, ttl)
 			if err == nil {
@@ -172,17 +172,17 @@ var dataMutants = []mutant{
 			return g, err
 		}}
 	}},
-	{"names the holder as the writer", outlives, record(func(r *lease.Record) {
+	{"names the holder as the writer", dataOutlivesCase, alterRecord(func(r *lease.Record) {
 		if r.Held() && r.DataToken != 0 {
 			r.DataToken = r.Token
 		}
 	})},
-	{"shows an owner of a free name", outlives, record(func(r *lease.Record) {
+	{"shows an owner of a free name", dataOutlivesCase, alterRecord(func(r *lease.Record) {
 		if !r.Held() && r.DataToken != 0 {
 			r.Owner, r.Token = "z", r.DataToken
 		}
 	})},
-	{"keeps one value for names alike", "data belongs to its name alone", func(s *memstore.Store) hooks {
+	{"keeps one value for similar names", "data belongs to its name alone", func(s *memstore.Store) hooks {
 		var mu sync.Mutex
 		shared := map[string][]byte{}
 		return hooks{
@@ -225,4 +225,4 @@ var dataMutants = []mutant{
 	}},
 }
 
-func isLive(lease.Record) bool { return true }
+func anyRecord(lease.Record) bool { return true }

@@ -12,12 +12,12 @@ import (
 
 type acquireFunc = func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
 
-func waits(wait func(s *memstore.Store) acquireFunc) func(s *memstore.Store) hooks {
+func hookWait(wait func(s *memstore.Store) acquireFunc) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks { return hooks{wait: wait(s)} }
 }
 
-// impatient waits a while and then takes the name by force.
-func impatient(s *memstore.Store) acquireFunc {
+// breakAfterWaiting waits for a while and then takes the lease by force.
+func breakAfterWaiting(s *memstore.Store) acquireFunc {
 	return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 		g, err := s.Acquire(ctx, name, owner, ttl)
 		if errors.Is(err, lease.ErrHeld) {
@@ -29,8 +29,8 @@ func impatient(s *memstore.Store) acquireFunc {
 	}
 }
 
-// lastFirst serves whoever came last.
-func lastFirst(s *memstore.Store) acquireFunc {
+// serveLastFirst serves the most recent waiter first.
+func serveLastFirst(s *memstore.Store) acquireFunc {
 	var mu sync.Mutex
 	came := map[string]int{}
 	return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
@@ -55,13 +55,13 @@ func lastFirst(s *memstore.Store) acquireFunc {
 }
 
 var waitMutants = []mutant{
-	{"never serves a waiter of a free name", "a waiter is granted a free name at once", waits(func(s *memstore.Store) acquireFunc {
+	{"never serves a waiter of a free name", "a waiter is granted a free name at once", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			s.Acquire(ctx, name, "ghost", ttl)
 			return s.AcquireWait(ctx, name, owner, ttl)
 		}
 	})},
-	{"lets the owner wait for itself", "G6 a waiter that holds the name gets its own grant", waits(func(s *memstore.Store) acquireFunc {
+	{"lets the owner wait for itself", "G6 a waiter that holds the name gets its own grant", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			for {
 				r, err := s.Get(ctx, name)
@@ -72,22 +72,22 @@ var waitMutants = []mutant{
 			}
 		}
 	})},
-	{"makes a new grant for an owner that waits", "G6 a waiter that holds the name gets its own grant", waits(func(s *memstore.Store) acquireFunc {
-		return newEachTime(s).acquire
+	{"makes a new grant for an owner that waits", "G6 a waiter that holds the name gets its own grant", hookWait(func(s *memstore.Store) acquireFunc {
+		return newGrantEachTime(s).acquire
 	})},
-	{"does not wait", "a waiter is granted the name when it is released", waits(func(s *memstore.Store) acquireFunc { return s.Acquire })},
-	{"serves waiters by force", "a waiter is granted the name when it is released", waits(func(s *memstore.Store) acquireFunc {
+	{"does not wait", "a waiter is granted the name when it is released", hookWait(func(s *memstore.Store) acquireFunc { return s.Acquire })},
+	{"serves waiters by force", "a waiter is granted the name when it is released", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			s.Break(bg, name)
 			return s.Acquire(ctx, name, owner, ttl)
 		}
 	})},
-	{"serves waiters before expiry", "G3 a waiter is granted the name after expiry and not before", waits(impatient)},
-	{"serves the last waiter first", "waiters are served first come first served", waits(lastFirst)},
-	{"lets waiters meet", "G1 every waiter is served and none overlap", waits(func(s *memstore.Store) acquireFunc {
+	{"serves waiters before expiry", "G3 a waiter is granted the name after expiry and not before", hookWait(breakAfterWaiting)},
+	{"serves the last waiter first", "waiters are served first come first served", hookWait(serveLastFirst)},
+	{"lets waiters overlap", "G1 every waiter is served and none overlap", hookWait(func(s *memstore.Store) acquireFunc {
 		return checkThenAct(s).acquire
 	})},
-	{"keeps the grant of a waiter that left", "a waiter whose context ended is never left with a grant", waits(func(s *memstore.Store) acquireFunc {
+	{"keeps the grant of a waiter that left", "a waiter whose context ended is never left with a grant", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			type answer struct {
 				g   lease.Grant
@@ -98,7 +98,7 @@ var waitMutants = []mutant{
 				g, err := s.AcquireWait(bg, name, owner, ttl)
 				got <- answer{g, err}
 			}()
-			time.Sleep(time.Millisecond) // it is parked
+			time.Sleep(time.Millisecond) // lets the waiter join the queue
 			select {
 			case a := <-got:
 				return a.g, a.err
@@ -107,7 +107,7 @@ var waitMutants = []mutant{
 			}
 		}
 	})},
-	{"counts waiting as lease time", "G4 time spent waiting is not lease time", waits(func(s *memstore.Store) acquireFunc {
+	{"counts waiting as lease time", "G4 time spent waiting is not lease time", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			anchor := lease.AnchorOn(bubbleClock{})
 			g, err := s.AcquireWait(ctx, name, owner, ttl)
@@ -117,7 +117,7 @@ var waitMutants = []mutant{
 			return g, err
 		}
 	})},
-	{"adds waiting to the lease time", "G4 time spent waiting is not lease time", waits(func(s *memstore.Store) acquireFunc {
+	{"adds waiting to the lease time", "G4 time spent waiting is not lease time", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			anchor := lease.AnchorOn(bubbleClock{})
 			g, err := s.AcquireWait(ctx, name, owner, ttl)

@@ -14,13 +14,13 @@ import (
 
 type watchFunc = func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error
 
-func watches(watch func(s *memstore.Store) watchFunc) func(s *memstore.Store) hooks {
+func hookWatch(watch func(s *memstore.Store) watchFunc) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks { return hooks{watch: watch(s)} }
 }
 
-// events replaces every event of a watch by others.
-func events(change func(after uint64, v lease.Event) []lease.Event) func(s *memstore.Store) hooks {
-	return watches(func(s *memstore.Store) watchFunc {
+// replaceEvents replaces each event of a watch with the events that change returns.
+func replaceEvents(change func(after uint64, v lease.Event) []lease.Event) func(s *memstore.Store) hooks {
+	return hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			return s.Watch(ctx, prefix, after, func(v lease.Event) error {
 				for _, v := range change(after, v) {
@@ -34,8 +34,8 @@ func events(change func(after uint64, v lease.Event) []lease.Event) func(s *mems
 	})
 }
 
-func without(kind lease.EventKind) func(s *memstore.Store) hooks {
-	return events(func(_ uint64, v lease.Event) []lease.Event {
+func dropEvents(kind lease.EventKind) func(s *memstore.Store) hooks {
+	return replaceEvents(func(_ uint64, v lease.Event) []lease.Event {
 		if v.Kind == kind {
 			return nil
 		}
@@ -43,15 +43,15 @@ func without(kind lease.EventKind) func(s *memstore.Store) hooks {
 	})
 }
 
-func changed(change func(v *lease.Event)) func(s *memstore.Store) hooks {
-	return events(func(_ uint64, v lease.Event) []lease.Event {
+func alterEvents(change func(v *lease.Event)) func(s *memstore.Store) hooks {
+	return replaceEvents(func(_ uint64, v lease.Event) []lease.Event {
 		change(&v)
 		return []lease.Event{v}
 	})
 }
 
-// announces reports an expiry when it is due, though the lease may be renewed.
-func announces(s *memstore.Store) watchFunc {
+// reportExpiryEarly reports an expiry while the lease can still be renewed.
+func reportExpiryEarly(s *memstore.Store) watchFunc {
 	return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 		var mu sync.Mutex
 		return s.Watch(ctx, prefix, after, func(v lease.Event) error {
@@ -74,8 +74,8 @@ func announces(s *memstore.Store) watchFunc {
 	}
 }
 
-// locks calls a watcher's function with the store locked.
-func locks(s *memstore.Store) hooks {
+// lockDuringCallback calls a watcher's function with the store locked.
+func lockDuringCallback(s *memstore.Store) hooks {
 	var mu sync.RWMutex
 	return hooks{
 		acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
@@ -100,45 +100,45 @@ func locks(s *memstore.Store) hooks {
 }
 
 const (
-	inStory = "a watch opens with the state and then reports changes in order"
-	resumes = "a watch resumes by index without loss or repetition"
-	ends    = "a watch ends with its context or with the error of its function"
+	watchChangesCase = "a watch opens with the state and then reports changes in order"
+	watchResumesCase = "a watch resumes by index without loss or repetition"
+	watchEndsCase    = "a watch ends with its context or with the error of its function"
 )
 
 var watchMutants = []mutant{
-	{"does not say that the state is complete", inStory, without(lease.EventSynced)},
-	{"does not let replicas know that they know all", "G1 each shard is assigned to one replica", without(lease.EventSynced)},
-	{"does not report the state", inStory, without(lease.EventState)},
-	{"does not report grants", inStory, without(lease.EventGranted)},
-	{"does not report releases", inStory, without(lease.EventReleased)},
-	{"does not report expiries", inStory, without(lease.EventExpired)},
-	{"does not report data", inStory, without(lease.EventData)},
-	{"takes an expiry for a release", inStory, changed(func(v *lease.Event) {
+	{"does not say that the state is complete", watchChangesCase, dropEvents(lease.EventSynced)},
+	{"never completes the snapshot for Spread", "G1 each shard is assigned to one replica", dropEvents(lease.EventSynced)},
+	{"does not report the state", watchChangesCase, dropEvents(lease.EventState)},
+	{"does not report grants", watchChangesCase, dropEvents(lease.EventGranted)},
+	{"does not report releases", watchChangesCase, dropEvents(lease.EventReleased)},
+	{"does not report expiries", watchChangesCase, dropEvents(lease.EventExpired)},
+	{"does not report data", watchChangesCase, dropEvents(lease.EventData)},
+	{"takes an expiry for a release", watchChangesCase, alterEvents(func(v *lease.Event) {
 		if v.Kind == lease.EventExpired {
 			v.Kind = lease.EventReleased
 		}
 	})},
-	{"reports an ending without the grant", inStory, changed(func(v *lease.Event) {
+	{"reports an ending without the grant", watchChangesCase, alterEvents(func(v *lease.Event) {
 		if v.Kind == lease.EventReleased {
 			v.Record.Owner, v.Record.Token = "", 0
 		}
 	})},
-	{"reports a grant without its ttl", inStory, changed(func(v *lease.Event) { v.Record.TTL = 0 })},
-	{"has one index for all", inStory, changed(func(v *lease.Event) { v.Index = 1 })},
-	{"counts down", inStory, changed(func(v *lease.Event) { v.Index = 1000 - v.Index })},
-	{"announces an expiry that is not done", "the end of a grant is reported only when it is final", watches(announces)},
-	{"repeats the last event at a resume", resumes, watches(func(s *memstore.Store) watchFunc {
+	{"reports a grant without its ttl", watchChangesCase, alterEvents(func(v *lease.Event) { v.Record.TTL = 0 })},
+	{"has one index for all", watchChangesCase, alterEvents(func(v *lease.Event) { v.Index = 1 })},
+	{"counts down", watchChangesCase, alterEvents(func(v *lease.Event) { v.Index = 1000 - v.Index })},
+	{"reports an expiry early", "the end of a grant is reported only when it is final", hookWatch(reportExpiryEarly)},
+	{"repeats the last event at a resume", watchResumesCase, hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			return s.Watch(ctx, prefix, max(after, 1)-1, fn)
 		}
 	})},
-	{"loses an event at a resume", resumes, events(func(after uint64, v lease.Event) []lease.Event {
+	{"loses an event at a resume", watchResumesCase, replaceEvents(func(after uint64, v lease.Event) []lease.Event {
 		if after != 0 && v.Index == after+1 {
 			return nil
 		}
 		return []lease.Event{v}
 	})},
-	{"resumes with what comes", resumes, watches(func(s *memstore.Store) watchFunc {
+	{"resumes with new events only", watchResumesCase, hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			opened := after == 0
 			return s.Watch(ctx, prefix, 0, func(v lease.Event) error {
@@ -150,12 +150,12 @@ var watchMutants = []mutant{
 			})
 		}
 	})},
-	{"has no prefix", "a watch reports its prefix alone", watches(func(s *memstore.Store) watchFunc {
+	{"has no prefix", "a watch reports its prefix alone", hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			return s.Watch(ctx, "", after, fn)
 		}
 	})},
-	{"folds the case of the prefix", "a watch reports its prefix alone", watches(func(s *memstore.Store) watchFunc {
+	{"folds the case of the prefix", "a watch reports its prefix alone", hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			return s.Watch(ctx, "", after, func(v lease.Event) error {
 				if v.Kind != lease.EventSynced && !strings.HasPrefix(strings.ToLower(v.Record.Name), strings.ToLower(prefix)) {
@@ -165,12 +165,12 @@ var watchMutants = []mutant{
 			})
 		}
 	})},
-	{"wraps the error of the function", ends, watches(func(s *memstore.Store) watchFunc {
+	{"wraps the error of the function", watchEndsCase, hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			return fmt.Errorf("watch: %w", s.Watch(ctx, prefix, after, fn))
 		}
 	})},
-	{"ends a watch without an error", ends, watches(func(s *memstore.Store) watchFunc {
+	{"ends a watch without an error", watchEndsCase, hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			if err := s.Watch(ctx, prefix, after, fn); ctx.Err() == nil {
 				return err
@@ -178,7 +178,7 @@ var watchMutants = []mutant{
 			return nil
 		}
 	})},
-	{"goes on after an error of the function", ends, watches(func(s *memstore.Store) watchFunc {
+	{"continues after an error of the function", watchEndsCase, hookWatch(func(s *memstore.Store) watchFunc {
 		return func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 			var first error
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -190,5 +190,5 @@ var watchMutants = []mutant{
 			return errors.Join(first, err)
 		}
 	})},
-	{"waits for its watchers", "G6 a blocked watcher does not block other calls", locks},
+	{"waits for its watchers", "G6 a blocked watcher does not block other calls", lockDuringCallback},
 }

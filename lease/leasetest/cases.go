@@ -1,20 +1,21 @@
 package leasetest
 
-// one is a case: what must hold, which the name says after the number of the
-// promise, and what a store must be for that to be asked.
-type one struct {
+// testCase is one case of the suite. Its name states the expected behavior, after the number of the guarantee if
+// there is one. Users select cases by name, so the names must not change. The case is skipped if the store lacks a
+// capability in needs.
+type testCase struct {
 	name  string
-	needs needs
+	needs capabilities
 	run   func(e *env)
 }
 
-// cases returns all cases in the order of their story.
-func cases() []one {
-	var all []one
-	for _, group := range [][]one{
+// allCases returns the cases in the order in which they are reported.
+func allCases() []testCase {
+	var all []testCase
+	for _, group := range [][]testCase{
 		acquireCases, expiryCases, renewCases, releaseCases, retryCases, deadlineCases,
 		contextCases, invalidCases, nameCases, concurrentCases, openCases,
-		waitCases, severalCases, inspectCases, dataCases, watchCases, spreadCases,
+		waitCases, multiCases, inspectCases, dataCases, watchCases, spreadCases,
 	} {
 		all = append(all, group...)
 	}

@@ -9,24 +9,24 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var concurrentCases = []one{
+var concurrentCases = []testCase{
 	{"G1 of 64 contenders one wins", 0, oneWinner},
-	{"G1 contenders that take turns never overlap", 0, turnsNeverMeet},
+	{"G1 contenders that take turns never overlap", 0, turnsNeverOverlap},
 }
 
 func oneWinner(e *env) {
 	const n = 64
 	name := e.name("contended")
-	won := make([]held, n)
+	won := make([]timedGrant, n)
 	refusals := make([]*lease.HeldError, n)
 	e.parallel(n, func(i int) {
-		g, err := e.tryAcquire(e.store(i), name, fmt.Sprint("owner ", i), e.long)
+		g, err := e.tryAcquire(e.store(i), name, fmt.Sprint("owner ", i), e.longTTL)
 		if err != nil && !errors.As(err, &refusals[i]) {
 			e.Errorf("contender %d: %v", i, err)
 		}
 		won[i] = g
 	})
-	var winner held
+	var winner timedGrant
 	for i, g := range won {
 		switch {
 		case g.Token == 0:
@@ -45,17 +45,17 @@ func oneWinner(e *env) {
 				i, h.Owner, h.Token, winner.Owner, winner.Token)
 		}
 	}
-	e.refused(e.store(0), winner)
+	e.assertHeld(e.store(0), winner)
 }
 
-// turns checks that critical sections under one name never meet and see rising
-// tokens. The zero value is ready to use.
-type turns struct {
+// criticalSection checks that the holders of one lease never overlap and have increasing tokens. The zero value is
+// ready to use.
+type criticalSection struct {
 	inside atomic.Int32
 	token  atomic.Uint64
 }
 
-func (t *turns) take(e *env, g held) {
+func (t *criticalSection) enter(e *env, g timedGrant) {
 	e.Helper()
 	if n := t.inside.Add(1); n != 1 {
 		e.Errorf("%d owners hold %q at once (G1)", n, g.Name)
@@ -63,29 +63,29 @@ func (t *turns) take(e *env, g held) {
 	if before := t.token.Swap(g.Token); g.Token <= before {
 		e.Errorf("%q: token %d granted after %d, want a higher token (G2)", g.Name, g.Token, before)
 	}
-	e.passed(time.Now(), time.Millisecond) // long enough to be met
+	e.sleepSince(time.Now(), time.Millisecond) // long enough to detect an overlap
 	t.inside.Add(-1)
 }
 
-func turnsNeverMeet(e *env) {
+func turnsNeverOverlap(e *env) {
 	const contenders, rounds = 8, 8
 	name := e.name("turns")
-	var section turns
+	var section criticalSection
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)
 		for range rounds {
 			e.poll("acquire a contended lease", func() bool {
-				g, err := e.tryAcquire(e.store(i), name, owner, e.long)
+				g, err := e.tryAcquire(e.store(i), name, owner, e.longTTL)
 				if err != nil {
 					if !errors.Is(err, lease.ErrHeld) {
 						e.Errorf("%s: %v", owner, err)
 					}
 					return !errors.Is(err, lease.ErrHeld)
 				}
-				if _, err := e.tryRenew(e.store(i), g.Grant, e.long); err != nil {
+				if _, err := e.tryRenew(e.store(i), g.Grant, e.longTTL); err != nil {
 					e.Errorf("%s: %v", owner, err)
 				}
-				section.take(e, g)
+				section.enter(e, g)
 				e.release(e.store(i), g.Grant)
 				return true
 			})

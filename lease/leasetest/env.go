@@ -9,59 +9,59 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// env is what one case works with: the store, names of its own, and calls that
-// check what is true of every answer.
+// env is the environment of one case: the store, a unique name prefix, and wrappers for the store's methods that
+// check the invariants of every response.
 type env struct {
 	testing.TB
 	*fixture
-	stores []lease.Store // handles of one store
-	prefix string        // of all names of the case
-	short  time.Duration // ttl of grants that shall expire
-	long   time.Duration // ttl of grants that must outlast the case
+	stores   []lease.Store // handles of one store
+	prefix   string        // starts all lease names of the case
+	shortTTL time.Duration // the TTL of grants that should expire
+	longTTL  time.Duration // the TTL of grants that must outlast the case
 }
 
-// held is a grant with the readings that bound when it was made.
-type held struct {
+// timedGrant is a grant with two times that bound when the store made it.
+type timedGrant struct {
 	lease.Grant
-	sent time.Time // before the request
-	got  time.Time // after the answer
+	sent     time.Time // before the request
+	received time.Time // after the response
 }
 
 func (e *env) name(s string) string { return e.prefix + s }
 
-// store returns a handle; calls that shall meet each other use different ones.
+// store returns one of the handles. Calls that should conflict use different handles.
 func (e *env) store(i int) lease.Store { return e.stores[i%len(e.stores)] }
 
-// poll calls done, at short intervals, until it returns true. The case fails
-// when that takes longer than the suite's patience.
+// poll calls done at short intervals until it returns true. The case fails if that takes longer than
+// Suite.Patience.
 func (e *env) poll(what string, done func() bool) {
 	e.Helper()
 	e.pollFor(e.suite.Patience, what, done)
 }
 
-// pollFor is poll with a patience of its own.
-func (e *env) pollFor(patience time.Duration, what string, done func() bool) {
+// pollFor is like poll, with the given timeout.
+func (e *env) pollFor(timeout time.Duration, what string, done func() bool) {
 	e.Helper()
-	end := time.Now().Add(patience)
-	tick := time.NewTicker(min(max(e.short/100, time.Millisecond), 10*time.Millisecond))
+	end := time.Now().Add(timeout)
+	tick := time.NewTicker(min(max(e.shortTTL/100, time.Millisecond), 10*time.Millisecond))
 	defer tick.Stop()
 	for !done() {
 		if time.Now().After(end) {
-			e.Fatalf("%s: timed out after %v", what, patience)
+			e.Fatalf("%s: timed out after %v", what, timeout)
 		}
 		<-tick.C
 	}
 }
 
-// passed waits until d has passed since from.
-func (e *env) passed(from time.Time, d time.Duration) {
+// sleepSince waits until d has passed since from.
+func (e *env) sleepSince(from time.Time, d time.Duration) {
 	wait := time.NewTimer(time.Until(from.Add(d)))
 	defer wait.Stop()
 	<-wait.C
 }
 
-// call makes one call with a context of bounded time. As every call is safe to
-// repeat, it is repeated while the store is unavailable or the outcome unknown.
+// call makes one call with a timeout. Every call is safe to repeat, so it retries while the store is unavailable or
+// the outcome is unknown.
 func (e *env) call(what string, do func(ctx context.Context) error) error {
 	e.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), e.suite.Patience)
@@ -69,7 +69,7 @@ func (e *env) call(what string, do func(ctx context.Context) error) error {
 	var err error
 	e.poll(what, func() bool {
 		err = do(ctx)
-		again := transient(err) && ctx.Err() == nil
+		again := isTransient(err) && ctx.Err() == nil
 		if again {
 			e.Logf("%s: %v; retrying", what, err)
 		}
@@ -78,29 +78,29 @@ func (e *env) call(what string, do func(ctx context.Context) error) error {
 	return err
 }
 
-// transient reports whether a call has to be repeated for an answer.
-func transient(err error) bool {
+// isTransient reports whether a call that returned err must be retried to get a definite result.
+func isTransient(err error) bool {
 	return errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome)
 }
 
-// grantFrom is Acquire, AcquireWait or Renew with its arguments.
-type grantFrom func(ctx context.Context) (lease.Grant, error)
+// grantFunc is a call of Acquire, AcquireWait or Renew with its arguments bound.
+type grantFunc func(ctx context.Context) (lease.Grant, error)
 
-// grant makes the call and checks the grant that it returns.
-func (e *env) grant(what, name, owner string, ttl time.Duration, from grantFrom) (held, error) {
+// checkedGrant makes the call and checks the grant that it returns.
+func (e *env) checkedGrant(what, name, owner string, ttl time.Duration, from grantFunc) (timedGrant, error) {
 	e.Helper()
-	var h held
+	var h timedGrant
 	err := e.call(what, func(ctx context.Context) (err error) {
 		h.sent = time.Now()
 		h.Grant, err = from(ctx)
-		h.got = time.Now()
+		h.received = time.Now()
 		return err
 	})
 	if err != nil {
 		if h.Grant != (lease.Grant{}) {
 			e.Errorf("%s: got grant %+v with error %v, want the zero Grant", what, h.Grant, err)
 		}
-		return held{}, err
+		return timedGrant{}, err
 	}
 	if h.Name != name || h.Owner != owner || h.TTL != ttl {
 		e.Errorf("%s: name %q, owner %q, ttl %v, want %q, %q, %v", what, h.Name, h.Owner, h.TTL, name, owner, ttl)
@@ -112,27 +112,27 @@ func (e *env) grant(what, name, owner string, ttl time.Duration, from grantFrom)
 	return h, nil
 }
 
-// checkDeadline reports a grant that its holder would believe for too long.
-// Whatever the store did, the grant cannot have been made after its answer.
-func (e *env) checkDeadline(what string, h held) {
+// checkDeadline reports a grant whose deadline is too late. The store cannot have made the grant after its response
+// arrived, which bounds the deadline.
+func (e *env) checkDeadline(what string, h timedGrant) {
 	e.Helper()
 	now := time.Now()
 	remaining := h.Remaining()
-	if most := lease.Shorter(h.TTL) - now.Sub(h.got); remaining > max(most, 0) {
+	if maxRemaining := lease.Shorter(h.TTL) - now.Sub(h.received); remaining > max(maxRemaining, 0) {
 		e.Errorf("%s: Remaining is %v for a TTL of %v, %v after the response; want at most %v (G4)",
-			what, remaining, h.TTL, now.Sub(h.got), most)
+			what, remaining, h.TTL, now.Sub(h.received), maxRemaining)
 	}
 }
 
-func (e *env) tryAcquire(s lease.Store, name, owner string, ttl time.Duration) (held, error) {
+func (e *env) tryAcquire(s lease.Store, name, owner string, ttl time.Duration) (timedGrant, error) {
 	e.Helper()
-	return e.grant("acquire "+name+" for "+owner, name, owner, ttl, func(ctx context.Context) (lease.Grant, error) {
+	return e.checkedGrant("acquire "+name+" for "+owner, name, owner, ttl, func(ctx context.Context) (lease.Grant, error) {
 		return s.Acquire(ctx, name, owner, ttl)
 	})
 }
 
-// acquire is for a name that is free or owner's own.
-func (e *env) acquire(s lease.Store, name, owner string, ttl time.Duration) held {
+// acquire acquires a lease that is free or already held by owner, and fails the case otherwise.
+func (e *env) acquire(s lease.Store, name, owner string, ttl time.Duration) timedGrant {
 	e.Helper()
 	h, err := e.tryAcquire(s, name, owner, ttl)
 	if err != nil {
@@ -141,9 +141,9 @@ func (e *env) acquire(s lease.Store, name, owner string, ttl time.Duration) held
 	return h
 }
 
-func (e *env) tryRenew(s lease.Store, g lease.Grant, ttl time.Duration) (held, error) {
+func (e *env) tryRenew(s lease.Store, g lease.Grant, ttl time.Duration) (timedGrant, error) {
 	e.Helper()
-	h, err := e.grant("renew "+g.Name+" for "+g.Owner, g.Name, g.Owner, ttl, func(ctx context.Context) (lease.Grant, error) {
+	h, err := e.checkedGrant("renew "+g.Name+" for "+g.Owner, g.Name, g.Owner, ttl, func(ctx context.Context) (lease.Grant, error) {
 		return s.Renew(ctx, g, ttl)
 	})
 	if err == nil && h.Token != g.Token {
@@ -152,8 +152,8 @@ func (e *env) tryRenew(s lease.Store, g lease.Grant, ttl time.Duration) (held, e
 	return h, err
 }
 
-// renew is for a grant that is live.
-func (e *env) renew(s lease.Store, g lease.Grant, ttl time.Duration) held {
+// renew renews a live grant, and fails the case if that is refused.
+func (e *env) renew(s lease.Store, g lease.Grant, ttl time.Duration) timedGrant {
 	e.Helper()
 	h, err := e.tryRenew(s, g, ttl)
 	if err != nil {
@@ -170,11 +170,11 @@ func (e *env) release(s lease.Store, g lease.Grant) {
 	}
 }
 
-// takeOver acquires for owner as soon as the store allows it, which must not
-// be earlier than the promise that old was (G3), with a larger token (G2).
-func (e *env) takeOver(s lease.Store, old held, owner string, ttl time.Duration) held {
+// takeOver acquires the lease of old for owner as soon as the store allows it. It checks that this is not before
+// the TTL of old has passed (G3), and that the token is higher (G2).
+func (e *env) takeOver(s lease.Store, old timedGrant, owner string, ttl time.Duration) timedGrant {
 	e.Helper()
-	var h held
+	var h timedGrant
 	e.poll("acquire "+old.Name+" after its expiry", func() bool {
 		var err error
 		h, err = e.tryAcquire(s, old.Name, owner, ttl)
@@ -183,20 +183,20 @@ func (e *env) takeOver(s lease.Store, old held, owner string, ttl time.Duration)
 		}
 		return err == nil
 	})
-	if lasted := h.got.Sub(old.sent); lasted < old.TTL {
+	if lasted := h.received.Sub(old.sent); lasted < old.TTL {
 		e.Errorf("%q was granted to %q only %v after %q had requested it with a TTL of %v (G3)",
 			old.Name, owner, lasted, old.Owner, old.TTL)
 	}
 	if err := old.Check(); err == nil {
 		e.Errorf("%q was granted to %q while the grant of %q still passes Check (G4)", old.Name, owner, old.Owner)
 	}
-	e.larger(h.Grant, old.Grant)
+	e.assertHigherToken(h.Grant, old.Grant)
 	return h
 }
 
-// free reports whether the store says that the grant g has ended, as far as it
-// can be asked without changing anything. Otherwise the local clock must do.
-func (e *env) free(s lease.Store, g held) bool {
+// hasEnded reports whether g has ended, without modifying the lease. It queries an Inspector, and otherwise relies
+// on the local clock.
+func (e *env) hasEnded(s lease.Store, g timedGrant) bool {
 	e.Helper()
 	i, ok := s.(lease.Inspector)
 	if !ok {

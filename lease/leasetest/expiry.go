@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-var expiryCases = []one{
+var expiryCases = []testCase{
 	{"G3 no other owner is granted a lease before its TTL has passed", 0, grantLasts},
 	{"G2 a take-over after expiry gets a larger token", 0, takeOverAfterExpiry},
 	{"G2 the same owner gets a larger token after expiry", 0, sameOwnerAfterExpiry},
 	{"G3 a renewed lease outlives its first ttl", 0, renewedLeaseLasts},
-	{"G4 the holder's Check fails before another owner is granted the lease", 0, holderKnowsFirst},
+	{"G4 the holder's Check fails before another owner is granted the lease", 0, holderExpiresFirst},
 }
 
 func grantLasts(e *env) {
@@ -20,13 +20,13 @@ func grantLasts(e *env) {
 		all.Go(func() {
 			name := e.name(fmt.Sprint("lasts ", i))
 			sent := time.Now()
-			g, err := e.tryAcquire(e.store(i), name, "a", e.short)
+			g, err := e.tryAcquire(e.store(i), name, "a", e.shortTTL)
 			if err != nil {
 				e.Errorf("acquire %q: %v", name, err)
 				return
 			}
-			e.passed(sent, e.short*7/8)
-			e.takeOver(e.store(i+1), g, "b", e.short)
+			e.sleepSince(sent, e.shortTTL*7/8)
+			e.takeOver(e.store(i+1), g, "b", e.shortTTL)
 		})
 	}
 	all.Wait()
@@ -34,15 +34,15 @@ func grantLasts(e *env) {
 
 func takeOverAfterExpiry(e *env) {
 	name := e.name("expires")
-	a := e.acquire(e.store(0), name, "a", e.short)
-	b := e.takeOver(e.store(1), a, "b", e.short)
-	e.takeOver(e.store(2), b, "a", e.long)
+	a := e.acquire(e.store(0), name, "a", e.shortTTL)
+	b := e.takeOver(e.store(1), a, "b", e.shortTTL)
+	e.takeOver(e.store(2), b, "a", e.longTTL)
 }
 
-// expire waits until g has ended, without anybody taking the name.
-func (e *env) expire(g held) {
+// waitForEnd waits until g has expired, without acquiring the lease.
+func (e *env) waitForEnd(g timedGrant) {
 	e.Helper()
-	e.poll("expiry of "+g.Name, func() bool { return e.free(e.store(0), g) })
+	e.poll("expiry of "+g.Name, func() bool { return e.hasEnded(e.store(0), g) })
 	if lasted := time.Since(g.sent); lasted < g.TTL {
 		e.Errorf("%q expired only %v after it was requested with a TTL of %v (G3)", g.Name, lasted, g.TTL)
 	}
@@ -51,54 +51,54 @@ func (e *env) expire(g held) {
 func sameOwnerAfterExpiry(e *env) {
 	name := e.name("expires")
 	e.poll("a new token for the same owner", func() bool {
-		g := e.acquire(e.store(0), name, "a", e.short)
-		e.expire(g)
-		next := e.acquire(e.store(0), name, "a", e.short)
+		g := e.acquire(e.store(0), name, "a", e.shortTTL)
+		e.waitForEnd(g)
+		next := e.acquire(e.store(0), name, "a", e.shortTTL)
 		if next.Token != g.Token {
-			e.larger(next.Grant, g.Grant)
+			e.assertHigherToken(next.Grant, g.Grant)
 		}
-		// A store may end a lease later than its ttl, and where nobody can look,
-		// the owner may have come before that.
+		// A store may end a lease later than its TTL. Without an Inspector, the second acquire may therefore have
+		// come before the expiry.
 		return next.Token != g.Token
 	})
 }
 
-// renewedLeaseLasts keeps a lease for two of its ttls. Whether the test itself
-// was too slow to keep it is decided by the clock, so only a store can fail.
+// renewedLeaseLasts keeps a lease for two TTLs. If the lease ends, the clock shows whether the test renewed it too
+// late, so only a faulty store fails the case.
 func renewedLeaseLasts(e *env) {
 	for try := range 5 {
 		name := e.name(fmt.Sprint("kept ", try))
-		first := e.acquire(e.store(0), name, "a", e.short)
+		first := e.acquire(e.store(0), name, "a", e.shortTTL)
 		last, kept := first, true
 		e.poll("keep renewing for two TTLs", func() bool {
-			if time.Since(last.sent) >= e.short/3 {
-				next, err := e.tryRenew(e.store(0), last.Grant, e.short)
+			if time.Since(last.sent) >= e.shortTTL/3 {
+				next, err := e.tryRenew(e.store(0), last.Grant, e.shortTTL)
 				if err != nil {
 					kept = false
-					e.tooSlow(last, "the renewal was refused: "+err.Error())
+					e.assertTTLPassed(last, "the renewal was refused: "+err.Error())
 					return true
 				}
 				last = next
 			}
-			if g, err := e.tryAcquire(e.store(1), name, "b", e.short); err == nil {
+			if g, err := e.tryAcquire(e.store(1), name, "b", e.shortTTL); err == nil {
 				kept = false
-				e.larger(g.Grant, last.Grant)
-				e.tooSlow(last, "the lease was granted to another owner")
+				e.assertHigherToken(g.Grant, last.Grant)
+				e.assertTTLPassed(last, "the lease was granted to another owner")
 				return true
 			}
-			return time.Since(first.sent) > 2*e.short
+			return time.Since(first.sent) > 2*e.shortTTL
 		})
 		if kept {
-			e.takeOver(e.store(1), last, "b", e.short)
+			e.takeOver(e.store(1), last, "b", e.shortTTL)
 			return
 		}
 	}
 	e.Skip("this machine is too slow to renew a lease in time")
 }
 
-// inTime repeats what a test must do with a short grant before it ends, with a
-// number to tell the repetitions apart, until it was in time.
-func (e *env) inTime(what string, try func(n int) (ok bool)) {
+// retryUntilInTime repeats steps that must finish before a short grant expires, until they do. n numbers the
+// attempts.
+func (e *env) retryUntilInTime(what string, try func(n int) (ok bool)) {
 	e.Helper()
 	n := 0
 	e.poll(what, func() bool {
@@ -107,30 +107,31 @@ func (e *env) inTime(what string, try func(n int) (ok bool)) {
 	})
 }
 
-// tooSlow reports that g ended, unless its ttl has really passed.
-func (e *env) tooSlow(g held, what string) {
+// assertTTLPassed is called when g has ended unexpectedly. It fails the case unless the TTL of g has really passed,
+// which means that the test was too slow.
+func (e *env) assertTTLPassed(g timedGrant, what string) {
 	e.Helper()
 	if lasted := time.Since(g.sent); lasted < g.TTL {
 		e.Fatalf("%q, only %v after the last request with a TTL of %v: %s (G3)", g.Name, lasted, g.TTL, what)
 	}
 }
 
-// holderKnowsFirst looks at a grant and at its renewal when a rival has the
-// name.
-func holderKnowsFirst(e *env) {
-	e.inTime("renew before the grant expires", func(n int) bool {
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("known ", n)), "a", e.short)
-		renewed, err := e.tryRenew(e.store(0), g.Grant, e.short)
+// holderExpiresFirst checks that a grant and its renewal have both expired locally when another owner gets the
+// lease.
+func holderExpiresFirst(e *env) {
+	e.retryUntilInTime("renew before the grant expires", func(n int) bool {
+		g := e.acquire(e.store(0), e.name(fmt.Sprint("known ", n)), "a", e.shortTTL)
+		renewed, err := e.tryRenew(e.store(0), g.Grant, e.shortTTL)
 		if err != nil {
-			e.tooSlow(g, "the renewal was refused: "+err.Error())
+			e.assertTTLPassed(g, "the renewal was refused: "+err.Error())
 			return false
 		}
-		next := e.takeOver(e.store(1), renewed, "b", e.short)
-		for _, old := range []held{g, renewed} {
+		next := e.takeOver(e.store(1), renewed, "b", e.shortTTL)
+		for _, old := range []timedGrant{g, renewed} {
 			if err := old.Check(); err == nil {
 				e.Errorf("the grant of %q passes Check while %q holds the lease (G4)", old.Owner, next.Owner)
 			} else {
-				e.lost("check "+old.Name, err, old.Grant)
+				e.assertLost("check "+old.Name, err, old.Grant)
 			}
 			if r := old.Remaining(); r != 0 {
 				e.Errorf("Remaining of an expired grant is %v, want 0", r)

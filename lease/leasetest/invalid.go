@@ -12,17 +12,17 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var invalidCases = []one{
+var invalidCases = []testCase{
 	{"G8 an acquire with bad input names the fields", 0, invalidAcquire},
-	{"G8 a waiting acquire with bad input names the fields", waiter, invalidAcquireWait},
+	{"G8 a waiting acquire with bad input names the fields", needWaiter, invalidAcquireWait},
 	{"G8 a renewal with bad input names the fields", 0, invalidRenew},
 	{"G8 a release with bad input names the fields", 0, invalidRelease},
-	{"G8 a put with bad input names the fields", dataStore, invalidPut},
-	{"G8 a read with bad input names the fields", inspector, invalidRead},
-	{"G8 a watch with a bad prefix names the field", watcher, invalidWatch},
+	{"G8 a put with bad input names the fields", needDataStore, invalidPut},
+	{"G8 a read with bad input names the fields", needInspector, invalidRead},
+	{"G8 a watch with a bad prefix names the field", needWatcher, invalidWatch},
 }
 
-// badNames are refused as names and as owners.
+// badNames returns strings that are invalid as names and as owners.
 func badNames() []string {
 	return []string{
 		"", strings.Repeat("n", 256), strings.Repeat("é", 128), strings.Repeat("n", 1<<20),
@@ -31,21 +31,20 @@ func badNames() []string {
 	}
 }
 
-// badPrefixes are refused as prefixes, which may be empty and end in a space.
+// badPrefixes returns invalid prefixes. Unlike a name, a prefix may be empty or end in a space.
 func badPrefixes() []string { return []string{strings.Repeat("n", 256), "bad\xff", "\xc3"} }
 
 func (e *env) badTTLs() []time.Duration {
 	return []time.Duration{
-		0, 1, -1, -time.Second, 1500 * time.Microsecond, e.short + 500*time.Microsecond, e.short + 1,
+		0, 1, -1, -time.Second, 1500 * time.Microsecond, e.shortTTL + 500*time.Microsecond, e.shortTTL + 1,
 		math.MaxInt64, math.MinInt64,
 	}
 }
 
 func badTokens() []uint64 { return []uint64{0, 1 << 53, 1<<53 + 1, 1 << 63, math.MaxUint64} }
 
-// refusesInput checks that a call fails with an error that names exactly these
-// fields, all of them at once.
-func (e *env) refusesInput(what string, do func(ctx context.Context) error, fields ...string) {
+// assertInvalid checks that a call fails with one InvalidError that names exactly the given fields.
+func (e *env) assertInvalid(what string, do func(ctx context.Context) error, fields ...string) {
 	e.Helper()
 	err := e.call(what, do)
 	var bad *lease.InvalidError
@@ -67,21 +66,21 @@ func (e *env) refusesInput(what string, do func(ctx context.Context) error, fiel
 	}
 }
 
-func shown(s string) string {
+func quoteShort(s string) string {
 	if len(s) > 40 {
 		return fmt.Sprintf("%.20q… of %d bytes", s, len(s))
 	}
 	return fmt.Sprintf("%q", s)
 }
 
-// badAcquires calls f with every kind of bad arguments of an acquire.
-func (e *env) badAcquires(f func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)) {
+// assertRejectsBadAcquires calls f with every kind of invalid argument to an acquire.
+func (e *env) assertRejectsBadAcquires(f func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)) {
 	e.Helper()
 	try := func(name, owner string, ttl time.Duration, fields ...string) {
 		e.Helper()
 		var g lease.Grant
-		what := fmt.Sprintf("name %s, owner %s, ttl %v", shown(name), shown(owner), ttl)
-		e.refusesInput(what, func(ctx context.Context) (err error) {
+		what := fmt.Sprintf("name %s, owner %s, ttl %v", quoteShort(name), quoteShort(owner), ttl)
+		e.assertInvalid(what, func(ctx context.Context) (err error) {
 			g, err = f(ctx, name, owner, ttl)
 			return err
 		}, fields...)
@@ -90,8 +89,8 @@ func (e *env) badAcquires(f func(ctx context.Context, name, owner string, ttl ti
 		}
 	}
 	for _, bad := range badNames() {
-		try(bad, "a", e.long, "name")
-		try(e.name("x"), bad, e.long, "owner")
+		try(bad, "a", e.longTTL, "name")
+		try(e.name("x"), bad, e.longTTL, "owner")
 		try(bad, bad, 0, "name", "owner", "ttl")
 	}
 	for _, bad := range e.badTTLs() {
@@ -100,23 +99,23 @@ func (e *env) badAcquires(f func(ctx context.Context, name, owner string, ttl ti
 }
 
 func invalidAcquire(e *env) {
-	e.badAcquires(e.store(0).Acquire)
-	e.acquire(e.store(0), e.name("x"), "b", e.long) // nothing was granted
+	e.assertRejectsBadAcquires(e.store(0).Acquire)
+	e.acquire(e.store(0), e.name("x"), "b", e.longTTL) // nothing was granted
 }
 
 func invalidAcquireWait(e *env) {
-	held := e.acquire(e.store(0), e.name("x"), "b", e.long)
-	e.badAcquires(e.store(0).(lease.Waiter).AcquireWait) // is refused at once, not parked
-	e.refused(e.store(0), held)
+	held := e.acquire(e.store(0), e.name("x"), "b", e.longTTL)
+	e.assertRejectsBadAcquires(e.store(0).(lease.Waiter).AcquireWait) // must fail immediately, without queuing
+	e.assertHeld(e.store(0), held)
 }
 
-// badGrants calls f with every kind of bad grant.
-func (e *env) badGrants(f func(ctx context.Context, g lease.Grant) error) {
+// assertRejectsBadGrants calls f with every kind of invalid grant.
+func (e *env) assertRejectsBadGrants(f func(ctx context.Context, g lease.Grant) error) {
 	e.Helper()
 	try := func(g lease.Grant, fields ...string) {
 		e.Helper()
-		what := fmt.Sprintf("name %s, owner %s, token %d", shown(g.Name), shown(g.Owner), g.Token)
-		e.refusesInput(what, func(ctx context.Context) error { return f(ctx, g) }, fields...)
+		what := fmt.Sprintf("name %s, owner %s, token %d", quoteShort(g.Name), quoteShort(g.Owner), g.Token)
+		e.assertInvalid(what, func(ctx context.Context) error { return f(ctx, g) }, fields...)
 	}
 	for _, bad := range badNames() {
 		try(lease.Grant{Name: bad, Owner: "a", Token: 1}, "name")
@@ -129,25 +128,25 @@ func (e *env) badGrants(f func(ctx context.Context, g lease.Grant) error) {
 }
 
 func invalidRenew(e *env) {
-	g := e.acquire(e.store(0), e.name("x"), "a", e.long)
+	g := e.acquire(e.store(0), e.name("x"), "a", e.longTTL)
 	renew := func(g lease.Grant, ttl time.Duration) func(ctx context.Context) error {
 		return func(ctx context.Context) error {
 			_, err := e.store(0).Renew(ctx, g, ttl)
 			return err
 		}
 	}
-	e.badGrants(func(ctx context.Context, g lease.Grant) error { return renew(g, e.long)(ctx) })
+	e.assertRejectsBadGrants(func(ctx context.Context, g lease.Grant) error { return renew(g, e.longTTL)(ctx) })
 	for _, bad := range e.badTTLs() {
-		e.refusesInput(fmt.Sprintf("ttl %v", bad), renew(g.Grant, bad), "ttl")
-		e.refusesInput(fmt.Sprintf("zero grant, ttl %v", bad), renew(lease.Grant{}, bad), "name", "owner", "token", "ttl")
+		e.assertInvalid(fmt.Sprintf("ttl %v", bad), renew(g.Grant, bad), "ttl")
+		e.assertInvalid(fmt.Sprintf("zero grant, ttl %v", bad), renew(lease.Grant{}, bad), "name", "owner", "token", "ttl")
 	}
-	e.renew(e.store(0), g.Grant, e.long)
+	e.renew(e.store(0), g.Grant, e.longTTL)
 }
 
 func invalidRelease(e *env) {
-	g := e.acquire(e.store(0), e.name("x"), "a", e.long)
-	e.badGrants(e.store(0).Release)
-	e.refused(e.store(0), g)
+	g := e.acquire(e.store(0), e.name("x"), "a", e.longTTL)
+	e.assertRejectsBadGrants(e.store(0).Release)
+	e.assertHeld(e.store(0), g)
 }
 
 func invalidPut(e *env) {
@@ -155,25 +154,25 @@ func invalidPut(e *env) {
 	put := func(g lease.Grant, length int) func(ctx context.Context) error {
 		return func(ctx context.Context) error { return d.Put(ctx, g, make([]byte, length)) }
 	}
-	e.badGrants(func(ctx context.Context, g lease.Grant) error { return put(g, 1)(ctx) })
-	g := e.acquire(e.store(0), e.name("x"), "a", e.long)
+	e.assertRejectsBadGrants(func(ctx context.Context, g lease.Grant) error { return put(g, 1)(ctx) })
+	g := e.acquire(e.store(0), e.name("x"), "a", e.longTTL)
 	for _, n := range []int{lease.MaxDataLen + 1, 1 << 20} {
-		e.refusesInput(fmt.Sprintf("%d bytes of data", n), put(g.Grant, n), "data")
+		e.assertInvalid(fmt.Sprintf("%d bytes of data", n), put(g.Grant, n), "data")
 	}
-	e.refusesInput("zero grant and too much data", put(lease.Grant{}, lease.MaxDataLen+1), "name", "owner", "token", "data")
-	e.refused(e.store(0), g)
+	e.assertInvalid("zero grant and too much data", put(lease.Grant{}, lease.MaxDataLen+1), "name", "owner", "token", "data")
+	e.assertHeld(e.store(0), g)
 }
 
 func invalidRead(e *env) {
 	i := e.store(0).(lease.Inspector)
 	for _, bad := range badNames() {
-		e.refusesInput("get "+shown(bad), func(ctx context.Context) error {
+		e.assertInvalid("get "+quoteShort(bad), func(ctx context.Context) error {
 			_, err := i.Get(ctx, bad)
 			return err
 		}, "name")
 	}
 	for _, bad := range badPrefixes() {
-		e.refusesInput("list "+shown(bad), func(ctx context.Context) error {
+		e.assertInvalid("list "+quoteShort(bad), func(ctx context.Context) error {
 			_, err := i.List(ctx, bad)
 			return err
 		}, "prefix")
@@ -182,7 +181,7 @@ func invalidRead(e *env) {
 
 func invalidWatch(e *env) {
 	for _, bad := range badPrefixes() {
-		e.refusesInput("watch "+shown(bad), func(ctx context.Context) error {
+		e.assertInvalid("watch "+quoteShort(bad), func(ctx context.Context) error {
 			return e.store(0).(lease.Watcher).Watch(ctx, bad, 0, func(lease.Event) error { return nil })
 		}, "prefix")
 	}

@@ -8,16 +8,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var nameCases = []one{
+var nameCases = []testCase{
 	{"G8 names are compared byte by byte", 0, namesByByte},
 	{"G8 owners are compared byte by byte", 0, ownersByByte},
 	{"G1 many names are held at once", 0, manyNames},
 }
 
-// alike are strings that something in between may take for equal, or for more
-// than a string: case folding, Unicode normalisation, collations that skip or
-// pad, escapes, wildcards, quoting, prefixes of each other.
-func alike() []string {
+// confusableStrings returns strings that a store or its transport might treat as equal or interpret, through case
+// folding, Unicode normalization, collations that skip or pad, escapes, wildcards, quoting, or prefix matching.
+func confusableStrings() []string {
 	return []string{
 		"job", "Job", "JOB", "jo", "job1", "job/1", "job/1/", "job\\1", "job 1", "job  1", "job\u00a01", "job-1", "job\u20101", "job\u00ad1",
 		"caf\u00e9", "cafe\u0301", "CAF\u00c9", "cafe",
@@ -31,17 +30,17 @@ func alike() []string {
 	}
 }
 
-// long255 returns s filled up to the longest name.
-func long255(s string) string { return s + strings.Repeat("n", lease.MaxNameLen-len(s)) }
+// padToMaxLen pads s to the maximum length of a name.
+func padToMaxLen(s string) string { return s + strings.Repeat("n", lease.MaxNameLen-len(s)) }
 
 func namesByByte(e *env) {
-	names := []string{long255(e.name("n")), long255(e.name("N")), long255(e.name("n"))[:lease.MaxNameLen-1]}
-	for _, s := range alike() {
+	names := []string{padToMaxLen(e.name("n")), padToMaxLen(e.name("N")), padToMaxLen(e.name("n"))[:lease.MaxNameLen-1]}
+	for _, s := range confusableStrings() {
 		names = append(names, e.name(s))
 	}
-	grants := make([]held, len(names))
+	grants := make([]timedGrant, len(names))
 	e.parallel(len(names), func(i int) {
-		g, err := e.tryAcquire(e.store(i), names[i], fmt.Sprint("owner ", i), e.long)
+		g, err := e.tryAcquire(e.store(i), names[i], fmt.Sprint("owner ", i), e.longTTL)
 		if err != nil {
 			e.Errorf("acquire %q: %v", names[i], err)
 		}
@@ -50,8 +49,8 @@ func namesByByte(e *env) {
 	if e.Failed() {
 		return
 	}
-	e.parallel(len(names), func(i int) { e.refusedAsync(i, grants[i]) })
-	// Releasing every other name frees no other.
+	e.parallel(len(names), func(i int) { e.assertHeldIfGranted(i, grants[i]) })
+	// Releasing half of the leases must not free the others.
 	e.parallel(len(names), func(i int) {
 		if i%2 == 0 {
 			e.release(e.store(i), grants[i].Grant)
@@ -59,34 +58,34 @@ func namesByByte(e *env) {
 	})
 	e.parallel(len(names), func(i int) {
 		if i%2 == 1 {
-			e.refusedAsync(i, grants[i])
+			e.assertHeldIfGranted(i, grants[i])
 		}
 	})
 }
 
 func ownersByByte(e *env) {
-	owners := append(alike(), strings.Repeat("o", lease.MaxNameLen), strings.Repeat("O", lease.MaxNameLen))
+	owners := append(confusableStrings(), strings.Repeat("o", lease.MaxNameLen), strings.Repeat("O", lease.MaxNameLen))
 	e.parallel(len(owners), func(i int) {
 		name := e.name(fmt.Sprint("of ", i))
-		g, err := e.tryAcquire(e.store(i), name, owners[i], e.long)
+		g, err := e.tryAcquire(e.store(i), name, owners[i], e.longTTL)
 		if err != nil {
 			e.Errorf("acquire for %q: %v", owners[i], err)
 			return
 		}
 		other := owners[(i+1)%len(owners)]
-		if _, err := e.tryAcquire(e.store(i), name, other, e.long); err == nil {
+		if _, err := e.tryAcquire(e.store(i), name, other, e.longTTL); err == nil {
 			e.Errorf("a lease held by %q was granted to %q; owners must be compared byte by byte (G1)", owners[i], other)
 		}
-		e.notRenewed(e.store(i), lease.Grant{Name: name, Owner: other, Token: g.Token}, &g)
-		e.refusedAsync(i, g)
+		e.assertNotRenewable(e.store(i), lease.Grant{Name: name, Owner: other, Token: g.Token}, &g)
+		e.assertHeldIfGranted(i, g)
 	})
 }
 
 func manyNames(e *env) {
 	const n = 200
-	grants := make([]held, n)
+	grants := make([]timedGrant, n)
 	e.parallel(n, func(i int) {
-		g, err := e.tryAcquire(e.store(i), e.name(fmt.Sprint("many ", i)), fmt.Sprint("owner ", i), e.long)
+		g, err := e.tryAcquire(e.store(i), e.name(fmt.Sprint("many ", i)), fmt.Sprint("owner ", i), e.longTTL)
 		if err != nil {
 			e.Errorf("acquire name %d: %v", i, err)
 		}
@@ -96,15 +95,15 @@ func manyNames(e *env) {
 		return
 	}
 	e.parallel(n, func(i int) {
-		if _, err := e.tryRenew(e.store(i+1), grants[i].Grant, e.long); err != nil {
+		if _, err := e.tryRenew(e.store(i+1), grants[i].Grant, e.longTTL); err != nil {
 			e.Errorf("renew name %d: %v", i, err)
 		}
 	})
-	e.parallel(n, func(i int) { e.refusedAsync(i+1, grants[i]) })
+	e.parallel(n, func(i int) { e.assertHeldIfGranted(i+1, grants[i]) })
 }
 
-// parallel calls f(0) to f(n-1) on goroutines, where f may also call the Fatal
-// methods: they end that goroutine alone.
+// parallel calls f(0) to f(n-1) concurrently and waits for them. f may call the Fatal methods, which end only its
+// goroutine.
 func (e *env) parallel(n int, f func(i int)) {
 	var all sync.WaitGroup
 	for i := range n {
@@ -113,9 +112,9 @@ func (e *env) parallel(n int, f func(i int)) {
 	all.Wait()
 }
 
-func (e *env) refusedAsync(i int, g held) {
+func (e *env) assertHeldIfGranted(i int, g timedGrant) {
 	e.Helper()
 	if g.Token != 0 {
-		e.refused(e.store(i), g)
+		e.assertHeld(e.store(i), g)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// recorder is a testing.TB that keeps what a case says of a store.
+// recorder is a testing.TB that records the result and output of a case.
 type recorder struct {
 	testing.TB
 	mu              sync.Mutex
@@ -66,13 +66,13 @@ func (r *recorder) cleanUp() {
 	}
 }
 
-// said returns the first lines of what the case said.
-func (r *recorder) said() string {
+// summary returns the first lines of the case's output.
+func (r *recorder) summary() string {
 	return strings.Join(r.lines[:min(len(r.lines), 3)], "\n")
 }
 
-// judge runs one case in virtual time and returns what it says.
-func judge(t *testing.T, suite Suite, c one) *recorder {
+// runCase runs one case in virtual time and returns its recorded result.
+func runCase(t *testing.T, suite Suite, c testCase) *recorder {
 	t.Helper()
 	var r *recorder
 	synctest.Test(t, func(t *testing.T) {
@@ -93,25 +93,25 @@ func judge(t *testing.T, suite Suite, c one) *recorder {
 }
 
 // caseNamed returns the case with that name.
-func caseNamed(t testing.TB, name string) one {
+func caseNamed(t testing.TB, name string) testCase {
 	t.Helper()
-	for _, c := range cases() {
+	for _, c := range allCases() {
 		if c.name == name {
 			return c
 		}
 	}
 	t.Fatalf("no case is called %q", name)
-	return one{}
+	return testCase{}
 }
 
-// bubbleClock is a holder's clock on a bubble's virtual time alone.
+// bubbleClock is a holder's clock that reads only the virtual time of a synctest bubble.
 type bubbleClock struct{}
 
 func (bubbleClock) Now() clock.Reading {
 	return clock.Reading{Wall: time.Duration(time.Now().UnixNano())}
 }
 
-// inMemory returns a sound store.
+// inMemory returns a correct store.
 func inMemory(t testing.TB) *memstore.Store {
 	t.Helper()
 	s, err := memstore.Open(memstore.Config{Holder: bubbleClock{}})
@@ -122,98 +122,98 @@ func inMemory(t testing.TB) *memstore.Store {
 	return s
 }
 
-// hooks replace single verbs of a store. A nil one leaves the sound verb.
+// hooks replace individual methods of a store. A nil hook leaves the method unchanged.
 type hooks struct {
-	acquire   func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
-	all       func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error)
-	wait      func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
-	renew     func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error)
-	release   func(ctx context.Context, g lease.Grant) error
-	get       func(ctx context.Context, name string) (lease.Record, error)
-	list      func(ctx context.Context, prefix string) ([]lease.Record, error)
-	put       func(ctx context.Context, g lease.Grant, data []byte) error
-	watch     func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error
-	guarantee func() lease.Guarantee
-	close     func() error
+	acquire    func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
+	acquireAll func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error)
+	wait       func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error)
+	renew      func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error)
+	release    func(ctx context.Context, g lease.Grant) error
+	get        func(ctx context.Context, name string) (lease.Record, error)
+	list       func(ctx context.Context, prefix string) ([]lease.Record, error)
+	put        func(ctx context.Context, g lease.Grant, data []byte) error
+	watch      func(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error
+	guarantee  func() lease.Guarantee
+	close      func() error
 }
 
-// hooked is a sound store but for its hooks.
-type hooked struct {
+// hookedStore is a correct store, except for its hooks.
+type hookedStore struct {
 	*memstore.Store
 	hooks
 }
 
-func (h *hooked) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (h *hookedStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if h.acquire != nil {
 		return h.acquire(ctx, name, owner, ttl)
 	}
 	return h.Store.Acquire(ctx, name, owner, ttl)
 }
 
-func (h *hooked) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
-	if h.all != nil {
-		return h.all(ctx, names, owner, ttl)
+func (h *hookedStore) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	if h.acquireAll != nil {
+		return h.acquireAll(ctx, names, owner, ttl)
 	}
 	return h.Store.AcquireAll(ctx, names, owner, ttl)
 }
 
-func (h *hooked) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (h *hookedStore) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if h.wait != nil {
 		return h.wait(ctx, name, owner, ttl)
 	}
 	return h.Store.AcquireWait(ctx, name, owner, ttl)
 }
 
-func (h *hooked) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (h *hookedStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	if h.renew != nil {
 		return h.renew(ctx, g, ttl)
 	}
 	return h.Store.Renew(ctx, g, ttl)
 }
 
-func (h *hooked) Release(ctx context.Context, g lease.Grant) error {
+func (h *hookedStore) Release(ctx context.Context, g lease.Grant) error {
 	if h.release != nil {
 		return h.release(ctx, g)
 	}
 	return h.Store.Release(ctx, g)
 }
 
-func (h *hooked) Get(ctx context.Context, name string) (lease.Record, error) {
+func (h *hookedStore) Get(ctx context.Context, name string) (lease.Record, error) {
 	if h.get != nil {
 		return h.get(ctx, name)
 	}
 	return h.Store.Get(ctx, name)
 }
 
-func (h *hooked) List(ctx context.Context, prefix string) ([]lease.Record, error) {
+func (h *hookedStore) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	if h.list != nil {
 		return h.list(ctx, prefix)
 	}
 	return h.Store.List(ctx, prefix)
 }
 
-func (h *hooked) Put(ctx context.Context, g lease.Grant, data []byte) error {
+func (h *hookedStore) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if h.put != nil {
 		return h.put(ctx, g, data)
 	}
 	return h.Store.Put(ctx, g, data)
 }
 
-func (h *hooked) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+func (h *hookedStore) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	if h.watch != nil {
 		return h.watch(ctx, prefix, after, fn)
 	}
 	return h.Store.Watch(ctx, prefix, after, fn)
 }
 
-func (h *hooked) Guarantee() lease.Guarantee {
+func (h *hookedStore) Guarantee() lease.Guarantee {
 	if h.guarantee != nil {
 		return h.guarantee()
 	}
 	return h.Store.Guarantee()
 }
 
-func (h *hooked) Close() error {
+func (h *hookedStore) Close() error {
 	if h.close != nil {
 		return h.close()
 	}

@@ -9,45 +9,44 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var spreadCases = []one{
-	{"G1 each shard is assigned to one replica", inspector, sharedOut},
+var spreadCases = []testCase{
+	{"G1 each shard is assigned to one replica", needInspector, shardsAreDistributed},
 }
 
-// sharing is what the replicas of a Spread do.
-type sharing struct {
-	mu   sync.Mutex
-	work map[string]map[int]lease.Grant // by shard and replica
+// shardTracker records which replicas of a Spread run which shards.
+type shardTracker struct {
+	mu     sync.Mutex
+	grants map[string]map[int]lease.Grant // by shard and replica
 }
 
-// job returns the job of replica i, which checks that nobody else believes to have the
-// shard.
-func (s *sharing) job(e *env, i int) func(context.Context, string, lease.Grant) error {
+// job returns the function of replica i. It checks that no other replica has a live grant for the shard.
+func (s *shardTracker) job(e *env, i int) func(context.Context, string, lease.Grant) error {
 	return func(ctx context.Context, shard string, g lease.Grant) error {
 		s.mu.Lock()
-		for other, o := range s.work[shard] {
+		for other, o := range s.grants[shard] {
 			if o.Check() == nil && g.Check() == nil {
 				e.Errorf("replicas %d and %d hold shard %s at once, with tokens %d and %d (G1, G4)", other, i, shard, o.Token, g.Token)
 			}
 		}
-		if s.work[shard] == nil {
-			s.work[shard] = map[int]lease.Grant{}
+		if s.grants[shard] == nil {
+			s.grants[shard] = map[int]lease.Grant{}
 		}
-		s.work[shard][i] = g
+		s.grants[shard][i] = g
 		s.mu.Unlock()
 		<-ctx.Done()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.work[shard], i)
+		delete(s.grants[shard], i)
 		return nil
 	}
 }
 
-// each reports whether so many replicas have n shards each, and nobody else has any.
-func (s *sharing) each(replicas, n int) bool {
+// isBalanced reports whether exactly that many replicas run shards, n each.
+func (s *shardTracker) isBalanced(replicas, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	has := map[int]int{}
-	for _, by := range s.work {
+	for _, by := range s.grants {
 		for i := range by {
 			has[i]++
 		}
@@ -60,10 +59,10 @@ func (s *sharing) each(replicas, n int) bool {
 	return len(has) == replicas
 }
 
-func sharedOut(e *env) {
+func shardsAreDistributed(e *env) {
 	const replicas, shards = 3, 6
-	ttl := max(e.short, 2*time.Second)
-	s := sharing{work: map[string]map[int]lease.Grant{}}
+	ttl := max(e.shortTTL, 2*time.Second)
+	s := shardTracker{grants: map[string]map[int]lease.Grant{}}
 	var all sync.WaitGroup
 	defer all.Wait()
 	leave := make([]context.CancelFunc, replicas)
@@ -79,10 +78,10 @@ func sharedOut(e *env) {
 			}
 		})
 	}
-	// A replica that takes no shard for two seconds, as on a busy machine, gets none for ten
-	// ttl, and then for twenty.
+	// A replica that fails to acquire a shard within two seconds, as on a busy machine, is passed over for ten TTLs,
+	// and then for twenty.
 	patience := 4 * e.suite.Patience
-	e.pollFor(patience, fmt.Sprintf("%d shards for each of %d replicas", shards/replicas, replicas), func() bool { return s.each(replicas, shards/replicas) })
+	e.pollFor(patience, fmt.Sprintf("%d shards for each of %d replicas", shards/replicas, replicas), func() bool { return s.isBalanced(replicas, shards/replicas) })
 	leave[0]()
-	e.pollFor(patience, "redistribution of a stopped replica's shards", func() bool { return s.each(replicas-1, shards/(replicas-1)) })
+	e.pollFor(patience, "redistribution of a stopped replica's shards", func() bool { return s.isBalanced(replicas-1, shards/(replicas-1)) })
 }

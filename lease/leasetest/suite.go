@@ -98,12 +98,12 @@ func (s Suite) Run(t *testing.T) {
 		panic("leasetest: Suite.Run: Open is nil")
 	}
 	f := s.fixture(t)
-	for i, c := range cases() {
+	for i, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
 			if missing := c.needs.missing(s, f.stores[0]); missing != "" {
 				t.Skip(missing)
 			}
-			sub := &async{TB: t}
+			sub := &goroutineTB{TB: t}
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
@@ -118,38 +118,38 @@ func (s Suite) Run(t *testing.T) {
 	}
 }
 
-// needs is what a case asks of a store beyond lease.Store.
-type needs uint8
+// capabilities is the set of features beyond lease.Store that a case requires.
+type capabilities uint8
 
 const (
-	waiter needs = 1 << iota
-	inspector
-	dataStore
-	watcher
-	multiStore
-	reopen
-	closes
+	needWaiter capabilities = 1 << iota
+	needInspector
+	needDataStore
+	needWatcher
+	needMultiStore
+	needReopen
+	needClose
 )
 
-// missing names what s or st lacks of n, or is empty.
-func (n needs) missing(s Suite, st lease.Store) string {
+// missing describes a capability in n that s or st lacks. It returns "" if there is none.
+func (n capabilities) missing(s Suite, st lease.Store) string {
 	_, waits := st.(lease.Waiter)
 	_, inspects := st.(lease.Inspector)
 	_, puts := st.(lease.DataStore)
 	_, watches := st.(lease.Watcher)
 	_, multi := st.(lease.MultiStore)
 	for _, need := range []struct {
-		bit  needs
+		bit  capabilities
 		have bool
 		text string
 	}{
-		{waiter, waits, "the store does not implement lease.Waiter"},
-		{inspector, inspects, "the store does not implement lease.Inspector"},
-		{dataStore, puts, "the store does not implement lease.DataStore"},
-		{watcher, watches, "the store does not implement lease.Watcher"},
-		{multiStore, multi, "the store does not implement lease.MultiStore"},
-		{reopen, s.Reopen != nil, "Suite.Reopen is nil"},
-		{closes, s.Closes, "Suite.Closes is false"},
+		{needWaiter, waits, "the store does not implement lease.Waiter"},
+		{needInspector, inspects, "the store does not implement lease.Inspector"},
+		{needDataStore, puts, "the store does not implement lease.DataStore"},
+		{needWatcher, watches, "the store does not implement lease.Watcher"},
+		{needMultiStore, multi, "the store does not implement lease.MultiStore"},
+		{needReopen, s.Reopen != nil, "Suite.Reopen is nil"},
+		{needClose, s.Closes, "Suite.Closes is false"},
 	} {
 		if n&need.bit != 0 && !need.have {
 			return need.text
@@ -158,11 +158,11 @@ func (n needs) missing(s Suite, st lease.Store) string {
 	return ""
 }
 
-// fixture is what all cases of one run share.
+// fixture is the state that all cases of one run share.
 type fixture struct {
 	suite  Suite
 	stores []lease.Store
-	run    string // part of every name, so that runs on one store do not meet
+	runID  string // part of every lease name, so that runs on one store do not collide
 }
 
 func (s Suite) fixture(t testing.TB) *fixture {
@@ -175,13 +175,13 @@ func (s Suite) fixture(t testing.TB) *fixture {
 	}
 	var run [4]byte
 	rand.Read(run[:])
-	f := &fixture{suite: s, run: hex.EncodeToString(run[:])}
-	f.stores = f.handles(t)
+	f := &fixture{suite: s, runID: hex.EncodeToString(run[:])}
+	f.stores = f.openHandles(t)
 	return f
 }
 
-// handles returns the handles of a new store.
-func (f *fixture) handles(t testing.TB) []lease.Store {
+// openHandles opens a new store and returns all its handles.
+func (f *fixture) openHandles(t testing.TB) []lease.Store {
 	t.Helper()
 	st := f.suite.Open(t)
 	if st == nil {
@@ -197,11 +197,11 @@ func (f *fixture) handles(t testing.TB) []lease.Store {
 func (f *fixture) env(t testing.TB, i int) *env {
 	return &env{
 		TB: t, fixture: f, stores: f.stores,
-		prefix: fmt.Sprintf("%s/%02d/", f.run, i),
-		short:  f.suite.MinTTL,
-		long:   max(time.Minute, 2*f.suite.Patience, 4*f.suite.MinTTL),
+		prefix:   fmt.Sprintf("%s/%02d/", f.runID, i),
+		shortTTL: f.suite.MinTTL,
+		longTTL:  max(time.Minute, 2*f.suite.Patience, 4*f.suite.MinTTL),
 	}
 }
 
-// errStopped is the cause with which the suite ends contexts.
-var errStopped = errors.New("the test canceled this call")
+// errCanceledByTest is the cause with which the suite cancels contexts.
+var errCanceledByTest = errors.New("the test canceled this call")

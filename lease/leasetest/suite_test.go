@@ -12,46 +12,46 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// mutant is a store with one thing broken.
+// mutant is a store with one deliberate bug.
 type mutant struct {
-	name   string // what it does wrong
-	killer string // the case that must say so
-	hooks  func(s *memstore.Store) hooks
+	name       string // describes the bug
+	detectedBy string // the case that must detect it
+	hooks      func(s *memstore.Store) hooks
 }
 
 var mutants = slices.Concat(acquireMutants, renewMutants, releaseMutants, contextMutants, invalidMutants, nameMutants,
-	waitMutants, severalMutants, readMutants, dataMutants, watchMutants)
+	waitMutants, multiMutants, readMutants, dataMutants, watchMutants)
 
-// suiteOf tests a store with hooks. Re-opening keeps the store.
+// suiteOf returns a Suite for a store with hooks. Reopen returns the same store.
 func suiteOf(hooksOf func(s *memstore.Store) hooks) Suite {
 	return Suite{
 		Open: func(t testing.TB) lease.Store {
 			s := inMemory(t)
-			return &hooked{Store: s, hooks: hooksOf(s)}
+			return &hookedStore{Store: s, hooks: hooksOf(s)}
 		},
 		Reopen: func(_ testing.TB, s lease.Store) lease.Store { return s },
 		Closes: true,
 	}
 }
 
-func sound(*memstore.Store) hooks { return hooks{} }
+func noHooks(*memstore.Store) hooks { return hooks{} }
 
-func TestSuite_PassesASoundStore(t *testing.T) {
-	for _, c := range cases() {
+func TestSuite_PassesACorrectStore(t *testing.T) {
+	for _, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
-			if r := judge(t, suiteOf(sound), c); r.failed || r.skipped {
-				t.Errorf("failed %v, skipped %v:\n%s", r.failed, r.skipped, r.said())
+			if r := runCase(t, suiteOf(noHooks), c); r.failed || r.skipped {
+				t.Errorf("failed %v, skipped %v:\n%s", r.failed, r.skipped, r.summary())
 			}
 		})
 	}
 }
 
-// A store may be slow, and may have to be asked twice.
+// A correct store may be slow and may require retries.
 func TestSuite_PassesASlowAndUnreliableStore(t *testing.T) {
-	for _, c := range cases() {
+	for _, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
-			if r := judge(t, suiteOf(unreliable), c); r.failed {
-				t.Errorf("skipped %v:\n%s", r.skipped, r.said())
+			if r := runCase(t, suiteOf(unreliable), c); r.failed {
+				t.Errorf("skipped %v:\n%s", r.skipped, r.summary())
 			}
 		})
 	}
@@ -63,47 +63,47 @@ func TestSuite_RejectsABrokenStore(t *testing.T) {
 	}
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			r := judge(t, suiteOf(m.hooks), caseNamed(t, m.killer))
+			r := runCase(t, suiteOf(m.hooks), caseNamed(t, m.detectedBy))
 			if !r.failed {
-				t.Fatalf("the case %q passes (skipped: %v):\n%s", m.killer, r.skipped, r.said())
+				t.Fatalf("the case %q passes (skipped: %v):\n%s", m.detectedBy, r.skipped, r.summary())
 			}
-			t.Log(r.said())
+			t.Log(r.summary())
 		})
 	}
 }
 
-func TestSuite_RejectsAStoreThatForgets(t *testing.T) {
+func TestSuite_RejectsAStoreWithoutDurability(t *testing.T) {
 	for _, name := range []string{"G2 tokens rise across re-opening", "G5 data is kept across re-opening"} {
-		suite := suiteOf(sound)
+		suite := suiteOf(noHooks)
 		suite.Reopen = func(t testing.TB, _ lease.Store) lease.Store { return inMemory(t) }
-		if r := judge(t, suite, caseNamed(t, name)); !r.failed {
+		if r := runCase(t, suite, caseNamed(t, name)); !r.failed {
 			t.Errorf("the case %q passes with a store that keeps nothing", name)
 		}
 	}
 }
 
-// Every case can fail: otherwise it says nothing.
+// Every case must be able to fail, or it would test nothing.
 func TestSuite_EveryCaseRejectsSomeStore(t *testing.T) {
-	for _, c := range cases() {
-		killed := slices.ContainsFunc(mutants, func(m mutant) bool { return m.killer == c.name })
-		if !killed && c.needs&reopen == 0 {
+	for _, c := range allCases() {
+		killed := slices.ContainsFunc(mutants, func(m mutant) bool { return m.detectedBy == c.name })
+		if !killed && c.needs&needReopen == 0 {
 			t.Errorf("no broken store is rejected by the case %q", c.name)
 		}
 	}
 }
 
-func TestSuite_SkipsWhatAStoreIsNot(t *testing.T) {
+func TestSuite_SkipsUnsupportedInterfaces(t *testing.T) {
 	// Only the methods of lease.Store.
 	suite := Suite{Open: func(t testing.TB) lease.Store { return struct{ lease.Store }{inMemory(t)} }}
-	for _, c := range cases() {
-		if r := judge(t, suite, c); r.failed || r.skipped != (c.needs != 0) {
-			t.Errorf("%q: failed %v, skipped %v, want skipped %v:\n%s", c.name, r.failed, r.skipped, c.needs != 0, r.said())
+	for _, c := range allCases() {
+		if r := runCase(t, suite, c); r.failed || r.skipped != (c.needs != 0) {
+			t.Errorf("%q: failed %v, skipped %v, want skipped %v:\n%s", c.name, r.failed, r.skipped, c.needs != 0, r.summary())
 		}
 	}
 }
 
 func TestSuite_UsesAllHandles(t *testing.T) {
-	// Two stores that know nothing of each other are not two handles of one.
+	// Two independent stores must not pass as two handles of one.
 	suite := Suite{
 		Open:   func(t testing.TB) lease.Store { return inMemory(t) },
 		Others: func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{inMemory(t)} },
@@ -112,7 +112,7 @@ func TestSuite_UsesAllHandles(t *testing.T) {
 		"G1 a second owner is refused and told who holds the name", "G1 of 64 contenders one wins",
 		"a waiter is granted the name when it is released", "data is read as it was written",
 	} {
-		if r := judge(t, suite, caseNamed(t, name)); !r.failed {
+		if r := runCase(t, suite, caseNamed(t, name)); !r.failed {
 			t.Errorf("the case %q passes", name)
 		}
 	}
@@ -133,7 +133,7 @@ func TestChild(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { s.Close() })
-			return &hooked{Store: s, hooks: grantToAll(s)}
+			return &hookedStore{Store: s, hooks: grantToAll(s)}
 		},
 	}.Run(t)
 }

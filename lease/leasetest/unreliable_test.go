@@ -10,65 +10,64 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// unreliable is a sound store behind a bad line: requests and answers take
-// their time, and each may get lost.
+// unreliable is a correct store behind a lossy network: requests and responses are delayed, and either may be lost.
 func unreliable(s *memstore.Store) hooks {
 	return hooks{
 		acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			err = overLine(ctx, func() error { g, err = s.Acquire(ctx, name, owner, ttl); return err })
-			return anchored(anchor, g, 0, err)
+			err = overLossyNetwork(ctx, func() error { g, err = s.Acquire(ctx, name, owner, ttl); return err })
+			return withSendTime(anchor, g, 0, err)
 		},
-		all: func(ctx context.Context, names []string, owner string, ttl time.Duration) (all []lease.Grant, err error) {
+		acquireAll: func(ctx context.Context, names []string, owner string, ttl time.Duration) (all []lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			err = overLine(ctx, func() error { all, err = s.AcquireAll(ctx, names, owner, ttl); return err })
+			err = overLossyNetwork(ctx, func() error { all, err = s.AcquireAll(ctx, names, owner, ttl); return err })
 			if err != nil {
 				return nil, err
 			}
 			for i, g := range all {
-				all[i], _ = anchored(anchor, g, 0, nil)
+				all[i], _ = withSendTime(anchor, g, 0, nil)
 			}
 			return all, nil
 		},
 		wait: func(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			parked := time.Duration(0)
-			// Requests of waiters are not lost, or they would change their order.
-			err = overLine(withoutDeadline{ctx}, func() error {
+			queueTime := time.Duration(0)
+			// Waiters' requests are never lost, because a retry would change their order.
+			err = overLossyNetwork(withoutDeadline{ctx}, func() error {
 				since := time.Now()
 				g, err = s.AcquireWait(ctx, name, owner, ttl)
-				parked = time.Since(since)
+				queueTime = time.Since(since)
 				return err
 			})
-			return anchored(anchor, g, parked, err)
+			return withSendTime(anchor, g, queueTime, err)
 		},
 		renew: func(ctx context.Context, g lease.Grant, ttl time.Duration) (r lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			err = overLine(ctx, func() error { r, err = s.Renew(ctx, g, ttl); return err })
-			return anchored(anchor, r, 0, err)
+			err = overLossyNetwork(ctx, func() error { r, err = s.Renew(ctx, g, ttl); return err })
+			return withSendTime(anchor, r, 0, err)
 		},
 		release: func(ctx context.Context, g lease.Grant) error {
-			return overLine(ctx, func() error { return s.Release(ctx, g) })
+			return overLossyNetwork(ctx, func() error { return s.Release(ctx, g) })
 		},
 		get: func(ctx context.Context, name string) (r lease.Record, err error) {
-			err = overLine(ctx, func() error { r, err = s.Get(ctx, name); return err })
+			err = overLossyNetwork(ctx, func() error { r, err = s.Get(ctx, name); return err })
 			return r, err
 		},
 		put: func(ctx context.Context, g lease.Grant, data []byte) error {
-			return overLine(ctx, func() error { return s.Put(ctx, g, data) })
+			return overLossyNetwork(ctx, func() error { return s.Put(ctx, g, data) })
 		},
 	}
 }
 
-func anchored(a lease.Anchor, g lease.Grant, parked time.Duration, err error) (lease.Grant, error) {
+func withSendTime(a lease.Anchor, g lease.Grant, queueTime time.Duration, err error) (lease.Grant, error) {
 	if err != nil {
 		return lease.Grant{}, err
 	}
-	return a.Grant(g.Name, g.Owner, g.Token, g.TTL, parked), nil
+	return a.Grant(g.Name, g.Owner, g.Token, g.TTL, queueTime), nil
 }
 
-// overLine makes a call over the bad line.
-func overLine(ctx context.Context, call func() error) error {
+// overLossyNetwork makes a call with random delays and losses.
+func overLossyNetwork(ctx context.Context, call func() error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 	}
@@ -88,8 +87,7 @@ type withoutDeadline struct{ context.Context }
 
 func (withoutDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// hasDeadline tells the calls that the suite repeats from those that it makes
-// once, to see their error.
+// hasDeadline distinguishes the calls that the suite retries from those that it makes once to inspect their error.
 func hasDeadline(ctx context.Context) bool {
 	_, ok := ctx.Deadline()
 	return ok

@@ -21,18 +21,19 @@ const vectorsFile = "../../clients/vectors.json"
 
 var update = flag.Bool("vectors.update", false, "write "+vectorsFile)
 
-// ownPart is what the names of a case begin with; clients put something of their own for the #.
-var ownPart = regexp.MustCompile("^[0-9a-f]{8}/00/")
+// runPrefix matches the random prefix of a case's lease names. The vectors have # characters in its place, which
+// each client replaces with its own prefix.
+var runPrefix = regexp.MustCompile("^[0-9a-f]{8}/00/")
 
-// vector is a case as clients in other languages can be asked it: what was called, and what
-// a sound store answered.
+// vector is a case in a form that clients in other languages can replay: the calls, and the responses of a correct
+// store.
 type vector struct {
 	Case  string       `json:"case"`
 	Steps []vectorStep `json:"steps"`
 }
 
-// vectorStep is one call. Tokens are those of the recorded store: the client's own differ, and
-// rise as these do. A token that no step gave is sent as it is.
+// vectorStep is one call. Its tokens are those of the recorded store; the tokens that a client receives differ, but
+// increase in the same order. A token that no step returned is sent unchanged.
 type vectorStep struct {
 	Call  string `json:"call"` // acquire, renew, release
 	Name  string `json:"name"`
@@ -40,28 +41,27 @@ type vectorStep struct {
 	Token uint64 `json:"token,omitempty"` // renew, release
 	TTL   int64  `json:"ttl,omitempty"`   // milliseconds; acquire, renew
 
-	// What comes of it: a token for an acquire that is granted, true for one that was done,
-	// false for a refusal, or the fields that are invalid.
+	// Want is the expected result: the token for a granted acquire, true for another successful call, false for a
+	// refusal, or the list of invalid fields.
 	Want any `json:"want"`
-	// After is a pause before the call, in milliseconds, for something to expire. The answer may
-	// still be another one then: pause and call again until it is that one.
+	// After is a pause before the call, in milliseconds, that lets a lease expire. If the result still differs from
+	// Want, the client pauses and calls again until it matches.
 	After int64 `json:"after,omitempty"`
 }
 
-// same reports whether s is the call that t was.
-func (s vectorStep) same(t vectorStep) bool {
+// sameCall reports whether s and t are the same call with the same arguments.
+func (s vectorStep) sameCall(t vectorStep) bool {
 	return s.Call == t.Call && s.Name == t.Name && s.Owner == t.Owner && s.Token == t.Token && s.TTL == t.TTL
 }
 
-// transcript is a lease.Store and nothing more that writes down its calls, which come one
-// after the other.
+// transcript is a plain lease.Store that records its calls, which must be sequential.
 type transcript struct {
 	lease.Store
 	last  time.Time
 	steps []vectorStep
 }
 
-// add writes a call down, unless it cannot be told in JSON or its caller gave up.
+// add records a call, unless JSON cannot represent it or it was canceled.
 func (r *transcript) add(s vectorStep, ttl time.Duration, done any, err error) {
 	var bad *lease.InvalidError
 	switch s.TTL = ttl.Milliseconds(); {
@@ -86,8 +86,8 @@ func (r *transcript) add(s vectorStep, ttl time.Duration, done any, err error) {
 		s.After = now.Sub(r.last).Milliseconds()
 	}
 	r.last = now
-	// Of one that was repeated until it was granted, only the end counts.
-	if n := len(r.steps); s.After > 0 && n > 0 && r.steps[n-1].same(s) && r.steps[n-1].Want == false {
+	// Of a call that was repeated until it was granted, keep only the last attempt.
+	if n := len(r.steps); s.After > 0 && n > 0 && r.steps[n-1].sameCall(s) && r.steps[n-1].Want == false {
 		s.After += r.steps[n-1].After
 		r.steps = r.steps[:n-1]
 	}
@@ -112,18 +112,18 @@ func (r *transcript) Release(ctx context.Context, g lease.Grant) error {
 	return err
 }
 
-// alikeInTurn is for vectors what nameCases do at once.
-func alikeInTurn(e *env) {
-	for _, s := range alike() {
-		e.acquire(e.store(0), e.name(s), s, e.long)
+// acquireConfusablesInTurn is a sequential version of nameCases, for the vectors.
+func acquireConfusablesInTurn(e *env) {
+	for _, s := range confusableStrings() {
+		e.acquire(e.store(0), e.name(s), s, e.longTTL)
 	}
 }
 
-// The vectors of clients in other languages are the cases of today whose calls come one after
-// the other. test/external/clients runs them.
+// The test vectors for clients in other languages must match the current cases whose calls are sequential.
+// test/external/clients runs them.
 func TestVectors(t *testing.T) {
 	var all []vector
-	names := []one{{"G8 names and owners are compared byte by byte", 0, alikeInTurn}}
+	names := []testCase{{"G8 names and owners are compared byte by byte", 0, acquireConfusablesInTurn}}
 	for _, c := range slices.Concat(acquireCases, renewCases, releaseCases, retryCases, invalidCases, names) {
 		if c.needs != 0 {
 			continue
@@ -134,13 +134,13 @@ func TestVectors(t *testing.T) {
 				r = &transcript{Store: inMemory(t)}
 				return r
 			},
-			MinTTL: 3 * time.Second, // a real cluster has a change of leader meanwhile
+			MinTTL: 3 * time.Second, // long enough for a leader change in a real cluster
 		}
-		if j := judge(t, suite, c); j.failed {
-			t.Errorf("%s: %s", c.name, j.said())
+		if j := runCase(t, suite, c); j.failed {
+			t.Errorf("%s: %s", c.name, j.summary())
 		}
 		for i, s := range r.steps {
-			r.steps[i].Name = ownPart.ReplaceAllString(s.Name, fmt.Sprintf("########/%02d/", len(all)))
+			r.steps[i].Name = runPrefix.ReplaceAllString(s.Name, fmt.Sprintf("########/%02d/", len(all)))
 		}
 		if len(r.steps) > 0 {
 			all = append(all, vector{c.name, r.steps})
@@ -167,6 +167,6 @@ func TestVectors(t *testing.T) {
 		}
 	}
 	if old, err := os.ReadFile(vectorsFile); err != nil || !bytes.Equal(old, text.Bytes()) {
-		t.Errorf("%s is not that of the cases (%v): run go test ./lease/leasetest -run TestVectors -vectors.update", vectorsFile, err)
+		t.Errorf("%s does not match the cases (%v): run go test ./lease/leasetest -run TestVectors -vectors.update", vectorsFile, err)
 	}
 }

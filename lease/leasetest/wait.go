@@ -11,50 +11,50 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var waitCases = []one{
-	{"a waiter is granted a free name at once", waiter, waitForFree},
-	{"G6 a waiter that holds the name gets its own grant", waiter, waitForOwn},
-	{"a waiter is granted the name when it is released", waiter, waitForRelease},
-	{"G3 a waiter is granted the name after expiry and not before", waiter, waitForExpiry},
-	{"waiters are served first come first served", waiter, waitInOrder},
-	{"G1 every waiter is served and none overlap", waiter, waitTurns},
-	{"a waiter whose context ended is never left with a grant", waiter, waitEnded},
-	{"G4 time spent waiting is not lease time", waiter, waitIsNotLeaseTime},
+var waitCases = []testCase{
+	{"a waiter is granted a free name at once", needWaiter, waitForFree},
+	{"G6 a waiter that holds the name gets its own grant", needWaiter, waitForOwn},
+	{"a waiter is granted the name when it is released", needWaiter, waitForRelease},
+	{"G3 a waiter is granted the name after expiry and not before", needWaiter, waitForExpiry},
+	{"waiters are served first come first served", needWaiter, waitInOrder},
+	{"G1 every waiter is served and none overlap", needWaiter, waitTurns},
+	{"a waiter whose context ended is never left with a grant", needWaiter, waitCanceled},
+	{"G4 time spent waiting is not lease time", needWaiter, waitIsNotLeaseTime},
 }
 
-// wait is an AcquireWait under way.
-type wait struct {
-	parked chan struct{} // closed when the store has begun to wait for the context, if it ever does
-	done   chan struct{} // closed when it returned
-	held   held
+// pendingWait is an AcquireWait in flight.
+type pendingWait struct {
+	queued chan struct{} // closed when the store first calls the context's Done, if it ever does
+	done   chan struct{} // closed when the call has returned
+	grant  timedGrant
 	err    error
 }
 
-// parkedContext tells when somebody begins to wait for it.
-type parkedContext struct {
+// signalingContext closes queued at the first call of Done, which suggests that the store has started to wait.
+type signalingContext struct {
 	context.Context
 	once   *sync.Once
-	parked chan struct{}
+	queued chan struct{}
 }
 
-func (c parkedContext) Done() <-chan struct{} {
-	c.once.Do(func() { close(c.parked) })
+func (c signalingContext) Done() <-chan struct{} {
+	c.once.Do(func() { close(c.queued) })
 	return c.Context.Done()
 }
 
-// wait starts an AcquireWait. The case ends only when it has returned.
-func (e *env) wait(ctx context.Context, s lease.Store, name, owner string, ttl time.Duration) *wait {
+// startWait starts an AcquireWait. The case does not end before it has returned.
+func (e *env) startWait(ctx context.Context, s lease.Store, name, owner string, ttl time.Duration) *pendingWait {
 	e.Helper()
 	ctx, cancel := context.WithTimeout(ctx, e.suite.Patience)
-	w := &wait{parked: make(chan struct{}), done: make(chan struct{})}
-	shown := parkedContext{Context: ctx, once: new(sync.Once), parked: w.parked}
+	w := &pendingWait{queued: make(chan struct{}), done: make(chan struct{})}
+	signaling := signalingContext{Context: ctx, once: new(sync.Once), queued: w.queued}
 	go func() {
 		defer close(w.done)
 		defer cancel()
-		for again := true; again; again = transient(w.err) && ctx.Err() == nil {
-			w.held.sent = time.Now()
-			w.held.Grant, w.err = s.(lease.Waiter).AcquireWait(shown, name, owner, ttl)
-			w.held.got = time.Now()
+		for again := true; again; again = isTransient(w.err) && ctx.Err() == nil {
+			w.grant.sent = time.Now()
+			w.grant.Grant, w.err = s.(lease.Waiter).AcquireWait(signaling, name, owner, ttl)
+			w.grant.received = time.Now()
 		}
 	}()
 	e.Cleanup(func() {
@@ -64,11 +64,11 @@ func (e *env) wait(ctx context.Context, s lease.Store, name, owner string, ttl t
 	return w
 }
 
-// granted waits until w has the name and checks its grant.
-func (w *wait) granted(e *env, name, owner string, ttl time.Duration) held {
+// awaitGrant waits until w has acquired the lease, and checks its grant.
+func (w *pendingWait) awaitGrant(e *env, name, owner string, ttl time.Duration) timedGrant {
 	e.Helper()
 	<-w.done
-	h := w.held
+	h := w.grant
 	if w.err != nil {
 		e.Fatalf("wait for %q: %v", name, w.err)
 	}
@@ -79,19 +79,19 @@ func (w *wait) granted(e *env, name, owner string, ttl time.Duration) held {
 	return h
 }
 
-// isParked waits until w is as good as parked: the store has begun to wait for
-// its context, and some later calls have been answered. More cannot be known
-// from outside, so no case may fail because w was parked later.
-func (w *wait) isParked(e *env, s lease.Store, name string) {
+// awaitQueued waits until w has very probably joined the wait queue: the store has started to wait on its context,
+// and some later calls have completed. A black-box test cannot be certain, so no case may fail because w joined
+// later.
+func (w *pendingWait) awaitQueued(e *env, s lease.Store, name string) {
 	e.Helper()
 	select {
-	case <-w.parked:
+	case <-w.queued:
 	case <-w.done:
-	case <-time.After(e.short / 2): // a store may wait in another way
+	case <-time.After(e.shortTTL / 2): // a store may wait in another way
 	}
 	for range 3 {
-		e.passed(time.Now(), e.short/50)
-		_, err := e.tryAcquire(s, name, "passer-by", e.short)
+		e.sleepSince(time.Now(), e.shortTTL/50)
+		_, err := e.tryAcquire(s, name, "passer-by", e.shortTTL)
 		if !errors.Is(err, lease.ErrHeld) {
 			e.Fatalf("acquire %q, which is held: %v (G1)", name, err)
 		}
@@ -100,69 +100,69 @@ func (w *wait) isParked(e *env, s lease.Store, name string) {
 
 func waitForFree(e *env) {
 	name := e.name("free")
-	g := e.wait(context.Background(), e.store(0), name, "a", e.long).granted(e, name, "a", e.long)
+	g := e.startWait(context.Background(), e.store(0), name, "a", e.longTTL).awaitGrant(e, name, "a", e.longTTL)
 	if err := g.Check(); err != nil {
 		e.Errorf("Check of a new grant: %v", err)
 	}
-	e.promised(e.store(1), g, g.sent.Add(e.long), e.long)
+	e.assertHeldUntil(e.store(1), g, g.sent.Add(e.longTTL), e.longTTL)
 }
 
 func waitForOwn(e *env) {
-	g := e.acquire(e.store(0), e.name("own"), "a", e.long)
-	again := e.wait(context.Background(), e.store(1), g.Name, "a", 2*e.long).granted(e, g.Name, "a", 2*e.long)
+	g := e.acquire(e.store(0), e.name("own"), "a", e.longTTL)
+	again := e.startWait(context.Background(), e.store(1), g.Name, "a", 2*e.longTTL).awaitGrant(e, g.Name, "a", 2*e.longTTL)
 	if again.Token != g.Token {
 		e.Errorf("token %d, want the live token %d", again.Token, g.Token)
 	}
-	e.promised(e.store(0), again, again.sent.Add(2*e.long), 2*e.long)
+	e.assertHeldUntil(e.store(0), again, again.sent.Add(2*e.longTTL), 2*e.longTTL)
 }
 
 func waitForRelease(e *env) {
-	g := e.acquire(e.store(0), e.name("released"), "a", e.long)
-	w := e.wait(context.Background(), e.store(1), g.Name, "b", e.long)
-	w.isParked(e, e.store(1), g.Name)
+	g := e.acquire(e.store(0), e.name("released"), "a", e.longTTL)
+	w := e.startWait(context.Background(), e.store(1), g.Name, "b", e.longTTL)
+	w.awaitQueued(e, e.store(1), g.Name)
 	select {
 	case <-w.done:
-		e.Fatalf("AcquireWait returned while another owner held the lease: grant %+v, error %v (G1)", w.held.Grant, w.err)
+		e.Fatalf("AcquireWait returned while another owner held the lease: grant %+v, error %v (G1)", w.grant.Grant, w.err)
 	default:
 	}
 	e.release(e.store(0), g.Grant)
-	next := w.granted(e, g.Name, "b", e.long)
-	e.larger(next.Grant, g.Grant)
-	e.refused(e.store(0), next)
+	next := w.awaitGrant(e, g.Name, "b", e.longTTL)
+	e.assertHigherToken(next.Grant, g.Grant)
+	e.assertHeld(e.store(0), next)
 }
 
 func waitForExpiry(e *env) {
-	g := e.acquire(e.store(0), e.name("expires"), "a", e.short)
-	w := e.wait(context.Background(), e.store(1), g.Name, "b", e.long)
-	next := w.granted(e, g.Name, "b", e.long)
-	if lasted := next.got.Sub(g.sent); lasted < e.short {
-		e.Errorf("granted to a waiter only %v after the holder had requested it with a TTL of %v (G3)", lasted, e.short)
+	g := e.acquire(e.store(0), e.name("expires"), "a", e.shortTTL)
+	w := e.startWait(context.Background(), e.store(1), g.Name, "b", e.longTTL)
+	next := w.awaitGrant(e, g.Name, "b", e.longTTL)
+	if lasted := next.received.Sub(g.sent); lasted < e.shortTTL {
+		e.Errorf("granted to a waiter only %v after the holder had requested it with a TTL of %v (G3)", lasted, e.shortTTL)
 	}
 	if g.Check() == nil {
 		e.Errorf("granted to a waiter while the previous holder's grant still passes Check (G4)")
 	}
-	e.larger(next.Grant, g.Grant)
-	e.refused(e.store(0), next)
+	e.assertHigherToken(next.Grant, g.Grant)
+	e.assertHeld(e.store(0), next)
 }
 
-// waitInOrder lets waiters come one after the other. From outside one cannot be
-// sure that they arrived in that order, so one round of three in order will do.
+// waitInOrder starts waiters one after another. A black-box test cannot be sure that they arrived in that order, so
+// the case passes if one of three rounds is served in order.
 func waitInOrder(e *env) {
 	if e.store(0).Guarantee() != lease.Exclusive {
 		e.Skip("only an Exclusive store guarantees the order of waiters")
 	}
 	const waiters = 5
 	for round := range 3 {
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("queue ", round)), "a", e.long)
+		g := e.acquire(e.store(0), e.name(fmt.Sprint("queue ", round)), "a", e.longTTL)
 		var mu sync.Mutex
 		var order []int
 		var all sync.WaitGroup
 		for i := range waiters {
 			owner := fmt.Sprint("owner ", i)
-			w := e.wait(context.Background(), e.store(0), g.Name, owner, e.long)
-			w.isParked(e, e.store(0), g.Name)
+			w := e.startWait(context.Background(), e.store(0), g.Name, owner, e.longTTL)
+			w.awaitQueued(e, e.store(0), g.Name)
 			all.Go(func() {
-				next := w.granted(e, g.Name, owner, e.long)
+				next := w.awaitGrant(e, g.Name, owner, e.longTTL)
 				mu.Lock()
 				order = append(order, i)
 				mu.Unlock()
@@ -181,68 +181,68 @@ func waitInOrder(e *env) {
 
 func waitTurns(e *env) {
 	const waiters = 16
-	g := e.acquire(e.store(0), e.name("turns"), "a", e.long)
-	var section turns
+	g := e.acquire(e.store(0), e.name("turns"), "a", e.longTTL)
+	var section criticalSection
 	var all sync.WaitGroup
 	for i := range waiters {
 		owner := fmt.Sprint("owner ", i)
-		w := e.wait(context.Background(), e.store(i), g.Name, owner, e.long)
+		w := e.startWait(context.Background(), e.store(i), g.Name, owner, e.longTTL)
 		all.Go(func() {
-			next := w.granted(e, g.Name, owner, e.long)
-			section.take(e, next)
+			next := w.awaitGrant(e, g.Name, owner, e.longTTL)
+			section.enter(e, next)
 			e.release(e.store(i), next.Grant)
 		})
 	}
-	section.take(e, g)
+	section.enter(e, g)
 	e.release(e.store(0), g.Grant)
 	all.Wait()
 }
 
-func waitEnded(e *env) {
-	g := e.acquire(e.store(0), e.name("ended"), "a", e.long)
+func waitCanceled(e *env) {
+	g := e.acquire(e.store(0), e.name("ended"), "a", e.longTTL)
 	ctx, cancel := context.WithCancelCause(context.Background())
-	w := e.wait(ctx, e.store(1), g.Name, "b", e.long)
-	w.isParked(e, e.store(1), g.Name)
-	cancel(errStopped)
+	w := e.startWait(ctx, e.store(1), g.Name, "b", e.longTTL)
+	w.awaitQueued(e, e.store(1), g.Name)
+	cancel(errCanceledByTest)
 	<-w.done
-	e.stopped("wait", w.err)
-	if w.held.Grant != (lease.Grant{}) {
-		e.Errorf("wait: got grant %+v with error %v, want the zero Grant", w.held.Grant, w.err)
+	e.assertCanceled("wait", w.err)
+	if w.grant.Grant != (lease.Grant{}) {
+		e.Errorf("wait: got grant %+v with error %v, want the zero Grant", w.grant.Grant, w.err)
 	}
-	e.refused(e.store(1), g) // on the way on which the store hears that the waiter has left
+	e.assertHeld(e.store(1), g) // uses the waiter's handle, so the cancellation reaches the store first
 	e.release(e.store(0), g.Grant)
-	// If the store grants first and looks then, the grant must go at once.
+	// A store that grants the lease before it notices the cancellation must release that grant promptly.
 	e.poll("acquire the lease after a waiter was canceled", func() bool {
-		_, err := e.tryAcquire(e.store(0), g.Name, "c", e.long)
+		_, err := e.tryAcquire(e.store(0), g.Name, "c", e.longTTL)
 		return err == nil
 	})
 }
 
-// waitIsNotLeaseTime waits for longer than the ttl that it then gets. Time that
-// passed before the store parked the waiter, or after it answered, does count,
-// and only where that was short does it matter what remains.
+// waitIsNotLeaseTime waits in the queue for longer than the requested TTL. The time before the waiter was queued
+// and after the store responded does count against the TTL, so the case judges the remaining time only if both were
+// short.
 func waitIsNotLeaseTime(e *env) {
 	const tries = 5
 	low := 0
 	for try := range tries {
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("patient ", try)), "a", e.long)
+		g := e.acquire(e.store(0), e.name(fmt.Sprint("patient ", try)), "a", e.longTTL)
 		began := time.Now()
-		w := e.wait(context.Background(), e.store(1), g.Name, "b", e.short)
-		w.isParked(e, e.store(1), g.Name)
+		w := e.startWait(context.Background(), e.store(1), g.Name, "b", e.shortTTL)
+		w.awaitQueued(e, e.store(1), g.Name)
 		early := time.Since(began)
-		e.passed(time.Now(), e.short*3/2)
+		e.sleepSince(time.Now(), e.shortTTL*3/2)
 		freed := time.Now()
 		e.release(e.store(0), g.Grant)
-		next := w.granted(e, g.Name, "b", e.short)
+		next := w.awaitGrant(e, g.Name, "b", e.shortTTL)
 		remaining, late := next.Remaining(), time.Since(freed)
 		switch {
-		case remaining >= e.short/3:
-			e.takeOver(e.store(1), held{Grant: next.Grant, sent: freed, got: next.got}, "c", e.short)
+		case remaining >= e.shortTTL/3:
+			e.takeOver(e.store(1), timedGrant{Grant: next.Grant, sent: freed, received: next.received}, "c", e.shortTTL)
 			return
-		case early < e.short/4 && late < e.short/4:
+		case early < e.shortTTL/4 && late < e.shortTTL/4:
 			low++
 		}
-		e.Logf("Remaining is %v for a TTL of %v after a wait of %v, %v after the release", remaining, e.short, freed.Sub(began), late)
+		e.Logf("Remaining is %v for a TTL of %v after a wait of %v, %v after the release", remaining, e.shortTTL, freed.Sub(began), late)
 	}
 	if low == tries {
 		e.Errorf("in each of %d waits the grant had little of its TTL left; time in the wait queue must not count against the TTL", tries)

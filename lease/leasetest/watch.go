@@ -11,18 +11,18 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var watchCases = []one{
-	{"a watch opens with the state and then reports changes in order", watcher, watchStory},
-	{"the end of a grant is reported only when it is final", watcher, endingIsFinal},
-	{"a watch resumes by index without loss or repetition", watcher, watchResumes},
-	{"a watch reports its prefix alone", watcher, watchPrefix},
-	{"a watch ends with its context or with the error of its function", watcher, watchEnds},
-	{"G6 a blocked watcher does not block other calls", watcher, slowWatcher},
+var watchCases = []testCase{
+	{"a watch opens with the state and then reports changes in order", needWatcher, watchReportsChanges},
+	{"the end of a grant is reported only when it is final", needWatcher, endingIsFinal},
+	{"a watch resumes by index without loss or repetition", needWatcher, watchResumes},
+	{"a watch reports its prefix alone", needWatcher, watchPrefix},
+	{"a watch ends with its context or with the error of its function", needWatcher, watchEnds},
+	{"G6 a blocked watcher does not block other calls", needWatcher, slowWatcher},
 }
 
-// expects checks what events say, but for their index. Extensions may be
-// reported or not, and a repeated put may be reported again.
-func (e *env) expects(events []lease.Event, want ...string) {
+// assertEvents compares events with want, ignoring their indexes. Extensions are optional, and a retried put may be
+// reported twice.
+func (e *env) assertEvents(events []lease.Event, want ...string) {
 	e.Helper()
 	var got []string
 	for _, v := range events {
@@ -32,7 +32,7 @@ func (e *env) expects(events []lease.Event, want ...string) {
 		case lease.EventSynced:
 			got = append(got, string(v.Kind))
 		default:
-			text := told(v.Kind, lease.Grant{Name: r.Name, Owner: r.Owner, Token: r.Token}, string(r.Data))
+			text := describeEvent(v.Kind, lease.Grant{Name: r.Name, Owner: r.Owner, Token: r.Token}, string(r.Data))
 			if v.Kind != lease.EventData || len(got) == 0 || got[len(got)-1] != text {
 				got = append(got, text)
 			}
@@ -43,70 +43,70 @@ func (e *env) expects(events []lease.Event, want ...string) {
 	}
 }
 
-func told(kind lease.EventKind, g lease.Grant, data string) string {
+func describeEvent(kind lease.EventKind, g lease.Grant, data string) string {
 	return fmt.Sprintf("%s %s owner %s token %d data %s", kind, g.Name, g.Owner, g.Token, data)
 }
 
-// rises checks the indexes: those of calls made one after the other rise.
-func (e *env) rises(events []lease.Event) {
+// assertIndexesIncrease checks that the events of consecutive calls have increasing indexes.
+func (e *env) assertIndexesIncrease(events []lease.Event) {
 	e.Helper()
 	for i := 1; i < len(events); i++ {
 		before, v := events[i-1], events[i]
 		opening := v.Kind == lease.EventState || v.Kind == lease.EventSynced
 		if v.Index < before.Index || v.Index == before.Index && !opening {
-			e.Errorf("event %q after %q, want a higher index", line(v), line(before))
+			e.Errorf("event %q after %q, want a higher index", formatEvent(v), formatEvent(before))
 		}
 	}
 }
 
-// story makes one change of every kind under a name and returns what a watcher
-// is told of them; ok is false when the test was too slow to put its data.
-func (e *env) story(name string) (want []string, ok bool) {
+// makeEveryChange makes one change of every kind to a lease and returns the events that a watcher must receive. ok
+// is false if the grant expired before the test could write its data.
+func (e *env) makeEveryChange(name string) (want []string, ok bool) {
 	e.Helper()
-	a := e.acquire(e.store(0), name, "a", e.long)
-	e.renew(e.store(0), a.Grant, 2*e.long)
+	a := e.acquire(e.store(0), name, "a", e.longTTL)
+	e.renew(e.store(0), a.Grant, 2*e.longTTL)
 	e.release(e.store(0), a.Grant)
-	b := e.acquire(e.store(1), name, "b", e.short)
+	b := e.acquire(e.store(1), name, "b", e.shortTTL)
 	want = []string{
-		told(lease.EventGranted, a.Grant, ""), told(lease.EventReleased, a.Grant, ""), told(lease.EventGranted, b.Grant, ""),
+		describeEvent(lease.EventGranted, a.Grant, ""), describeEvent(lease.EventReleased, a.Grant, ""), describeEvent(lease.EventGranted, b.Grant, ""),
 	}
 	if _, puts := e.store(1).(lease.DataStore); !puts {
-		return append(want, told(lease.EventExpired, b.Grant, "")), true
+		return append(want, describeEvent(lease.EventExpired, b.Grant, "")), true
 	}
 	if err := e.tryPut(e.store(1), b.Grant, []byte("x")); err != nil {
-		e.tooSlow(b, "the put was refused: "+err.Error())
+		e.assertTTLPassed(b, "the put was refused: "+err.Error())
 		return nil, false
 	}
-	return append(want, told(lease.EventData, b.Grant, "x"), told(lease.EventExpired, b.Grant, "x")), true
+	return append(want, describeEvent(lease.EventData, b.Grant, "x"), describeEvent(lease.EventExpired, b.Grant, "x")), true
 }
 
-func watchStory(e *env) {
-	e.inStep(func(n int) bool {
+func watchReportsChanges(e *env) {
+	e.retryIfWatchLags(func(n int) bool {
 		prefix := e.name(fmt.Sprint("story ", n, "/"))
-		older := e.acquire(e.store(0), prefix+"older", "o", e.long)
-		oldest := e.acquire(e.store(0), prefix+"Oldest", "o", e.long)
-		var watches []*watch
+		older := e.acquire(e.store(0), prefix+"older", "o", e.longTTL)
+		oldest := e.acquire(e.store(0), prefix+"Oldest", "o", e.longTTL)
+		var watches []*pendingWatch
 		for _, s := range e.stores {
-			watches = append(watches, e.open(s, prefix))
+			watches = append(watches, e.startSyncedWatch(s, prefix))
 		}
 		name := prefix + "watched"
-		story, ok := e.story(name)
+		story, ok := e.makeEveryChange(name)
 		if !ok {
 			return false
 		}
 		want := append([]string{
-			told(lease.EventState, oldest.Grant, ""), told(lease.EventState, older.Grant, ""), "synced",
+			describeEvent(lease.EventState, oldest.Grant, ""), describeEvent(lease.EventState, older.Grant, ""), "synced",
 		}, story...)
 		for _, w := range watches {
-			events, ok := w.until(e, "expired", is(lease.EventExpired, name))
+			events, ok := w.awaitEvent(e, "expired", matchEvent(lease.EventExpired, name))
 			if !ok {
 				return false
 			}
-			e.expects(events, want...)
-			e.rises(events)
+			e.assertEvents(events, want...)
+			e.assertIndexesIncrease(events)
 			for _, v := range events {
-				if v.Kind == lease.EventGranted && v.Record.Owner == "a" && v.Record.TTL != e.long {
-					e.Errorf("%s: ttl %v, want %v", line(v), v.Record.TTL, e.long)
+				if v.Kind == lease.EventGranted && v.Record.Owner == "a" && v.Record.TTL != e.longTTL {
+					e.Errorf("%s: ttl %v, want %v", formatEvent(v), v.Record.TTL, e.longTTL)
 				}
 			}
 		}
@@ -115,14 +115,16 @@ func watchStory(e *env) {
 }
 
 func endingIsFinal(e *env) {
-	e.inStep(func(n int) bool {
+	e.retryIfWatchLags(func(n int) bool {
 		for i, s := range e.stores {
 			name := e.name(fmt.Sprint("ends ", n, i))
-			w := e.open(s, name)
-			g := e.acquire(e.store(i), name, "a", e.short)
-			// A slow store may have granted it once before, and nobody heard of that.
-			ended := func(v lease.Event) bool { return is(lease.EventExpired, g.Name)(v) && v.Record.Token == g.Token }
-			ending, ok := w.until(e, "expired", ended)
+			w := e.startSyncedWatch(s, name)
+			g := e.acquire(e.store(i), name, "a", e.shortTTL)
+			// Match the token: a slow store may have made an earlier grant whose response was lost.
+			ended := func(v lease.Event) bool {
+				return matchEvent(lease.EventExpired, g.Name)(v) && v.Record.Token == g.Token
+			}
+			ending, ok := w.awaitEvent(e, "expired", ended)
 			if !ok {
 				return false
 			}
@@ -132,64 +134,64 @@ func endingIsFinal(e *env) {
 			if g.Check() == nil {
 				e.Errorf("the expiry of %q was reported while the holder's grant still passes Check (G4)", g.Name)
 			}
-			e.notRenewed(e.store(i+1), g.Grant, nil)
-			e.larger(e.acquire(e.store(i+1), g.Name, "b", e.long).Grant, g.Grant)
+			e.assertNotRenewable(e.store(i+1), g.Grant, nil)
+			e.assertHigherToken(e.acquire(e.store(i+1), g.Name, "b", e.longTTL).Grant, g.Grant)
 		}
 		return true
 	})
 }
 
-// watchResumes resumes at every index of a story.
+// watchResumes resumes a watch at every index of a series of changes.
 func watchResumes(e *env) {
-	e.inStep(func(n int) bool {
+	e.retryIfWatchLags(func(n int) bool {
 		prefix := e.name(fmt.Sprint("resumed ", n, "/"))
-		whole := e.open(e.store(0), prefix)
-		var last held
+		whole := e.startSyncedWatch(e.store(0), prefix)
+		var last timedGrant
 		for _, s := range []string{"x", "y"} {
 			for _, owner := range []string{"a", "b"} {
-				last = e.acquire(e.store(0), prefix+s, owner, e.long)
-				e.renew(e.store(0), last.Grant, 2*e.long)
+				last = e.acquire(e.store(0), prefix+s, owner, e.longTTL)
+				e.renew(e.store(0), last.Grant, 2*e.longTTL)
 				e.release(e.store(0), last.Grant)
 			}
 		}
-		middle, ok := whole.until(e, "the last release", func(v lease.Event) bool {
+		middle, ok := whole.awaitEvent(e, "the last release", func(v lease.Event) bool {
 			return v.Kind == lease.EventReleased && v.Record.Token == last.Token
 		})
 		if !ok {
 			return false
 		}
-		changes := middle[slices.IndexFunc(middle, synced)+1:]
-		resumed := map[uint64]*watch{} // by index; several events may share one
+		changes := middle[slices.IndexFunc(middle, isSynced)+1:]
+		resumed := map[uint64]*pendingWatch{} // by index; several events may share one
 		for i, v := range changes {
 			if resumed[v.Index] == nil {
-				resumed[v.Index] = e.watch(e.store(i), prefix, v.Index)
+				resumed[v.Index] = e.startWatch(e.store(i), prefix, v.Index)
 			}
 		}
-		e.acquire(e.store(0), prefix+"marker", "m", e.long)
-		marker := is(lease.EventGranted, prefix+"marker")
-		all, ok := whole.until(e, "the marker", marker)
+		e.acquire(e.store(0), prefix+"marker", "m", e.longTTL)
+		marker := matchEvent(lease.EventGranted, prefix+"marker")
+		all, ok := whole.awaitEvent(e, "the marker", marker)
 		for after, w := range resumed {
-			events, inStep := w.until(e, "the marker", marker)
-			if ok = ok && inStep; !ok {
+			events, keptUp := w.awaitEvent(e, "the marker", marker)
+			if ok = ok && keptUp; !ok {
 				return false
 			}
-			e.same(after, events, slices.DeleteFunc(slices.Clone(all), func(v lease.Event) bool {
-				return v.Index <= after || synced(v)
+			e.assertResumedEvents(after, events, slices.DeleteFunc(slices.Clone(all), func(v lease.Event) bool {
+				return v.Index <= after || isSynced(v)
 			}))
 		}
 		return ok
 	})
 }
 
-// same compares what a watch that resumed reported with what another did.
-func (e *env) same(after uint64, events, want []lease.Event) {
+// assertResumedEvents compares the events of a resumed watch with those of an uninterrupted one.
+func (e *env) assertResumedEvents(after uint64, events, want []lease.Event) {
 	e.Helper()
 	var got, expected []string
 	for _, v := range events {
-		got = append(got, line(v))
+		got = append(got, formatEvent(v))
 	}
 	for _, v := range want {
-		expected = append(expected, line(v))
+		expected = append(expected, formatEvent(v))
 	}
 	if !slices.Equal(got, expected) {
 		e.Errorf("resumed after %d:\n%q\nwant\n%q", after, got, expected)
@@ -197,32 +199,32 @@ func (e *env) same(after uint64, events, want []lease.Event) {
 }
 
 func watchPrefix(e *env) {
-	e.inStep(func(n int) bool {
+	e.retryIfWatchLags(func(n int) bool {
 		top := e.name(fmt.Sprint("prefix ", n, "/"))
 		prefixes := []string{"in", "in/1", "%"}
-		watches := map[string]*watch{}
+		watches := map[string]*pendingWatch{}
 		for _, p := range prefixes {
-			watches[p] = e.open(e.store(0), top+p)
+			watches[p] = e.startSyncedWatch(e.store(0), top+p)
 		}
 		want := map[string][]string{}
 		for _, s := range []string{"in", "In", "out", "in/1", "i", "in/2", "%", "in/1/2", "in"} {
-			g := e.acquire(e.store(0), top+s, "a", e.long)
+			g := e.acquire(e.store(0), top+s, "a", e.longTTL)
 			e.release(e.store(0), g.Grant)
 			for _, p := range prefixes {
 				if strings.HasPrefix(s, p) {
-					want[p] = append(want[p], told(lease.EventGranted, g.Grant, ""), told(lease.EventReleased, g.Grant, ""))
+					want[p] = append(want[p], describeEvent(lease.EventGranted, g.Grant, ""), describeEvent(lease.EventReleased, g.Grant, ""))
 				}
 			}
 		}
 		for _, p := range slices.Backward(prefixes) { // the longer one first
-			last := e.acquire(e.store(0), top+p+"/end", "a", e.long)
-			events, ok := watches[p].until(e, "the end", is(lease.EventGranted, last.Name))
+			last := e.acquire(e.store(0), top+p+"/end", "a", e.longTTL)
+			events, ok := watches[p].awaitEvent(e, "the end", matchEvent(lease.EventGranted, last.Name))
 			if !ok {
 				return false
 			}
-			e.expects(events, slices.Concat([]string{"synced"}, want[p], []string{told(lease.EventGranted, last.Grant, "")})...)
+			e.assertEvents(events, slices.Concat([]string{"synced"}, want[p], []string{describeEvent(lease.EventGranted, last.Grant, "")})...)
 			if p == "in/1" {
-				want["in"] = append(want["in"], told(lease.EventGranted, last.Grant, ""))
+				want["in"] = append(want["in"], describeEvent(lease.EventGranted, last.Grant, ""))
 			}
 		}
 		return true
@@ -230,7 +232,7 @@ func watchPrefix(e *env) {
 }
 
 func watchEnds(e *env) {
-	e.stopped("watch", e.open(e.store(0), e.prefix).stop())
+	e.assertCanceled("watch", e.startSyncedWatch(e.store(0), e.prefix).stop())
 
 	enough := errors.New("seen enough")
 	calls := 0
@@ -246,27 +248,27 @@ func watchEnds(e *env) {
 func slowWatcher(e *env) {
 	s := e.store(0).(lease.Watcher)
 	ctx, cancel := context.WithCancelCause(context.Background())
-	stuck, goOn, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	stuck, resume, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	go func() {
 		defer close(done)
 		_ = s.Watch(ctx, e.prefix, 0, func(lease.Event) error {
 			once.Do(func() { close(stuck) })
-			<-goOn
+			<-resume
 			return nil
 		})
 	}()
 	defer func() {
-		close(goOn)
-		cancel(errStopped)
+		close(resume)
+		cancel(errCanceledByTest)
 		<-done
 	}()
 	<-stuck
-	for i := range 300 { // more than a store would queue for one watcher without a thought
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("goes on ", i%3)), fmt.Sprint("owner ", i), e.long)
+	for i := range 300 { // more events than a store is likely to buffer for one watcher
+		g := e.acquire(e.store(0), e.name(fmt.Sprint("goes on ", i%3)), fmt.Sprint("owner ", i), e.longTTL)
 		e.release(e.store(0), g.Grant)
 	}
-	last := e.acquire(e.store(0), e.name("last"), "a", e.long)
-	other := e.watch(e.store(0), e.prefix, 0)
-	other.until(e, "the last", is(lease.EventState, last.Name))
+	last := e.acquire(e.store(0), e.name("last"), "a", e.longTTL)
+	other := e.startWatch(e.store(0), e.prefix, 0)
+	other.awaitEvent(e, "the last", matchEvent(lease.EventState, last.Name))
 }

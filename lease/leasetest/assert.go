@@ -7,18 +7,18 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// larger checks that the token of g rose above that of an earlier grant.
-func (e *env) larger(g, earlier lease.Grant) {
+// assertHigherToken checks that the token of g is higher than that of an earlier grant.
+func (e *env) assertHigherToken(g, earlier lease.Grant) {
 	e.Helper()
 	if g.Token <= earlier.Token {
 		e.Errorf("%q: token %d granted after %d, want a higher token (G2)", g.Name, g.Token, earlier.Token)
 	}
 }
 
-// refused checks that g is live and that a stranger is told so.
-func (e *env) refused(s lease.Store, g held) *lease.HeldError {
+// assertHeld checks that another owner's acquire is refused with a HeldError that describes g.
+func (e *env) assertHeld(s lease.Store, g timedGrant) *lease.HeldError {
 	e.Helper()
-	_, err := e.tryAcquire(s, g.Name, "stranger", e.short)
+	_, err := e.tryAcquire(s, g.Name, "stranger", e.shortTTL)
 	if err == nil {
 		e.Fatalf("%q was granted to another owner while %q holds it with token %d (G1)", g.Name, g.Owner, g.Token)
 	}
@@ -33,22 +33,22 @@ func (e *env) refused(s lease.Store, g held) *lease.HeldError {
 	return h
 }
 
-// promised checks that the store keeps g for its owner until a moment, and
-// says so to a stranger; most bounds what it may say.
-func (e *env) promised(s lease.Store, g held, until time.Time, most time.Duration) {
+// assertHeldUntil is like assertHeld, and also checks the remaining time in the refusal: it must reach at least to
+// until, and must not exceed maxTTL plus drift.
+func (e *env) assertHeldUntil(s lease.Store, g timedGrant, until time.Time, maxTTL time.Duration) {
 	e.Helper()
-	h := e.refused(s, g)
+	h := e.assertHeld(s, g)
 	if now := time.Now(); now.Add(h.Remaining).Before(until) {
 		e.Errorf("%q: HeldError.Remaining is %v, which ends %v before the TTL granted to %q (G3)",
 			g.Name, h.Remaining, until.Sub(now)-h.Remaining, g.Owner)
 	}
-	if h.Remaining <= 0 || h.Remaining > lease.Longer(most)+time.Millisecond {
-		e.Errorf("%q: HeldError.Remaining is %v, want more than 0 and at most the TTL %v plus drift", g.Name, h.Remaining, most)
+	if h.Remaining <= 0 || h.Remaining > lease.Longer(maxTTL)+time.Millisecond {
+		e.Errorf("%q: HeldError.Remaining is %v, want more than 0 and at most the TTL %v plus drift", g.Name, h.Remaining, maxTTL)
 	}
 }
 
-// lost checks that err tells the owner of g that it is lost.
-func (e *env) lost(what string, err error, g lease.Grant) *lease.LostError {
+// assertLost checks that err is a LostError that describes g.
+func (e *env) assertLost(what string, err error, g lease.Grant) *lease.LostError {
 	e.Helper()
 	var l *lease.LostError
 	if !errors.As(err, &l) || !errors.Is(err, lease.ErrLost) {
@@ -61,13 +61,13 @@ func (e *env) lost(what string, err error, g lease.Grant) *lease.LostError {
 	return l
 }
 
-// notRenewed checks that g cannot be renewed, and that trying changed nothing
-// for live, the grant that now has the name, if any.
-func (e *env) notRenewed(s lease.Store, g lease.Grant, live *held) {
+// assertNotRenewable checks that g cannot be renewed, and that the attempt did not affect live, the current grant
+// of the lease. live is nil if the lease is free.
+func (e *env) assertNotRenewable(s lease.Store, g lease.Grant, live *timedGrant) {
 	e.Helper()
-	_, err := e.tryRenew(s, g, e.long)
+	_, err := e.tryRenew(s, g, e.longTTL)
 	what := "renew " + g.Name
-	l := e.lost(what, err, g)
+	l := e.assertLost(what, err, g)
 	switch {
 	case live == nil:
 		if l.NewOwner != "" || l.NewToken != 0 {
@@ -77,6 +77,6 @@ func (e *env) notRenewed(s lease.Store, g lease.Grant, live *held) {
 		e.Errorf("%s: LostError has NewOwner %q and NewToken %d, want %q and %d", what, l.NewOwner, l.NewToken, live.Owner, live.Token)
 	}
 	if live != nil {
-		e.refused(s, *live)
+		e.assertHeld(s, *live)
 	}
 }

@@ -8,24 +8,24 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var openCases = []one{
-	{"G2 tokens rise across re-opening", reopen, tokensRiseAcrossReopen},
-	{"G5 data is kept across re-opening", reopen | dataStore | inspector, dataKeptAcrossReopen},
-	{"a closed store returns ErrClosed", closes, closedSaysSo},
+var openCases = []testCase{
+	{"G2 tokens rise across re-opening", needReopen, tokensRiseAcrossReopen},
+	{"G5 data is kept across re-opening", needReopen | needDataStore | needInspector, dataKeptAcrossReopen},
+	{"a closed store returns ErrClosed", needClose, closedReturnsErrClosed},
 }
 
 func tokensRiseAcrossReopen(e *env) {
 	s := e.suite.Open(e.TB)
 	const names = 3
-	last := make([]held, names)
+	last := make([]timedGrant, names)
 	for round := range 3 {
 		for i := range names {
 			name := e.name(fmt.Sprint("kept ", i))
 			if last[i].Token != 0 {
-				e.release(s, last[i].Grant) // in the first life or in the next
+				e.release(s, last[i].Grant) // released before or after the store was reopened
 			}
-			g := e.acquire(s, name, fmt.Sprint("owner ", round), e.long)
-			e.larger(g.Grant, last[i].Grant)
+			g := e.acquire(s, name, fmt.Sprint("owner ", round), e.longTTL)
+			e.assertHigherToken(g.Grant, last[i].Grant)
 			if i != 0 {
 				e.release(s, g.Grant)
 			}
@@ -37,15 +37,15 @@ func tokensRiseAcrossReopen(e *env) {
 
 func dataKeptAcrossReopen(e *env) {
 	s := e.suite.Open(e.TB)
-	g := e.acquire(s, e.name("data"), "a", e.long)
+	g := e.acquire(s, e.name("data"), "a", e.longTTL)
 	e.put(s, g.Grant, []byte("kept"))
 	s = e.suite.Reopen(e.TB, s)
-	e.hasData(s, g.Name, "kept", g.Token)
+	e.assertData(s, g.Name, "kept", g.Token)
 }
 
-func closedSaysSo(e *env) {
+func closedReturnsErrClosed(e *env) {
 	s := e.suite.Open(e.TB)
-	g := e.acquire(s, e.name("closed"), "a", e.long)
+	g := e.acquire(s, e.name("closed"), "a", e.longTTL)
 	c, ok := s.(interface{ Close() error })
 	if !ok {
 		e.Fatalf("Suite.Closes is true, but %T has no method Close() error", s)
@@ -53,7 +53,7 @@ func closedSaysSo(e *env) {
 	waiting := make(chan error, 1)
 	if w, ok := s.(lease.Waiter); ok {
 		go func() {
-			_, err := w.AcquireWait(context.Background(), g.Name, "b", e.long)
+			_, err := w.AcquireWait(context.Background(), g.Name, "b", e.longTTL)
 			waiting <- err
 		}()
 	} else {
@@ -67,8 +67,8 @@ func closedSaysSo(e *env) {
 	if err := <-waiting; !errors.Is(err, lease.ErrClosed) {
 		e.Errorf("AcquireWait while the store closes: error %v, want lease.ErrClosed", err)
 	}
-	_, acquire := s.Acquire(context.Background(), g.Name, "a", e.long)
-	_, renew := s.Renew(context.Background(), g.Grant, e.long)
+	_, acquire := s.Acquire(context.Background(), g.Name, "a", e.longTTL)
+	_, renew := s.Renew(context.Background(), g.Grant, e.longTTL)
 	release := s.Release(context.Background(), g.Grant)
 	for what, err := range map[string]error{"acquire": acquire, "renew": renew, "release": release} {
 		if !errors.Is(err, lease.ErrClosed) {

@@ -11,24 +11,24 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var severalCases = []one{
-	{"G1 several names are acquired together or not at all", multiStore, allOrNone},
-	{"G6 acquiring several names is idempotent", multiStore, severalAgain},
-	{"G1 owners of intersecting sets of names never overlap", multiStore, overlappingNamesNeverMeet},
-	{"G8 an acquire of several names with bad input names the fields", multiStore, invalidAcquireAll},
-	{"G1 AcquireAny of three names admits at most three owners", inspector, anyOfThree},
+var multiCases = []testCase{
+	{"G1 several names are acquired together or not at all", needMultiStore, allOrNone},
+	{"G6 acquiring several names is idempotent", needMultiStore, acquireAllAgain},
+	{"G1 owners of intersecting sets of names never overlap", needMultiStore, intersectingSetsNeverOverlap},
+	{"G8 an acquire of several names with bad input names the fields", needMultiStore, invalidAcquireAll},
+	{"G1 AcquireAny of three names admits at most three owners", needInspector, anyOfThree},
 }
 
-// tryAll is AcquireAll with the checks of every grant.
-func (e *env) tryAll(s lease.Store, names []string, owner string, ttl time.Duration) ([]held, error) {
+// tryAcquireAll calls AcquireAll and checks every grant.
+func (e *env) tryAcquireAll(s lease.Store, names []string, owner string, ttl time.Duration) ([]timedGrant, error) {
 	e.Helper()
 	what := fmt.Sprintf("acquire %q for %s", names, owner)
 	var got []lease.Grant
-	var sent, answered time.Time
+	var sent, received time.Time
 	err := e.call(what, func(ctx context.Context) (err error) {
 		sent = time.Now()
 		got, err = s.(lease.MultiStore).AcquireAll(ctx, names, owner, ttl)
-		answered = time.Now()
+		received = time.Now()
 		return err
 	})
 	if err != nil {
@@ -40,19 +40,19 @@ func (e *env) tryAll(s lease.Store, names []string, owner string, ttl time.Durat
 	if len(got) != len(names) {
 		e.Fatalf("%s: got %d grants, want one per name", what, len(got))
 	}
-	all := make([]held, len(names))
+	all := make([]timedGrant, len(names))
 	for i, g := range got {
-		all[i], _ = e.grant(what, names[i], owner, ttl, func(context.Context) (lease.Grant, error) { return g, nil })
-		all[i].sent, all[i].got = sent, answered
+		all[i], _ = e.checkedGrant(what, names[i], owner, ttl, func(context.Context) (lease.Grant, error) { return g, nil })
+		all[i].sent, all[i].received = sent, received
 		e.checkDeadline(what, all[i])
 	}
 	return all, nil
 }
 
-// acquireAll is for names that are free or owner's own.
-func (e *env) acquireAll(s lease.Store, names []string, owner string, ttl time.Duration) []held {
+// acquireAll acquires leases that are free or already held by owner, and fails the case otherwise.
+func (e *env) acquireAll(s lease.Store, names []string, owner string, ttl time.Duration) []timedGrant {
 	e.Helper()
-	all, err := e.tryAll(s, names, owner, ttl)
+	all, err := e.tryAcquireAll(s, names, owner, ttl)
 	if err != nil {
 		e.Fatalf("acquire %q for %q: %v", names, owner, err)
 	}
@@ -61,66 +61,66 @@ func (e *env) acquireAll(s lease.Store, names []string, owner string, ttl time.D
 
 func allOrNone(e *env) {
 	names := []string{e.name("c"), e.name("a"), e.name("d"), e.name("b")}
-	first := e.acquire(e.store(0), names[1], "other", e.long)
-	last := e.acquire(e.store(0), names[3], "another", e.long)
+	first := e.acquire(e.store(0), names[1], "other", e.longTTL)
+	last := e.acquire(e.store(0), names[3], "another", e.longTTL)
 	for _, s := range e.stores {
-		_, err := e.tryAll(s, names, "me", e.long)
+		_, err := e.tryAcquireAll(s, names, "me", e.longTTL)
 		var h *lease.HeldError
 		if !errors.As(err, &h) || h.Name != first.Name || h.Owner != "other" || h.Token != first.Token {
 			e.Fatalf("acquire %q: error %v, want a *lease.HeldError for %q, held by %q with token %d", names, err, first.Name, first.Owner, first.Token)
 		}
 		for _, name := range []string{names[0], names[2]} {
-			e.release(s, e.acquire(s, name, "somebody", e.long).Grant)
+			e.release(s, e.acquire(s, name, "somebody", e.longTTL).Grant)
 		}
 	}
 	e.release(e.store(0), first.Grant)
 	e.release(e.store(1), last.Grant)
-	all := e.acquireAll(e.store(1), names, "me", e.long)
-	e.larger(all[1].Grant, first.Grant)
-	e.larger(all[3].Grant, last.Grant)
+	all := e.acquireAll(e.store(1), names, "me", e.longTTL)
+	e.assertHigherToken(all[1].Grant, first.Grant)
+	e.assertHigherToken(all[3].Grant, last.Grant)
 	for i, g := range all {
-		e.promised(e.store(i), g, g.sent.Add(e.long), e.long)
+		e.assertHeldUntil(e.store(i), g, g.sent.Add(e.longTTL), e.longTTL)
 	}
-	e.release(e.store(0), all[0].Grant) // each is a lease of its own from here on
-	e.acquire(e.store(1), names[0], "other", e.long)
-	e.renew(e.store(1), all[1].Grant, e.long)
+	e.release(e.store(0), all[0].Grant) // the leases are independent from here on
+	e.acquire(e.store(1), names[0], "other", e.longTTL)
+	e.renew(e.store(1), all[1].Grant, e.longTTL)
 }
 
-func severalAgain(e *env) {
+func acquireAllAgain(e *env) {
 	names := []string{e.name("a"), e.name("b"), e.name("c")}
-	own := e.acquire(e.store(0), names[1], "me", e.long)
-	first := e.acquireAll(e.store(1), names, "me", e.long)
+	own := e.acquire(e.store(0), names[1], "me", e.longTTL)
+	first := e.acquireAll(e.store(1), names, "me", e.longTTL)
 	if first[1].Token != own.Token {
 		e.Errorf("%q: token %d, want the live token %d", names[1], first[1].Token, own.Token)
 	}
 	slices.Reverse(names)
-	again := e.acquireAll(e.store(0), names, "me", 2*e.long)
+	again := e.acquireAll(e.store(0), names, "me", 2*e.longTTL)
 	for i, g := range again {
 		if before := first[len(first)-1-i]; g.Token != before.Token {
 			e.Errorf("%q acquired again: token %d, want the live token %d", g.Name, g.Token, before.Token)
 		}
-		e.promised(e.store(i), g, g.sent.Add(2*e.long), 2*e.long)
+		e.assertHeldUntil(e.store(i), g, g.sent.Add(2*e.longTTL), 2*e.longTTL)
 	}
 }
 
-func overlappingNamesNeverMeet(e *env) {
+func intersectingSetsNeverOverlap(e *env) {
 	const contenders, rounds = 6, 4
 	names := []string{e.name("a"), e.name("b"), e.name("c")}
-	var sections [3]turns
+	var sections [3]criticalSection
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)
 		one, two := i%3, (i+1+i/3)%3 // each pair in both orders
 		for range rounds {
 			e.poll("acquire contended leases", func() bool {
-				all, err := e.tryAll(e.store(i), []string{names[one], names[two]}, owner, e.long)
+				all, err := e.tryAcquireAll(e.store(i), []string{names[one], names[two]}, owner, e.longTTL)
 				if err != nil {
 					if !errors.Is(err, lease.ErrHeld) {
 						e.Errorf("%s: %v", owner, err)
 					}
 					return !errors.Is(err, lease.ErrHeld)
 				}
-				sections[one].take(e, all[0])
-				sections[two].take(e, all[1])
+				sections[one].enter(e, all[0])
+				sections[two].enter(e, all[1])
 				e.release(e.store(i), all[0].Grant)
 				e.release(e.store(i), all[1].Grant)
 				return true
@@ -133,24 +133,24 @@ func invalidAcquireAll(e *env) {
 	good := e.name("good")
 	try := func(names []string, owner string, ttl time.Duration, fields ...string) {
 		e.Helper()
-		e.refusesInput(fmt.Sprintf("%d names, owner %s, ttl %v", len(names), shown(owner), ttl), func(ctx context.Context) error {
+		e.assertInvalid(fmt.Sprintf("%d names, owner %s, ttl %v", len(names), quoteShort(owner), ttl), func(ctx context.Context) error {
 			_, err := e.store(0).(lease.MultiStore).AcquireAll(ctx, names, owner, ttl)
 			return err
 		}, fields...)
 	}
 	for _, bad := range badNames() {
-		try([]string{good, bad}, "a", e.long, "names")
+		try([]string{good, bad}, "a", e.longTTL, "names")
 	}
 	many := make([]string, lease.MaxNames+1)
 	for i := range many {
 		many[i] = e.name(fmt.Sprint(i))
 	}
-	try(many, "a", e.long, "names")
-	try(nil, "a", e.long, "names")
-	try([]string{good, e.name("x"), good}, "a", e.long, "names")
+	try(many, "a", e.longTTL, "names")
+	try(nil, "a", e.longTTL, "names")
+	try([]string{good, e.name("x"), good}, "a", e.longTTL, "names")
 	try([]string{""}, "", 0, "names", "owner", "ttl")
-	e.acquire(e.store(0), good, "b", e.long) // nothing was granted
-	for _, g := range e.acquireAll(e.store(0), many[1:], "a", e.long) {
+	e.acquire(e.store(0), good, "b", e.longTTL) // nothing was granted
+	for _, g := range e.acquireAll(e.store(0), many[1:], "a", e.longTTL) {
 		e.release(e.store(0), g.Grant)
 	}
 }
@@ -158,7 +158,7 @@ func invalidAcquireAll(e *env) {
 func anyOfThree(e *env) {
 	const contenders, rounds = 8, 4
 	names := []string{e.name("slot/1"), e.name("slot/2"), e.name("slot/3")}
-	var sections [3]turns
+	var sections [3]criticalSection
 	var working atomic.Int32
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)
@@ -166,7 +166,7 @@ func anyOfThree(e *env) {
 			e.poll("acquire any of three leases", func() bool {
 				var g lease.Grant
 				err := e.call("acquire any for "+owner, func(ctx context.Context) (err error) {
-					g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.long)
+					g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.longTTL)
 					return err
 				})
 				if err != nil {
@@ -178,7 +178,7 @@ func anyOfThree(e *env) {
 				if n := working.Add(1); int(n) > len(names) {
 					e.Errorf("%d owners hold one of three leases at once (G1)", n)
 				}
-				sections[slices.Index(names, g.Name)].take(e, held{Grant: g})
+				sections[slices.Index(names, g.Name)].enter(e, timedGrant{Grant: g})
 				working.Add(-1)
 				e.release(e.store(i), g)
 				return true

@@ -10,29 +10,29 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// all is a hook for AcquireAll alone.
-func all(acquire func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error)) func(*memstore.Store) hooks {
+// hookAcquireAll replaces only AcquireAll.
+func hookAcquireAll(acquire func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error)) func(*memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
-		return hooks{all: func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+		return hooks{acquireAll: func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			return acquire(s, ctx, names, owner, ttl)
 		}}
 	}
 }
 
-var severalMutants = []mutant{
+var multiMutants = []mutant{
 	{"acquires one after the other", "G1 several names are acquired together or not at all",
-		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) (got []lease.Grant, err error) {
+		hookAcquireAll(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) (got []lease.Grant, err error) {
 			for _, name := range names {
 				g, err := s.Acquire(ctx, name, owner, ttl)
 				if err != nil {
-					return nil, err // and keeps the others
+					return nil, err // without releasing the others
 				}
 				got = append(got, g)
 			}
 			return got, nil
 		})},
 	{"names the last holder", "G1 several names are acquired together or not at all",
-		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+		hookAcquireAll(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			got, err := s.AcquireAll(ctx, names, owner, ttl)
 			if errors.Is(err, lease.ErrHeld) {
 				names = slices.Clone(names)
@@ -42,11 +42,11 @@ var severalMutants = []mutant{
 			return got, err
 		})},
 	{"returns grants in the order of names", "G1 several names are acquired together or not at all",
-		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+		hookAcquireAll(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			return s.AcquireAll(ctx, slices.Sorted(slices.Values(names)), owner, ttl)
 		})},
 	{"gives new tokens for several names", "G6 acquiring several names is idempotent",
-		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+		hookAcquireAll(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			for _, name := range names {
 				if r, err := s.Get(ctx, name); err == nil && r.Owner == owner {
 					s.Break(ctx, name)
@@ -54,8 +54,8 @@ var severalMutants = []mutant{
 			}
 			return s.AcquireAll(ctx, names, owner, ttl)
 		})},
-	{"looks at several names before it takes them", "G1 owners of intersecting sets of names never overlap",
-		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	{"checks and acquires several names in separate steps", "G1 owners of intersecting sets of names never overlap",
+		hookAcquireAll(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			for _, name := range names {
 				if r, err := s.Get(ctx, name); err == nil && r.Owner != owner {
 					return nil, &lease.HeldError{Name: name, Owner: r.Owner, Token: r.Token, Remaining: r.Remaining}
@@ -68,7 +68,7 @@ var severalMutants = []mutant{
 			return s.AcquireAll(ctx, names, owner, ttl)
 		})},
 	{"takes a name twice", "G8 an acquire of several names with bad input names the fields",
-		all(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+		hookAcquireAll(func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 			return s.AcquireAll(ctx, slices.Compact(slices.Sorted(slices.Values(names))), owner, ttl)
 		})},
 	{"lists nothing and grants to all", "G1 AcquireAny of three names admits at most three owners", func(s *memstore.Store) hooks {
