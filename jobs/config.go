@@ -16,7 +16,7 @@ const (
 	maxBackoff          = time.Minute
 	defaultLoopAttempts = 3
 	maxPoll             = 2 * time.Second
-	maxURL              = 512
+	maxURLLen           = 512
 )
 
 // Config holds the settings that all jobs of a [Runner] share. The zero value is ready to use.
@@ -89,8 +89,8 @@ func (c Config) withDefaults(store Store) Config {
 func (c Config) validate(store Store) error {
 	var f lease.Faults
 	u, err := url.Parse(c.URL)
-	if c.URL != "" && (err != nil || u.Scheme == "" || u.Host == "" || len(c.URL) > maxURL) {
-		f.Add("URL", c.URL, fmt.Sprintf(`an absolute URL of at most %d bytes, such as "http://10.0.0.7:8080"`, maxURL))
+	if c.URL != "" && (err != nil || u.Scheme == "" || u.Host == "" || len(c.URL) > maxURLLen) {
+		f.Add("URL", c.URL, fmt.Sprintf(`an absolute URL of at most %d bytes, such as "http://10.0.0.7:8080"`, maxURLLen))
 	}
 	if store != nil && store.Guarantee() < c.Require {
 		f.Add("Require", c.Require, fmt.Sprintf("at most the store's guarantee (%v)", store.Guarantee()))
@@ -104,8 +104,8 @@ func (c Config) leaseJob(name string) lease.Job {
 	return lease.Job{Name: name, Owner: c.Replica, TTL: c.TTL, Margin: c.Margin, Require: c.Require, Logger: c.Logger, RecordFailuresOnly: true}
 }
 
-// poll returns the interval at which a replica reads what it cannot watch.
-func (c Config) poll() time.Duration { return min(c.TTL/3, maxPoll) }
+// pollInterval returns the interval at which a replica reads state that it cannot watch.
+func (c Config) pollInterval() time.Duration { return min(c.TTL/3, maxPoll) }
 
 func (o Options) validate(f *lease.Faults, cron bool) {
 	if o.Attempts < 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Why a scheduled time is skipped.
+// The reasons for which a scheduled time is skipped.
 const (
 	reasonPaused   = "the job was paused"
 	reasonMissed   = "a later time was due before it could start, because of an outage or an overrun"
@@ -17,8 +17,8 @@ const (
 	reasonOnce     = "a caller of lease.Once or lease.RunSchedule has run this or a later time"
 )
 
-// maxCounted bounds the work of counting skipped times, of which a wrong clock can cause billions.
-const maxCounted = 100_000
+// maxCountedSkips bounds the work of counting skipped times, of which a wrong clock can cause billions.
+const maxCountedSkips = 100_000
 
 // cronPlanner decides what a cron job does next.
 //
@@ -27,8 +27,8 @@ const maxCounted = 100_000
 // records the times that it passes over.
 type cronPlanner struct {
 	*job
-	since time.Time // when this replica registered the job
-	retry retryTimer
+	registeredAt time.Time // when this replica registered the job
+	retry        retryTimer
 }
 
 func (c *cronPlanner) plan(p *plan) {
@@ -38,18 +38,18 @@ func (c *cronPlanner) plan(p *plan) {
 		r.Trigger = time.Time{}
 		return
 	}
-	if p.now.Before(c.since) { // the clock was set back
-		c.since = p.now
+	if p.now.Before(c.registeredAt) { // the clock was set back
+		c.registeredAt = p.now
 	}
 	due := c.dueTime(p)
 	if !c.hasSchedule(r) && !r.Next.IsZero() {
 		p.wakeAt(r.Next)
-		if !p.now.Before(r.Next) && !c.takeOver(p, due) {
+		if !p.now.Before(r.Next) && !c.takeOverSchedule(p, due) {
 			return
 		}
 	}
 	if !due.IsZero() {
-		c.settle(p, due)
+		c.startOrSkip(p, due)
 	}
 	paused := r.Pause.Active(p.now)
 	if paused {
@@ -69,29 +69,29 @@ func (c *cronPlanner) plan(p *plan) {
 
 // dueTime returns the latest time of this replica's schedule if it is due and may still run.
 func (c *cronPlanner) dueTime(p *plan) time.Time {
-	times := p.times()
+	times := p.closedTimes()
 	after := times.Before(p.now)
-	if after.IsZero() || !c.hasSchedule(p.record) && after.Before(c.since) {
-		after = c.since
+	if after.IsZero() || !c.hasSchedule(p.record) && after.Before(c.registeredAt) {
+		after = c.registeredAt
 	}
-	due := slotmark.Due(c.schedule.next, after, p.now).UTC()
+	due := slotmark.LatestDue(c.schedule.next, after, p.now).UTC()
 	// A time below a recorded one may run only if that was recorded by a fast clock. It must be further
 	// ahead than this time is late; otherwise a slightly slow clock here would run a stale time.
-	if due.After(p.now) || !times.Open(due, p.now.Add(p.now.Sub(due))) {
+	if due.After(p.now) || !times.IsOpen(due, p.now.Add(p.now.Sub(due))) {
 		return time.Time{}
 	}
 	return due
 }
 
-// takeOver is called when a time of the record's schedule is due, and this replica has another
-// schedule. The replicas that have it go first. If none acts within a TTL, they are gone, and takeOver
-// replaces the schedule and returns true.
-func (c *cronPlanner) takeOver(p *plan, due time.Time) bool {
-	free := p.record.Next
-	if recent := p.record.Recent; len(recent) > 0 && recent[0].Ended.After(free) && !recent[0].Ended.After(p.now) {
-		free = recent[0].Ended
+// takeOverSchedule is called when a time of the record's schedule is due, and this replica has another schedule.
+// The replicas with the record's schedule go first. If none acts within a TTL, takeOverSchedule assumes that they
+// are gone, replaces the schedule and returns true.
+func (c *cronPlanner) takeOverSchedule(p *plan, due time.Time) bool {
+	idleSince := p.record.Next
+	if recent := p.record.Recent; len(recent) > 0 && recent[0].Ended.After(idleSince) && !recent[0].Ended.After(p.now) {
+		idleSince = recent[0].Ended
 	}
-	if deadline := free.Add(c.config.TTL); p.now.Before(deadline) {
+	if deadline := idleSince.Add(c.config.TTL); p.now.Before(deadline) {
 		p.wakeAt(deadline)
 		return false
 	}
@@ -103,9 +103,9 @@ func (c *cronPlanner) takeOver(p *plan, due time.Time) bool {
 	return true
 }
 
-// settle starts or skips the due time, and records the times before it that were missed.
-func (c *cronPlanner) settle(p *plan, due time.Time) {
-	r, times := p.record, p.times()
+// startOrSkip starts or skips the due time, and records the times before it that were missed.
+func (c *cronPlanner) startOrSkip(p *plan, due time.Time) {
+	r, times := p.record, p.closedTimes()
 	paused := func(t time.Time) bool { return r.Pause.Active(p.now) || r.Pause != nil && t.Before(r.Pause.Until) }
 	if previous := times.Before(due); c.hasSchedule(r) && !previous.IsZero() {
 		first, reason := c.schedule.next(previous), reasonMissed
@@ -115,7 +115,7 @@ func (c *cronPlanner) settle(p *plan, due time.Time) {
 		p.skip(c.schedule.next, first, due.Add(-1), reason)
 	}
 	switch {
-	case !p.mark.Open(due, p.now):
+	case !p.mark.IsOpen(due, p.now):
 		p.skip(c.schedule.next, due, due, reasonOnce)
 	case paused(due):
 		p.skip(c.schedule.next, due, due, reasonPaused)
@@ -131,8 +131,8 @@ func (c *cronPlanner) settle(p *plan, due time.Time) {
 	}
 }
 
-// times returns the scheduled times that the record has closed.
-func (p *plan) times() slotmark.Mark {
+// closedTimes returns the scheduled times that have an outcome or a run, and therefore must not start again.
+func (p *plan) closedTimes() slotmark.Mark {
 	times, _ := slotmark.ParseMark([]byte(p.record.Times))
 	return times
 }
@@ -143,10 +143,10 @@ func (p *plan) skip(s lease.Schedule, first, limit time.Time, reason string) {
 		return
 	}
 	result := Result{Outcome: jobrecord.Skipped, Error: reason, ScheduledAt: first.UTC(), Through: first.UTC(), Ended: p.now}
-	if last := slotmark.Due(s, first, limit); !last.IsZero() && !last.After(limit) {
+	if last := slotmark.LatestDue(s, first, limit); !last.IsZero() && !last.After(limit) {
 		result.Through = last.UTC()
 	}
-	for t := first; !t.IsZero() && !t.After(limit) && result.Times < maxCounted; t = s(t) {
+	for t := first; !t.IsZero() && !t.After(limit) && result.Times < maxCountedSkips; t = s(t) {
 		result.Times++
 	}
 	p.record.Add(result)
@@ -156,7 +156,7 @@ func (p *plan) skip(s lease.Schedule, first, limit time.Time, reason string) {
 // replaceSchedule makes s the record's schedule, with its first time after start. The times of the
 // former schedule that were due by then are skipped. s is zero if the job has no schedule any more.
 func (p *plan) replaceSchedule(s schedule, start time.Time) {
-	r, times := p.record, p.times()
+	r, times := p.record, p.closedTimes()
 	if !r.Next.IsZero() && !r.Next.After(start) {
 		p.skip(recordedSchedule(r), r.Next, start, reasonReplaced)
 	}
@@ -164,7 +164,7 @@ func (p *plan) replaceSchedule(s schedule, start time.Time) {
 	if s.next == nil {
 		return
 	}
-	if times.Open(start, start) {
+	if times.IsOpen(start, start) {
 		times = times.With(start) // closes all earlier times
 	}
 	r.Times, r.Next = string(times.Encode()), nextOpen(s.next, times, start)
@@ -184,7 +184,7 @@ func recordedSchedule(r *jobrecord.Record) lease.Schedule {
 func nextOpen(s lease.Schedule, times slotmark.Mark, t time.Time) time.Time {
 	for range 8 {
 		t = s(t)
-		if t.IsZero() || times.Open(t, t) {
+		if t.IsZero() || times.IsOpen(t, t) {
 			return t.UTC()
 		}
 	}

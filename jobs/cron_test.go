@@ -130,7 +130,7 @@ func TestCron_SharesTimesWithRunSchedule(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), day+time.Minute)
 		defer cancel()
 		s.start(2, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.noteTime) })
-		// Its clock is right, but it reaches the store first only for even hours.
+		// The caller of Once has a correct clock, but reaches the store first only for even hours.
 		for hour := 1; hour <= 24; hour++ {
 			slot := time.Now().Truncate(time.Hour).Add(time.Hour)
 			time.Sleep(time.Until(slot) + time.Duration(hour%2*2-1)*time.Second)

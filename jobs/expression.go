@@ -22,9 +22,9 @@ type schedule struct {
 }
 
 var (
-	cronParser = cron.NewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
-	zonePrefix = regexp.MustCompile(`^(?:CRON_)?TZ=(\S*)\s*`)
-	toSunday   = regexp.MustCompile(`^(?:(\w+)-)?7(?:/(\d+))?$`)
+	cronParser    = cron.NewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
+	zonePrefix    = regexp.MustCompile(`^(?:CRON_)?TZ=(\S*)\s*`)
+	rangeToSunday = regexp.MustCompile(`^(?:(\w+)-)?7(?:/(\d+))?$`)
 )
 
 // parseSchedule parses expression in zone, which may be nil, and adds its errors to faults.
@@ -75,7 +75,7 @@ func parseSchedule(expression string, zone *time.Location, faults *lease.Faults)
 func rewriteSunday(weekdays string) string {
 	items := strings.Split(weekdays, ",")
 	for i, item := range items {
-		match := toSunday.FindStringSubmatch(item)
+		match := rangeToSunday.FindStringSubmatch(item)
 		if match == nil {
 			continue
 		}

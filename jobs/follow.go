@@ -27,7 +27,7 @@ func (r *Runner) followRecords(ctx context.Context) error {
 		if err := r.pollRecords(ctx, prefix, seen); errors.Is(err, lease.ErrClosed) {
 			return err
 		}
-		if !sleep(ctx, r.config.poll(), nil) {
+		if !sleep(ctx, r.config.pollInterval(), nil) {
 			return nil
 		}
 	}

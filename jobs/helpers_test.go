@@ -61,17 +61,17 @@ func onBothStores(t *testing.T, f func(t *testing.T, s *service)) {
 // replica is a runner with its connection to the store.
 type replica struct {
 	jobs.Store
-	service *service
-	name    string
-	runner  *jobs.Runner
-	cut     atomic.Bool
-	cancel  context.CancelFunc
-	done    chan struct{}
-	err     error
+	service      *service
+	name         string
+	runner       *jobs.Runner
+	disconnected atomic.Bool
+	cancel       context.CancelFunc
+	done         chan struct{}
+	err          error
 }
 
 func (r *replica) write(f func() error) error {
-	if r.cut.Load() {
+	if r.disconnected.Load() {
 		return lease.ErrUnavailable
 	}
 	r.service.writes.Add(1)
@@ -104,7 +104,7 @@ func (r *replica) stop() {
 
 // kill ends the replica without a further write.
 func (r *replica) kill() {
-	r.cut.Store(true)
+	r.disconnected.Store(true)
 	r.stop()
 }
 
@@ -192,7 +192,7 @@ func (s *service) noteTime(_ context.Context, run *jobs.Run) error {
 	return nil
 }
 
-// takeNotes returns what was noted since the last call.
+// takeNotes returns the notes since the last call.
 func (s *service) takeNotes() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	callTimeout = 10 * time.Second // of one read or update of a record
-	firstRetry  = 50 * time.Millisecond
+	callTimeout     = 10 * time.Second // the timeout of one read or update of a record
+	firstRetryDelay = 50 * time.Millisecond
 
 	// maxIdle is the longest sleep. It bounds the delay after a step of the clock or a suspend.
 	maxIdle = time.Minute
@@ -32,9 +32,9 @@ type job struct {
 	version  string   // of a start-up task
 	shards   int
 
-	runner     context.Context // ends when the runner stops
+	runnerCtx  context.Context // ends when the runner stops
 	stopRunner context.CancelCauseFunc
-	changed    chan struct{} // has a value if the record may have changed
+	changed    chan struct{} // signaled when the record may have changed
 	writing    chan struct{} // a semaphore, so that shards do not compete for the companion lease
 }
 
@@ -43,7 +43,7 @@ func (j *job) run(ctx context.Context) {
 	registered := jobrecord.Now(ctx)
 	err := j.retry(ctx, func(ctx context.Context) error {
 		record, err := readRecord(ctx, j.store, j.name)
-		if err != nil || j.describedBy(record) {
+		if err != nil || j.matchesRecord(record) {
 			return err
 		}
 		return j.register(ctx)
@@ -53,7 +53,7 @@ func (j *job) run(ctx context.Context) {
 	}
 	switch j.kind {
 	case jobrecord.KindCron:
-		j.runPlanned(ctx, (&cronPlanner{job: j, since: registered}).plan)
+		j.runPlanned(ctx, (&cronPlanner{job: j, registeredAt: registered}).plan)
 	case jobrecord.KindStartup:
 		j.runPlanned(ctx, (&startupPlanner{job: j}).plan)
 	default:
@@ -61,9 +61,9 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
-// describedBy reports whether the record has this replica's definition of the job.
-func (j *job) describedBy(r *jobrecord.Record) bool {
-	return r.Kind == j.kind && j.hasSchedule(r) && r.Shards == j.shards && lockTTL(r) == j.config.TTL
+// matchesRecord reports whether the record has this replica's definition of the job.
+func (j *job) matchesRecord(r *jobrecord.Record) bool {
+	return r.Kind == j.kind && j.hasSchedule(r) && r.Shards == j.shards && recordTTL(r) == j.config.TTL
 }
 
 func (j *job) hasSchedule(r *jobrecord.Record) bool {
@@ -80,14 +80,14 @@ func (j *job) register(ctx context.Context) error {
 		if !j.hasSchedule(r) {
 			p := plan{record: r, now: jobrecord.Now(ctx)}
 			p.replaceSchedule(j.schedule, p.now)
-			j.log(ctx, p.skipped...)
+			j.logResults(ctx, p.skipped...)
 		}
 		return nil
 	})
 }
 
-// read returns the record, and retries until ctx ends. It registers a job that was forgotten.
-func (j *job) read(ctx context.Context) (record *jobrecord.Record, err error) {
+// loadRecord returns the record, and retries until ctx ends. It registers a job that was forgotten.
+func (j *job) loadRecord(ctx context.Context) (record *jobrecord.Record, err error) {
 	err = j.retry(ctx, func(ctx context.Context) error {
 		for {
 			record, err = readRecord(ctx, j.store, j.name)
@@ -113,21 +113,21 @@ func (j *job) update(ctx context.Context, change func(*jobrecord.Record) error) 
 	return updateRecord(ctx, j.store, j.name, j.config.TTL, change)
 }
 
-// checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches
-// lease.ErrLost. Inside an update, that fences the update: a later holder reads the record after it.
+// checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
+// Called inside an update, it fences that update: any later holder reads the record after it.
 func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
-	own, err := getLease(ctx, j.store, g.Name)
-	if err == nil && own.Token != g.Token {
-		err = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: own.Owner, NewToken: own.Token}
+	jobLease, err := getLease(ctx, j.store, g.Name)
+	if err == nil && jobLease.Token != g.Token {
+		err = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: jobLease.Owner, NewToken: jobLease.Token}
 	}
-	return own, err
+	return jobLease, err
 }
 
 // retry calls f until it succeeds or ctx ends, and logs the first error. An error that no retry can
 // fix stops the runner.
 func (j *job) retry(ctx context.Context, f func(context.Context) error) error {
 	logged := false
-	for pause := firstRetry; ; pause = min(2*pause, j.config.poll()) {
+	for pause := firstRetryDelay; ; pause = min(2*pause, j.config.pollInterval()) {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		err := f(call)
 		cancel()
@@ -159,7 +159,7 @@ func (j *job) leaseJob() lease.Job {
 	return settings
 }
 
-// notify tells the job that its record may have changed.
+// notify signals to the job that its record may have changed.
 func (j *job) notify() {
 	select {
 	case j.changed <- struct{}{}:
@@ -180,8 +180,8 @@ func (j *job) idle(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// log writes a line for each result that is not a success.
-func (j *job) log(ctx context.Context, results ...Result) {
+// logResults writes a line for each result that is not a success.
+func (j *job) logResults(ctx context.Context, results ...Result) {
 	for _, r := range results {
 		level := slog.LevelWarn
 		switch {

@@ -18,7 +18,7 @@ var errPaused = errors.New(reasonPaused)
 
 // runUnlessPaused competes for a loop or for shards whenever the job is not paused, until ctx ends.
 func (j *job) runUnlessPaused(ctx context.Context) {
-	failures := make([]int, max(j.shards, 1)) // in a row on this replica, by shard
+	failures := make([]int, max(j.shards, 1)) // consecutive failures on this replica, by shard
 	for j.awaitPause(ctx, false) {
 		unpaused, pause := context.WithCancelCause(ctx)
 		done := make(chan struct{})
@@ -37,7 +37,7 @@ func (j *job) runUnlessPaused(ctx context.Context) {
 // awaitPause waits until the job is paused, or until it is not. It returns false if ctx ends first.
 func (j *job) awaitPause(ctx context.Context, paused bool) bool {
 	for ctx.Err() == nil {
-		record, err := j.read(ctx)
+		record, err := j.loadRecord(ctx)
 		for unchanged := err == nil; unchanged; {
 			now, wait := jobrecord.Now(ctx), maxIdle
 			if record.Pause.Active(now) == paused {
@@ -70,15 +70,15 @@ func (j *job) compete(ctx context.Context, failures []int) error {
 	})
 }
 
-// repeat calls run, which returns nil if it did not start, until ctx ends. It returns an error when
-// another replica should go first.
+// repeat calls run repeatedly until ctx ends. run returns nil if it did not start the function. repeat returns an
+// error when this replica should yield to another.
 func (j *job) repeat(ctx context.Context, failures *int, run func(attempt int) *Result) error {
 	attempts := cmp.Or(j.options.Attempts, defaultLoopAttempts)
 	for {
-		started, delay := time.Now(), j.config.poll()
+		started, delay := time.Now(), j.config.pollInterval()
 		if result := run(*failures + 1); result != nil {
 			if result.Outcome == jobrecord.Succeeded || time.Since(started) > maxBackoff && j.options.Timeout == 0 {
-				*failures = 0 // a loop that fails once a day is not failing in a row
+				*failures = 0 // failures that are far apart do not count as consecutive
 			}
 			if result.Outcome == jobrecord.Failed {
 				*failures++
@@ -96,7 +96,7 @@ func (j *job) repeat(ctx context.Context, failures *int, run func(attempt int) *
 
 // runLoop makes one recorded call of a loop's function, unless the job is paused.
 func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
-	current, _, own := j.begin(ctx, g, func(r *jobrecord.Record, _ lease.Record) *Result {
+	current, _, jobLease := j.beginRun(ctx, g, func(r *jobrecord.Record, _ lease.Record) *Result {
 		if r.Pause.Active(jobrecord.Now(ctx)) {
 			return nil
 		}
@@ -105,36 +105,36 @@ func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
 	if current == nil {
 		return nil
 	}
-	result := j.call(ctx, j.newLoopRun(g, own, attempt), *current)
-	j.finish(ctx, result)
+	result := j.callFunction(ctx, j.newLoopRun(g, jobLease, attempt), *current)
+	j.finishRun(ctx, result)
 	return &result
 }
 
-// runShard makes one call for a shard, unless the job is paused. The record gets neither the start nor
-// an interruption, because thousands of shards can move at once.
+// runShard makes one call for a shard, unless the job is paused. It records neither the start nor an interruption,
+// because thousands of shards can move at once.
 func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *Result {
-	record, err := j.read(ctx)
+	record, err := j.loadRecord(ctx)
 	if err != nil || record.Pause.Active(jobrecord.Now(ctx)) {
 		return nil
 	}
-	var own lease.Record
+	var shardLease lease.Record
 	err = j.retry(ctx, func(ctx context.Context) (err error) {
-		own, err = getLease(ctx, j.store, g.Name)
+		shardLease, err = getLease(ctx, j.store, g.Name)
 		if err == nil && record.URLs[jobrecord.ReplicaKey(g.Owner)] != j.config.URL {
-			err = j.advertise(ctx, jobrecord.ReplicaKey(g.Owner))
+			err = j.advertiseURL(ctx, jobrecord.ReplicaKey(g.Owner))
 		}
 		return err
 	})
 	if err != nil {
 		return nil
 	}
-	run := j.newLoopRun(g, own, attempt)
+	run := j.newLoopRun(g, shardLease, attempt)
 	run.Shard = shard
-	result := j.call(ctx, run, Result{
+	result := j.callFunction(ctx, run, Result{
 		Shard: strconv.Itoa(shard), Attempt: attempt, Replica: j.config.Replica, Token: g.Token, Started: jobrecord.Now(ctx),
 	})
 	if result.Outcome != jobrecord.Interrupted {
-		j.log(ctx, result)
+		j.logResults(ctx, result)
 		j.persist(func(r *jobrecord.Record) {
 			stored := func(o Result) bool {
 				return o.Shard == result.Shard && o.Token == result.Token && o.Started.Equal(result.Started)
@@ -147,9 +147,9 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 	return &result
 }
 
-// advertise adds this replica's URL to the record of a sharded job, and removes those of replicas that
+// advertiseURL adds this replica's URL to the record of a sharded job, and removes those of replicas that
 // hold none of the job's leases. lease.Spread holds one for each replica that is present.
-func (j *job) advertise(ctx context.Context, key string) error {
+func (j *job) advertiseURL(ctx context.Context, key string) error {
 	return j.update(ctx, func(r *jobrecord.Record) error {
 		if r.URLs[key] == j.config.URL {
 			return nil
@@ -168,7 +168,7 @@ func (j *job) advertise(ctx context.Context, key string) error {
 }
 
 // newLoopRun returns a Run whose checkpoint is the data of its own lease.
-func (j *job) newLoopRun(g lease.Grant, own lease.Record, attempt int) *Run {
+func (j *job) newLoopRun(g lease.Grant, jobLease lease.Record, attempt int) *Run {
 	save := func(ctx context.Context, data []byte) error { return j.store.Put(ctx, g, data) }
-	return &Run{Grant: g, Attempt: attempt, checkpoint: own.Data, save: save}
+	return &Run{Grant: g, Attempt: attempt, checkpoint: jobLease.Data, save: save}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-func TestLoop_FailingReplicaGivesWay(t *testing.T) {
+func TestLoop_FailingReplicaYields(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *service) {
 		s.start(2, func(r *jobs.Runner, replica string) {
 			r.Loop("poller", func(ctx context.Context, run *jobs.Run) error {
@@ -96,17 +96,17 @@ func TestShards_SpreadFailAndAdvertise(t *testing.T) {
 	})
 }
 
-// kinds registers f as the job "job", in each way. The cron job first runs after a minute.
-var kinds = map[string]func(r *jobs.Runner, f func(context.Context, *jobs.Run) error){
+// registerByKind registers f as the job "job", for each kind of job. The cron job first runs after a minute.
+var registerByKind = map[string]func(r *jobs.Runner, f func(context.Context, *jobs.Run) error){
 	"loop":    func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Loop("job", f) },
 	"shards":  func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Shards("job", 1, f) },
 	"cron":    func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Cron("job", "* * * * *", f) },
 	"startup": func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Startup("job", "v1", f) },
 }
 
-// The first holder's lease is broken, so its own clock cannot tell it that the lease is gone.
+// The first holder's lease is broken, which it cannot detect on its own clock.
 func TestRun_CheckpointIsFenced(t *testing.T) {
-	for kind, register := range kinds {
+	for kind, register := range registerByKind {
 		t.Run(kind, func(t *testing.T) {
 			inService(t, func(t *testing.T, s *service) {
 				s.start(2, func(r *jobs.Runner, _ string) {

@@ -17,7 +17,7 @@ import (
 // The context of a running loop or shard is canceled, but Pause does not wait for that. A run of a cron
 // job or a start-up task may finish. Scheduled times during the pause are recorded as skipped.
 func Pause(ctx context.Context, store Store, name string, d time.Duration) error {
-	return operate(ctx, store, "pause", name, func(r *jobrecord.Record, now time.Time) error {
+	return applyOperatorChange(ctx, store, "pause", name, func(r *jobrecord.Record, now time.Time) error {
 		var f lease.Faults
 		f.NotNegative("duration", d)
 		pause := &jobrecord.Pause{Since: now}
@@ -35,7 +35,7 @@ func Pause(ctx context.Context, store Store, name string, d time.Duration) error
 // Resume ends the pause of a job, if there is one. A cron job continues with its next scheduled time.
 // The error is [lease.ErrNotFound] if no runner has registered the job.
 func Resume(ctx context.Context, store Store, name string) error {
-	return operate(ctx, store, "resume", name, func(r *jobrecord.Record, now time.Time) error {
+	return applyOperatorChange(ctx, store, "resume", name, func(r *jobrecord.Record, now time.Time) error {
 		if r.Pause.Active(now) {
 			r.Pause.Until = now
 		}
@@ -51,7 +51,7 @@ func Resume(ctx context.Context, store Store, name string) error {
 // it. The error is [lease.ErrNotFound] if no runner has registered the job, and [lease.ErrInvalid] for
 // other kinds of job. A retry after [lease.ErrUnknownOutcome] can cause a second run.
 func Trigger(ctx context.Context, store Store, name string) error {
-	return operate(ctx, store, "trigger", name, func(r *jobrecord.Record, now time.Time) error {
+	return applyOperatorChange(ctx, store, "trigger", name, func(r *jobrecord.Record, now time.Time) error {
 		var f lease.Faults
 		if r.Kind != jobrecord.KindCron {
 			f.Add("kind", r.Kind, "a cron job")
@@ -63,10 +63,10 @@ func Trigger(ctx context.Context, store Store, name string) error {
 	})
 }
 
-// Forget deletes what the store keeps of a job that was removed from the service: its record,
-// checkpoints and scheduled times. A runner that still has the job registers it again, as a new job,
-// so a forgotten start-up task runs again at the next start. The error is [lease.ErrHeld] while the job
-// runs, and [lease.ErrNotFound] if there is no such job.
+// Forget deletes the stored state of a job that was removed from the service: its record, checkpoints and scheduled
+// times. A runner that still has the job registers it again, as a new job, so a forgotten start-up task runs again
+// at the next start. The error is [lease.ErrHeld] while the job runs, and [lease.ErrNotFound] if there is no such
+// job.
 func Forget(ctx context.Context, store Store, name string) error {
 	if err := forget(ctx, store, name); err != nil {
 		return fmt.Errorf("forget job %q: %w", name, err)
@@ -97,12 +97,12 @@ func forget(ctx context.Context, store Store, name string) error {
 	// The record goes last, so that a call that fails midway can be repeated.
 	leases = append(leases, lease.Record{Name: name + jobrecord.Suffix})
 	deleteData := func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, nil) }
-	return withLease(ctx, store, name, lockTTL(record), func(ctx context.Context, g lease.Grant) error {
+	return withLease(ctx, store, name, recordTTL(record), func(ctx context.Context, g lease.Grant) error {
 		if err := deleteData(ctx, g); err != nil {
 			return err
 		}
 		for _, l := range leases {
-			if err := withLease(ctx, store, l.Name, lockTTL(record), deleteData); err != nil {
+			if err := withLease(ctx, store, l.Name, recordTTL(record), deleteData); err != nil {
 				return err
 			}
 		}
@@ -110,11 +110,11 @@ func forget(ctx context.Context, store Store, name string) error {
 	})
 }
 
-// operate applies an operator's change to the record of an existing job.
-func operate(ctx context.Context, store Store, verb, name string, change func(*jobrecord.Record, time.Time) error) error {
+// applyOperatorChange applies an operator's change to the record of an existing job.
+func applyOperatorChange(ctx context.Context, store Store, verb, name string, change func(*jobrecord.Record, time.Time) error) error {
 	record, err := existingRecord(ctx, store, name)
 	if err == nil {
-		err = updateRecord(ctx, store, name, lockTTL(record), func(r *jobrecord.Record) error {
+		err = updateRecord(ctx, store, name, recordTTL(record), func(r *jobrecord.Record) error {
 			if r.Kind == "" {
 				return notFoundError{}
 			}
@@ -127,5 +127,7 @@ func operate(ctx context.Context, store Store, verb, name string, change func(*j
 	return nil
 }
 
-// lockTTL returns the TTL that the job's runners use, which is known to be within the store's limits.
-func lockTTL(r *jobrecord.Record) time.Duration { return time.Duration(r.TTLMillis) * time.Millisecond }
+// recordTTL returns the TTL that the job's runners use, which is known to be within the store's limits.
+func recordTTL(r *jobrecord.Record) time.Duration {
+	return time.Duration(r.TTLMillis) * time.Millisecond
+}

@@ -14,7 +14,7 @@ func TestPause_StopsLoopsAndShardsAcrossRestarts(t *testing.T) {
 	for _, kind := range []string{"loop", "shards"} {
 		onBothStores(t, func(t *testing.T, s *service) {
 			register := func(r *jobs.Runner, _ string) {
-				kinds[kind](r, func(ctx context.Context, _ *jobs.Run) error {
+				registerByKind[kind](r, func(ctx context.Context, _ *jobs.Run) error {
 					s.note("started")
 					<-ctx.Done()
 					s.note("%v", context.Cause(ctx))
@@ -71,7 +71,7 @@ func TestPause_SkipsTimesButAllowsATrigger(t *testing.T) {
 }
 
 func TestForget_DeletesEverythingOfAStoppedJob(t *testing.T) {
-	for kind, register := range kinds {
+	for kind, register := range registerByKind {
 		inService(t, func(t *testing.T, s *service) {
 			s.start(1, func(r *jobs.Runner, _ string) {
 				register(r, func(ctx context.Context, run *jobs.Run) error {

@@ -11,37 +11,37 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// shutdownGrace is how long a stopping runner keeps trying to record an outcome, and how long anyone tries
-// to release a companion lease. It covers an election, and delays a shutdown without a quorum.
+// shutdownGrace is how long a stopping runner keeps trying to record an outcome. It is also the timeout for
+// releasing a companion lease. It covers an election, and delays a shutdown without a quorum.
 const shutdownGrace = 3 * time.Second
 
-// begin records the start of a run under g. It first records a run of an earlier holder as crashed,
-// and then calls choose, which returns the run to start or nil. begin returns that run, the record and
-// the job's lease. The function may be called only if the run is not nil.
-func (j *job) begin(ctx context.Context, g lease.Grant, choose func(*jobrecord.Record, lease.Record) *Result) (run *Result, record *jobrecord.Record, own lease.Record) {
+// beginRun records the start of a run under g. It first records a run of an earlier holder as crashed, and then
+// calls choose, which returns the run to start or nil. beginRun returns that run, the record and the job's lease.
+// The job's function may be called only if the run is not nil.
+func (j *job) beginRun(ctx context.Context, g lease.Grant, choose func(*jobrecord.Record, lease.Record) *Result) (run *Result, record *jobrecord.Record, jobLease lease.Record) {
 	var proposed *Result // may be stored, even if the update fails
 	var lost error
 	err := j.retry(ctx, func(ctx context.Context) error {
 		err := j.update(ctx, func(r *jobrecord.Record) (err error) {
 			run, record = nil, r
-			own, err = j.checkHolder(ctx, g)
+			jobLease, err = j.checkHolder(ctx, g)
 			if errors.Is(err, lease.ErrLost) {
 				lost = err
 			}
 			if err != nil || r.Kind == "" {
 				return err
 			}
-			if r.Current != nil && r.Current.Token == g.Token { // an earlier try was stored
+			if r.Current != nil && r.Current.Token == g.Token { // an earlier attempt at this update was stored
 				run = r.Current
 				return nil
 			}
 			if r.Current != nil {
 				crash := r.Crash()
 				crash.Ended = jobrecord.Now(ctx)
-				j.log(ctx, crash)
-				j.end(r, crash)
+				j.logResults(ctx, crash)
+				j.recordOutcome(r, crash)
 			}
-			run = choose(r, own)
+			run = choose(r, jobLease)
 			if run != nil {
 				run.Replica, run.Token, run.Started = j.config.Replica, g.Token, jobrecord.Now(ctx)
 				r.Current, r.Retry, proposed = run, nil, run
@@ -57,7 +57,7 @@ func (j *job) begin(ctx context.Context, g lease.Grant, choose func(*jobrecord.R
 		return err
 	})
 	if err == nil && lost == nil {
-		return run, record, own
+		return run, record, jobLease
 	}
 	if proposed != nil { // without an outcome, it would count as a crash
 		result := *proposed
@@ -65,21 +65,21 @@ func (j *job) begin(ctx context.Context, g lease.Grant, choose func(*jobrecord.R
 		result.Ended = jobrecord.Now(ctx)
 		j.persist(func(r *jobrecord.Record) {
 			if r.Current != nil && r.Current.Token == g.Token {
-				j.log(ctx, result)
-				j.end(r, result)
+				j.logResults(ctx, result)
+				j.recordOutcome(r, result)
 			}
 		})
 	}
-	return nil, nil, own
+	return nil, nil, jobLease
 }
 
-// finish logs the outcome of the current run and records it, unless a later holder has already
+// finishRun logs the outcome of the current run and records it, unless a later holder has already
 // recorded the run as crashed.
-func (j *job) finish(ctx context.Context, result Result) {
-	j.log(ctx, result)
+func (j *job) finishRun(ctx context.Context, result Result) {
+	j.logResults(ctx, result)
 	j.persist(func(r *jobrecord.Record) {
 		if r.Current != nil && r.Current.Token == result.Token {
-			j.end(r, result)
+			j.recordOutcome(r, result)
 		}
 	})
 }
@@ -87,9 +87,9 @@ func (j *job) finish(ctx context.Context, result Result) {
 // persist applies an idempotent change to the record. It retries even after the job's lease is lost,
 // until shortly after the runner has stopped.
 func (j *job) persist(change func(*jobrecord.Record)) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runner))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runnerCtx))
 	defer cancel()
-	stop := context.AfterFunc(j.runner, func() {
+	stop := context.AfterFunc(j.runnerCtx, func() {
 		sleep(ctx, shutdownGrace, nil)
 		cancel()
 	})
@@ -105,8 +105,8 @@ func (j *job) persist(change func(*jobrecord.Record)) {
 	}
 }
 
-// end replaces the current run by its result, and decides whether another attempt follows.
-func (j *job) end(r *jobrecord.Record, result Result) {
+// recordOutcome replaces the current run by its result, and decides whether another attempt follows.
+func (j *job) recordOutcome(r *jobrecord.Record, result Result) {
 	r.Current, r.URLs = nil, nil
 	r.Add(result)
 	succeeded := result.Outcome == jobrecord.Succeeded

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// plan is what a cron job or a start-up task does next. A planner fills it in from a record that has
-// no current run, and changes that record without calling the store.
+// plan describes the next action of a cron job or a start-up task. A planner fills it in from a record that has no
+// current run, and changes that record without calling the store.
 type plan struct {
 	record *jobrecord.Record
 	now    time.Time
@@ -21,12 +21,12 @@ type plan struct {
 	run     *Result       // the run to start
 	skipped []Result      // the outcomes that were added to the record
 	changed bool          // the record must be stored, even without a run
-	wait    time.Duration // until the planner has something to do, if the record stays the same
-	done    bool          // the job is over on this replica
-	err     error         // why it is over without a success
+	wait    time.Duration // time until the planner has something to do, if the record stays the same
+	done    bool          // the job has finished on this replica
+	err     error         // set if it finished without a success
 }
 
-func (p *plan) acts() bool { return p.run != nil || p.changed }
+func (p *plan) hasWork() bool { return p.run != nil || p.changed }
 
 func (p *plan) wakeAt(t time.Time) {
 	if t.After(p.now) {
@@ -39,19 +39,19 @@ func (p *plan) wakeAt(t time.Time) {
 func (j *job) runPlanned(ctx context.Context, planner func(*plan)) {
 	failing := false
 	for ctx.Err() == nil {
-		record, err := j.read(ctx)
+		record, err := j.loadRecord(ctx)
 		if err != nil {
 			return
 		}
 		if record.Current == nil {
-			p := j.preview(ctx, record, planner)
+			p := j.previewPlan(ctx, record, planner)
 			if p.err != nil {
 				j.stopRunner(p.err)
 			}
 			if p.done {
 				return
 			}
-			if !p.acts() {
+			if !p.hasWork() {
 				j.awaitPlan(ctx, record, planner, p)
 				continue
 			}
@@ -68,12 +68,12 @@ func (j *job) runPlanned(ctx context.Context, planner func(*plan)) {
 		}
 		failing = unavailable
 		if err != nil {
-			j.idle(ctx, j.config.poll())
+			j.idle(ctx, j.config.pollInterval())
 		}
 	}
 }
 
-func (j *job) preview(ctx context.Context, record *jobrecord.Record, planner func(*plan)) plan {
+func (j *job) previewPlan(ctx context.Context, record *jobrecord.Record, planner func(*plan)) plan {
 	p := plan{record: record, now: jobrecord.Now(ctx), wait: maxIdle}
 	planner(&p)
 	return p
@@ -81,18 +81,18 @@ func (j *job) preview(ctx context.Context, record *jobrecord.Record, planner fun
 
 // awaitPlan returns when there is something to do or the record has changed. It does not call the store.
 func (j *job) awaitPlan(ctx context.Context, record *jobrecord.Record, planner func(*plan), p plan) {
-	for !p.acts() && j.idle(ctx, p.wait) {
-		p = j.preview(ctx, record, planner)
+	for !p.hasWork() && j.idle(ctx, p.wait) {
+		p = j.previewPlan(ctx, record, planner)
 	}
 }
 
-// tryStep carries out the next plan under the job's lease. It returns lease.ErrHeld instead of waiting.
+// tryStep executes the next plan under the job's lease. It returns lease.ErrHeld instead of waiting.
 func (j *job) tryStep(ctx context.Context, record *jobrecord.Record, planner func(*plan)) error {
 	if record.Current != nil { // a read is cheaper than an acquire, on SQL
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		own, err := getLease(call, j.store, j.name)
+		jobLease, err := getLease(call, j.store, j.name)
 		cancel()
-		if err == nil && own.Held() {
+		if err == nil && jobLease.Held() {
 			return lease.ErrHeld
 		}
 	}
@@ -107,11 +107,11 @@ func (j *job) tryStep(ctx context.Context, record *jobrecord.Record, planner fun
 // step stores the next plan, and executes its run. The order is what makes the outcome guarantee hold:
 // one write records the run and closes its scheduled time, and only then is the function called.
 func (j *job) step(ctx context.Context, g lease.Grant, planner func(*plan)) {
-	current, record, own := j.begin(ctx, g, func(r *jobrecord.Record, own lease.Record) *Result {
+	current, record, own := j.beginRun(ctx, g, func(r *jobrecord.Record, own lease.Record) *Result {
 		p := plan{record: r, now: jobrecord.Now(ctx)}
 		p.mark, _ = slotmark.ParseMark(own.Data)
 		planner(&p)
-		j.log(ctx, p.skipped...)
+		j.logResults(ctx, p.skipped...)
 		return p.run
 	})
 	if current == nil {
@@ -130,14 +130,14 @@ func (j *job) step(ctx context.Context, g lease.Grant, planner func(*plan)) {
 			cancel(err)
 		}
 	}
-	j.finish(ctx, j.call(ctx, run, *current))
+	j.finishRun(ctx, j.callFunction(ctx, run, *current))
 }
 
 // writeMark adds a scheduled time to the mark in the job's lease, so that callers of lease.Once do not
 // run it again. Other data is left alone: those callers refuse to run with it.
 func (j *job) writeMark(ctx context.Context, g lease.Grant, data []byte, at time.Time) error {
 	mark, ok := slotmark.ParseMark(data)
-	if !ok || !mark.Open(at, at) {
+	if !ok || !mark.IsOpen(at, at) {
 		return nil
 	}
 	return j.retry(ctx, func(ctx context.Context) error { return j.store.Put(ctx, g, mark.With(at).Encode()) })
@@ -165,10 +165,10 @@ func (j *job) saveInRecord(ctx context.Context, g lease.Grant, data []byte) erro
 	return err
 }
 
-// retryTimer tells when the pending attempt of a record is due. It waits on the local clock, and for no
-// longer than the backoff, so a writer with a wrong clock cannot postpone the attempt.
+// retryTimer determines when the pending attempt of a record is due. It waits on the local clock, and for no longer
+// than the backoff, so a writer with a wrong clock cannot postpone the attempt.
 type retryTimer struct {
-	token uint64 // of the run that failed
+	token uint64 // the token of the run that failed
 	due   time.Time
 }
 
@@ -179,7 +179,7 @@ func (t *retryTimer) expired(j *job, p *plan) bool {
 		backoff := j.options.backoff(failure.Attempt)
 		delay := min(p.record.Retry.At.Sub(p.now), backoff)
 		if failure.Replica == j.config.Replica {
-			delay += min(backoff/4, j.config.poll()) // another replica goes first
+			delay += min(backoff/4, j.config.pollInterval()) // another replica goes first
 		}
 		t.token, t.due = failure.Token, time.Now().Add(delay)
 	}

@@ -170,7 +170,7 @@ func sequencer(store jobs.Store, ownURL string, mux *http.ServeMux, serve func(h
 	return r
 }
 
-func TestSequencer_EveryReplicaAnswersFromTheHolder(t *testing.T) {
+func TestSequencer_EveryReplicaForwardsToTheHolder(t *testing.T) {
 	store := memstore.New()
 	defer store.Close()
 	var replicas sync.WaitGroup
@@ -202,6 +202,6 @@ func TestSequencer_EveryReplicaAnswersFromTheHolder(t *testing.T) {
 		return ""
 	}
 	if a, b := get(urls[0]), get(urls[1]); a != b {
-		t.Errorf("the answers came from the replicas %s and %s", a, b)
+		t.Errorf("the responses came from the replicas %s and %s", a, b)
 	}
 }

@@ -58,8 +58,8 @@ func (r *Run) LastCheckpoint() []byte {
 	return bytes.Clone(r.checkpoint)
 }
 
-// call calls the job's function, and returns result with the outcome.
-func (j *job) call(ctx context.Context, run *Run, result Result) Result {
+// callFunction calls the job's function, and returns result with the outcome.
+func (j *job) callFunction(ctx context.Context, run *Run, result Result) Result {
 	ctx, cancel := context.WithCancel(ctx) // also stops what the function leaves running
 	defer cancel()
 	timeout := fmt.Errorf("timed out after %v: %w", j.options.Timeout, context.DeadlineExceeded)

@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	maxName    = 200 // leaves room for the names of the leases below a job
-	maxShards  = 10_000
-	maxVersion = 128
+	maxNameLen    = 200 // leaves space for the suffixes of the job's other leases
+	maxShards     = 10_000
+	maxVersionLen = 128
 )
 
 // Runner runs the jobs of one replica. Register all jobs from one goroutine, and then call [Runner.Run].
 // The registration methods take at most one [Options]. They leave their errors to Run, and panic if
 // Run has been called.
 type Runner struct {
-	store    Store
-	config   Config
-	jobs     map[string]*job
-	startups []*job  // in the order of registration
-	invalid  []error // of the registrations
-	started  atomic.Bool
-	ready    chan struct{}
+	store            Store
+	config           Config
+	jobs             map[string]*job
+	startups         []*job  // in the order of registration
+	registrationErrs []error // the errors of the registrations
+	started          atomic.Bool
+	ready            chan struct{}
 }
 
 // New returns a Runner without jobs. It does not call the store.
@@ -77,8 +77,8 @@ func (r *Runner) Startup(name, version string, f func(context.Context, *Run) err
 	r.add(name, jobrecord.KindStartup, f, options, func(j *job, faults *lease.Faults) {
 		j.version = version
 		r.startups = append(r.startups, j)
-		if lease.CheckName(version) != nil || len(version) > maxVersion {
-			faults.Add("version", version, fmt.Sprintf(`1 to %d bytes of text without surrounding spaces, such as "v7"`, maxVersion))
+		if lease.CheckName(version) != nil || len(version) > maxVersionLen {
+			faults.Add("version", version, fmt.Sprintf(`1 to %d bytes of text without surrounding spaces, such as "v7"`, maxVersionLen))
 		}
 	})
 }
@@ -95,8 +95,8 @@ func (r *Runner) add(name, kind string, f func(context.Context, *Run) error, opt
 	switch {
 	case r.jobs[name] != nil:
 		faults.Add("name", name, "a name that no other job has")
-	case len(name) > maxName || strings.HasSuffix(name, jobrecord.Suffix):
-		faults.Add("name", name, fmt.Sprintf("at most %d bytes that do not end in %s", maxName, jobrecord.Suffix))
+	case len(name) > maxNameLen || strings.HasSuffix(name, jobrecord.Suffix):
+		faults.Add("name", name, fmt.Sprintf("at most %d bytes that do not end in %s", maxNameLen, jobrecord.Suffix))
 	default:
 		faults.Name(name)
 	}
@@ -112,7 +112,7 @@ func (r *Runner) add(name, kind string, f func(context.Context, *Run) error, opt
 	j.options.validate(&faults, kind == jobrecord.KindCron)
 	configure(j, &faults)
 	if err := faults.Err(); err != nil {
-		r.invalid = append(r.invalid, fmt.Errorf("job %q: %w", name, err))
+		r.registrationErrs = append(r.registrationErrs, fmt.Errorf("job %q: %w", name, err))
 	}
 	r.jobs[name] = j
 }
@@ -120,7 +120,7 @@ func (r *Runner) add(name, kind string, f func(context.Context, *Run) error, opt
 // Validate reports every invalid setting and registration, in an error that matches [lease.ErrInvalid].
 // Run calls it. It sends no request to the store, which may be nil.
 func (r *Runner) Validate() error {
-	return errors.Join(r.config.leaseJob("job").Validate(), r.config.validate(r.store), errors.Join(r.invalid...))
+	return errors.Join(r.config.leaseJob("job").Validate(), r.config.validate(r.store), errors.Join(r.registrationErrs...))
 }
 
 // Ready returns a channel that is closed when Run has seen all start-up tasks succeed. Wait for it
@@ -152,7 +152,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		defer context.AfterFunc(drain, func() { stop(fmt.Errorf("%w: %w", lease.ErrClosed, context.Cause(drain))) })()
 	}
 	for _, j := range r.jobs {
-		j.runner, j.stopRunner = running, stop
+		j.runnerCtx, j.stopRunner = running, stop
 	}
 	var work sync.WaitGroup
 	work.Go(func() { stop(r.followRecords(running)) })

@@ -34,7 +34,7 @@ func TestRunner_ReportsEveryMistakeAtOnce(t *testing.T) {
 }
 
 func TestRunner_EndsWhenTheStoreRejectsItsTTL(t *testing.T) {
-	for kind, register := range kinds {
+	for kind, register := range registerByKind {
 		inService(t, func(t *testing.T, s *service) {
 			r := jobs.New(s.store, jobs.Config{TTL: 100 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
 			register(r, untilStopped)
@@ -46,7 +46,7 @@ func TestRunner_EndsWhenTheStoreRejectsItsTTL(t *testing.T) {
 }
 
 func TestRunner_EndsWithItsContextOrItsStore(t *testing.T) {
-	for kind, register := range kinds {
+	for kind, register := range registerByKind {
 		onBothStores(t, func(t *testing.T, s *service) {
 			s.start(3, func(r *jobs.Runner, _ string) { register(r, untilStopped) })
 			time.Sleep(2 * time.Minute)

@@ -109,7 +109,7 @@ func notCalled(t testing.TB) func(context.Context, lease.Grant) error {
 	}
 }
 
-// Case 15: the limit on the acquire does not apply to the job.
+// The limit on the acquire does not apply to the job.
 func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second}, func(ctx context.Context, g lease.Grant) error {
@@ -155,7 +155,7 @@ func TestRun_MaxWaitExpires(t *testing.T) {
 	}
 }
 
-// Case 19: a canceled waiter is not granted the lease, and returns the cause of the cancellation.
+// A canceled waiter is not granted the lease, and returns the cause of the cancellation.
 func TestRun_WaiterGivesUp(t *testing.T) {
 	for _, poll := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {
@@ -179,7 +179,7 @@ func TestRun_WaiterGivesUp(t *testing.T) {
 	}
 }
 
-// Case 16, for an acquire: canceling it while its outcome is unknown leaves no lease behind.
+// Canceling an acquire while its outcome is unknown leaves no lease behind.
 func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 	for _, poll := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {

@@ -104,7 +104,7 @@ func TestRun_DisabledCallsNoStore(t *testing.T) {
 	})
 }
 
-// Case 10: the replicas of a service share their configuration, including Job.Owner. Each call still gets its own
+// The replicas of a service share their configuration, including Job.Owner. Each call still gets its own
 // owner (G1).
 func TestRun_OwnersAreUnique(t *testing.T) {
 	for _, owner := range []string{"", "orders"} {

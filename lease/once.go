@@ -163,11 +163,11 @@ func (o *slotRun) refreshSlotDone(ctx context.Context) error {
 // updateSlotDone sets o.slotDone if the slot is not open in m, and reports it if it was skipped.
 func (o *slotRun) updateSlotDone(m slotmark.Mark) {
 	now := o.job.now()
-	if o.slotDone || m.Open(o.slot, now) {
+	if o.slotDone || m.IsOpen(o.slot, now) {
 		return
 	}
 	o.slotDone = true
-	why := m.Skipped(o.slot, now)
+	why := m.SkipReason(o.slot, now)
 	if why == nil {
 		return
 	}
@@ -218,7 +218,7 @@ func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Con
 		err = o.writeMark(finalCtx, g, m, o.slot)
 	}
 	if o.slotDone = err == nil; !o.slotDone {
-		err = fmt.Errorf("record the success of slot %s, which may therefore run again: %w", slotmark.Stamp(o.slot), err)
+		err = fmt.Errorf("record the success of slot %s, which may therefore run again: %w", slotmark.FormatSlot(o.slot), err)
 		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: err})
 	}
 	return err
@@ -245,7 +245,7 @@ func (o *slotRun) moveToLatest(m slotmark.Mark) {
 		return
 	}
 	if o.schedule == nil || m.Before(latest).IsZero() { // otherwise writeMark reports all missed slots
-		o.reportSkipped(o.slot, fmt.Errorf("slot %s does not run because the later slot %s is due", slotmark.Stamp(o.slot), slotmark.Stamp(latest)))
+		o.reportSkipped(o.slot, fmt.Errorf("slot %s does not run because the later slot %s is due", slotmark.FormatSlot(o.slot), slotmark.FormatSlot(latest)))
 	}
 	o.slot = latest
 	o.events.setSlot(latest)
@@ -306,7 +306,7 @@ func (o *slotRun) writeMark(ctx context.Context, g Grant, m slotmark.Mark, slot 
 	err := o.job.retry(ctx, func(ctx context.Context) error { return o.data.Put(ctx, g, data) })
 	if previous := m.Before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
 		if missed := o.schedule(previous.Local()); !missed.IsZero() && missed.Before(slot) {
-			o.reportSkipped(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.Stamp(missed), slotmark.Stamp(slot)))
+			o.reportSkipped(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.FormatSlot(missed), slotmark.FormatSlot(slot)))
 		}
 	}
 	return err

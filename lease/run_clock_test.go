@@ -20,7 +20,7 @@ func delayResponse(d time.Duration) interceptor {
 	}
 }
 
-// Case 3 (G4, rules 6 and 11): the response to a renewal arrives after the deadline that it should have extended.
+// G4, rules 6 and 11: the response to a renewal arrives after the deadline that it should have extended.
 // The job ends at that deadline, and the response does not revive it.
 func TestRun_RenewalResponseIsLate(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
@@ -68,7 +68,7 @@ func TestRun_FrozenDuringARenewal(t *testing.T) {
 	})
 }
 
-// Case 3: the response to an acquire takes longer than the TTL. The job does not start under that grant.
+// The response to an acquire takes longer than the TTL. The job does not start under that grant.
 func TestRun_AcquireResponseIsLate(t *testing.T) {
 	for _, wait := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {
@@ -107,7 +107,7 @@ func TestRun_AcquireResponseIsLateWithNoWait(t *testing.T) {
 	})
 }
 
-// Case 22 (G4, rule 8): suspends and steps of the wall clock. Timers stop during a suspend, and here too, because
+// G4, rule 8: suspends and steps of the wall clock. Timers stop during a suspend, and here too, because
 // the jump takes no virtual time.
 func TestRun_ClocksThatJump(t *testing.T) {
 	for _, c := range []struct {
@@ -181,7 +181,7 @@ func TestRun_ReturnsAfterAFreeze(t *testing.T) {
 	})
 }
 
-// Case 21: A freezes, B acquires the lease and dies, and A resumes. A's old job is canceled with a loss, and its
+// A freezes, B acquires the lease and dies, and A resumes. A's old job is canceled with a loss, and its
 // new grant has a higher token than both earlier ones.
 func TestRunLoop_FreezesAndWakes(t *testing.T) {
 	inBubble(t, func(t *testing.T, a *faultyStore) {

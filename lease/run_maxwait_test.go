@@ -68,7 +68,7 @@ func (unreadableStore) Get(ctx context.Context, _ string) (lease.Record, error) 
 	return lease.Record{}, errors.Join(lease.ErrUnavailable, context.Cause(ctx))
 }
 
-// Case 16: the store responds after the caller has stopped waiting. The grant is released although Run has
+// The store responds after the caller has stopped waiting. The grant is released although Run has
 // returned.
 func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {

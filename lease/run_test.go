@@ -80,7 +80,7 @@ func TestRun_ReturnsTheErrorOfTheJob(t *testing.T) {
 	})
 }
 
-// Case 13 (G4): the holder detects the loss on its own clock, exactly at the deadline. The context, Check and Run
+// G4: the holder detects the loss on its own clock, exactly at the deadline. The context, Check and Run
 // all report the reason.
 func TestRun_StoreIsCutOff(t *testing.T) {
 	for _, margin := range []time.Duration{0, 3 * time.Second} {
@@ -136,7 +136,7 @@ func TestRun_StoreIsCutOff(t *testing.T) {
 	}
 }
 
-// Case 14: the job keeps its lease when one renewal fails.
+// The job keeps its lease when one renewal fails.
 func TestRun_OneRenewalFails(t *testing.T) {
 	for _, fault := range []struct {
 		name      string
@@ -186,7 +186,7 @@ func TestRun_OneRenewalFails(t *testing.T) {
 	}
 }
 
-// Case 4: the job keeps its lease while the store briefly has no leader.
+// The job keeps its lease while the store briefly has no leader.
 func TestRun_RenewalsRetryThroughAnElection(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
@@ -319,7 +319,7 @@ func TestRun_StoreWasClosed(t *testing.T) {
 	})
 }
 
-// Case 17: during a shutdown, a slow job keeps the lease until it returns.
+// During a shutdown, a slow job keeps the lease until it returns.
 func TestRun_SlowJobOnShutdown(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
@@ -355,7 +355,7 @@ func TestRun_SlowJobOnShutdown(t *testing.T) {
 	})
 }
 
-// Case 16: the lease is released promptly if ctx is canceled during a renewal.
+// The lease is released promptly if ctx is canceled during a renewal.
 func TestRun_CancelledDuringARenewal(t *testing.T) {
 	for _, done := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {
@@ -435,7 +435,7 @@ func TestRun_ReleaseFails(t *testing.T) {
 	})
 }
 
-// Case 20: renewals stop when the job returns or panics.
+// Renewals stop when the job returns or panics.
 func TestRun_RenewingStops(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -38,7 +38,7 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 	}
 	job.Latest = func(slot time.Time) time.Time {
 		now := job.now()
-		if latest := slotmark.Due(schedule, slot, now); !latest.After(now) {
+		if latest := slotmark.LatestDue(schedule, slot, now); !latest.After(now) {
 			return latest
 		}
 		return slot
@@ -75,10 +75,10 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 			continue
 		}
 		if !o.ran && !o.slotDone && e.err != nil && ctx.Err() == nil && !errors.Is(e.err, ErrHeld) {
-			o.reportSkipped(slot, fmt.Errorf("this replica skips slot %s: %w", slotmark.Stamp(slot), e.err))
+			o.reportSkipped(slot, fmt.Errorf("this replica skips slot %s: %w", slotmark.FormatSlot(slot), e.err))
 			o.close()
 		}
-		next := slotmark.Due(schedule, slot, job.now())
+		next := slotmark.LatestDue(schedule, slot, job.now())
 		if left := next.Sub(job.now()); repeat && (next.IsZero() || left > 0) {
 			delay = max(e.retryDelay, min(o.job.yieldDelay(result{})<<min(repeats, 16), maxRepeatDelay))
 			repeats++
@@ -158,7 +158,7 @@ func (s Schedule) firstSlot(ctx context.Context, store Store, job Job) (time.Tim
 		return time.Time{}, fmt.Errorf("run a schedule under lease %q: %w", job.Name, err)
 	}
 	if last := m.Before(now); !last.IsZero() {
-		return slotmark.Due(s, last.Local(), job.now()), nil // a cron expression is evaluated in the zone of its argument
+		return slotmark.LatestDue(s, last.Local(), job.now()), nil // a cron expression is evaluated in the zone of its argument
 	}
 	return next, nil
 }

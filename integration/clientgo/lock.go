@@ -16,8 +16,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// longestGet bounds a read of a candidate, which client-go does not.
-const longestGet = 10 * time.Second
+// maxGetTimeout limits a candidate's read, for which client-go sets no timeout.
+const maxGetTimeout = 10 * time.Second
 
 // Store is the part of a lease store that a [Lock] uses. All raftlease stores implement it.
 type Store interface {
@@ -32,13 +32,13 @@ type Lock struct {
 	store          Store
 	name, identity string
 
-	mu       sync.Mutex
-	grant    lease.Grant // of this leadership; zero when there is none
-	acquired metav1.Time
-	leading  bool   // the elector was told that it has the lease, and has not said that it stopped
-	failing  bool   // the last renewal failed
-	lost     error  // why it is over; until the elector has stopped leading
-	spent    uint64 // token of a grant that was given back: nobody leads with it again
+	mu            sync.Mutex
+	grant         lease.Grant // the current grant; zero if there is none
+	acquired      metav1.Time
+	leading       bool   // Update has succeeded, and the elector has not yet reported that it stopped leading
+	failing       bool   // the last renewal failed
+	lost          error  // why the grant has ended; kept until the elector has stopped leading
+	releasedToken uint64 // the token of the last released grant, which must never be used again
 }
 
 var _ resourcelock.Interface = (*Lock)(nil)
@@ -64,12 +64,13 @@ func (l *Lock) Grant() lease.Grant {
 // has expired: Get returns a NotFound error for a free lease, and reports a held lease as just
 // renewed. LeaderTransitions is the fencing token, which increases with every new leader.
 func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
-	// An elector that gives up reads once more before it ends the context of its work.
-	patience := longestGet
+	// An elector that gives up reads once more before it cancels its work, so that read must end before the grant
+	// does.
+	timeout := maxGetTimeout
 	if g, _ := l.current(); g.Token != 0 {
-		patience = min(g.TTL/5, g.Remaining()/2)
+		timeout = min(g.TTL/5, g.Remaining()/2)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r, err := l.store.Get(ctx, l.name)
 	if errors.Is(err, lease.ErrNotFound) || err == nil && !r.Held() {
@@ -89,7 +90,7 @@ func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []b
 	l.mu.Unlock()
 	raw, err := json.Marshal(struct {
 		*resourcelock.LeaderElectionRecord
-		Seen time.Time // an elector takes a record that stays the same for one that is not renewed
+		Seen time.Time // an elector treats an unchanged record as not renewed
 	}{record, time.Now()})
 	return record, raw, err
 }
@@ -107,12 +108,12 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 		return l.release(ctx, g)
 	}
 	if lost != nil {
-		// Somebody else may have led since. An elector that got the lease again now would go
-		// on as if nothing had been.
+		// Another process may have led in the meantime. If the elector got the lease again now, it would continue as
+		// if it had never lost it.
 		return fmt.Errorf("%w; wait until this elector has stopped leading", lost)
 	}
 	ttl := time.Duration(r.LeaseDurationSeconds) * time.Second
-	ctx, cancel := context.WithTimeout(ctx, ttl/5) // one call that hangs must not cost the lease
+	ctx, cancel := context.WithTimeout(ctx, ttl/5) // one hanging call must not cost the lease
 	defer cancel()
 	var next lease.Grant
 	var err error
@@ -125,7 +126,7 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		l.failing = true // unless all that follows goes well
+		l.failing = true // cleared below on success
 	}
 	switch {
 	case errors.Is(err, lease.ErrLost):
@@ -133,15 +134,15 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 		return err
 	case err != nil:
 		return err
-	case next.Token == l.spent:
-		// The release may still be carried out, and would end this leadership without a word.
+	case next.Token == l.releasedToken:
+		// The release may still be executed, and would end this leadership unnoticed.
 		return errors.Join(fmt.Errorf("token %d of lease %q was already released; retry to get a new token", next.Token, l.name), l.store.Release(ctx, next))
 	}
 	if g.Token == 0 {
 		l.acquired = r.AcquireTime
 	}
 	l.grant = next
-	// The elector counts from the answer, and the lease from before the request.
+	// The elector measures the lease from the response, but the grant is measured from the request.
 	if late := ttl - next.Remaining(); late > ttl/10 {
 		return fmt.Errorf("the response for lease %q took %v, more than a tenth of LeaseDuration; retry", l.name, late)
 	}
@@ -149,7 +150,8 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 	return nil
 }
 
-// current returns the grant and why it is over, if it is. A candidate forgets a grant that is over.
+// current returns the grant and, if it has ended, the reason. Once the elector has stopped leading, current
+// discards an ended grant.
 func (l *Lock) current() (lease.Grant, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -167,12 +169,13 @@ func (l *Lock) release(ctx context.Context, g lease.Grant) error {
 		return nil
 	}
 	l.mu.Lock()
-	l.grant, l.spent = lease.Grant{}, g.Token
+	l.grant, l.releasedToken = lease.Grant{}, g.Token
 	failing := l.failing
 	l.mu.Unlock()
 	if failing {
-		// An elector that gives up releases first and ends the context of its work afterwards.
-		return nil // the lease expires
+		// An elector that gives up releases the lease before it cancels its work, so a release now could let the next
+		// leader overlap with that work.
+		return nil // leave the lease to expire
 	}
 	return l.store.Release(ctx, g)
 }

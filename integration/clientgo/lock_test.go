@@ -18,19 +18,19 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// election is several replicas of a controller.
+// election tracks the leaders among several replicas of a controller.
 type election struct {
 	t    testing.TB
 	work sync.WaitGroup
 
-	mu      sync.Mutex
-	leading map[string]*Lock
-	last    uint64 // token
-	terms   int
-	broken  bool // by an operator, so that two may lead for a moment
+	mu        sync.Mutex
+	leading   map[string]*Lock
+	lastToken uint64 // the latest leader's token
+	terms     int
+	broken    bool // an operator broke the lease, so two leaders may overlap briefly
 }
 
-// campaign lets a replica elect with client-go until ctx ends, again and again.
+// campaign runs a replica's client-go election repeatedly until ctx ends.
 func (e *election) campaign(ctx context.Context, store Store, id string, d time.Duration) {
 	lock := New(store, "controller", id)
 	e.work.Go(func() {
@@ -39,46 +39,46 @@ func (e *election) campaign(ctx context.Context, store Store, id string, d time.
 				Lock: lock, LeaseDuration: d, RenewDeadline: d * 2 / 3, RetryPeriod: d * 2 / 15, ReleaseOnCancel: true,
 				Callbacks: leaderelection.LeaderCallbacks{
 					OnStartedLeading: func(ctx context.Context) {
-						e.begins(id, lock)
+						e.recordStart(id, lock)
 						<-ctx.Done()
 					},
-					OnStoppedLeading: func() { e.ends(id) },
+					OnStoppedLeading: func() { e.recordStop(id) },
 				},
 			})
 		}
 	})
 }
 
-func (e *election) begins(id string, l *Lock) {
+func (e *election) recordStart(id string, l *Lock) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	g := l.Grant()
 	for other, o := range e.leading {
 		if o.Grant().Check() == nil && g.Check() == nil && !e.broken {
-			e.t.Errorf("%s leads beside %s (G1)", id, other)
+			e.t.Errorf("%s leads at the same time as %s (G1)", id, other)
 		}
 	}
-	if g.Check() == nil && g.Token <= e.last {
-		e.t.Errorf("%s leads with token %d after %d (G2)", id, g.Token, e.last)
+	if g.Check() == nil && g.Token <= e.lastToken {
+		e.t.Errorf("%s leads with token %d after %d (G2)", id, g.Token, e.lastToken)
 	}
-	e.last = g.Token
+	e.lastToken = g.Token
 	e.leading[id] = l
 	e.terms++
 }
 
-func (e *election) ends(id string) {
+func (e *election) recordStop(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.leading, id)
 }
 
-func (e *election) breaks(yes bool) {
+func (e *election) setBroken(broken bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.broken = yes
+	e.broken = broken
 }
 
-// leader returns the only one that leads, or "".
+// leader returns the ID of the only leader, or "".
 func (e *election) leader() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -90,14 +90,14 @@ func (e *election) leader() string {
 	return ""
 }
 
-// line is one replica's way to the store.
-type line struct {
+// connection is one replica's connection to the store, which the test can cut.
+type connection struct {
 	Store
 	mu  sync.Mutex
 	cut bool
 }
 
-func (l *line) up() error {
+func (l *connection) checkConnected() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cut {
@@ -106,52 +106,52 @@ func (l *line) up() error {
 	return nil
 }
 
-func (l *line) sets(cut bool) {
+func (l *connection) setCut(cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cut = cut
 }
 
-func (l *line) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	if err := l.up(); err != nil {
+func (l *connection) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	if err := l.checkConnected(); err != nil {
 		return lease.Grant{}, err
 	}
 	return l.Store.Acquire(ctx, name, owner, ttl)
 }
 
-func (l *line) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	if err := l.up(); err != nil {
+func (l *connection) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	if err := l.checkConnected(); err != nil {
 		return lease.Grant{}, err
 	}
 	return l.Store.Renew(ctx, g, ttl)
 }
 
-func (l *line) Get(ctx context.Context, name string) (lease.Record, error) {
-	if err := l.up(); err != nil {
+func (l *connection) Get(ctx context.Context, name string) (lease.Record, error) {
+	if err := l.checkConnected(); err != nil {
 		return lease.Record{}, err
 	}
 	return l.Store.Get(ctx, name)
 }
 
-func (l *line) Release(ctx context.Context, g lease.Grant) error {
-	return errors.Join(l.up(), l.Store.Release(ctx, g)) // it is carried out, and the answer is lost
+func (l *connection) Release(ctx context.Context, g lease.Grant) error {
+	return errors.Join(l.checkConnected(), l.Store.Release(ctx, g)) // the release is executed, but the response is lost
 }
 
-const duration = 15 * time.Second
+const leaseDuration = 15 * time.Second
 
-// client-go's leader election in virtual time: a leader stays, and is followed when it leaves, is
-// cut off, or has its lease broken.
+// client-go's leader election in virtual time: a leader keeps leading, and is replaced when it stops, is cut off,
+// or has its lease broken.
 func TestLock_Elects(t *testing.T) { // G1, G2
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
 		e := &election{t: t, leading: map[string]*Lock{}}
-		lines, leave := map[string]*line{}, map[string]context.CancelFunc{}
+		lines, leave := map[string]*connection{}, map[string]context.CancelFunc{}
 		for i := range 3 {
 			ctx, cancel := context.WithCancel(t.Context())
 			id := fmt.Sprint("replica-", i)
-			lines[id], leave[id] = &line{Store: store}, cancel
-			e.campaign(ctx, lines[id], id, duration)
+			lines[id], leave[id] = &connection{Store: store}, cancel
+			e.campaign(ctx, lines[id], id, leaseDuration)
 		}
 		next := func(within time.Duration, not string) string {
 			t.Helper()
@@ -160,7 +160,7 @@ func TestLock_Elects(t *testing.T) { // G1, G2
 					return id
 				}
 				if time.Since(began) > within {
-					t.Fatalf("nobody leads after %v", within)
+					t.Fatalf("no leader after %v", within)
 				}
 			}
 		}
@@ -170,16 +170,16 @@ func TestLock_Elects(t *testing.T) { // G1, G2
 			t.Fatalf("%q leads after a day, and there were %d terms, want %q all the time", id, e.terms, first)
 		}
 
-		lines[first].sets(true)
-		second := next(duration+5*time.Second, first)
-		lines[first].sets(false)
+		lines[first].setCut(true)
+		second := next(leaseDuration+5*time.Second, first)
+		lines[first].setCut(false)
 
-		e.breaks(true)
+		e.setBroken(true)
 		if _, err := store.Break(t.Context(), "controller"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		e.breaks(false)
+		e.setBroken(false)
 		third := next(time.Second, second)
 
 		leave[third]()
@@ -208,7 +208,7 @@ func TestLock_OnANode(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		id := fmt.Sprint("replica-", i)
 		leave[id] = cancel
-		e.campaign(ctx, n, id, duration)
+		e.campaign(ctx, n, id, leaseDuration)
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -224,47 +224,47 @@ func TestLock_OnANode(t *testing.T) {
 	e.work.Wait()
 }
 
-// slow answers late, and forgets to release once.
-type slow struct {
+// slowStore delays the responses to acquires, and can drop one release.
+type slowStore struct {
 	Store
-	late    time.Duration
-	forgets bool
+	delay       time.Duration
+	dropRelease bool
 }
 
-func (s *slow) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (s *slowStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	g, err := s.Store.Acquire(ctx, name, owner, ttl)
-	time.Sleep(s.late)
+	time.Sleep(s.delay)
 	return g, err
 }
 
-func (s *slow) Release(ctx context.Context, g lease.Grant) error {
-	if s.forgets {
-		s.forgets = false
+func (s *slowStore) Release(ctx context.Context, g lease.Grant) error {
+	if s.dropRelease {
+		s.dropRelease = false
 		return lease.ErrUnknownOutcome
 	}
 	return s.Store.Release(ctx, g)
 }
 
-func TestLock_CountsFromTheRequestAndNeverTwice(t *testing.T) { // G3, rule 15
+func TestLock_RejectsSlowResponsesAndReleasedTokens(t *testing.T) { // G3, rule 15
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
-		s := &slow{Store: store, late: 2 * time.Second}
+		s := &slowStore{Store: store, delay: 2 * time.Second}
 		l := New(s, "controller", "a")
 		mine := resourcelock.LeaderElectionRecord{HolderIdentity: "a", LeaseDurationSeconds: 15}
 		if err := l.Create(t.Context(), mine); err == nil {
-			t.Error("an answer that took 2 s of 15 is believed: the elector counts from there")
+			t.Error("accepted a response that took 2 s of 15, although the elector measures the lease from the response")
 		}
 		if err := l.Update(t.Context(), mine); err != nil {
-			t.Errorf("asked again: %v", err)
+			t.Errorf("retry: %v", err)
 		}
 		first := l.Grant().Token
-		s.late, s.forgets = 0, true
+		s.delay, s.dropRelease = 0, true
 		if err := l.Update(t.Context(), resourcelock.LeaderElectionRecord{}); !errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("release: %v", err)
 		}
 		if err := l.Create(t.Context(), mine); err == nil || l.Grant().Token != 0 {
-			t.Error("leads with a token whose release may still be carried out")
+			t.Error("leads with a token whose release may still be executed")
 		}
 		if err := l.Create(t.Context(), mine); err != nil || l.Grant().Token <= first {
 			t.Errorf("leads with token %d after %d, %v", l.Grant().Token, first, err)

@@ -14,15 +14,14 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// outage is a store that carries out calls during a span of time, but does not answer them.
-// It drops renewals.
-type outage struct {
+// outageStore is a store that does not respond during a period. It still executes releases, but drops renewals.
+type outageStore struct {
 	Store
 	from, until time.Time
-	reads       bool // Get is answered
+	reads       bool // Get still responds
 }
 
-func (o *outage) hangs(ctx context.Context) bool {
+func (o *outageStore) hangs(ctx context.Context) bool {
 	if now := time.Now(); now.Before(o.from) || now.After(o.until) {
 		return false
 	}
@@ -30,21 +29,21 @@ func (o *outage) hangs(ctx context.Context) bool {
 	return true
 }
 
-func (o *outage) Get(ctx context.Context, name string) (lease.Record, error) {
+func (o *outageStore) Get(ctx context.Context, name string) (lease.Record, error) {
 	if !o.reads && o.hangs(ctx) {
 		return lease.Record{}, lease.ErrUnavailable
 	}
 	return o.Store.Get(ctx, name)
 }
 
-func (o *outage) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (o *outageStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	if o.hangs(ctx) {
 		return lease.Grant{}, lease.ErrUnknownOutcome
 	}
 	return o.Store.Renew(ctx, g, ttl)
 }
 
-func (o *outage) Release(ctx context.Context, g lease.Grant) error {
+func (o *outageStore) Release(ctx context.Context, g lease.Grant) error {
 	err := o.Store.Release(ctx, g)
 	if o.hangs(ctx) {
 		return lease.ErrUnknownOutcome
@@ -52,23 +51,23 @@ func (o *outage) Release(ctx context.Context, g lease.Grant) error {
 	return err
 }
 
-// A controller that knows only the context from client-go has stopped when another owner is
-// granted the lease, and leads again after the outage.
+// A controller that relies only on client-go's context stops before another owner is granted the lease, and leads
+// again after the outage.
 func TestLock_Outage(t *testing.T) { // G4
 	for name, c := range map[string]struct{ release, reads bool }{
-		"nothing is answered":     {release: true},
-		"only reads are answered": {release: true, reads: true},
+		"no call responds":        {release: true},
+		"only reads respond":      {release: true, reads: true},
 		"without ReleaseOnCancel": {reads: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := memstore.New()
 				defer store.Close()
-				away := &outage{store, time.Now().Add(5 * time.Second), time.Now().Add(time.Minute), c.reads}
+				failing := &outageStore{store, time.Now().Add(5 * time.Second), time.Now().Add(time.Minute), c.reads}
 				var leads atomic.Bool
 				config := leaderelection.LeaderElectionConfig{
-					Lock: New(away, "controller", "a"), ReleaseOnCancel: c.release,
-					LeaseDuration: duration, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
+					Lock: New(failing, "controller", "a"), ReleaseOnCancel: c.release,
+					LeaseDuration: leaseDuration, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
 					Callbacks: leaderelection.LeaderCallbacks{
 						OnStartedLeading: func(ctx context.Context) {
 							leads.Store(true)

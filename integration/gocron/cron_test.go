@@ -34,7 +34,7 @@ func TestInZone_CronThroughDaylightSaving(t *testing.T) {
 			}
 			start, got := time.Date(2026, 1, 1, 0, 0, 0, -1, zone), 0
 			for before, slot := start, schedule(start); slot.In(zone).Year() == 2026; before, slot = slot, schedule(slot) {
-				// Replicas ask at different times, and must get the same slot.
+				// Replicas evaluate the schedule at different times, and must get the same slot.
 				if other := schedule(slot.Add(-time.Second).UTC()); !slot.After(before) || !other.Equal(slot) {
 					t.Fatalf("%q in %s: %v after %v, but %v just before it", expression, name, slot, before, other)
 				}

@@ -41,13 +41,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// work is what a job does under a lease.
-type work = func(context.Context, lease.Grant) error
+// jobFunc is a function that runs under a lease.
+type jobFunc = func(context.Context, lease.Grant) error
 
-// validated returns f, or asks run, which stands for a call of package lease, whether
-// its arguments are valid. It is given a context that has ended, with which no call
-// gets as far as acquiring.
-func validated(f lease.Faults, run func(context.Context) error) error {
+// validate returns the validation errors in f, if any, and otherwise those of run, which wraps a call of package
+// lease. run gets a canceled context, so it checks its arguments but never acquires a lease.
+func validate(f lease.Faults, run func(context.Context) error) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
@@ -59,14 +58,13 @@ func validated(f lease.Faults, run func(context.Context) error) error {
 	return nil
 }
 
-// under runs f with a context that ends with ctx and with held, the context of
-// the lease.
-func under(ctx, held context.Context, g lease.Grant, f work) error {
-	if held.Err() != nil {
-		return fmt.Errorf("run under lease %q: %w", g.Name, context.Cause(held))
+// runUnderLease runs f with a context that ends when ctx or leaseCtx does.
+func runUnderLease(ctx, leaseCtx context.Context, g lease.Grant, f jobFunc) error {
+	if leaseCtx.Err() != nil {
+		return fmt.Errorf("run under lease %q: %w", g.Name, context.Cause(leaseCtx))
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
+	defer context.AfterFunc(leaseCtx, func() { cancel(context.Cause(leaseCtx)) })()
 	return f(ctx, g)
 }

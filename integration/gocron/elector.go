@@ -24,12 +24,12 @@ type Elector struct {
 
 	mu     sync.Mutex
 	tenure *tenure // nil while not the leader
-	err    error   // why it will not lead any more
+	err    error   // why the Elector has stopped competing
 }
 
 var _ gocron.Elector = (*Elector)(nil)
 
-// tenure is the time from winning the lease until it is over.
+// tenure is one period of leadership, from acquiring the lease until it ends.
 type tenure struct {
 	ctx   context.Context
 	grant lease.Grant
@@ -44,7 +44,7 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	if job.NoWait || job.MaxWait != 0 {
 		f.Add("job", fmt.Sprintf("NoWait %v, MaxWait %v", job.NoWait, job.MaxWait), "both unset, because an elector waits until it is closed")
 	}
-	err := validated(f, func(ctx context.Context) error {
+	err := validate(f, func(ctx context.Context) error {
 		return lease.Run(ctx, store, job, func(context.Context, lease.Grant) error { return nil })
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 func (e *Elector) IsLeader(context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	_, err := e.leads()
+	_, err := e.activeTenure()
 	return err
 }
 
@@ -80,7 +80,7 @@ func (e *Elector) IsLeader(context.Context) error {
 // immediately before each action that requires the lease.
 func (e *Elector) Do(ctx context.Context, f func(context.Context, lease.Grant) error) error {
 	e.mu.Lock()
-	t, err := e.leads()
+	t, err := e.activeTenure()
 	if err == nil {
 		t.work.Add(1)
 	}
@@ -89,7 +89,7 @@ func (e *Elector) Do(ctx context.Context, f func(context.Context, lease.Grant) e
 		return err
 	}
 	defer t.work.Done()
-	return under(ctx, t.ctx, t.grant, f)
+	return runUnderLease(ctx, t.ctx, t.grant, f)
 }
 
 // Close cancels the calls of [Elector.Do], waits for them to return, and releases the lease. Shut
@@ -101,7 +101,7 @@ func (e *Elector) Close() error {
 	return nil
 }
 
-// lead is one tenure.
+// lead is the function of one tenure. It keeps the lease until all calls of Do have returned.
 func (e *Elector) lead(ctx context.Context, g lease.Grant) error {
 	t := &tenure{ctx: ctx, grant: g}
 	e.set(t, nil)
@@ -117,8 +117,8 @@ func (e *Elector) set(t *tenure, err error) {
 	e.tenure, e.err = t, err
 }
 
-// leads returns the tenure in which new work may begin. e.mu is held.
-func (e *Elector) leads() (*tenure, error) {
+// activeTenure returns the tenure in which new work may start, or ErrNotLeader. The caller holds e.mu.
+func (e *Elector) activeTenure() (*tenure, error) {
 	reason := e.err
 	if t := e.tenure; t != nil {
 		if reason = t.grant.Check(); reason == nil {

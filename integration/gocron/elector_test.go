@@ -16,27 +16,27 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// standing are replicas that stand for one lease, each with its scheduler.
-type standing struct {
-	log        ledger
+// candidates are replicas that compete for one lease, each with its own scheduler.
+type candidates struct {
+	log        runLog
 	electors   []*Elector
 	schedulers []gocron.Scheduler
 }
 
-func stand(t testing.TB, s lease.Store, n int) *standing {
+func startCandidates(t testing.TB, s lease.Store, n int) *candidates {
 	t.Helper()
-	all := &standing{}
+	all := &candidates{}
 	for i := range n {
-		e := elector(t, s, lease.Job{Name: "cron", Owner: fmt.Sprint(i), TTL: 5 * time.Second})
-		sched := scheduler(t, gocron.WithDistributedElector(e))
+		e := mustNewElector(t, s, lease.Job{Name: "cron", Owner: fmt.Sprint(i), TTL: 5 * time.Second})
+		sched := startScheduler(t, gocron.WithDistributedElector(e))
 		all.electors, all.schedulers = append(all.electors, e), append(all.schedulers, sched)
-		plan(t, sched, &all.log, gocron.DurationJob(period), func() { all.log.begins(fmt.Sprint(i), 0)() })
+		addJob(t, sched, &all.log, gocron.DurationJob(period), func() { all.log.recordStart(fmt.Sprint(i), 0)() })
 	}
 	return all
 }
 
-// leader returns who leads, and checks that it is one.
-func (all *standing) leader(t testing.TB) int {
+// leader returns the index of the leader, and checks that there is exactly one.
+func (all *candidates) leader(t testing.TB) int {
 	t.Helper()
 	leader := -1
 	for i, e := range all.electors {
@@ -49,13 +49,13 @@ func (all *standing) leader(t testing.TB) int {
 		leader = i
 	}
 	if leader < 0 {
-		t.Fatal("nobody leads")
+		t.Fatal("no elector leads")
 	}
 	return leader
 }
 
-// stop ends one replica as its documentation says.
-func (all *standing) stop(t testing.TB, i int) {
+// stop shuts down one replica in the documented order.
+func (all *candidates) stop(t testing.TB, i int) {
 	t.Helper()
 	shutdown(t, all.schedulers[i])
 	if err := all.electors[i].Close(); err != nil {
@@ -65,12 +65,12 @@ func (all *standing) stop(t testing.TB, i int) {
 
 func TestElector_OneReplicaRunsEachTick(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		all := stand(t, s, 3)
+		all := startCandidates(t, s, 3)
 		time.Sleep(5*period + period/2)
 		first := all.leader(t)
 		all.stop(t, first)
 		synctest.Wait()
-		second := all.leader(t) // with no time in between
+		second := all.leader(t) // takes over without a gap
 		time.Sleep(5 * period)
 		for i := range all.electors {
 			all.stop(t, i)
@@ -88,97 +88,96 @@ func TestElector_OneReplicaRunsEachTick(t *testing.T) {
 	})
 }
 
-// late is a store that does not answer renewals, and whose holders' clocks go on.
-type late struct{ *memstore.Store }
+// hangingRenewStore is a store that never responds to renewals.
+type hangingRenewStore struct{ *memstore.Store }
 
-func (s late) Renew(ctx context.Context, _ lease.Grant, _ time.Duration) (lease.Grant, error) {
+func (s hangingRenewStore) Renew(ctx context.Context, _ lease.Grant, _ time.Duration) (lease.Grant, error) {
 	<-ctx.Done()
 	return lease.Grant{}, lease.ErrUnknownOutcome
 }
 
-// G4: without an answer from the store it stops to lead before another begins.
-func TestElector_StopsToLeadWhenTheLeaseIsLost(t *testing.T) {
+// G4: an elector that cannot reach the store stops leading before another one starts.
+func TestElector_StopsLeadingWhenTheLeaseIsLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		cut := elector(t, late{s}, lease.Job{Name: "cron", Owner: "cut off", TTL: 5 * time.Second})
-		defer cut.Close()
+		isolated := mustNewElector(t, hangingRenewStore{s}, lease.Job{Name: "cron", Owner: "cut off", TTL: 5 * time.Second})
+		defer isolated.Close()
 		synctest.Wait()
-		other := elector(t, s, lease.Job{Name: "cron", Owner: "other", TTL: 5 * time.Second})
+		other := mustNewElector(t, s, lease.Job{Name: "cron", Owner: "other", TTL: 5 * time.Second})
 		defer other.Close()
 		synctest.Wait()
-		if err := cut.IsLeader(bg); err != nil {
+		if err := isolated.IsLeader(bg); err != nil {
 			t.Fatal(err)
 		}
-		isKind(t, other.IsLeader(bg), ErrNotLeader)
+		assertErrorIs(t, other.IsLeader(bg), ErrNotLeader)
 
-		told := make(chan lease.LostError, 1)
-		go cut.Do(bg, func(ctx context.Context, _ lease.Grant) error {
+		losses := make(chan lease.LostError, 1)
+		go isolated.Do(bg, func(ctx context.Context, _ lease.Grant) error {
 			<-ctx.Done()
-			told <- lossOf(t, ctx)
+			losses <- lossOf(t, ctx)
 			return nil
 		})
-		for took := time.Now(); other.IsLeader(bg) != nil; time.Sleep(time.Millisecond) {
+		for start := time.Now(); other.IsLeader(bg) != nil; time.Sleep(time.Millisecond) {
 			synctest.Wait()
-			if cut.IsLeader(bg) == nil && other.IsLeader(bg) == nil {
+			if isolated.IsLeader(bg) == nil && other.IsLeader(bg) == nil {
 				t.Fatal("both lead")
 			}
-			if time.Since(took) > time.Minute {
-				t.Fatal("nobody takes over")
+			if time.Since(start) > time.Minute {
+				t.Fatal("no elector takes over")
 			}
 		}
-		isKind(t, cut.IsLeader(bg), ErrNotLeader)
-		if lost := <-told; lost.Reason != lease.ReasonExpired || !strings.HasPrefix(lost.Owner, "cut off/") {
+		assertErrorIs(t, isolated.IsLeader(bg), ErrNotLeader)
+		if lost := <-losses; lost.Reason != lease.ReasonExpired || !strings.HasPrefix(lost.Owner, "cut off/") {
 			t.Errorf("lost %+v", lost)
 		}
 	})
 }
 
-// frozen is the clock of a process: a bubble's, and the time that it was stopped.
-type frozen struct{ time.Duration }
+// offsetClock is the clock of a process: a bubble's virtual time plus the time for which the process was frozen.
+type offsetClock struct{ time.Duration }
 
-func (f *frozen) Now() clock.Reading {
+func (f *offsetClock) Now() clock.Reading {
 	now := time.Duration(time.Now().UnixNano()) + f.Duration
 	return clock.Reading{Boot: now, Wall: now}
 }
 
-// G4: the first question after a freeze is answered by the clock, before anything
-// in the process has been told.
+// G4: the first IsLeader after a freeze detects the expiry from the clock, before any timer has fired.
 func TestElector_ChecksTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var holder frozen
+		var holder offsetClock
 		s, err := memstore.Open(memstore.Config{Holder: &holder})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		e := elector(t, s, lease.Job{Name: "cron"})
+		e := mustNewElector(t, s, lease.Job{Name: "cron"})
 		defer e.Close()
 		synctest.Wait()
 		if err := e.IsLeader(bg); err != nil {
 			t.Error(err)
 		}
 		holder.Duration = time.Hour
-		isKind(t, e.IsLeader(bg), ErrNotLeader, lease.ErrLost)
+		assertErrorIs(t, e.IsLeader(bg), ErrNotLeader, lease.ErrLost)
 	})
 }
 
 func TestElector_CloseReleases(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		e := elector(t, s, lease.Job{Name: "cron"})
+		e := mustNewElector(t, s, lease.Job{Name: "cron"})
 		synctest.Wait()
 		e.Close()
 		if _, err := s.Acquire(bg, "cron", "other", time.Second); err != nil {
 			t.Errorf("after Close: %v", err)
 		}
-		isKind(t, e.IsLeader(bg), ErrNotLeader)
+		assertErrorIs(t, e.IsLeader(bg), ErrNotLeader)
 		e.Close()
 	})
 }
 
-// Close stops new runs at once, waits for those in Do, and only then lets another
+// Close rejects new runs immediately, waits for the calls of Do in progress, and only then lets another elector
 // lead.
 func TestElector_KeepsTheLeaseWhileDoRuns(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		all := stand(t, s, 2)
+		all := startCandidates(t, s, 2)
 		synctest.Wait()
 		i := all.leader(t)
 		e, other := all.electors[i], all.electors[1-i]
@@ -188,14 +187,14 @@ func TestElector_KeepsTheLeaseWhileDoRuns(t *testing.T) {
 			if err := g.Check(); err != nil {
 				t.Error(err)
 			}
-			isKind(t, other.IsLeader(bg), ErrNotLeader)
+			assertErrorIs(t, other.IsLeader(bg), ErrNotLeader)
 			return nil
 		})
 		synctest.Wait()
 		go e.Close()
 		synctest.Wait()
-		isKind(t, e.IsLeader(bg), ErrNotLeader)
-		isKind(t, e.Do(bg, never(t)), ErrNotLeader)
+		assertErrorIs(t, e.IsLeader(bg), ErrNotLeader)
+		assertErrorIs(t, e.Do(bg, notCalled(t)), ErrNotLeader)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if err := other.IsLeader(bg); err != nil {
@@ -208,20 +207,20 @@ func TestElector_KeepsTheLeaseWhileDoRuns(t *testing.T) {
 
 func TestElector_StoreCloses(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		e := elector(t, s, lease.Job{Name: "cron"})
+		e := mustNewElector(t, s, lease.Job{Name: "cron"})
 		synctest.Wait()
 		if err := e.IsLeader(bg); err != nil {
 			t.Error(err)
 		}
 		s.Close()
 		time.Sleep(lease.DefaultTTL)
-		isKind(t, e.IsLeader(bg), ErrNotLeader, lease.ErrClosed)
-		isKind(t, e.Do(bg, never(t)), ErrNotLeader, lease.ErrClosed)
+		assertErrorIs(t, e.IsLeader(bg), ErrNotLeader, lease.ErrClosed)
+		assertErrorIs(t, e.Do(bg, notCalled(t)), ErrNotLeader, lease.ErrClosed)
 		e.Close()
 	})
 }
 
-func TestNewElector_RefusesWhatItCannotKeep(t *testing.T) {
+func TestNewElector_RejectsInvalidSettings(t *testing.T) {
 	s := memstore.New()
 	defer s.Close()
 	for name, j := range map[string]lease.Job{
@@ -230,14 +229,14 @@ func TestNewElector_RefusesWhatItCannotKeep(t *testing.T) {
 		if _, err := NewElector(s, j); err == nil {
 			t.Errorf("%s: no error", name)
 		} else {
-			isKind(t, err, lease.ErrInvalid)
+			assertErrorIs(t, err, lease.ErrInvalid)
 		}
 	}
-	_, err := NewElector(eventual{s}, lease.Job{Name: "x", Require: lease.Exclusive})
-	isKind(t, err, lease.ErrInvalid)
+	_, err := NewElector(eventualStore{s}, lease.Job{Name: "x", Require: lease.Exclusive})
+	assertErrorIs(t, err, lease.ErrInvalid)
 }
 
-// eventual is a store that promises less.
-type eventual struct{ lease.Store }
+// eventualStore is a store with the weaker guarantee.
+type eventualStore struct{ lease.Store }
 
-func (eventual) Guarantee() lease.Guarantee { return lease.Eventual }
+func (eventualStore) Guarantee() lease.Guarantee { return lease.Eventual }

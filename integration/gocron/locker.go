@@ -47,7 +47,7 @@ func Nearest(first time.Time, every time.Duration) func(now time.Time) time.Time
 	if every <= 0 {
 		panic(fmt.Sprintf("gocronlease: Nearest: interval is %v, want more than 0", every))
 	}
-	first = first.Round(0) // a time of the schedule has no monotonic reading
+	first = first.Round(0) // a scheduled time has no monotonic reading
 	return func(now time.Time) time.Time { return first.Add(now.Sub(first).Round(every)) }
 }
 
@@ -56,7 +56,7 @@ func Nearest(first time.Time, every time.Duration) func(now time.Time) time.Time
 type Locker struct {
 	store lease.Store
 	job   lease.Job
-	slot  func(time.Time) time.Time // nil for none
+	slot  func(time.Time) time.Time // nil if slots are not recorded
 	runs  sync.Map                  // *run by key, from before the acquire until after the release
 }
 
@@ -68,7 +68,7 @@ var _ gocron.Locker = (*Locker)(nil)
 func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 	l := &Locker{store: store, job: c.Job, slot: c.Slot}
 	l.job.NoWait = true
-	l.job.RecordFailuresOnly = true // gocron does not tell a lock how its job ended
+	l.job.RecordFailuresOnly = true // gocron does not report the job's result to a lock
 	var f lease.Faults
 	if c.Job.Owner != "" {
 		f.Add("Job.Owner", c.Job.Owner, "an empty string, because each run generates its own owner")
@@ -76,8 +76,8 @@ func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 	if c.Job.UntilSuccess {
 		f.Add("Job.UntilSuccess", true, "false, because gocron does not report to a lock whether its job succeeded; use lease.RunSchedule")
 	}
-	err := validated(f, func(ctx context.Context) error {
-		return l.hold(ctx, "key", func(context.Context, lease.Grant) error { return nil })
+	err := validate(f, func(ctx context.Context) error {
+		return l.runWithLease(ctx, "key", func(context.Context, lease.Grant) error { return nil })
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create locker: %w", err)
@@ -93,8 +93,8 @@ func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 // returns [ErrSlotDone] if the slot has already run.
 func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &run{cancel: cancel, got: make(chan struct{}), unlocked: make(chan struct{}), done: make(chan struct{})}
-	if _, goesOn := l.runs.LoadOrStore(key, r); goesOn {
+	r := &heldLock{cancel: cancel, acquired: make(chan struct{}), unlocked: make(chan struct{}), done: make(chan struct{})}
+	if _, stillRunning := l.runs.LoadOrStore(key, r); stillRunning {
 		cancel()
 		return nil, fmt.Errorf("lock %q: the previous run in this process has not returned: %w", key, lease.ErrHeld)
 	}
@@ -102,10 +102,10 @@ func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 		defer close(r.done)
 		defer l.runs.Delete(key)
 		defer cancel()
-		r.err = l.hold(ctx, key, r.wait)
+		r.err = l.runWithLease(ctx, key, r.holdUntilUnlock)
 	}()
 	select {
-	case <-r.got:
+	case <-r.acquired:
 		return r, nil
 	case <-r.done:
 		return nil, fmt.Errorf("lock %q: %w", key, r.err)
@@ -121,18 +121,18 @@ func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 // renewals; call its Check method immediately before each action that requires the lease.
 func (l *Locker) Do(ctx context.Context, key string, f func(context.Context, lease.Grant) error) error {
 	if r, ok := l.runs.Load(key); ok {
-		r := r.(*run)
+		r := r.(*heldLock)
 		select {
-		case <-r.got:
-			return under(ctx, r.ctx, r.grant, f)
+		case <-r.acquired:
+			return runUnderLease(ctx, r.ctx, r.grant, f)
 		default:
 		}
 	}
 	return fmt.Errorf("run under the lock of %q: no run in this process holds the lock; check that the key is the job's name: %w", key, lease.ErrNotFound)
 }
 
-// hold runs f under the lease of key.
-func (l *Locker) hold(ctx context.Context, key string, f work) error {
+// runWithLease runs f under the lease of key.
+func (l *Locker) runWithLease(ctx context.Context, key string, f jobFunc) error {
 	job := l.job
 	if job.Name != "" {
 		key = job.Name + "/" + key
@@ -148,35 +148,34 @@ func (l *Locker) hold(ctx context.Context, key string, f work) error {
 	return err
 }
 
-// run is one lock: a call of lease.Run whose function lasts from Lock to Unlock.
-type run struct {
+// heldLock implements gocron.Lock. It is a call of lease.Run whose function lasts from Lock to Unlock.
+type heldLock struct {
 	cancel context.CancelFunc
 	unlock sync.Once
 
-	got   chan struct{}   // closed when ctx and grant are set
-	ctx   context.Context // ends with the lease
-	grant lease.Grant
+	acquired chan struct{}   // closed when ctx and grant are set
+	ctx      context.Context // ends with the lease
+	grant    lease.Grant
 
 	unlocked chan struct{} // closed by Unlock
 	done     chan struct{} // closed when err is set
 	err      error
 }
 
-// wait holds the lease until Unlock, also when it is lost: the job still runs.
-func (r *run) wait(ctx context.Context, g lease.Grant) error {
+// holdUntilUnlock blocks until Unlock, even if the lease is lost, because the job is still running.
+func (r *heldLock) holdUntilUnlock(ctx context.Context, g lease.Grant) error {
 	r.ctx, r.grant = ctx, g
-	close(r.got)
+	close(r.acquired)
 	<-r.unlocked
 	return nil
 }
 
-// Unlock releases the lease, or leaves it to expire after AtLeast, and returns
-// when that is done. The error is lease.ErrLost when the lease was lost while the
-// job ran. A repetition has no effect.
-func (r *run) Unlock(ctx context.Context) error {
+// Unlock releases the lease, or leaves it to expire after AtLeast, and waits for that. It returns lease.ErrLost if
+// the lease was lost while the job ran. It is idempotent.
+func (r *heldLock) Unlock(ctx context.Context) error {
 	r.unlock.Do(func() {
 		close(r.unlocked)
-		r.cancel() // ends the waiting for AtLeast
+		r.cancel() // ends the wait for AtLeast
 	})
 	select {
 	case <-r.done:

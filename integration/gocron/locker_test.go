@@ -14,8 +14,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// The ancestor of all double runs: the job is over before the clock of the next
-// replica comes to the tick.
+// The classic cause of a double run: the job finishes before the next replica's clock reaches the tick.
 func TestLocker_OneReplicaRunsEachTick(t *testing.T) {
 	short := lease.Job{TTL: 2 * time.Second}
 	minimum := lease.Job{TTL: 2 * time.Second, AtLeast: 8 * time.Second}
@@ -28,28 +27,28 @@ func TestLocker_OneReplicaRunsEachTick(t *testing.T) {
 		{"with a slot", short, true, 1},
 		{"with a minimum hold", minimum, false, 1},
 		{"with both", minimum, true, 1},
-		{"with neither, which promises nothing", short, false, 3},
+		{"with neither, which guarantees nothing", short, false, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, s *memstore.Store) {
-				var log ledger
+				var log runLog
 				var all []gocron.Scheduler
 				first := time.Now().Add(period)
 				for i, by := range []time.Duration{0, -3 * time.Second, 2 * time.Second} {
-					clock := skewed{clockwork.NewRealClock(), by}
+					clock := skewedClock{clockwork.NewRealClock(), by}
 					config := LockerConfig{Job: c.job}
 					if c.slot {
 						config.Slot = clock.nearest(first)
 					}
-					sched := scheduler(t, gocron.WithClock(clock), gocron.WithDistributedLocker(locker(t, s, config)))
+					sched := startScheduler(t, gocron.WithClock(clock), gocron.WithDistributedLocker(mustNewLocker(t, s, config)))
 					all = append(all, sched)
-					plan(t, sched, &log, gocron.DurationJob(period), func() { log.begins(fmt.Sprint(i), 0)() },
+					addJob(t, sched, &log, gocron.DurationJob(period), func() { log.recordStart(fmt.Sprint(i), 0)() },
 						gocron.WithStartAt(gocron.WithStartDateTime(first)))
 				}
 				time.Sleep(20*period + period/2)
 				shutdown(t, all...)
 
-				times := log.times(first)
+				times := log.runsPerSlot(first)
 				if len(times) != 20 {
 					t.Errorf("%d ticks, want 20", len(times))
 				}
@@ -65,36 +64,36 @@ func TestLocker_OneReplicaRunsEachTick(t *testing.T) {
 
 func TestLocker_RenewsWhileTheJobRuns(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		var log ledger
+		var log runLog
 		var all []gocron.Scheduler
 		for i := range 3 {
-			sched := scheduler(t, gocron.WithDistributedLocker(locker(t, s, LockerConfig{Job: lease.Job{TTL: time.Second}})))
+			sched := startScheduler(t, gocron.WithDistributedLocker(mustNewLocker(t, s, LockerConfig{Job: lease.Job{TTL: time.Second}})))
 			all = append(all, sched)
-			plan(t, sched, &log, gocron.DurationJob(period), func() {
-				defer log.begins(fmt.Sprint(i), 0)()
+			addJob(t, sched, &log, gocron.DurationJob(period), func() {
+				defer log.recordStart(fmt.Sprint(i), 0)()
 				time.Sleep(period + period/2) // 15 times the ttl, and past the next tick
 			})
 		}
 		time.Sleep(6*period + period/2)
 		shutdown(t, all...)
-		if n := len(log.all()); log.most != 1 || n != 3 {
-			t.Errorf("%d runs in 6 ticks, up to %d at once, want 3 that run alone", n, log.most)
+		if n := len(log.all()); log.maxRunning != 1 || n != 3 {
+			t.Errorf("%d runs in 6 ticks, up to %d at once, want 3 that run alone", n, log.maxRunning)
 		}
-		for _, err := range log.refused {
-			isKind(t, err, lease.ErrHeld)
+		for _, err := range log.lockErrors {
+			assertErrorIs(t, err, lease.ErrHeld)
 		}
 	})
 }
 
 func TestLocker_AnotherTakesOverAfterShutdown(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		var log ledger
+		var log runLog
 		first := time.Now().Add(period)
 		var all []gocron.Scheduler
 		for i := range 2 {
-			sched := scheduler(t, gocron.WithDistributedLocker(locker(t, s, LockerConfig{Slot: Nearest(first, period)})))
+			sched := startScheduler(t, gocron.WithDistributedLocker(mustNewLocker(t, s, LockerConfig{Slot: Nearest(first, period)})))
 			all = append(all, sched)
-			plan(t, sched, &log, gocron.DurationJob(period), func() { log.begins(fmt.Sprint(i), 0)() },
+			addJob(t, sched, &log, gocron.DurationJob(period), func() { log.recordStart(fmt.Sprint(i), 0)() },
 				gocron.WithStartAt(gocron.WithStartDateTime(first)))
 		}
 		time.Sleep(5*period + period/2)
@@ -114,87 +113,87 @@ func TestLocker_AnotherTakesOverAfterShutdown(t *testing.T) {
 	})
 }
 
-// G4: the job that gocron does not stop learns of the loss, and why.
-func TestLocker_DoTellsOfALoss(t *testing.T) {
+// G4: gocron does not stop a job that loses its lease, so Do reports the loss and its reason.
+func TestLocker_DoReportsALoss(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		l, other := locker(t, s, LockerConfig{}), locker(t, s, LockerConfig{})
-		k := lock(t, l, "job")
+		l, other := mustNewLocker(t, s, LockerConfig{}), mustNewLocker(t, s, LockerConfig{})
+		k := mustLock(t, l, "job")
 		err := l.Do(bg, "job", func(ctx context.Context, g lease.Grant) error {
 			if err := g.Check(); err != nil || g.Token != 1 {
 				t.Errorf("token %d, %v", g.Token, err)
 			}
 			s.Break(bg, "job")
-			unlock(t, lock(t, other, "job"))
+			mustUnlock(t, mustLock(t, other, "job"))
 			<-ctx.Done()
 			if lost := lossOf(t, ctx); lost.Token != 1 {
 				t.Errorf("lost %v", lost)
 			}
-			isKind(t, g.Check(), lease.ErrLost)
+			assertErrorIs(t, g.Check(), lease.ErrLost)
 			return ctx.Err()
 		})
-		isKind(t, err, context.Canceled)
-		isKind(t, l.Do(bg, "job", never(t)), lease.ErrLost)
+		assertErrorIs(t, err, context.Canceled)
+		assertErrorIs(t, l.Do(bg, "job", notCalled(t)), lease.ErrLost)
 
-		// It has not returned, so it is not run again beside itself.
+		// The run has not returned, so a second one must not start in this process.
 		_, err = l.Lock(bg, "job")
-		isKind(t, err, lease.ErrHeld)
-		isKind(t, k.Unlock(bg), lease.ErrLost)
-		isKind(t, k.Unlock(bg), lease.ErrLost)
-		unlock(t, lock(t, l, "job"))
+		assertErrorIs(t, err, lease.ErrHeld)
+		assertErrorIs(t, k.Unlock(bg), lease.ErrLost)
+		assertErrorIs(t, k.Unlock(bg), lease.ErrLost)
+		mustUnlock(t, mustLock(t, l, "job"))
 	})
 }
 
 func TestLocker_Do(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		l := locker(t, s, LockerConfig{})
-		isKind(t, l.Do(bg, "job", never(t)), lease.ErrNotFound)
-		k := lock(t, l, "job")
+		l := mustNewLocker(t, s, LockerConfig{})
+		assertErrorIs(t, l.Do(bg, "job", notCalled(t)), lease.ErrNotFound)
+		k := mustLock(t, l, "job")
 		ctx, cancel := context.WithCancel(bg)
 		err := l.Do(ctx, "job", func(ctx context.Context, _ lease.Grant) error {
 			cancel()
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		isKind(t, err, context.Canceled)
-		unlock(t, k)
-		isKind(t, l.Do(bg, "job", never(t)), lease.ErrNotFound)
+		assertErrorIs(t, err, context.Canceled)
+		mustUnlock(t, k)
+		assertErrorIs(t, l.Do(bg, "job", notCalled(t)), lease.ErrNotFound)
 	})
 }
 
-// A run that began counts as the run of its slot, however it ended.
+// A run that has started uses up its slot, however it ends.
 func TestLocker_SlotIsMarkedBeforeTheRun(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
 		slot := Nearest(time.Now(), period)
-		l, other := locker(t, s, LockerConfig{Slot: slot}), locker(t, s, LockerConfig{Slot: slot})
-		k := lock(t, l, "job")
+		l, other := mustNewLocker(t, s, LockerConfig{Slot: slot}), mustNewLocker(t, s, LockerConfig{Slot: slot})
+		k := mustLock(t, l, "job")
 		_, err := other.Lock(bg, "job")
-		isKind(t, err, ErrSlotDone)
+		assertErrorIs(t, err, ErrSlotDone)
 		s.Break(bg, "job") // as if the process had died
 		_, err = other.Lock(bg, "job")
-		isKind(t, err, ErrSlotDone)
+		assertErrorIs(t, err, ErrSlotDone)
 		if err := k.Unlock(bg); err != nil {
-			isKind(t, err, lease.ErrLost)
+			assertErrorIs(t, err, lease.ErrLost)
 		}
 		time.Sleep(period)
-		unlock(t, lock(t, other, "job"))
+		mustUnlock(t, mustLock(t, other, "job"))
 	})
 }
 
-// The scheduler does not wait for AtLeast, and the name is taken for as long.
+// The scheduler does not wait for AtLeast, but the lease stays held for that long.
 func TestLocker_UnlockDoesNotWait(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
 		c := LockerConfig{Job: lease.Job{TTL: 2 * time.Second, AtLeast: 8 * time.Second}}
-		l, other := locker(t, s, c), locker(t, s, c)
+		l, other := mustNewLocker(t, s, c), mustNewLocker(t, s, c)
 		began := time.Now()
-		unlock(t, lock(t, l, "job"))
+		mustUnlock(t, mustLock(t, l, "job"))
 		if d := time.Since(began); d != 0 {
 			t.Errorf("unlocked after %v", d)
 		}
 		time.Sleep(c.Job.AtLeast - time.Millisecond)
 		_, err := other.Lock(bg, "job")
-		isKind(t, err, lease.ErrHeld)
+		assertErrorIs(t, err, lease.ErrHeld)
 		time.Sleep(time.Second)
-		unlock(t, lock(t, other, "job"))
+		mustUnlock(t, mustLock(t, other, "job"))
 	})
 }
 
@@ -202,21 +201,21 @@ func TestLocker_ContextEndsWhileLocking(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
 		ctx, cancel := context.WithCancel(bg)
 		cancel()
-		l := locker(t, s, LockerConfig{})
+		l := mustNewLocker(t, s, LockerConfig{})
 		_, err := l.Lock(ctx, "job")
-		isKind(t, err, context.Canceled)
-		unlock(t, lock(t, l, "job"))
+		assertErrorIs(t, err, context.Canceled)
+		mustUnlock(t, mustLock(t, l, "job"))
 	})
 }
 
-// The job is told that the scheduler stops, and keeps its lease until it has.
+// The job's context is canceled when the scheduler stops, and the job keeps its lease until it returns.
 func TestLocker_SchedulerStopsWhileTheJobRuns(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		var log ledger
-		l := locker(t, s, LockerConfig{Job: lease.Job{TTL: time.Second}})
-		sched := scheduler(t, gocron.WithDistributedLocker(l))
-		plan(t, sched, &log, gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), func(ctx context.Context) error {
-			defer log.begins("0", 0)()
+		var log runLog
+		l := mustNewLocker(t, s, LockerConfig{Job: lease.Job{TTL: time.Second}})
+		sched := startScheduler(t, gocron.WithDistributedLocker(l))
+		addJob(t, sched, &log, gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), func(ctx context.Context) error {
+			defer log.recordStart("0", 0)()
 			return l.Do(ctx, "job", func(ctx context.Context, g lease.Grant) error {
 				<-ctx.Done()
 				time.Sleep(5 * time.Second)
@@ -232,55 +231,55 @@ func TestLocker_SchedulerStopsWhileTheJobRuns(t *testing.T) {
 		if d := time.Since(began); d != 5*time.Second || len(log.all()) != 1 {
 			t.Errorf("%d runs, shut down after %v", len(log.all()), d)
 		}
-		unlock(t, lock(t, locker(t, s, LockerConfig{}), "job"))
+		mustUnlock(t, mustLock(t, mustNewLocker(t, s, LockerConfig{}), "job"))
 	})
 }
 
-// gone is a store that answers nothing.
-type gone struct{ *memstore.Store }
+// unresponsiveStore is a store whose acquires and reads hang.
+type unresponsiveStore struct{ *memstore.Store }
 
-func (gone) Acquire(ctx context.Context, _, _ string, _ time.Duration) (lease.Grant, error) {
+func (unresponsiveStore) Acquire(ctx context.Context, _, _ string, _ time.Duration) (lease.Grant, error) {
 	<-ctx.Done()
 	return lease.Grant{}, lease.ErrUnknownOutcome
 }
 
-func (gone) Get(ctx context.Context, _ string) (lease.Record, error) {
+func (unresponsiveStore) Get(ctx context.Context, _ string) (lease.Record, error) {
 	<-ctx.Done()
 	return lease.Record{}, lease.ErrUnavailable
 }
 
-// A store that is away holds no scheduler up, however long the leases last.
-func TestLocker_StoreIsAway(t *testing.T) {
+// An unavailable store blocks the scheduler for at most MaxWait, however long the TTL is.
+func TestLocker_StoreIsUnavailable(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		for most, c := range map[time.Duration]LockerConfig{
+		for maxWait, c := range map[time.Duration]LockerConfig{
 			5 * time.Second: {Job: lease.Job{TTL: 24 * time.Hour}},
 			time.Second:     {Job: lease.Job{TTL: 24 * time.Hour, MaxWait: time.Second}, Slot: Nearest(time.Now(), period)},
 		} {
-			l := locker(t, gone{s}, c)
+			l := mustNewLocker(t, unresponsiveStore{s}, c)
 			began := time.Now()
 			_, err := l.Lock(bg, "job")
-			if d := time.Since(began); d > most || err == nil {
-				t.Errorf("%v after %v, want an error within %v", err, d, most)
+			if d := time.Since(began); d > maxWait || err == nil {
+				t.Errorf("%v after %v, want an error within %v", err, d, maxWait)
 			}
 			time.Sleep(time.Minute)
 		}
 	})
 }
 
-func TestLocker_NameStandsBeforeTheKey(t *testing.T) {
+func TestLocker_NamePrefixesTheKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		a := locker(t, s, LockerConfig{Job: lease.Job{Name: "billing"}})
-		b := locker(t, s, LockerConfig{Job: lease.Job{Name: "mail"}})
-		ka, kb := lock(t, a, "job"), lock(t, b, "job")
+		a := mustNewLocker(t, s, LockerConfig{Job: lease.Job{Name: "billing"}})
+		b := mustNewLocker(t, s, LockerConfig{Job: lease.Job{Name: "mail"}})
+		ka, kb := mustLock(t, a, "job"), mustLock(t, b, "job")
 		if _, err := s.Get(bg, "billing/job"); err != nil {
 			t.Error(err)
 		}
-		unlock(t, ka)
-		unlock(t, kb)
+		mustUnlock(t, ka)
+		mustUnlock(t, kb)
 	})
 }
 
-func TestNewLocker_RefusesWhatItCannotKeep(t *testing.T) {
+func TestNewLocker_RejectsInvalidSettings(t *testing.T) {
 	s := memstore.New()
 	defer s.Close()
 	slot := Nearest(time.Now(), period)
@@ -291,14 +290,14 @@ func TestNewLocker_RefusesWhatItCannotKeep(t *testing.T) {
 		if _, err := NewLocker(s, c); err == nil {
 			t.Errorf("%s: no error", name)
 		} else {
-			isKind(t, err, lease.ErrInvalid)
+			assertErrorIs(t, err, lease.ErrInvalid)
 		}
 	}
 	plain := struct{ lease.Store }{s} // neither a DataStore nor an Inspector
 	_, err := NewLocker(plain, LockerConfig{Slot: slot})
-	isKind(t, err, lease.ErrInvalid)
-	locker(t, plain, LockerConfig{})
-	locker(t, s, LockerConfig{Job: lease.Job{Require: lease.Exclusive}, Slot: slot})
+	assertErrorIs(t, err, lease.ErrInvalid)
+	mustNewLocker(t, plain, LockerConfig{})
+	mustNewLocker(t, s, LockerConfig{Job: lease.Job{Require: lease.Exclusive}, Slot: slot})
 }
 
 func TestNearest(t *testing.T) {
@@ -318,16 +317,16 @@ func TestNearest(t *testing.T) {
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("no panic without a time between two ticks")
+			t.Error("no panic for an interval of 0")
 		}
 	}()
 	Nearest(first, 0)
 }
 
-// never is work that must not begin.
-func never(t testing.TB) work {
+// notCalled returns a job that fails the test if it starts.
+func notCalled(t testing.TB) jobFunc {
 	return func(context.Context, lease.Grant) error {
-		t.Error("it has begun")
+		t.Error("the job started")
 		return nil
 	}
 }

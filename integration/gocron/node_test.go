@@ -13,11 +13,11 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// patience bounds the wait for anything that must happen.
-const patience = 30 * time.Second
+// pollTimeout bounds the wait for an expected result.
+const pollTimeout = 30 * time.Second
 
-// node opens a cluster of one, whose Close waits for what runs under its leases.
-func node(t testing.TB) *raftlease.Node {
+// openNode opens a single-node cluster, whose Close waits for the jobs that hold its leases.
+func openNode(t testing.TB) *raftlease.Node {
 	t.Helper()
 	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone()})
 	if err != nil {
@@ -35,14 +35,14 @@ func poll(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !done(); <-tick.C {
+	for end := time.Now().Add(pollTimeout); !done(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: not within %v", what, pollTimeout)
 		}
 	}
 }
 
-// idle reports whether no run has a lock, or is about to give it back.
+// idle reports whether all runs have finished releasing their locks.
 func (l *Locker) idle() bool {
 	for range l.runs.Range {
 		return false
@@ -50,27 +50,27 @@ func (l *Locker) idle() bool {
 	return true
 }
 
-// Ticks are given by hand, to three schedulers at once.
+// The test triggers each tick itself, on three schedulers at once.
 func TestLocker_OnANode(t *testing.T) {
-	n := node(t)
-	var log ledger
+	n := openNode(t)
+	var log runLog
 	var slot atomic.Int64 // in hours
-	var answers atomic.Int64
+	var results atomic.Int64
 	noon := time.Date(2026, 12, 4, 12, 0, 0, 0, time.UTC)
 	var jobs []gocron.Job
 	var all []gocron.Scheduler
 	var lockers []*Locker
 	for i := range 3 {
-		l := locker(t, n, LockerConfig{
+		l := mustNewLocker(t, n, LockerConfig{
 			Job:  lease.Job{Require: lease.Exclusive},
 			Slot: func(time.Time) time.Time { return noon.Add(time.Duration(slot.Load()) * time.Hour) },
 		})
-		sched := scheduler(t, gocron.WithDistributedLocker(l))
+		sched := startScheduler(t, gocron.WithDistributedLocker(l))
 		all, lockers = append(all, sched), append(lockers, l)
-		answered := gocron.AfterLockError(func(uuid.UUID, string, error) { answers.Add(1) })
+		onLockError := gocron.AfterLockError(func(uuid.UUID, string, error) { results.Add(1) })
 		job, err := sched.NewJob(gocron.DurationJob(24*time.Hour),
-			gocron.NewTask(func() { log.begins(fmt.Sprint(i), 0)(); answers.Add(1) }),
-			gocron.WithName("job"), gocron.WithEventListeners(answered))
+			gocron.NewTask(func() { log.recordStart(fmt.Sprint(i), 0)(); results.Add(1) }),
+			gocron.WithName("job"), gocron.WithEventListeners(onLockError))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestLocker_OnANode(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		poll(t, "three answers", func() bool { return answers.Load() == 3*tick })
+		poll(t, "three results", func() bool { return results.Load() == 3*tick })
 		for _, l := range lockers {
 			poll(t, "the end of the run", l.idle)
 		}
@@ -93,13 +93,13 @@ func TestLocker_OnANode(t *testing.T) {
 		}
 	}
 	shutdown(t, all...)
-	if log.most != 1 {
-		t.Errorf("%d runs at once", log.most)
+	if log.maxRunning != 1 {
+		t.Errorf("%d runs at once", log.maxRunning)
 	}
 }
 
 func TestElector_OnANode(t *testing.T) {
-	all := stand(t, node(t), 3)
+	all := startCandidates(t, openNode(t), 3)
 	leads := func() int {
 		for i, e := range all.electors {
 			if e.IsLeader(bg) == nil {
@@ -108,7 +108,7 @@ func TestElector_OnANode(t *testing.T) {
 		}
 		return -1
 	}
-	for range 3 { // each in turn, until nobody is left
+	for range 3 { // stop each leader in turn, until none is left
 		poll(t, "a leader", func() bool { return leads() >= 0 })
 		all.stop(t, all.leader(t))
 	}

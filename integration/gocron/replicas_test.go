@@ -20,44 +20,44 @@ const period = 10 * time.Second
 
 var bg = context.Background()
 
-// skewed is the clock of a machine whose time of day is off.
-type skewed struct {
+// skewedClock is the clock of a machine whose wall clock is wrong.
+type skewedClock struct {
 	clockwork.Clock
-	by time.Duration
+	offset time.Duration
 }
 
-func (c skewed) Now() time.Time                  { return c.Clock.Now().Add(c.by) }
-func (c skewed) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
-func (c skewed) Until(t time.Time) time.Duration { return t.Sub(c.Now()) }
+func (c skewedClock) Now() time.Time                  { return c.Clock.Now().Add(c.offset) }
+func (c skewedClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
+func (c skewedClock) Until(t time.Time) time.Duration { return t.Sub(c.Now()) }
 
-// nearest is Nearest on such a machine.
-func (c skewed) nearest(first time.Time) func(time.Time) time.Time {
+// nearest is Nearest as evaluated on that machine.
+func (c skewedClock) nearest(first time.Time) func(time.Time) time.Time {
 	slot := Nearest(first, period)
-	return func(now time.Time) time.Time { return slot(now.Add(c.by)) }
+	return func(now time.Time) time.Time { return slot(now.Add(c.offset)) }
 }
 
-// begun is one run of a job.
-type begun struct {
+// loggedRun is one run of a job.
+type loggedRun struct {
 	replica string
 	at      time.Time
 	token   uint64
 }
 
-// ledger is where the jobs of all replicas write down what they do.
-type ledger struct {
-	mu      sync.Mutex
-	runs    []begun
-	refused []error
-	running int
-	most    int // that ran at once
+// runLog records the runs and lock errors of all replicas.
+type runLog struct {
+	mu         sync.Mutex
+	runs       []loggedRun
+	lockErrors []error
+	running    int
+	maxRunning int // the maximum number of concurrent runs
 }
 
-func (l *ledger) begins(replica string, token uint64) (end func()) {
+func (l *runLog) recordStart(replica string, token uint64) (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.runs = append(l.runs, begun{replica, time.Now(), token})
+	l.runs = append(l.runs, loggedRun{replica, time.Now(), token})
 	l.running++
-	l.most = max(l.most, l.running)
+	l.maxRunning = max(l.maxRunning, l.running)
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -65,20 +65,20 @@ func (l *ledger) begins(replica string, token uint64) (end func()) {
 	}
 }
 
-func (l *ledger) refuses(err error) {
+func (l *runLog) recordLockError(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refused = append(l.refused, err)
+	l.lockErrors = append(l.lockErrors, err)
 }
 
-func (l *ledger) all() []begun {
+func (l *runLog) all() []loggedRun {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return append([]begun(nil), l.runs...)
+	return append([]loggedRun(nil), l.runs...)
 }
 
-// times returns how often each time of the schedule was run.
-func (l *ledger) times(first time.Time) map[time.Time]int {
+// runsPerSlot returns how often each slot ran.
+func (l *runLog) runsPerSlot(first time.Time) map[time.Time]int {
 	slot, n := Nearest(first, period), map[time.Time]int{}
 	for _, r := range l.all() {
 		n[slot(r.at)]++
@@ -86,8 +86,8 @@ func (l *ledger) times(first time.Time) map[time.Time]int {
 	return n
 }
 
-// inBubble runs a test with a store in virtual time. What goes on after it, of
-// the store, an adapter or a scheduler, makes the bubble report it.
+// inBubble runs a test with a store in a synctest bubble, which has virtual time and reports goroutines that the
+// store, an adapter or a scheduler leaks.
 func inBubble(t *testing.T, test func(t *testing.T, s *memstore.Store)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func inBubble(t *testing.T, test func(t *testing.T, s *memstore.Store)) {
 	})
 }
 
-func locker(t testing.TB, s lease.Store, c LockerConfig) *Locker {
+func mustNewLocker(t testing.TB, s lease.Store, c LockerConfig) *Locker {
 	t.Helper()
 	l, err := NewLocker(s, c)
 	if err != nil {
@@ -106,7 +106,7 @@ func locker(t testing.TB, s lease.Store, c LockerConfig) *Locker {
 	return l
 }
 
-func elector(t testing.TB, s lease.Store, j lease.Job) *Elector {
+func mustNewElector(t testing.TB, s lease.Store, j lease.Job) *Elector {
 	t.Helper()
 	e, err := NewElector(s, j)
 	if err != nil {
@@ -115,7 +115,7 @@ func elector(t testing.TB, s lease.Store, j lease.Job) *Elector {
 	return e
 }
 
-func lock(t testing.TB, l *Locker, key string) gocron.Lock {
+func mustLock(t testing.TB, l *Locker, key string) gocron.Lock {
 	t.Helper()
 	k, err := l.Lock(bg, key)
 	if err != nil {
@@ -124,15 +124,15 @@ func lock(t testing.TB, l *Locker, key string) gocron.Lock {
 	return k
 }
 
-func unlock(t testing.TB, k gocron.Lock) {
+func mustUnlock(t testing.TB, k gocron.Lock) {
 	t.Helper()
 	if err := k.Unlock(bg); err != nil {
 		t.Errorf("unlock: %v", err)
 	}
 }
 
-// scheduler returns a running one without jobs.
-func scheduler(t testing.TB, options ...gocron.SchedulerOption) gocron.Scheduler {
+// startScheduler returns a running scheduler without jobs.
+func startScheduler(t testing.TB, options ...gocron.SchedulerOption) gocron.Scheduler {
 	t.Helper()
 	s, err := gocron.NewScheduler(append(options, gocron.WithLocation(time.UTC))...)
 	if err != nil {
@@ -142,10 +142,10 @@ func scheduler(t testing.TB, options ...gocron.SchedulerOption) gocron.Scheduler
 	return s
 }
 
-// plan adds the job "job" to s.
-func plan(t testing.TB, s gocron.Scheduler, l *ledger, when gocron.JobDefinition, do any, options ...gocron.JobOption) gocron.Job {
+// addJob adds the job "job" to s.
+func addJob(t testing.TB, s gocron.Scheduler, l *runLog, when gocron.JobDefinition, do any, options ...gocron.JobOption) gocron.Job {
 	t.Helper()
-	refused := gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) { l.refuses(err) })
+	refused := gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) { l.recordLockError(err) })
 	options = append(options, gocron.WithName("job"), gocron.WithEventListeners(refused))
 	j, err := s.NewJob(when, gocron.NewTask(do), options...)
 	if err != nil {
@@ -163,8 +163,8 @@ func shutdown(t testing.TB, schedulers ...gocron.Scheduler) {
 	}
 }
 
-// isKind checks that err is each of the kinds.
-func isKind(t testing.TB, err error, kinds ...error) {
+// assertErrorIs checks that err matches each of kinds.
+func assertErrorIs(t testing.TB, err error, kinds ...error) {
 	t.Helper()
 	for _, kind := range kinds {
 		if !errors.Is(err, kind) {
@@ -173,7 +173,7 @@ func isKind(t testing.TB, err error, kinds ...error) {
 	}
 }
 
-// lossOf returns the loss that is the cause of a job's context.
+// lossOf returns the LostError that is the cause of a job's context.
 func lossOf(t testing.TB, ctx context.Context) lease.LostError {
 	t.Helper()
 	var lost *lease.LostError

@@ -117,7 +117,7 @@ type Counts struct {
 	Skipped     uint64 `json:"skipped"`
 }
 
-// Retry says that the run in Record.LastFailure gets another attempt.
+// Retry records that the run in Record.LastFailure gets another attempt.
 type Retry struct {
 	At time.Time `json:"at"`
 }
@@ -148,8 +148,8 @@ func ReplicaKey(owner string) string { return owner[:max(strings.LastIndexByte(o
 // ShardPrefix returns the start of the names that [lease.Spread] gives to the shards of a job.
 func ShardPrefix(name string) string { return name + "/shard/" }
 
-// Add records an outcome. A skip extends the newest result if that is a skip for the same reason,
-// so that a long pause does not displace the recent runs.
+// Add records an outcome. A skip extends the newest result if that is a skip for the same reason, so that a long
+// pause does not evict the recent runs.
 func (r *Record) Add(result Result) {
 	if len(result.Error) > MaxError {
 		result.Error = strings.ToValidUTF8(result.Error[:MaxError], "") + "…"

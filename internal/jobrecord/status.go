@@ -63,29 +63,29 @@ func Statuses(leases []lease.Record, now time.Time) []Status {
 	for _, companion := range leases {
 		name, ok := strings.CutSuffix(companion.Name, Suffix)
 		if ok && len(companion.Data) > 0 {
-			statuses = append(statuses, derive(name, companion.Data, leases, now))
+			statuses = append(statuses, deriveStatus(name, companion.Data, leases, now))
 		}
 	}
 	slices.SortFunc(statuses, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
 	return statuses
 }
 
-func derive(name string, data []byte, leases []lease.Record, now time.Time) Status {
+func deriveStatus(name string, data []byte, leases []lease.Record, now time.Time) Status {
 	r, err := Decode(data)
 	if err != nil {
 		return Status{Name: name, State: StateUnreadable, LastFailure: &Result{Outcome: Failed, Error: err.Error()}}
 	}
-	var own lease.Record
-	if rest := from(leases, name); len(rest) > 0 && rest[0].Name == name {
-		own = rest[0]
+	var jobLease lease.Record
+	if rest := leasesFrom(leases, name); len(rest) > 0 && rest[0].Name == name {
+		jobLease = rest[0]
 	}
-	crashed := r.Current != nil && r.Current.Token != own.Token
+	crashed := r.Current != nil && r.Current.Token != jobLease.Token
 	if crashed {
 		r.Add(r.Crash())
 		r.Current = nil
 	}
 	s := Status{
-		Name: name, Kind: r.Kind, Holder: own.Owner, URL: r.URLs[ReplicaKey(own.Owner)],
+		Name: name, Kind: r.Kind, Holder: jobLease.Owner, URL: r.URLs[ReplicaKey(jobLease.Owner)],
 		Schedule: r.Schedule, Zone: r.Zone, Next: r.Next, Triggered: !r.Trigger.IsZero(), Shards: r.Shards,
 		Current: r.Current, LastSuccess: r.LastSuccess, LastFailure: r.LastFailure, Recent: r.Recent, Counts: r.Counts,
 	}
@@ -103,15 +103,15 @@ func derive(name string, data []byte, leases []lease.Record, now time.Time) Stat
 		s.State = StateCrashed
 	case r.Current != nil || r.Kind == KindShards && s.ShardsHeld >= r.Shards:
 		s.State = StateRunning
-	case r.Kind == KindShards || r.Kind == KindLoop && !own.Held():
+	case r.Kind == KindShards || r.Kind == KindLoop && !jobLease.Held():
 		s.State = StateUnheld
 	case late(r.Next) || late(r.Trigger):
 		s.State = StateOverdue
-	case r.Retry != nil || r.Kind == KindLoop && r.failing():
+	case r.Retry != nil || r.Kind == KindLoop && r.lastRunFailed():
 		s.State = StateRetrying
 	case len(r.Versions) > 0 && r.Versions[len(r.Versions)-1].Succeeded:
 		s.State = StateDone
-	case r.failing():
+	case r.lastRunFailed():
 		s.State = StateFailed
 	default:
 		s.State = StateIdle
@@ -119,8 +119,9 @@ func derive(name string, data []byte, leases []lease.Record, now time.Time) Stat
 	return s
 }
 
-// failing reports whether the last run ended in LastFailure. Tokens order the runs, whatever the clocks say.
-func (r *Record) failing() bool {
+// lastRunFailed reports whether the last run is the one in LastFailure. It orders runs by token, because clocks may
+// be wrong.
+func (r *Record) lastRunFailed() bool {
 	failure, success := r.LastFailure, r.LastSuccess
 	if failure == nil || success == nil {
 		return failure != nil
@@ -128,14 +129,14 @@ func (r *Record) failing() bool {
 	return failure.Token > success.Token || failure.Token == success.Token && failure.Ended.After(success.Ended)
 }
 
-// from returns the leases whose names are not less than name.
-func from(leases []lease.Record, name string) []lease.Record {
+// leasesFrom returns the leases whose names are not less than name.
+func leasesFrom(leases []lease.Record, name string) []lease.Record {
 	i, _ := slices.BinarySearchFunc(leases, name, func(r lease.Record, name string) int { return strings.Compare(r.Name, name) })
 	return leases[i:]
 }
 
 func countHeld(leases []lease.Record, prefix string) (held int) {
-	for _, r := range from(leases, prefix) {
+	for _, r := range leasesFrom(leases, prefix) {
 		if !strings.HasPrefix(r.Name, prefix) {
 			break
 		}

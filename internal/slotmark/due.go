@@ -2,8 +2,8 @@ package slotmark
 
 import "time"
 
-// Due returns the latest slot of s after slot that is due at now, or else the first slot after slot.
-func Due(s func(time.Time) time.Time, slot, now time.Time) time.Time {
+// LatestDue returns the latest slot of s after slot that is due at now, or else the first slot after slot.
+func LatestDue(s func(time.Time) time.Time, slot, now time.Time) time.Time {
 	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
 	if slot = s(slot); !passed(slot) {
 		return slot

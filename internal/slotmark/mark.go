@@ -1,5 +1,5 @@
-// Package slotmark holds what packages lease and jobs share about scheduled times (slots): the mark
-// that keeps a slot from running twice, and the search for the latest slot that is due.
+// Package slotmark has the code for scheduled times (slots) that packages lease and jobs share: the mark that keeps
+// a slot from running twice, and the search for the latest slot that is due.
 package slotmark
 
 import (
@@ -25,7 +25,7 @@ type Mark struct {
 type gap struct{ from, to time.Time }
 
 const (
-	// A mark keeps the recentGaps that changed last, and the widest of the others.
+	// A mark keeps at most maxGaps gaps: the recentGaps that changed last, and the widest of the others.
 	maxGaps    = 6
 	recentGaps = 4
 
@@ -76,9 +76,9 @@ func (m Mark) gapAround(t time.Time) int {
 	return slices.IndexFunc(m.gaps, func(g gap) bool { return g.from.Before(t) && t.Before(g.to) })
 }
 
-// Open reports whether slot may run. A later slot supersedes it, unless that slot is still in
+// IsOpen reports whether slot may run. A later slot supersedes it, unless that slot is still in
 // the future.
-func (m Mark) Open(slot, now time.Time) bool {
+func (m Mark) IsOpen(slot, now time.Time) bool {
 	i := m.gapAround(slot)
 	return slot.After(m.Latest) || i >= 0 && m.gaps[i].to.After(now)
 }
@@ -116,22 +116,22 @@ func (m Mark) With(slot time.Time) Mark {
 	return m
 }
 
-// Skipped returns why a slot that is not open did not run in its turn. It returns nil if there is
-// no sign of that, which is the normal case of a slot that another replica has run.
-func (m Mark) Skipped(slot, now time.Time) error {
+// SkipReason returns why a slot that is not open did not run when it was due. It returns nil if there is no sign of
+// that, which is the normal case of a slot that another replica has run.
+func (m Mark) SkipReason(slot, now time.Time) error {
 	if i := m.gapAround(slot); i >= 0 {
-		return fmt.Errorf("slot %s never ran: the later slot %s ran first", Stamp(slot), Stamp(m.gaps[i].to))
+		return fmt.Errorf("slot %s never ran: the later slot %s ran first", FormatSlot(slot), FormatSlot(m.gaps[i].to))
 	}
 	if n := len(m.gaps); n > 0 && m.gaps[n-1].to.Before(slot) {
-		return fmt.Errorf("slot %s ran ahead of its time and does not run again; check the clocks of all replicas", Stamp(slot))
+		return fmt.Errorf("slot %s ran ahead of its time and does not run again; check the clocks of all replicas", FormatSlot(slot))
 	}
 	ran := slot.Equal(m.Latest) || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.from.Equal(slot) || g.to.Equal(slot) })
 	if !ran && m.Latest.After(now) {
 		return fmt.Errorf("slot %s does not run because the future slot %s has run; check the clocks of all replicas, "+
-			"and if this replica's clock is correct, clear the lease's data", Stamp(slot), Stamp(m.Latest))
+			"and if this replica's clock is correct, clear the lease's data", FormatSlot(slot), FormatSlot(m.Latest))
 	}
 	return nil
 }
 
-// Stamp formats a slot for a message.
-func Stamp(slot time.Time) string { return slot.UTC().Format(time.RFC3339Nano) }
+// FormatSlot formats a slot for a message.
+func FormatSlot(slot time.Time) string { return slot.UTC().Format(time.RFC3339Nano) }

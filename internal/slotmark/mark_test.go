@@ -17,7 +17,7 @@ func TestMark_NeverReopensASlot(t *testing.T) {
 		var marked []time.Time
 		for step := range 100 {
 			slot := hour(step + []int{0, 0, 0, -9, 9, rand.IntN(10000)}[rand.IntN(6)])
-			if !m.Open(slot, slot) {
+			if !m.IsOpen(slot, slot) {
 				continue
 			}
 			marked = append(marked, slot)
@@ -30,7 +30,7 @@ func TestMark_NeverReopensASlot(t *testing.T) {
 				t.Fatalf("an older release reads %q as %v, %v", data, old, err)
 			}
 			for _, s := range marked {
-				if m.Open(s, time.Time{}) {
+				if m.IsOpen(s, time.Time{}) {
 					t.Fatalf("slot %v is open again after %v", s, slot)
 				}
 			}
@@ -41,7 +41,7 @@ func TestMark_NeverReopensASlot(t *testing.T) {
 func TestMark_OfAnOlderRelease(t *testing.T) {
 	for _, text := range []string{"2026-12-24T18:00:00Z", "2026-12-24T18:00:00.5Z", "2026-12-24T18:00:00.000000001Z"} {
 		m, ok := ParseMark([]byte("raftlease-once/1 " + text))
-		if !ok || Stamp(m.Latest) != text || len(m.gaps) != 0 {
+		if !ok || FormatSlot(m.Latest) != text || len(m.gaps) != 0 {
 			t.Errorf("%s is read as %v, %v", text, m, ok)
 		}
 	}

@@ -35,11 +35,11 @@ func recordMarks(name, data string, calls ...[2]time.Time) markVector {
 	vector := markVector{Case: name, Data: data, Invalid: !ok}
 	for _, call := range calls {
 		slot, now := call[0], call[1]
-		step := markStep{Slot: slot.Format(time.RFC3339Nano), Now: Stamp(now)}
-		if m.Open(slot, now) {
+		step := markStep{Slot: slot.Format(time.RFC3339Nano), Now: FormatSlot(now)}
+		if m.IsOpen(slot, now) {
 			m = m.With(slot)
 			step.Stored = string(m.Encode())
-		} else if why := m.Skipped(slot, now); why != nil {
+		} else if why := m.SkipReason(slot, now); why != nil {
 			step.Skipped = why.Error()
 		}
 		vector.Steps = append(vector.Steps, step)
