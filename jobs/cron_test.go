@@ -14,10 +14,13 @@ import (
 
 func TestCron_FailuresEndNeitherTheScheduleNorTheRunner(t *testing.T) {
 	for want, f := range map[string]func(context.Context, *jobs.Run) error{
-		"gateway is down":       func(context.Context, *jobs.Run) error { return errors.New("gateway is down") },
-		"panic: bad row":        func(context.Context, *jobs.Run) error { panic("bad row") },
-		"called runtime.Goexit": func(context.Context, *jobs.Run) error { runtime.Goexit(); return nil },
-		"timed out after 1m0s":  untilStopped,
+		"gateway is down": func(context.Context, *jobs.Run) error { return errors.New("gateway is down") },
+		"panic: bad row":  func(context.Context, *jobs.Run) error { panic("bad row") },
+		"called runtime.Goexit": func(context.Context, *jobs.Run) error {
+			runtime.Goexit()
+			return nil
+		},
+		"timed out after 1m0s": untilStopped,
 	} {
 		inService(t, func(t *testing.T, s *service) {
 			s.start(3, func(r *jobs.Runner, _ string) {
@@ -35,7 +38,10 @@ func TestCron_FailuresEndNeitherTheScheduleNorTheRunner(t *testing.T) {
 
 func TestCron_ReportsAFunctionThatIgnoresItsTimeout(t *testing.T) {
 	inService(t, func(t *testing.T, s *service) {
-		hang := func(context.Context, *jobs.Run) error { time.Sleep(time.Hour); return nil }
+		hang := func(context.Context, *jobs.Run) error {
+			time.Sleep(time.Hour)
+			return nil
+		}
 		s.start(1, func(r *jobs.Runner, _ string) {
 			r.Cron("nightly", "30 2 * * *", hang, jobs.Options{Timeout: time.Minute})
 		})

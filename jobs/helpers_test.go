@@ -79,12 +79,18 @@ func (r *replica) write(f func() error) error {
 }
 
 func (r *replica) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
-	err = r.write(func() error { g, err = r.Store.Acquire(ctx, name, owner, ttl); return err })
+	err = r.write(func() error {
+		g, err = r.Store.Acquire(ctx, name, owner, ttl)
+		return err
+	})
 	return g, err
 }
 
 func (r *replica) Renew(ctx context.Context, old lease.Grant, ttl time.Duration) (g lease.Grant, err error) {
-	err = r.write(func() error { g, err = r.Store.Renew(ctx, old, ttl); return err })
+	err = r.write(func() error {
+		g, err = r.Store.Renew(ctx, old, ttl)
+		return err
+	})
 	return g, err
 }
 

@@ -138,7 +138,11 @@ func TestMigration_ComesBeforeServing(t *testing.T) {
 	inService(t, func(t *testing.T, s *service) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Hour)
 		defer stop()
-		migrate := func(context.Context, *jobs.Run) error { time.Sleep(time.Minute); s.note("migrated"); return nil }
+		migrate := func(context.Context, *jobs.Run) error {
+			time.Sleep(time.Minute)
+			s.note("migrated")
+			return nil
+		}
 		s.must(migrateThenServe(ctx, jobs.New(s.store, jobs.Config{}), migrate, func(context.Context) { s.note("serving") }))
 		s.wantNotes("migrated", "serving")
 	})

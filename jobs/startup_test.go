@@ -23,7 +23,10 @@ func TestStartup_RunsOncePerVersionBeforeOtherJobs(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *service) {
 		release := func(version string) func(*jobs.Runner, string) {
 			return func(r *jobs.Runner, _ string) {
-				r.Loop("poller", func(ctx context.Context, run *jobs.Run) error { s.note("poll"); return untilStopped(ctx, run) })
+				r.Loop("poller", func(ctx context.Context, run *jobs.Run) error {
+					s.note("poll")
+					return untilStopped(ctx, run)
+				})
 				r.Startup("migrate", version, func(ctx context.Context, run *jobs.Run) error {
 					time.Sleep(time.Minute)
 					s.note("%s from %q", version, run.LastCheckpoint())

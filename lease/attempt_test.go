@@ -107,7 +107,8 @@ func TestJob_YieldsToAHealthyReplica(t *testing.T) {
 					cancel()
 					return nil
 				})
-				if replicas.Wait(); !ran {
+				replicas.Wait()
+				if !ran {
 					t.Errorf("%s, store with a wait queue %v: the healthy replica never ran", name, waits)
 				}
 			})
@@ -165,7 +166,10 @@ func TestJob_RecordsTheOutcome(t *testing.T) {
 			{func(context.Context, lease.Grant) error { return nil }, lease.OutcomeSucceeded, lease.OutcomeFailed},
 			{alwaysFails, lease.OutcomeFailed, lease.OutcomeFailed},
 			{runUntilCanceled, lease.OutcomeInterrupted, ""},
-			{func(ctx context.Context, _ lease.Grant) error { <-ctx.Done(); return nil }, lease.OutcomeInterrupted, ""},
+			{func(ctx context.Context, _ lease.Grant) error {
+				<-ctx.Done()
+				return nil
+			}, lease.OutcomeInterrupted, ""},
 		} {
 			inBubble(t, func(t *testing.T, s *faultyStore) {
 				ctx, cancel := context.WithTimeout(bg, 70*time.Second)

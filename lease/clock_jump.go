@@ -58,7 +58,8 @@ func (ws *clockJumpWatchers) add(s sleeper, interval time.Duration) (remove func
 	return func() {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
-		if delete(w.sleepers, s); len(w.sleepers) == 0 {
+		delete(w.sleepers, s)
+		if len(w.sleepers) == 0 {
 			w.timer.Stop()
 			delete(ws.byInterval, interval)
 		}

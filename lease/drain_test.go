@@ -145,7 +145,8 @@ func TestRunLoop_ContinuesAfterALoss(t *testing.T) {
 				t.Errorf("token %d after %d (G2)", g.Token, last)
 			}
 			last = g.Token
-			switch n++; n {
+			n++
+			switch n {
 			case 1:
 				if _, err := s.Break(bg, "x"); err != nil {
 					t.Error(err)
@@ -204,7 +205,8 @@ func TestRunLoop_ReturnsTheErrorOfTheJob(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		n := 0
 		err := lease.RunLoop(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
-			if n++; n == 3 {
+			n++
+			if n == 3 {
 				return fmt.Errorf("third time: %w", errInjected)
 			}
 			return nil
@@ -268,7 +270,8 @@ func TestRunLoop_StoreWasRebuilt(t *testing.T) {
 			var rec eventRecorder
 			var tokens []uint64
 			err := lease.RunLoop(ctx, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(_ context.Context, g lease.Grant) error {
-				switch tokens = append(tokens, g.Token); len(tokens) {
+				tokens = append(tokens, g.Token)
+				switch len(tokens) {
 				case 1:
 					s.Store = rebuilt.Store
 				case 3:

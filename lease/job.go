@@ -245,7 +245,8 @@ func uniqueOwner(name string) string {
 	if name == "" {
 		host, _ := os.Hostname()
 		var f Faults
-		if f.Owner(host); f.Err() != nil || len(host) > 128 {
+		f.Owner(host)
+		if f.Err() != nil || len(host) > 128 {
 			host = "host"
 		}
 		name = fmt.Sprintf("%s/%d", host, os.Getpid())

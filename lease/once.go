@@ -75,7 +75,8 @@ type slotRun struct {
 // run implements Once.
 func (o *slotRun) run(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) tenureEnd {
 	var err error
-	if o.runner, err = newRunner(store, job, f); err != nil {
+	o.runner, err = newRunner(store, job, f)
+	if err != nil {
 		return tenureEnd{err: err}
 	}
 	defer o.close()
@@ -212,12 +213,14 @@ func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Con
 		o.job.AtLeast = 0 // the next attempt must not wait
 		return err
 	}
-	if err = o.writeMark(ctx, g, m, o.slot); err != nil && ctx.Err() != nil { // a shutdown must not discard a success
+	err = o.writeMark(ctx, g, m, o.slot)
+	if err != nil && ctx.Err() != nil { // a shutdown must not discard a success
 		finalCtx, cancel := detachedTimeout(ctx, o.job.ReleaseTimeout)
 		defer cancel()
 		err = o.writeMark(finalCtx, g, m, o.slot)
 	}
-	if o.slotDone = err == nil; !o.slotDone {
+	o.slotDone = err == nil
+	if !o.slotDone {
 		err = fmt.Errorf("record the success of slot %s, which may therefore run again: %w", slotmark.FormatSlot(o.slot), err)
 		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: err})
 	}

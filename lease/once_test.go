@@ -141,7 +141,8 @@ func TestOnce_WaitingTogether(t *testing.T) {
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if returned++; didRun {
+				returned++
+				if didRun {
 					ran++
 				}
 			})
@@ -172,7 +173,8 @@ func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
 			if err := call(); err != nil {
 				t.Error(err)
 			}
-			if calls++; calls < 4 {
+			calls++
+			if calls < 4 {
 				return lease.ErrUnknownOutcome
 			}
 			if ran != 0 {

@@ -165,11 +165,13 @@ func TestPoller_RunsSomewhere(t *testing.T) {
 			replicas.Go(func() {
 				err := poller(ctx, store, func(context.Context) error {
 					defer atWork[i].Add(-1)
-					if atWork[i].Add(1); atWork[1-i].Load() != 0 {
+					atWork[i].Add(1)
+					if atWork[1-i].Load() != 0 {
 						t.Error("both replicas poll")
 					}
 					time.Sleep(time.Second)
-					if polls[i].Add(1); i == 0 {
+					polls[i].Add(1)
+					if i == 0 {
 						return errors.New("wrong password")
 					}
 					return nil

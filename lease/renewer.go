@@ -192,7 +192,8 @@ func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 		}
 	case r.tenure.endIfLost(err), !latest: // the tenure has ended, or a later attempt has taken over
 	default:
-		if left = r.tenure.remaining(); left <= 0 {
+		left = r.tenure.remaining()
+		if left <= 0 {
 			return
 		}
 		r.setTimer(left, left-backoff(r.failures, r.job.TTL))

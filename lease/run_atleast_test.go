@@ -74,7 +74,8 @@ func TestRun_AtLeastSurvivesFaults(t *testing.T) {
 		{"one error, then a shutdown", time.Minute, func(s *faultyStore, cancel func()) {
 			n := 0
 			s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-				if n++; n == 1 {
+				n++
+				if n == 1 {
 					return lease.Grant{}, lease.ErrUnavailable
 				}
 				return call(ctx)

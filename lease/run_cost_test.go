@@ -31,7 +31,10 @@ func holdMany(s lease.Store, n int, ended func()) (stop func()) {
 		})
 	}
 	held.Wait()
-	return func() { cancel(); done.Wait() }
+	return func() {
+		cancel()
+		done.Wait()
+	}
 }
 
 // A held lease needs a goroutine besides the job's own only during a renewal.

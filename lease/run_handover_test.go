@@ -123,8 +123,10 @@ func TestRunLoop_ContinuesAfterAHandover(t *testing.T) {
 			var last lease.Grant
 			n := 0
 			err := lease.RunLoop(ctx, s, lease.Job{Name: "x", Owner: "a", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
-				if n++; n == 2 {
-					if last = <-held; g.Token <= last.Token {
+				n++
+				if n == 2 {
+					last = <-held
+					if g.Token <= last.Token {
 						t.Errorf("token %d after %d", g.Token, last.Token)
 					}
 					cancel()

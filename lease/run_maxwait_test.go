@@ -93,7 +93,10 @@ func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 // The store fails right after the acquire, so the slot cannot be marked. Once still returns within MaxWait.
 func TestOnce_StoreFailsAfterTheAcquire(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
-		failing := putInterceptor{s, func(func() error) error { s.disconnect(); return lease.ErrUnavailable }}
+		failing := putInterceptor{s, func(func() error) error {
+			s.disconnect()
+			return lease.ErrUnavailable
+		}}
 		start := time.Now()
 		job := lease.Job{Name: "x", TTL: 24 * time.Hour, MaxWait: time.Minute, ReleaseTimeout: time.Minute}
 		didRun, err := lease.Once(bg, failing, job, noon, notCalled(t))

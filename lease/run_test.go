@@ -212,7 +212,8 @@ func TestRun_RenewalsBackOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var at []time.Time
 		s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-			if at = append(at, time.Now()); len(at) == 9 {
+			at = append(at, time.Now())
+			if len(at) == 9 {
 				return call(ctx)
 			}
 			return failCall(ctx, call)
@@ -404,7 +405,8 @@ func TestRun_ReleaseFails(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		n := 0
 		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
-			if n++; n < 4 {
+			n++
+			if n < 4 {
 				return lease.ErrUnavailable
 			}
 			return call(ctx)

@@ -49,7 +49,8 @@ func RunAll(ctx context.Context, store Store, job Job, names []string, f func(co
 		nested := *r
 		nested.store, nested.job.Name = store, names[i]
 		nested.f = func(ctx context.Context, g Grant) error {
-			if held = append(held, g); len(held) == len(names) {
+			held = append(held, g)
+			if len(held) == len(names) {
 				return work(ctx, held[0])
 			}
 			return runNested(ctx, i+1)
@@ -97,7 +98,8 @@ func (t *leaseGroup) Acquire(ctx context.Context, _, owner string, ttl time.Dura
 	grants, err := t.Store.(MultiStore).AcquireAll(ctx, t.names, owner, ttl)
 	var held *HeldError
 	if errors.As(err, &held) && held.Name != t.blockedOn {
-		if t.blockedOn = held.Name; t.unsubscribe != nil {
+		t.blockedOn = held.Name
+		if t.unsubscribe != nil {
 			t.unsubscribe()
 			t.subscribe()
 		}

@@ -188,7 +188,8 @@ func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
 			if len(all) != 3 || all[2].Name != accounts[2] || all[2].Check() != nil {
 				t.Errorf("grants %+v", all)
 			}
-			if tries++; tries < 3 {
+			tries++
+			if tries < 3 {
 				return errInjected
 			}
 			return nil
@@ -197,7 +198,10 @@ func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
 			t.Errorf("disabled: %v after %d tries", err, tries)
 		}
 		job = lease.Job{}
-		never := func(context.Context, []lease.Grant) error { t.Error("began"); return nil }
+		never := func(context.Context, []lease.Grant) error {
+			t.Error("began")
+			return nil
+		}
 		for _, err := range []error{
 			lease.RunAll(bg, s, job, nil, never),
 			lease.RunAll(bg, s, job, []string{"a", "a"}, never),

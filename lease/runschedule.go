@@ -148,7 +148,8 @@ func (s Schedule) firstSlot(ctx context.Context, store Store, job Job) (time.Tim
 	var m slotmark.Mark
 	if err = o.setStore(store); err == nil {
 		err = o.job.retry(ctx, func(call context.Context) (err error) {
-			if m, err = o.readMark(call); err != nil && ctx.Err() == nil && !errors.Is(err, ErrInvalid) {
+			m, err = o.readMark(call)
+			if err != nil && ctx.Err() == nil && !errors.Is(err, ErrInvalid) {
 				waiting.reportWaiting(err)
 			}
 			return err

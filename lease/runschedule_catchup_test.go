@@ -74,7 +74,8 @@ func TestRunSchedule_DownForManySlots(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		calls := 0
 		seconds := func(after time.Time) time.Time {
-			if calls++; calls > 100 {
+			calls++
+			if calls > 100 {
 				t.Fatal("RunSchedule iterates over all missed slots")
 			}
 			if after.Location() != time.Local { // a cron expression is evaluated in the zone of after

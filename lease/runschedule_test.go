@@ -46,7 +46,8 @@ func (h *hourlyReplicas) add(d time.Duration, offset func() time.Duration) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			hour := int(slot.Sub(h.start).Hours())
-			if h.runs[hour]++; h.runs[hour] > 1 {
+			h.runs[hour]++
+			if h.runs[hour] > 1 {
 				h.t.Errorf("slot %d ran twice", hour)
 			}
 			if late := time.Since(slot); late >= 0 && late < time.Minute {
@@ -100,7 +101,8 @@ func TestRunSchedule_ContinuesWhenItsOwnClockIsCorrected(t *testing.T) {
 			}
 			return 0
 		})
-		if h.replicas.Wait(); h.onTime < 11 {
+		h.replicas.Wait()
+		if h.onTime < 11 {
 			t.Errorf("%d of 12 runs on time: %v", h.onTime, h.runs)
 		}
 	})
@@ -115,7 +117,8 @@ func TestRunSchedule_ReportsMissedSlotsOnce(t *testing.T) {
 			}
 			time.Sleep(6*time.Hour + time.Minute)
 		}
-		if h.replicas.Wait(); !slices.Equal(h.skipped, []int{3}) || len(h.runs) != 5 {
+		h.replicas.Wait()
+		if !slices.Equal(h.skipped, []int{3}) || len(h.runs) != 5 {
 			t.Errorf("runs %v, skipped from %v; want 1, 2, 6, 7, 8 and one report from 3", h.runs, h.skipped)
 		}
 	})
@@ -134,7 +137,8 @@ func TestOnce_FutureMarkOfAnOlderRelease(t *testing.T) {
 		}
 		h := newHourlyReplicas(t, s)
 		h.add(150*time.Minute, offBy(0))
-		if h.replicas.Wait(); !slices.Equal(h.skipped, []int{1, 2}) {
+		h.replicas.Wait()
+		if !slices.Equal(h.skipped, []int{1, 2}) {
 			t.Errorf("reported as skipped: %v, want 1 and 2", h.skipped)
 		}
 	})
@@ -153,7 +157,10 @@ func runNightly(t *testing.T, s lease.Store, d time.Duration, events func(lease.
 
 func TestRunSchedule_UntilSuccess(t *testing.T) {
 	const midRun = 3*time.Hour + time.Minute
-	blocks := func(ctx context.Context) error { <-ctx.Done(); return nil }
+	blocks := func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
+	}
 	for name, first := range map[string]func(*testing.T, *faultyStore){
 		"a deployment replaces the only replica during the first run": func(t *testing.T, s *faultyStore) {
 			var e eventRecorder
@@ -187,7 +194,8 @@ func TestRunSchedule_UntilSuccess(t *testing.T) {
 						})
 					})
 				}
-				if replicas.Wait(); successes.Load() != 1 {
+				replicas.Wait()
+				if successes.Load() != 1 {
 					t.Errorf("%d successful runs, want 1", successes.Load())
 				}
 			})
@@ -223,7 +231,8 @@ func TestOnce_UntilSuccessRecordsOnlyRuns(t *testing.T) {
 		for range 3 {
 			hosts.Go(func() {
 				_, _ = lease.Once(bg, store, lease.Job{Name: "x", UntilSuccess: true}, noon, func(context.Context, lease.Grant) error {
-					if time.Sleep(time.Minute); calls.Add(1) == 1 {
+					time.Sleep(time.Minute)
+					if calls.Add(1) == 1 {
 						return errInjected
 					}
 					return nil

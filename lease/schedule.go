@@ -73,7 +73,8 @@ func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 		offset := min(offsetAt(after.Add(-maxDSTJump), zone), offsetAt(after.Add(maxDSTJump), zone))
 		for w := wall(after.UTC().Add(offset)); !w.IsZero(); w = wall(w) {
 			at := fromWallClock(w, zone)
-			if consider(at); at.After(after) && wallClock(at, zone).Equal(w) {
+			consider(at)
+			if at.After(after) && wallClock(at, zone).Equal(w) {
 				break
 			}
 		}

@@ -148,7 +148,8 @@ func TestRunSchedule_Ends(t *testing.T) {
 		}
 		n := 0
 		thrice := func(after time.Time) time.Time {
-			if n++; n > 3 {
+			n++
+			if n > 3 {
 				return time.Time{}
 			}
 			return after.Add(time.Hour)
@@ -200,7 +201,8 @@ func TestJob_Retry(t *testing.T) {
 					if err := errors.Join(ctx.Err(), g.Check()); err != nil || g.Token != 1 {
 						t.Errorf("try %d: %v, token %d", n, err, g.Token)
 					}
-					if n++; n < 4 {
+					n++
+					if n < 4 {
 						return errInjected
 					}
 					return fatal

@@ -105,7 +105,8 @@ func (s *singleton) Release(ctx context.Context, name, owner string) error {
 	if !held {
 		return err
 	}
-	if err = s.store.Release(ctx, g); errors.Is(err, ErrUnknownOutcome) {
+	err = s.store.Release(ctx, g)
+	if errors.Is(err, ErrUnknownOutcome) {
 		s.releasing.Store(singletonKey{name, owner}, g)
 	}
 	return err

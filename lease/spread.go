@@ -49,7 +49,8 @@ func (s Shards) Validate() error {
 	}
 	names := slices.Sorted(slices.Values(s.Names))
 	for i, name := range names {
-		if f.identifier("Names", name); i > 0 && name == names[i-1] {
+		f.identifier("Names", name)
+		if i > 0 && name == names[i-1] {
 			f.Add("Names", name, "no duplicate shards")
 		}
 	}

@@ -187,7 +187,8 @@ func TestSpread_Disabled(t *testing.T) {
 			<-ctx.Done()
 			return nil
 		})
-		if slices.Sort(ran); err != nil || !slices.Equal(ran, []string{"0", "1", "2"}) {
+		slices.Sort(ran)
+		if err != nil || !slices.Equal(ran, []string{"0", "1", "2"}) {
 			t.Errorf("%v, ran %v", err, ran)
 		}
 	})
@@ -204,7 +205,8 @@ func TestSpread_LongTTL(t *testing.T) {
 			moves, _ := w.measure(func() { time.Sleep(10 * time.Second) })
 			w.assertBalanced(t, "start")
 			moved, gap := w.measure(func() { w.remove(w.replicas[0], false) })
-			if w.assertBalanced(t, "one leaves"); moves != 30 || moved != 10 || gap > 4*time.Second {
+			w.assertBalanced(t, "one leaves")
+			if moves != 30 || moved != 10 || gap > 4*time.Second {
 				t.Errorf("%d and %d moves, gap %v", moves, moved, gap)
 			}
 		})

@@ -302,17 +302,26 @@ func (o *pollingConn) call(ctx context.Context, f func(context.Context) error) e
 func (o *pollingConn) Guarantee() lease.Guarantee { return lease.Exclusive }
 
 func (o *pollingConn) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
-	err = o.call(ctx, func(ctx context.Context) error { g, err = o.m.w.store.Acquire(ctx, name, owner, ttl); return err })
+	err = o.call(ctx, func(ctx context.Context) error {
+		g, err = o.m.w.store.Acquire(ctx, name, owner, ttl)
+		return err
+	})
 	return g, err
 }
 
 func (o *watchingConn) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
-	err = o.call(ctx, func(ctx context.Context) error { g, err = o.m.w.store.AcquireWait(ctx, name, owner, ttl); return err })
+	err = o.call(ctx, func(ctx context.Context) error {
+		g, err = o.m.w.store.AcquireWait(ctx, name, owner, ttl)
+		return err
+	})
 	return g, err
 }
 
 func (o *pollingConn) Renew(ctx context.Context, was lease.Grant, ttl time.Duration) (g lease.Grant, err error) {
-	err = o.call(ctx, func(ctx context.Context) error { g, err = o.m.w.store.Renew(ctx, was, ttl); return err })
+	err = o.call(ctx, func(ctx context.Context) error {
+		g, err = o.m.w.store.Renew(ctx, was, ttl)
+		return err
+	})
 	return g, err
 }
 
@@ -321,12 +330,18 @@ func (o *pollingConn) Release(ctx context.Context, g lease.Grant) error {
 }
 
 func (o *pollingConn) Get(ctx context.Context, name string) (r lease.Record, err error) {
-	err = o.call(ctx, func(ctx context.Context) error { r, err = o.m.w.store.Get(ctx, name); return err })
+	err = o.call(ctx, func(ctx context.Context) error {
+		r, err = o.m.w.store.Get(ctx, name)
+		return err
+	})
 	return r, err
 }
 
 func (o *pollingConn) List(ctx context.Context, prefix string) (all []lease.Record, err error) {
-	err = o.call(ctx, func(ctx context.Context) error { all, err = o.m.w.store.List(ctx, prefix); return err })
+	err = o.call(ctx, func(ctx context.Context) error {
+		all, err = o.m.w.store.List(ctx, prefix)
+		return err
+	})
 	return all, err
 }
 

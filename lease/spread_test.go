@@ -92,7 +92,8 @@ func TestSpread_JoinsAndStopsQuicklyOnAPolledStore(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		if w.remove(w.replicas[0], false); time.Since(began) >= time.Second {
+		w.remove(w.replicas[0], false)
+		if time.Since(began) >= time.Second {
 			t.Errorf("a graceful stop took %v, want less than 1 s", time.Since(began))
 		}
 	})

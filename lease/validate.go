@@ -87,7 +87,8 @@ func (f *Faults) Names(names []string) {
 		return
 	}
 	for i, name := range names {
-		if f.identifier("names", name); slices.Contains(names[:i], name) {
+		f.identifier("names", name)
+		if slices.Contains(names[:i], name) {
 			f.Add("names", name, "no duplicate names")
 		}
 	}

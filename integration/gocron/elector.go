@@ -121,7 +121,8 @@ func (e *Elector) set(t *tenure, err error) {
 func (e *Elector) activeTenure() (*tenure, error) {
 	reason := e.err
 	if t := e.tenure; t != nil {
-		if reason = t.grant.Check(); reason == nil {
+		reason = t.grant.Check()
+		if reason == nil {
 			return t, nil
 		}
 	}

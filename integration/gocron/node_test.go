@@ -69,7 +69,10 @@ func TestLocker_OnANode(t *testing.T) {
 		all, lockers = append(all, sched), append(lockers, l)
 		onLockError := gocron.AfterLockError(func(uuid.UUID, string, error) { results.Add(1) })
 		job, err := sched.NewJob(gocron.DurationJob(24*time.Hour),
-			gocron.NewTask(func() { log.recordStart(fmt.Sprint(i), 0)(); results.Add(1) }),
+			gocron.NewTask(func() {
+				log.recordStart(fmt.Sprint(i), 0)()
+				results.Add(1)
+			}),
 			gocron.WithName("job"), gocron.WithEventListeners(onLockError))
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,8 @@ import "time"
 // LatestDue returns the latest slot of s after slot that is due at now, or else the first slot after slot.
 func LatestDue(s func(time.Time) time.Time, slot, now time.Time) time.Time {
 	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
-	if slot = s(slot); !passed(slot) {
+	slot = s(slot)
+	if !passed(slot) {
 		return slot
 	}
 	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // millions of times may have passed

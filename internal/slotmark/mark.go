@@ -104,7 +104,8 @@ func (m Mark) With(slot time.Time) Mark {
 	} else {
 		m.Latest = slot
 	}
-	for m.gaps = append(m.gaps, below); len(m.gaps) > maxGaps; {
+	m.gaps = append(m.gaps, below)
+	for len(m.gaps) > maxGaps {
 		narrowest := 0
 		for i, g := range m.gaps[:len(m.gaps)-recentGaps] {
 			if n := m.gaps[narrowest]; g.to.Sub(g.from) < n.to.Sub(n.from) {

@@ -23,7 +23,8 @@ func TestMark_NeverReopensASlot(t *testing.T) {
 			marked = append(marked, slot)
 			data := m.With(slot).Encode()
 			var ok bool
-			if m, ok = ParseMark(data); !ok || len(data) > 300 {
+			m, ok = ParseMark(data)
+			if !ok || len(data) > 300 {
 				t.Fatalf("mark %q is unreadable or too long", data)
 			}
 			if old, err := time.Parse(time.RFC3339Nano, strings.TrimPrefix(string(data), "raftlease-once/1 ")); err != nil || !old.Equal(m.Latest) {

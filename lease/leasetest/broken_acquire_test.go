@@ -160,19 +160,43 @@ var acquireMutants = []mutant{
 			return lease.Grant{}, &lease.HeldError{Name: name, Owner: "z", Token: 1, Remaining: time.Second}
 		}}
 	}},
-	{"grants without a token", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant { g.Token = 0; return g })},
-	{"grants with a token above 2^53", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant { g.Token |= 1 << 53; return g })},
-	{"grants another name", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant { g.Name += "x"; return g })},
+	{"grants without a token", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
+		g.Token = 0
+		return g
+	})},
+	{"grants with a token above 2^53", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
+		g.Token |= 1 << 53
+		return g
+	})},
+	{"grants another name", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
+		g.Name += "x"
+		return g
+	})},
 	{"grants without a deadline", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
 		return lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: g.TTL}
 	})},
 	{"grants a held name", "G1 a second owner is refused and told who holds the name", grantToAll},
 	{"refuses with a bare ErrHeld", "G1 a second owner is refused and told who holds the name", alterHeldError(func(*lease.HeldError) error { return lease.ErrHeld })},
-	{"refuses without the holder", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Owner = ""; return h })},
-	{"refuses without the token", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Token = 0; return h })},
-	{"refuses without the time that remains", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Remaining = 0; return h })},
-	{"refuses with more time than the ttl", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Remaining *= 2; return h })},
-	{"reports less remaining time than the TTL", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error { h.Remaining -= h.Remaining / 100; return h })},
+	{"refuses without the holder", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error {
+		h.Owner = ""
+		return h
+	})},
+	{"refuses without the token", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error {
+		h.Token = 0
+		return h
+	})},
+	{"refuses without the time that remains", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error {
+		h.Remaining = 0
+		return h
+	})},
+	{"refuses with more time than the ttl", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error {
+		h.Remaining *= 2
+		return h
+	})},
+	{"reports less remaining time than the TTL", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error {
+		h.Remaining -= h.Remaining / 100
+		return h
+	})},
 	{"uses a token again after a release", "G2 tokens rise across releases", reuseToken(func(_, _ lease.Grant) bool { return true })},
 	{"uses a token again after expiry", "G2 a take-over after expiry gets a larger token", reuseToken(func(_, _ lease.Grant) bool { return true })},
 	{"revives the same owner's token", "G2 the same owner gets a larger token after expiry", reuseToken(func(b, g lease.Grant) bool { return b.Owner == g.Owner })},

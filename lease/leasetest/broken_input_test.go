@@ -141,8 +141,14 @@ var invalidMutants = []mutant{
 	{"returns a bare ErrInvalid to put", "G8 a put with bad input names the fields", bareErrInvalid},
 	{"returns a bare ErrInvalid to get", "G8 a read with bad input names the fields", bareErrInvalid},
 	{"returns a bare ErrInvalid to watch", "G8 a watch with a bad prefix names the field", bareErrInvalid},
-	{"reports only the first invalid field", badAcquireCase, alterInvalidError(func(bad *lease.InvalidError) error { bad.Faults = bad.Faults[:1]; return bad })},
-	{"does not say what is allowed", badAcquireCase, alterInvalidError(func(bad *lease.InvalidError) error { bad.Faults[0].Allowed = ""; return bad })},
+	{"reports only the first invalid field", badAcquireCase, alterInvalidError(func(bad *lease.InvalidError) error {
+		bad.Faults = bad.Faults[:1]
+		return bad
+	})},
+	{"does not say what is allowed", badAcquireCase, alterInvalidError(func(bad *lease.InvalidError) error {
+		bad.Faults[0].Allowed = ""
+		return bad
+	})},
 	{"is silent about a bad release", "G8 a release with bad input names the fields", alterInvalidError(func(*lease.InvalidError) error { return nil })},
 	{"calls bad input not found", "G8 a renewal with bad input names the fields", alterInvalidError(func(*lease.InvalidError) error { return lease.ErrNotFound })},
 	{"trims names", badAcquireCase, alterArguments(func(n, o string, d time.Duration) (string, string, time.Duration) {

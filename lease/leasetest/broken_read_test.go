@@ -118,7 +118,10 @@ const (
 )
 
 var dataMutants = []mutant{
-	{"cuts data at a zero byte", dataRoundTripCase, alterPut(func(d []byte) []byte { d, _, _ = bytes.Cut(d, []byte{0}); return d })},
+	{"cuts data at a zero byte", dataRoundTripCase, alterPut(func(d []byte) []byte {
+		d, _, _ = bytes.Cut(d, []byte{0})
+		return d
+	})},
 	{"trims data", dataRoundTripCase, alterPut(bytes.TrimSpace)},
 	{"repairs the encoding of data", dataRoundTripCase, alterPut(func(d []byte) []byte { return bytes.ToValidUTF8(d, []byte("?")) })},
 	{"truncates the largest data", dataRoundTripCase, alterPut(func(d []byte) []byte { return d[:min(len(d), lease.MaxDataLen-1)] })},
@@ -204,7 +207,10 @@ var dataMutants = []mutant{
 	{"keeps the caller's slice", "data is copied in and out", func(s *memstore.Store) hooks {
 		var kept []byte
 		return hooks{
-			put: func(ctx context.Context, g lease.Grant, data []byte) error { kept = data; return s.Put(ctx, g, data) },
+			put: func(ctx context.Context, g lease.Grant, data []byte) error {
+				kept = data
+				return s.Put(ctx, g, data)
+			},
 			get: func(ctx context.Context, name string) (lease.Record, error) {
 				r, err := s.Get(ctx, name)
 				r.Data = bytes.Clone(kept)

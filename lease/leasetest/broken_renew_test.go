@@ -85,10 +85,22 @@ var renewMutants = []mutant{
 	{"renews with any token", "G6 renewing with an old token is lost", renewLoosely(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner })},
 	{"renews with any token that is larger", "G6 renewing with an old token is lost", renewLoosely(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner && r.Token < g.Token })},
 	{"returns a bare ErrLost", "G6 renewing after a take-over is lost", alterLostError(func(*lease.LostError) error { return lease.ErrLost })},
-	{"reports a loss without a token", "G6 renewing after a take-over is lost", alterLostError(func(l *lease.LostError) error { l.Token = 0; return l })},
-	{"reports a loss without a reason", "G6 renewing after release is lost", alterLostError(func(l *lease.LostError) error { l.Reason = ""; return l })},
-	{"reports the wrong new owner", "G6 renewing after a take-over is lost", alterLostError(func(l *lease.LostError) error { l.NewOwner = "z"; return l })},
-	{"invents a new owner", "G6 renewing after release is lost", alterLostError(func(l *lease.LostError) error { l.NewOwner = "z"; return l })},
+	{"reports a loss without a token", "G6 renewing after a take-over is lost", alterLostError(func(l *lease.LostError) error {
+		l.Token = 0
+		return l
+	})},
+	{"reports a loss without a reason", "G6 renewing after release is lost", alterLostError(func(l *lease.LostError) error {
+		l.Reason = ""
+		return l
+	})},
+	{"reports the wrong new owner", "G6 renewing after a take-over is lost", alterLostError(func(l *lease.LostError) error {
+		l.NewOwner = "z"
+		return l
+	})},
+	{"invents a new owner", "G6 renewing after release is lost", alterLostError(func(l *lease.LostError) error {
+		l.NewOwner = "z"
+		return l
+	})},
 	{"returns ErrHeld for a lost grant", "G6 renewing after a take-over is lost", alterLostError(func(l *lease.LostError) error {
 		return &lease.HeldError{Name: l.Name, Owner: l.NewOwner, Token: l.NewToken, Remaining: time.Second}
 	})},

@@ -61,7 +61,8 @@ func (e *env) assertInvalid(what string, do func(ctx context.Context) error, fie
 	}
 	slices.Sort(named)
 	slices.Sort(fields)
-	if named = slices.Compact(named); !slices.Equal(named, fields) {
+	named = slices.Compact(named)
+	if !slices.Equal(named, fields) {
 		e.Errorf("%s: InvalidError lists the fields %q, want %q (G8)", what, named, fields)
 	}
 }

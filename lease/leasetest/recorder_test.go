@@ -41,12 +41,30 @@ func (r *recorder) Logf(f string, a ...any)   { r.note(false, false, fmt.Sprintf
 func (r *recorder) Fail()                     { r.note(true, false, "") }
 func (r *recorder) Error(args ...any)         { r.note(true, false, fmt.Sprintln(args...)) }
 func (r *recorder) Errorf(f string, a ...any) { r.note(true, false, fmt.Sprintf(f, a...)) }
-func (r *recorder) FailNow()                  { r.Fail(); runtime.Goexit() }
-func (r *recorder) Fatal(args ...any)         { r.Error(args...); runtime.Goexit() }
-func (r *recorder) Fatalf(f string, a ...any) { r.Errorf(f, a...); runtime.Goexit() }
-func (r *recorder) SkipNow()                  { r.note(false, true, ""); runtime.Goexit() }
-func (r *recorder) Skip(args ...any)          { r.Log(args...); r.SkipNow() }
-func (r *recorder) Skipf(f string, a ...any)  { r.Logf(f, a...); r.SkipNow() }
+func (r *recorder) FailNow() {
+	r.Fail()
+	runtime.Goexit()
+}
+func (r *recorder) Fatal(args ...any) {
+	r.Error(args...)
+	runtime.Goexit()
+}
+func (r *recorder) Fatalf(f string, a ...any) {
+	r.Errorf(f, a...)
+	runtime.Goexit()
+}
+func (r *recorder) SkipNow() {
+	r.note(false, true, "")
+	runtime.Goexit()
+}
+func (r *recorder) Skip(args ...any) {
+	r.Log(args...)
+	r.SkipNow()
+}
+func (r *recorder) Skipf(f string, a ...any) {
+	r.Logf(f, a...)
+	r.SkipNow()
+}
 
 func (r *recorder) Failed() bool {
 	r.mu.Lock()

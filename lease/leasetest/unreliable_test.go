@@ -15,12 +15,18 @@ func unreliable(s *memstore.Store) hooks {
 	return hooks{
 		acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			err = overLossyNetwork(ctx, func() error { g, err = s.Acquire(ctx, name, owner, ttl); return err })
+			err = overLossyNetwork(ctx, func() error {
+				g, err = s.Acquire(ctx, name, owner, ttl)
+				return err
+			})
 			return withSendTime(anchor, g, 0, err)
 		},
 		acquireAll: func(ctx context.Context, names []string, owner string, ttl time.Duration) (all []lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			err = overLossyNetwork(ctx, func() error { all, err = s.AcquireAll(ctx, names, owner, ttl); return err })
+			err = overLossyNetwork(ctx, func() error {
+				all, err = s.AcquireAll(ctx, names, owner, ttl)
+				return err
+			})
 			if err != nil {
 				return nil, err
 			}
@@ -43,14 +49,20 @@ func unreliable(s *memstore.Store) hooks {
 		},
 		renew: func(ctx context.Context, g lease.Grant, ttl time.Duration) (r lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
-			err = overLossyNetwork(ctx, func() error { r, err = s.Renew(ctx, g, ttl); return err })
+			err = overLossyNetwork(ctx, func() error {
+				r, err = s.Renew(ctx, g, ttl)
+				return err
+			})
 			return withSendTime(anchor, r, 0, err)
 		},
 		release: func(ctx context.Context, g lease.Grant) error {
 			return overLossyNetwork(ctx, func() error { return s.Release(ctx, g) })
 		},
 		get: func(ctx context.Context, name string) (r lease.Record, err error) {
-			err = overLossyNetwork(ctx, func() error { r, err = s.Get(ctx, name); return err })
+			err = overLossyNetwork(ctx, func() error {
+				r, err = s.Get(ctx, name)
+				return err
+			})
 			return r, err
 		},
 		put: func(ctx context.Context, g lease.Grant, data []byte) error {

@@ -64,7 +64,8 @@ type transcript struct {
 // add records a call, unless JSON cannot represent it or it was canceled.
 func (r *transcript) add(s vectorStep, ttl time.Duration, done any, err error) {
 	var bad *lease.InvalidError
-	switch s.TTL = ttl.Milliseconds(); {
+	s.TTL = ttl.Milliseconds()
+	switch {
 	case errors.As(err, &bad):
 		var fields []string
 		for _, f := range bad.Faults {

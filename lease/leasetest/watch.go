@@ -172,7 +172,8 @@ func watchResumes(e *env) {
 		all, ok := whole.awaitEvent(e, "the marker", marker)
 		for after, w := range resumed {
 			events, keptUp := w.awaitEvent(e, "the marker", marker)
-			if ok = ok && keptUp; !ok {
+			ok = ok && keptUp
+			if !ok {
 				return false
 			}
 			e.assertResumedEvents(after, events, slices.DeleteFunc(slices.Clone(all), func(v lease.Event) bool {

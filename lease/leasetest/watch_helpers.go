@@ -85,7 +85,8 @@ func (w *pendingWatch) awaitEvent(e *env, what string, match func(v lease.Event)
 			if isSynced(v) {
 				snapshots++
 			}
-			if behind = snapshots > w.wantSnapshots; behind {
+			behind = snapshots > w.wantSnapshots
+			if behind {
 				return true
 			}
 		}
