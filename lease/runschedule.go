@@ -36,60 +36,131 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 	if job.UntilSuccess {
 		job = job.withDefaultMaxFailures()
 	}
-	job.Latest = func(slot time.Time) time.Time {
-		now := job.now()
-		if latest := slotmark.LatestDue(schedule, slot, now); !latest.After(now) {
-			return latest
-		}
-		return slot
-	}
-	slot, err := schedule.firstSlot(ctx, store, job)
+	loop := &scheduleLoop{store: store, job: job, schedule: schedule, f: f}
+	loop.job.Latest = loop.latestDue
+	return loop.run(ctx)
+}
+
+// scheduleLoop is the state of one call to RunSchedule.
+type scheduleLoop struct {
+	store    Store
+	job      Job
+	schedule Schedule
+	f        func(ctx context.Context, slot time.Time, g Grant) error
+
+	slot    time.Time     // the slot to attempt next; zero when the schedule has ended
+	delay   time.Duration // extra wait once slot is due, so that another replica gets the lease first
+	repeats int           // this replica's unsuccessful runs of slot (Job.UntilSuccess)
+}
+
+// run attempts one slot after another, until ctx or the schedule ends or an error is final.
+func (l *scheduleLoop) run(ctx context.Context) (err error) {
+	l.slot, err = l.schedule.firstSlot(ctx, l.store, l.job)
 	if err != nil {
 		return err
 	}
-	var delay time.Duration // after a failure, so that another replica gets the lease first
-	for repeats := 0; ; {
-		if slot, err = schedule.waitForSlot(ctx, store, job, slot); err == nil && delay > 0 {
-			err = job.idle(ctx, store, delay)
-		}
-		if err != nil || slot.IsZero() || ctx.Err() != nil {
+	for {
+		if err := l.wait(ctx); err != nil {
 			return err
 		}
-		if job.Retry != nil {
-			job.nextSlot = schedule(slot)
+		if l.slot.IsZero() || ctx.Err() != nil {
+			return nil
 		}
-		o := &slotRun{slot: slot, schedule: schedule}
-		e := o.run(ctx, store, job, func(ctx context.Context, g Grant) error { return f(ctx, o.slot, g) })
-		slot = o.slot
-		repeat := job.UntilSuccess && o.ran && !o.slotDone
-		if repeat && (job.Retry == nil || e.outcome != OutcomeFailed) {
-			e.yielded = true // Job.Retry has not declared the error final
+		attempt, end := l.attemptSlot(ctx)
+		if stop, err := endsSchedule(ctx, attempt, end); stop {
+			return err
 		}
-		if o.ran || errors.Is(e.err, ErrInvalid) || errors.Is(e.err, ErrClosed) {
-			if over, err := e.endsLoop(ctx); over {
-				return err
-			}
-		}
-		if delay = 0; !o.ran && e.started && (e.handoverRequested || errors.Is(e.err, ErrLost)) { // perhaps before the slot was marked
-			delay = backoff(0, o.job.TTL)
+		if lostBeforeRun(attempt, end) {
+			l.delay = backoff(0, attempt.job.TTL) // try the slot again, because it may still be open
 			continue
 		}
-		if !o.ran && !o.slotDone && e.err != nil && ctx.Err() == nil && !errors.Is(e.err, ErrHeld) {
-			o.reportSkipped(slot, fmt.Errorf("this replica skips slot %s: %w", slotmark.FormatSlot(slot), e.err))
-			o.close()
-		}
-		next := slotmark.LatestDue(schedule, slot, job.now())
-		if left := next.Sub(job.now()); repeat && (next.IsZero() || left > 0) {
-			delay = max(e.retryDelay, min(o.job.yieldDelay(result{})<<min(repeats, 16), maxRepeatDelay))
-			repeats++
-			if next.IsZero() || delay < left {
-				continue
-			}
-		}
-		if slot, repeats, delay = next, 0, 0; e.yielded {
-			delay = schedule.limitDelay(o.job.yieldDelay(result{}), slot, job.now())
-		}
+		reportIfSkipped(ctx, attempt, end)
+		l.advance(attempt, end)
 	}
+}
+
+// latestDue implements Job.Latest. It returns the latest slot after slot that is due, or slot if there is none.
+func (l *scheduleLoop) latestDue(slot time.Time) time.Time {
+	now := l.job.now()
+	if latest := slotmark.LatestDue(l.schedule, slot, now); !latest.After(now) {
+		return latest
+	}
+	return slot
+}
+
+// wait blocks until l.slot is due and l.delay has passed, or until ctx ends. It returns ErrClosed if the store
+// starts to close.
+func (l *scheduleLoop) wait(ctx context.Context) (err error) {
+	l.slot, err = l.schedule.waitForSlot(ctx, l.store, l.job, l.slot)
+	if err != nil || l.delay <= 0 {
+		return err
+	}
+	return l.job.idle(ctx, l.store, l.delay)
+}
+
+// attemptSlot tries to run l.slot as Once does. If a later slot becomes due while it waits for the lease, that slot
+// replaces l.slot.
+func (l *scheduleLoop) attemptSlot(ctx context.Context) (*slotRun, tenureEnd) {
+	if l.job.Retry != nil {
+		l.job.nextSlot = l.schedule(l.slot)
+	}
+	attempt := &slotRun{slot: l.slot, schedule: l.schedule}
+	end := attempt.run(ctx, l.store, l.job, func(ctx context.Context, g Grant) error {
+		return l.f(ctx, attempt.slot, g)
+	})
+	l.slot = attempt.slot
+	if l.needsRepeat(attempt) && (l.job.Retry == nil || end.outcome != OutcomeFailed) {
+		end.yielded = true // Job.Retry has not declared the error final
+	}
+	return attempt, end
+}
+
+// needsRepeat reports whether the function ran without a recorded success, and Job.UntilSuccess requires one.
+func (l *scheduleLoop) needsRepeat(attempt *slotRun) bool {
+	return l.job.UntilSuccess && attempt.ran && !attempt.slotDone
+}
+
+// advance sets the slot and the delay for the next attempt. It keeps a slot that needs repeating, unless the next
+// slot is due before the backoff ends.
+func (l *scheduleLoop) advance(attempt *slotRun, end tenureEnd) {
+	next := slotmark.LatestDue(l.schedule, l.slot, l.job.now())
+	untilNext := next.Sub(l.job.now())
+	yieldDelay := attempt.job.yieldDelay(result{})
+	repeatDelay := max(end.retryDelay, min(yieldDelay<<min(l.repeats, 16), maxRepeatDelay))
+	if l.needsRepeat(attempt) && (next.IsZero() || repeatDelay < untilNext) {
+		l.delay = repeatDelay
+		l.repeats++
+		return
+	}
+	l.slot, l.repeats, l.delay = next, 0, 0
+	if end.yielded {
+		l.delay = l.schedule.limitDelay(yieldDelay, next, l.job.now())
+	}
+}
+
+// endsSchedule reports whether RunSchedule must return after this attempt, and with which error. If the function was
+// not called, only a permanent error ends the schedule.
+func endsSchedule(ctx context.Context, attempt *slotRun, end tenureEnd) (stop bool, err error) {
+	if attempt.ran || errors.Is(end.err, ErrInvalid) || errors.Is(end.err, ErrClosed) {
+		return end.endsLoop(ctx)
+	}
+	return false, nil
+}
+
+// lostBeforeRun reports whether the lease was acquired, but lost or handed over before the function was called.
+func lostBeforeRun(attempt *slotRun, end tenureEnd) bool {
+	return !attempt.ran && end.started && (end.handoverRequested || errors.Is(end.err, ErrLost))
+}
+
+// reportIfSkipped reports HoldSkipped if an error kept this replica from running an open slot. A lease that another
+// replica holds and a canceled ctx are not reported.
+func reportIfSkipped(ctx context.Context, attempt *slotRun, end tenureEnd) {
+	if attempt.ran || attempt.slotDone || end.err == nil || ctx.Err() != nil || errors.Is(end.err, ErrHeld) {
+		return
+	}
+	reason := fmt.Errorf("this replica skips slot %s: %w", slotmark.FormatSlot(attempt.slot), end.err)
+	attempt.reportSkipped(attempt.slot, reason)
+	attempt.close() // waits until the event is delivered
 }
 
 // limitDelay caps a delay before slot at half of the time until the following slot, so that yielding to other

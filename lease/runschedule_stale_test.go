@@ -2,6 +2,7 @@ package lease_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -90,4 +91,27 @@ func TestRunSchedule_RunsOnlyTheLatestMissedSlot(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A replica that cannot acquire the lease in time reports the slot as skipped and continues with the next one.
+func TestRunSchedule_SkipsASlotThatItCannotAcquire(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *faultyStore) {
+		start := time.Now()
+		store := outageStore{s, s, s, start.Add(time.Minute), start.Add(90 * time.Minute)}
+		ctx, stop := context.WithTimeout(t.Context(), 150*time.Minute)
+		defer stop()
+		var rec eventRecorder
+		var ran []time.Duration
+		job := lease.Job{Name: "hourly", NoWait: true, Events: rec.add}
+		err := lease.RunSchedule(ctx, store, job, lease.Every(time.Hour), func(_ context.Context, slot time.Time, _ lease.Grant) error {
+			ran = append(ran, slot.Sub(start))
+			return nil
+		})
+		if err != nil || !slices.Equal(ran, []time.Duration{2 * time.Hour}) {
+			t.Errorf("ran the slots %v with error %v, want only the second", ran, err)
+		}
+		if e, _ := rec.first(t, lease.HoldSkipped); e.Slot.Sub(start) != time.Hour || !errors.Is(e.Err, lease.ErrUnavailable) {
+			t.Errorf("skipped %v because of %v, want the first slot and ErrUnavailable", e.Slot.Sub(start), e.Err)
+		}
+	})
 }
