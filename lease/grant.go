@@ -54,15 +54,15 @@ func NewAnchor() Anchor { return AnchorOn(clock.System()) }
 // call NewAnchor.
 func AnchorOn(c clock.Holder) Anchor { return Anchor{clock: c, at: c.Now()} }
 
-// Grant returns the Grant for a successful request that was sent at a. parked is the time that the
+// Grant returns the Grant for a successful request that was sent at a. queueTime is the time that the
 // request spent in the store's wait queue, measured by the store, or 0 if it did not wait. The
-// deadline is Shorter(parked) + Shorter(ttl) after a.
+// deadline is Shorter(queueTime) + Shorter(ttl) after a.
 //
 // It is for store authors.
-func (a Anchor) Grant(name, owner string, token uint64, ttl, parked time.Duration) Grant {
+func (a Anchor) Grant(name, owner string, token uint64, ttl, queueTime time.Duration) Grant {
 	return Grant{
 		Name: name, Owner: owner, Token: token, TTL: ttl,
-		deadline: &deadline{anchor: a, maxElapsed: new(atomic.Int64), after: Shorter(max(parked, 0)) + Shorter(ttl)},
+		deadline: &deadline{anchor: a, maxElapsed: new(atomic.Int64), after: Shorter(max(queueTime, 0)) + Shorter(ttl)},
 	}
 }
 

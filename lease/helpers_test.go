@@ -109,8 +109,8 @@ func (f *faultyStore) onOwnClock(call func(context.Context) (lease.Grant, error)
 		if err != nil {
 			return g, err
 		}
-		parked := time.Since(sent) // all of it is queue time, because memstore responds instantly
-		return anchor.Grant(g.Name, g.Owner, g.Token, g.TTL, parked), nil
+		queueTime := time.Since(sent) // memstore itself responds instantly
+		return anchor.Grant(g.Name, g.Owner, g.Token, g.TTL, queueTime), nil
 	}
 }
 

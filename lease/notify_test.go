@@ -95,7 +95,7 @@ func TestRun_NotificationIsLost(t *testing.T) {
 			})
 			err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error {
 				if d := time.Since(start); d < rarelyPollingJob.Poll || d > rarelyPollingJob.Poll*5/4+1 {
-					t.Errorf("began after %v, want that of a poll, %v", d, rarelyPollingJob.Poll)
+					t.Errorf("began after %v, want the poll interval %v", d, rarelyPollingJob.Poll)
 				}
 				return nil
 			})

@@ -89,14 +89,14 @@ var waitMutants = []mutant{
 	})},
 	{"keeps the grant of a waiter that left", "a waiter whose context ended is never left with a grant", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-			type answer struct {
+			type response struct {
 				g   lease.Grant
 				err error
 			}
-			got := make(chan answer, 1)
+			got := make(chan response, 1)
 			go func() {
 				g, err := s.AcquireWait(bg, name, owner, ttl)
-				got <- answer{g, err}
+				got <- response{g, err}
 			}()
 			time.Sleep(time.Millisecond) // lets the waiter join the queue
 			select {

@@ -70,7 +70,7 @@ func allOrNone(e *env) {
 			e.Fatalf("acquire %q: error %v, want a *lease.HeldError for %q, held by %q with token %d", names, err, first.Name, first.Owner, first.Token)
 		}
 		for _, name := range []string{names[0], names[2]} {
-			e.release(s, e.acquire(s, name, "somebody", e.longTTL).Grant)
+			e.release(s, e.acquire(s, name, "third owner", e.longTTL).Grant)
 		}
 	}
 	e.release(e.store(0), first.Grant)
