@@ -16,15 +16,15 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 	}
 	g, err := (&call{Store: s}).acquire(ctx, name, owner, ttl)
 	if err != nil {
-		return lease.Grant{}, about("acquire", name, err)
+		return lease.Grant{}, wrapOperation("acquire", name, err)
 	}
 	return g, nil
 }
 
 func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	var last claim
-	for p, misses := (pause{}), 0; misses < maxMisses; p.wait(ctx) {
-		seen, err := c.see(ctx, name, owner, last)
+	var last precondition
+	for delay, misses := (backoff{}), 0; misses < maxMisses; delay.wait(ctx) {
+		seen, err := c.readPrecondition(ctx, name, owner, last)
 		if err != nil {
 			return lease.Grant{}, err
 		}
@@ -32,11 +32,11 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 			return lease.Grant{}, err
 		}
 		var token uint64
-		var anchor lease.Anchor
+		var sendTime lease.Anchor
 		err = c.retry(ctx, writes, func(ctx context.Context) error {
-			anchor = lease.AnchorOn(c.config.Holder)
-			return c.session(ctx, writeAccess, func(in session) (err error) {
-				token, err = c.take(ctx, in, name, owner, ttl, seen)
+			sendTime = lease.AnchorOn(c.config.Holder)
+			return c.withSession(ctx, writeAccess, func(in session) (err error) {
+				token, err = c.tryGrant(ctx, in, name, owner, ttl, seen)
 				return err
 			})
 		})
@@ -44,64 +44,64 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 		case err != nil:
 			return lease.Grant{}, c.explain(ctx, c.table, err)
 		case token != 0:
-			return anchor.Grant(name, owner, token, ttl, 0), nil
+			return sendTime.Grant(name, owner, token, ttl, 0), nil
 		case seen == last:
 			misses++
 		}
 		last = seen
 	}
-	return lease.Grant{}, c.failed(ctx, errIgnored)
+	return lease.Grant{}, c.finalError(ctx, errWriteIgnored)
 }
 
-// claim is the condition under which a write grants a name. It makes a statement harmless
-// that the server executes late, after other grants of the name.
-type claim struct {
-	// first says that the name has no row.
+// precondition is the condition under which a write grants a name. It makes a statement harmless if the server executes
+// it late, after other grants of the name.
+type precondition struct {
+	// first reports that the name has no row.
 	first bool
 	// token is the row's token. For a first grant it is the smallest token that is safe.
 	token int64
 }
 
-// see reads the row of name and returns the claim to it, or a *lease.HeldError. last is the
-// claim of the previous attempt.
+// readPrecondition reads the row of name and returns the precondition for granting it, or a *lease.HeldError. last is
+// the precondition of the previous attempt.
 //
-// A missing row may have been deleted since its last grant. No token is later than the clock
-// step in which it was granted, so a first grant is safe once the clock has moved past the
-// reading at which the row was missing. A precise clock has done so by the time the write
-// arrives. On a coarse clock the write misses, and is retried with the same claim.
-func (c *call) see(ctx context.Context, name, owner string, last claim) (claim, error) {
+// A missing row may have been deleted since its last grant. No token is later than the clock step in which it was
+// granted, so a first grant is safe once the clock has moved past the reading at which the row was missing. A precise
+// clock has done so by the time the write arrives. On a coarse clock the write misses, and is retried with the same
+// precondition.
+func (c *call) readPrecondition(ctx context.Context, name, owner string, last precondition) (precondition, error) {
 	began := time.Now().UnixMicro()
 	r, micro, err := c.read(ctx, name)
 	switch {
 	case err != nil:
-		return claim{}, c.explain(ctx, c.table, err)
+		return precondition{}, c.explain(ctx, c.table, err)
 	case r == nil && last.first:
 		return last, nil
-	case r == nil && c.dialect.local:
+	case r == nil && c.dialect.embedded:
 		// SQLite reads this machine's clock, but only in milliseconds.
 		for time.Now().UnixMicro() == began && ctx.Err() == nil {
 			sleep(ctx, time.Millisecond)
 		}
-		return claim{first: true, token: time.Now().UnixMicro()}, nil
+		return precondition{first: true, token: time.Now().UnixMicro()}, nil
 	case r == nil:
-		return claim{first: true, token: micro + 1}, nil
+		return precondition{first: true, token: micro + 1}, nil
 	case r.live() && r.owner != owner:
-		return claim{}, c.refuse(ctx, name, r)
+		return precondition{}, c.refuseHeld(ctx, name, r)
 	case r.token == 0:
 		// Replicas of earlier releases insert an empty row before they grant it.
 		sleep(ctx, MaxClockStep+time.Millisecond)
 	}
-	return claim{token: r.token}, nil
+	return precondition{token: r.token}, nil
 }
 
-// take grants name if the claim still holds, and returns the token. It returns 0 otherwise.
-func (c *call) take(ctx context.Context, in session, name, owner string, ttl time.Duration, seen claim) (uint64, error) {
+// tryGrant grants name if the precondition still holds, and returns the token. It returns 0 otherwise.
+func (c *call) tryGrant(ctx context.Context, in session, name, owner string, ttl time.Duration, seen precondition) (uint64, error) {
 	text := c.text.acquire
 	if seen.first {
 		text = c.text.first
 	}
-	token, changed, err := c.writeIn(ctx, in, text, []any{name, owner, seen.token, ttl.Milliseconds(), length(ttl)})
-	if seen.first && c.duplicate(err) {
+	token, changed, err := c.writeIn(ctx, in, text, []any{name, owner, seen.token, ttl.Milliseconds(), storedDuration(ttl)})
+	if seen.first && c.isDuplicate(err) {
 		return 0, nil
 	}
 	if !changed || token != 0 {
@@ -111,20 +111,20 @@ func (c *call) take(ctx context.Context, in session, name, owner string, ttl tim
 	// That one began later, so it covers the caller's deadline unless its ttl is shorter.
 	r, _, err := c.readIn(ctx, in, name)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errWritten, err)
+		return 0, fmt.Errorf("%w: %w", errReadBack, err)
 	}
 	if r == nil || r.owner != owner || r.token < seen.token || r.ttl < ttl.Milliseconds() {
-		c.doubt = true
+		c.mayHaveWritten = true
 		return 0, nil
 	}
 	return uint64(r.token), nil
 }
 
-// refuse returns the *lease.HeldError for a row. If the expiry is later than the ttl allows, the
-// clock has been set back since the grant. refuse then shortens the lease; otherwise a dead
-// owner would keep the name for the size of the step.
-func (c *call) refuse(ctx context.Context, name string, r *record) error {
-	if r.expires-r.now > r.longest() {
+// refuseHeld returns the *lease.HeldError for a row. If the expiry is later than the TTL allows, the clock has been set
+// back since the grant. refuseHeld then shortens the lease; otherwise a dead owner would keep the name for the size of
+// the step.
+func (c *call) refuseHeld(ctx context.Context, name string, r *record) error {
+	if r.expires-r.now > r.maxRemaining() {
 		err := c.retry(ctx, reads, func(ctx context.Context) error {
 			_, err := c.write(ctx, c.text.shorten, name, r.owner, r.token)
 			return err
@@ -133,5 +133,5 @@ func (c *call) refuse(ctx context.Context, name string, r *record) error {
 			return err
 		}
 	}
-	return r.held(name)
+	return r.heldError(name)
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// verdict is what a database error means for the statement that failed.
-type verdict int
+// errorClass says what a database error means for the statement that failed.
+type errorClass int
 
 const (
-	unclear  verdict = iota // the statement may have been executed
-	undone                  // it was not executed
-	repeat                  // it was not executed, and a retry can succeed: a deadlock, a busy database
-	exists                  // it was not executed, because the row or table already exists
-	readOnly                // it was not executed, because this server accepts no writes
+	classUnknown     errorClass = iota // the statement may have been executed
+	classNotExecuted                   // it was not executed
+	classRetryable                     // it was not executed, and a retry can succeed: a deadlock, a busy database
+	classDuplicate                     // it was not executed, because the row or table already exists
+	classReadOnly                      // it was not executed, because this server accepts no writes
 )
 
-// effect says whether it matters to the caller that a statement was executed unnoticed.
+// effect says whether the caller must be told that a statement may have been executed despite an error.
 type effect bool
 
 const (
@@ -31,33 +31,33 @@ const (
 )
 
 var (
-	// errSlow is the cause with which Config.Timeout ends a statement.
-	errSlow = errors.New("exceeded Config.Timeout, which includes the wait for a connection and for locks")
-	// errWritten marks the failure of a read that follows a successful write.
-	errWritten = errors.New("the row was written, but reading it back failed")
-	// errIgnored is the result of maxMisses writes that should have changed a row and did not.
-	errIgnored = errors.New("the database accepts the write but does not change the row; check the table's triggers and row-level security policies")
+	// errTimeout is the cause with which Config.Timeout cancels a statement.
+	errTimeout = errors.New("exceeded Config.Timeout, which includes the wait for a connection and for locks")
+	// errReadBack marks the failure of a read that follows a successful write.
+	errReadBack = errors.New("the row was written, but reading it back failed")
+	// errWriteIgnored is the result of maxMisses writes that should have changed a row and did not.
+	errWriteIgnored = errors.New("the database accepts the write but does not change the row; check the table's triggers and row-level security policies")
 )
 
 // maxMisses bounds the writes that change nothing although the row looks the same before and
 // after. A few are normal while a coarse clock stands still.
 const maxMisses = 100
 
-// notSent is the error of a statement that never left this process.
-type notSent struct {
+// notSentError is the error of a statement that never left this process.
+type notSentError struct {
 	error
 	dead bool // the connection was dead, so another one may work
 }
 
 // Unwrap returns the cause.
-func (e notSent) Unwrap() error { return e.error }
+func (e notSentError) Unwrap() error { return e.error }
 
-// call is one call of the Store's API, with all its statements. It is for one goroutine.
+// call holds the state of one API call across its statements. It is not safe for concurrent use.
 type call struct {
 	*Store
-	// doubt says that a write may have been executed, so that a later failure is an unknown
-	// outcome. lib/pq returns driver.ErrBadConn, which means "not sent", also for a lost response.
-	doubt bool
+	// mayHaveWritten reports that a write may have been executed, so that a later failure is an unknown outcome. lib/pq
+	// returns driver.ErrBadConn, which means "not sent", also for a lost response.
+	mayHaveWritten bool
 }
 
 // retry repeats attempt after deadlocks, serialization failures, a busy database, and dead or
@@ -66,123 +66,123 @@ type call struct {
 func (c *call) retry(ctx context.Context, e effect, attempt func(ctx context.Context) error) error {
 	var last error
 	replaced, pooled := 0, 0
-	for p := (pause{}); ; p.wait(ctx) {
+	for delay := (backoff{}); ; delay.wait(ctx) {
 		err := c.attempt(ctx, attempt)
 		if err == nil {
 			return nil
 		}
-		v, dead := c.verdict(err), errors.Is(err, driver.ErrBadConn)
-		if e == writes && (v == unclear || dead && !errors.As(err, new(notSent))) {
-			c.doubt = true
+		class, dead := c.classify(err), errors.Is(err, driver.ErrBadConn)
+		if e == writes && (class == classUnknown || dead && !errors.As(err, new(notSentError))) {
+			c.mayHaveWritten = true
 		}
-		again := v == repeat
-		if dead || v == readOnly && !c.dialect.local {
+		retryable := class == classRetryable
+		if dead || class == classReadOnly && !c.dialect.embedded {
 			// After a switchover every pooled connection may lead to the old primary. When new
 			// connections fail too, the database has no primary and the caller has to know.
 			if replaced++; replaced == 1 {
 				pooled = c.db.Stats().OpenConnections
 			}
-			again, p = replaced <= pooled+newConnections, pause{}
+			retryable, delay = replaced <= pooled+maxNewConnections, backoff{}
 		}
-		if again && ctx.Err() == nil {
+		if retryable && ctx.Err() == nil {
 			last = err
 			continue
 		}
 		if last != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%w, after %w", err, last)
 		}
-		return c.failed(ctx, err)
+		return c.finalError(ctx, err)
 	}
 }
 
-// newConnections is how many connections retry tries beyond those that were in the pool. Those
-// of a second pool below database/sql cannot be counted, so it may take several calls to close them.
-const newConnections = 5
+// maxNewConnections is how many connections retry tries beyond those that were in the pool. Those of a second pool
+// below database/sql cannot be counted, so it may take several calls to close them.
+const maxNewConnections = 5
 
-// failed returns the error with which the call ends.
-func (c *call) failed(ctx context.Context, err error) error {
+// finalError returns the error with which the call ends.
+func (c *call) finalError(ctx context.Context, err error) error {
 	switch {
-	case c.doubt:
-		return wrapped(ctx, lease.ErrUnknownOutcome, err)
+	case c.mayHaveWritten:
+		return wrapWithCause(ctx, lease.ErrUnknownOutcome, err)
 	case errors.Is(err, lease.ErrClosed):
 		return err
 	}
-	return wrapped(ctx, lease.ErrUnavailable, explainPooler(err))
+	return wrapWithCause(ctx, lease.ErrUnavailable, explainPooler(err))
 }
 
 func (s *Store) attempt(ctx context.Context, attempt func(ctx context.Context) error) error {
-	if s.open.Err() != nil {
-		return notSent{error: lease.ErrClosed}
+	if s.lifetime.Err() != nil {
+		return notSentError{error: lease.ErrClosed}
 	}
 	if ctx.Err() != nil {
-		return notSent{error: context.Cause(ctx)}
+		return notSentError{error: context.Cause(ctx)}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Timeout, errSlow)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Timeout, errTimeout)
 	defer cancel()
-	defer context.AfterFunc(s.open, cancel)()
+	defer context.AfterFunc(s.lifetime, cancel)()
 	err := attempt(ctx)
 	switch {
 	case err == nil:
-	case s.open.Err() != nil:
+	case s.lifetime.Err() != nil:
 		return fmt.Errorf("%w: %w", lease.ErrClosed, err)
-	case context.Cause(ctx) == errSlow:
-		return fmt.Errorf("%w: %w", errSlow, err) // drivers only report that a deadline passed
+	case context.Cause(ctx) == errTimeout:
+		return fmt.Errorf("%w: %w", errTimeout, err) // drivers only report that a deadline passed
 	}
 	return err
 }
 
-// verdict classifies an error of the database, the driver or this package.
-func (s *Store) verdict(err error) verdict {
-	var unsent notSent
+// classify classifies an error of the database, the driver or this package.
+func (s *Store) classify(err error) errorClass {
+	var unsent notSentError
 	var safe interface{ SafeToRetry() bool } // pgx, when it has sent nothing
 	switch {
 	case err == nil:
-		return undone
-	case errors.Is(err, ErrReadOnly) && !errors.Is(err, errWritten):
-		return readOnly
+		return classNotExecuted
+	case errors.Is(err, ErrReadOnly) && !errors.Is(err, errReadBack):
+		return classReadOnly
 	case errors.As(err, &unsent):
-		if unsent.dead || s.dialect.judge(err) == repeat { // opening a connection to SQLite may find it busy
-			return repeat
+		if unsent.dead || s.dialect.classify(err) == classRetryable { // opening a connection to SQLite may find it busy
+			return classRetryable
 		}
-		return undone
+		return classNotExecuted
 	case errors.Is(err, driver.ErrBadConn):
-		return repeat
-	case errors.Is(err, errWritten):
-		return unclear
-	case errors.Is(err, ErrUnsafeTable), errors.Is(err, errClaimLost):
-		return undone
+		return classRetryable
+	case errors.Is(err, errReadBack):
+		return classUnknown
+	case errors.Is(err, ErrUnsafeTable), errors.Is(err, errPreconditionFailed):
+		return classNotExecuted
 	case errors.As(err, &safe) && safe.SafeToRetry():
-		return repeat
+		return classRetryable
 	}
-	return s.dialect.judge(err)
+	return s.dialect.classify(err)
 }
 
-// duplicate reports whether an INSERT failed because its row exists. Where the statement
-// ignores that conflict itself, a duplicate key comes from a trigger and is a real error.
-func (s *Store) duplicate(err error) bool {
-	return s.dialect.words.once == "" && s.verdict(err) == exists
+// isDuplicate reports whether an INSERT failed because its row exists. Where the statement ignores that conflict
+// itself, a duplicate key comes from a trigger and is a real error.
+func (s *Store) isDuplicate(err error) bool {
+	return s.dialect.fragments.onConflict == "" && s.classify(err) == classDuplicate
 }
 
-// wrapped adds kind to err, and the reason for which ctx ended.
-func wrapped(ctx context.Context, kind, err error) error {
+// wrapWithCause wraps err in kind, and adds the cause of ctx if that has ended.
+func wrapWithCause(ctx context.Context, kind, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w: %w: %w", kind, cause, err)
 	}
 	return fmt.Errorf("%w: %w", kind, err)
 }
 
-// Bounds of the pause between attempts. Jitter separates callers that collided.
+// Bounds of the delay between attempts. Jitter separates callers that collided.
 const (
-	minPause = time.Millisecond
-	maxPause = 64 * time.Millisecond
+	minBackoff = time.Millisecond
+	maxBackoff = 64 * time.Millisecond
 )
 
-// pause is an exponential backoff. The zero value is ready to use.
-type pause struct{ next time.Duration }
+// backoff is an exponential backoff with jitter. The zero value is ready to use.
+type backoff struct{ next time.Duration }
 
-// wait sleeps for the next pause, or until ctx ends.
-func (p *pause) wait(ctx context.Context) {
-	p.next = min(max(2*p.next, minPause), maxPause)
+// wait sleeps for the next delay, or until ctx ends.
+func (p *backoff) wait(ctx context.Context) {
+	p.next = min(max(2*p.next, minBackoff), maxBackoff)
 	sleep(ctx, rand.N(p.next)+1)
 }
 

@@ -15,8 +15,8 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// G6: whether a statement may have been carried out follows from the error.
-func TestStore_ErrorsOfTheDatabase(t *testing.T) {
+// G6: the error shows whether a statement may have been executed.
+func TestStore_ClassifiesDatabaseErrors(t *testing.T) {
 	text := errors.New("connection reset by peer")
 	const again = "repeated"
 	unavailable, unknown := lease.ErrUnavailable.Error(), lease.ErrUnknownOutcome.Error()
@@ -92,16 +92,16 @@ func TestStore_ErrorsOfTheDatabase(t *testing.T) {
 			}
 			t.Run(name, func(t *testing.T) {
 				calls := 0
-				f := &fake{reply: func(context.Context, string, []driver.NamedValue) answer {
+				f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
 					switch calls++; {
 					case calls > 1:
-						return one(int64(7))
+						return oneRowOf(int64(7))
 					case last:
-						return answer{rows: [][]driver.Value{{int64(7)}}, last: c.err}
+						return response{rows: [][]driver.Value{{int64(7)}}, trailingErr: c.err}
 					}
-					return answer{err: c.err}
+					return response{err: c.err}
 				}}
-				err := f.on(t, c.dialect, Config{}).Release(bg, grantA)
+				err := f.newStore(t, c.dialect, Config{}).Release(bg, grantA)
 				got := again
 				for _, kind := range []error{lease.ErrUnavailable, lease.ErrUnknownOutcome} {
 					if errors.Is(err, kind) {
@@ -121,11 +121,11 @@ func TestStore_ErrorsOfTheDatabase(t *testing.T) {
 
 // A statement that only reads has no unknown outcome.
 func TestStore_ReadsAreNeverUnknown(t *testing.T) {
-	f := &fake{reply: func(context.Context, string, []driver.NamedValue) answer { return answer{err: io.ErrUnexpectedEOF} }}
-	s := f.on(t, Postgres, Config{})
+	f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { return response{err: io.ErrUnexpectedEOF} }}
+	s := f.newStore(t, Postgres, Config{})
 	_, get := s.Get(bg, "job")
 	_, list := s.List(bg, "")
-	_, acquire := s.Acquire(bg, "job", "a", time.Minute) // stops at its first look
+	_, acquire := s.Acquire(bg, "job", "a", time.Minute) // fails at its initial read
 	for what, err := range map[string]error{"get": get, "list": list, "acquire": acquire, "schema": s.Migrate(bg)} {
 		if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("%s: error %v, want lease.ErrUnavailable", what, err)
@@ -133,18 +133,18 @@ func TestStore_ReadsAreNeverUnknown(t *testing.T) {
 	}
 }
 
-// Nothing is sent where no connection can be made.
+// Without a connection, nothing is sent.
 func TestStore_NoConnection(t *testing.T) {
 	refused := errors.New("connection refused")
-	f := &fake{open: func() error { return refused }}
-	s := f.on(t, Postgres, Config{})
+	f := &fakeDB{open: func() error { return refused }}
+	s := f.newStore(t, Postgres, Config{})
 	_, err := s.Renew(bg, grantA, time.Minute)
 	if !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, refused) {
 		t.Errorf("renew: error %v, want lease.ErrUnavailable and the cause", err)
 	}
 }
 
-// G6: a context that ends says whether anything was under way, and why it ended.
+// G6: when the context ends, the error shows its cause and whether a statement was in flight.
 func TestStore_ContextEnds(t *testing.T) {
 	cause := errors.New("shutting down")
 	check := func(t *testing.T, s *Store, ctx context.Context, kind error) {
@@ -157,34 +157,34 @@ func TestStore_ContextEnds(t *testing.T) {
 	t.Run("before", func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(bg)
 		cancel(cause)
-		check(t, (&fake{}).on(t, Postgres, Config{}), ctx, lease.ErrUnavailable)
+		check(t, (&fakeDB{}).newStore(t, Postgres, Config{}), ctx, lease.ErrUnavailable)
 	})
 	t.Run("during the statement", func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(bg)
-		f := &fake{reply: func(sent context.Context, _ string, _ []driver.NamedValue) answer {
+		f := &fakeDB{reply: func(sent context.Context, _ string, _ []driver.NamedValue) response {
 			cancel(cause)
 			<-sent.Done()
-			return answer{err: sent.Err()}
+			return response{err: sent.Err()}
 		}}
-		check(t, f.on(t, Postgres, Config{}), ctx, lease.ErrUnknownOutcome)
+		check(t, f.newStore(t, Postgres, Config{}), ctx, lease.ErrUnknownOutcome)
 	})
 	t.Run("between attempts", func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(bg)
-		f := &fake{reply: func(context.Context, string, []driver.NamedValue) answer {
+		f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
 			cancel(cause)
-			return answer{err: sqlState("40P01")}
+			return response{err: sqlState("40P01")}
 		}}
-		check(t, f.on(t, Postgres, Config{}), ctx, lease.ErrUnavailable)
+		check(t, f.newStore(t, Postgres, Config{}), ctx, lease.ErrUnavailable)
 	})
 }
 
 func TestStore_SlowStatement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{reply: func(sent context.Context, _ string, _ []driver.NamedValue) answer {
+		f := &fakeDB{reply: func(sent context.Context, _ string, _ []driver.NamedValue) response {
 			<-sent.Done()
-			return answer{err: sent.Err()}
+			return response{err: sent.Err()}
 		}}
-		s := f.on(t, Postgres, Config{Timeout: time.Second})
+		s := f.newStore(t, Postgres, Config{Timeout: time.Second})
 		err := s.Release(bg, grantA)
 		if !errors.Is(err, lease.ErrUnknownOutcome) || !strings.Contains(err.Error(), "Config.Timeout") {
 			t.Errorf("release: error %v, want lease.ErrUnknownOutcome that names Config.Timeout", err)
@@ -196,13 +196,13 @@ func TestStore_SlowStatement(t *testing.T) {
 func TestStore_DeadConnections(t *testing.T) {
 	const dead = 5
 	calls := 0
-	f := &fake{reply: func(context.Context, string, []driver.NamedValue) answer {
+	f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
 		if calls++; calls <= dead {
-			return answer{err: driver.ErrBadConn}
+			return response{err: driver.ErrBadConn}
 		}
-		return one(int64(7))
+		return oneRowOf(int64(7))
 	}}
-	if _, err := f.on(t, Postgres, Config{}).Renew(bg, grantA, time.Minute); err != nil {
+	if _, err := f.newStore(t, Postgres, Config{}).Renew(bg, grantA, time.Minute); err != nil {
 		t.Error(err)
 	}
 	if f.conns != dead+1 {
@@ -210,9 +210,9 @@ func TestStore_DeadConnections(t *testing.T) {
 	}
 }
 
-// G6: a driver says that the connection was dead, and then there is none. A change
-// may have been carried out before that; what only reads was not.
-func TestStore_DeadConnectionIsTheLast(t *testing.T) {
+// G6: the driver reports a dead connection, and no new one can be opened. A write may have been executed before that,
+// but a read has no unknown outcome.
+func TestStore_DeadConnectionWithoutReplacement(t *testing.T) {
 	refused := errors.New("connection refused")
 	for _, c := range []struct {
 		name string
@@ -223,12 +223,12 @@ func TestStore_DeadConnectionIsTheLast(t *testing.T) {
 		{"get", func(s *Store) error { _, err := s.Get(bg, "job"); return err }, lease.ErrUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := &fake{}
-			f.reply = func(context.Context, string, []driver.NamedValue) answer {
+			f := &fakeDB{}
+			f.reply = func(context.Context, string, []driver.NamedValue) response {
 				f.open = func() error { return refused }
-				return answer{err: driver.ErrBadConn}
+				return response{err: driver.ErrBadConn}
 			}
-			if err := c.call(f.on(t, Postgres, Config{})); !errors.Is(err, c.want) || !errors.Is(err, refused) {
+			if err := c.call(f.newStore(t, Postgres, Config{})); !errors.Is(err, c.want) || !errors.Is(err, refused) {
 				t.Errorf("error %v, want %v and the last cause", err, c.want)
 			}
 		})

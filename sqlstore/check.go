@@ -28,28 +28,28 @@ func (s *Store) Check(ctx context.Context, tx *sql.Tx, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	if s.open.Err() != nil {
-		return about("check", g.Name, lease.ErrClosed)
+	if s.lifetime.Err() != nil {
+		return wrapOperation("check", g.Name, lease.ErrClosed)
 	}
-	if s.dialect.unnumbered {
+	if s.dialect.mysqlProtocol {
 		state, err := readMySQLState(ctx, tx)
 		if err == nil && state.readOnly {
 			err = ErrReadOnly
 		}
 		if err != nil {
-			return about("check", g.Name, wrapped(ctx, lease.ErrUnavailable, err))
+			return wrapOperation("check", g.Name, wrapWithCause(ctx, lease.ErrUnavailable, err))
 		}
 	}
 	var r *record // locked by tx from here on
 	err := s.query(ctx, tx, s.text.check, []any{g.Name}, func(scan func(to ...any) error) error {
 		r = new(record)
-		return scan(r.into()...)
+		return scan(r.scanTargets()...)
 	})
 	switch {
 	case err != nil:
-		return about("check", g.Name, wrapped(ctx, lease.ErrUnavailable, err))
-	case r == nil || !r.of(g):
-		return r.lost(g)
+		return wrapOperation("check", g.Name, wrapWithCause(ctx, lease.ErrUnavailable, err))
+	case r == nil || !r.isGrant(g):
+		return r.lostError(g)
 	}
 	return nil
 }

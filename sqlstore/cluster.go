@@ -39,25 +39,25 @@ func Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 func (c Config) Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	c = Config{Table: c.withDefaults().Table, Timeout: c.Timeout}
 	r := &registry{name: name}
-	if r.store, r.invalid = c.Open(db, d); r.invalid == nil {
-		r.text = d.clusterStatements(d.table(c.Table + clusterSuffix))
+	if r.store, r.configErr = c.Open(db, d); r.configErr == nil {
+		r.text = d.clusterStatements(d.quoteTable(c.Table + clusterSuffix))
 		r.table = d.newTable(c.Table + clusterSuffix)
 	}
 	return cluster.Recorded(r)
 }
 
-// clusterSuffix is behind the name of the table of leases.
+// clusterSuffix is appended to the name of the lease table to name the cluster table.
 const clusterSuffix = "_cluster"
 
-// registry is the cluster.Registry of a replica with a database. Its rows are the record,
-// which has the name of the cluster, and one for each replica, see replicaRow.
+// registry implements cluster.Registry on a database table. One row, named after the cluster, holds the cluster record.
+// Each replica has another row; see replicaRow.
 type registry struct {
-	name    string
-	store   *Store // for its connections
-	text    clusterStatements
-	table   *table
-	invalid error       // what is wrong with the configuration
-	ready   atomic.Bool // the table is there
+	name       string
+	store      *Store // provides the connections
+	text       clusterStatements
+	table      *table
+	configErr  error       // the configuration error, if any
+	tableReady atomic.Bool // the table is known to exist
 }
 
 var (
@@ -66,7 +66,7 @@ var (
 	_ cluster.Declarer  = (*registry)(nil)
 )
 
-// String returns the name of the cluster with that of the database.
+// String returns the dialect and the name of the cluster.
 func (r *registry) String() string { return fmt.Sprintf("%s:%s", r.store.dialect, r.name) }
 
 var clusterName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,64}$`)
@@ -76,12 +76,12 @@ func (r *registry) Validate() error {
 	if !clusterName.MatchString(r.name) {
 		return errors.New("a name of 1 to 64 letters, digits, dots, underscores or hyphens")
 	}
-	return r.invalid
+	return r.configErr
 }
 
 // Load implements cluster.Registry.
 func (r *registry) Load(ctx context.Context) (cluster.Record, error) {
-	record, _, err := r.record(ctx)
+	record, _, err := r.loadRecord(ctx)
 	return record, err
 }
 
@@ -91,17 +91,17 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	if err != nil {
 		return fmt.Errorf("encode the cluster record: %w", err)
 	}
-	latest, seen, err := r.record(ctx)
+	latest, seen, err := r.loadRecord(ctx)
 	switch {
 	case err != nil:
 		return err
 	case !latest.Equal(from):
 		return cluster.ErrChanged
 	}
-	return r.swap(ctx, r.name, string(text), seen)
+	return r.compareAndSwap(ctx, r.name, string(text), seen)
 }
 
-func (r *registry) record(ctx context.Context) (record cluster.Record, seen version, err error) {
+func (r *registry) loadRecord(ctx context.Context) (record cluster.Record, seen version, err error) {
 	value, seen, _, err := r.read(ctx, r.name)
 	if err != nil || value == "" {
 		return record, seen, err
@@ -113,13 +113,13 @@ func (r *registry) record(ctx context.Context) (record cluster.Record, seen vers
 	return record, seen, nil
 }
 
-// version is when a row was written, by the database's clock in milliseconds, or one more
-// than before. No row is ever written twice with the same one; 0 is that of a missing row.
+// version identifies one write of a row. It is the database's time in milliseconds, or the previous version plus one if
+// that is larger, so it never repeats. A missing row has version 0.
 type version int64
 
-// read returns a row and how many milliseconds ago it was written; "" and 0 if there is none.
+// read returns a row's value, its version and its age in milliseconds, or zero values if it is missing.
 func (r *registry) read(ctx context.Context, name string) (value string, seen version, age int64, err error) {
-	if err := r.prepare(ctx); err != nil {
+	if err := r.ensureTable(ctx); err != nil {
 		return "", 0, 0, err
 	}
 	c := &call{Store: r.store}
@@ -135,9 +135,9 @@ func (r *registry) read(ctx context.Context, name string) (value string, seen ve
 	return value, seen, age, c.explain(ctx, r.table, err)
 }
 
-// swap writes a row if nobody has since it was seen, in one statement. Else the error is
+// compareAndSwap writes a row in one statement if it still has the version seen. Otherwise it returns
 // cluster.ErrChanged.
-func (r *registry) swap(ctx context.Context, name, value string, seen version) error {
+func (r *registry) compareAndSwap(ctx context.Context, name, value string, seen version) error {
 	text, args := r.text.change, []any{name, value, int64(seen)}
 	if seen == 0 {
 		text, args = r.text.create, args[:2]
@@ -148,7 +148,7 @@ func (r *registry) swap(ctx context.Context, name, value string, seen version) e
 	}
 	written := false
 	err := c.retry(ctx, writes, func(ctx context.Context) (err error) {
-		if written, err = c.write(ctx, text, args...); seen == 0 && c.duplicate(err) {
+		if written, err = c.write(ctx, text, args...); seen == 0 && c.isDuplicate(err) {
 			return nil
 		}
 		return err
@@ -156,37 +156,37 @@ func (r *registry) swap(ctx context.Context, name, value string, seen version) e
 	switch {
 	case err != nil || written:
 		return c.explain(ctx, r.table, err)
-	case c.doubt: // an earlier attempt may have written it
+	case c.mayHaveWritten: // an earlier attempt may have written it
 		return lease.ErrUnknownOutcome
 	}
 	return cluster.ErrChanged
 }
 
-// prepare makes the table unless it is there. Where it is, no right to make one is needed.
-func (r *registry) prepare(ctx context.Context) error {
-	if r.ready.Load() {
+// ensureTable creates the table if it is missing. If it exists, the user needs no permission to create tables.
+func (r *registry) ensureTable(ctx context.Context) error {
+	if r.tableReady.Load() {
 		return nil
 	}
-	err := r.store.readable(ctx, r.text.probe)
-	if r.store.missing(err) {
-		err = r.store.create(ctx, r.table, r.text.probe, r.text.schema)
+	err := r.store.tryQuery(ctx, r.text.probe)
+	if r.store.isMissingTable(err) {
+		err = r.store.createTable(ctx, r.table, r.text.probe, r.text.schema)
 		if errors.Is(err, ErrUnsafeTable) {
 			return err
 		}
 		if err != nil {
 			return fmt.Errorf("create the cluster table: %w; if this database user cannot create tables, have an administrator run:\n%s;", err, r.text.schema)
 		}
-		err = r.store.readable(ctx, r.text.probe)
+		err = r.store.tryQuery(ctx, r.text.probe)
 	}
-	if r.store.refused(err) {
+	if r.store.isRejected(err) {
 		return fmt.Errorf("read the cluster table: %w; grant this database user access to it, or alter it to match this schema:\n%s;", err, r.text.schema)
 	}
 	if err != nil {
 		return err
 	}
-	if err := (&call{Store: r.store}).verify(ctx, r.table); err != nil {
+	if err := (&call{Store: r.store}).verifyTable(ctx, r.table); err != nil {
 		return err
 	}
-	r.ready.Store(true)
+	r.tableReady.Store(true)
 	return nil
 }

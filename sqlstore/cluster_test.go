@@ -17,14 +17,14 @@ func TestCluster_StoredRecord(t *testing.T) {
 		Cluster: "c", Origin: "o", Generation: 1, Change: 2, Term: 3,
 		Voters: [][]cluster.Voter{{{Server: "s", Place: "a/s"}}}, TTL: 4 * time.Second, Token: 5,
 	}
-	insert := func(_ string, args []driver.NamedValue) answer {
+	insert := func(_ string, args []driver.NamedValue) response {
 		if args[1].Value != stored {
 			t.Errorf("the row has %v, want %s", args[1].Value, stored)
 		}
-		return one(int64(1))
+		return oneRowOf(int64(1))
 	}
-	probe, noRow, row := one(int64(0)), one(false, nil, nil, nil, int64(1)), one(false, "orders", stored, int64(1), int64(1))
-	s := script(t, says(probe), says(noRow), insert, says(row)).on(t, Postgres, Config{})
+	probe, noRow, row := oneRowOf(int64(0)), oneRowOf(false, nil, nil, nil, int64(1)), oneRowOf(false, "orders", stored, int64(1), int64(1))
+	s := script(t, respond(probe), respond(noRow), insert, respond(row)).newStore(t, Postgres, Config{})
 	registry := Cluster(s.db, Postgres, "orders").Registry()
 	if err := registry.Swap(bg, cluster.Record{}, record); err != nil {
 		t.Fatal(err)

@@ -70,36 +70,36 @@ func (c Config) withDefaults() Config {
 // It does not contact the database; call [Store.Migrate] to create the table. The caller must close
 // db after closing the Store. Open panics if db is nil or d is the zero Dialect.
 func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
-	t, err := c.table(d)
+	t, err := c.quotedTable(d)
 	if err != nil {
 		return nil, err
 	}
 	if db == nil {
 		panic("sqlstore: Open: db is nil")
 	}
-	if c.Listen != nil && d.notifies == "" {
+	if c.Listen != nil && d.notifyingRelease == "" {
 		var f lease.Faults
 		f.Add("Listen", "set", "nil on "+d.name+", because only PostgreSQL supports LISTEN")
 		return nil, f.Err()
 	}
 	c = c.withDefaults()
 	s := &Store{db: db, dialect: d, text: d.statements(t), table: d.newTable(c.Table), config: c}
-	s.open, s.close = context.WithCancel(context.Background())
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	if c.Listen != nil {
-		s.ears = ears{listen: c.Listen, channel: channel(c.Table), waiting: map[string][]chan struct{}{}}
-		s.text.release = strings.NewReplacer("{release}", s.text.release, "{channel}", s.ears.channel).Replace(d.notifies)
+		s.listener = releaseListener{listen: c.Listen, channel: channelName(c.Table), waiting: map[string][]chan struct{}{}}
+		s.text.release = strings.NewReplacer("{release}", s.text.release, "{channel}", s.listener.channel).Replace(d.notifyingRelease)
 	}
 	return s, nil
 }
 
-// table returns the quoted name of c's table.
-func (c Config) table(d Dialect) (string, error) {
-	if d.none() {
+// quotedTable validates c and returns the quoted name of its table.
+func (c Config) quotedTable(d Dialect) (string, error) {
+	if d.isZero() {
 		panic("sqlstore: the Dialect is the zero value; use Postgres, SQLServer, SQLite or MySQL")
 	}
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
 		return "", err
 	}
-	return d.table(c.Table), nil
+	return d.quoteTable(c.Table), nil
 }

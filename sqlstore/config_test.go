@@ -11,10 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G8: whatever would not be a plain name is refused, so that nothing can be
-// smuggled into a statement with it.
+// G8: anything but a plain identifier is rejected, so that a table name cannot inject SQL.
 func TestConfig_Validate(t *testing.T) {
-	long := strings.Repeat("t", identifierLen)
+	long := strings.Repeat("t", maxIdentifierLen)
 	for _, ok := range []Config{
 		{}, {Table: "order"}, {Table: "app.leases"}, {Table: "_1"}, {Table: long + "." + long}, {Timeout: time.Millisecond},
 		{Limits: lease.Limits{MinTTL: time.Millisecond}}, {Limits: lease.Limits{MaxTTL: 365 * 24 * time.Hour}},

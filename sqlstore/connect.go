@@ -57,8 +57,8 @@ func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error)
 // write also reports lease.ErrUnknownOutcome. Close waits for Config.Listen to return, and closes
 // the pool if Connect opened it. It releases no lease. It is idempotent.
 func (s *Store) Close() error {
-	s.close()
-	s.ears.close()
+	s.cancel()
+	s.listener.close()
 	if s.ownsDB {
 		return s.db.Close()
 	}

@@ -35,30 +35,30 @@ type Diagnosis struct {
 	Grant, Renewal time.Duration
 }
 
-// diagnosed is the lease that Diagnose acquires. Its row stays in the table.
-const diagnosed = "raftlease diagnosis"
+// diagnosisLease is the lease that Diagnose acquires. Its row stays in the table.
+const diagnosisLease = "raftlease diagnosis"
 
 // Diagnose inspects the database, and measures its latency by acquiring, renewing and releasing a
 // lease named "raftlease diagnosis", whose row stays in the table. With an error, it also returns
 // what it has found so far. Concurrent calls may fail with [lease.ErrHeld].
 func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
-	if err := s.ask(ctx, s.dialect.words.server, &d.Version, &d.Isolation, &d.ReadOnly); err != nil {
+	if err := s.scanRow(ctx, s.dialect.fragments.server, &d.Version, &d.Isolation, &d.ReadOnly); err != nil {
 		return d, fmt.Errorf("query the server version: %w", err)
 	}
 	if err := s.measureClock(ctx, &d); err != nil {
 		return d, fmt.Errorf("read the clock: %w", err)
 	}
 	if err := s.probe(ctx); err != nil {
-		return d, fmt.Errorf("read table %q%s: %w", s.config.Table, s.lacking(ctx, err), err)
+		return d, fmt.Errorf("read table %q%s: %w", s.config.Table, s.describeMissingColumns(ctx, err), err)
 	}
-	if err := (&call{Store: s}).verify(ctx, s.table); err != nil {
+	if err := (&call{Store: s}).verifyTable(ctx, s.table); err != nil {
 		return d, err
 	}
 	d.Fits = true
 	if err := s.checkHidden(ctx, &d); err != nil {
 		return d, err
 	}
-	if err = s.measureCalls(ctx, &d); err != nil && s.verdict(err) == readOnly {
+	if err = s.measureCalls(ctx, &d); err != nil && s.classify(err) == classReadOnly {
 		d.ReadOnly = true
 	}
 	return d, err
@@ -70,7 +70,7 @@ func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
 	text := s.dialect.triggers(s.table.schema, s.table.name, s.table.quoted)
 	err = (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
 		names = nil
-		return s.rows(ctx, text, nil, func(scan func(to ...any) error) error {
+		return s.queryRows(ctx, text, nil, func(scan func(to ...any) error) error {
 			names = append(names, "")
 			return scan(&names[len(names)-1])
 		})
@@ -84,24 +84,24 @@ func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
 
 // checkHidden sets d.Hides, and returns ErrUnsafeTable if that is not empty.
 func (s *Store) checkHidden(ctx context.Context, d *Diagnosis) error {
-	if s.table.others == "" {
+	if s.table.otherSchemas == "" {
 		return nil
 	}
-	err := s.ask(ctx, s.table.others, &d.Hides)
-	if s.refused(err) {
+	err := s.scanRow(ctx, s.table.otherSchemas, &d.Hides)
+	if s.isRejected(err) {
 		return nil // a user may be denied the catalog and still use the store
 	}
 	if err != nil || d.Hides == "" {
 		return err
 	}
-	return (&call{Store: s}).failed(ctx, fmt.Errorf("%w: %s hides another table of that name in schema %q, so a lease can have a holder in each; "+
+	return (&call{Store: s}).finalError(ctx, fmt.Errorf("%w: %s hides another table of that name in schema %q, so a lease can have a holder in each; "+
 		"stop the processes that use one of them and drop it, or qualify the table's name with its schema", ErrUnsafeTable, s.table.quoted, d.Hides))
 }
 
-// ask scans the one row of a query without arguments.
-func (s *Store) ask(ctx context.Context, query string, to ...any) error {
+// scanRow runs a query without arguments, with retries, and scans its single row.
+func (s *Store) scanRow(ctx context.Context, query string, to ...any) error {
 	return (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
-		_, err := s.row(ctx, query, nil, to...)
+		_, err := s.queryRow(ctx, query, nil, to...)
 		return err
 	})
 }
@@ -112,7 +112,7 @@ func (s *Store) measureCalls(ctx context.Context, d *Diagnosis) error {
 	var grants, renewals []time.Duration
 	for range rounds {
 		sent := time.Now()
-		g, err := s.Acquire(ctx, diagnosed, owner, ttl)
+		g, err := s.Acquire(ctx, diagnosisLease, owner, ttl)
 		if err != nil {
 			return err
 		}
@@ -134,14 +134,14 @@ func (s *Store) measureCalls(ctx context.Context, d *Diagnosis) error {
 // measureClock reads the database's clock until it has advanced a few times. The fastest
 // response gives the offset. If two readings are equal, the smallest advance is the step.
 func (s *Store) measureClock(ctx context.Context, d *Diagnosis) error {
-	const advances, patience = 8, 2 * time.Second
-	query := s.dialect.text("SELECT {micro}", "")
+	const advances, timeout = 8, 2 * time.Second
+	query := s.dialect.expand("SELECT {micro}", "")
 	var last time.Time
-	step, stood, fastest := patience, false, time.Duration(0)
-	for n, began := 0, time.Now(); n < advances && time.Since(began) < patience; {
+	step, repeated, fastest := timeout, false, time.Duration(0)
+	for n, began := 0, time.Now(); n < advances && time.Since(began) < timeout; {
 		var micro int64
 		sent := time.Now()
-		if err := s.ask(ctx, query, &micro); err != nil {
+		if err := s.scanRow(ctx, query, &micro); err != nil {
 			return err
 		}
 		now, half := time.UnixMicro(micro), time.Since(sent)/2
@@ -150,13 +150,13 @@ func (s *Store) measureClock(ctx context.Context, d *Diagnosis) error {
 		}
 		switch {
 		case now.Equal(last):
-			stood = true
+			repeated = true
 		case !last.IsZero():
 			n, step = n+1, min(step, now.Sub(last).Abs())
 		}
 		last = now
 	}
-	if stood {
+	if repeated {
 		d.ClockStep = step
 	}
 	// A reading lags by up to one step, and SQLite's by a millisecond even if none was seen.

@@ -10,35 +10,32 @@ import (
 // Dialect selects the SQL syntax and the interpretation of driver errors for one kind of database.
 // Use [Postgres], [MySQL], [SQLServer] or [SQLite]. The zero value is invalid.
 type Dialect struct {
-	name  string
-	quote func(identifier string) string
-	words words
-	// parameter is what stands for an argument in a statement; kind is its type on
-	// PostgreSQL.
+	name      string
+	quote     func(identifier string) string
+	fragments fragments
+	// parameter returns the placeholder for an argument; kind is its type on PostgreSQL.
 	parameter func(position int, kind string) string
-	judge     func(err error) verdict
-	// prefix returns the arguments of statements.list.
-	prefix func(prefix string) []any
-	// notifies is {release} with a notification on {channel}; "" where there are
-	// none.
-	notifies string
+	classify  func(err error) errorClass
+	// prefixArgs returns the arguments of statements.list.
+	prefixArgs func(prefix string) []any
+	// notifyingRelease wraps {release} with a notification on {channel}. It is "" if the database has no notifications.
+	notifyingRelease string
 	// triggers returns the query for the names of a table's triggers. schema may be empty. All
 	// three arguments have passed checkTable, so they are safe inside a string literal.
 	triggers func(schema, table, quoted string) string
 	// keys returns the query for a table's keyState, with the arguments of triggers. It returns no
 	// row for a view or a synonym.
 	keys func(schema, table, quoted string) string
-	// others returns the query for the schemas in which an unqualified name would find another table
-	// if the first one were dropped, or if the user had access. It is nil without a search path.
-	others func(table, quoted string) string
-	// noTable reports whether err says that the table does not exist.
-	noTable func(err error) bool
-	// unnumbered says that parameters have no numbers, that a write returns no row, and that
-	// sessions need mysqlSession.
-	unnumbered bool
-	// local says that there is no server: the clock is this machine's, and no connection is better
-	// than another.
-	local bool
+	// otherSchemas returns the query for the schemas in which an unqualified name would find another table if the first
+	// one were dropped, or if the user had access. It is nil without a search path.
+	otherSchemas func(table, quoted string) string
+	// isNoTable reports whether err says that the table does not exist.
+	isNoTable func(err error) bool
+	// mysqlProtocol means that parameters have no numbers, that a write returns no row, and that sessions need
+	// mysqlSession.
+	mysqlProtocol bool
+	// embedded means that there is no server: the clock is this machine's, and no connection is better than another.
+	embedded bool
 }
 
 // String returns "postgres", "mysql", "sqlserver" or "sqlite".
@@ -47,7 +44,7 @@ func (d Dialect) String() string { return d.name }
 // Schema returns the SQL that creates a store's table, for use in a migration tool. table has the
 // format and default of [Config.Table]. The SQL is idempotent.
 func (d Dialect) Schema(table string) (string, error) {
-	t, err := Config{Table: table}.table(d)
+	t, err := Config{Table: table}.quotedTable(d)
 	if err != nil {
 		return "", err
 	}
@@ -58,14 +55,14 @@ func (d Dialect) Schema(table string) (string, error) {
 // uses: table with the suffix "_cluster".
 func (d Dialect) ClusterSchema(table string) (string, error) {
 	c := Config{Table: table}.withDefaults()
-	if _, err := c.table(d); err != nil {
+	if _, err := c.quotedTable(d); err != nil {
 		return "", err
 	}
-	return d.clusterStatements(d.table(c.Table+clusterSuffix)).schema + ";\n", nil
+	return d.clusterStatements(d.quoteTable(c.Table+clusterSuffix)).schema + ";\n", nil
 }
 
-// table quotes "name" or "schema.name".
-func (d Dialect) table(name string) string {
+// quoteTable quotes "name" or "schema.name".
+func (d Dialect) quoteTable(name string) string {
 	schema, name, ok := strings.Cut(name, ".")
 	if !ok {
 		return d.quote(schema)
@@ -73,21 +70,21 @@ func (d Dialect) table(name string) string {
 	return d.quote(schema) + "." + d.quote(name)
 }
 
-// between is Dialect.prefix where names are ordered by the byte. No name is longer
-// than the end, nor has a larger rune.
-func between(prefix string) []any {
+// prefixRange is Dialect.prefixArgs for databases that sort names by byte. The upper bound is longer than any name and
+// consists of the largest rune.
+func prefixRange(prefix string) []any {
 	return []any{prefix, prefix + strings.Repeat(string(utf8.MaxRune), lease.MaxNameLen/utf8.UTFMax+1)}
 }
 
 // Dialects returns all supported dialects.
 func Dialects() []Dialect { return []Dialect{Postgres, SQLServer, SQLite, MySQL} }
 
-// none reports whether d is the zero value.
-func (d Dialect) none() bool { return d.quote == nil }
+// isZero reports whether d is the zero value.
+func (d Dialect) isZero() bool { return d.quote == nil }
 
-// identifierLen is the longest part of a table's name. PostgreSQL keeps 63
-// bytes, and the index of the table has a longer name.
-const identifierLen = 48
+// maxIdentifierLen limits each part of a table's name. PostgreSQL keeps 63 bytes, and the table's index has a longer
+// name.
+const maxIdentifierLen = 48
 
 // checkTable checks the parts of a table's name.
 func checkTable(f *lease.Faults, name string) {
@@ -102,7 +99,7 @@ func checkTable(f *lease.Faults, name string) {
 }
 
 func isIdentifier(s string) bool {
-	if s == "" || len(s) > identifierLen || s[0] >= '0' && s[0] <= '9' {
+	if s == "" || len(s) > maxIdentifierLen || s[0] >= '0' && s[0] <= '9' {
 		return false
 	}
 	return strings.IndexFunc(s, func(r rune) bool {

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-const document = "../docs/SQL.md"
+const documentPath = "../docs/SQL.md"
 
-// section is a part of the document that has the schema of one dialect.
-var section = regexp.MustCompile("(?s)### [^\n]*: `(\\w+)`\n\n```sql\n(.*?)```\n")
+// schemaSection matches the part of the document that has the schema of one dialect.
+var schemaSection = regexp.MustCompile("(?s)### [^\n]*: `(\\w+)`\n\n```sql\n(.*?)```\n")
 
-func TestDocument_SchemaIsThatOfTheCode(t *testing.T) {
+func TestDocument_SchemaMatchesCode(t *testing.T) {
 	printed := map[string]string{}
-	for _, m := range section.FindAllStringSubmatch(readDocument(t), -1) {
+	for _, m := range schemaSection.FindAllStringSubmatch(readDocument(t), -1) {
 		printed[m[1]] = m[2]
 	}
 	for _, d := range Dialects() {
@@ -24,16 +24,16 @@ func TestDocument_SchemaIsThatOfTheCode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := printed[d.String()]; got != want {
-			t.Errorf("%s has for %s\n%s\nbut the code has, and `raftlease sql schema --dialect %s` prints\n%s", document, d, got, d, want)
+			t.Errorf("%s has for %s\n%s\nbut the code has, and `raftlease sql schema --dialect %s` prints\n%s", documentPath, d, got, d, want)
 		}
 	}
 	if len(printed) != len(Dialects()) {
-		t.Errorf("%s has the schemas of %d dialects, want %d", document, len(printed), len(Dialects()))
+		t.Errorf("%s has the schemas of %d dialects, want %d", documentPath, len(printed), len(Dialects()))
 	}
 }
 
-// column is a line of a table's definition.
-var column = regexp.MustCompile(`(?m)^  (\w+) +(?:text|TEXT|n?varchar|bigint|INTEGER|int|integer|bytea|BLOB|varbinary|mediumblob)\b`)
+// columnLine matches a column in a table's definition.
+var columnLine = regexp.MustCompile(`(?m)^  (\w+) +(?:text|TEXT|n?varchar|bigint|INTEGER|int|integer|bytea|BLOB|varbinary|mediumblob)\b`)
 
 func TestDocument_ExplainsEveryColumn(t *testing.T) {
 	text := readDocument(t)
@@ -42,13 +42,13 @@ func TestDocument_ExplainsEveryColumn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		columns := column.FindAllStringSubmatch(schema, -1)
+		columns := columnLine.FindAllStringSubmatch(schema, -1)
 		if want := 8; len(columns) != want {
 			t.Errorf("%s: %d columns found, want %d; does the test know their types?", d, len(columns), want)
 		}
 		for _, c := range columns {
 			if row := fmt.Sprintf("\n| `%s` | ", c[1]); !strings.Contains(text, row) {
-				t.Errorf("%s does not explain the column %s", document, c[1])
+				t.Errorf("%s does not explain the column %s", documentPath, c[1])
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func TestDocument_ExplainsEveryColumn(t *testing.T) {
 
 func readDocument(t testing.TB) string {
 	t.Helper()
-	b, err := os.ReadFile(document)
+	b, err := os.ReadFile(documentPath)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,20 +17,20 @@ import (
 
 var bg = context.Background()
 
-// answer is what the fake database says to one statement.
-type answer struct {
-	rows [][]driver.Value
-	err  error   // instead of rows
-	last error   // after the rows, as from a commit
-	next *answer // a second result set; the first one then comes from a trigger
+// response is the fake database's response to one statement.
+type response struct {
+	rows        [][]driver.Value
+	err         error     // instead of rows
+	trailingErr error     // after the rows, as from a commit
+	next        *response // a second result set; the first one then comes from a trigger
 }
 
-// fake is a database that answers as a test says.
-type fake struct {
+// fakeDB is a database whose responses the test controls.
+type fakeDB struct {
 	// open is called for each new connection. Nil means that it succeeds.
 	open func() error
 	// reply is called for each statement, one at a time.
-	reply func(ctx context.Context, text string, args []driver.NamedValue) answer
+	reply func(ctx context.Context, text string, args []driver.NamedValue) response
 	// count, if set, replaces the row count of every Exec.
 	count *int64
 	// keyless says that the table has no primary key.
@@ -40,8 +40,8 @@ type fake struct {
 	conns int
 }
 
-// on returns a Store that talks to f.
-func (f *fake) on(t testing.TB, d Dialect, c Config) *Store {
+// newStore returns a Store that uses f.
+func (f *fakeDB) newStore(t testing.TB, d Dialect, c Config) *Store {
 	t.Helper()
 	db := sql.OpenDB(f)
 	t.Cleanup(func() {
@@ -57,7 +57,7 @@ func (f *fake) on(t testing.TB, d Dialect, c Config) *Store {
 }
 
 // Connect implements driver.Connector.
-func (f *fake) Connect(context.Context) (driver.Conn, error) {
+func (f *fakeDB) Connect(context.Context) (driver.Conn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.open != nil {
@@ -70,9 +70,9 @@ func (f *fake) Connect(context.Context) (driver.Conn, error) {
 }
 
 // Driver implements driver.Connector.
-func (f *fake) Driver() driver.Driver { panic("not needed") }
+func (f *fakeDB) Driver() driver.Driver { panic("not needed") }
 
-type fakeConn struct{ *fake }
+type fakeConn struct{ *fakeDB }
 
 func (c fakeConn) Prepare(string) (driver.Stmt, error) { return nil, errors.New("not needed") }
 func (c fakeConn) Begin() (driver.Tx, error)           { return nil, errors.New("not needed") }
@@ -80,20 +80,20 @@ func (c fakeConn) Close() error                        { return nil }
 
 func (c fakeConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
 	if text == mysqlStateText {
-		return &fakeRows{answer: one(true, false, false)}, nil
+		return &fakeRows{response: oneRowOf(true, false, false)}, nil
 	}
 	if strings.HasPrefix(text, "SELECT EXISTS (") || strings.HasPrefix(text, "SELECT CASE WHEN EXISTS (") { // Dialect.keys
-		return &fakeRows{answer: one(!c.keyless, false, true)}, nil
+		return &fakeRows{response: oneRowOf(!c.keyless, false, true)}, nil
 	}
 	a := c.reply(ctx, text, args)
 	if a.err != nil {
 		return nil, a.err
 	}
-	return &fakeRows{answer: a}, nil
+	return &fakeRows{response: a}, nil
 }
 
 func (c fakeConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	if text == Postgres.words.abandon {
+	if text == Postgres.fragments.abandon {
 		return driver.ResultNoRows, nil
 	}
 	a := c.reply(ctx, text, args)
@@ -101,12 +101,12 @@ func (c fakeConn) ExecContext(ctx context.Context, text string, args []driver.Na
 	case a.err != nil:
 		return nil, a.err
 	case c.count != nil:
-		return driver.RowsAffected(*c.count), a.last
+		return driver.RowsAffected(*c.count), a.trailingErr
 	}
-	return driver.RowsAffected(len(a.rows)), a.last
+	return driver.RowsAffected(len(a.rows)), a.trailingErr
 }
 
-type fakeRows struct{ answer }
+type fakeRows struct{ response }
 
 func (r *fakeRows) Columns() []string {
 	columns := make([]string, 1)
@@ -123,7 +123,7 @@ func (r *fakeRows) NextResultSet() error {
 	if r.next == nil {
 		return io.EOF
 	}
-	r.answer = *r.next
+	r.response = *r.next
 	return nil
 }
 func (r *fakeRows) Close() error { return nil }
@@ -133,46 +133,48 @@ func (r *fakeRows) Next(to []driver.Value) error {
 		copy(to, r.rows[0])
 		r.rows = r.rows[1:]
 		return nil
-	case r.last != nil:
-		return r.last
+	case r.trailingErr != nil:
+		return r.trailingErr
 	}
 	return io.EOF
 }
 
-// one is an answer of one row.
-func one(values ...driver.Value) answer { return answer{rows: [][]driver.Value{values}} }
+// oneRowOf returns a response with one row.
+func oneRowOf(values ...driver.Value) response { return response{rows: [][]driver.Value{values}} }
 
-// none is an answer without rows.
-var none = answer{}
+// noRows is a response without rows.
+var noRows = response{}
 
-// free, missing and taken are results of statements.read.
-func free(token int64) answer { return one("", token, int64(0), int64(0), int64(5_000_000), false) }
-
-func missing(micro int64) answer { return one(nil, nil, nil, nil, micro, false) }
-
-func taken(owner string, token int64) answer {
-	return one(owner, token, int64(60_000), int64(65_000), int64(5_000_000), false)
+// freeRow, missingRow and heldRow return results of statements.read.
+func freeRow(token int64) response {
+	return oneRowOf("", token, int64(0), int64(0), int64(5_000_000), false)
 }
 
-// handClock is a holder's clock that a test sets.
-type handClock struct {
+func missingRow(micro int64) response { return oneRowOf(nil, nil, nil, nil, micro, false) }
+
+func heldRow(owner string, token int64) response {
+	return oneRowOf(owner, token, int64(60_000), int64(65_000), int64(5_000_000), false)
+}
+
+// manualClock is a holder's clock that the test advances.
+type manualClock struct {
 	mu sync.Mutex
 	at clock.Reading
 }
 
-func (c *handClock) Now() clock.Reading {
+func (c *manualClock) Now() clock.Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.at
 }
 
-func (c *handClock) moves(d time.Duration) {
+func (c *manualClock) advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at.Boot += d
 }
 
-// Errors as drivers make them.
+// These types imitate the errors of real drivers.
 type (
 	sqlState  string                      // pgx, lib/pq
 	sqliteErr int                         // modernc.org/sqlite

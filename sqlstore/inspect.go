@@ -11,17 +11,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// entry is a record with its data.
-type entry struct {
+// dataRecord is a record with its data.
+type dataRecord struct {
 	record
 	dataToken int64
 	data      []byte
 }
 
-func (e *entry) into() []any { return append(e.record.into(), &e.dataToken, &e.data) }
+func (e *dataRecord) scanTargets() []any {
+	return append(e.record.scanTargets(), &e.dataToken, &e.data)
+}
 
-// public returns e for a caller; ok is false when it is free and has no data.
-func (e *entry) public(name string) (r lease.Record, ok bool) {
+// toLeaseRecord converts e to the public type. ok is false if the lease is free and has no data.
+func (e *dataRecord) toLeaseRecord(name string) (r lease.Record, ok bool) {
 	r.Name = name
 	if e.live() {
 		r.Owner, r.Token, r.Remaining = e.owner, uint64(e.token), e.remaining()
@@ -39,18 +41,18 @@ func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	var e entry
+	var e dataRecord
 	found := false
 	err := (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) (err error) {
-		found, err = s.lookupOne(ctx, s.text.get, name, e.into()...)
+		found, err = s.lookupOne(ctx, s.text.get, name, e.scanTargets()...)
 		return err
 	})
 	if err != nil {
-		return lease.Record{}, about("get", name, err)
+		return lease.Record{}, wrapOperation("get", name, err)
 	}
-	r, ok := e.public(name)
+	r, ok := e.toLeaseRecord(name)
 	if !found || !ok {
-		return lease.Record{}, about("get", name, lease.ErrNotFound)
+		return lease.Record{}, wrapOperation("get", name, lease.ErrNotFound)
 	}
 	return r, nil
 }
@@ -64,11 +66,11 @@ func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error)
 	err := (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
 		list = list[:0]
 		if strings.ContainsFunc(prefix, unicode.IsControl) {
-			return nil // no name has one, and not every database takes one
+			return nil // no name contains a control character, and some databases reject them
 		}
-		var e entry
-		return s.lookup(ctx, s.text.list, s.dialect.prefix(prefix), e.into(), func(name string) {
-			if r, ok := e.public(name); ok && strings.HasPrefix(name, prefix) {
+		var e dataRecord
+		return s.lookup(ctx, s.text.list, s.dialect.prefixArgs(prefix), e.scanTargets(), func(name string) {
+			if r, ok := e.toLeaseRecord(name); ok && strings.HasPrefix(name, prefix) {
 				list = append(list, r)
 			}
 		})

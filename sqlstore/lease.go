@@ -13,12 +13,12 @@ func (s *Store) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (le
 	if err := lease.CheckRenew(g, ttl, s.config.Limits); err != nil {
 		return lease.Grant{}, err
 	}
-	var anchor lease.Anchor
-	err := (&call{Store: s}).changeLive(ctx, g, &anchor, s.text.renew, g.Name, g.Owner, int64(g.Token), ttl.Milliseconds(), length(ttl))
+	var sendTime lease.Anchor
+	err := (&call{Store: s}).changeLive(ctx, g, &sendTime, s.text.renew, g.Name, g.Owner, int64(g.Token), ttl.Milliseconds(), storedDuration(ttl))
 	if err != nil {
-		return lease.Grant{}, about("renew", g.Name, err)
+		return lease.Grant{}, wrapOperation("renew", g.Name, err)
 	}
-	return anchor.Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
+	return sendTime.Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
 }
 
 // Release frees the lease if g is its live grant. See [lease.Store]. The row is not deleted,
@@ -28,7 +28,7 @@ func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 		return err
 	}
 	_, err := (&call{Store: s}).change(ctx, nil, s.text.release, g.Name, g.Owner, int64(g.Token))
-	return about("release", g.Name, err)
+	return wrapOperation("release", g.Name, err)
 }
 
 // Put replaces the lease's data if g is its live grant. See [lease.DataStore]. The statement that
@@ -37,21 +37,20 @@ func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	by := int64(g.Token)
+	dataToken := int64(g.Token)
 	if len(data) == 0 {
-		data, by = []byte{}, 0
+		data, dataToken = []byte{}, 0
 	}
-	return about("put data of", g.Name,
-		(&call{Store: s}).changeLive(ctx, g, nil, s.text.put, g.Name, g.Owner, int64(g.Token), data, by))
+	return wrapOperation("put data of", g.Name,
+		(&call{Store: s}).changeLive(ctx, g, nil, s.text.put, g.Name, g.Owner, int64(g.Token), data, dataToken))
 }
 
-// changeLive executes a write that requires g to be the live grant, or says why g is lost. A
-// write can miss although g is live: the clock was set back in between, or the row already had
-// exactly these values.
-func (c *call) changeLive(ctx context.Context, g lease.Grant, anchor *lease.Anchor, text string, args ...any) error {
-	var p pause
+// changeLive executes a write that requires g to be the live grant, or returns why g is lost. A write can miss although
+// g is live: the clock was set back in between, or the row already had exactly these values.
+func (c *call) changeLive(ctx context.Context, g lease.Grant, sendTime *lease.Anchor, text string, args ...any) error {
+	var delay backoff
 	for range maxMisses {
-		changed, err := c.change(ctx, anchor, text, args...)
+		changed, err := c.change(ctx, sendTime, text, args...)
 		if err != nil || changed {
 			return err
 		}
@@ -59,19 +58,19 @@ func (c *call) changeLive(ctx context.Context, g lease.Grant, anchor *lease.Anch
 		if err != nil {
 			return err
 		}
-		if r == nil || !r.of(g) {
-			return r.lost(g)
+		if r == nil || !r.isGrant(g) {
+			return r.lostError(g)
 		}
-		p.wait(ctx)
+		delay.wait(ctx)
 	}
-	return c.failed(ctx, errIgnored)
+	return c.finalError(ctx, errWriteIgnored)
 }
 
-// change executes a write with retries. It sets anchor, unless that is nil, before each attempt.
-func (c *call) change(ctx context.Context, anchor *lease.Anchor, text string, args ...any) (changed bool, err error) {
+// change executes a write with retries. Unless sendTime is nil, it sets it before each attempt.
+func (c *call) change(ctx context.Context, sendTime *lease.Anchor, text string, args ...any) (changed bool, err error) {
 	err = c.retry(ctx, writes, func(ctx context.Context) (err error) {
-		if anchor != nil {
-			*anchor = lease.AnchorOn(c.config.Holder)
+		if sendTime != nil {
+			*sendTime = lease.AnchorOn(c.config.Holder)
 		}
 		changed, err = c.write(ctx, text, args...)
 		return err
@@ -79,11 +78,11 @@ func (c *call) change(ctx context.Context, anchor *lease.Anchor, text string, ar
 	return changed, err
 }
 
-// about adds to err what was being done. Refusals say that themselves.
-func about(what, name string, err error) error {
+// wrapOperation adds the operation and the lease name to err. Refusals already name both and are returned unchanged.
+func wrapOperation(operation, name string, err error) error {
 	switch err.(type) {
 	case nil, *lease.HeldError, *lease.LostError:
 		return err
 	}
-	return fmt.Errorf("%s lease %q: %w", what, name, err)
+	return fmt.Errorf("%s lease %q: %w", operation, name, err)
 }

@@ -29,146 +29,141 @@ func (s *Store) Released(name string) (hint <-chan struct{}, stop func()) {
 	if s.config.Listen == nil {
 		return nil, func() {}
 	}
-	return s.ears.add(name)
+	return s.listener.add(name)
 }
 
-// channelLen is the longest name of a channel that PostgreSQL keeps, in bytes.
-const channelLen = 63
+// maxChannelLen is PostgreSQL's limit for the name of a channel, in bytes.
+const maxChannelLen = 63
 
-// listenPause is the shortest time until a connection that broke is made anew. Who
-// waits polls meanwhile.
-const listenPause = 2 * time.Second
+// reconnectDelay is the minimum delay before a broken connection is reopened. Waiters poll in the meantime.
+const reconnectDelay = 2 * time.Second
 
-// channel is where releases of the leases in a table are told.
-func channel(table string) string {
-	if len(table) <= channelLen {
+// channelName returns the channel on which releases in a table are announced.
+func channelName(table string) string {
+	if len(table) <= maxChannelLen {
 		return table
 	}
 	sum := sha256.Sum256([]byte(table))
 	return "raftlease_" + hex.EncodeToString(sum[:16])
 }
 
-// ears has those who wait for a name, and one connection that listens for all of
-// them, which exists while anybody waits. Nothing depends on it but how soon they
-// ask again: who waits also asks now and then.
-type ears struct {
+// releaseListener wakes local waiters when their lease is released. One connection listens for all of them, and is open
+// only while there are waiters. It affects only latency, because waiters also poll.
+type releaseListener struct {
 	listen  Listener
 	channel string
 
 	mu        sync.Mutex
-	waiting   map[string][]chan struct{} // by name, in the order they came; capacity 1
+	waiting   map[string][]chan struct{} // by name, in arrival order; each has capacity 1
 	listening bool
 	closed    bool
 	cancel    context.CancelFunc // of the listener; nil when there is none
 	ended     chan struct{}      // closed when the last listener has returned; nil before the first
 }
 
-// add begins to wait. Whoever comes while the connection listens is told to ask
-// once more, since the name may have become free in between; the others are told
-// when it does.
-func (e *ears) add(name string) (hint <-chan struct{}, stop func()) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+// add registers a waiter. If the connection is already listening, the waiter is woken at once, because the name may
+// have been released since its last attempt. Otherwise it is woken when listening starts.
+func (l *releaseListener) add(name string) (hint <-chan struct{}, stop func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	w := make(chan struct{}, 1)
-	e.waiting[name] = append(e.waiting[name], w)
-	if e.listening || e.closed {
+	l.waiting[name] = append(l.waiting[name], w)
+	if l.listening || l.closed {
 		w <- struct{}{}
 	}
-	if e.cancel == nil && !e.closed {
+	if l.cancel == nil && !l.closed {
 		ctx, cancel := context.WithCancel(context.Background())
-		last, ended := e.ended, make(chan struct{})
-		e.cancel, e.ended = cancel, ended
+		last, ended := l.ended, make(chan struct{})
+		l.cancel, l.ended = cancel, ended
 		go func() {
 			defer close(ended)
 			if last != nil {
 				<-last // it may still be closing its connection
 			}
-			e.run(ctx)
+			l.run(ctx)
 		}()
 	}
-	return w, sync.OnceFunc(func() { e.remove(name, w) })
+	return w, sync.OnceFunc(func() { l.remove(name, w) })
 }
 
-// remove does not wait until the connection is closed: who has waited has a job
-// to begin.
-func (e *ears) remove(name string, w chan struct{}) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	left := slices.DeleteFunc(e.waiting[name], func(o chan struct{}) bool { return o == w })
-	e.waiting[name] = left
+// remove unregisters a waiter. It does not wait for the connection to close, because that would delay the waiter's job.
+func (l *releaseListener) remove(name string, w chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	left := slices.DeleteFunc(l.waiting[name], func(o chan struct{}) bool { return o == w })
+	l.waiting[name] = left
 	if len(left) == 0 {
-		delete(e.waiting, name)
+		delete(l.waiting, name)
 	} else if len(w) > 0 {
-		hintTo(left[0]) // w did not make use of it
+		wake(left[0]) // pass on the hint that w did not use
 	}
-	if len(e.waiting) == 0 && e.cancel != nil {
-		e.cancel()
-		e.cancel, e.listening = nil, false
+	if len(l.waiting) == 0 && l.cancel != nil {
+		l.cancel()
+		l.cancel, l.listening = nil, false
 	}
 }
 
 // close wakes all waiters, so that they find the store closed, and waits for the listener.
-func (e *ears) close() {
-	e.mu.Lock()
-	e.closed = true
-	if e.cancel != nil {
-		e.cancel()
+func (l *releaseListener) close() {
+	l.mu.Lock()
+	l.closed = true
+	if l.cancel != nil {
+		l.cancel()
 	}
-	e.hintAll()
-	ended := e.ended
-	e.mu.Unlock()
+	l.wakeAll()
+	ended := l.ended
+	l.mu.Unlock()
 	if ended != nil {
 		<-ended
 	}
 }
 
-// run listens until ctx ends. The error of a listener changes nothing.
-func (e *ears) run(ctx context.Context) {
+// run listens until ctx ends, and reconnects after any error.
+func (l *releaseListener) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		_ = e.listen(ctx, e.channel, func(payload string) { e.notified(ctx, payload) })
-		e.mu.Lock()
-		if ctx.Err() == nil { // else another one may be listening
-			e.listening = false
+		_ = l.listen(ctx, l.channel, func(payload string) { l.handleNotification(ctx, payload) })
+		l.mu.Lock()
+		if ctx.Err() == nil { // otherwise a newer listener may be active
+			l.listening = false
 		}
-		e.mu.Unlock()
-		sleep(ctx, listenPause+rand.N(listenPause))
+		l.mu.Unlock()
+		sleep(ctx, reconnectDelay+rand.N(reconnectDelay))
 	}
 }
 
-// notified hints at a name. Only the first who waits for it here hears of that:
-// the name goes to one of them, and the others would ask for nothing. So a release
-// is followed by as many questions as there are processes that wait, each a read
-// that locks nothing; those who still find the name free meet at its row, for a
-// statement that changes nothing. Pauses by chance between the processes would
-// save a part of that and cost the one who waits alone, as is usual, more than
-// the release takes. "" hints at all names, to all.
-func (e *ears) notified(ctx context.Context, name string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+// handleNotification wakes the first local waiter for name, or all waiters if name is "".
+//
+// Only one waiter can get the lease, so waking the others would be useless. A release thus causes one lock-free read
+// per waiting process. Processes that still find the name free then contend for its row, and all but one change
+// nothing. Random delays between the processes would avoid some of that, but would cost a lone waiter, the usual case,
+// more time than the release takes.
+func (l *releaseListener) handleNotification(ctx context.Context, name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	switch {
-	case ctx.Err() != nil: // another listener may be at work
+	case ctx.Err() != nil: // a newer listener may be active
 	case name != "":
-		if ws := e.waiting[name]; len(ws) > 0 {
-			hintTo(ws[0])
+		if ws := l.waiting[name]; len(ws) > 0 {
+			wake(ws[0])
 		}
 	default:
-		e.listening = true
-		e.hintAll()
+		l.listening = true
+		l.wakeAll()
 	}
 }
 
-// hintAll wakes every waiter. e.mu is held.
-func (e *ears) hintAll() {
-	for _, ws := range e.waiting {
+// wakeAll wakes every waiter. The caller holds l.mu.
+func (l *releaseListener) wakeAll() {
+	for _, ws := range l.waiting {
 		for _, w := range ws {
-			hintTo(w)
+			wake(w)
 		}
 	}
 }
 
-func hintTo(w chan struct{}) {
+func wake(w chan struct{}) {
 	select {
 	case w <- struct{}{}:
-	default: // it is about to ask
+	default: // a hint is already pending
 	}
 }

@@ -13,27 +13,27 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// radio is a Listener whose connections a test makes, breaks and speaks on.
-type radio struct {
+// fakeListener is a Listener whose connections and notifications the test controls.
+type fakeListener struct {
 	mu      sync.Mutex
 	calls   []time.Time
 	channel string
-	notify  func(string) // nil while nobody listens
-	refuse  error        // instead of a connection
+	notify  func(string) // nil while no connection is listening
+	refuse  error        // returned instead of connecting
 	broken  chan error
-	closing time.Duration // that it takes to end a connection
+	closing time.Duration // how long closing a connection takes
 	open    int
-	most    int // that were open at once
+	maxOpen int // peak number of open connections
 }
 
-func (r *radio) listen(ctx context.Context, channel string, notify func(string)) error {
+func (r *fakeListener) listen(ctx context.Context, channel string, notify func(string)) error {
 	r.mu.Lock()
 	r.calls, r.channel = append(r.calls, time.Now()), channel
 	refuse, broken := r.refuse, make(chan error, 1)
 	if refuse == nil {
 		r.notify, r.broken = notify, broken
 		r.open++
-		r.most = max(r.most, r.open)
+		r.maxOpen = max(r.maxOpen, r.open)
 	}
 	r.mu.Unlock()
 	if refuse != nil {
@@ -55,8 +55,8 @@ func (r *radio) listen(ctx context.Context, channel string, notify func(string))
 	}
 }
 
-// says tells what has been released; false when nobody listens.
-func (r *radio) says(name string) bool {
+// announce sends a release notification, and reports whether a connection was listening.
+func (r *fakeListener) announce(name string) bool {
 	r.mu.Lock()
 	notify := r.notify
 	r.mu.Unlock()
@@ -66,20 +66,20 @@ func (r *radio) says(name string) bool {
 	return notify != nil
 }
 
-func (r *radio) called() int {
+func (r *fakeListener) callCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.calls)
 }
 
-func listening(t *testing.T) (*radio, *Store) {
+func newListeningStore(t *testing.T) (*fakeListener, *Store) {
 	t.Helper()
-	r := &radio{}
-	return r, new(fake).on(t, Postgres, Config{Listen: r.listen})
+	r := &fakeListener{}
+	return r, new(fakeDB).newStore(t, Postgres, Config{Listen: r.listen})
 }
 
-// waiter waits for name. hinted reports whether it was told something since.
-func waiter(s *Store, name string) (hinted func() bool, stop func()) {
+// addWaiter waits for name. hinted reports whether the waiter was woken since the last call.
+func addWaiter(s *Store, name string) (hinted func() bool, stop func()) {
 	hint, stop := s.Released(name)
 	return func() bool {
 		synctest.Wait()
@@ -92,102 +92,101 @@ func waiter(s *Store, name string) (hinted func() bool, stop func()) {
 	}, stop
 }
 
-func TestListen_OnlyWhileSomebodyWaits(t *testing.T) {
+func TestListen_ConnectsOnlyWithWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := listening(t)
+		r, s := newListeningStore(t)
 		time.Sleep(time.Hour)
-		if r.called() != 0 {
-			t.Error("it listens although nobody waits")
+		if r.callCount() != 0 {
+			t.Error("the store listens without waiters")
 		}
 		for i := range 3 {
-			_, stopA := waiter(s, "a")
-			_, stopB := waiter(s, "b")
+			_, stopA := addWaiter(s, "a")
+			_, stopB := addWaiter(s, "b")
 			synctest.Wait()
-			if r.called() != i+1 || r.channel != "raftlease" {
-				t.Errorf("%d connections, to channel %q, want %d in all", r.called(), r.channel, i+1)
+			if r.callCount() != i+1 || r.channel != "raftlease" {
+				t.Errorf("%d connections, to channel %q, want %d in all", r.callCount(), r.channel, i+1)
 			}
 			stopA()
 			stopA()
 			time.Sleep(time.Hour)
-			if !r.says("b") {
-				t.Error("it stopped to listen while somebody waits")
+			if !r.announce("b") {
+				t.Error("the store stopped listening while a waiter remains")
 			}
 			stopB()
 			synctest.Wait()
-			if r.says("b") {
-				t.Error("it listens although nobody waits any more")
+			if r.announce("b") {
+				t.Error("the store still listens after the last waiter left")
 			}
 		}
 	})
 }
 
-// Who begins to wait while the last connection is being closed waits for that,
-// too: there is never a second one.
+// A waiter that arrives while the last connection is closing waits for that to finish, so there is never a second
+// connection.
 func TestListen_OneConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := listening(t)
+		r, s := newListeningStore(t)
 		r.closing = time.Second
 		for range 3 {
-			_, stop := waiter(s, "a")
+			_, stop := addWaiter(s, "a")
 			time.Sleep(2 * time.Second)
 			stop()
-			hinted, stop := waiter(s, "a")
+			hinted, stop := addWaiter(s, "a")
 			if hinted() {
-				t.Error("told to ask again by a connection that is being closed")
+				t.Error("a closing connection woke the waiter")
 			}
 			time.Sleep(2 * time.Second)
 			if !hinted() {
-				t.Error("not told that it listens again")
+				t.Error("the waiter was not woken when listening resumed")
 			}
 			stop()
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if r.most != 1 || r.open != 0 {
-			t.Errorf("%d connections at once and %d in the end, want 1 and none", r.most, r.open)
+		if r.maxOpen != 1 || r.open != 0 {
+			t.Errorf("%d connections at once and %d in the end, want 1 and none", r.maxOpen, r.open)
 		}
 	})
 }
 
-// One of those who wait in this process asks for a name that has become free; if
-// it does not, the next one does.
-func TestListen_HintsAtOne(t *testing.T) {
+// A release wakes one waiter of this process. If that waiter does not use the hint, the next one gets it.
+func TestListen_WakesOneWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := listening(t)
-		first, stopFirst := waiter(s, "a")
-		second, stopSecond := waiter(s, "a")
-		other, stopOther := waiter(s, "b")
+		r, s := newListeningStore(t)
+		first, stopFirst := addWaiter(s, "a")
+		second, stopSecond := addWaiter(s, "a")
+		other, stopOther := addWaiter(s, "b")
 		defer stopOther()
 		if !first() || !second() || !other() {
-			t.Error("when it has begun to listen not all are told to ask again")
+			t.Error("not all waiters were woken when listening began")
 		}
-		r.says("a")
+		r.announce("a")
 		if !first() || second() || other() {
-			t.Error("told others than the first one who waits for the name")
+			t.Error("want only the first waiter for the name to be woken")
 		}
-		r.says("a")
+		r.announce("a")
 		stopFirst()
 		if !second() {
 			t.Error("a hint that the first one did not use was not passed on")
 		}
-		r.says("nobody's")
+		r.announce("unwanted")
 		stopSecond()
 		if other() {
-			t.Error("told of a name that it does not wait for")
+			t.Error("a waiter was woken for another name")
 		}
-		late, stopLate := waiter(s, "a")
+		late, stopLate := addWaiter(s, "a")
 		defer stopLate()
 		if !late() {
-			t.Error("who comes late does not know whether it missed something")
+			t.Error("a late waiter was not woken, although it may have missed a release")
 		}
 	})
 }
 
-// A connection that breaks is made anew, and then everybody asks again.
-func TestListen_ConnectsAgain(t *testing.T) {
+// A broken connection is reopened, and then all waiters are woken.
+func TestListen_Reconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := listening(t)
-		hinted, stop := waiter(s, "a")
+		r, s := newListeningStore(t)
+		hinted, stop := addWaiter(s, "a")
 		defer stop()
 		hinted()
 		r.mu.Lock()
@@ -196,9 +195,9 @@ func TestListen_ConnectsAgain(t *testing.T) {
 		r.broken <- errors.New("connection reset")
 		time.Sleep(time.Hour)
 		if hinted() {
-			t.Error("told something by a connection that is none")
+			t.Error("the waiter was woken without a connection")
 		}
-		calls := r.called()
+		calls := r.callCount()
 		if calls < 900 || calls > 1801 {
 			t.Errorf("%d tries in an hour, want one in 2 to 4 s", calls)
 		}
@@ -207,32 +206,32 @@ func TestListen_ConnectsAgain(t *testing.T) {
 		r.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		if !hinted() {
-			t.Error("not told to ask again although something may have been missed")
+			t.Error("the waiter was not woken after the reconnect")
 		}
 		stop()
 	})
 }
 
 func TestListen_Config(t *testing.T) {
-	r := &radio{}
+	r := &fakeListener{}
 	for _, d := range []Dialect{SQLServer, SQLite, MySQL} {
 		var invalid *lease.InvalidError
 		if _, err := (Config{Listen: r.listen}).Open(new(sql.DB), d); !errors.As(err, &invalid) || invalid.Faults[0].Field != "Listen" {
 			t.Errorf("%s: %v, want an InvalidError for Listen", d, err)
 		}
 	}
-	without := new(fake).on(t, Postgres, Config{})
+	without := new(fakeDB).newStore(t, Postgres, Config{})
 	if hint, stop := without.Released("a"); hint != nil {
 		t.Error("a hint without a listener")
 	} else {
 		stop()
 	}
-	_, with := listening(t)
+	_, with := newListeningStore(t)
 	if strings.Contains(without.text.release, "pg_notify") || !strings.Contains(with.text.release, "pg_notify('raftlease', $1::text)") {
-		t.Errorf("releases notify where nobody can listen, or not where somebody does:\n%s\n%s", without.text.release, with.text.release)
+		t.Errorf("want a notification exactly when Listen is set:\n%s\n%s", without.text.release, with.text.release)
 	}
 	long := strings.Repeat("s", 48) + "." + strings.Repeat("t", 48)
-	if c := channel(long); len(c) > channelLen || c == channel(long[1:]) {
+	if c := channelName(long); len(c) > maxChannelLen || c == channelName(long[1:]) {
 		t.Errorf("channel %q", c)
 	}
 }

@@ -29,7 +29,7 @@ func (s *Store) lookup(ctx context.Context, text string, args, to []any, each fu
 	head := []any{&readOnly, &name}
 	ignored := slices.Repeat([]any{new(any)}, len(to)) // NULLs if nothing matches
 	headOnly, all := slices.Concat(head, ignored), slices.Concat(head, to)
-	return s.rows(ctx, text, args, func(scan func(to ...any) error) error {
+	return s.queryRows(ctx, text, args, func(scan func(to ...any) error) error {
 		if err := scan(headOnly...); err != nil {
 			return err
 		}

@@ -14,23 +14,23 @@ import (
 var MySQL = Dialect{
 	name:  "mysql",
 	quote: func(s string) string { return "`" + s + "`" },
-	words: words{
+	fragments: fragments{
 		// Bytes have no collation: neither case nor trailing spaces are ignored.
 		text: "varbinary(255)", integer: "bigint", bytes: "mediumblob", long: "mediumblob",
 		create: "CREATE TABLE IF NOT EXISTS {leases}", options: " ENGINE=InnoDB",
 		clock: mysqlClock, now: mysqlClock, micro: mysqlMicro,
 		// A literal empty string may be NULL (sql_mode).
-		nobody: "LEFT('-', 0)", within: "name LIKE ?1 ESCAPE '!'",
-		// The variables have other names in MariaDB, which alone reads the comments with an M.
+		empty: "LEFT('-', 0)", hasPrefix: "name LIKE ?1 ESCAPE '!'",
+		// The variables have other names in MariaDB, and only MariaDB executes the /*M! comments.
 		server: `SELECT VERSION(), /*M! @@tx_isolation */ /*!80000 @@transaction_isolation */,
   CONCAT(@@read_only) NOT IN ('0', 'OFF') OR /*M! @@tx_read_only */ /*!80000 @@transaction_read_only */`,
 		readOnly: mysqlReadOnly,
-		check:    "SELECT " + row + " FROM {leases} WHERE name = {name} FOR UPDATE",
+		check:    "SELECT " + recordColumns + " FROM {leases} WHERE name = {name} FOR UPDATE",
 	},
-	parameter:  numbered("?"),
-	judge:      judgeMySQL,
-	prefix:     startsWith,
-	unnumbered: true,
+	parameter:     numberedParameter("?"),
+	classify:      classifyMySQL,
+	prefixArgs:    mysqlLikePattern,
+	mysqlProtocol: true,
 	triggers: func(schema, table, _ string) string {
 		return "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = " + mysqlSchema(schema) + " AND EVENT_OBJECT_TABLE = '" + table + "'"
 	},
@@ -41,7 +41,7 @@ var MySQL = Dialect{
 			"EXISTS (" + unique + " AND INDEX_NAME = 'PRIMARY'), ENGINE NOT IN ('MyISAM', 'Aria', 'MEMORY')\n" +
 			"FROM information_schema.TABLES" + where + " AND ENGINE IS NOT NULL"
 	},
-	noTable: func(err error) bool {
+	isNoTable: func(err error) bool {
 		number, _ := mysqlError(err)
 		return number == 1146
 	},
@@ -60,29 +60,29 @@ func mysqlSchema(schema string) string {
 const mysqlReadOnly = `(CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
   OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */)`
 
-// UTC_TIMESTAMP and NOW are the time at which the statement began, before it
-// waited for a lock. SYSDATE is read when it is evaluated, which is after the
-// row was locked, but in the session's time zone, where an hour of autumn comes
-// twice. So only its distance from NOW counts, and of that only what is not a
-// whole number of quarters of an hour, by which zones shift: 86 850 s are a day
-// and the 450 s that make the rest begin at -450 s. A wait of more than 450 s
-// makes the clock slow, which never ends a lease early. A statement reads it several
-// times: a step of it in between makes a grant longer or shorter, and no owner keep
-// the token of another.
+// mysqlMicro is the database's time in microseconds, read after the row is locked.
+//
+// UTC_TIMESTAMP and NOW return the start of the statement, before it waited for a lock. SYSDATE returns the time of its
+// evaluation, after the wait, but in the session's time zone, whose offset changes with daylight saving time. The
+// expression therefore adds SYSDATE minus NOW to UTC_TIMESTAMP, modulo the 15 minutes by which zones shift. The
+// constant 86 850 s is a day plus 450 s, which puts the remainder between -450 s and 450 s. A wait of more than 450 s
+// makes the clock slow, which never ends a lease early.
+//
+// A statement reads this clock several times. A clock step in between makes a grant longer or shorter, but never lets
+// an owner keep another's token.
 const mysqlMicro = `(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
     + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000)`
 
 const mysqlClock = `(` + mysqlMicro + ` DIV 1000)`
 
-// startsWith is Dialect.prefix as a pattern, which is never the empty string.
-func startsWith(prefix string) []any {
+// mysqlLikePattern is Dialect.prefixArgs as a LIKE pattern, which is never the empty string.
+func mysqlLikePattern(prefix string) []any {
 	return []any{strings.NewReplacer(`!`, `!!`, `%`, `!%`, `_`, `!_`).Replace(prefix) + "%"}
 }
 
-// inOrder returns a statement and its arguments for a database whose parameters have
-// no numbers: each "?1" becomes "?", and the arguments are repeated in the order in
-// which they are used.
-func inOrder(text string, args []any) (string, []any) {
+// expandPlaceholders rewrites a statement for a database whose parameters have no numbers: each "?1" becomes "?", and
+// the arguments are repeated in the order in which they are used.
+func expandPlaceholders(text string, args []any) (string, []any) {
 	parts := strings.Split(text, "?")
 	used := make([]any, 0, len(parts)-1)
 	for i, part := range parts[1:] {
@@ -92,38 +92,37 @@ func inOrder(text string, args []any) (string, []any) {
 	return strings.Join(parts, "?"), used
 }
 
-// judgeMySQL classifies an error by its number and SQLSTATE. go-sql-driver keeps them in fields
+// classifyMySQL classifies an error by its number and SQLSTATE. go-sql-driver keeps them in fields
 // that only an import could read, so they are parsed from the message.
 //
 // An error counts as "not executed" only if it is known to mean that. Proxies report a server
 // that died during a commit with numbers of their own, such as 2006 and 2013, and the general
 // state HY000.
-func judgeMySQL(err error) verdict {
+func classifyMySQL(err error) errorClass {
 	number, state := mysqlError(err)
 	switch number {
 	case 1205, 1213, 1020, 3101: // lock wait timeout, deadlock, changed since read, Group Replication conflict
-		return repeat
+		return classRetryable
 	case 1022, 1050, 1062: // duplicate key or table
-		return exists
+		return classDuplicate
 	case 1290, 1792, 1836: // --read-only, read-only transaction, read-only mode
-		return readOnly
-	case 1114, 1364, 1366, 1442, 1449: // table full, no default value, invalid value, two faults of triggers
-		return undone
+		return classReadOnly
+	case 1114, 1364, 1366, 1442, 1449: // table full, no default value, invalid value, two trigger errors
+		return classNotExecuted
 	}
 	switch state[:min(len(state), 2)] {
 	case "40":
 		if state == "40001" {
-			return repeat
+			return classRetryable
 		}
 	case "0A", "21", "22", "23", "25", "28", "3D", "42", "45": // the statement, its data or its user was rejected
-		return undone
+		return classNotExecuted
 	}
-	return unclear
+	return classUnknown
 }
 
-// mysqlError returns the number and the SQLSTATE of the server's error that err
-// is or wraps, 0 when there is none. Its text is "Error 1213 (40001): …", or
-// "Error 1040: …" when there is no state.
+// mysqlError returns the number and the SQLSTATE of the server error that err is or wraps, or 0 if there is none. Its
+// text is "Error 1213 (40001): …", or "Error 1040: …" without a state.
 func mysqlError(err error) (number int, state string) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {

@@ -37,14 +37,14 @@ func readMySQLState(ctx context.Context, in interface {
 func mysqlSession(ctx context.Context, c *sql.Conn, a access, do func(in session) error) error {
 	state, err := readMySQLState(ctx, c)
 	if err != nil {
-		return before(err)
+		return markNotSent(err)
 	}
 	if state.readOnly && a != readAccess {
 		return ErrReadOnly
 	}
 	if state.chains {
 		if _, err := c.ExecContext(ctx, mysqlCommit); err != nil {
-			return before(err)
+			return markNotSent(err)
 		}
 	}
 	if state.autocommit && a != transactionAccess {
@@ -64,7 +64,7 @@ func mysqlSession(ctx context.Context, c *sql.Conn, a access, do func(in session
 // does not use sql.Tx, because that sends a plain COMMIT.
 func mysqlTransaction(ctx context.Context, c *sql.Conn, do func(in session) error) error {
 	if _, err := c.ExecContext(ctx, "START TRANSACTION"); err != nil {
-		return before(err)
+		return markNotSent(err)
 	}
 	if err := do(c); err != nil {
 		return err

@@ -15,28 +15,28 @@ import (
 var Postgres = Dialect{
 	name:  "postgres",
 	quote: func(s string) string { return `"` + s + `"` },
-	words: words{
+	fragments: fragments{
 		text: `text COLLATE "C"`, integer: "bigint", bytes: "bytea", long: "text",
 		// The free half of every page lets a row be updated in place (HOT): no index
 		// covers a column that changes.
 		create: "CREATE TABLE IF NOT EXISTS {leases}", options: " WITH (fillfactor = 50)",
 		clock: postgresClock, lock: postgresLock, now: `"the time".now`, from: "FROM \"the time\"\n", end: "\nRETURNING {result}",
-		micro:  "floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
-		nobody: "''", once: " ON CONFLICT (name) DO NOTHING",
-		within:   "name >= $1::text AND name < $2::text",
-		server:   "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
-		readOnly: postgresReadOnly,
+		micro: "floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
+		empty: "''", onConflict: " ON CONFLICT (name) DO NOTHING",
+		hasPrefix: "name >= $1::text AND name < $2::text",
+		server:    "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
+		readOnly:  postgresReadOnly,
 		// Closing a connection of stdlib.OpenDBFromPool only returns it to pgxpool. That pool closes
 		// a connection that is in a transaction, and PgBouncer does the same with its own.
 		abandon: "BEGIN",
-		check: `SELECT ` + row + ` FROM (
+		check: `SELECT ` + recordColumns + ` FROM (
   SELECT owner, token, ttl, expires FROM {leases} WHERE name = {name} FOR KEY SHARE
 ) AS l`,
 	},
-	parameter: func(position int, kind string) string { return fmt.Sprintf("$%d::%s", position, kind) },
-	judge:     judgePostgres,
-	prefix:    between,
-	notifies:  postgresNotifies,
+	parameter:        func(position int, kind string) string { return fmt.Sprintf("$%d::%s", position, kind) },
+	classify:         classifyPostgres,
+	prefixArgs:       prefixRange,
+	notifyingRelease: postgresNotifyingRelease,
 	triggers: func(_, _, quoted string) string {
 		return "SELECT tgname::text FROM pg_trigger WHERE tgrelid = to_regclass('" + quoted + "') AND NOT tgisinternal AND tgenabled <> 'D'"
 	},
@@ -49,7 +49,7 @@ FROM pg_class AS c WHERE c.oid = to_regclass('` + quoted + `') AND relkind IN ('
 	},
 	// The server skips a schema without USAGE as if it were not in the path, and so does
 	// current_schemas. Only the setting itself names it.
-	others: func(table, quoted string) string {
+	otherSchemas: func(table, quoted string) string {
 		return `SELECT nspname::text FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
 WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
   AND (NOT has_schema_privilege(n.oid, 'USAGE') OR c.oid <> to_regclass('` + quoted + `'))
@@ -57,7 +57,7 @@ WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
     SELECT replace(CASE WHEN p LIKE '%"%' THEN btrim(btrim(p), '"') ELSE lower(btrim(p)) END, '$user', current_user::text)
     FROM unnest(string_to_array(current_setting('search_path'), ',')) AS p)`
 	},
-	noTable: func(err error) bool {
+	isNoTable: func(err error) bool {
 		var state interface{ SQLState() string }
 		return errors.As(err, &state) && state.SQLState() == "42P01"
 	},
@@ -73,21 +73,20 @@ const postgresReadOnly = `(current_setting('transaction_read_only')::boolean AND
 
 // The notification is sent when the statement commits, and only if it has
 // released something.
-const postgresNotifies = `
+const postgresNotifyingRelease = `
 WITH r AS (
 {release}
 ), n AS MATERIALIZED (SELECT pg_notify('{channel}', $1::text) FROM r)
 SELECT r.token FROM r, n`
 
-// clock_timestamp is the time of its own evaluation. now() would be that of the
-// transaction's start, and statement_timestamp() is before the row was locked.
+// clock_timestamp() returns the time of its own evaluation. now() would return the start of the transaction, and
+// statement_timestamp() a time before the row was locked.
 const postgresClock = `floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint`
 
-// The update of a row that was locked and not changed while this statement
-// waited uses what was computed before the wait. So each statement locks the row
-// in a step of its own and reads the clock in the next. FOR UPDATE waits for FOR
-// KEY SHARE of a check, FOR NO KEY UPDATE does not. No table of leases has a name with
-// a space.
+// If an update waits for a row that was locked but not changed, it uses the values computed before the wait. So each
+// statement locks the row in one step and reads the clock in the next. FOR UPDATE waits for the FOR KEY SHARE lock of
+// Store.Check, and FOR NO KEY UPDATE does not. The steps' names contain a space, so they cannot collide with a lease
+// table.
 const postgresLock = `WITH "the row" AS MATERIALIZED (
   SELECT name FROM {leases} WHERE name = {name} FOR {strength}
 ), "the time" AS MATERIALIZED (
@@ -95,24 +94,24 @@ const postgresLock = `WITH "the row" AS MATERIALIZED (
 )
 `
 
-// judgePostgres goes by SQLSTATE, which pgx and lib/pq both tell.
-func judgePostgres(err error) verdict {
+// classifyPostgres classifies an error by its SQLSTATE, which both pgx and lib/pq report.
+func classifyPostgres(err error) errorClass {
 	var state interface{ SQLState() string }
 	if !errors.As(err, &state) {
-		return unclear
+		return classUnknown
 	}
 	switch code := state.SQLState(); {
-	case code == "40001", code == "40P01", code == "55P03": // serialisation, dead-lock, lock not available
-		return repeat
+	case code == "40001", code == "40P01", code == "55P03": // serialization failure, deadlock, lock not available
+		return classRetryable
 	case code == "25006":
-		return readOnly
+		return classReadOnly
 	case code == "23505", code == "42P07", code == "42710": // unique violation, duplicate table or object
-		return exists
+		return classDuplicate
 	case code == "40003", strings.HasPrefix(code, "08"), strings.HasPrefix(code, "57P"), // connection, shutdown
 		strings.HasPrefix(code, "58"), strings.HasPrefix(code, "XX"), code == "": // system, internal
-		return unclear
+		return classUnknown
 	}
-	return undone
+	return classNotExecuted
 }
 
 // explainPooler adds the remedy to the errors that named prepared statements get behind a

@@ -17,19 +17,19 @@ type record struct {
 	now     int64  // the same clock at the statement
 }
 
-// into returns where to scan a *row* to.
-func (r *record) into() []any { return []any{&r.owner, &r.token, &r.ttl, &r.expires, &r.now} }
+// scanTargets returns the destinations for scanning recordColumns.
+func (r *record) scanTargets() []any { return []any{&r.owner, &r.token, &r.ttl, &r.expires, &r.now} }
 
-// live reports whether somebody has the name.
+// live reports whether the lease is held.
 func (r *record) live() bool { return r.owner != "" && r.expires > r.now }
 
-// of reports whether g is the live grant.
-func (r *record) of(g lease.Grant) bool {
+// isGrant reports whether g is the live grant.
+func (r *record) isGrant(g lease.Grant) bool {
 	return r.live() && r.owner == g.Owner && uint64(r.token) == g.Token
 }
 
-// remaining leaves out the allowance for the clock's step while that would exceed what
-// lease.Store may report: the ttl and its drift.
+// remaining returns the time left. It omits the allowance for the clock's step while that would exceed what a
+// lease.Store may report: the TTL plus drift.
 func (r *record) remaining() time.Duration {
 	if !r.live() {
 		return 0
@@ -37,23 +37,23 @@ func (r *record) remaining() time.Duration {
 	return time.Duration(min(r.expires-r.now, r.ttl+r.ttl/1000)) * time.Millisecond
 }
 
-// longest returns the most that can remain of the grant in milliseconds. More
-// remains only after the database's clock was set back.
-func (r *record) longest() int64 { return r.ttl + r.ttl/1000 + 2 + MaxClockStep.Milliseconds() }
+// maxRemaining returns the most time that can remain of the grant, in milliseconds. More remains only after the
+// database's clock was set back.
+func (r *record) maxRemaining() int64 { return r.ttl + r.ttl/1000 + 2 + MaxClockStep.Milliseconds() }
 
-// held is the refusal for another owner.
-func (r *record) held(name string) error {
+// heldError returns the refusal for another owner.
+func (r *record) heldError(name string) error {
 	return &lease.HeldError{Name: name, Owner: r.owner, Token: uint64(r.token), Remaining: r.remaining()}
 }
 
-// lost says why g is not the live grant; r is nil when there is no such row.
-func (r *record) lost(g lease.Grant) error {
+// lostError returns why g is not the live grant. r is nil if the row is missing.
+func (r *record) lostError(g lease.Grant) error {
 	e := &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone}
 	switch {
 	case r == nil:
 	case r.live():
 		e.Reason, e.NewOwner, e.NewToken = lease.ReasonTaken, r.owner, uint64(r.token)
-	case uint64(r.token) != g.Token: // somebody had it since
+	case uint64(r.token) != g.Token: // the name has been granted again since
 	case r.owner == "":
 		e.Reason = lease.ReasonReleased
 	case r.owner == g.Owner:
@@ -65,7 +65,7 @@ func (r *record) lost(g lease.Grant) error {
 // read is readIn in a session of its own, with retries.
 func (c *call) read(ctx context.Context, name string) (r *record, micro int64, err error) {
 	err = c.retry(ctx, reads, func(ctx context.Context) error {
-		return c.session(ctx, readAccess, func(in session) (err error) {
+		return c.withSession(ctx, readAccess, func(in session) (err error) {
 			r, micro, err = c.readIn(ctx, in, name)
 			return err
 		})
@@ -101,7 +101,9 @@ func (s *Store) readIn(ctx context.Context, in session, name string) (r *record,
 // the system clock of Windows, which advances every 15.625 ms.
 const MaxClockStep = 16 * time.Millisecond
 
-// length returns for how many milliseconds the database keeps a lease. The clock reading at the
-// grant may lag by one step and is rounded down to a millisecond. Without an allowance for both,
-// the row would expire before the holder's deadline.
-func length(ttl time.Duration) int64 { return (lease.Longer(ttl) + MaxClockStep).Milliseconds() + 1 }
+// storedDuration returns for how many milliseconds the database keeps a lease. The clock reading at the grant may lag
+// by one step and is rounded down to a millisecond. Without an allowance for both, the row would expire before the
+// holder's deadline.
+func storedDuration(ttl time.Duration) int64 {
+	return (lease.Longer(ttl) + MaxClockStep).Milliseconds() + 1
+}

@@ -11,30 +11,28 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// A replica writes into its row at which address it is reached, every few seconds. Whoever
-// has written lately is certainly alive. Whoever has not may be, so nothing follows from
-// that: only a person writes into the row that the disk is lost.
+// Each replica writes its address into its row every few seconds. A recent write proves that the replica is alive. The
+// lack of one proves nothing, so only an operator can mark a data directory as lost.
 const (
-	// lost is in the row instead of an address when the disk is.
-	lost = "lost"
-	// moved is behind the name of the row in which a replica is that has just moved.
-	moved = "/moved"
-	// lately is for how long a replica that was heard counts as running when a person says
-	// that its disk is lost.
-	lately = 10 * time.Second
-	// known is for how long the others look for a replica that is heard no more.
-	known = time.Hour
-	// kept is for how long its row stays.
-	kept = 30 * 24 * time.Hour
+	// lostMarker replaces the address in the row of a lost data directory.
+	lostMarker = "lost"
+	// movedSuffix is appended to a replica's row name for the row that holds its new address right after a move.
+	movedSuffix = "/moved"
+	// activeWindow is how long after its last write a replica counts as running, and cannot be declared lost.
+	activeWindow = 10 * time.Second
+	// discoveryWindow is how long after a replica's last write the others still probe its address.
+	discoveryWindow = time.Hour
+	// rowRetention is how long after a replica's last write its row is kept.
+	rowRetention = 30 * 24 * time.Hour
 )
 
-// replicaRow returns the name of the row of the replica with this disk.
+// replicaRow returns the name of the row of the replica with this server ID.
 func (r *registry) replicaRow(server string) string { return r.name + "/" + server }
 
-// Find implements cluster.Registry. Where a disk was a moment ago, at another address, its replica
-// may still run, and self has a copy. So that address stays in the row: self has to find it, and
-// whoever starts again and again on that copy, too (G1). Most often the replica has moved, and all
-// others with it. So its new address is told at once, in another row.
+// Find implements cluster.Registry. If the row of this server ID recently had another address, that replica may still
+// be running, and self has a copy of its data directory. The old address therefore stays in the row, so that self finds
+// it even after repeated restarts on the copy (G1). Usually the replica has just moved, often with all the others, so
+// the new address is published at once in a second row.
 func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []string, err error) {
 	row := r.replicaRow(self.Server)
 	address, seen, age, err := r.read(ctx, row)
@@ -50,12 +48,12 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	addresses = append(addresses, self.Address)
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
-	if elsewhere := seen != 0 && address != self.Address && address != lost; elsewhere && time.Duration(age)*time.Millisecond < lately {
-		row += moved
+	if elsewhere := seen != 0 && address != self.Address && address != lostMarker; elsewhere && time.Duration(age)*time.Millisecond < activeWindow {
+		row += movedSuffix
 		_, seen, _, err = r.read(ctx, row)
 	}
 	if err == nil {
-		err = r.tell(ctx, row, self.Address, seen)
+		err = r.publishAddress(ctx, row, self.Address, seen)
 	}
 	if err != nil {
 		return addresses, fmt.Errorf("register this replica's address: %w", err)
@@ -63,13 +61,13 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	return addresses, nil
 }
 
-// knownAddresses returns the addresses of the replicas that the others still look for.
+// knownAddresses returns the addresses of the replicas that have written within discoveryWindow.
 func (r *registry) knownAddresses(ctx context.Context) (addresses []string, err error) {
 	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
 		addresses = nil
 		var address string
-		return r.store.lookup(ctx, r.text.find, r.store.dialect.prefix(r.replicaRow("")), []any{&address}, func(string) {
-			if address != lost {
+		return r.store.lookup(ctx, r.text.find, r.store.dialect.prefixArgs(r.replicaRow("")), []any{&address}, func(string) {
+			if address != lostMarker {
 				addresses = append(addresses, address)
 			}
 		})
@@ -77,38 +75,38 @@ func (r *registry) knownAddresses(ctx context.Context) (addresses []string, err 
 	return addresses, err
 }
 
-// tell writes the row of a replica, unless somebody else just has.
-func (r *registry) tell(ctx context.Context, row, address string, seen version) error {
-	if seen == 0 { // a new replica; so this is seldom
+// publishAddress writes a replica's row. It ignores a conflict with a concurrent write.
+func (r *registry) publishAddress(ctx context.Context, row, address string, seen version) error {
+	if seen == 0 { // new replicas are rare, so this is the time to delete old rows
 		err := (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
-			return r.store.exec(ctx, r.text.forget, r.store.dialect.prefix(r.replicaRow(""))...)
+			return r.store.exec(ctx, r.text.forget, r.store.dialect.prefixArgs(r.replicaRow(""))...)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	if err := r.swap(ctx, row, address, seen); !errors.Is(err, cluster.ErrChanged) {
+	if err := r.compareAndSwap(ctx, row, address, seen); !errors.Is(err, cluster.ErrChanged) {
 		return err
 	}
 	return nil
 }
 
-// Place implements cluster.Registry: NODE/DISK, of which the disk counts.
+// Place implements cluster.Registry. A place is "node ID/server ID", and only the server ID is significant.
 func (r *registry) Place(ctx context.Context, self cluster.Replica) (string, error) {
 	return self.Node + "/" + self.Server, ctx.Err()
 }
 
 // Gone implements cluster.Registry.
 func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
-	row, err := r.rowAt(place)
+	row, err := r.rowForPlace(place)
 	if err != nil {
 		return false, err
 	}
 	address, _, _, err := r.read(ctx, row)
-	return err == nil && address == lost, err
+	return err == nil && address == lostMarker, err
 }
 
-func (r *registry) rowAt(place string) (string, error) {
+func (r *registry) rowForPlace(place string) (string, error) {
 	i := strings.LastIndexByte(place, '/')
 	if i < 0 || i == len(place)-1 {
 		return "", fmt.Errorf("invalid place %q: want NODE/DISK (the node ID and its server ID)", place)
@@ -130,28 +128,28 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 	if !slices.Contains(voters, place) {
 		return fmt.Errorf("cluster %q has no voter at %q; its voters are at %s", r.name, place, strings.Join(slices.Compact(voters), ", "))
 	}
-	row, err := r.rowAt(place)
+	row, err := r.rowForPlace(place)
 	if err != nil {
 		return err
 	}
-	address, seen, age, err := r.lastHeard(ctx, row)
-	if err != nil || address == lost {
+	address, seen, age, err := r.readActivity(ctx, row)
+	if err != nil || address == lostMarker {
 		return err
 	}
-	if seen != 0 && age >= 0 && age < lately {
+	if seen != 0 && age >= 0 && age < activeWindow {
 		return fmt.Errorf("the replica at %q was active %v ago at address %s, so its disk is not lost; to discard the disk, stop the replica and wait %v first",
-			place, age, address, lately)
+			place, age, address, activeWindow)
 	}
-	if err = r.swap(ctx, row, lost, seen); errors.Is(err, cluster.ErrChanged) {
+	if err = r.compareAndSwap(ctx, row, lostMarker, seen); errors.Is(err, cluster.ErrChanged) {
 		return fmt.Errorf("the replica at %q has just become active again, so its disk is not lost", place)
 	}
 	return err
 }
 
-// lastHeard is read for the row of a replica, with how long ago that wrote it. If the database's clock was
-// set back since, that is not known: then it watches whether the replica writes again, as it does every few
-// seconds, and the age is negative if it does not.
-func (r *registry) lastHeard(ctx context.Context, row string) (address string, seen version, age time.Duration, err error) {
+// readActivity reads a replica's row and returns the time since its last write. That time is unknown if the database's
+// clock has been set back since. readActivity then watches for another write, which a running replica makes every few
+// seconds, and returns a negative age if there is none.
+func (r *registry) readActivity(ctx context.Context, row string) (address string, seen version, age time.Duration, err error) {
 	for began := time.Now(); ; sleep(ctx, time.Second) {
 		last := seen
 		var ms int64
@@ -159,13 +157,13 @@ func (r *registry) lastHeard(ctx context.Context, row string) (address string, s
 		if last != 0 && seen != last {
 			return address, seen, 0, err
 		}
-		if age = time.Duration(ms) * time.Millisecond; err != nil || age >= 0 || time.Since(began) >= lately {
+		if age = time.Duration(ms) * time.Millisecond; err != nil || age >= 0 || time.Since(began) >= activeWindow {
 			return address, seen, age, err
 		}
 	}
 }
 
-// Leaving implements cluster.Registry. Nobody knows.
+// Leaving implements cluster.Registry. A database cannot know, so it reports false.
 func (r *registry) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
 	return false, ctx.Err()
 }

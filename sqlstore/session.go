@@ -15,25 +15,25 @@ type session interface {
 	ExecContext(ctx context.Context, text string, args ...any) (sql.Result, error)
 }
 
-// connection calls do with a connection of the pool. It closes the connection instead of
-// returning it if the server behind it is read-only or may have failed: the next connection
-// resolves the address again and can reach the new primary.
-func (s *Store) connection(ctx context.Context, do func(c *sql.Conn) error) error {
+// withConnection calls do with a connection of the pool. It closes the connection instead of returning it if the server
+// behind it is read-only or may have failed: the next connection resolves the address again and can reach the new
+// primary.
+func (s *Store) withConnection(ctx context.Context, do func(c *sql.Conn) error) error {
 	c, err := s.db.Conn(ctx)
 	if err != nil {
-		return notSent{error: err}
+		return notSentError{error: err}
 	}
 	defer c.Close()
 	err = do(c)
-	v := s.verdict(err)
-	stale := v == readOnly || s.missing(err) // a demoted server lacks a table that was created since
-	if stale && s.dialect.words.abandon != "" {
-		_, _ = c.ExecContext(ctx, s.dialect.words.abandon) // if this fails, the next call tries again
+	class := s.classify(err)
+	stale := class == classReadOnly || s.isMissingTable(err) // a demoted server lacks a table that was created since
+	if stale && s.dialect.fragments.abandon != "" {
+		_, _ = c.ExecContext(ctx, s.dialect.fragments.abandon) // if this fails, the next call tries again
 	}
-	if (stale || v == unclear) && !s.dialect.local {
+	if (stale || class == classUnknown) && !s.dialect.embedded {
 		discard(c)
 	}
-	if v == readOnly && !errors.Is(err, ErrReadOnly) {
+	if class == classReadOnly && !errors.Is(err, ErrReadOnly) {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	return err
@@ -51,10 +51,10 @@ const (
 	transactionAccess               // writes that are committed together
 )
 
-// session calls do with a session whose statements are committed when session returns nil.
-func (s *Store) session(ctx context.Context, a access, do func(in session) error) error {
-	return s.connection(ctx, func(c *sql.Conn) error {
-		if s.dialect.unnumbered {
+// withSession calls do with a session. The statements are committed if withSession returns nil.
+func (s *Store) withSession(ctx context.Context, a access, do func(in session) error) error {
+	return s.withConnection(ctx, func(c *sql.Conn) error {
+		if s.dialect.mysqlProtocol {
 			return mysqlSession(ctx, c, a, do)
 		}
 		if a != transactionAccess {
@@ -62,7 +62,7 @@ func (s *Store) session(ctx context.Context, a access, do func(in session) error
 		}
 		tx, err := c.BeginTx(ctx, nil)
 		if err != nil {
-			return before(err)
+			return markNotSent(err)
 		}
 		defer tx.Rollback() // no effect after the commit
 		if err := do(tx); err != nil {
@@ -72,30 +72,30 @@ func (s *Store) session(ctx context.Context, a access, do func(in session) error
 	})
 }
 
-// before marks the error of a step that precedes the statement that matters.
-func before(err error) error { return notSent{err, errors.Is(err, driver.ErrBadConn)} }
+// markNotSent marks the error of a preparatory step, after which the actual statement was not sent.
+func markNotSent(err error) error { return notSentError{err, errors.Is(err, driver.ErrBadConn)} }
 
-// row runs a query in a session of its own and scans its one row, if there is one. The result
-// may come from a read-only server; see lookup.
-func (s *Store) row(ctx context.Context, text string, args []any, to ...any) (found bool, err error) {
-	err = s.rows(ctx, text, args, func(scan func(to ...any) error) error {
+// queryRow runs a query in a session of its own and scans its one row, if there is one. The result may come from a
+// read-only server; see lookup.
+func (s *Store) queryRow(ctx context.Context, text string, args []any, to ...any) (found bool, err error) {
+	err = s.queryRows(ctx, text, args, func(scan func(to ...any) error) error {
 		found = true
 		return scan(to...)
 	})
 	return found && err == nil, err
 }
 
-// rows runs a query in a session of its own and calls each for its rows.
-func (s *Store) rows(ctx context.Context, text string, args []any, each func(scan func(to ...any) error) error) error {
-	return s.session(ctx, readAccess, func(in session) error { return s.query(ctx, in, text, args, each) })
+// queryRows runs a query in a session of its own and calls each for its rows.
+func (s *Store) queryRows(ctx context.Context, text string, args []any, each func(scan func(to ...any) error) error) error {
+	return s.withSession(ctx, readAccess, func(in session) error { return s.query(ctx, in, text, args, each) })
 }
 
 // query calls each for the rows of a statement. It reads the whole response, because the
 // error of a commit comes last. In a batch that names resultColumn, it skips the other result
 // sets, which come from triggers.
 func (s *Store) query(ctx context.Context, in session, text string, args []any, each func(scan func(to ...any) error) error) error {
-	if s.dialect.unnumbered {
-		text, args = inOrder(text, args)
+	if s.dialect.mysqlProtocol {
+		text, args = expandPlaceholders(text, args)
 	}
 	rows, err := in.QueryContext(ctx, text, args...)
 	if err != nil {
@@ -126,10 +126,10 @@ func (s *Store) query(ctx context.Context, in session, text string, args []any, 
 
 // exec runs a write in a session of its own and ignores its result.
 func (s *Store) exec(ctx context.Context, text string, args ...any) error {
-	if s.dialect.unnumbered {
-		text, args = inOrder(text, args)
+	if s.dialect.mysqlProtocol {
+		text, args = expandPlaceholders(text, args)
 	}
-	return s.session(ctx, writeAccess, func(in session) error {
+	return s.withSession(ctx, writeAccess, func(in session) error {
 		_, err := in.ExecContext(ctx, text, args...)
 		return err
 	})
@@ -137,29 +137,28 @@ func (s *Store) exec(ctx context.Context, text string, args ...any) error {
 
 // write is writeIn in a session of its own.
 func (s *Store) write(ctx context.Context, text string, args ...any) (changed bool, err error) {
-	err = s.session(ctx, writeAccess, func(in session) (err error) {
+	err = s.withSession(ctx, writeAccess, func(in session) (err error) {
 		_, changed, err = s.writeIn(ctx, in, text, args)
 		return err
 	})
 	return changed && err == nil, err
 }
 
-// writeIn runs a statement that changes at most one row and reports whether it did. The
-// statement returns a column of that row, except on MySQL, where result is 0.
+// writeIn runs a statement that changes at most one row and reports whether it did. The statement returns a column of
+// that row, except on MySQL, where result is 0.
 //
-// Only MySQL's answer rests on a row count. Its count leaves out the rows that triggers
-// change, and clientFoundRows only decides whether a write of identical values counts. Callers
-// read the row and retry after a miss, so either setting is safe. The insert ID is of no use,
-// because any trigger resets it.
+// Only on MySQL does the result depend on a row count. That count leaves out the rows that triggers change, and
+// clientFoundRows only decides whether a write of identical values counts. Callers read the row and retry after a miss,
+// so either setting is safe. The insert ID is of no use, because any trigger resets it.
 func (s *Store) writeIn(ctx context.Context, in session, text string, args []any) (result int64, changed bool, err error) {
-	if !s.dialect.unnumbered {
+	if !s.dialect.mysqlProtocol {
 		err = s.query(ctx, in, text, args, func(scan func(to ...any) error) error {
 			changed = true
 			return scan(&result)
 		})
 		return result, changed && err == nil, err
 	}
-	text, args = inOrder(text, args)
+	text, args = expandPlaceholders(text, args)
 	r, err := in.ExecContext(ctx, text, args...)
 	if err != nil {
 		return 0, false, err

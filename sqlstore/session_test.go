@@ -10,8 +10,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// A connection to a read-only or failed server is not used again, and a call ends when new
-// connections are no better.
+// A connection to a read-only or failed server is not reused, and a call ends when new connections fail too.
 func TestStore_DiscardsConnections(t *testing.T) {
 	for _, c := range []struct {
 		dialect Dialect
@@ -29,8 +28,8 @@ func TestStore_DiscardsConnections(t *testing.T) {
 		{SQLServer, sqlError{40197, 17}, lease.ErrUnknownOutcome},
 	} {
 		calls := 0
-		f := &fake{reply: func(context.Context, string, []driver.NamedValue) answer { calls++; return answer{err: c.err} }}
-		s := f.on(t, c.dialect, Config{})
+		f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { calls++; return response{err: c.err} }}
+		s := f.newStore(t, c.dialect, Config{})
 		if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, c.want) || !errors.Is(err, c.err) {
 			t.Errorf("%s %v: error %v, want %v", c.dialect, c.err, err, c.want)
 		}
@@ -42,13 +41,13 @@ func TestStore_DiscardsConnections(t *testing.T) {
 
 // MySQL returns no token, so an acquire reads the row that it wrote.
 func TestMySQL_ReadsTheTokenBack(t *testing.T) {
-	wrote := says(one(int64(1)))
-	short := one("a", int64(8), int64(1000), int64(6000), int64(5_000_000), false)
-	s := script(t, says(free(6)), wrote, says(short), says(short), wrote, says(taken("a", 8))).on(t, MySQL, Config{})
+	wrote := respond(oneRowOf(int64(1)))
+	short := oneRowOf("a", int64(8), int64(1000), int64(6000), int64(5_000_000), false)
+	s := script(t, respond(freeRow(6)), wrote, respond(short), respond(short), wrote, respond(heldRow("a", 8))).newStore(t, MySQL, Config{})
 	if g, err := s.Acquire(bg, "job", "a", time.Minute); g.Token != 8 || err != nil {
 		t.Errorf("after a shorter grant to the same owner: token %d, error %v, want 8 from a second write", g.Token, err)
 	}
-	s = script(t, says(free(6)), wrote, says(answer{err: mysqlErr("Error 1142 (42000): denied")})).on(t, MySQL, Config{})
+	s = script(t, respond(freeRow(6)), wrote, respond(response{err: mysqlErr("Error 1142 (42000): denied")})).newStore(t, MySQL, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("the read after the write fails: error %v, want lease.ErrUnknownOutcome", err)
 	}

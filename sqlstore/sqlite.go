@@ -19,24 +19,24 @@ import (
 var SQLite = Dialect{
 	name:  "sqlite",
 	quote: func(s string) string { return `"` + s + `"` },
-	words: words{
+	fragments: fragments{
 		text: "TEXT COLLATE BINARY", integer: "INTEGER", bytes: "BLOB", long: "TEXT", create: "CREATE TABLE IF NOT EXISTS {leases}",
 		clock: sqliteClock, now: sqliteClock, micro: "{clock} * 1000", end: "\nRETURNING {result}",
-		nobody: "''", once: " ON CONFLICT (name) DO NOTHING", within: "name >= ?1 AND name < ?2",
+		empty: "''", onConflict: " ON CONFLICT (name) DO NOTHING", hasPrefix: "name >= ?1 AND name < ?2",
 		server:   "SELECT 'SQLite ' || sqlite_version(), 'serializable', query_only FROM pragma_query_only",
 		readOnly: "0", // a read-only connection reads the same file
-		// Parsing is a large part of a call, so these two are short. The caller reads the same
-		// clock more precisely, and passes a first token that is safe; see call.see.
+		// Parsing is a large part of a call, so these two are short. The caller reads the same clock more precisely,
+		// and passes a first token that is safe; see call.readPrecondition.
 		read: "SELECT owner, token, ttl, expires, {micro}, 0 FROM {leases} WHERE name = {name}",
 		first: `INSERT INTO {leases} (name, owner, token, ttl, expires, data_token, updated)
-VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {clock}){once}{end}`,
-		// A read would lock nothing that keeps a writer out.
-		check: "UPDATE {leases} SET updated = updated WHERE name = {name} RETURNING " + row,
+VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {clock}){onConflict}{end}`,
+		// A read would take no lock that excludes writers.
+		check: "UPDATE {leases} SET updated = updated WHERE name = {name} RETURNING " + recordColumns,
 	},
-	parameter: numbered("?"),
-	judge:     judgeSQLite,
-	prefix:    between,
-	local:     true,
+	parameter:  numberedParameter("?"),
+	classify:   classifySQLite,
+	prefixArgs: prefixRange,
+	embedded:   true,
 	triggers: func(schema, table, _ string) string {
 		return `SELECT name FROM "` + cmp.Or(schema, "main") + `".sqlite_master WHERE type = 'trigger' AND tbl_name = '` + table + `' COLLATE NOCASE`
 	},
@@ -49,11 +49,11 @@ VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {c
   AND (SELECT group_concat(lower(coalesce(c.name, '?'))) FROM pragma_index_info(i.name` + in + `) AS c) = 'name'), 0, 1
 FROM "` + cmp.Or(schema, "main") + `".sqlite_master WHERE type = 'table' AND name = '` + table + `' COLLATE NOCASE`
 	},
-	noTable: func(err error) bool { return strings.Contains(err.Error(), "no such table") }, // its result code is the generic one
+	isNoTable: func(err error) bool { return strings.Contains(err.Error(), "no such table") }, // its result code is the generic one
 }
 
-// 'now' is one moment for the whole statement, first read after the write lock
-// was got. 2440587.5 is the Julian day of 1970.
+// 'now' is constant within a statement, and is first read after the write lock is acquired. 2440587.5 is the Julian day
+// of the Unix epoch.
 const sqliteClock = `CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER)`
 
 // Result codes of SQLite, without the extension in the upper bytes.
@@ -66,32 +66,32 @@ const (
 	sqliteConstraint = 19
 )
 
-// judgeSQLite goes by the result code. go-sqlite3 keeps it in a field that only
-// an import could read, so there the text of the message has to do.
-func judgeSQLite(err error) verdict {
+// classifySQLite classifies an error by its result code. go-sqlite3 keeps the code in a field that only an import could
+// read, so its errors are classified by their text.
+func classifySQLite(err error) errorClass {
 	var result interface{ Code() int }
 	if errors.As(err, &result) {
 		switch result.Code() & 0xff {
 		case sqliteBusy, sqliteLocked:
-			return repeat
+			return classRetryable
 		case sqliteInterrupt, sqliteIOErr:
-			return unclear
+			return classUnknown
 		case sqliteReadOnly:
-			return readOnly
+			return classReadOnly
 		case sqliteConstraint:
-			return exists
+			return classDuplicate
 		}
-		return undone
+		return classNotExecuted
 	}
 	switch text := err.Error(); {
 	case strings.Contains(text, "database is locked"), strings.Contains(text, "table is locked"):
-		return repeat
+		return classRetryable
 	case strings.Contains(text, "readonly database"):
-		return readOnly
+		return classReadOnly
 	case strings.Contains(text, "constraint failed"):
-		return exists
+		return classDuplicate
 	case strings.Contains(text, "no such table"), strings.Contains(text, "no such column"), strings.Contains(text, "ON CONFLICT clause does not match"):
-		return undone
+		return classNotExecuted
 	}
-	return unclear
+	return classUnknown
 }

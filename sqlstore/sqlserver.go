@@ -15,16 +15,15 @@ import (
 var SQLServer = Dialect{
 	name:  "sqlserver",
 	quote: func(s string) string { return "[" + s + "]" },
-	words: words{
-		// 255 bytes of UTF-8 are at most 255 units of UTF-16. The collation compares
-		// units. That trailing spaces do not count in a comparison matters to no name and
-		// no owner, which have none.
+	fragments: fragments{
+		// 255 bytes of UTF-8 are at most 255 UTF-16 code units, which the collation compares. Comparisons ignore
+		// trailing spaces, but names and owners have none.
 		text: "nvarchar(255) COLLATE Latin1_General_100_BIN2", integer: "bigint", bytes: "varbinary(max)", long: "nvarchar(max)",
 		create: "IF OBJECT_ID(N'{leases}', N'U') IS NULL\nCREATE TABLE {leases}",
 		clock:  sqlserverClock, lock: sqlserverLock, now: "@now",
 		micro: "DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME())",
 		begin: sqlserverBegin, output: "OUTPUT inserted.{result} INTO @changed\n", end: sqlserverEnd,
-		nobody: "''", within: `name LIKE @p1 ESCAPE N'\'`,
+		empty: "''", hasPrefix: `name LIKE @p1 ESCAPE N'\'`,
 		server: `SELECT @@VERSION, CASE transaction_isolation_level
   WHEN 1 THEN 'read uncommitted' WHEN 2 THEN 'read committed' WHEN 3 THEN 'repeatable read'
   WHEN 4 THEN 'serializable' WHEN 5 THEN 'snapshot' ELSE 'unspecified' END,
@@ -35,9 +34,9 @@ FROM sys.dm_exec_sessions WHERE session_id = @@SPID`,
 UPDATE {leases} SET updated = updated + 1 WHERE name = {name};
 SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases} WHERE name = {name}`,
 	},
-	parameter: numbered("@p"),
-	judge:     judgeSQLServer,
-	prefix:    like,
+	parameter:  numberedParameter("@p"),
+	classify:   classifySQLServer,
+	prefixArgs: sqlserverLikePattern,
 	triggers: func(_, _, quoted string) string {
 		return "SELECT name FROM sys.triggers WHERE parent_id = OBJECT_ID(N'" + quoted + "') AND is_disabled = 0"
 	},
@@ -52,10 +51,10 @@ SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases}
 FROM sys.tables AS t WHERE t.object_id = OBJECT_ID(N'` + quoted + `')`
 	},
 	// An unqualified name is looked up in the user's default schema, and then in dbo.
-	others: func(_, quoted string) string {
+	otherSchemas: func(_, quoted string) string {
 		return "SELECT N'dbo' WHERE OBJECT_ID(N'[dbo]." + quoted + "') <> OBJECT_ID(N'" + quoted + "')"
 	},
-	noTable: func(err error) bool {
+	isNoTable: func(err error) bool {
 		var e interface{ SQLErrorNumber() int32 }
 		return errors.As(err, &e) && e.SQLErrorNumber() == 208
 	},
@@ -102,39 +101,39 @@ UPDATE {leases} SET updated = updated + 1 WHERE name = {name};
 SET @now = {clock};
 `
 
-// like is Dialect.prefix for names that are not ordered by the byte.
-func like(prefix string) []any {
+// sqlserverLikePattern is Dialect.prefixArgs as a LIKE pattern, because the collation does not sort by byte.
+func sqlserverLikePattern(prefix string) []any {
 	return []any{strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `[`, `\[`).Replace(prefix) + "%"}
 }
 
-// serverFault is the lowest severity of errors that are not caused by the statement. They can
-// occur during a commit, as 40197 does in a failover of Azure SQL.
-const serverFault = 17
+// minServerSeverity is the lowest severity of errors that are not caused by the statement. They can occur during a
+// commit, as 40197 does in a failover of Azure SQL.
+const minServerSeverity = 17
 
 // firstUserError is the lowest number of the errors that triggers raise. A trigger can commit the
 // transaction before it does so, and then nothing is left to roll back.
 const firstUserError = 50000
 
-// judgeSQLServer classifies an error by its number and severity.
-func judgeSQLServer(err error) verdict {
+// classifySQLServer classifies an error by its number and severity.
+func classifySQLServer(err error) errorClass {
 	var e interface {
 		SQLErrorNumber() int32
 		SQLErrorClass() uint8
 	}
-	if !errors.As(err, &e) || e.SQLErrorClass() >= serverFault || e.SQLErrorNumber() >= firstUserError {
-		return unclear
+	if !errors.As(err, &e) || e.SQLErrorClass() >= minServerSeverity || e.SQLErrorNumber() >= firstUserError {
+		return classUnknown
 	}
 	switch e.SQLErrorNumber() {
 	case 1205, 1222, 3960, 3961: // deadlock, lock timeout, snapshot conflicts
-		return repeat
+		return classRetryable
 	case 2601, 2627, 2714, 1913, 219: // duplicate key, table, index or type
-		return exists
+		return classDuplicate
 	case 3906, 976, 978, 983: // read-only database; replica of an availability group that is not the primary
-		return readOnly
+		return classReadOnly
 	case 40197, 40020, 40143, 40166, 40540, 40613, 6005: // Azure SQL failover, at any severity; shutdown
-		return unclear
+		return classUnknown
 	case 3609: // a trigger ended the transaction, with a rollback or a commit
-		return unclear
+		return classUnknown
 	}
-	return undone
+	return classNotExecuted
 }

@@ -16,15 +16,15 @@ import (
 // These tests script what go-mssqldb returns, since no test runs on SQL Server.
 
 // afterTrigger is the response to a write batch on a table whose trigger returns a row.
-func afterTrigger(own answer) answer {
-	a := one(int64(1))
+func afterTrigger(own response) response {
+	a := oneRowOf(int64(1))
 	a.next = &own
 	return a
 }
 
 // OUTPUT without INTO is error 334 on a table with a trigger.
 func TestSQLServer_OutputGoesIntoAVariable(t *testing.T) {
-	text := written(statementsOf(t, SQLServer, Config{})) + written(SQLServer.clusterStatements("t"))
+	text := formatStatements(statementsOf(t, SQLServer, Config{})) + formatStatements(SQLServer.clusterStatements("t"))
 	outputs := regexp.MustCompile(`OUTPUT .*`).FindAllString(text, -1)
 	if len(outputs) != 8 {
 		t.Errorf("%d statements with OUTPUT, want the 8 writes", len(outputs))
@@ -37,17 +37,17 @@ func TestSQLServer_OutputGoesIntoAVariable(t *testing.T) {
 }
 
 func TestSQLServer_IgnoresResultsOfTriggers(t *testing.T) {
-	s := script(t, says(free(6)), says(afterTrigger(one(int64(9))))).on(t, SQLServer, Config{})
+	s := script(t, respond(freeRow(6)), respond(afterTrigger(oneRowOf(int64(9))))).newStore(t, SQLServer, Config{})
 	if g, err := s.Acquire(bg, "job", "a", time.Minute); g.Token != 9 || err != nil {
 		t.Errorf("acquire: token %d, error %v, want 9", g.Token, err)
 	}
-	s = script(t, says(afterTrigger(none)), says(taken("b", 8))).on(t, SQLServer, Config{})
+	s = script(t, respond(afterTrigger(noRows)), respond(heldRow("b", 8))).newStore(t, SQLServer, Config{})
 	if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, lease.ErrLost) {
 		t.Errorf("a renewal that changed no row: error %v, want lease.ErrLost", err)
 	}
-	commit := one(int64(7))
-	commit.last = sqlError{40197, 17}
-	s = script(t, says(afterTrigger(commit))).on(t, SQLServer, Config{})
+	commit := oneRowOf(int64(7))
+	commit.trailingErr = sqlError{40197, 17}
+	s = script(t, respond(afterTrigger(commit))).newStore(t, SQLServer, Config{})
 	if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("a failover during the commit: error %v, want lease.ErrUnknownOutcome", err)
 	}
@@ -58,16 +58,16 @@ func TestSQLServer_ClusterIgnoresRowCounts(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		count   int64
-		changed answer
+		changed response
 		want    error
 	}{
-		{"written under NOCOUNT", 0, one(int64(2)), nil},
-		{"not written, but a trigger fired", 1, afterTrigger(none), cluster.ErrChanged},
+		{"written under NOCOUNT", 0, oneRowOf(int64(2)), nil},
+		{"not written, but a trigger fired", 1, afterTrigger(noRows), cluster.ErrChanged},
 	} {
 		for _, seen := range []version{0, 1} {
-			f := &fake{count: &c.count, reply: func(context.Context, string, []driver.NamedValue) answer { return c.changed }}
-			r := &registry{name: "orders", store: f.on(t, SQLServer, Config{}), text: SQLServer.clusterStatements("t"), table: SQLServer.newTable("t")}
-			if err := r.swap(bg, "orders", "{}", seen); err != c.want {
+			f := &fakeDB{count: &c.count, reply: func(context.Context, string, []driver.NamedValue) response { return c.changed }}
+			r := &registry{name: "orders", store: f.newStore(t, SQLServer, Config{}), text: SQLServer.clusterStatements("t"), table: SQLServer.newTable("t")}
+			if err := r.compareAndSwap(bg, "orders", "{}", seen); err != c.want {
 				t.Errorf("%s, version %d: error %v, want %v", c.name, seen, err, c.want)
 			}
 		}
@@ -75,7 +75,7 @@ func TestSQLServer_ClusterIgnoresRowCounts(t *testing.T) {
 }
 
 func TestSQLServer_FirstAcquireLosesTheRace(t *testing.T) {
-	s := script(t, says(missing(5000)), says(answer{err: sqlError{2627, 14}}), says(taken("b", 7))).on(t, SQLServer, Config{})
+	s := script(t, respond(missingRow(5000)), respond(response{err: sqlError{2627, 14}}), respond(heldRow("b", 7))).newStore(t, SQLServer, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrHeld) {
 		t.Errorf("error %v, want lease.ErrHeld", err)
 	}
@@ -83,7 +83,7 @@ func TestSQLServer_FirstAcquireLosesTheRace(t *testing.T) {
 
 // A trigger's RAISERROR ignores XACT_ABORT, so only TRY keeps the batch from committing after it.
 func TestSQLServer_WritesRollBackOnAnyError(t *testing.T) {
-	text := written(statementsOf(t, SQLServer, Config{})) + written(SQLServer.clusterStatements("t"))
+	text := formatStatements(statementsOf(t, SQLServer, Config{})) + formatStatements(SQLServer.clusterStatements("t"))
 	guarded := regexp.MustCompile(`(?s)BEGIN TRY\nBEGIN TRANSACTION;.*?COMMIT TRANSACTION;\nEND TRY\nBEGIN CATCH\nIF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;\nTHROW;\nEND CATCH`)
 	if n := len(guarded.FindAllString(text, -1)); n != 8 || strings.Count(text, "COMMIT") != n {
 		t.Errorf("%d batches commit inside of TRY, want all 8 writes", n)
@@ -91,16 +91,16 @@ func TestSQLServer_WritesRollBackOnAnyError(t *testing.T) {
 }
 
 // The trigger may have committed before it raised its error.
-func TestSQLServer_ErrorOfATrigger(t *testing.T) {
-	s := script(t, says(free(6)), says(answer{err: sqlError{50000, 16}})).on(t, SQLServer, Config{})
+func TestSQLServer_TriggerErrorIsUnknownOutcome(t *testing.T) {
+	s := script(t, respond(freeRow(6)), respond(response{err: sqlError{50000, 16}})).newStore(t, SQLServer, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("error %v, want lease.ErrUnknownOutcome", err)
 	}
 }
 
 func TestSQLServer_RefusesATableWithoutItsKey(t *testing.T) {
-	f := script(t, says(one(int64(0))), says(missing(5000)))
-	s := f.on(t, SQLServer, Config{})
+	f := script(t, respond(oneRowOf(int64(0))), respond(missingRow(5000)))
+	s := f.newStore(t, SQLServer, Config{})
 	if err := s.Migrate(bg); err != nil {
 		t.Fatal(err)
 	}
@@ -115,23 +115,23 @@ func TestSQLServer_RefusesATableWithoutItsKey(t *testing.T) {
 func TestSQLServer_CreatesOnlyAMissingTable(t *testing.T) {
 	for number, want := range map[int]bool{208: true, 229: false} {
 		created := false
-		f := &fake{reply: func(_ context.Context, text string, _ []driver.NamedValue) answer {
+		f := &fakeDB{reply: func(_ context.Context, text string, _ []driver.NamedValue) response {
 			created = created || strings.Contains(text, "CREATE TABLE")
 			if created || strings.HasPrefix(text, "SELECT N'dbo'") {
-				return none
+				return noRows
 			}
-			return answer{err: sqlError{number, 14}}
+			return response{err: sqlError{number, 14}}
 		}}
-		if err := f.on(t, SQLServer, Config{}).Migrate(bg); created != want || (err == nil) != want {
+		if err := f.newStore(t, SQLServer, Config{}).Migrate(bg); created != want || (err == nil) != want {
 			t.Errorf("after error %d: created %t, error %v", number, created, err)
 		}
 	}
 }
 
 func TestSQLServer_LeavesAReadableSecondary(t *testing.T) {
-	stale := one("b", int64(6), int64(60_000), int64(65_000), int64(5_000_000), int64(1))
-	f := script(t, says(stale), says(free(6)), says(one(int64(9))))
-	if _, err := f.on(t, SQLServer, Config{}).Acquire(bg, "job", "a", time.Minute); err != nil || f.conns != 2 {
+	stale := oneRowOf("b", int64(6), int64(60_000), int64(65_000), int64(5_000_000), int64(1))
+	f := script(t, respond(stale), respond(freeRow(6)), respond(oneRowOf(int64(9))))
+	if _, err := f.newStore(t, SQLServer, Config{}).Acquire(bg, "job", "a", time.Minute); err != nil || f.conns != 2 {
 		t.Errorf("error %v on %d connections, want a grant on the second", err, f.conns)
 	}
 }

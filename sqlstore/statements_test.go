@@ -14,12 +14,12 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-// The statements of each dialect, as they are sent. No test runs on SQL Server
-// itself: read what changes there with its documentation at hand.
-func TestDialect_StatementsAreTheGoldenOnes(t *testing.T) {
+// The golden files have each dialect's statements as they are sent. No test runs on SQL Server itself, so review
+// changes to its file against Microsoft's documentation.
+func TestDialect_StatementsMatchGoldenFiles(t *testing.T) {
 	for _, d := range Dialects() {
 		t.Run(d.String(), func(t *testing.T) {
-			got := written(statementsOf(t, d, Config{Table: "app.leases"})) + written(d.clusterStatements(d.table("app.leases"+clusterSuffix)))
+			got := formatStatements(statementsOf(t, d, Config{Table: "app.leases"})) + formatStatements(d.clusterStatements(d.quoteTable("app.leases"+clusterSuffix)))
 			path := filepath.Join("testdata", d.String()+".sql")
 			if *update {
 				if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
@@ -39,15 +39,15 @@ func TestDialect_StatementsAreTheGoldenOnes(t *testing.T) {
 
 func statementsOf(t testing.TB, d Dialect, c Config) statements {
 	t.Helper()
-	table, err := c.table(d)
+	table, err := c.quotedTable(d)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return d.statements(table)
 }
 
-// written returns all statements with their names.
-func written(s any) string {
+// formatStatements returns all statements with their names.
+func formatStatements(s any) string {
 	var b strings.Builder
 	v := reflect.ValueOf(s)
 	for i := range v.NumField() {
@@ -56,7 +56,7 @@ func written(s any) string {
 	return b.String()
 }
 
-// Every statement is there, with all names filled in.
+// Every statement is defined, and has no unexpanded placeholder.
 func TestDialect_StatementsAreComplete(t *testing.T) {
 	for _, d := range Dialects() {
 		v := reflect.ValueOf(statementsOf(t, d, Config{}))
@@ -67,14 +67,14 @@ func TestDialect_StatementsAreComplete(t *testing.T) {
 				t.Errorf("%s is missing", what)
 			}
 			if strings.ContainsAny(text, "{}") {
-				t.Errorf("%s has a name that was not filled in:\n%s", what, text)
+				t.Errorf("%s has an unexpanded placeholder:\n%s", what, text)
 			}
 		}
 	}
 }
 
-// Case 23 on SQL Server, whose clock is a constant of each statement: it is read in
-// one of its own after the change that locks, and nowhere else.
+// Case 23 on SQL Server, whose clock is constant within a statement. The clock is read only once, in a separate
+// statement after the update that takes the lock.
 func TestSQLServer_ReadsTheClockAfterTheLock(t *testing.T) {
 	s := statementsOf(t, SQLServer, Config{})
 	for what, text := range map[string]string{
@@ -96,10 +96,10 @@ func TestSQLServer_ReadsTheClockAfterTheLock(t *testing.T) {
 	}
 }
 
-// Case 23 for MySQL, whose usual clocks are read before the wait for a lock; and
-// no setting of the session changes what a text means.
-func TestMySQL_WordsThatDependOnNothing(t *testing.T) {
-	text := written(statementsOf(t, MySQL, Config{}))
+// Case 23 on MySQL, whose usual clocks are read before the wait for a lock. In addition, no session setting may change
+// the meaning of a statement.
+func TestMySQL_StatementsIgnoreSessionSettings(t *testing.T) {
+	text := formatStatements(statementsOf(t, MySQL, Config{}))
 	_, statements, _ := strings.Cut(text, "-- probe")
 	for _, clock := range []string{"UTC_TIMESTAMP", "NOW(", "UNIX_TIMESTAMP", "CURRENT_TIMESTAMP"} {
 		if strings.Contains(strings.ReplaceAll(statements, mysqlMicro, ""), clock) {
@@ -113,19 +113,19 @@ func TestMySQL_WordsThatDependOnNothing(t *testing.T) {
 	}
 }
 
-func TestInOrder(t *testing.T) {
-	text, args := inOrder("a = ?2 AND b = ?1 OR c = ?2", []any{"one", 2})
+func TestExpandPlaceholders(t *testing.T) {
+	text, args := expandPlaceholders("a = ?2 AND b = ?1 OR c = ?2", []any{"one", 2})
 	if want := "a = ? AND b = ? OR c = ?"; text != want || !reflect.DeepEqual(args, []any{2, "one", 2}) {
 		t.Errorf("%q with %v, want %q with 2, one, 2", text, args, want)
 	}
-	if text, args := inOrder("SELECT 1", nil); text != "SELECT 1" || len(args) != 0 {
+	if text, args := expandPlaceholders("SELECT 1", nil); text != "SELECT 1" || len(args) != 0 {
 		t.Errorf("%q with %v, want it unchanged", text, args)
 	}
 }
 
-func TestBetween(t *testing.T) {
+func TestPrefixRange(t *testing.T) {
 	for _, prefix := range []string{"", "a", "é", "a\U0010ffff"} {
-		bounds := between(prefix)
+		bounds := prefixRange(prefix)
 		first, end := bounds[0].(string), bounds[1].(string)
 		longest := prefix
 		for len(longest)+4 <= lease.MaxNameLen {
@@ -137,14 +137,14 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-func TestStartsWith(t *testing.T) {
-	if got, want := startsWith(`50%_of! \`)[0], `50!%!_of!! \%`; got != want {
+func TestMySQLLikePattern(t *testing.T) {
+	if got, want := mysqlLikePattern(`50%_of! \`)[0], `50!%!_of!! \%`; got != want {
 		t.Errorf("pattern %q, want %q", got, want)
 	}
 }
 
-func TestLike(t *testing.T) {
-	if got, want := like(`50%_of [a] \`)[0], `50\%\_of \[a] \\%`; got != want {
+func TestSQLServerLikePattern(t *testing.T) {
+	if got, want := sqlserverLikePattern(`50%_of [a] \`)[0], `50\%\_of \[a] \\%`; got != want {
 		t.Errorf("pattern %q, want %q", got, want)
 	}
 }

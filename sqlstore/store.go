@@ -14,16 +14,16 @@ import (
 // concurrent use, and any number of Stores and processes may share a table. It runs no goroutine,
 // except for [Config.Listen] while a job is waiting.
 type Store struct {
-	db      *sql.DB
-	ownsDB  bool // Connect opened db
-	dialect Dialect
-	text    statements
-	table   *table
-	config  Config // with defaults
-	ears    ears   // for Config.Listen
+	db       *sql.DB
+	ownsDB   bool // Connect opened db
+	dialect  Dialect
+	text     statements
+	table    *table
+	config   Config          // with defaults
+	listener releaseListener // for Config.Listen
 
-	open  context.Context // ends with Close
-	close context.CancelFunc
+	lifetime context.Context // canceled by Close
+	cancel   context.CancelFunc
 }
 
 var _ lease.CommonStore = (*Store)(nil)
@@ -49,43 +49,43 @@ func (s *Store) Schema() string { return s.text.schema + ";\n" }
 // its primary key, the error is [ErrUnsafeTable].
 func (s *Store) Migrate(ctx context.Context) error {
 	err := s.probe(ctx)
-	if s.missing(err) {
-		if err := s.create(ctx, s.table, s.text.probe, s.text.schema); err != nil {
+	if s.isMissingTable(err) {
+		if err := s.createTable(ctx, s.table, s.text.probe, s.text.schema); err != nil {
 			return fmt.Errorf("create the lease table: %w", err)
 		}
 		err = s.probe(ctx)
 	}
 	if err == nil {
-		return (&call{Store: s}).verify(ctx, s.table)
+		return (&call{Store: s}).verifyTable(ctx, s.table)
 	}
-	if lacking := s.lacking(ctx, err); lacking != "" {
+	if lacking := s.describeMissingColumns(ctx, err); lacking != "" {
 		return fmt.Errorf("table %q does not have the columns that the store needs%s; rename it, set Config.Table to another name, "+
 			"or alter it to match Store.Schema: %w", s.config.Table, lacking, err)
 	}
 	return fmt.Errorf("read table %q: %w", s.config.Table, err)
 }
 
-// lacking says which columns the table does not have, for the error of a probe.
-func (s *Store) lacking(ctx context.Context, probeErr error) string {
-	if !s.refused(probeErr) { // each column would wait for the same timeout
+// describeMissingColumns returns a suffix for the error of a probe that lists the table's missing columns, or "".
+func (s *Store) describeMissingColumns(ctx context.Context, probeErr error) string {
+	if !s.isRejected(probeErr) { // each column would wait for the same timeout
 		return ""
 	}
 	table := s.table.quoted
 	columns := []string{"name", "owner", "token", "ttl", "expires", "data_token", "data", "updated"}
 	missing := slices.DeleteFunc(slices.Clone(columns), func(column string) bool {
-		// With the table's name before it, nothing else can be meant.
-		return s.readable(ctx, "SELECT count(x."+column+") FROM "+table+" AS x WHERE 1 = 0") == nil
+		// Qualified with the table's alias, the name can only mean a column.
+		return s.tryQuery(ctx, "SELECT count(x."+column+") FROM "+table+" AS x WHERE 1 = 0") == nil
 	})
-	if len(missing) == 0 || len(missing) == len(columns) { // there is no such table
+	if len(missing) == 0 || len(missing) == len(columns) { // if all are missing, so is the table
 		return ""
 	}
 	return fmt.Sprintf("; %s lacks %s", table, strings.Join(missing, ", "))
 }
 
-// probe asks for everything that the store needs, which changes nothing.
-func (s *Store) probe(ctx context.Context) error { return s.readable(ctx, s.text.probe) }
+// probe selects every column that the store needs, and changes nothing.
+func (s *Store) probe(ctx context.Context) error { return s.tryQuery(ctx, s.text.probe) }
 
-// readable runs a query that returns a number.
-func (s *Store) readable(ctx context.Context, query string) error {
-	return s.ask(ctx, query, new(int64))
+// tryQuery runs a query that returns a number, and discards the result.
+func (s *Store) tryQuery(ctx context.Context, query string) error {
+	return s.scanRow(ctx, query, new(int64))
 }

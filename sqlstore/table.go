@@ -19,40 +19,40 @@ var errSeveralRows = fmt.Errorf("%w: several rows have the same name", ErrUnsafe
 type table struct {
 	schema, name string // schema is empty for an unqualified name
 	quoted       string
-	others       string      // the query of Dialect.others; empty if no other table can be meant
+	otherSchemas string      // the query of Dialect.otherSchemas; empty if no other table can be meant
 	verified     atomic.Bool // the last verify found no defect
 }
 
 // newTable returns the table for "name" or "schema.name".
 func (d Dialect) newTable(name string) *table {
-	t := &table{name: name, quoted: d.table(name)}
+	t := &table{name: name, quoted: d.quoteTable(name)}
 	if schema, rest, qualified := strings.Cut(name, "."); qualified {
 		t.schema, t.name = schema, rest
-	} else if d.others != nil {
-		t.others = d.others(t.name, t.quoted)
+	} else if d.otherSchemas != nil {
+		t.otherSchemas = d.otherSchemas(t.name, t.quoted)
 	}
 	return t
 }
 
-// missing reports whether err says that a table does not exist.
-func (s *Store) missing(err error) bool { return err != nil && s.dialect.noTable(err) }
+// isMissingTable reports whether err says that a table does not exist.
+func (s *Store) isMissingTable(err error) bool { return err != nil && s.dialect.isNoTable(err) }
 
-// refused reports whether the database has rejected a statement, and would do so again.
-func (s *Store) refused(err error) bool {
-	return err != nil && s.verdict(err) == undone && !errors.As(err, new(notSent)) && !errors.Is(err, errSlow)
+// isRejected reports whether the database has rejected a statement, and would do so again.
+func (s *Store) isRejected(err error) bool {
+	return err != nil && s.classify(err) == classNotExecuted && !errors.As(err, new(notSentError)) && !errors.Is(err, errTimeout)
 }
 
-// create runs the schema of t if probe finds no such table.
+// createTable runs the schema of t if probe finds no such table.
 //
 // IF NOT EXISTS is not enough: it looks only at the schema in which the table would be created. A
 // new table there hides one that is later in the search path, and every lease is granted again. So
 // any other error of the probe ends the call. The probe runs on the connection that creates the
 // table, because a read-only server may only be lagging.
-func (s *Store) create(ctx context.Context, t *table, probe, schema string) error {
+func (s *Store) createTable(ctx context.Context, t *table, probe, schema string) error {
 	return (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
-		err := s.session(ctx, writeAccess, func(in session) error {
+		err := s.withSession(ctx, writeAccess, func(in session) error {
 			err := s.query(ctx, in, probe, nil, func(func(...any) error) error { return nil })
-			if !s.missing(err) {
+			if !s.isMissingTable(err) {
 				return err
 			}
 			if err := s.checkInaccessible(ctx, in, t); err != nil {
@@ -61,7 +61,7 @@ func (s *Store) create(ctx context.Context, t *table, probe, schema string) erro
 			_, err = in.ExecContext(ctx, schema)
 			return err
 		})
-		if s.verdict(err) == exists {
+		if s.classify(err) == classDuplicate {
 			return nil // another process created it
 		}
 		return err
@@ -71,10 +71,10 @@ func (s *Store) create(ctx context.Context, t *table, probe, schema string) erro
 // checkInaccessible returns ErrUnsafeTable if t only seems to be missing, because the user has no
 // access to its schema.
 func (s *Store) checkInaccessible(ctx context.Context, in session, t *table) error {
-	if t.others == "" {
+	if t.otherSchemas == "" {
 		return nil
 	}
-	return s.query(ctx, in, t.others, nil, func(scan func(to ...any) error) error {
+	return s.query(ctx, in, t.otherSchemas, nil, func(scan func(to ...any) error) error {
 		var schema string
 		if err := scan(&schema); err != nil {
 			return err
@@ -91,56 +91,56 @@ type keyState struct {
 	transactions bool // the storage engine supports transactions
 }
 
-// requireSafe precedes a write that grants a lease or changes the cluster table. inserts says that
-// the write adds a row.
+// requireSafe precedes a write that grants a lease or changes the cluster table. inserts says that the write adds a
+// row.
 //
-// Only the key makes one of several concurrent inserts win, and a copy of the table can take its
-// place at any time. An insert with ON CONFLICT fails without the key. Where there is no such
-// clause, every insert is preceded by a look at the catalog.
+// Only the primary key makes one of several concurrent inserts win, and the table can be replaced by a copy without it
+// at any time. An insert with ON CONFLICT fails without the key. Where there is no such clause, the store checks the
+// catalog before every insert.
 func (c *call) requireSafe(ctx context.Context, t *table, inserts bool) error {
-	if t.verified.Load() && (!inserts || c.dialect.words.once != "") {
+	if t.verified.Load() && (!inserts || c.dialect.fragments.onConflict != "") {
 		return nil
 	}
-	return c.verify(ctx, t)
+	return c.verifyTable(ctx, t)
 }
 
-// verify reads the catalog, and returns ErrUnsafeTable with the statement that repairs t.
-func (c *call) verify(ctx context.Context, t *table) error {
+// verifyTable reads the catalog, and returns ErrUnsafeTable with the statement that repairs t.
+func (c *call) verifyTable(ctx context.Context, t *table) error {
 	var keys keyState
 	found := false
 	err := c.retry(ctx, reads, func(ctx context.Context) (err error) {
-		found, err = c.row(ctx, c.dialect.keys(t.schema, t.name, t.quoted), nil, &keys.unique, &keys.primary, &keys.transactions)
+		found, err = c.queryRow(ctx, c.dialect.keys(t.schema, t.name, t.quoted), nil, &keys.unique, &keys.primary, &keys.transactions)
 		return err
 	})
-	if c.refused(err) && c.dialect.words.once != "" {
+	if c.isRejected(err) && c.dialect.fragments.onConflict != "" {
 		err = nil // the user is denied the catalog, but inserts check the key themselves
 	}
 	if err != nil {
 		return fmt.Errorf("check the primary key of %s: %w", t.quoted, err)
 	}
 	if found {
-		err = c.dialect.defect(t, keys)
+		err = c.dialect.tableDefect(t, keys)
 	}
 	t.verified.Store(err == nil)
 	if err != nil {
-		return c.failed(ctx, err)
+		return c.finalError(ctx, err)
 	}
 	return nil
 }
 
 // explain returns the defect of t if that may be why a statement was refused, and otherwise err.
 func (c *call) explain(ctx context.Context, t *table, err error) error {
-	if !c.refused(err) || c.missing(err) {
+	if !c.isRejected(err) || c.isMissingTable(err) {
 		return err
 	}
-	if defect := c.verify(ctx, t); errors.Is(defect, ErrUnsafeTable) {
+	if defect := c.verifyTable(ctx, t); errors.Is(defect, ErrUnsafeTable) {
 		return defect
 	}
 	return err
 }
 
-// defect returns what is wrong with t, or nil.
-func (d Dialect) defect(t *table, keys keyState) error {
+// tableDefect returns what is wrong with t, or nil.
+func (d Dialect) tableDefect(t *table, keys keyState) error {
 	if !keys.transactions {
 		return fmt.Errorf("%w: the storage engine of %s has no transactions; run: ALTER TABLE %[2]s ENGINE=InnoDB", ErrUnsafeTable, t.quoted)
 	}
@@ -149,8 +149,8 @@ func (d Dialect) defect(t *table, keys keyState) error {
 	}
 	repair := "ALTER TABLE " + t.quoted + " ADD PRIMARY KEY (name)"
 	switch {
-	case d.local: // SQLite cannot add a constraint
-		repair = fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s (name)", d.table(strings.TrimPrefix(t.schema+"."+t.name+"_name", ".")), d.quote(t.name))
+	case d.embedded: // SQLite cannot add a constraint
+		repair = fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s (name)", d.quoteTable(strings.TrimPrefix(t.schema+"."+t.name+"_name", ".")), d.quote(t.name))
 	case keys.primary: // such as the invisible one that MySQL can generate
 		repair = "ALTER TABLE " + t.quoted + " ADD UNIQUE (name)"
 	}

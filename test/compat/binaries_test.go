@@ -50,10 +50,10 @@ func newProcesses(t *testing.T) *processes {
 	return p
 }
 
-func id(i int) string { return string(rune('a' + i)) }
+func nodeID(i int) string { return string(rune('a' + i)) }
 
 func (p *processes) log(i int) string {
-	b, _ := os.ReadFile(filepath.Join(p.dir, id(i)+".log"))
+	b, _ := os.ReadFile(filepath.Join(p.dir, nodeID(i)+".log"))
 	return string(b)
 }
 
@@ -68,7 +68,7 @@ func (p *processes) command(version, name string, args ...string) *exec.Cmd {
 }
 
 func (p *processes) node(i int, version string, args ...string) *exec.Cmd {
-	return p.command(version, id(i), append([]string{"node", "--id", id(i), "--dir", filepath.Join(p.dir, id(i)), "--listen", p.addrs[i]}, args...)...)
+	return p.command(version, nodeID(i), append([]string{"node", "--id", nodeID(i), "--dir", filepath.Join(p.dir, nodeID(i)), "--listen", p.addrs[i]}, args...)...)
 }
 
 func (p *processes) start(i int, version string, args ...string) {
@@ -86,14 +86,14 @@ func (p *processes) stop(i int, s syscall.Signal) {
 	}
 }
 
-func (p *processes) ready(nodes ...int) {
+func (p *processes) awaitReady(nodes ...int) {
 	p.t.Helper()
 	for _, i := range nodes {
-		eventually(p.t, "node "+id(i)+" is ready", func() bool { return strings.Contains(p.log(i), "node is ready") })
+		eventually(p.t, "node "+nodeID(i)+" is ready", func() bool { return strings.Contains(p.log(i), "node is ready") })
 	}
 }
 
-// run carries out a client command of one version, and returns its output.
+// run runs a client command of one version, and returns its output.
 func (p *processes) run(version string, args ...string) string {
 	p.t.Helper()
 	out, err := exec.Command(filepath.Join(*binaries, version), append(args, "--addr", strings.Join(p.addrs, ","), "--timeout", "1m")...).CombinedOutput()
@@ -105,7 +105,7 @@ func (p *processes) run(version string, args ...string) string {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s", what)
 		}
@@ -120,7 +120,7 @@ type holders struct {
 
 const holderTTL = 30 * time.Second
 
-func hold(t *testing.T, c *client.Client) *holders {
+func startHolders(t *testing.T, c *client.Client) *holders {
 	h := &holders{t: t}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -145,8 +145,8 @@ func hold(t *testing.T, c *client.Client) *holders {
 	return h
 }
 
-// renewed waits until every holder has sent and completed another renewal.
-func (h *holders) renewed() {
+// awaitRenewals waits until every holder has sent and completed another renewal.
+func (h *holders) awaitRenewals() {
 	h.t.Helper()
 	for i := range h.renewals {
 		want := h.renewals[i].Load() + 2
@@ -169,8 +169,8 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 			for i := range 3 {
 				p.start(i, release, "--cluster", setting)
 			}
-			p.ready(0, 1, 2)
-			h := hold(t, p.client)
+			p.awaitReady(0, 1, 2)
+			h := startHolders(t, p.client)
 			// This job ends with exit code 0 when its input is closed, and with 74 if its lease is lost.
 			job := p.command(release, "job", "run", "job", "--ttl", holderTTL.String(), "--addr", strings.Join(p.addrs, ","), "--", "cat")
 			input, err := job.StdinPipe()
@@ -179,13 +179,13 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 
 			var grants []lease.Grant
 			replace := func(i int, version string, args ...string) {
-				t.Logf("node %s: %s %v", id(i), version, args)
+				t.Logf("node %s: %s %v", nodeID(i), version, args)
 				p.stop(i, syscall.SIGTERM)
 				p.start(i, version, append(args, "--cluster", setting)...)
-				p.ready(i)
+				p.awaitReady(i)
 				eventually(t, "the replaced node leads", func() bool {
-					leader, _ := p.client.Transfer(testContext(t), id(i))
-					return leader == id(i)
+					leader, _ := p.client.Transfer(testContext(t), nodeID(i))
+					return leader == nodeID(i)
 				})
 				g, err := p.client.Acquire(testContext(t), fmt.Sprint("step/", len(grants)), "test", time.Hour)
 				must(t, err, p.client.Put(testContext(t), g, []byte(g.Name)))
@@ -193,12 +193,12 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 					t.Errorf("token %d follows %d", g.Token, grants[len(grants)-1].Token)
 				}
 				grants = append(grants, g)
-				h.renewed()
+				h.awaitRenewals()
 			}
 			for i := range 3 {
 				replace(i, "current")
 			}
-			if release == "16d2c6d" { // the first with both log stores
+			if release == "16d2c6d" { // the first release with both log stores
 				replace(0, "current", "--log-store", "boltdb")
 				replace(0, release, "--log-store", "boltdb")
 				replace(0, "current", "--log-store", "boltdb")
@@ -236,7 +236,7 @@ func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 	for i := range 3 {
 		p.start(i, release, flags...)
 	}
-	p.ready(0, 1, 2)
+	p.awaitReady(0, 1, 2)
 	p.run(release, "acquire", "kept", "--owner", "holder", "--ttl", "1h")
 	p.run(release, "put", "kept", "--owner", "holder", "--token", "1", "--data", "cursor 7")
 	p.stop(2, syscall.SIGKILL)
@@ -244,13 +244,13 @@ func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 	p.stop(1, syscall.SIGKILL)
 	p.stop(0, syscall.SIGKILL)
 
-	// Node b alone has the last grant in the majority that starts first.
+	// Of the majority that starts first, only node b has the last grant.
 	p.crashAtEachWrite(1, flags...)
 	p.start(1, "current", flags...)
 	p.start(2, "current", flags...)
-	p.ready(1, 2)
+	p.awaitReady(1, 2)
 	p.start(0, "current", flags...)
-	p.ready(0)
+	p.awaitReady(0)
 
 	if r, err := p.client.Get(testContext(t), "kept"); err != nil || r.Owner != "holder" || r.Token != 1 || string(r.Data) != "cursor 7" {
 		t.Errorf("got %+v, %v", r, err)
@@ -267,6 +267,6 @@ func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 		p.stop(1, syscall.SIGTERM)
 		p.crashAtEachWrite(1, append(flags, "--log-store", logStore)...)
 		p.start(1, "current", append(flags, "--log-store", logStore)...)
-		p.ready(1)
+		p.awaitReady(1)
 	}
 }

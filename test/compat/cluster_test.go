@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 var peers = map[string]string{"a": "a:7400", "b": "b:7400", "c": "c:7400"}
 
@@ -27,7 +27,7 @@ func must(t testing.TB, errs ...error) {
 }
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -21,7 +21,7 @@ func (p *processes) crashAtEachWrite(i int, args ...string) {
 	must(t, err)
 	defer taken.Close()
 	open := func(dir string, strace ...string) (killed bool) {
-		line := append(strace, filepath.Join(*binaries, "current"), "node", "--id", id(i), "--dir", dir, "--listen", taken.Addr().String())
+		line := append(strace, filepath.Join(*binaries, "current"), "node", "--id", nodeID(i), "--dir", dir, "--listen", taken.Addr().String())
 		cmd := exec.Command(line[0], append(line[1:], args...)...)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
@@ -36,7 +36,7 @@ func (p *processes) crashAtEachWrite(i int, args ...string) {
 	// state opens a copy under strace, then again without it, and returns what the copy holds.
 	state := func(strace ...string) (_ string, killed bool) {
 		dir := t.TempDir()
-		must(t, os.CopyFS(dir, os.DirFS(filepath.Join(p.dir, id(i)))))
+		must(t, os.CopyFS(dir, os.DirFS(filepath.Join(p.dir, nodeID(i)))))
 		if killed = open(dir, strace...); killed {
 			open(dir)
 		}

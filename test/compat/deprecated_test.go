@@ -48,9 +48,9 @@ func TestJoin_NeverFormsAClusterAndVotesOnlyAsAFounder(t *testing.T) {
 		}
 
 		must(t, nodes[0].Close(), d.Close())
-		c.start(join, "d") // a member needs the join address no more
+		c.start(join, "d") // a member no longer needs the join address
 
-		// A founder that lost its disk gets its vote back, and as leader takes none away.
+		// A founder that lost its disk gets its vote back, and as leader demotes no voter.
 		must(t, nodes[2].Close())
 		c.start(raftlease.Config{Peers: peers}, "a")
 		c.dir = t.TempDir()

@@ -29,7 +29,7 @@ func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
 			for turn := range 5 {
 				version, other := versions[turn%2], versions[1-turn%2]
 				p.start(0, version, "--cluster", "alone", "--log-store", logStore)
-				p.ready(0)
+				p.awaitReady(0)
 				_, err := p.client.Acquire(testContext(t), fmt.Sprint("turn/", turn), "test", time.Hour)
 				must(t, err)
 				all, err := p.client.List(testContext(t), "turn/")

@@ -46,7 +46,7 @@ func describe(t *testing.T, n *raftlease.Node) string {
 	return b.String()
 }
 
-func hasState(t *testing.T, want string, nodes ...*raftlease.Node) {
+func checkState(t *testing.T, want string, nodes ...*raftlease.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if got := describe(t, n); got != want {
@@ -67,7 +67,7 @@ func TestMigrate_SingleNode(t *testing.T) {
 			cfg.LogStore = logStore
 			for range 2 {
 				n := c.start(cfg, "a")[0]
-				hasState(t, want, n)
+				checkState(t, want, n)
 				if _, err := n.Acquire(testContext(t), "kept/1", "another", time.Minute); !errors.Is(err, lease.ErrHeld) {
 					t.Errorf("got %v, want the lease held", err)
 				}
@@ -86,8 +86,8 @@ func TestMigrate_Cluster(t *testing.T) {
 			want := unpack(t, "91b0821-cluster.zip", c.dir)
 			nodes := c.start(founders, order[:2]...)
 			nodes = append(nodes, c.start(founders, order[2])...)
-			hasState(t, want, nodes...)
-			hasState(t, want, c.start(founders, "d")...)
+			checkState(t, want, nodes...)
+			checkState(t, want, c.start(founders, "d")...)
 			_, err := nodes[0].Renew(testContext(t), lease.Grant{Name: "kept", Owner: "owner-1", Token: 1}, time.Hour)
 			must(t, err)
 			if old, _ := filepath.Glob(filepath.Join(c.dir, "*", "snapshots", "*", "state.bin")); len(old) > 0 {
@@ -109,8 +109,8 @@ func TestMigrate_AMemberStillNeedsItsMajority(t *testing.T) {
 	})
 }
 
-// files returns the content of every file below dir.
-func files(t *testing.T, dir string) map[string][]byte {
+// readFiles returns the content of every file below dir.
+func readFiles(t *testing.T, dir string) map[string][]byte {
 	t.Helper()
 	all := map[string][]byte{}
 	must(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -140,18 +140,18 @@ func TestMigrate_FailureKeepsTheOriginal(t *testing.T) {
 		inMemory(t, func(t *testing.T, c *cluster) {
 			state, dir := unpack(t, "91b0821-cluster.zip", c.dir), filepath.Join(c.dir, "a")
 			undo := spoil(t, dir)
-			before := files(t, dir)
+			before := readFiles(t, dir)
 			if _, err := c.open("a", founders); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
 			if _, err := raftlease.InspectDirectory(dir); !errors.Is(err, raftlease.ErrVersion) {
 				t.Errorf("inspect: got %v, want ErrVersion", err)
 			}
-			if !maps.EqualFunc(before, files(t, dir), bytes.Equal) {
+			if !maps.EqualFunc(before, readFiles(t, dir), bytes.Equal) {
 				t.Errorf("%s: the directory has changed", want)
 			}
 			must(t, undo())
-			hasState(t, state, c.start(founders, "a", "c")...)
+			checkState(t, state, c.start(founders, "a", "c")...)
 		})
 	}
 }

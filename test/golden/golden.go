@@ -31,8 +31,8 @@ func File(t testing.TB, name string, current []byte) []byte {
 	return b
 }
 
-// JSON checks that value has every stored field set, that it is encoded as testdata/name, and that
-// this file is decoded as value. A new field needs its key in the file; no key may change or go.
+// JSON checks that value has every stored field set, that it is encoded as testdata/name, and that this file is decoded
+// as value. A new field needs its key in the file; no key may be changed or removed.
 func JSON[T any](t testing.TB, name string, value T) {
 	t.Helper()
 	AllSet(t, value)
@@ -57,12 +57,12 @@ func JSON[T any](t testing.TB, name string, value T) {
 func AllSet(t testing.TB, value any) {
 	t.Helper()
 	v := reflect.ValueOf(value)
-	for _, path := range unset(v, v.Type().String()) {
+	for _, path := range unsetFields(v, v.Type().String()) {
 		t.Errorf("%s is not set", path)
 	}
 }
 
-func unset(v reflect.Value, path string) (paths []string) {
+func unsetFields(v reflect.Value, path string) (paths []string) {
 	kind := v.Kind()
 	switch {
 	case v.IsZero(), (kind == reflect.Slice || kind == reflect.Map) && v.Len() == 0:
@@ -70,16 +70,16 @@ func unset(v reflect.Value, path string) (paths []string) {
 	case kind == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 		for field, value := range v.Fields() {
 			if field.IsExported() && field.Tag.Get("json") != "-" {
-				paths = append(paths, unset(value, path+"."+field.Name)...)
+				paths = append(paths, unsetFields(value, path+"."+field.Name)...)
 			}
 		}
 	case kind == reflect.Slice:
 		for i := range v.Len() {
-			paths = append(paths, unset(v.Index(i), path+"["+strconv.Itoa(i)+"]")...)
+			paths = append(paths, unsetFields(v.Index(i), path+"["+strconv.Itoa(i)+"]")...)
 		}
 	case kind == reflect.Map:
 		for _, value := range v.Seq2() {
-			paths = append(paths, unset(value, path+"[]")...)
+			paths = append(paths, unsetFields(value, path+"[]")...)
 		}
 	}
 	return paths

@@ -2,10 +2,10 @@ package servers
 
 import "syscall"
 
-// childOf makes a process run as that user, unless it is negative, and end with
-// this one, also when that is killed.
-func childOf(uid, gid int, end syscall.Signal) *syscall.SysProcAttr {
-	attr := &syscall.SysProcAttr{Pdeathsig: end}
+// childAttributes makes a child process run as the given user, unless uid is negative. The child receives deathSignal
+// when this process exits, even if it is killed.
+func childAttributes(uid, gid int, deathSignal syscall.Signal) *syscall.SysProcAttr {
+	attr := &syscall.SysProcAttr{Pdeathsig: deathSignal}
 	if uid >= 0 {
 		attr.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}

@@ -4,5 +4,5 @@ package servers
 
 import "syscall"
 
-// childOf changes nothing: PostgreSQL then refuses to run for root.
-func childOf(int, int, syscall.Signal) *syscall.SysProcAttr { return nil }
+// childAttributes has no effect on this system, so PostgreSQL refuses to start if the tests run as root.
+func childAttributes(int, int, syscall.Signal) *syscall.SysProcAttr { return nil }

@@ -12,7 +12,7 @@ const MariaDBName = "raftlease"
 // MariaDB starts a MariaDB server with one database. Its driver is go-sql-driver's,
 // "mysql".
 func MariaDB() (*Server, error) {
-	programs, err := find("MariaDB", "mariadb-server-core mariadb-client-core", "/usr/*bin", "mariadb-install-db", "mariadbd")
+	programs, err := findPrograms("MariaDB", "mariadb-server-core mariadb-client-core", "/usr/*bin", "mariadb-install-db", "mariadbd")
 	if err != nil {
 		return nil, err
 	}
@@ -30,21 +30,21 @@ func MariaDB() (*Server, error) {
 // launchWithDatabase is launch for MariaDB and MySQL. It also creates the database.
 func (s *Server) launchWithDatabase(prepare func() error) (*Server, error) {
 	_, err := s.launch(func() error {
-		s.DSN = s.mariaDBAt("")
+		s.DSN = s.mariaDBDSN("")
 		return prepare()
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := s.create(); err != nil {
+	if err := s.createDatabase(); err != nil {
 		s.Close()
 		return nil, err
 	}
-	s.DSN = s.mariaDBAt(MariaDBName)
+	s.DSN = s.mariaDBDSN(MariaDBName)
 	return s, nil
 }
 
-func (s *Server) create() error {
+func (s *Server) createDatabase() error {
 	db, err := sql.Open(s.Driver, s.DSN)
 	if err != nil {
 		return err
@@ -54,6 +54,6 @@ func (s *Server) create() error {
 	return err
 }
 
-func (s *Server) mariaDBAt(schema string) string {
+func (s *Server) mariaDBDSN(schema string) string {
 	return "root@unix(" + filepath.Join(s.Dir, "socket") + ")/" + schema + "?collation=utf8mb4_general_ci"
 }

@@ -18,7 +18,7 @@ func MySQL() (*Server, error) {
 	}
 	s := &Server{product: "MySQL", Driver: "mysql", stopSignal: syscall.SIGTERM, program: program}
 	return s.launchWithDatabase(func() error {
-		common := []string{"--no-defaults", "--datadir=" + s.data(), "--tmpdir=" + s.Dir, "--innodb-flush-log-at-trx-commit=0",
+		common := []string{"--no-defaults", "--datadir=" + s.dataDir(), "--tmpdir=" + s.Dir, "--innodb-flush-log-at-trx-commit=0",
 			"--innodb-flush-method=nosync", "--innodb-doublewrite=OFF", "--performance-schema=OFF"}
 		s.args = append(common, "--socket="+filepath.Join(s.Dir, "socket"), "--pid-file="+filepath.Join(s.Dir, "pid"),
 			"--skip-networking", "--mysqlx=OFF", "--max-connections=400", "--sync-binlog=0")

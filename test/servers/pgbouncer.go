@@ -11,7 +11,7 @@ import (
 // shares at most poolSize server connections among its clients. Its DSN tells pgx not to use
 // named prepared statements; PostgresAt(Dir) is the DSN without that setting.
 func PgBouncer(postgres *Server, poolSize int) (*Server, error) {
-	programs, err := find("PgBouncer", "pgbouncer", "/usr/sbin", "pgbouncer")
+	programs, err := findPrograms("PgBouncer", "pgbouncer", "/usr/sbin", "pgbouncer")
 	if err != nil {
 		return nil, err
 	}

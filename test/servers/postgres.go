@@ -11,8 +11,7 @@ import (
 
 const postgresUser = "raftlease"
 
-// Postgres starts a PostgreSQL server, with more settings as "name=value". Its
-// driver is that of pgx, "pgx".
+// Postgres starts a PostgreSQL server, with additional settings of the form "name=value". Its driver is "pgx".
 func Postgres(settings ...string) (*Server, error) {
 	programs, err := findPostgres("initdb", "postgres")
 	if err != nil {
@@ -20,38 +19,37 @@ func Postgres(settings ...string) (*Server, error) {
 	}
 	s := &Server{product: "PostgreSQL", Driver: "pgx", stopSignal: syscall.SIGINT, program: programs[1]}
 	return s.launch(func() error {
-		s.place(s.Dir, settings...)
-		return s.run(programs[0], "-D", s.data(), "-U", postgresUser, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+		s.configurePostgres(s.Dir, settings...)
+		return s.run(programs[0], "-D", s.dataDir(), "-U", postgresUser, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	})
 }
 
 func findPostgres(programs ...string) ([]string, error) {
-	return find("PostgreSQL", "postgresql", "/usr/lib/postgresql/*/bin", programs...)
+	return findPrograms("PostgreSQL", "postgresql", "/usr/lib/postgresql/*/bin", programs...)
 }
 
-// place sets where a PostgreSQL server has its data and its socket.
-func (s *Server) place(dir string, settings ...string) {
+// configurePostgres sets the directory for a PostgreSQL server's data and socket, and its settings.
+func (s *Server) configurePostgres(dir string, settings ...string) {
 	s.Dir, s.DSN = dir, PostgresAt(dir)
-	s.args = []string{"-D", s.data(), "-k", dir, "-c", "listen_addresses=", "-c", "max_connections=200"}
+	s.args = []string{"-D", s.dataDir(), "-k", dir, "-c", "listen_addresses=", "-c", "max_connections=200"}
 	for _, set := range settings {
 		s.args = append(s.args, "-c", set)
 	}
 }
 
-func (s *Server) data() string { return filepath.Join(s.Dir, "data") }
+func (s *Server) dataDir() string { return filepath.Join(s.Dir, "data") }
 
-// PostgresAt returns the DSN of a server of Postgres whose socket is in dir.
+// PostgresAt returns the DSN of a server that Postgres started with its socket in dir.
 func PostgresAt(dir string) string {
 	return "host=" + dir + " user=" + postgresUser + " dbname=postgres"
 }
 
-// Crash ends a PostgreSQL server at once, with all connections, as if it had been
-// killed: what it has to do is left to the next start.
-func (s *Server) Crash() error { return s.end(syscall.SIGQUIT) }
+// Crash stops a PostgreSQL server and its connections immediately, as if it had been killed. The next start runs
+// recovery.
+func (s *Server) Crash() error { return s.stopWith(syscall.SIGQUIT) }
 
-// Backup takes a base backup of a PostgreSQL server and returns the server of it,
-// which does not run yet. As a standby it follows s when it runs, until
-// StopFollowing. It is closed with s, in whose directory it is.
+// Backup takes a base backup of a PostgreSQL server and returns a stopped server for it. A standby replicates from s
+// once it is started, until StopFollowing. The backup is in the directory of s, and is removed when s is closed.
 func (s *Server) Backup(name string, standby bool) (*Server, error) {
 	programs, err := findPostgres("pg_basebackup")
 	if err != nil {
@@ -61,13 +59,13 @@ func (s *Server) Backup(name string, standby bool) (*Server, error) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil, err
 	}
-	if err := s.own(dir); err != nil {
+	if err := s.chown(dir); err != nil {
 		return nil, err
 	}
 	b := &Server{product: s.product, Driver: s.Driver, stopSignal: s.stopSignal, uid: s.uid, gid: s.gid, program: s.program}
-	b.place(dir)
+	b.configurePostgres(dir)
 	b.args = append(b.args, s.args[len(b.args):]...) // the same settings
-	args := []string{"-D", b.data(), "-h", s.Dir, "-U", postgresUser, "--checkpoint=fast", "--wal-method=stream", "--no-sync"}
+	args := []string{"-D", b.dataDir(), "-h", s.Dir, "-U", postgresUser, "--checkpoint=fast", "--wal-method=stream", "--no-sync"}
 	if standby {
 		args = append(args, "--write-recovery-conf")
 	}
@@ -77,22 +75,22 @@ func (s *Server) Backup(name string, standby bool) (*Server, error) {
 // StopFollowing cuts a standby off from its primary, and waits until it receives
 // nothing more.
 func (s *Server) StopFollowing(ctx context.Context) error {
-	return s.tell(ctx, "SELECT count(*) = 0 FROM pg_stat_wal_receiver",
+	return s.execAndWait(ctx, "SELECT count(*) = 0 FROM pg_stat_wal_receiver",
 		"ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
 }
 
 // Promote makes a standby a primary.
 func (s *Server) Promote(ctx context.Context) error {
-	return s.tell(ctx, "SELECT NOT pg_is_in_recovery()", "SELECT pg_promote(true)")
+	return s.execAndWait(ctx, "SELECT NOT pg_is_in_recovery()", "SELECT pg_promote(true)")
 }
 
-// Follows waits until a standby of s has all that was committed so far.
+// AwaitStandby waits until a standby of s has replayed everything committed so far.
 func (s *Server) Follows(ctx context.Context) error {
-	return s.tell(ctx, "SELECT count(*) > 0 FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_lsn()")
+	return s.execAndWait(ctx, "SELECT count(*) > 0 FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_lsn()")
 }
 
-// tell runs statements and waits until a condition holds.
-func (s *Server) tell(ctx context.Context, condition string, texts ...string) error {
+// execAndWait runs statements and waits until a condition holds.
+func (s *Server) execAndWait(ctx context.Context, condition string, texts ...string) error {
 	db, err := sql.Open(s.Driver, s.DSN)
 	if err != nil {
 		return err
@@ -103,7 +101,7 @@ func (s *Server) tell(ctx context.Context, condition string, texts ...string) er
 			return fmt.Errorf("%s: %w", text, err)
 		}
 	}
-	return until(ctx, func() (done bool, err error) {
+	return pollUntil(ctx, func() (done bool, err error) {
 		if err := db.QueryRowContext(ctx, condition).Scan(&done); err != nil {
 			return false, fmt.Errorf("%s: %w", condition, err)
 		}

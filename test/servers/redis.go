@@ -5,10 +5,10 @@ import (
 	"syscall"
 )
 
-// Redis starts a Redis server, with more arguments such as "--appendonly", "yes". It is not
-// for sql.Open: its DSN is the path of its socket.
+// Redis starts a Redis server, with additional arguments such as "--appendonly", "yes". Its DSN is the path of its
+// socket, and does not work with sql.Open.
 func Redis(args ...string) (*Server, error) {
-	programs, err := find("Redis", "redis-server", "/usr/bin", "redis-server", "redis-cli")
+	programs, err := findPrograms("Redis", "redis-server", "/usr/bin", "redis-server", "redis-cli")
 	if err != nil {
 		return nil, err
 	}

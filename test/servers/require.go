@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Require returns a server, or skips the test where its programs are not
-// installed. Where CI is set it fails instead: there everything is run.
+// Require starts a server, or skips the test if its programs are not installed. If the variable CI is set, it fails
+// instead, because CI must run every test.
 func Require(t testing.TB, start func() (*Server, error)) *Server {
 	t.Helper()
 	s, err := start()

@@ -1,7 +1,6 @@
-// Package servers starts private database servers for tests, from the programs
-// that are installed: in temporary directories, without rights, and reachable
-// over Unix sockets in those directories and nothing else. It imports no driver;
-// a test that uses it does.
+// Package servers starts private database servers for tests from the installed programs. Each runs unprivileged in a
+// temporary directory, and listens only on a Unix socket in that directory. The package imports no driver, so the test
+// must.
 package servers
 
 import (
@@ -23,36 +22,36 @@ import (
 // ErrNotInstalled means that the machine lacks a server's programs.
 var ErrNotInstalled = errors.New("not installed")
 
-// patience bounds the wait for a server that starts.
-const patience = time.Minute
+// startTimeout bounds the wait for a server to start.
+const startTimeout = time.Minute
 
-// Server is a private database server. It is for one goroutine at a time.
+// Server is a private database server. It is not safe for concurrent use.
 type Server struct {
 	// Driver and DSN are for sql.Open.
 	Driver, DSN string
-	// Dir has the server's socket, and all that it wrote.
+	// Dir holds the server's socket and all its files.
 	Dir string
 
 	product    string
-	stopSignal syscall.Signal // a stop in good order that waits for no client
-	uid, gid   int            // whom it runs as; negative for this process's user
+	stopSignal syscall.Signal // requests a clean shutdown that does not wait for clients
+	uid, gid   int            // the server's user; negative for this process's user
 	program    string
 	args       []string
-	ping       func() error // nil for a server that is asked through Driver
-	cmd        *exec.Cmd    // nil while it does not run
+	ping       func() error // nil to ping through Driver
+	cmd        *exec.Cmd    // nil while the server is stopped
 	log        bytes.Buffer
 }
 
-// launch makes a directory for s, prepares it and starts the server.
+// launch creates a directory for s, calls prepare and starts the server.
 func (s *Server) launch(prepare func() error) (*Server, error) {
-	// A short path in a place that every user may enter, because it has a socket.
+	// The directory holds a socket, so its path must be short and accessible to the server's user.
 	dir, err := os.MkdirTemp("", "raftlease-"+s.Driver)
 	if err != nil {
 		return nil, err
 	}
 	s.Dir = dir
-	if s.uid, s.gid, err = unprivileged(); err == nil {
-		err = s.own(dir)
+	if s.uid, s.gid, err = unprivilegedUser(); err == nil {
+		err = s.chown(dir)
 	}
 	if err == nil {
 		err = prepare()
@@ -66,31 +65,31 @@ func (s *Server) launch(prepare func() error) (*Server, error) {
 	return s, nil
 }
 
-// run runs a program to its end.
+// run runs a program as the server's user and waits for it.
 func (s *Server) run(program string, args ...string) error {
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.SysProcAttr = s.Dir, s.child()
+	cmd.Dir, cmd.SysProcAttr = s.Dir, s.processAttributes()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", filepath.Base(program), err, out)
 	}
 	return nil
 }
 
-// Start starts a server that does not run, and waits until it answers.
+// Start starts a stopped server, and waits until it responds.
 func (s *Server) Start() error {
 	s.cmd = exec.Command(s.program, s.args...)
-	s.cmd.Dir, s.cmd.SysProcAttr = s.Dir, s.child()
+	s.cmd.Dir, s.cmd.SysProcAttr = s.Dir, s.processAttributes()
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
 	if err := s.cmd.Start(); err != nil {
 		s.cmd = nil
 		return fmt.Errorf("start %s: %w", s.product, err)
 	}
-	return s.answers()
+	return s.awaitReady()
 }
 
-// answers waits until the server answers.
-func (s *Server) answers() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// awaitReady waits until the server responds.
+func (s *Server) awaitReady() error {
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	ping := s.ping
 	if ping == nil {
@@ -102,18 +101,18 @@ func (s *Server) answers() error {
 		ping = func() error { return db.PingContext(ctx) }
 	}
 	var err error
-	if e := until(ctx, func() (bool, error) { err = ping(); return err == nil, nil }); e != nil {
+	if e := pollUntil(ctx, func() (bool, error) { err = ping(); return err == nil, nil }); e != nil {
 		return fmt.Errorf("%s does not answer: %w\n%s", s.product, err, s.log.String())
 	}
 	return nil
 }
 
-// until asks again and again until done, or ctx ends.
-func until(ctx context.Context, ask func() (done bool, err error)) error {
+// pollUntil calls check until it reports done or fails, or until ctx ends.
+func pollUntil(ctx context.Context, check func() (done bool, err error)) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if done, err := ask(); done || err != nil {
+		if done, err := check(); done || err != nil {
 			return err
 		}
 		select {
@@ -124,16 +123,16 @@ func until(ctx context.Context, ask func() (done bool, err error)) error {
 	}
 }
 
-// Stop ends the server in good order, with all connections, and keeps its files.
-// It does nothing when the server does not run.
-func (s *Server) Stop() error { return s.end(s.stopSignal) }
+// Stop shuts the server down cleanly, closes its connections and keeps its files. It does nothing if the server is
+// stopped.
+func (s *Server) Stop() error { return s.stopWith(s.stopSignal) }
 
-func (s *Server) end(how syscall.Signal) error {
+func (s *Server) stopWith(signal syscall.Signal) error {
 	if s.cmd == nil {
 		return nil
 	}
-	err := s.cmd.Process.Signal(how)
-	if e := s.cmd.Wait(); how == s.stopSignal {
+	err := s.cmd.Process.Signal(signal)
+	if e := s.cmd.Wait(); signal == s.stopSignal {
 		err = errors.Join(err, e)
 	}
 	s.cmd = nil
@@ -143,7 +142,7 @@ func (s *Server) end(how syscall.Signal) error {
 	return nil
 }
 
-// Close stops the server and removes all that it wrote.
+// Close stops the server and removes its files.
 func (s *Server) Close() error {
 	if err := s.Stop(); err != nil {
 		return err
@@ -151,8 +150,9 @@ func (s *Server) Close() error {
 	return os.RemoveAll(s.Dir)
 }
 
-// unprivileged returns a user that servers agree to run as, when this is root.
-func unprivileged() (uid, gid int, err error) {
+// unprivilegedUser returns the user for servers if this process is root, which they refuse to run as. Otherwise it
+// returns -1.
+func unprivilegedUser() (uid, gid int, err error) {
 	if os.Geteuid() != 0 {
 		return -1, -1, nil
 	}
@@ -168,24 +168,25 @@ func unprivileged() (uid, gid int, err error) {
 	return uid, gid, err
 }
 
-// own gives a directory to the user that the server runs as.
-func (s *Server) own(dir string) error {
+// chown transfers a directory to the server's user.
+func (s *Server) chown(dir string) error {
 	if s.uid < 0 {
 		return nil
 	}
 	return os.Chown(dir, s.uid, s.gid)
 }
 
-func (s *Server) child() *syscall.SysProcAttr { return childOf(s.uid, s.gid, s.stopSignal) }
+func (s *Server) processAttributes() *syscall.SysProcAttr {
+	return childAttributes(s.uid, s.gid, s.stopSignal)
+}
 
-// find returns the paths of programs. Debian keeps some out of PATH, in the
-// folders of a pattern.
-func find(product, packages, folders string, programs ...string) ([]string, error) {
+// findPrograms returns the paths of programs. Debian keeps some outside PATH, in directories that match the pattern.
+func findPrograms(product, packages, pattern string, programs ...string) ([]string, error) {
 	var found []string
 	for _, program := range programs {
 		path, err := exec.LookPath(program)
 		if err != nil {
-			paths, _ := filepath.Glob(filepath.Join(folders, program))
+			paths, _ := filepath.Glob(filepath.Join(pattern, program))
 			if len(paths) == 0 {
 				return nil, fmt.Errorf("%s is %w (Debian: apt-get install %s)", product, ErrNotInstalled, packages)
 			}

@@ -15,21 +15,21 @@ import (
 // single-statement upsert. Commits are durable. The calls alternate, so load affects them alike.
 func BenchmarkStore_AcquireAgainstUpsert(b *testing.B) {
 	b.Run("postgres", func(b *testing.B) {
-		server := private(b, func() (*servers.Server, error) { return servers.Postgres("fsync=on") })
-		againstUpsert(b, open(b, sqlstore.Postgres, "pgx", server.DSN, "leases"))
+		server := startPrivateServer(b, func() (*servers.Server, error) { return servers.Postgres("fsync=on") })
+		benchmarkAgainstUpsert(b, open(b, sqlstore.Postgres, "pgx", server.DSN, "leases"))
 	})
 	b.Run("sqlite", func(b *testing.B) {
 		dsn := filepath.Join(b.TempDir(), "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(full)"
-		againstUpsert(b, open(b, sqlstore.SQLite, "sqlite", dsn, "leases"))
+		benchmarkAgainstUpsert(b, open(b, sqlstore.SQLite, "sqlite", dsn, "leases"))
 	})
 }
 
-func againstUpsert(b *testing.B, d database) {
+func benchmarkAgainstUpsert(b *testing.B, d database) {
 	s := d.store(b)
-	d.do(b, "CREATE TABLE bare (name text PRIMARY KEY, owner text, token bigint, expires bigint)")
+	d.exec(b, "CREATE TABLE bare (name text PRIMARY KEY, owner text, token bigint, expires bigint)")
 	upsert := fmt.Sprintf(`INSERT INTO bare (name, owner, token, expires) VALUES ($1, 'a', 1, %[1]s + 60000)
 ON CONFLICT (name) DO UPDATE SET owner = 'a', token = bare.token + 1, expires = %[1]s + 60000
-WHERE bare.expires <= %[1]s RETURNING token`, clockOf(d.dialect))
+WHERE bare.expires <= %[1]s RETURNING token`, clockExpression(d.dialect))
 	took := map[string][]time.Duration{}
 	for i := 0; b.Loop(); i++ {
 		name := fmt.Sprint("job", i)

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// What notifications cost where 16 acquire and release at once, on a server that
-// waits for its disk: transactions that notify commit one after the other.
+// BenchmarkStore_ReleaseNotifies measures the cost of notifications when 16 callers acquire and release concurrently
+// with durable commits. PostgreSQL serializes the commits of transactions that notify.
 func BenchmarkStore_ReleaseNotifies(b *testing.B) {
 	s := servers.Require(b, func() (*servers.Server, error) { return servers.Postgres() })
 	b.Cleanup(func() {
@@ -23,7 +23,7 @@ func BenchmarkStore_ReleaseNotifies(b *testing.B) {
 		listen sqlstore.Listener
 	}{{"silent", nil}, {"notifies", listenBy(d.dsn)}} {
 		b.Run(c.name, func(b *testing.B) {
-			s := d.storeAs(b, sqlstore.Config{Listen: c.listen})
+			s := d.storeWith(b, sqlstore.Config{Listen: c.listen})
 			b.SetParallelism(8)
 			b.RunParallel(func(pb *testing.PB) {
 				name := uniqueTable()

@@ -9,10 +9,9 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// The databases of the tests do not wait for a disk, so these show what the
-// statements cost and not what a commit does.
+// The test databases do not sync to disk, so these benchmarks measure the statements and not the commits.
 func BenchmarkStore_Renew(b *testing.B) {
-	onEachParallel(b, func(b *testing.B, s *sqlstore.Store, id int64) func() {
+	benchmarkOnEach(b, func(b *testing.B, s *sqlstore.Store, id int64) func() {
 		g := acquire(b, s, fmt.Sprint("job ", id), "a", time.Hour)
 		return func() {
 			if _, err := s.Renew(bg, g, time.Hour); err != nil {
@@ -23,14 +22,14 @@ func BenchmarkStore_Renew(b *testing.B) {
 }
 
 func BenchmarkStore_AcquireAndRelease(b *testing.B) {
-	onEachParallel(b, func(b *testing.B, s *sqlstore.Store, id int64) func() {
+	benchmarkOnEach(b, func(b *testing.B, s *sqlstore.Store, id int64) func() {
 		name := fmt.Sprint("job ", id)
 		return func() { release(b, s, acquire(b, s, name, "a", time.Hour)) }
 	})
 }
 
 func BenchmarkStore_Refused(b *testing.B) {
-	onEachParallel(b, func(b *testing.B, s *sqlstore.Store, id int64) func() {
+	benchmarkOnEach(b, func(b *testing.B, s *sqlstore.Store, id int64) func() {
 		name := fmt.Sprint("job ", id)
 		acquire(b, s, name, "a", time.Hour)
 		return func() {
@@ -41,9 +40,8 @@ func BenchmarkStore_Refused(b *testing.B) {
 	})
 }
 
-// onEachParallel runs what prepare returns, once for each goroutine, again and
-// again. id tells the goroutines apart.
-func onEachParallel(b *testing.B, prepare func(b *testing.B, s *sqlstore.Store, id int64) func()) {
+// benchmarkOnEach calls prepare once per goroutine, with a unique id, and benchmarks the function that it returns.
+func benchmarkOnEach(b *testing.B, prepare func(b *testing.B, s *sqlstore.Store, id int64) func()) {
 	for _, open := range []func(t testing.TB) database{onSQLite, onPostgres, onMariaDB} {
 		d := open(b)
 		b.Run(d.dialect.String(), func(b *testing.B) {

@@ -9,19 +9,18 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// G7: what a transaction writes after Check is written by the one holder, also
-// when the lease runs out before the commit.
-func TestStore_CheckKeepsOthersOut(t *testing.T) {
-	slow(t)
+// G7: a transaction's writes after Check are exclusive, even if the lease expires before the commit.
+func TestStore_CheckBlocksOtherOwners(t *testing.T) {
+	skipIfShort(t)
 	onEach(t, func(t *testing.T, d database) {
-		s := d.storeAs(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
-		other := d.on(t, d.again(t), sqlstore.Config{})
+		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+		other := d.storeOn(t, d.newPool(t), sqlstore.Config{})
 		a := acquire(t, s, "job", "a", 4*shortTTL)
 		tx := d.begin(t)
 		if err := s.Check(bg, tx, a); err != nil {
 			t.Fatal(err)
 		}
-		d.passed(t, "job")
+		d.awaitExpiry(t, "job")
 		var committed atomic.Bool
 		done := make(chan error, 1)
 		var b lease.Grant
@@ -33,7 +32,7 @@ func TestStore_CheckKeepsOthersOut(t *testing.T) {
 			}
 			done <- err
 		}()
-		d.someoneWaits(t)
+		d.awaitLockWait(t)
 		committed.Store(true)
 		if err := tx.Commit(); err != nil {
 			t.Fatal(err)
@@ -41,11 +40,11 @@ func TestStore_CheckKeepsOthersOut(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		larger(t, b, a)
+		checkTokenIncreased(t, b, a)
 	})
 }
 
-// G7: Check refuses whatever is not the live grant.
+// G7: Check refuses anything but the live grant.
 func TestStore_CheckRefuses(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
@@ -55,28 +54,27 @@ func TestStore_CheckRefuses(t *testing.T) {
 			return s.Check(bg, tx, g)
 		}
 		never := lease.Grant{Name: "never", Owner: "a", Token: 1}
-		isLost(t, "never held", check(never), never, lease.ReasonGone)
+		checkLost(t, "never held", check(never), never, lease.ReasonGone)
 
 		a := acquire(t, s, "job", "a", time.Minute)
 		for _, g := range []lease.Grant{
 			{Name: "job", Owner: "b", Token: a.Token}, {Name: "job", Owner: "a", Token: a.Token + 1},
 		} {
-			isLost(t, "not the grant", check(g), g, lease.ReasonTaken)
+			checkLost(t, "not the grant", check(g), g, lease.ReasonTaken)
 		}
 		if err := check(a); err != nil {
 			t.Errorf("the live grant: %v", err)
 		}
-		d.timeIsUp(t, "job")
-		isLost(t, "time is up", check(a), a, lease.ReasonExpired)
+		d.forceExpiry(t, "job")
+		checkLost(t, "time is up", check(a), a, lease.ReasonExpired)
 		release(t, s, a)
-		isLost(t, "released", check(a), a, lease.ReasonReleased)
+		checkLost(t, "released", check(a), a, lease.ReasonReleased)
 		acquire(t, s, "job", "b", time.Minute)
-		isLost(t, "taken", check(a), a, lease.ReasonTaken)
+		checkLost(t, "taken", check(a), a, lease.ReasonTaken)
 	})
 }
 
-// On PostgreSQL a transaction that holds its lease by Check keeps no renewal
-// waiting.
+// On PostgreSQL, a transaction that has called Check does not block renewals.
 func TestStore_RenewDuringCheck(t *testing.T) {
 	d := onPostgres(t)
 	s := d.store(t)

@@ -9,13 +9,13 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// The database's clock is set back by an hour: the owner keeps its lease for the ttl
-// (G3), and nobody keeps a name for the size of the step.
+// The database's clock is set back by an hour. The owner keeps its lease for the TTL (G3), but not for the size of the
+// step.
 func TestStore_ClockSetBack(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	const ttl = 2 * time.Second
 	onEachOf(t, engines, func(t *testing.T, d database) {
-		s := d.storeAs(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
 		for _, c := range []struct {
 			name  string
 			after func(g lease.Grant) (lease.Grant, error)
@@ -24,7 +24,7 @@ func TestStore_ClockSetBack(t *testing.T) {
 			{"and the owner renews, and dies", func(g lease.Grant) (lease.Grant, error) { return s.Renew(bg, g, ttl) }},
 			{"and the owner renews for less, and dies", func(g lease.Grant) (lease.Grant, error) {
 				_, err := s.Renew(bg, g, ttl/2)
-				return g, err // whose time is not over yet
+				return g, err // the original grant still runs longer
 			}},
 			{"and the owner acquires again, and dies", func(g lease.Grant) (lease.Grant, error) {
 				return s.Acquire(bg, g.Name, g.Owner, ttl)
@@ -33,8 +33,8 @@ func TestStore_ClockSetBack(t *testing.T) {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
 				g := acquire(t, s, c.name, "a", ttl)
-				// Whether the clock goes back or all times go forward is the same.
-				d.do(t, "UPDATE "+d.table+" SET expires = expires + 3600000, updated = updated + 3600000 WHERE name = '"+g.Name+"'")
+				// Moving the stored times forward is equivalent to setting the clock back.
+				d.exec(t, "UPDATE "+d.table+" SET expires = expires + 3600000, updated = updated + 3600000 WHERE name = '"+g.Name+"'")
 				g, err := c.after(g)
 				if err != nil {
 					t.Fatal(err)
@@ -53,7 +53,7 @@ func TestStore_ClockSetBack(t *testing.T) {
 					case g.Remaining() > 0:
 						t.Errorf("b was granted the name while a has %v left (G3)", g.Remaining())
 					}
-					larger(t, next, g)
+					checkTokenIncreased(t, next, g)
 					return true
 				})
 			})

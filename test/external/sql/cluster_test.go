@@ -21,9 +21,9 @@ func registry(db *sql.DB) cluster.Registry {
 	return sqlstore.Cluster(db, sqlstore.SQLite, "orders").Registry()
 }
 
-// G1: a disk is lost when a person says so, never because nothing is heard of it; and not
-// while its replica is there.
-func TestCluster_OnlyAPersonSaysThatADiskIsLost(t *testing.T) {
+// G1: a data directory is lost only when an operator declares it, never because it is silent, and not while its replica
+// runs.
+func TestCluster_OnlyOperatorDeclaresDirectoryLost(t *testing.T) {
 	db := onSQLite(t).DB
 	r := registry(db)
 	a, b := cluster.Replica{Node: "a", Server: "1", Address: "a:7400"}, cluster.Replica{Node: "b", Server: "2", Address: "b:7400"}
@@ -32,19 +32,19 @@ func TestCluster_OnlyAPersonSaysThatADiskIsLost(t *testing.T) {
 	if err := r.Swap(bg, cluster.Record{}, cluster.Record{Cluster: "x", Voters: voters}); err != nil {
 		t.Fatal(err)
 	}
-	is := func(want bool, when string) {
+	checkGone := func(want bool, when string) {
 		t.Helper()
 		if gone, err := r.Gone(bg, place); gone != want || err != nil {
 			t.Errorf("%s: gone %v, error %v, want %v", when, gone, err, want)
 		}
 	}
-	finds := func(want ...string) {
+	checkFound := func(want ...string) {
 		t.Helper()
 		if got, err := r.Find(bg, b); !slices.Equal(got, want) || err != nil {
 			t.Errorf("found %q, error %v, want %q", got, err, want)
 		}
 	}
-	passes := func(d time.Duration) {
+	advanceTime := func(d time.Duration) {
 		if _, err := db.Exec("UPDATE raftlease_cluster SET updated = updated - ? WHERE name <> 'orders'", d.Milliseconds()); err != nil {
 			t.Fatal(err)
 		}
@@ -56,31 +56,30 @@ func TestCluster_OnlyAPersonSaysThatADiskIsLost(t *testing.T) {
 			t.Errorf("declare %q gone: %v, want %q", place, err, refusal)
 		}
 	}
-	is(false, "before it was heard")
+	checkGone(false, "before it registered")
 	if _, err := r.Find(bg, a); err != nil {
 		t.Fatal(err)
 	}
 	declare(place, "stop the replica and wait")
 	declare("b/2", "its voters are at a/1")
-	finds("a:7400", "b:7400")
-	passes(time.Hour)
-	is(false, "after an hour of silence")
-	finds("b:7400")
-	passes(365 * 24 * time.Hour)
-	finds("b:7400")
-	is(false, "after a year")
+	checkFound("a:7400", "b:7400")
+	advanceTime(time.Hour)
+	checkGone(false, "after an hour of silence")
+	checkFound("b:7400")
+	advanceTime(365 * 24 * time.Hour)
+	checkFound("b:7400")
+	checkGone(false, "after a year")
 	declare(place, "")
 	declare(place, "")
-	is(true, "after a person said so")
-	finds("b:7400")
+	checkGone(true, "after the declaration")
+	checkFound("b:7400")
 	if _, err := r.Find(bg, a); err != nil {
 		t.Fatal(err)
 	}
-	is(false, "when it runs after all")
+	checkGone(false, "when it runs after all")
 }
 
-// G1: the directory of the only voter is copied to another host, and started there. Nobody but
-// the database knows of both.
+// G1: the directory of the only voter is copied to another host and started there. Only the database knows of both.
 func TestCluster_CopyOfTheOnlyVoter(t *testing.T) {
 	db := onSQLite(t).DB
 	open := func(dir string) (*raftlease.Node, error) {
@@ -106,9 +105,9 @@ func TestCluster_CopyOfTheOnlyVoter(t *testing.T) {
 	}
 }
 
-// All replicas stop and come back elsewhere. They find each other at once, also if the database's
-// clock was set back meanwhile.
-func TestCluster_FindsWhoHasJustMoved(t *testing.T) {
+// All replicas stop and restart at new addresses. They find each other at once, even if the database's clock was set
+// back meanwhile.
+func TestCluster_FindsReplicasThatJustMoved(t *testing.T) {
 	db := onSQLite(t).DB
 	r := registry(db)
 	find := func(disk, address string) []string {
@@ -132,7 +131,7 @@ func TestCluster_FindsWhoHasJustMoved(t *testing.T) {
 	}
 }
 
-// The printed schema is what a registry makes by itself.
+// The printed schema is equivalent to the one that a registry creates.
 func TestDialect_ClusterSchemaIsRunByHand(t *testing.T) {
 	db := onSQLite(t).DB
 	text, err := sqlstore.SQLite.ClusterSchema("")
@@ -144,7 +143,7 @@ func TestDialect_ClusterSchemaIsRunByHand(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := db.Exec("PRAGMA query_only = on"); err != nil { // nothing more can be made
+	if _, err := db.Exec("PRAGMA query_only = on"); err != nil { // the registry can no longer create it
 		t.Fatal(err)
 	}
 	if _, err := registry(db).Load(bg); err != nil {
@@ -163,7 +162,7 @@ func Example_cluster() {
 	_ = open
 }
 
-func TestCluster_Refuses(t *testing.T) {
+func TestCluster_RejectsInvalidConfigAndTable(t *testing.T) {
 	db := onSQLite(t).DB
 	for want, c := range map[string]cluster.Cluster{
 		"1 to 64 letters": sqlstore.Cluster(db, sqlstore.SQLite, "a/b"),

@@ -16,15 +16,15 @@ const windowsStep = 15625 * time.Microsecond
 func onCoarseClock(t *testing.T) (database, *sqlstore.Store) {
 	schema := uniqueTable()
 	d := onPostgres(t)
-	d.do(t, "CREATE SCHEMA "+schema)
-	d.do(t, "CREATE FUNCTION "+schema+".clock_timestamp() RETURNS timestamptz VOLATILE LANGUAGE sql AS "+
+	d.exec(t, "CREATE SCHEMA "+schema)
+	d.exec(t, "CREATE FUNCTION "+schema+".clock_timestamp() RETURNS timestamptz VOLATILE LANGUAGE sql AS "+
 		"'SELECT to_timestamp(floor(extract(epoch FROM pg_catalog.clock_timestamp()) * 64) / 64)'")
 	d = onPostgresWith(t, " search_path="+schema+",pg_catalog")
-	return d, d.storeAs(t, sqlstore.Config{Limits: lease.Limits{MinTTL: time.Millisecond}})
+	return d, d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: time.Millisecond}})
 }
 
 // G4: the holder's deadline passes before another owner is granted the name.
-func TestCoarseClock_HolderKnowsFirst(t *testing.T) {
+func TestCoarseClock_HolderDeadlinePrecedesNextGrant(t *testing.T) {
 	_, s := onCoarseClock(t)
 	const ttl = 60 * time.Millisecond // just below four steps, so that rounding adds no margin
 	for i := range 30 {
@@ -48,7 +48,7 @@ func TestCoarseClock_HolderKnowsFirst(t *testing.T) {
 	}
 }
 
-// G2: tokens rise when a free row is deleted right after its grant.
+// G2: tokens increase even if a free row is deleted right after its grant.
 func TestStore_TokensRisePastDeletedRows(t *testing.T) {
 	run := func(t *testing.T, d database, s *sqlstore.Store) {
 		var last lease.Grant
@@ -61,10 +61,10 @@ func TestStore_TokensRisePastDeletedRows(t *testing.T) {
 				must(t, err)
 				g = grants[0]
 			}
-			larger(t, g, last)
+			checkTokenIncreased(t, g, last)
 			release(t, s, g)
 			if last = g; i%3 != 0 {
-				_, err := d.ExecContext(bg, "DELETE FROM "+d.table) // not d.do, which waits for the clock
+				_, err := d.ExecContext(bg, "DELETE FROM "+d.table) // not d.exec, which waits for the clock
 				must(t, err)
 			}
 		}

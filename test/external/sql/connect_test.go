@@ -32,23 +32,23 @@ func TestConnect(t *testing.T) {
 func TestStore_CloseEndsCalls(t *testing.T) {
 	d, w := onListener(t, "")
 	g := acquire(t, w, "job", "a", never)
-	waiter := w.waits(bg, never)
-	w.tried(t, 3)
+	waiter := w.startWaiter(bg, never)
+	w.awaitTries(t, 3)
 	d.lockRow(t, "job")
 	renewed := make(chan error, 1)
 	go func() {
 		_, err := w.Renew(context.Background(), g, never)
 		renewed <- err
 	}()
-	d.someoneWaits(t)
+	d.awaitLockWait(t)
 	must(t, w.Close())
 	if err := <-renewed; !errors.Is(err, lease.ErrClosed) || !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("the blocked renewal: error %v, want lease.ErrClosed and lease.ErrUnknownOutcome", err)
 	}
-	if err := ends(t, "after Close", waiter); !errors.Is(err, lease.ErrClosed) {
+	if err := awaitResult(t, "after Close", waiter); !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("the waiting job: error %v, want lease.ErrClosed", err)
 	}
-	poll(t, "the end of the listener", func() bool { return d.listeners(t) == 0 })
+	poll(t, "the end of the listener", func() bool { return d.countListeners(t) == 0 })
 	must(t, d.store(t).Close())
 	must(t, d.PingContext(bg))
 }

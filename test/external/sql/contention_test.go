@@ -12,18 +12,17 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// hostile is every database in a setting that makes its errors likely: writers
-// that find SQLite busy are told so at once, and PostgreSQL refuses what it
-// cannot serialise. Each also differs in what must not matter.
-func hostile(t *testing.T, test func(t *testing.T, d database)) {
+// onHostileSettings runs a test on every database with settings that make errors likely: a busy SQLite fails at once,
+// and PostgreSQL rejects transactions that it cannot serialize. Other settings, which must not matter, are unusual too.
+func onHostileSettings(t *testing.T, test func(t *testing.T, d database)) {
 	t.Helper()
-	slow(t)
+	skipIfShort(t)
 	t.Run("sqlite without a busy timeout", func(t *testing.T) {
 		test(t, onSQLiteWith(t, "&_pragma=busy_timeout(0)"))
 	})
 	t.Run("postgres with serialisable transactions", func(t *testing.T) {
 		test(t, onPostgresWith(t, " default_transaction_isolation=serializable timezone=Asia/Kathmandu"+
-			" default_query_exec_mode=simple_protocol")) // the last as poolers of transactions need it
+			" default_query_exec_mode=simple_protocol")) // as transaction poolers require
 	})
 	t.Run("mariadb with open transactions", func(t *testing.T) {
 		test(t, onMariaDBWith(t, "&autocommit=0&tx_isolation='SERIALIZABLE'&time_zone='-03:30'&sql_mode=''"+
@@ -41,23 +40,22 @@ func hostile(t *testing.T, test func(t *testing.T, d database)) {
 	t.Run("sqlserver with NOCOUNT", func(t *testing.T) { test(t, onSQLServerWith(t, "sqlserver nocount")) })
 }
 
-// Case 24: nothing that a repetition cures reaches the caller.
+// Case 24: retryable errors never reach the caller.
 func TestStore_ContractOnHostileDatabases(t *testing.T) {
-	hostile(t, func(t *testing.T, d database) {
+	onHostileSettings(t, func(t *testing.T, d database) {
 		suite := contract(d, sqlstore.Config{})
-		suite.Patience = 2 * time.Minute // many try again and again for one lock
+		suite.Patience = 2 * time.Minute // many callers retry for one lock
 		suite.Run(t)
 	})
 }
 
-// Case 24, G1: of 64 first acquires of a name one wins, and the others are told
-// who did.
+// Case 24, G1: one of 64 first acquires of a name wins, and the other refusals name the winner.
 func TestStore_FirstAcquires(t *testing.T) {
 	const contenders, handles, rounds = 64, 4, 10
 	run := func(t *testing.T, d database) {
 		stores := []*sqlstore.Store{d.store(t)}
 		for len(stores) < handles {
-			stores = append(stores, d.on(t, d.again(t), sqlstore.Config{}))
+			stores = append(stores, d.storeOn(t, d.newPool(t), sqlstore.Config{}))
 		}
 		for round := range rounds {
 			name := fmt.Sprint("job ", round)
@@ -74,14 +72,14 @@ func TestStore_FirstAcquires(t *testing.T) {
 				})
 			}
 			all.Wait()
-			oneWon(t, won, refused)
+			checkOneWinner(t, won, refused)
 		}
 	}
 	onEach(t, run)
-	hostile(t, run)
+	onHostileSettings(t, run)
 }
 
-func oneWon(t testing.TB, won []lease.Grant, refused []*lease.HeldError) {
+func checkOneWinner(t testing.TB, won []lease.Grant, refused []*lease.HeldError) {
 	t.Helper()
 	var winner lease.Grant
 	for _, g := range won {
@@ -94,7 +92,7 @@ func oneWon(t testing.TB, won []lease.Grant, refused []*lease.HeldError) {
 		}
 	}
 	if winner.Token == 0 {
-		t.Fatal("nobody won")
+		t.Fatal("no contender won")
 	}
 	for i, h := range refused {
 		if h != nil && (h.Owner != winner.Owner || h.Token != winner.Token) {
@@ -105,10 +103,10 @@ func oneWon(t testing.TB, won []lease.Grant, refused []*lease.HeldError) {
 
 var grants = flag.Int("grants", 300, "how many grants TestStore_TokensRise makes")
 
-// G2: tokens rise, however many there are, and whoever asks for them.
+// G2: tokens increase over many grants to different owners through different stores.
 func TestStore_TokensRise(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		stores := []*sqlstore.Store{d.store(t), d.on(t, d.again(t), sqlstore.Config{})}
+		stores := []*sqlstore.Store{d.store(t), d.storeOn(t, d.newPool(t), sqlstore.Config{})}
 		var last uint64
 		for i := range *grants {
 			s := stores[i%len(stores)]

@@ -10,22 +10,22 @@ import (
 )
 
 func TestStore_Contract(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	onEach(t, func(t *testing.T, d database) { contract(d, sqlstore.Config{}).Run(t) })
 }
 
 // Short leases expire more often in the same time.
 func TestStore_ContractWithShortLeases(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	onEachOf(t, engines, func(t *testing.T, d database) {
 		contract(d, sqlstore.Config{Limits: lease.Limits{MinTTL: 200 * time.Millisecond}}).Run(t)
 	})
 }
 
-// contract is the suite on two handles of one table, as two processes have.
-// What a store keeps is in the database, so re-opening is another handle.
+// contract returns the suite for several stores on one table, as in separate processes. A store keeps all state in the
+// database, so reopening just opens another store.
 func contract(d database, c sqlstore.Config) leasetest.Suite {
-	another := func(t testing.TB) lease.Store { return d.on(t, d.again(t), c) }
+	another := func(t testing.TB) lease.Store { return d.storeOn(t, d.newPool(t), c) }
 	return leasetest.Suite{
 		MinTTL:   c.Limits.MinTTL,
 		Patience: 2 * time.Minute, // the servers of all databases run at once

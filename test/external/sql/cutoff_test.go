@@ -10,9 +10,9 @@ import (
 
 // Case 13 (G4): every statement hangs on a row that another session has locked.
 func TestStore_CutOff(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	onEach(t, func(t *testing.T, d database) {
-		s := d.storeAs(t, sqlstore.Config{})
+		s := d.storeWith(t, sqlstore.Config{})
 		leasetest.CutOff(t, s, func(g lease.Grant) { d.lockRow(t, g.Name) })
 	})
 }

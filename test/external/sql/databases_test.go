@@ -20,7 +20,7 @@ import (
 
 var bg = context.Background()
 
-// database is where a test works: a table of its own.
+// database is a connection pool together with the test's own table.
 type database struct {
 	*sql.DB
 	dialect sqlstore.Dialect
@@ -29,19 +29,19 @@ type database struct {
 	dsn     string
 }
 
-// open returns the database at that address.
+// open connects to a database.
 func open(t testing.TB, d sqlstore.Dialect, driver, dsn, table string) database {
 	t.Helper()
 	return database{DB: openDB(t, driver, dsn), dialect: d, table: table, driver: driver, dsn: dsn}
 }
 
-// again returns another handle, as another process would have.
-func (d database) again(t testing.TB) *sql.DB {
+// newPool returns another connection pool, as another process would have.
+func (d database) newPool(t testing.TB) *sql.DB {
 	t.Helper()
 	return openDB(t, d.driver, d.dsn)
 }
 
-// databases are the ways to reach a database, by the name of their subtests.
+// databases maps subtest names to functions that open the database.
 var databases = map[string]func(t testing.TB) database{
 	"sqlite": onSQLite, "sqlite in C": onSQLiteInC, "postgres": onPostgres, "pgbouncer": onPgBouncer,
 	"mariadb": onMariaDB, "mysql": onMySQL, "sqlserver": onSQLServer,
@@ -63,8 +63,8 @@ func onEachOf(t *testing.T, names []string, test func(t *testing.T, d database))
 	}
 }
 
-// slow leaves a test out of the quick tier.
-func slow(t testing.TB) {
+// skipIfShort leaves a test out of the quick tier.
+func skipIfShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("slow: starts a server or waits for leases to expire")
@@ -83,14 +83,14 @@ func onSQLite(t testing.TB) database {
 	return onSQLiteWith(t, "&_pragma=busy_timeout(2000)")
 }
 
-// onSQLiteWith is a new file, with more parameters for the driver.
+// onSQLiteWith opens a new file, with additional driver parameters.
 func onSQLiteWith(t testing.TB, more string) database {
 	t.Helper()
 	dsn := "file:" + filepath.Join(t.TempDir(), "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(off)" + more
 	return open(t, sqlstore.SQLite, "sqlite", dsn, sqlstore.DefaultTable)
 }
 
-// onSQLiteInC is the driver that needs cgo.
+// onSQLiteInC opens a new file with the cgo driver.
 func onSQLiteInC(t testing.TB) database {
 	t.Helper()
 	dsn := "file:" + filepath.Join(t.TempDir(), "leases.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=2000"
@@ -102,7 +102,7 @@ func onPostgres(t testing.TB) database {
 	return onPostgresWith(t, "")
 }
 
-// onPostgresWith is the private server, with more settings for the session.
+// onPostgresWith connects to the private server, with additional session settings.
 func onPostgresWith(t testing.TB, more string) database {
 	t.Helper()
 	return open(t, sqlstore.Postgres, "pgx", postgresDSN(t)+more, uniqueTable())
@@ -143,23 +143,23 @@ func sqlOpen(driver, dsn string) (*sql.DB, error) {
 // store opens a store whose table exists.
 func (d database) store(t testing.TB) *sqlstore.Store {
 	t.Helper()
-	return d.storeAs(t, sqlstore.Config{})
+	return d.storeWith(t, sqlstore.Config{})
 }
 
-// unmigrated opens a store without looking at its table.
-func (d database) unmigrated(t testing.TB) *sqlstore.Store {
+// unmigratedStore opens a store without checking or creating its table.
+func (d database) unmigratedStore(t testing.TB) *sqlstore.Store {
 	t.Helper()
 	s, err := sqlstore.Config{Table: d.table}.Open(d.DB, d.dialect)
 	must(t, err)
 	return s
 }
 
-func (d database) storeAs(t testing.TB, c sqlstore.Config) *sqlstore.Store {
+func (d database) storeWith(t testing.TB, c sqlstore.Config) *sqlstore.Store {
 	t.Helper()
-	return d.on(t, d.DB, c)
+	return d.storeOn(t, d.DB, c)
 }
 
-func (d database) on(t testing.TB, db *sql.DB, c sqlstore.Config) *sqlstore.Store {
+func (d database) storeOn(t testing.TB, db *sql.DB, c sqlstore.Config) *sqlstore.Store {
 	t.Helper()
 	c.Table = d.table
 	s, err := c.Open(db, d.dialect)
@@ -172,15 +172,16 @@ func (d database) on(t testing.TB, db *sql.DB, c sqlstore.Config) *sqlstore.Stor
 	return s
 }
 
-// do runs a statement behind the store's back.
-func (d database) do(t testing.TB, text string, args ...any) {
+// exec runs a statement directly, bypassing the store.
+func (d database) exec(t testing.TB, text string, args ...any) {
 	t.Helper()
 	if _, err := d.ExecContext(bg, text, args...); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	// No operator and no failover is done within the millisecond of a grant, whose token would come again.
+	// Wait for the clock, because a token could repeat within the millisecond of a grant. No operator or failover is
+	// that fast.
 	now := func() (ms float64) {
-		if err := d.QueryRowContext(bg, "SELECT "+clockOf(d.dialect)).Scan(&ms); err != nil {
+		if err := d.QueryRowContext(bg, "SELECT "+clockExpression(d.dialect)).Scan(&ms); err != nil {
 			t.Fatal(err)
 		}
 		return ms

@@ -26,11 +26,11 @@ func TestStore_Diagnose(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !got.Fits || got.Isolation == "" || got.Grant <= 0 || got.Renewal <= 0 {
-			t.Errorf("%+v, want all of it", got)
+			t.Errorf("%+v, want all fields set", got)
 		}
 		// The server is on this machine.
 		if off := got.ClockAhead.Abs(); got.ClockError <= 0 || off > got.ClockError+time.Millisecond {
-			t.Errorf("clocks differ by %v, give or take %v, want that they may be equal", got.ClockAhead, got.ClockError)
+			t.Errorf("clocks differ by %v, give or take %v, want a difference within the error", got.ClockAhead, got.ClockError)
 		}
 	})
 }

@@ -22,17 +22,17 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// movingName behaves like a DNS name: new connections go where it points, and old ones stay.
+// movingName behaves like a DNS name: new connections go to its current target, and existing ones stay.
 type movingName struct{ socket atomic.Value }
 
 func (n *movingName) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "unix", n.socket.Load().(string))
 }
 
-// private starts a server that the test may reconfigure or crash.
-func private(t testing.TB, start func() (*servers.Server, error)) *servers.Server {
+// startPrivateServer starts a server that the test may reconfigure or crash.
+func startPrivateServer(t testing.TB, start func() (*servers.Server, error)) *servers.Server {
 	t.Helper()
-	slow(t)
+	skipIfShort(t)
 	s := servers.Require(t, start)
 	t.Cleanup(func() { must(t, s.Close()) })
 	return s
@@ -41,7 +41,7 @@ func private(t testing.TB, start func() (*servers.Server, error)) *servers.Serve
 // withStandby starts a PostgreSQL primary that has both tables, and a streaming standby of it.
 func withStandby(t testing.TB) (primary, standby *servers.Server) {
 	t.Helper()
-	primary = private(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	primary = startPrivateServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	d := open(t, sqlstore.Postgres, "pgx", primary.DSN, sqlstore.DefaultTable)
 	d.store(t)
 	d.registry(t)
@@ -52,8 +52,8 @@ func withStandby(t testing.TB) (primary, standby *servers.Server) {
 	return primary, standby
 }
 
-// switchover checks each kind of write with a pool whose connections all lead to a read-only server.
-func switchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *movingName, readOnly, primary string) {
+// checkSwitchover checks each kind of write with a pool whose connections all lead to a read-only server.
+func checkSwitchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *movingName, readOnly, primary string) {
 	s, err := sqlstore.Open(db, d)
 	must(t, err)
 	name.socket.Store(readOnly)
@@ -103,7 +103,7 @@ func TestFailover_PostgresSwitchover(t *testing.T) {
 	config.DialFunc = name.dial
 	db := stdlib.OpenDB(*config)
 	defer db.Close()
-	switchover(t, db, sqlstore.Postgres, &name, filepath.Join(standby.Dir, postgresSocket), filepath.Join(primary.Dir, postgresSocket))
+	checkSwitchover(t, db, sqlstore.Postgres, &name, filepath.Join(standby.Dir, postgresSocket), filepath.Join(primary.Dir, postgresSocket))
 
 	t.Run("the documented DSN skips the standby", func(t *testing.T) {
 		dsn := servers.PostgresAt(standby.Dir+","+primary.Dir) + " target_session_attrs=read-write connect_timeout=30"
@@ -114,15 +114,15 @@ func TestFailover_PostgresSwitchover(t *testing.T) {
 func TestFailover_MySQLSwitchover(t *testing.T) {
 	var sockets [2]string
 	for i := range sockets {
-		server := private(t, servers.MariaDB)
+		server := startPrivateServer(t, servers.MariaDB)
 		sockets[i] = filepath.Join(server.Dir, "socket")
 		d := open(t, sqlstore.MySQL, "mysql", server.DSN, sqlstore.DefaultTable)
 		d.store(t)
 		d.registry(t)
-		d.do(t, "CREATE USER app@localhost") // read_only does not apply to root
-		d.do(t, "GRANT SELECT, INSERT, UPDATE, DELETE ON *.* TO app@localhost")
+		d.exec(t, "CREATE USER app@localhost") // read_only does not apply to root
+		d.exec(t, "GRANT SELECT, INSERT, UPDATE, DELETE ON *.* TO app@localhost")
 		if i == 0 {
-			d.do(t, "SET GLOBAL read_only = 1")
+			d.exec(t, "SET GLOBAL read_only = 1")
 		}
 	}
 	var name movingName
@@ -136,7 +136,7 @@ func TestFailover_MySQLSwitchover(t *testing.T) {
 		t.Cleanup(func() { db.Close() })
 		return db
 	}
-	switchover(t, connect(false), sqlstore.MySQL, &name, sockets[0], sockets[1])
+	checkSwitchover(t, connect(false), sqlstore.MySQL, &name, sockets[0], sockets[1])
 
 	t.Run("rejectReadOnly", func(t *testing.T) {
 		s, err := sqlstore.Open(connect(true), sqlstore.MySQL)
@@ -156,7 +156,7 @@ func TestFailover_OwnerRecoversFromALostRelease(t *testing.T) {
 	primary, standby := withStandby(t)
 	before := open(t, sqlstore.Postgres, "pgx", primary.DSN, sqlstore.DefaultTable).store(t)
 	resource := onSQLite(t)
-	marks := resource.marks(t)
+	marks := resource.createFenceTable(t)
 	write := func(g lease.Grant) error {
 		tx := resource.begin(t)
 		return errors.Join(marks.Check(bg, tx, g.Name, g.Token), tx.Commit())
@@ -191,6 +191,6 @@ func TestFailover_OwnerRecoversFromALostRelease(t *testing.T) {
 	if err := run(); !errors.Is(err, lease.ErrHeld) {
 		t.Errorf("Run while the old grant lasts: error %v, want lease.ErrHeld", err)
 	}
-	open(t, sqlstore.Postgres, "pgx", standby.DSN, sqlstore.DefaultTable).timeIsUp(t, names[1])
+	open(t, sqlstore.Postgres, "pgx", standby.DSN, sqlstore.DefaultTable).forceExpiry(t, names[1])
 	must(t, run())
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// marks makes a table of marks.
-func (d database) marks(t testing.TB) fence.Table {
+// createFenceTable creates a table for fence.Table.
+func (d database) createFenceTable(t testing.TB) fence.Table {
 	t.Helper()
 	table := fence.Table(uniqueTable())
 	if _, err := d.ExecContext(bg, table.Create()); err != nil {
@@ -31,7 +31,7 @@ func TestFence_TableRefusesStaleTokens(t *testing.T) {
 		for _, c := range []struct {
 			name    string
 			token   uint64
-			highest uint64 // 0 if it is good
+			highest uint64 // 0 if the token is accepted
 		}{
 			{"job", 7, 0}, {"job", 7, 0}, {"job", 6, 7}, {"job", 9, 0}, {"job", 7, 9}, {"Job", 1, 0}, {"it's; --", 1, 0},
 			{"job", lease.MaxToken, 0}, {"job", 9, lease.MaxToken},
@@ -51,25 +51,25 @@ func TestFence_TableRefusesStaleTokens(t *testing.T) {
 			}
 		}
 		if err := marks.Check(bg, nil, "", 0); !errors.Is(err, lease.ErrInvalid) {
-			t.Errorf("%v, want that it is invalid", err)
+			t.Errorf("%v, want lease.ErrInvalid", err)
 		}
 	}
-	plain := func(t *testing.T, d database) { run(t, d, d.marks(t)) }
+	plain := func(t *testing.T, d database) { run(t, d, d.createFenceTable(t)) }
 	onEach(t, plain)
 	t.Run("with triggers", func(t *testing.T) {
 		onEach(t, func(t *testing.T, d database) {
-			marks := d.marks(t)
-			d.audit(t, string(marks))
+			marks := d.createFenceTable(t)
+			d.addAuditTriggers(t, string(marks))
 			run(t, d, marks)
 		})
 	})
-	hostile(t, plain)
+	onHostileSettings(t, plain)
 }
 
-// G7: a later holder's transaction comes after the earlier one's as a whole.
-func TestFence_TableKeepsOthersOut(t *testing.T) {
+// G7: a later holder's transaction is serialized after the earlier holder's.
+func TestFence_TableBlocksLaterHolder(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		marks := d.marks(t)
+		marks := d.createFenceTable(t)
 		first := d.begin(t)
 		if err := marks.Check(bg, first, "job", 1); err != nil {
 			t.Fatal(err)
@@ -81,7 +81,7 @@ func TestFence_TableKeepsOthersOut(t *testing.T) {
 		if err := marks.Check(bg, old, "job", 1); err != nil {
 			t.Fatal(err)
 		}
-		other := d.again(t)
+		other := d.newPool(t)
 		var committed atomic.Bool
 		done := make(chan error, 1)
 		go func() {
@@ -96,7 +96,7 @@ func TestFence_TableKeepsOthersOut(t *testing.T) {
 			done <- err
 		}()
 		d.table = string(marks)
-		d.someoneWaits(t)
+		d.awaitLockWait(t)
 		committed.Store(true)
 		if err := old.Commit(); err != nil {
 			t.Fatal(err)
@@ -107,10 +107,10 @@ func TestFence_TableKeepsOthersOut(t *testing.T) {
 	})
 }
 
-// A transaction that still sees how things were is refused all the same.
+// A transaction with an outdated snapshot is refused too.
 func TestFence_TableAndAnOldSnapshot(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		marks := d.marks(t)
+		marks := d.createFenceTable(t)
 		raise := func(tx *sql.Tx, token uint64) error {
 			err := marks.Check(bg, tx, "job", token)
 			if err == nil {

@@ -11,26 +11,26 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// patience bounds the wait for anything that must happen.
-const patience = 30 * time.Second
+// waitTimeout bounds the wait for anything that must happen.
+const waitTimeout = 30 * time.Second
 
 // poll calls done until it returns true.
 func poll(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !done(); <-tick.C {
+	for end := time.Now().Add(waitTimeout); !done(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: not within %v", what, waitTimeout)
 		}
 	}
 }
 
-// timeIsUp ends the lease of name as if its ttl had passed on the database's
-// clock, or as if that clock had been set forward.
-func (d database) timeIsUp(t testing.TB, name string) {
+// forceExpiry ends the lease of name as if its TTL had passed on the database's clock, or that clock had been set
+// forward.
+func (d database) forceExpiry(t testing.TB, name string) {
 	t.Helper()
-	d.do(t, "UPDATE "+d.table+" SET expires = 1 WHERE name = '"+name+"'")
+	d.exec(t, "UPDATE "+d.table+" SET expires = 1 WHERE name = '"+name+"'")
 }
 
 // count returns the number that a query returns.
@@ -42,18 +42,18 @@ func (d database) count(t testing.TB, query string) (n int64) {
 	return n
 }
 
-// passed waits until the lease of name has expired, by the database's clock.
-func (d database) passed(t testing.TB, name string) {
+// awaitExpiry waits until the lease of name has expired, by the database's clock.
+func (d database) awaitExpiry(t testing.TB, name string) {
 	t.Helper()
 	table := d.table
 	if d.dialect.String() == "sqlserver" {
-		table += " WITH (NOLOCK)" // it would wait for a transaction that has locked the row
+		table += " WITH (NOLOCK)" // otherwise it would wait for a transaction that has locked the row
 	}
-	query := "SELECT count(*) FROM " + table + " WHERE name = '" + name + "' AND expires > " + clockOf(d.dialect)
+	query := "SELECT count(*) FROM " + table + " WHERE name = '" + name + "' AND expires > " + clockExpression(d.dialect)
 	poll(t, "the end of "+name, func() bool { return d.count(t, query) == 0 })
 }
 
-func clockOf(d sqlstore.Dialect) string {
+func clockExpression(d sqlstore.Dialect) string {
 	switch d.String() {
 	case "postgres":
 		return "extract(epoch FROM clock_timestamp()) * 1000"
@@ -80,18 +80,16 @@ func (d database) lockRow(t testing.TB, name string) *sql.Tx {
 	return tx
 }
 
-// someoneWaits waits until a statement waits for a lock, where the database can
-// be asked that.
-func (d database) someoneWaits(t testing.TB) {
+// awaitLockWait waits until a statement is blocked on a lock, on databases that report this.
+func (d database) awaitLockWait(t testing.TB) {
 	t.Helper()
 	query := ""
 	switch d.dialect.String() {
 	case "postgres":
 		query = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%" + d.table + "%'"
 	case "mysql":
-		// Of the whole server. INNODB_TRX would say whose, but shows nothing new to
-		// somebody who asks more often than ten times a second.
-		// MariaDB and MySQL keep it in different tables.
+		// This counter covers the whole server. INNODB_TRX would identify the transaction, but is not refreshed if it
+		// is read more than ten times a second, and the tables differ between MariaDB and MySQL.
 		poll(t, "a statement that waits for a lock", func() bool {
 			var name string
 			var n int64
@@ -107,8 +105,8 @@ func (d database) someoneWaits(t testing.TB) {
 	poll(t, "a statement that waits for a lock", func() bool { return d.count(t, query) > 0 })
 }
 
-// isLost checks that a call told the owner of g that it is lost.
-func isLost(t testing.TB, what string, err error, g lease.Grant, reason lease.Reason) {
+// checkLost checks that err reports the loss of g for the given reason.
+func checkLost(t testing.TB, what string, err error, g lease.Grant, reason lease.Reason) {
 	t.Helper()
 	var l *lease.LostError
 	if !errors.As(err, &l) {
@@ -119,8 +117,8 @@ func isLost(t testing.TB, what string, err error, g lease.Grant, reason lease.Re
 	}
 }
 
-// larger checks that tokens rose (G2).
-func larger(t testing.TB, g, earlier lease.Grant) {
+// checkTokenIncreased checks that g has a larger token than earlier (G2).
+func checkTokenIncreased(t testing.TB, g, earlier lease.Grant) {
 	t.Helper()
 	if g.Token <= earlier.Token {
 		t.Errorf("%q: token %d granted after %d, want a larger one (G2)", g.Name, g.Token, earlier.Token)

@@ -15,45 +15,45 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// delayed is the way to a database on which a statement can be delayed: its
-// caller is told that the connection broke, and it is carried out later.
-type delayed struct {
+// delayingConnector can delay a statement: its caller gets a connection error, and the test executes the statement
+// later.
+type delayingConnector struct {
 	driver.Connector
 
 	mu    sync.Mutex
-	delay bool // the next statement that changes a lease
+	delay bool // delay the next statement that changes a lease
 	text  string
 	args  []any
 }
 
 // Connect implements driver.Connector.
-func (d *delayed) Connect(ctx context.Context) (driver.Conn, error) {
+func (d *delayingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	c, err := d.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &delayedConn{Conn: c, way: d}, nil
+	return &delayingConn{Conn: c, connector: d}, nil
 }
 
-type delayedConn struct {
+type delayingConn struct {
 	driver.Conn
-	way *delayed
+	connector *delayingConnector
 }
 
 // QueryContext implements driver.QueryerContext.
-func (c *delayedConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	if c.way.takes(text, args) {
+func (c *delayingConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+	if c.connector.intercept(text, args) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	if in, ok := c.Conn.(driver.QueryerContext); ok {
 		return in.QueryContext(ctx, text, args)
 	}
-	return nil, driver.ErrSkip // it is prepared
+	return nil, driver.ErrSkip // database/sql prepares it instead
 }
 
 // ExecContext implements driver.ExecerContext.
-func (c *delayedConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	if c.way.takes(text, args) {
+func (c *delayingConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+	if c.connector.intercept(text, args) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	if in, ok := c.Conn.(driver.ExecerContext); ok {
@@ -62,7 +62,7 @@ func (c *delayedConn) ExecContext(ctx context.Context, text string, args []drive
 	return nil, driver.ErrSkip
 }
 
-func (d *delayed) takes(text string, args []driver.NamedValue) bool {
+func (d *delayingConnector) intercept(text string, args []driver.NamedValue) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.delay || !strings.Contains(text, "UPDATE") && !strings.Contains(text, "INSERT") || !strings.Contains(text, "expires") {
@@ -76,15 +76,15 @@ func (d *delayed) takes(text string, args []driver.NamedValue) bool {
 	return true
 }
 
-// delays arranges that the next change of a lease is delayed.
-func (d *delayed) delays() {
+// delayNext delays the next statement that changes a lease.
+func (d *delayingConnector) delayNext() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = true
 }
 
-// arrives carries the delayed statement out.
-func (d *delayed) arrives(t testing.TB, db *sql.DB) {
+// deliver executes the delayed statement.
+func (d *delayingConnector) deliver(t testing.TB, db *sql.DB) {
 	t.Helper()
 	if d.text == "" {
 		t.Fatal("no statement was delayed")
@@ -94,50 +94,50 @@ func (d *delayed) arrives(t testing.TB, db *sql.DB) {
 	}
 }
 
-// Cases 8 and 12, G6: a statement whose caller gave up arrives at last, after
-// others had the name. It must do nothing.
+// Cases 8 and 12, G6: a statement whose caller gave up finally arrives, after other grants of the name. It must have no
+// effect.
 func TestStore_LateStatement(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		good := d.store(t)
-		way := &delayed{Connector: dsnConnector{d.DB.Driver(), d.dsn}}
-		db := sql.OpenDB(way)
+		direct := d.store(t)
+		connector := &delayingConnector{Connector: dsnConnector{d.DB.Driver(), d.dsn}}
+		db := sql.OpenDB(connector)
 		t.Cleanup(func() { db.Close() })
-		bad := d.on(t, db, sqlstore.Config{})
+		delayed := d.storeOn(t, db, sqlstore.Config{})
 
 		lateAcquire := func(t *testing.T, name string) {
-			way.delays()
-			if _, err := bad.Acquire(bg, name, "a", time.Hour); !errors.Is(err, lease.ErrUnknownOutcome) {
+			connector.delayNext()
+			if _, err := delayed.Acquire(bg, name, "a", time.Hour); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Fatalf("acquire: error %v, want lease.ErrUnknownOutcome", err)
 			}
 		}
 		free := func(t *testing.T, name string) {
 			t.Helper()
-			if r, err := good.Get(bg, name); !errors.Is(err, lease.ErrNotFound) {
+			if r, err := direct.Get(bg, name); !errors.Is(err, lease.ErrNotFound) {
 				t.Errorf("%+v, error %v, want a free name", r, err)
 			}
 		}
 		t.Run("the first acquire of a name", func(t *testing.T) {
 			lateAcquire(t, "new")
-			release(t, good, acquire(t, good, "new", "a", time.Minute))
-			way.arrives(t, d.DB)
+			release(t, direct, acquire(t, direct, "new", "a", time.Minute))
+			connector.deliver(t, d.DB)
 			free(t, "new")
 		})
 		t.Run("an acquire", func(t *testing.T) {
-			release(t, good, acquire(t, good, "used", "b", time.Minute))
+			release(t, direct, acquire(t, direct, "used", "b", time.Minute))
 			lateAcquire(t, "used")
-			release(t, good, acquire(t, good, "used", "a", time.Minute))
-			way.arrives(t, d.DB)
+			release(t, direct, acquire(t, direct, "used", "a", time.Minute))
+			connector.deliver(t, d.DB)
 			free(t, "used")
 		})
-		t.Run("an acquire of a record that was deleted and made anew", func(t *testing.T) {
-			lateAcquire(t, "anew")
-			first := &delayed{text: way.text, args: way.args}
-			g := acquire(t, good, "anew", "b", time.Minute)
-			release(t, good, g)
-			d.do(t, "DELETE FROM "+d.table+" WHERE name = 'anew'")
-			lateAcquire(t, "anew")
-			first.arrives(t, d.DB)
-			r, err := good.Get(bg, "anew")
+		t.Run("an acquire of a record that was deleted and recreated", func(t *testing.T) {
+			lateAcquire(t, "recreated")
+			first := &delayingConnector{text: connector.text, args: connector.args}
+			g := acquire(t, direct, "recreated", "b", time.Minute)
+			release(t, direct, g)
+			d.exec(t, "DELETE FROM "+d.table+" WHERE name = 'recreated'")
+			lateAcquire(t, "recreated")
+			first.deliver(t, d.DB)
+			r, err := direct.Get(bg, "recreated")
 			if err != nil && !errors.Is(err, lease.ErrNotFound) {
 				t.Fatal(err)
 			}
@@ -146,32 +146,32 @@ func TestStore_LateStatement(t *testing.T) {
 			}
 		})
 		t.Run("a renewal", func(t *testing.T) {
-			g := acquire(t, good, "renewed", "a", time.Minute)
-			way.delays()
-			if _, err := bad.Renew(bg, g, time.Hour); !errors.Is(err, lease.ErrUnknownOutcome) {
+			g := acquire(t, direct, "renewed", "a", time.Minute)
+			connector.delayNext()
+			if _, err := delayed.Renew(bg, g, time.Hour); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Fatalf("renew: error %v, want lease.ErrUnknownOutcome", err)
 			}
-			release(t, good, g)
-			way.arrives(t, d.DB)
+			release(t, direct, g)
+			connector.deliver(t, d.DB)
 			free(t, "renewed")
 		})
 		t.Run("a release", func(t *testing.T) {
-			g := acquire(t, good, "released", "a", time.Minute)
-			way.delays()
-			if err := bad.Release(bg, g); !errors.Is(err, lease.ErrUnknownOutcome) {
+			g := acquire(t, direct, "released", "a", time.Minute)
+			connector.delayNext()
+			if err := delayed.Release(bg, g); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Fatalf("release: error %v, want lease.ErrUnknownOutcome", err)
 			}
-			release(t, good, g)
-			next := acquire(t, good, "released", "a", time.Minute)
-			way.arrives(t, d.DB)
-			if r, err := good.Get(bg, "released"); err != nil || r.Token != next.Token {
+			release(t, direct, g)
+			next := acquire(t, direct, "released", "a", time.Minute)
+			connector.deliver(t, d.DB)
+			if r, err := direct.Get(bg, "released"); err != nil || r.Token != next.Token {
 				t.Errorf("%+v, error %v, want the grant with token %d", r, err, next.Token)
 			}
 		})
 	})
 }
 
-// dsnConnector is driver.Connector for a driver that is asked by name.
+// dsnConnector is a driver.Connector for a driver that only opens DSNs.
 type dsnConnector struct {
 	from driver.Driver
 	dsn  string

@@ -10,21 +10,21 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// listening returns a store that hears of releases, on connections of its own.
-func (d database) listening(t testing.TB) *sqlstore.Store {
+// listeningStore returns a store with Config.Listen and its own connection pool.
+func (d database) listeningStore(t testing.TB) *sqlstore.Store {
 	t.Helper()
 	d.store(t)
-	return d.on(t, d.again(t), sqlstore.Config{Listen: listenBy(d.dsn)})
+	return d.storeOn(t, d.newPool(t), sqlstore.Config{Listen: listenBy(d.dsn)})
 }
 
-// listeners is the number of connections that listen to d's channel.
-func (d database) listeners(t testing.TB) int64 {
+// countListeners returns the number of connections that listen on d's channel.
+func (d database) countListeners(t testing.TB) int64 {
 	t.Helper()
 	return d.count(t, "SELECT count(*) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'")
 }
 
-// hinted waits for a hint.
-func hinted(t testing.TB, what string, hint <-chan struct{}) {
+// awaitHint waits for a hint.
+func awaitHint(t testing.TB, what string, hint <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-hint:
@@ -33,7 +33,7 @@ func hinted(t testing.TB, what string, hint <-chan struct{}) {
 	}
 }
 
-func unhinted(t testing.TB, what string, hint <-chan struct{}) {
+func checkNoHint(t testing.TB, what string, hint <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-hint:
@@ -42,18 +42,17 @@ func unhinted(t testing.TB, what string, hint <-chan struct{}) {
 	}
 }
 
-// Who waits in one process hears of a release in another; what releases nothing
-// is not told.
+// A waiter in one process is notified of a release in another. A release without effect sends no notification.
 func TestListen_Releases(t *testing.T) {
 	d := onPostgres(t)
-	here, there := d.listening(t), d.listening(t)
+	here, there := d.listeningStore(t), d.listeningStore(t)
 	const name, other = `it's "näme" \x`, "other"
 	waits, stop := here.Released(name)
 	defer stop()
-	hinted(t, "it listens", waits)
+	awaitHint(t, "listening started", waits)
 	old := acquire(t, there, name, "a", time.Minute)
 	release(t, there, old)
-	hinted(t, "a release", waits)
+	awaitHint(t, "a release", waits)
 	g := acquire(t, there, name, "b", time.Minute)
 	release(t, there, old)
 	if _, err := there.Renew(bg, g, time.Minute); err != nil {
@@ -61,41 +60,41 @@ func TestListen_Releases(t *testing.T) {
 	}
 	others, stopOthers := here.Released(other)
 	defer stopOthers()
-	hinted(t, "it comes late", others)
+	awaitHint(t, "a late waiter", others)
 	release(t, there, acquire(t, there, other, "a", time.Minute))
-	hinted(t, "another release", others) // and what was told before that has come
-	unhinted(t, "of a name that is held", waits)
-	if n := d.listeners(t); n != 1 {
-		t.Errorf("%d connections listen, want one for all that wait", n)
+	awaitHint(t, "another release", others) // so any earlier notification has arrived too
+	checkNoHint(t, "of a name that is held", waits)
+	if n := d.countListeners(t); n != 1 {
+		t.Errorf("%d connections listen, want one for all waiters", n)
 	}
 }
 
-// A connection that is cut is made anew, and then whoever waits asks again.
+// A terminated connection is reopened, and then the waiters are woken.
 func TestListen_ConnectionIsCut(t *testing.T) {
 	d := onPostgres(t)
-	s := d.listening(t)
+	s := d.listeningStore(t)
 	waits, stop := s.Released("job")
-	hinted(t, "it listens", waits)
+	awaitHint(t, "listening started", waits)
 	for range 3 {
 		if n := d.count(t, "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'"); n != 1 {
 			t.Fatalf("%d connections listened", n)
 		}
-		hinted(t, "it listens again", waits)
+		awaitHint(t, "listening resumed", waits)
 	}
 	stop()
-	for d.listeners(t) > 0 { // the test's own time bounds this
+	for d.countListeners(t) > 0 { // bounded by the test's timeout
 	}
 }
 
-// From a release until a job begins that waits: with notifications, and when it
-// asks now and then.
+// BenchmarkStore_HandOver measures the time from a release to the start of a waiting job, with notifications and with
+// polling.
 func BenchmarkStore_HandOver(b *testing.B) {
 	for _, notified := range []bool{true, false} {
 		b.Run(fmt.Sprint("notified ", notified), func(b *testing.B) {
 			d := onPostgres(b)
-			s := d.listening(b)
+			s := d.listeningStore(b)
 			if !notified {
-				s = d.on(b, d.again(b), sqlstore.Config{})
+				s = d.storeOn(b, d.newPool(b), sqlstore.Config{})
 			}
 			var took time.Duration
 			for i := 0; b.Loop(); i++ {
@@ -110,7 +109,7 @@ func BenchmarkStore_HandOver(b *testing.B) {
 					done <- lease.Run(bg, s, job, func(context.Context, lease.Grant) error { began <- time.Now(); return nil })
 				}()
 				<-waiting
-				for notified && d.listeners(b) == 0 {
+				for notified && d.countListeners(b) == 0 {
 				}
 				released := time.Now()
 				release(b, s, g)

@@ -16,7 +16,7 @@ import (
 )
 
 // The servers are started by the first test that needs them.
-var theMariaDB, theMySQL = once(servers.MariaDB), once(servers.MySQL)
+var sharedMariaDB, sharedMySQL = startOnce(servers.MariaDB), startOnce(servers.MySQL)
 
 func onMariaDB(t testing.TB) database {
 	t.Helper()
@@ -26,13 +26,13 @@ func onMariaDB(t testing.TB) database {
 // onMariaDBWith adds parameters to the DSN.
 func onMariaDBWith(t testing.TB, more string) database {
 	t.Helper()
-	slow(t)
-	return open(t, sqlstore.MySQL, "mysql", servers.Require(t, theMariaDB).DSN+more, uniqueTable())
+	skipIfShort(t)
+	return open(t, sqlstore.MySQL, "mysql", servers.Require(t, sharedMariaDB).DSN+more, uniqueTable())
 }
 
-// mysqlDSN names a server to use instead of the private MySQL. It must end with a parameter,
+// mysqlDSNEnv names a server to use instead of the private MySQL. It must end with a parameter,
 // such as ?timeout=10s.
-const mysqlDSN = "RAFTLEASE_MYSQL_DSN"
+const mysqlDSNEnv = "RAFTLEASE_MYSQL_DSN"
 
 func onMySQL(t testing.TB) database {
 	t.Helper()
@@ -42,20 +42,20 @@ func onMySQL(t testing.TB) database {
 // onMySQLWith adds parameters to the DSN.
 func onMySQLWith(t testing.TB, more string) database {
 	t.Helper()
-	slow(t)
-	dsn := os.Getenv(mysqlDSN)
+	skipIfShort(t)
+	dsn := os.Getenv(mysqlDSNEnv)
 	if dsn == "" {
-		if _, err := theMySQL(); errors.Is(err, servers.ErrNotInstalled) {
+		if _, err := sharedMySQL(); errors.Is(err, servers.ErrNotInstalled) {
 			if _, missing := exec.LookPath("micromamba"); missing != nil { // then CI cannot install it either
 				t.Skip(err)
 			}
 		}
-		dsn = servers.Require(t, theMySQL).DSN
+		dsn = servers.Require(t, sharedMySQL).DSN
 	}
 	return open(t, sqlstore.MySQL, "mysql", dsn+more, uniqueTable())
 }
 
-// Case 24: the server ends a wait for a row after a second; the store waits on.
+// Case 24: the server ends a lock wait after a second, and the store retries.
 func TestMySQL_LockWaitTimeout(t *testing.T) {
 	d := onMariaDBWith(t, "&innodb_lock_wait_timeout=1")
 	s := d.store(t)
@@ -79,8 +79,8 @@ func TestMySQL_LockWaitTimeout(t *testing.T) {
 	}
 }
 
-// With completion_type, a COMMIT begins another transaction or closes the connection. Every write is
-// committed all the same, and no read uses the snapshot of such a transaction.
+// With completion_type, a COMMIT begins another transaction or closes the connection. Every write must still be
+// committed, and no read may use the snapshot of such a transaction.
 func TestMySQL_CompletionType(t *testing.T) {
 	for server, on := range map[string]func(testing.TB, string) database{"mariadb": onMariaDBWith, "mysql": onMySQLWith} {
 		for _, setting := range []string{"'CHAIN'", "'CHAIN'&autocommit=0", "'RELEASE'&autocommit=0"} {

@@ -9,13 +9,11 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// These tests show what lease.Eventual means: each makes two owners believe in
-// a grant of one name at once, and passes because they do. If one fails, the
-// package comment of sqlstore promises too little.
+// These tests show what lease.Eventual means: they give two owners a valid grant of one name at the same time, and pass
+// because that succeeds. If one fails, the package comment of sqlstore promises too little.
 
-// believesToo checks that the two grants are of one name, of different owners,
-// and that both holders would act now.
-func believesToo(t testing.TB, a, b lease.Grant) {
+// checkOverlap checks that two owners have grants of one name, and that both would act now.
+func checkOverlap(t testing.TB, a, b lease.Grant) {
 	t.Helper()
 	if a.Name != b.Name || a.Owner == b.Owner {
 		t.Fatalf("%+v and %+v are no overlap", a, b)
@@ -28,39 +26,37 @@ func believesToo(t testing.TB, a, b lease.Grant) {
 	}
 }
 
-// frozenClock is what a process sees whose virtual machine is paused.
+// frozenClock is the clock of a process whose virtual machine is paused.
 type frozenClock struct{ at clock.Reading }
 
 func (c frozenClock) Now() clock.Reading { return c.at }
 
-// The holder freezes with everything that it could look at. It would act, but
-// what checks the token is safe (G7).
+// The holder freezes together with its clock. It would still act, but a resource that checks the token is safe (G7).
 func TestEventual_FrozenHolderOverlaps(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		limits := lease.Limits{MinTTL: shortTTL}
-		frozen := d.storeAs(t, sqlstore.Config{Limits: limits, Holder: frozenClock{clock.System().Now()}})
-		s := d.storeAs(t, sqlstore.Config{Limits: limits})
+		frozen := d.storeWith(t, sqlstore.Config{Limits: limits, Holder: frozenClock{clock.System().Now()}})
+		s := d.storeWith(t, sqlstore.Config{Limits: limits})
 		a := acquire(t, frozen, "job", "a", shortTTL)
-		d.passed(t, "job")
+		d.awaitExpiry(t, "job")
 		b := acquire(t, s, "job", "b", time.Minute)
-		believesToo(t, a, b)
+		checkOverlap(t, a, b)
 
-		larger(t, b, a)
-		isLost(t, "put", frozen.Put(bg, a, []byte("stale")), a, lease.ReasonTaken)
-		isLost(t, "check", frozen.Check(bg, d.begin(t), a), a, lease.ReasonTaken)
+		checkTokenIncreased(t, b, a)
+		checkLost(t, "put", frozen.Put(bg, a, []byte("stale")), a, lease.ReasonTaken)
+		checkLost(t, "check", frozen.Check(bg, d.begin(t), a), a, lease.ReasonTaken)
 	})
 }
 
-// A holder that runs and looks at its clock does not overlap: the same
-// experiment without the freeze.
+// In the same experiment without the freeze, the holder checks its clock and does not overlap.
 func TestEventual_RunningHolderDoesNotOverlap(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		s := d.storeAs(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
 		a := acquire(t, s, "job", "a", shortTTL)
-		d.passed(t, "job")
+		d.awaitExpiry(t, "job")
 		acquire(t, s, "job", "b", time.Minute)
 		if err := a.Check(); err == nil {
-			t.Error("a running holder believes in its grant while another has the name (G4)")
+			t.Error("a running holder's grant is valid while another owner has the name (G4)")
 		}
 	})
 }
@@ -70,29 +66,29 @@ func TestEventual_ClockStepOverlaps(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		a := acquire(t, s, "job", "a", time.Minute)
-		// Whether the clock goes forward or all times go back is the same.
-		d.do(t, "UPDATE "+d.table+" SET expires = expires - 3600000")
+		// Moving the stored times back is equivalent to setting the clock forward.
+		d.exec(t, "UPDATE "+d.table+" SET expires = expires - 3600000")
 		b := acquire(t, s, "job", "b", time.Minute)
-		believesToo(t, a, b)
+		checkOverlap(t, a, b)
 
-		larger(t, b, a)
-		isLost(t, "put", s.Put(bg, a, []byte("stale")), a, lease.ReasonTaken)
+		checkTokenIncreased(t, b, a)
+		checkLost(t, "put", s.Put(bg, a, []byte("stale")), a, lease.ReasonTaken)
 	})
 }
 
-// The database fails over to a copy that lacks the last grant. The next one has a
-// larger token all the same, so that what checks it is safe (G7).
+// The database fails over to a copy that lacks the last grant. The next grant still has a larger token, so a resource
+// that checks it is safe (G7).
 func TestEventual_LostCommitOverlaps(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		release(t, s, acquire(t, s, "job", "before", time.Minute))
 		copied := d.count(t, "SELECT token FROM "+d.table+" WHERE name = 'job'")
 		a := acquire(t, s, "job", "a", time.Minute)
-		d.do(t, "UPDATE "+d.table+" SET owner = '', ttl = 0, expires = 0, token = "+decimal(copied))
+		d.exec(t, "UPDATE "+d.table+" SET owner = '', ttl = 0, expires = 0, token = "+decimal(copied))
 		b := acquire(t, s, "job", "b", time.Minute)
-		believesToo(t, a, b)
+		checkOverlap(t, a, b)
 
-		larger(t, b, a)
-		isLost(t, "put", s.Put(bg, a, []byte("stale")), a, lease.ReasonTaken)
+		checkTokenIncreased(t, b, a)
+		checkLost(t, "put", s.Put(bg, a, []byte("stale")), a, lease.ReasonTaken)
 	})
 }

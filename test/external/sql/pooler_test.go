@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-var thePgBouncer = once(func() (*servers.Server, error) {
-	postgres, err := thePostgres()
+var sharedPgBouncer = startOnce(func() (*servers.Server, error) {
+	postgres, err := sharedPostgres()
 	if err != nil {
 		return nil, err
 	}
@@ -20,15 +20,15 @@ var thePgBouncer = once(func() (*servers.Server, error) {
 // onPgBouncer is the private PostgreSQL behind a pooler in transaction mode.
 func onPgBouncer(t testing.TB) database {
 	t.Helper()
-	slow(t)
-	return open(t, sqlstore.Postgres, "pgx", servers.Require(t, thePgBouncer).DSN, uniqueTable())
+	skipIfShort(t)
+	return open(t, sqlstore.Postgres, "pgx", servers.Require(t, sharedPgBouncer).DSN, uniqueTable())
 }
 
 // pgx prepares named statements by default, which collide on a shared server connection.
 func TestPooler_ErrorNamesTheSetting(t *testing.T) {
 	d := onPostgres(t)
 	d.store(t)
-	pooler := private(t, func() (*servers.Server, error) { return servers.PgBouncer(servers.Require(t, thePostgres), 1) })
+	pooler := startPrivateServer(t, func() (*servers.Server, error) { return servers.PgBouncer(servers.Require(t, sharedPostgres), 1) })
 	try := func(driver, settings string) error {
 		s, err := sqlstore.Config{Table: d.table}.Open(openDB(t, driver, servers.PostgresAt(pooler.Dir)+settings), d.dialect)
 		must(t, err)

@@ -8,14 +8,14 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// thePostgres is started for the first test that asks.
-var thePostgres = once(func() (*servers.Server, error) {
+// sharedPostgres is started by the first test that needs it.
+var sharedPostgres = startOnce(func() (*servers.Server, error) {
 	return servers.Postgres("fsync=off", "deadlock_timeout=100ms")
 })
 
-// postgresDSN is that of the private server.
+// postgresDSN returns the DSN of the private server.
 func postgresDSN(t testing.TB) string {
 	t.Helper()
-	slow(t)
-	return servers.Require(t, thePostgres).DSN
+	skipIfShort(t)
+	return servers.Require(t, sharedPostgres).DSN
 }

@@ -16,11 +16,11 @@ func (d database) replaceWithCopy(t testing.TB, table string) {
 	t.Helper()
 	copyTable := func(from, to string) {
 		if d.dialect.String() == "sqlserver" {
-			d.do(t, "SELECT * INTO "+to+" FROM "+from)
+			d.exec(t, "SELECT * INTO "+to+" FROM "+from)
 		} else {
-			d.do(t, "CREATE TABLE "+to+" AS SELECT * FROM "+from)
+			d.exec(t, "CREATE TABLE "+to+" AS SELECT * FROM "+from)
 		}
-		d.do(t, "DROP TABLE "+from)
+		d.exec(t, "DROP TABLE "+from)
 	}
 	copyTable(table, table+"_copy")
 	copyTable(table+"_copy", table)
@@ -46,25 +46,25 @@ func TestStore_RefusesATableWithoutItsKey(t *testing.T) {
 		g := acquire(t, running, "old", "a", time.Hour)
 		release(t, running, g)
 		d.replaceWithCopy(t, d.table)
-		d.do(t, "CREATE UNIQUE INDEX "+d.table+"_both ON "+d.table+" (name, owner)") // is no substitute
-		d.do(t, "CREATE INDEX "+d.table+"_plain ON "+d.table+" (name)")
+		d.exec(t, "CREATE UNIQUE INDEX "+d.table+"_both ON "+d.table+" (name, owner)") // does not replace the key
+		d.exec(t, "CREATE INDEX "+d.table+"_plain ON "+d.table+" (name)")
 
 		_, err := running.Acquire(bg, "new", "a", time.Hour)
 		repair := repairOf(t, "a store that was running", err)
-		_, err = d.unmigrated(t).Acquire(bg, "old", "a", time.Hour)
+		_, err = d.unmigratedStore(t).Acquire(bg, "old", "a", time.Hour)
 		repairOf(t, "Acquire", err)
-		_, err = d.unmigrated(t).AcquireAll(bg, []string{"x", "y"}, "a", time.Hour)
+		_, err = d.unmigratedStore(t).AcquireAll(bg, []string{"x", "y"}, "a", time.Hour)
 		repairOf(t, "AcquireAll", err)
-		repairOf(t, "Migrate", d.unmigrated(t).Migrate(bg))
-		got, err := d.unmigrated(t).Diagnose(bg)
+		repairOf(t, "Migrate", d.unmigratedStore(t).Migrate(bg))
+		got, err := d.unmigratedStore(t).Diagnose(bg)
 		repairOf(t, "Diagnose", err)
 		if got.Fits {
 			t.Error("Diagnose reports that the table fits")
 		}
 
-		d.do(t, repair)
+		d.exec(t, repair)
 		acquire(t, running, "new", "a", time.Hour)
-		larger(t, acquire(t, d.store(t), "old", "b", time.Hour), g)
+		checkTokenIncreased(t, acquire(t, d.store(t), "old", "b", time.Hour), g)
 	})
 }
 
@@ -74,7 +74,7 @@ func TestStore_RefusesSeveralRowsOfAName(t *testing.T) {
 		s := d.store(t)
 		acquire(t, s, "job", "a", time.Hour)
 		d.replaceWithCopy(t, d.table)
-		d.do(t, "INSERT INTO "+d.table+" (name, owner, token, ttl, expires, data_token, updated) VALUES ('job', '', 1, 0, 0, 0, 0)")
+		d.exec(t, "INSERT INTO "+d.table+" (name, owner, token, ttl, expires, data_token, updated) VALUES ('job', '', 1, 0, 0, 0, 0)")
 		_, err := s.Acquire(bg, "job", "b", time.Hour)
 		repairOf(t, "Acquire", err)
 		if r, err := s.Get(bg, "job"); !errors.Is(err, sqlstore.ErrUnsafeTable) {
@@ -91,7 +91,7 @@ func TestCluster_RefusesATableWithoutItsKey(t *testing.T) {
 		repair := repairOf(t, "Swap", running.Swap(bg, cluster.Record{}, record))
 		_, err := sqlstore.Config{Table: d.table}.Cluster(d.DB, d.dialect, "orders").Registry().Load(bg)
 		repairOf(t, "Load", err)
-		d.do(t, repair)
+		d.exec(t, repair)
 		must(t, running.Swap(bg, cluster.Record{}, record))
 	})
 }
@@ -104,8 +104,8 @@ func TestMySQL_RefusesOtherCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onEachOf(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
 				s := d.store(t)
-				d.do(t, "ALTER TABLE "+d.table+" "+change)
-				d.do(t, repairOf(t, "Migrate", s.Migrate(bg)))
+				d.exec(t, "ALTER TABLE "+d.table+" "+change)
+				d.exec(t, repairOf(t, "Migrate", s.Migrate(bg)))
 				acquire(t, s, "job", "a", time.Hour)
 			})
 		})
@@ -116,7 +116,7 @@ func TestMySQL_RefusesOtherCopies(t *testing.T) {
 func TestStore_WorksThroughAView(t *testing.T) {
 	onEachOf(t, []string{"postgres", "mariadb", "mysql"}, func(t *testing.T, d database) {
 		d.store(t)
-		d.do(t, "CREATE VIEW "+d.table+"_view AS SELECT * FROM "+d.table)
+		d.exec(t, "CREATE VIEW "+d.table+"_view AS SELECT * FROM "+d.table)
 		d.table += "_view"
 		acquire(t, d.store(t), "job", "a", time.Hour)
 	})
@@ -126,25 +126,25 @@ func TestStore_WorksThroughAView(t *testing.T) {
 func TestStore_WorksWithoutTheCatalog(t *testing.T) {
 	admin := onPostgres(t)
 	name := admin.table
-	admin.do(t, "CREATE DATABASE "+name)
-	admin.do(t, "CREATE ROLE "+name+" LOGIN")
+	admin.exec(t, "CREATE DATABASE "+name)
+	admin.exec(t, "CREATE ROLE "+name+" LOGIN")
 	d := onPostgresWith(t, " dbname="+name)
 	d.store(t)
-	d.do(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+name)
-	d.do(t, "REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog FROM PUBLIC")
+	d.exec(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+name)
+	d.exec(t, "REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog FROM PUBLIC")
 	d.dsn += " user=" + name
-	_, err := d.on(t, d.again(t), sqlstore.Config{}).Diagnose(bg)
+	_, err := d.storeOn(t, d.newPool(t), sqlstore.Config{}).Diagnose(bg)
 	must(t, err)
 }
 
 // Without the key, two first checks can both insert a mark. The lower one must not admit its token.
 func TestFence_RefusesSeveralMarksOfALease(t *testing.T) {
 	onEachOf(t, engines, func(t *testing.T, d database) {
-		marks := d.marks(t)
+		marks := d.createFenceTable(t)
 		tx := d.begin(t)
 		must(t, errors.Join(marks.Check(bg, tx, "job", 1), tx.Commit()))
 		d.replaceWithCopy(t, string(marks))
-		d.do(t, "INSERT INTO "+string(marks)+" SELECT lease, 2, 0 FROM "+string(marks))
+		d.exec(t, "INSERT INTO "+string(marks)+" SELECT lease, 2, 0 FROM "+string(marks))
 		if err := marks.Check(bg, d.begin(t), "job", 1); err == nil || !strings.Contains(err.Error(), "ADD PRIMARY KEY") {
 			t.Errorf("error %v, want the statement that repairs the table", err)
 		}

@@ -16,49 +16,49 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// contenderEnv has the job of a process that this test binary started.
+// contenderEnv passes a JSON-encoded contender to a child process of this test binary.
 const contenderEnv = "RAFTLEASE_TEST_CONTENDER"
 
 var rounds = flag.Int("rounds", 10, "how often the processes of TestStore_FirstAcquiresFromProcesses want a name")
 
-// contender is one process of several that want the same names.
+// contender configures one of several processes that compete for the same names.
 type contender struct {
 	Dialect, Driver, DSN, Table string
 	ID, Calls                   int
 }
 
-// outcome is what the calls of one process for one name came to.
+// outcome holds the results of one process's calls for one name.
 type outcome struct {
 	Won    []uint64 // tokens
-	Held   []uint64 // the tokens that refusals told
-	Errors []string // any other
+	Held   []uint64 // the tokens reported in refusals
+	Errors []string // all other errors
 }
 
-// Case 24, G1: 64 contenders in 8 processes want a new name at once. One wins,
-// all others are told its token, and nothing that a repetition cures is seen.
+// Case 24, G1: 64 contenders in 8 processes acquire a new name at once. One wins, all other refusals report its token,
+// and no retryable error reaches a caller.
 func TestStore_FirstAcquiresFromProcesses(t *testing.T) {
 	const processes, calls = 8, 8
 	onEach(t, func(t *testing.T, d database) {
 		d.store(t)
-		var ask []func(name string) outcome
+		var contenders []func(name string) outcome
 		for i := range processes {
-			ask = append(ask, startContender(t, contender{d.dialect.String(), d.driver, d.dsn, d.table, i, calls}))
+			contenders = append(contenders, startContender(t, contender{d.dialect.String(), d.driver, d.dsn, d.table, i, calls}))
 		}
 		var last uint64
 		for round := range *rounds {
 			name := fmt.Sprint("job ", round)
 			outcomes := make([]outcome, processes)
 			var all sync.WaitGroup
-			for i := range ask {
-				all.Go(func() { outcomes[i] = ask[i](name) })
+			for i := range contenders {
+				all.Go(func() { outcomes[i] = contenders[i](name) })
 			}
 			all.Wait()
-			last = oneProcessWon(t, outcomes, processes*calls, last)
+			last = checkOneProcessWon(t, outcomes, processes*calls, last)
 		}
 	})
 }
 
-func oneProcessWon(t testing.TB, outcomes []outcome, calls int, last uint64) uint64 {
+func checkOneProcessWon(t testing.TB, outcomes []outcome, calls int, last uint64) uint64 {
 	t.Helper()
 	var sum outcome
 	for _, o := range outcomes {
@@ -84,7 +84,7 @@ func oneProcessWon(t testing.TB, outcomes []outcome, calls int, last uint64) uin
 	return winner
 }
 
-// startContender starts a process and returns how to ask it. It ends with the
+// startContender starts a process, and returns a function that makes it compete for a name. The process ends with the
 // test.
 func startContender(t testing.TB, c contender) func(name string) outcome {
 	t.Helper()
@@ -107,25 +107,25 @@ func startContender(t testing.TB, c contender) func(name string) outcome {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		in.Close() // which ends it
+		in.Close() // makes it exit
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("contender %d: %v", c.ID, err)
 		}
 	})
-	answers := json.NewDecoder(out)
+	responses := json.NewDecoder(out)
 	return func(name string) (o outcome) {
 		if _, err := fmt.Fprintln(in, name); err != nil {
 			return outcome{Errors: []string{err.Error()}}
 		}
-		if err := answers.Decode(&o); err != nil {
+		if err := responses.Decode(&o); err != nil {
 			return outcome{Errors: []string{err.Error()}}
 		}
 		return o
 	}
 }
 
-// contend is the whole of a process that startContender started: for each name
-// that it reads it makes its calls at once and writes the outcome.
+// contend is the main function of a contender process. For each name that it reads, it makes concurrent calls and
+// writes their outcome.
 func contend(job string) error {
 	var c contender
 	if err := json.Unmarshal([]byte(job), &c); err != nil {

@@ -24,8 +24,8 @@ func TestReleases_StoredTableOpens(t *testing.T) {
 	dump, err := os.ReadFile("testdata/91b0821.sql")
 	must(t, err)
 	d := onSQLite(t)
-	d.do(t, string(dump))
-	d.do(t, "UPDATE raftlease SET expires = expires - updated + "+decimal(time.Now().UnixMilli())) // as if just written
+	d.exec(t, string(dump))
+	d.exec(t, "UPDATE raftlease SET expires = expires - updated + "+decimal(time.Now().UnixMilli())) // as if just written
 	s := d.store(t)
 	for i := range uint64(3) {
 		g := lease.Grant{Name: fmt.Sprint("kept/", i+1), Owner: fmt.Sprint("owner-", i+1), Token: i + 1}
@@ -36,13 +36,13 @@ func TestReleases_StoredTableOpens(t *testing.T) {
 		_, err = s.Renew(bg, g, time.Minute)
 		must(t, err)
 		release(t, s, g)
-		larger(t, acquire(t, s, g.Name, "new", time.Minute), g)
+		checkTokenIncreased(t, acquire(t, s, g.Name, "new", time.Minute), g)
 	}
 }
 
 // G1, G2: a replica of each released commit creates the table, and then shares it with this version.
 func TestReleases_ShareATable(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	for _, commit := range []string{"91b0821", "4d25bd2"} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildReplica(t, commit)
@@ -87,7 +87,7 @@ func shareTable(t *testing.T, d database, old replica) {
 		}
 		next, err := pair[1]("acquire", lease.Grant{Name: name, Owner: "b"})
 		must(t, err)
-		larger(t, next, g)
+		checkTokenIncreased(t, next, g)
 		if r, err := s.Get(bg, name); err != nil || string(r.Data) != "a" {
 			t.Errorf("%s: %+v, error %v, want the data of a", name, r, err)
 		}
@@ -103,7 +103,7 @@ func shareTable(t *testing.T, d database, old replica) {
 				g, err := r("acquire", lease.Grant{Name: "job", Owner: owner})
 				if err == nil {
 					mu.Lock()
-					larger(t, g, last)
+					checkTokenIncreased(t, g, last)
 					last, granted = g, granted+1
 					mu.Unlock()
 					if _, err = r("renew", g); err == nil { // fails if the other was granted the name too

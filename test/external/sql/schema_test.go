@@ -9,14 +9,13 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// Many processes of a service start at once, on a database that has nothing yet,
-// and once more when everything is there.
-func TestStore_MigrateAtOnce(t *testing.T) {
+// Many processes of a service migrate at once, first on an empty database and then again with the table in place.
+func TestStore_ConcurrentMigrate(t *testing.T) {
 	const processes = 8
 	run := func(t *testing.T, d database) {
 		var stores []*sqlstore.Store
 		for range processes {
-			s, err := sqlstore.Config{Table: d.table}.Open(d.again(t), d.dialect)
+			s, err := sqlstore.Config{Table: d.table}.Open(d.newPool(t), d.dialect)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -29,7 +28,7 @@ func TestStore_MigrateAtOnce(t *testing.T) {
 				all.Go(func() {
 					for range 2 {
 						if err := s.Migrate(bg); err != nil {
-							t.Errorf("ensure the schema: %v", err)
+							t.Errorf("migrate: %v", err)
 						}
 					}
 				})
@@ -44,14 +43,14 @@ func TestStore_MigrateAtOnce(t *testing.T) {
 		}
 	}
 	onEach(t, run)
-	hostile(t, run)
+	onHostileSettings(t, run)
 }
 
 // The printed schema is all that a store needs, and may be run again while the
 // store is in use.
 func TestDialect_SchemaIsRunByHand(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		byHand := d.manyStatements(t)
+		byHand := d.withMultiStatements(t)
 		text, err := d.dialect.Schema(d.table)
 		if err != nil {
 			t.Fatal(err)
@@ -60,18 +59,18 @@ func TestDialect_SchemaIsRunByHand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		byHand.do(t, text)
+		byHand.exec(t, text)
 		g := acquire(t, s, "job", "a", time.Minute)
-		byHand.do(t, text)
+		byHand.exec(t, text)
 		if _, err := s.Renew(bg, g, time.Minute); err != nil {
 			t.Errorf("renew after the schema was run again: %v", err)
 		}
-		larger(t, acquire(t, s, "other", "a", time.Minute), g)
+		checkTokenIncreased(t, acquire(t, s, "other", "a", time.Minute), g)
 	})
 }
 
-// manyStatements is d by a driver that takes several statements at once.
-func (d database) manyStatements(t testing.TB) database {
+// withMultiStatements returns d with a pool that accepts several statements at once.
+func (d database) withMultiStatements(t testing.TB) database {
 	t.Helper()
 	switch d.dialect.String() {
 	case "postgres":
@@ -79,12 +78,12 @@ func (d database) manyStatements(t testing.TB) database {
 	case "mysql":
 		d.dsn += "&multiStatements=true"
 	}
-	d.DB = d.again(t)
+	d.DB = d.newPool(t)
 	return d
 }
 
-// Migrate changes nothing that is there.
-func TestStore_MigrateKeepsWhatIsThere(t *testing.T) {
+// Migrate leaves an existing table unchanged.
+func TestStore_MigrateKeepsExistingTable(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		g := acquire(t, s, "job", "a", time.Minute)
@@ -99,33 +98,33 @@ func TestStore_MigrateKeepsWhatIsThere(t *testing.T) {
 	})
 }
 
-// A table that the store may only use, not create.
-func TestStore_MigrateNeedsNoRightWhereNothingIsMissing(t *testing.T) {
+// The store's role may use the table but not create it.
+func TestStore_MigrateNeedsNoCreatePrivilege(t *testing.T) {
 	d := onPostgres(t)
 	d.store(t)
 	role := d.table // roles belong to the whole server
-	d.do(t, "CREATE ROLE "+role+" LOGIN")
-	d.do(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+role)
+	d.exec(t, "CREATE ROLE "+role+" LOGIN")
+	d.exec(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+role)
 	d.dsn += " user=" + role
-	s := d.on(t, d.again(t), sqlstore.Config{})
+	s := d.storeOn(t, d.newPool(t), sqlstore.Config{})
 	g := acquire(t, s, "job", "a", time.Minute)
 	release(t, s, g)
-	d.do(t, "DROP OWNED BY "+role)
-	d.do(t, "DROP ROLE "+role)
+	d.exec(t, "DROP OWNED BY "+role)
+	d.exec(t, "DROP ROLE "+role)
 }
 
-// A table of that name that is somebody else's, or of another version, is told at
-// the start, with what it lacks, and not by the first renewal.
+// An unrelated or incompatible table of the same name is reported at startup, with its missing columns, and not by the
+// first renewal.
 func TestStore_MigrateRefusesAnotherShape(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
-		d.do(t, "CREATE TABLE "+d.table+" (name varchar(255) NOT NULL PRIMARY KEY, owner varchar(255) NOT NULL, token bigint NOT NULL)")
+		d.exec(t, "CREATE TABLE "+d.table+" (name varchar(255) NOT NULL PRIMARY KEY, owner varchar(255) NOT NULL, token bigint NOT NULL)")
 		s, err := sqlstore.Config{Table: d.table}.Open(d.DB, d.dialect)
 		if err != nil {
 			t.Fatal(err)
 		}
 		err = s.Migrate(bg)
 		if err == nil {
-			t.Fatalf("a table with other columns was taken")
+			t.Fatalf("a table with other columns was accepted")
 		}
 		for _, want := range []string{`"` + d.table + `"`, "lacks ttl, expires, data_token, data, updated;", "Store.Schema"} {
 			if !strings.Contains(err.Error(), want) {

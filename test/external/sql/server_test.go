@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	// running are the servers that were started; TestMain stops them.
+	// running lists the started servers, which TestMain stops.
 	runningMu sync.Mutex
 	running   []*servers.Server
 )
@@ -41,8 +41,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// once returns a function that starts a server when it is first called.
-func once(start func() (*servers.Server, error)) func() (*servers.Server, error) {
+// startOnce returns a function that starts a server when it is first called.
+func startOnce(start func() (*servers.Server, error)) func() (*servers.Server, error) {
 	return sync.OnceValues(func() (*servers.Server, error) {
 		s, err := start()
 		if err == nil {

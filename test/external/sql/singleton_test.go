@@ -17,7 +17,7 @@ import (
 
 // The contract of lease.SingletonStore on every store. It is in this module because of the drivers.
 func TestSingleton_Contract(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	openNode := func(t *testing.T) *raftlease.Node {
 		node, err := raftlease.Open(raftlease.Config{Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
 		must(t, err)
@@ -39,7 +39,7 @@ func TestSingleton_Contract(t *testing.T) {
 func singletonContract(t *testing.T, store lease.CommonStore) {
 	// Every call uses a new SingletonStore, as a restarted process would.
 	s := func() lease.SingletonStore { return lease.NewSingleton(store) }
-	is := func(want bool, what string) func(bool, error) {
+	expect := func(want bool, what string) func(bool, error) {
 		return func(got bool, err error) {
 			t.Helper()
 			if got != want || err != nil {
@@ -51,21 +51,22 @@ func singletonContract(t *testing.T, store lease.CommonStore) {
 		t.Errorf("guarantee %v, want %v", got, store.Guarantee())
 	}
 
-	is(false, "renew an unknown lease")(s().Renew(bg, "job", "a", time.Hour))
+	expect(false, "renew an unknown lease")(s().Renew(bg, "job", "a", time.Hour))
 	must(t, s().Release(bg, "job", "a"))
-	is(true, "acquire a free lease")(s().TryAcquire(bg, "job", "a", time.Hour))
-	is(true, "acquire it again")(s().TryAcquire(bg, "job", "a", time.Hour))
-	is(false, "acquire by another owner")(s().TryAcquire(bg, "job", "b", time.Hour))
-	is(false, "renew by another owner")(s().Renew(bg, "job", "b", time.Hour))
+	expect(true, "acquire a free lease")(s().TryAcquire(bg, "job", "a", time.Hour))
+	expect(true, "acquire it again")(s().TryAcquire(bg, "job", "a", time.Hour))
+	expect(false, "acquire by another owner")(s().TryAcquire(bg, "job", "b", time.Hour))
+	expect(false, "renew by another owner")(s().Renew(bg, "job", "b", time.Hour))
 	must(t, s().Release(bg, "job", "b"))
-	is(true, "renew for less, by a fraction of a millisecond too")(s().Renew(bg, "job", "a", time.Minute+time.Microsecond))
+	expect(true, "renew for less, by a fraction of a millisecond too")(s().Renew(bg, "job", "a", time.Minute+time.Microsecond))
 	if r, err := store.Get(bg, "job"); err != nil || r.Remaining < 30*time.Minute {
 		t.Errorf("after a shorter renewal: %+v, error %v, want that most of the hour remains", r, err)
 	}
 	must(t, s().Release(bg, "job", "a"))
-	is(false, "renew after release")(s().Renew(bg, "job", "a", time.Hour))
+	expect(false, "renew after release")(s().Renew(bg, "job", "a", time.Hour))
 
-	// An expired lease moves on. Under load it may expire before TryAcquire returns, which is false.
+	// An expired lease passes to another owner. Under load it may expire before TryAcquire returns, which then reports
+	// false.
 	began := time.Now()
 	_, err := s().TryAcquire(bg, "job", "b", time.Second)
 	must(t, err)
@@ -77,9 +78,9 @@ func singletonContract(t *testing.T, store lease.CommonStore) {
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("a lease of 1s moved on after %v", took)
 	}
-	is(false, "renew after the lease moved on")(s().Renew(bg, "job", "b", time.Hour))
+	expect(false, "renew after the lease moved on")(s().Renew(bg, "job", "b", time.Hour))
 	must(t, s().Release(bg, "job", "b"))
-	is(true, "renew by the new owner")(s().Renew(bg, "job", "a", time.Hour))
+	expect(true, "renew by the new owner")(s().Renew(bg, "job", "a", time.Hour))
 
 	var winners atomic.Int32
 	var all sync.WaitGroup

@@ -16,8 +16,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// sqlserverDSN names a server on which the tests may create tables.
-const sqlserverDSN = "RAFTLEASE_SQLSERVER_DSN"
+// sqlserverDSNEnv names a server on which the tests may create tables.
+const sqlserverDSNEnv = "RAFTLEASE_SQLSERVER_DSN"
 
 func onSQLServer(t testing.TB) database {
 	t.Helper()
@@ -26,9 +26,9 @@ func onSQLServer(t testing.TB) database {
 
 func onSQLServerWith(t testing.TB, driver string) database {
 	t.Helper()
-	dsn := os.Getenv(sqlserverDSN)
+	dsn := os.Getenv(sqlserverDSNEnv)
 	if dsn == "" {
-		t.Skip("set " + sqlserverDSN + " to run this test on a SQL Server")
+		t.Skip("set " + sqlserverDSNEnv + " to run this test on a SQL Server")
 	}
 	return open(t, sqlstore.SQLServer, driver, dsn, uniqueTable())
 }
@@ -51,8 +51,7 @@ func (s sessionWith) Open(dsn string) (driver.Conn, error) {
 	return c.Connect(bg)
 }
 
-// Case 24: what one statement of SQL Server's cannot change under a snapshot is
-// repeated.
+// Case 24: the store retries a statement that fails with an update conflict under snapshot isolation.
 func TestSQLServer_Snapshots(t *testing.T) {
 	const contenders, grants = 4, 10
 	d := onSQLServerWith(t, "sqlserver snapshots")
@@ -79,7 +78,7 @@ func TestSQLServer_Snapshots(t *testing.T) {
 						return true
 					}
 					mu.Lock()
-					larger(t, g, last)
+					checkTokenIncreased(t, g, last)
 					last = g
 					mu.Unlock()
 					release(t, s, g)
@@ -96,7 +95,7 @@ func TestSQLServer_Snapshots(t *testing.T) {
 func TestSQLServer_TriggerThatReportsAnError(t *testing.T) {
 	d := onSQLServer(t)
 	s := d.store(t)
-	d.do(t, "CREATE TRIGGER "+d.table+"_audit ON "+d.table+" AFTER INSERT, UPDATE AS RAISERROR('the audit log is full', 16, 1)")
+	d.exec(t, "CREATE TRIGGER "+d.table+"_audit ON "+d.table+" AFTER INSERT, UPDATE AS RAISERROR('the audit log is full', 16, 1)")
 	_, err := s.Acquire(bg, "job", "a", time.Hour)
 	if r, _ := s.Get(bg, "job"); errors.Is(err, lease.ErrUnavailable) && r.Held() {
 		t.Errorf("the lease is held by %q after the error %q", r.Owner, err)

@@ -13,48 +13,48 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// audit adds triggers that record every insert and update of a table. The audit table has a
-// generated key, so the triggers change the session's insert ID as well as its row counts.
-func (d database) audit(t testing.TB, table string) (log string) {
+// addAuditTriggers adds triggers that record every insert and update of a table. The audit table has a generated key,
+// so the triggers change the session's insert ID as well as its row counts.
+func (d database) addAuditTriggers(t testing.TB, table string) (log string) {
 	t.Helper()
 	log = table + "_audit"
 	key, body := "INTEGER PRIMARY KEY", "FOR EACH ROW BEGIN INSERT INTO "+log+" (n) VALUES (1); END"
 	switch d.dialect.String() {
 	case "postgres":
 		key, body = "serial", "FOR EACH ROW EXECUTE FUNCTION "+log+"()"
-		d.do(t, "CREATE FUNCTION "+log+"() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO "+log+" (n) VALUES (1); RETURN NULL; END'")
+		d.exec(t, "CREATE FUNCTION "+log+"() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO "+log+" (n) VALUES (1); RETURN NULL; END'")
 	case "mysql":
 		key = "bigint AUTO_INCREMENT PRIMARY KEY"
 	case "sqlserver":
 		key = "bigint IDENTITY"
 	}
-	d.do(t, "CREATE TABLE "+log+" (id "+key+", n int)")
+	d.exec(t, "CREATE TABLE "+log+" (id "+key+", n int)")
 	for _, event := range []string{"insert", "update"} {
 		if d.dialect.String() == "sqlserver" { // this one also returns a result set
-			d.do(t, "CREATE TRIGGER "+log+"_"+event+" ON "+table+" AFTER "+event+" AS INSERT INTO "+log+" (n) VALUES (1); SELECT 1")
+			d.exec(t, "CREATE TRIGGER "+log+"_"+event+" ON "+table+" AFTER "+event+" AS INSERT INTO "+log+" (n) VALUES (1); SELECT 1")
 		} else {
-			d.do(t, "CREATE TRIGGER "+log+"_"+event+" AFTER "+event+" ON "+table+" "+body)
+			d.exec(t, "CREATE TRIGGER "+log+"_"+event+" AFTER "+event+" ON "+table+" "+body)
 		}
 	}
 	return log
 }
 
 func TestTrigger_Contract(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	onEachOf(t, engines, func(t *testing.T, d database) {
 		d.store(t)
-		d.audit(t, d.table)
+		d.addAuditTriggers(t, d.table)
 		contract(d, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}}).Run(t)
 	})
 }
 
 func TestTrigger_ClusterContract(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	onEachOf(t, engines, func(t *testing.T, d database) {
 		clustertest.Run(t, "/var/lib/orders", func(t testing.TB) []cluster.Registry {
 			d.table = uniqueTable()
 			replicas := []cluster.Registry{d.registry(t), d.registry(t), d.registry(t)}
-			d.audit(t, d.table+"_cluster")
+			d.addAuditTriggers(t, d.table+"_cluster")
 			return replicas
 		})
 	})
@@ -67,7 +67,7 @@ func TestTrigger_EachCallWritesOnce(t *testing.T) {
 		if names, err := s.Triggers(bg); len(names) != 0 || err != nil {
 			t.Errorf("triggers of a new table: %q, error %v", names, err)
 		}
-		log := d.audit(t, d.table)
+		log := d.addAuditTriggers(t, d.table)
 		if names, err := s.Triggers(bg); !slices.Equal(names, []string{log + "_insert", log + "_update"}) || err != nil {
 			t.Errorf("triggers %q, error %v, want the two of %s", names, err, log)
 		}
@@ -79,7 +79,7 @@ func TestTrigger_EachCallWritesOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		release(t, s, g)
-		larger(t, acquire(t, s, "job", "b", time.Minute), g)
+		checkTokenIncreased(t, acquire(t, s, "job", "b", time.Minute), g)
 		// SQL Server's batches lock the row with an update of their own.
 		if n := d.count(t, "SELECT count(*) FROM "+log); n != 5 && d.dialect.String() != "sqlserver" {
 			t.Errorf("%d writes for 5 calls", n)
@@ -89,12 +89,12 @@ func TestTrigger_EachCallWritesOnce(t *testing.T) {
 
 // A trigger that discards writes makes a call fail with a useful error instead of retrying forever.
 func TestTrigger_DiscardsWrites(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	d := onSQLite(t)
 	s := d.store(t)
 	g := acquire(t, s, "held", "a", time.Hour)
 	for _, event := range []string{"insert", "update"} {
-		d.do(t, "CREATE TRIGGER no_"+event+" BEFORE "+event+" ON "+d.table+" BEGIN SELECT RAISE(IGNORE); END")
+		d.exec(t, "CREATE TRIGGER no_"+event+" BEFORE "+event+" ON "+d.table+" BEGIN SELECT RAISE(IGNORE); END")
 	}
 	errs := make(chan error)
 	go func() { _, err := s.Acquire(bg, "new", "a", time.Hour); errs <- err }()

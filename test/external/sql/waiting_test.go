@@ -17,29 +17,29 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// waiting is a store on whose name somebody waits by lease.Run, with polls so far
-// apart that only a notification ends a test.
-type waiting struct {
+// countingStore counts the acquires of the jobs that wait on it.
+type countingStore struct {
 	*sqlstore.Store
 	tries atomic.Int64
 }
 
 // Acquire implements lease.Store.
-func (w *waiting) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	defer w.tries.Add(1) // after the answer
+func (w *countingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	defer w.tries.Add(1) // after the response
 	return w.Store.Acquire(ctx, name, owner, ttl)
 }
 
-// tried waits until w has been answered n times.
-func (w *waiting) tried(t testing.TB, n int64) {
+// awaitTries waits until n acquires have returned.
+func (w *countingStore) awaitTries(t testing.TB, n int64) {
 	t.Helper()
 	poll(t, fmt.Sprintf("%d tries", n), func() bool { return w.tries.Load() >= n })
 }
 
 const never = time.Hour
 
-// waits runs an empty job on "job" when it is free; the result comes on the channel.
-func (w *waiting) waits(ctx context.Context, pause time.Duration) <-chan error {
+// startWaiter runs an empty job as soon as the lease "job" is free, and sends the result on the channel. With the poll
+// interval never, only a notification can start the job.
+func (w *countingStore) startWaiter(ctx context.Context, pause time.Duration) <-chan error {
 	done := make(chan error, 1)
 	go func() {
 		done <- lease.Run(ctx, w, lease.Job{Name: "job", TTL: time.Minute, Poll: pause}, func(context.Context, lease.Grant) error { return nil })
@@ -47,41 +47,40 @@ func (w *waiting) waits(ctx context.Context, pause time.Duration) <-chan error {
 	return done
 }
 
-// ends waits for the end of what waits began.
-func ends(t testing.TB, what string, done <-chan error) error {
+// awaitResult waits for the result of startWaiter.
+func awaitResult(t testing.TB, what string, done <-chan error) error {
 	t.Helper()
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience):
-		t.Fatalf("%s: the waiter does not have the lease after %v", what, patience)
+	case <-time.After(waitTimeout):
+		t.Fatalf("%s: the waiter does not have the lease after %v", what, waitTimeout)
 		return nil
 	}
 }
 
-// onListener is a table, and a store on it of another process's that listens.
-func onListener(t testing.TB, more string) (database, *waiting) {
+// onListener returns a database, and a listening store on it as in another process.
+func onListener(t testing.TB, more string) (database, *countingStore) {
 	t.Helper()
 	d := onPostgresWith(t, more)
-	return d, d.waiting(t, listenBy(postgresDSN(t)))
+	return d, d.newCountingStore(t, listenBy(postgresDSN(t)))
 }
 
-func (d database) waiting(t testing.TB, listen func(context.Context, string, func(string)) error) *waiting {
+func (d database) newCountingStore(t testing.TB, listen func(context.Context, string, func(string)) error) *countingStore {
 	t.Helper()
-	return &waiting{Store: d.on(t, d.again(t), sqlstore.Config{Listen: listen})}
+	return &countingStore{Store: d.storeOn(t, d.newPool(t), sqlstore.Config{Listen: listen})}
 }
 
-// A release in one process wakes who waits in another, also where every statement
-// goes the way that a pooler of transactions needs.
+// A release in one process wakes a waiter in another, also with the query protocol that transaction poolers need.
 func TestWaiting_ReleaseWakesAnotherProcess(t *testing.T) {
 	for name, more := range map[string]string{"": "", "pooled": " default_query_exec_mode=simple_protocol"} {
 		t.Run(name, func(t *testing.T) {
 			d, w := onListener(t, more)
 			g := acquire(t, w, "job", "a", never)
-			done := w.waits(bg, never)
-			w.tried(t, 3) // a's, a refusal, and another when it listens
+			done := w.startWaiter(bg, never)
+			w.awaitTries(t, 3) // a's acquire, a refusal, and another refusal once listening starts
 			releaseElsewhere(t, releaser{DSN: d.dsn, Table: d.table, Token: g.Token})
-			if err := ends(t, "after a release", done); err != nil {
+			if err := awaitResult(t, "after a release", done); err != nil {
 				t.Error(err)
 			}
 		})
@@ -109,7 +108,7 @@ func releaseElsewhere(t testing.TB, r releaser) {
 	}
 }
 
-// releaseJob is the whole of a process that releaseElsewhere started.
+// releaseJob is the main function of a process that releaseElsewhere starts.
 func releaseJob(text string) error {
 	var r releaser
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
@@ -127,27 +126,26 @@ func releaseJob(text string) error {
 	return s.Release(bg, lease.Grant{Name: "job", Owner: "a", Token: r.Token})
 }
 
-// The server ends the session that listens. It comes back, and what was released
-// in between is found.
+// The server terminates the listening session. The store reconnects, and checks for releases that it may have missed.
 func TestWaiting_SessionIsKilled(t *testing.T) {
 	d, w := onListener(t, "")
 	g := acquire(t, w, "job", "a", never)
-	done := w.waits(bg, never)
-	w.tried(t, 3)
-	d.do(t, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'")
-	w.tried(t, 4) // because it listens again
-	if n := d.listeners(t); n != 1 {
+	done := w.startWaiter(bg, never)
+	w.awaitTries(t, 3)
+	d.exec(t, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'")
+	w.awaitTries(t, 4) // because it listens again
+	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d sessions listen, want 1", n)
 	}
 	release(t, w, g)
-	if err := ends(t, "after a release", done); err != nil {
+	if err := awaitResult(t, "after a release", done); err != nil {
 		t.Error(err)
 	}
 }
 
-// Without a session that listens, polling finds what was released: where it never
-// came to be, and where it is lost for good.
-func TestWaiting_PollingGoesOn(t *testing.T) {
+// Without notifications, polling still finds a release, whether the listener never connects, disconnects permanently or
+// stays silent.
+func TestWaiting_PollsWithoutNotifications(t *testing.T) {
 	d := onPostgres(t)
 	var lost atomic.Bool
 	for name, listen := range map[string]func(context.Context, string, func(string)) error{
@@ -160,74 +158,73 @@ func TestWaiting_PollingGoesOn(t *testing.T) {
 			defer cancel()
 			return listenBy(d.dsn)(ctx, channel, notify)
 		},
-		"deaf": func(ctx context.Context, _ string, notify func(string)) error {
+		"silent": func(ctx context.Context, _ string, notify func(string)) error {
 			notify("")
 			<-ctx.Done()
 			return ctx.Err()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := d.waiting(t, listen)
+			w := d.newCountingStore(t, listen)
 			g := acquire(t, w, "job", "a", never)
-			done := w.waits(bg, 20*time.Millisecond)
-			w.tried(t, 10)
+			done := w.startWaiter(bg, 20*time.Millisecond)
+			w.awaitTries(t, 10)
 			release(t, w, g)
-			if err := ends(t, "after a release", done); err != nil {
+			if err := awaitResult(t, "after a release", done); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// Nothing listens where nobody waits, and nothing is left when nobody waits any
-// more, be it because of a grant or because the context ended.
-func TestWaiting_OnlyWhileSomebodyWaits(t *testing.T) {
+// The store listens only while there are waiters. No connection or goroutine remains after the last waiter was granted
+// the lease or canceled.
+func TestWaiting_ListensOnlyWithWaiters(t *testing.T) {
 	d, w := onListener(t, "")
 	before := goleak.IgnoreCurrent()
-	nobody := func(what string) {
+	checkNoListener := func(what string) {
 		t.Helper()
-		poll(t, what+": an end of the listening", func() bool { return d.listeners(t) == 0 })
+		poll(t, what+": the listener to stop", func() bool { return d.countListeners(t) == 0 })
 		if err := goleak.Find(before); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := ends(t, "at once", w.waits(bg, never)); err != nil || w.tries.Load() != 1 {
+	if err := awaitResult(t, "at once", w.startWaiter(bg, never)); err != nil || w.tries.Load() != 1 {
 		t.Errorf("a free lease: %v after %d tries, want 1", err, w.tries.Load())
 	}
-	nobody("a free lease")
+	checkNoListener("a free lease")
 
 	g := acquire(t, w, "job", "a", never)
 	ctx, cancel := context.WithCancel(bg)
-	first, second := w.waits(ctx, never), w.waits(bg, never)
-	w.tried(t, 6) // each has been refused, and has had a hint
-	if n := d.listeners(t); n != 1 {
+	first, second := w.startWaiter(ctx, never), w.startWaiter(bg, never)
+	w.awaitTries(t, 6) // each was refused, and woken once
+	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d sessions listen for two that wait, want 1", n)
 	}
 	cancel()
-	if err := ends(t, "its context ended", first); !errors.Is(err, context.Canceled) {
+	if err := awaitResult(t, "its context ended", first); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	release(t, w, g)
-	if err := ends(t, "after a release", second); err != nil {
+	if err := awaitResult(t, "after a release", second); err != nil {
 		t.Error(err)
 	}
-	nobody("all have done")
+	checkNoListener("after all waiters left")
 }
 
-// Fifty that wait in five processes get the lease one after the other, and none is
-// forgotten.
-func TestWaiting_ManyWait(t *testing.T) {
+// Fifty waiters in five processes all get the lease, one after another.
+func TestWaiting_ManyWaiters(t *testing.T) {
 	const processes, each = 5, 10
 	d := onPostgres(t)
-	var stores []*waiting
+	var stores []*countingStore
 	for range processes {
-		stores = append(stores, d.waiting(t, listenBy(d.dsn)))
+		stores = append(stores, d.newCountingStore(t, listenBy(d.dsn)))
 	}
 	g := acquire(t, stores[0].Store, "job", "a", never)
 	var all []<-chan error
 	for _, w := range stores {
 		for range each {
-			all = append(all, w.waits(bg, never))
+			all = append(all, w.startWaiter(bg, never))
 		}
 	}
 	tries := func() (n int64) {
@@ -239,9 +236,9 @@ func TestWaiting_ManyWait(t *testing.T) {
 	poll(t, "a first refusal of each", func() bool { return tries() >= processes*each })
 	release(t, stores[0], g)
 	for _, one := range all {
-		if err := ends(t, "after all the releases", one); err != nil {
+		if err := awaitResult(t, "after all the releases", one); err != nil {
 			t.Error(err)
 		}
 	}
-	t.Logf("asked %d times", tries())
+	t.Logf("%d acquires", tries())
 }

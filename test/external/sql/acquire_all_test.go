@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G1: who comes too late for one name in the middle of the transaction keeps none of the others.
+// G1: a caller that loses one name in the middle of its transaction keeps none of the others.
 func TestStore_AcquireAllIsUndoneWhenOneNameIsTaken(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
@@ -22,7 +22,7 @@ func TestStore_AcquireAllIsUndoneWhenOneNameIsTaken(t *testing.T) {
 			_, err := s.AcquireAll(bg, []string{"b", "a"}, "me", time.Minute)
 			refused <- err
 		}()
-		d.someoneWaits(t)
+		d.awaitLockWait(t)
 		text := fmt.Sprintf("UPDATE %s SET owner = 'other', token = token + 1, ttl = 60000, expires = %d WHERE name = 'b'",
 			d.table, time.Now().Add(time.Minute).UnixMilli())
 		if _, err := tx.ExecContext(bg, text); err != nil {

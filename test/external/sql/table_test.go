@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Names of tables are quoted: reserved words and upper case work, and a schema
-// may stand before them.
+// Table names are quoted, so reserved words and upper case work. They may be qualified with a schema.
 func TestConfig_TableNames(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		schema := map[string]string{"sqlite": "main", "postgres": "public", "sqlserver": "dbo"}[d.dialect.String()]
@@ -24,9 +23,9 @@ func TestConfig_TableNames(t *testing.T) {
 					t.Error(err)
 				}
 				if err := s.Migrate(bg); err != nil {
-					t.Errorf("ensure the schema again: %v", err)
+					t.Errorf("migrate again: %v", err)
 				}
-				larger(t, acquire(t, s, "other", "a", time.Minute), g)
+				checkTokenIncreased(t, acquire(t, s, "other", "a", time.Minute), g)
 			})
 		}
 	})
@@ -46,7 +45,7 @@ func TestStore_RenewalsAreHOT(t *testing.T) {
 	stats := func(column string) int64 {
 		return d.count(t, "SELECT "+column+" FROM pg_stat_user_tables WHERE relname = '"+d.table+"'")
 	}
-	// A session reports what it did once it has been idle for a while.
+	// A session reports its statistics only after it has been idle for a while.
 	poll(t, "the statistics of the table", func() bool { return stats("n_tup_upd") >= renewals })
 	if all, hot := stats("n_tup_upd"), stats("n_tup_hot_upd"); hot < all*9/10 {
 		t.Errorf("%d of %d updates were HOT, want nearly all", hot, all)

@@ -8,11 +8,11 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// registry returns that of a replica with this handle.
+// registry returns the registry of a new replica, with its own connection pool.
 func (d database) registry(t testing.TB) cluster.Registry {
 	t.Helper()
 	c := sqlstore.Config{Table: d.table}
-	r := c.Cluster(d.again(t), d.dialect, "orders").Registry()
+	r := c.Cluster(d.newPool(t), d.dialect, "orders").Registry()
 	if _, err := r.Load(bg); err != nil { // creates the table
 		t.Fatal(err)
 	}
@@ -27,10 +27,10 @@ func TestCluster_Contract(t *testing.T) {
 		})
 	}
 	onEach(t, run)
-	hostile(t, run)
+	onHostileSettings(t, run)
 }
 
-// G1: whoever says that a disk is lost does so at every database in the same way.
+// G1: declaring a data directory lost works the same on every database.
 func TestCluster_DeclareGone(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		d.table = uniqueTable()
@@ -43,12 +43,12 @@ func TestCluster_DeclareGone(t *testing.T) {
 		if _, err := r.Find(bg, self); err != nil {
 			t.Fatal(err)
 		}
-		people := r.(cluster.Declarer)
-		if err := people.DeclareGone(bg, place); err == nil {
-			t.Error("a replica that is there was declared lost")
+		declarer := r.(cluster.Declarer)
+		if err := declarer.DeclareGone(bg, place); err == nil {
+			t.Error("a running replica was declared lost")
 		}
-		d.do(t, "UPDATE "+d.table+"_cluster SET updated = updated - 3600000 WHERE name <> 'orders'")
-		if err := people.DeclareGone(bg, place); err != nil {
+		d.exec(t, "UPDATE "+d.table+"_cluster SET updated = updated - 3600000 WHERE name <> 'orders'")
+		if err := declarer.DeclareGone(bg, place); err != nil {
 			t.Error(err)
 		}
 		if gone, err := r.Gone(bg, place); !gone || err != nil {
@@ -58,7 +58,7 @@ func TestCluster_DeclareGone(t *testing.T) {
 }
 
 // A follower registers its address without listing the others, so its cost does not grow with the cluster.
-func TestCluster_FollowerListsNobody(t *testing.T) {
+func TestCluster_FollowerDoesNotListReplicas(t *testing.T) {
 	r := onSQLite(t).registry(t)
 	find := func(self cluster.Replica) []string {
 		addresses, err := r.Find(bg, self)

@@ -8,32 +8,31 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// Case 7, G2: a renewal never makes a record anew, and no token comes twice.
-func TestStore_RecordIsGone(t *testing.T) {
+// Case 7, G2: a renewal never recreates a deleted row, and no token is issued twice.
+func TestStore_RenewDoesNotRecreateDeletedRow(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		var last lease.Grant
 		for _, gone := range []string{"DELETE FROM " + d.table + " WHERE name = 'job'", "DELETE FROM " + d.table} {
 			g := acquire(t, s, "job", "a", time.Minute)
-			larger(t, g, last)
-			d.do(t, gone)
+			checkTokenIncreased(t, g, last)
+			d.exec(t, gone)
 			_, err := s.Renew(bg, g, time.Minute)
-			isLost(t, "renew", err, g, lease.ReasonGone)
-			isLost(t, "put", s.Put(bg, g, []byte("x")), g, lease.ReasonGone)
+			checkLost(t, "renew", err, g, lease.ReasonGone)
+			checkLost(t, "put", s.Put(bg, g, []byte("x")), g, lease.ReasonGone)
 			release(t, s, g)
 			if n := d.count(t, "SELECT count(*) FROM "+d.table); n != 0 {
 				t.Errorf("%d records after a renewal, want none", n)
 			}
 			last = acquire(t, s, "job", "b", time.Minute)
-			larger(t, last, g)
+			checkTokenIncreased(t, last, g)
 			release(t, s, last)
 		}
 	})
 }
 
-// G2: tokens rise past a table that was emptied, and past a clock that was set back by
-// a year.
-func TestStore_TokensRisePastAnything(t *testing.T) {
+// G2: tokens keep increasing after the table was emptied, and after the clock was set back by a year.
+func TestStore_TokensIncreaseAfterDeleteAndClockStep(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		last := acquire(t, s, "job", "a", time.Minute)
@@ -42,9 +41,9 @@ func TestStore_TokensRisePastAnything(t *testing.T) {
 			"UPDATE " + d.table + " SET token = token + 31536000000000, owner = '', expires = 0",
 			"UPDATE " + d.table + " SET owner = '', expires = 0",
 		} {
-			d.do(t, change)
+			d.exec(t, change)
 			next := acquire(t, s, "job", "b", time.Minute)
-			larger(t, next, last)
+			checkTokenIncreased(t, next, last)
 			last = next
 		}
 	})
@@ -55,25 +54,25 @@ func TestStore_FrozenHolderWakes(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		a := acquire(t, s, "job", "a", time.Minute)
-		d.timeIsUp(t, "job")
+		d.forceExpiry(t, "job")
 		b := acquire(t, s, "job", "b", time.Minute)
 		if err := s.Put(bg, b, []byte("by b")); err != nil {
 			t.Fatal(err)
 		}
 		_, err := s.Renew(bg, a, time.Minute)
-		isLost(t, "renew while b holds", err, a, lease.ReasonTaken)
-		d.timeIsUp(t, "job")
+		checkLost(t, "renew while b holds", err, a, lease.ReasonTaken)
+		d.forceExpiry(t, "job")
 
 		_, err = s.Renew(bg, a, time.Minute)
-		isLost(t, "renew after b died", err, a, lease.ReasonGone)
-		isLost(t, "put", s.Put(bg, a, []byte("by a")), a, lease.ReasonGone)
+		checkLost(t, "renew after b died", err, a, lease.ReasonGone)
+		checkLost(t, "put", s.Put(bg, a, []byte("by a")), a, lease.ReasonGone)
 		tx := d.begin(t)
-		isLost(t, "check", s.Check(bg, tx, a), a, lease.ReasonGone)
+		checkLost(t, "check", s.Check(bg, tx, a), a, lease.ReasonGone)
 		if err := tx.Rollback(); err != nil {
 			t.Fatal(err)
 		}
 		again := acquire(t, s, "job", "a", time.Minute)
-		larger(t, again, b)
+		checkTokenIncreased(t, again, b)
 		r, err := s.Get(bg, "job")
 		if err != nil {
 			t.Fatal(err)
@@ -84,29 +83,28 @@ func TestStore_FrozenHolderWakes(t *testing.T) {
 	})
 }
 
-// The reason of a loss is what the row still tells.
+// The reason for a loss is derived from the row's current content.
 func TestStore_ReasonOfLoss(t *testing.T) {
 	onEach(t, func(t *testing.T, d database) {
 		s := d.store(t)
 		g := acquire(t, s, "job", "a", time.Minute)
-		d.timeIsUp(t, "job")
+		d.forceExpiry(t, "job")
 		_, err := s.Renew(bg, g, time.Minute)
-		isLost(t, "renew after the time is up", err, g, lease.ReasonExpired)
+		checkLost(t, "renew after the time is up", err, g, lease.ReasonExpired)
 		release(t, s, g)
 		_, err = s.Renew(bg, g, time.Minute)
-		isLost(t, "renew after release", err, g, lease.ReasonReleased)
+		checkLost(t, "renew after release", err, g, lease.ReasonReleased)
 	})
 }
 
 const shortTTL = 300 * time.Millisecond
 
-// Case 23, G6: the statement of a call waits for a row that somebody has locked
-// and not changed, until after the expiry. What the clock said before the wait
-// must not count.
+// Case 23, G6: a statement waits until after the expiry for a row that another session has locked but not changed. It
+// must not use a clock reading from before the wait.
 func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
-	slow(t)
+	skipIfShort(t)
 	onEach(t, func(t *testing.T, d database) {
-		s := d.storeAs(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
 		for _, c := range []struct {
 			name string
 			call func(g lease.Grant) (lease.Grant, error)
@@ -115,12 +113,12 @@ func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 			{
 				"a renewal is lost",
 				func(g lease.Grant) (lease.Grant, error) { return s.Renew(bg, g, time.Minute) },
-				func(t *testing.T, g, _ lease.Grant, err error) { isLost(t, "renew", err, g, lease.ReasonExpired) },
+				func(t *testing.T, g, _ lease.Grant, err error) { checkLost(t, "renew", err, g, lease.ReasonExpired) },
 			},
 			{
 				"data is not written",
 				func(g lease.Grant) (lease.Grant, error) { return g, s.Put(bg, g, []byte("late")) },
-				func(t *testing.T, g, _ lease.Grant, err error) { isLost(t, "put", err, g, lease.ReasonExpired) },
+				func(t *testing.T, g, _ lease.Grant, err error) { checkLost(t, "put", err, g, lease.ReasonExpired) },
 			},
 			{
 				"the owner that acquires again gets a new token",
@@ -129,7 +127,7 @@ func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					larger(t, got, g)
+					checkTokenIncreased(t, got, g)
 				},
 			},
 		} {
@@ -145,14 +143,14 @@ func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 					got, err := c.call(g)
 					answers <- answer{got, err}
 				}()
-				d.someoneWaits(t)
-				d.passed(t, "job")
+				d.awaitLockWait(t)
+				d.awaitExpiry(t, "job")
 				if err := tx.Rollback(); err != nil { // nothing was changed
 					t.Fatal(err)
 				}
 				a := <-answers
 				c.ok(t, g, a.g, a.err)
-				d.timeIsUp(t, "job")
+				d.forceExpiry(t, "job")
 			})
 		}
 	})

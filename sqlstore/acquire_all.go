@@ -29,12 +29,12 @@ func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, tt
 }
 
 func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
-	var last map[string]claim
-	for p, misses := (pause{}), 0; misses < maxMisses; p.wait(ctx) {
-		seen := map[string]claim{}
+	var last map[string]precondition
+	for delay, misses := (backoff{}), 0; misses < maxMisses; delay.wait(ctx) {
+		seen := map[string]precondition{}
 		for _, name := range names {
 			var err error
-			if seen[name], err = c.see(ctx, name, owner, last[name]); err != nil {
+			if seen[name], err = c.readPrecondition(ctx, name, owner, last[name]); err != nil {
 				return nil, err
 			}
 		}
@@ -44,11 +44,11 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 		}
 		var grants []lease.Grant
 		err := c.retry(ctx, writes, func(ctx context.Context) error {
-			err := c.session(ctx, transactionAccess, func(in session) (err error) {
-				grants, err = c.takeAll(ctx, in, names, owner, ttl, seen)
+			err := c.withSession(ctx, transactionAccess, func(in session) (err error) {
+				grants, err = c.tryGrantAll(ctx, in, names, owner, ttl, seen)
 				return err
 			})
-			if errors.Is(err, errClaimLost) {
+			if errors.Is(err, errPreconditionFailed) {
 				return nil
 			}
 			return err
@@ -63,24 +63,23 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 		}
 		last = seen
 	}
-	return nil, c.failed(ctx, errIgnored)
+	return nil, c.finalError(ctx, errWriteIgnored)
 }
 
-// errClaimLost rolls back the transaction of takeAll.
-var errClaimLost = errors.New("a lease has changed since it was read")
+// errPreconditionFailed rolls back the transaction of tryGrantAll.
+var errPreconditionFailed = errors.New("a lease has changed since it was read")
 
-// takeAll grants all names in a transaction, or returns errClaimLost. It locks the rows in name
-// order, so that two callers do not deadlock. If it waits for a row for longer than the ttl, the
-// grants are returned expired.
-func (c *call) takeAll(ctx context.Context, tx session, names []string, owner string, ttl time.Duration, seen map[string]claim) ([]lease.Grant, error) {
-	anchor := lease.AnchorOn(c.config.Holder)
+// tryGrantAll grants all names in a transaction, or returns errPreconditionFailed. It locks the rows in name order, so
+// that two callers do not deadlock. If it waits for a row for longer than the TTL, the grants are returned expired.
+func (c *call) tryGrantAll(ctx context.Context, tx session, names []string, owner string, ttl time.Duration, seen map[string]precondition) ([]lease.Grant, error) {
+	sendTime := lease.AnchorOn(c.config.Holder)
 	grants := make([]lease.Grant, len(names))
 	for _, name := range slices.Sorted(slices.Values(names)) {
-		token, err := c.take(ctx, tx, name, owner, ttl, seen[name])
+		token, err := c.tryGrant(ctx, tx, name, owner, ttl, seen[name])
 		if token == 0 {
-			return nil, cmp.Or(err, errClaimLost)
+			return nil, cmp.Or(err, errPreconditionFailed)
 		}
-		grants[slices.Index(names, name)] = anchor.Grant(name, owner, token, ttl, 0)
+		grants[slices.Index(names, name)] = sendTime.Grant(name, owner, token, ttl, 0)
 	}
 	return grants, nil
 }

@@ -17,20 +17,19 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// gateway is the way to a PostgreSQL server, which can end together with the answer
-// to a change.
+// gateway is a proxy to a PostgreSQL server that can shut down instead of delivering the response to a write.
 type gateway struct {
 	net.Listener
-	to   string
-	ends atomic.Bool
+	to           string
+	dropResponse atomic.Bool
 }
 
-// onGateway returns the private server by lib/pq, behind a gateway.
+// onGateway connects to the private server with lib/pq, through a gateway.
 func onGateway(t testing.TB) (database, *gateway) {
 	t.Helper()
-	slow(t)
+	skipIfShort(t)
 	const socket = ".s.PGSQL.5432"
-	server, dir := servers.Require(t, thePostgres), t.TempDir()
+	server, dir := servers.Require(t, sharedPostgres), t.TempDir()
 	ln, err := net.Listen("unix", filepath.Join(dir, socket))
 	if err != nil {
 		t.Fatal(err)
@@ -43,14 +42,14 @@ func onGateway(t testing.TB) (database, *gateway) {
 			if err != nil {
 				return
 			}
-			go g.carry(c)
+			go g.forward(c)
 		}
 	}()
 	return open(t, sqlstore.Postgres, "postgres", servers.PostgresAt(dir), uniqueTable()), g
 }
 
-// carry carries one connection, until the server says that a change is committed.
-func (g *gateway) carry(client net.Conn) {
+// forward proxies one connection. Once dropResponse is set, it shuts the gateway down when the server confirms a write.
+func (g *gateway) forward(client net.Conn) {
 	defer client.Close()
 	server, err := net.Dial("unix", g.to)
 	if err != nil {
@@ -58,25 +57,25 @@ func (g *gateway) carry(client net.Conn) {
 	}
 	defer server.Close()
 	go func() { _, _ = io.Copy(server, client) }()
-	answer := make([]byte, 1<<16)
+	response := make([]byte, 1<<16)
 	for {
-		n, err := server.Read(answer)
+		n, err := server.Read(response)
 		if err != nil {
 			return
 		}
-		if g.ends.Load() && (bytes.Contains(answer[:n], []byte("UPDATE 1\x00")) || bytes.Contains(answer[:n], []byte("INSERT 0 1\x00"))) {
+		if g.dropResponse.Load() && (bytes.Contains(response[:n], []byte("UPDATE 1\x00")) || bytes.Contains(response[:n], []byte("INSERT 0 1\x00"))) {
 			g.Close()
 			return
 		}
-		if _, err := client.Write(answer[:n]); err != nil {
+		if _, err := client.Write(response[:n]); err != nil {
 			return
 		}
 	}
 }
 
-// G6: lib/pq says that nothing was sent when the connection ended before the answer.
-// The change was made, and nobody can be asked: its outcome is unknown.
-func TestStore_AnswerIsLost(t *testing.T) {
+// G6: lib/pq reports that nothing was sent if the connection ends before the response. The write was executed and the
+// server is unreachable, so the outcome is unknown.
+func TestStore_LostResponseIsUnknownOutcome(t *testing.T) {
 	for what, call := range map[string]func(s *sqlstore.Store, g lease.Grant) error{
 		"acquire": func(s *sqlstore.Store, _ lease.Grant) error {
 			_, err := s.Acquire(bg, "new", "a", time.Minute)
@@ -90,10 +89,10 @@ func TestStore_AnswerIsLost(t *testing.T) {
 		"put":     func(s *sqlstore.Store, g lease.Grant) error { return s.Put(bg, g, []byte("x")) },
 	} {
 		t.Run(what, func(t *testing.T) {
-			d, way := onGateway(t)
+			d, proxy := onGateway(t)
 			s := d.store(t)
 			g := acquire(t, s, "job", "a", time.Minute)
-			way.ends.Store(true)
+			proxy.dropResponse.Store(true)
 			if err := call(s, g); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Errorf("error %v, want lease.ErrUnknownOutcome", err)
 			}
