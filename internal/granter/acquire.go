@@ -6,55 +6,55 @@ import (
 )
 
 func (g *Granter) acquire(c *call) {
-	if err := g.room(c.Request); err != nil {
+	if err := g.checkQuota(c.Request); err != nil {
 		c.fail(err)
 		return
 	}
-	s := g.find(c.Name)
-	decided := s != nil && s.live && !s.ending // who has the lease, as far as this leader has applied
+	s := g.findState(c.Name)
+	holderKnown := s != nil && s.live && !s.expiring // the holder is known, as of the last applied entry
 	switch {
-	case decided && s.owner == c.Owner:
+	case holderKnown && s.owner == c.Owner:
 		g.extend(c, s, state.KindAcquire)
 	case c.Wait:
-		if err := g.line(s); err != nil {
+		if err := g.checkWaiterLimit(s); err != nil {
 			c.fail(err)
 			return
 		}
-		s = g.slot(c.Name)
-		g.enter(s, c)
+		s = g.findOrAddState(c.Name)
+		g.enqueue(s, c)
 		if !s.live {
-			g.offer(s)
+			g.proposeNextWaiter(s)
 		}
-	case decided:
-		g.refuse(c, s)
-	default: // two may ask for a free name at once: the log decides
-		g.propose(c, []state.Command{c.command()}, nil, func(rs []state.Result) { g.conclude(c, rs) })
+	case holderKnown:
+		g.refuseHeld(c, s)
+	default: // acquires may race for a free name, and the log decides between them
+		g.propose(c, []state.Command{c.acquireCommand()}, nil, func(rs []state.Result) { g.finishAcquire(c, rs) })
 	}
 }
 
-// refuse answers that the live grant of s is in the way, when that is confirmed.
-func (g *Granter) refuse(c *call, s *slot) {
+// refuseHeld fails c because of the live grant of s, after a quorum check.
+func (g *Granter) refuseHeld(c *call, s *leaseState) {
 	name, owner, token := s.name, s.owner, s.token
-	g.confirm(c, func() {
-		if !g.find(name).is(owner, token) {
+	g.afterQuorumCheck(c, func() {
+		if !g.findState(name).hasGrant(owner, token) {
 			c.fail(errChanged)
 			return
 		}
-		c.fail(g.held(name, owner, token))
+		c.fail(g.heldError(name, owner, token))
 	})
 }
 
-// conclude answers c, whose Acquires had these results, all with the same code. A caller who has left
-// keeps no grant. g.mu is held.
-func (g *Granter) conclude(c *call, rs []state.Result) {
+// finishAcquire replies to c with the results of its Acquire commands, which all have the same code. If the caller
+// has canceled, it ends the new grants. g.mu is held.
+func (g *Granter) finishAcquire(c *call, rs []state.Result) {
 	switch first := rs[0]; {
 	case first.Code == state.Held:
-		c.fail(g.held(first.Lease.Name, first.Lease.Owner, first.Lease.Token))
+		c.fail(g.heldError(first.Lease.Name, first.Lease.Owner, first.Lease.Token))
 	case first.Code != state.OK:
-		c.fail(rejected(first))
+		c.fail(rejectedError(first))
 	case c.answered || c.task.Err() != nil:
 		for _, r := range rs {
-			g.abandon(r.Lease)
+			g.abandonGrant(r.Lease)
 		}
 		c.fail(lease.ErrUnknownOutcome)
 	case c.Verb == AcquireAll:
@@ -64,19 +64,20 @@ func (g *Granter) conclude(c *call, rs []state.Result) {
 		}
 		c.reply(all, nil)
 	default:
-		c.grant(first.Lease.Token)
+		c.replyGranted(first.Lease.Token)
 	}
 }
 
-// grant answers an acquire that has got the lease. What it waited before it was proposed is no lease time.
-func (c *call) grant(token uint64) {
-	c.reply(Answer{Token: token, TTL: c.TTL, Parked: max(c.offered-c.arrived, 0)}, nil)
+// replyGranted reports a successful acquire. The time before its proposal is queue time, which does not count against
+// the TTL.
+func (c *call) replyGranted(token uint64) {
+	c.reply(Answer{Token: token, TTL: c.TTL, Parked: max(c.proposedAt-c.arrivedAt, 0)}, nil)
 }
 
-// abandon ends a grant whose caller has left, unless another call of the owner relies on it. g.mu is held.
-func (g *Granter) abandon(l state.Lease) {
-	if s := g.find(l.Name); s.is(l.Owner, l.Token) && !s.claimed && !s.ending {
-		g.agenda.drop(s)
-		g.end([]*slot{s})
+// abandonGrant ends a grant whose call was canceled, unless another call of the owner relies on it. g.mu is held.
+func (g *Granter) abandonGrant(l state.Lease) {
+	if s := g.findState(l.Name); s.hasGrant(l.Owner, l.Token) && !s.claimed && !s.expiring {
+		g.expiries.remove(s)
+		g.proposeExpiry([]*leaseState{s})
 	}
 }

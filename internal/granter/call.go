@@ -10,50 +10,49 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// call is a request under way. It is answered at once, or waits for exactly one thing: a confirm round, its
-// proposal, its turn in a queue, a handover or the outcome of an expiry. Guarded by Granter.mu.
+// call is a request in flight. It either gets its response at once, or waits for exactly one thing: a quorum check,
+// its proposal, its turn in a queue, a handover or the outcome of an expiry. It is guarded by Granter.mu.
 type call struct {
 	Request
-	g       *Granter
-	task    *async.Task
-	done    func(Answer, error)
-	arrived time.Duration // by the granter's clock
-	offered time.Duration // of an acquire: when it was last proposed
-	entry   *list.Element // in Granter.calls
+	g            *Granter
+	task         *async.Task
+	done         func(Answer, error)
+	arrivedAt    time.Duration // on the granter's clock
+	proposedAt   time.Duration // when an acquire was last proposed
+	callsElement *list.Element // in Granter.calls
 
-	confirmed    func()        // answers it after its confirm round
-	proposal     *proposal     // its own; nil without one
-	place, among *list.Element // in a queue: among all, and among those of its owner
+	onQuorum                   func()        // continues the call after a successful quorum check
+	proposal                   *proposal     // the call's own proposal, or nil
+	queueElement, ownerElement *list.Element // a waiter's elements in waitQueue.all and waitQueue.byOwner
 
 	answered bool
 }
 
-// delivery is an answer that its caller has yet to receive. It is no part of call, because a confirm round
-// reuses the memory of its deliveries, and every renewal allocates a call.
+// delivery is a response that has not reached its caller yet. It is separate from call to keep call small: every
+// renewal allocates a call, whereas quorum checks reuse the memory of their deliveries.
 type delivery struct {
 	*call
-	answer Answer
-	err    error
+	response Answer
+	err      error
 }
 
-// Start carries out one request, by the rules of package async. It is answered when the answer is known,
-// t is cancelled or the term is over. Arguments are expected to be valid; the state machine refuses what
+// Start executes one request, following the rules of package async. It calls done when the result is known, t is
+// canceled or the term is over. The caller is expected to validate r; the state machine rejects only commands that
 // would harm it.
 //
-// The refusals are *lease.HeldError, *lease.LostError, *lease.InvalidError and
-// lease.ErrNotFound. ErrNotLeader means that nothing was done,
-// lease.ErrUnknownOutcome that the request may have been carried out. Each
-// request may be repeated after both.
+// The refusals are *lease.HeldError, *lease.LostError, *lease.InvalidError and lease.ErrNotFound. ErrNotExecuted
+// means that the request had no effect, and lease.ErrUnknownOutcome that it may have been executed. Every request may
+// be retried after either of these two.
 func (g *Granter) Start(t *async.Task, r Request, done func(Answer, error)) {
 	now := g.cfg.Clock()
-	g.begin(&call{Request: r, g: g, task: t, done: done, arrived: now, offered: now})
+	g.dispatch(&call{Request: r, g: g, task: t, done: done, arrivedAt: now, proposedAt: now})
 }
 
-// begin passes c to the method for its verb.
-func (g *Granter) begin(c *call) {
+// dispatch passes c to the method for its verb.
+func (g *Granter) dispatch(c *call) {
 	g.mu.Lock()
 	defer g.unlockAndDeliver()
-	c.entry = g.calls.PushBack(c)
+	c.callsElement = g.calls.PushBack(c)
 	if g.Over() || !g.serving.Load() || c.task.Enter(c) != nil {
 		c.fail(ErrNotLeader)
 		return
@@ -78,7 +77,7 @@ func (g *Granter) begin(c *call) {
 	case List:
 		g.read(c, g.list)
 	case Waiters:
-		g.read(c, g.waiting)
+		g.read(c, g.listWaiters)
 	default:
 		var f lease.Faults
 		f.Add("verb", c.Verb, "an operation that the leader's version supports: upgrade the leader first")
@@ -86,23 +85,24 @@ func (g *Granter) begin(c *call) {
 	}
 }
 
-// reply answers c, unless it has an answer. Granter.mu is held, and has to be released by unlockAndDeliver.
+// reply sets the response of c, unless it already has one. Granter.mu is held, and must be released with
+// unlockAndDeliver.
 func (c *call) reply(a Answer, err error) {
 	if !c.answered {
-		c.settle()
+		c.markAnswered()
 		c.g.undelivered = append(c.g.undelivered, delivery{c, a, err})
 	}
 }
 
-// settle keeps everybody else from answering or cancelling c. Granter.mu is held.
-func (c *call) settle() {
+// markAnswered prevents any further reply to c, and its cancellation. Granter.mu is held.
+func (c *call) markAnswered() {
 	c.answered = true
-	c.g.calls.Remove(c.entry)
+	c.g.calls.Remove(c.callsElement)
 }
 
 func (c *call) fail(err error) { c.reply(Answer{}, err) }
 
-// unlockAndDeliver releases g.mu, and then delivers the answers that were given under it.
+// unlockAndDeliver releases g.mu, and then delivers the responses that were decided under it.
 func (g *Granter) unlockAndDeliver() {
 	answered := g.undelivered
 	g.undelivered = nil
@@ -110,62 +110,63 @@ func (g *Granter) unlockAndDeliver() {
 	g.deliver(answered)
 }
 
-// deliver gives the callers their answers, and begins those calls again whose lease has changed. g.mu is not held.
+// deliver passes responses to their callers, and restarts the calls that failed with errChanged. g.mu is not held.
 func (g *Granter) deliver(answered []delivery) {
 	for _, c := range answered {
 		if errors.Is(c.err, errChanged) {
-			g.begin(&call{Request: c.Request, g: g, task: c.task, done: c.done, arrived: c.arrived, offered: g.cfg.Clock()})
+			g.dispatch(&call{Request: c.Request, g: g, task: c.task, done: c.done, arrivedAt: c.arrivedAt, proposedAt: g.cfg.Clock()})
 			continue
 		}
 		if lost, is := errors.AsType[*lease.LostError](c.err); is {
-			lost.Reason = g.reason(lost)
+			lost.Reason = g.lossReason(lost)
 		}
-		c.done(c.answer, c.err)
+		c.done(c.response, c.err)
 	}
 }
 
-// Cancel implements async.Canceller: it answers c with what is known (G6).
+// Cancel implements async.Canceller. It fails c with ErrNotExecuted if c certainly had no effect, and otherwise with
+// lease.ErrUnknownOutcome (G6).
 func (c *call) Cancel(error) {
 	g := c.g
 	g.mu.Lock()
 	q := c.proposal
 	g.mu.Unlock()
 	if q != nil {
-		g.proposer.withdraw(q) // which answers c, unless it is too late
+		g.proposer.withdraw(q) // this fails c, unless the proposal has left the queue
 	}
 	g.mu.Lock()
 	defer g.unlockAndDeliver()
-	switch s := g.slots[c.Name]; {
+	switch s := g.states[c.Name]; {
 	case c.answered:
-	case q != nil, c.place != nil && s.next == c: // its command may be in the log
+	case q != nil, c.queueElement != nil && s.proposedWaiter == c: // its command may be in the log
 		c.fail(lease.ErrUnknownOutcome)
-	case c.Verb == Handover && s != nil: // the holder may have heard of it, and its release may be in the log
+	case c.Verb == Handover && s != nil: // the holder may have seen it, and its release may be in the log
 		s.handovers = slices.DeleteFunc(s.handovers, func(other *call) bool { return other == c })
-		s.notes.add(s.name)
+		s.changes.add(s.name)
 		c.fail(lease.ErrUnknownOutcome)
-	case c.place != nil:
-		g.leave(s, c)
-		g.tidy(s)
+	case c.queueElement != nil:
+		g.dequeue(s, c)
+		g.removeIfIdle(s)
 		fallthrough
 	default:
 		c.fail(ErrNotLeader)
 	}
 }
 
-func (c *call) hasAnswer() bool { return c.answered }
+func (c *call) isAnswered() bool { return c.answered }
 
-// appendPruned is append that drops the elements which are over before it takes more memory. No limit
-// counts cancelled calls, so they must not pile up behind something slow (G8).
-func appendPruned[T any](s []T, v T, over func(T) bool) []T {
+// appendPruned is like append, but removes the finished elements before it grows s. No limit counts canceled calls,
+// so they must not accumulate behind a slow step (G8).
+func appendPruned[T any](s []T, v T, finished func(T) bool) []T {
 	if len(s) == cap(s) {
-		s = slices.DeleteFunc(s, over)
-		s = slices.Grow(s, len(s)) // so that this is rare
+		s = slices.DeleteFunc(s, finished)
+		s = slices.Grow(s, len(s)) // spare capacity keeps pruning rare
 	}
 	return append(s, v)
 }
 
-// cancelAtEnd answers all calls when the term is over, the oldest first.
-func (g *Granter) cancelAtEnd() {
+// cancelCallsAtTermEnd waits until the term is over and then cancels all calls, oldest first.
+func (g *Granter) cancelCallsAtTermEnd() {
 	<-g.ctx.Done()
 	for {
 		g.mu.Lock()

@@ -12,24 +12,24 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// G8: a cancelled call gives its place at the member back at once, so no limit counts what is kept of it
-// while voters or disk are slow.
+// G8: a canceled call frees its concurrency slot at once, so no limit would count memory that it retains while the
+// voters or the disk are slow.
 func TestGranter_ForgetsCancelledCalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		verb  Verb
 		after time.Duration
 	}{
-		"behind a confirm round": {Renew, 0},
-		"behind an expiry":       {Renew, 2 * ttl},
-		"behind the log":         {Release, 0},
+		"behind a quorum check": {Renew, 0},
+		"behind an expiry":      {Renew, 2 * ttl},
+		"behind the log":        {Release, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(w *world) {
-				token := w.got(w.do(acquireOf("a", "x", ttl)))
+			withLeader(t, func(w *testCluster) {
+				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				slow := make(chan struct{})
 				defer close(slow)
 				w.quorum.set(func(q *fakeQuorum) { q.hold = slow })
-				w.log.set(func(state.Entry) fate { return fate{hold: slow} })
+				w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: slow} })
 				time.Sleep(c.after)
 				var tasks []weak.Pointer[async.Task]
 				for range 1000 {
@@ -54,41 +54,41 @@ func TestGranter_ForgetsCancelledCalls(t *testing.T) {
 	}
 }
 
-// G8: a read keeps its place at the member while its page is made. Else a caller who cancels could have
-// any number of pages made at a time.
+// G8: a read keeps its concurrency slot while its page is built. Otherwise a caller that cancels could have any
+// number of pages built at once.
 func TestGranter_ACancelledReadCountsUntilItEnds(t *testing.T) {
-	bubble(t, func(w *world) {
-		g, answer := w.leader(), make(chan reply, 2)
-		c := &call{g: g, done: func(a Answer, err error) { answer <- reply{a, err} }}
+	withLeader(t, func(w *testCluster) {
+		g, answer := w.leader(), make(chan result, 2)
+		c := &call{g: g, done: func(a Answer, err error) { answer <- result{a, err} }}
 		g.mu.Lock()
-		c.entry = g.calls.PushBack(c)
+		c.callsElement = g.calls.PushBack(c)
 		g.read(c, func(Request) (Answer, error) {
 			time.Sleep(time.Second)
 			return Answer{}, nil
 		})
 		g.mu.Unlock()
-		time.Sleep(2 * trip)
+		time.Sleep(2 * roundTrip)
 		c.Cancel(context.Canceled)
-		w.pending(answer)
-		w.done(<-answer)
-		w.pending(answer)
+		w.wantPending(answer)
+		w.wantOK(<-answer)
+		w.wantPending(answer)
 	})
 }
 
-// Close waits for the answers that follow from an applied entry, which have a goroutine of their own.
-func TestGranter_CloseWaitsForAnswers(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		w.pending(w.async(waitFor("a", "y", ttl)))
+// Close waits for the goroutine that delivers the responses that result from an applied entry.
+func TestGranter_CloseWaitsForDeliveries(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.wantPending(w.start(waitReq("a", "y", ttl)))
 		delivered := make(chan time.Time, 1)
 		w.leader().Start(async.New(w.Context()), Request{Verb: Handover, Name: "a", Owner: "y"}, func(Answer, error) {
-			time.Sleep(time.Second) // stands for thousands of other answers
+			time.Sleep(time.Second) // simulates thousands of other responses
 			delivered <- time.Now()
 		})
-		w.done(w.do(releaseOf("a", "x", token)))
+		w.wantOK(w.do(releaseReq("a", "x", token)))
 		w.leader().Close()
 		if closed := time.Now(); closed.Before(<-delivered) {
-			w.Error("Close returned before the answer was delivered")
+			w.Error("Close returned before the response was delivered")
 		}
 	})
 }

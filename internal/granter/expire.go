@@ -7,27 +7,26 @@ import (
 )
 
 const (
-	// retryPause is how soon a command of the granter's own is tried again that did
-	// not enter the log.
-	retryPause = 50 * time.Millisecond
-	// maxEnds bounds the grants that one proposal ends. Each may bring the acquire
-	// of a waiter.
-	maxEnds = maxEntryCommands / 2
+	// retryDelay is the delay before the granter retries a command of its own that failed to enter the log.
+	retryDelay = 50 * time.Millisecond
+	// maxEndsPerProposal limits the grants that one proposal ends. Each of them may add a waiter's acquire to the
+	// entry.
+	maxEndsPerProposal = maxEntryCommands / 2
 )
 
-// expire ends grants whose deadline has passed. The timer alone frees nothing
-// (rule 12): it proposes, and the committed command decides.
-func (g *Granter) expire() {
+// runExpiry ends the grants whose deadlines have passed. The timer itself frees nothing (rule 12): it only proposes
+// an Expire, which takes effect when it commits.
+func (g *Granter) runExpiry() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
-		case <-g.rearm:
+		case <-g.wakeExpiry:
 		case <-g.ctx.Done():
 			return
 		}
-		if wait, some := g.proposeDue(); some {
+		if wait, scheduled := g.proposeDue(); scheduled {
 			timer.Reset(wait)
 		} else {
 			timer.Stop()
@@ -35,68 +34,67 @@ func (g *Granter) expire() {
 	}
 }
 
-// proposeDue looks at the slots that are due, at most maxEnds of them, and returns
-// how long until the next one is. Renewed slots are put off before they are due: else each would
-// wake the process.
-func (g *Granter) proposeDue() (wait time.Duration, some bool) {
+// proposeDue processes up to maxEndsPerProposal lease states that are due, and returns the time until the next one,
+// if there is any. It also reschedules renewed leases that are not due yet, because otherwise each of them would wake
+// the process.
+func (g *Granter) proposeDue() (wait time.Duration, scheduled bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.cfg.Clock()
-	var due []*slot
-	for n := 0; len(g.agenda) > 0 && n < maxEnds; n++ {
-		s := g.agenda[0]
-		renewed := s.live && !s.ending && s.deadline > max(s.due, now) // since it was put here
+	var due []*leaseState
+	for n := 0; len(g.expiries) > 0 && n < maxEndsPerProposal; n++ {
+		s := g.expiries[0]
+		renewed := s.live && !s.expiring && s.deadline > max(s.due, now) // since it was scheduled
 		if s.due > now && !renewed {
 			break
 		}
 		switch {
 		case !s.live:
-			g.agenda.drop(s)
-			g.offer(s)
+			g.expiries.remove(s)
+			g.proposeNextWaiter(s)
 		case renewed:
-			g.agenda.schedule(s, s.deadline)
+			g.expiries.schedule(s, s.deadline)
 		default:
-			g.agenda.drop(s)
+			g.expiries.remove(s)
 			due = append(due, s)
 		}
 	}
 	if len(due) > 0 {
-		g.end(due)
+		g.proposeExpiry(due)
 	}
-	if len(g.agenda) == 0 {
+	if len(g.expiries) == 0 {
 		return 0, false
 	}
-	if wait = g.agenda[0].due - now; wait > 0 {
+	if wait = g.expiries[0].due - now; wait > 0 {
 		wait = max(wait, time.Millisecond) // the granter's clock may run slower than the timer's
 	}
 	return wait, true
 }
 
-// end proposes the end of the live grants of these slots, and in the same entry
-// the acquires of the next waiters. From here on renewals of these grants wait
-// for the outcome (rule 4). g.mu is held.
-func (g *Granter) end(slots []*slot) {
+// proposeExpiry proposes to end the live grants of states, and adds the next waiters' acquires to the same entry.
+// From now on, renewals of these grants wait for the outcome (rule 4). g.mu is held.
+func (g *Granter) proposeExpiry(states []*leaseState) {
 	cmd := state.Command{Kind: state.KindExpire}
 	var next []*call
-	for _, s := range slots {
-		s.ending = true
+	for _, s := range states {
+		s.expiring = true
 		cmd.Ends = append(cmd.Ends, state.End{Name: s.name, Token: s.token, Revision: s.revision})
 		next = append(next, g.nextWaiter(s)...)
 	}
-	_ = g.proposer.propose(g.proposal([]state.Command{cmd}, next, func(_ []state.Result, err error) {
+	_ = g.proposer.propose(g.newProposal([]state.Command{cmd}, next, func(_ []state.Result, err error) {
 		if err != nil {
 			g.log.Debug("retrying lease expiry", "term", g.cfg.Term, "leases", len(cmd.Ends), "err", err)
-			g.endAgain(cmd.Ends)
+			g.retryExpiry(cmd.Ends)
 		}
 	}))
 }
 
-// endAgain has an Expire proposed again whose entry failed: renewals wait for its
-// outcome. Where it was carried out after all it is harmless twice. g.mu is held.
-func (g *Granter) endAgain(ends []state.End) {
+// retryExpiry schedules another Expire after its entry failed, because renewals are waiting for the outcome. If the
+// first one was executed after all, the second has no effect. g.mu is held.
+func (g *Granter) retryExpiry(ends []state.End) {
 	for _, e := range ends {
-		if s := g.find(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.ending {
-			g.schedule(s, g.cfg.Clock()+retryPause)
+		if s := g.findState(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.expiring {
+			g.schedule(s, g.cfg.Clock()+retryDelay)
 		}
 	}
 }

@@ -9,55 +9,53 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// Answers of the log, as raft's errors are told to a granter.
+// Errors of the log, in the form in which raft's errors reach a granter.
 var (
-	errNotLeading = errors.Join(ErrNotAppended, ErrTermOver)
-	errQueueFull  = ErrNotAppended
-	errDeposed    = ErrTermOver
-	errStrange    = errors.New("strange")
+	errNotLeading   = errors.Join(ErrNotAppended, ErrTermOver)
+	errQueueFull    = ErrNotAppended
+	errDeposed      = ErrTermOver
+	errUnclassified = errors.New("unclassified error")
 )
 
-// fakeLog stands for raft and the state machine of a node: entries are
-// appended and applied one after the other, and the granter that leads sees
-// each before anybody learns its results. It runs in a testing/synctest bubble.
+// fakeLog replaces raft and the state machine of a node. It appends and applies entries one at a time, and the
+// leader's granter sees each entry before any caller learns its results. It runs in a testing/synctest bubble.
 type fakeLog struct {
 	machine *state.Machine
-	queue   chan *flying
+	queue   chan *pendingEntry
 	wg      sync.WaitGroup
 
 	mu      sync.Mutex
 	leader  string // node that leads
 	term    uint64
 	index   uint64
-	granter *Granter // who is told of entries
-	entries []appended
+	granter *Granter // is notified of applied entries
+	entries []appliedEntry
 	latency time.Duration // of one commit
-	// script tells what befalls an entry that a granter proposes; nil means
-	// nothing does.
-	script             func(state.Entry) fate
-	inFlight, maxAhead int
+	// script chooses the fate of each entry that a granter proposes. If it is nil, entries commit normally.
+	script                 func(state.Entry) entryFate
+	inFlight, peakInFlight int
 }
 
-// appended is one entry of the log, with what came of it.
-type appended struct {
+// appliedEntry is one entry of the log, with its results.
+type appliedEntry struct {
 	at      time.Time
 	term    uint64 // of the log entry
 	entry   state.Entry
 	results []state.Result
 }
 
-// fate is what befalls one entry.
-type fate struct {
-	refuse error           // not appended; the proposer gets this
-	fail   error           // appended and applied; the proposer gets this all the same
-	late   time.Duration   // more time until it is committed
-	hold   <-chan struct{} // not committed before this is closed
-	before func()          // called just before it is committed
-	after  func()          // called when it is applied, before the proposer is told
+// entryFate is the failures and delays to inject for one entry.
+type entryFate struct {
+	refuseWith error           // the entry is not appended, and the proposer gets this error
+	failWith   error           // the entry is applied, but the proposer gets this error
+	delay      time.Duration   // additional commit latency
+	hold       <-chan struct{} // not committed before this is closed
+	before     func()          // called just before it is committed
+	after      func()          // called after it is applied, before the proposer gets the results
 }
 
-// flying is an entry that a node has appended.
-type flying struct {
+// pendingEntry is an entry that a node has appended, and that awaits its outcome.
+type pendingEntry struct {
 	node    string
 	data    []byte
 	done    chan struct{}
@@ -66,7 +64,7 @@ type flying struct {
 }
 
 func newFakeLog(t testing.TB) *fakeLog {
-	l := &fakeLog{machine: state.New("c"), queue: make(chan *flying, 1<<16), latency: time.Millisecond}
+	l := &fakeLog{machine: state.New("c"), queue: make(chan *pendingEntry, 1<<16), latency: time.Millisecond}
 	l.wg.Go(l.run)
 	t.Cleanup(func() {
 		close(l.queue)
@@ -86,8 +84,8 @@ func (l nodeLog) Append(data []byte) func() ([]state.Result, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.inFlight++
-	l.maxAhead = max(l.maxAhead, l.inFlight)
-	f := &flying{node: l.node, data: data, done: make(chan struct{})}
+	l.peakInFlight = max(l.peakInFlight, l.inFlight)
+	f := &pendingEntry{node: l.node, data: data, done: make(chan struct{})}
 	l.queue <- f
 	return func() ([]state.Result, error) { <-f.done; return f.results, f.err }
 }
@@ -99,28 +97,28 @@ func (l *fakeLog) run() {
 			panic(err)
 		}
 		l.mu.Lock()
-		var it fate
+		var fate entryFate
 		if l.script != nil {
-			it = l.script(e)
+			fate = l.script(e)
 		}
-		wait := l.latency + it.late
+		wait := l.latency + fate.delay
 		l.mu.Unlock()
-		if it.refuse != nil {
-			f.err = it.refuse
+		if fate.refuseWith != nil {
+			f.err = fate.refuseWith
 		} else {
-			if it.hold != nil {
-				<-it.hold
+			if fate.hold != nil {
+				<-fate.hold
 			}
 			time.Sleep(wait)
-			if it.before != nil {
-				it.before()
+			if fate.before != nil {
+				fate.before()
 			}
 			l.commit(f, e)
-			if it.after != nil {
-				it.after()
+			if fate.after != nil {
+				fate.after()
 			}
-			if it.fail != nil {
-				f.results, f.err = nil, it.fail
+			if fate.failWith != nil {
+				f.results, f.err = nil, fate.failWith
 			}
 		}
 		l.mu.Lock()
@@ -130,7 +128,7 @@ func (l *fakeLog) run() {
 	}
 }
 
-func (l *fakeLog) commit(f *flying, e state.Entry) {
+func (l *fakeLog) commit(f *pendingEntry, e state.Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if f.node != l.leader {
@@ -144,33 +142,33 @@ func (l *fakeLog) commit(f *flying, e state.Entry) {
 func (l *fakeLog) append(e state.Entry) []state.Result {
 	l.index++
 	rs := l.machine.ApplyEntry(l.index, l.term, e)
-	l.entries = append(l.entries, appended{time.Now(), l.term, e, rs})
+	l.entries = append(l.entries, appliedEntry{time.Now(), l.term, e, rs})
 	if l.granter != nil {
 		l.granter.Applied(l.term, e, rs)
 	}
 	return rs
 }
 
-// elect makes node the leader of term; make builds its granter, which takes
-// over before any later entry.
-func (l *fakeLog) elect(node string, term uint64, make func() *Granter) *Granter {
+// elect makes node the leader of term. build creates its granter, which takes over before any later entry.
+func (l *fakeLog) elect(node string, term uint64, build func() *Granter) *Granter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leader, l.term, l.granter = node, term, nil
 	l.append(state.Entry{Term: term, Commands: []state.Command{{Kind: state.KindEpoch}}})
-	l.granter = make()
+	l.granter = build()
 	l.granter.TakeOver(l.machine)
 	return l.granter
 }
 
-// set changes what befalls later entries.
-func (l *fakeLog) set(script func(state.Entry) fate) {
+// setScript sets the script for later entries.
+func (l *fakeLog) setScript(script func(state.Entry) entryFate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.script = script
 }
 
-func (l *fakeLog) history() []appended {
+// history returns the entries applied so far.
+func (l *fakeLog) history() []appliedEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.entries[:len(l.entries):len(l.entries)]
@@ -188,8 +186,8 @@ func (l *fakeLog) commands(kind state.Kind) (cs []state.Command, rs []state.Resu
 	return cs, rs
 }
 
-// has reports whether e has a command of this kind.
-func has(e state.Entry, kind state.Kind) bool {
+// hasCommand reports whether e has a command of this kind.
+func hasCommand(e state.Entry, kind state.Kind) bool {
 	for _, c := range e.Commands {
 		if c.Kind == kind {
 			return true
@@ -198,15 +196,14 @@ func has(e state.Entry, kind state.Kind) bool {
 	return false
 }
 
-// once makes a script that lets it befall the first entry with a command of
-// this kind.
-func once(kind state.Kind, it fate) func(state.Entry) fate {
+// onFirst returns a script that applies a fate to the first entry with a command of this kind.
+func onFirst(kind state.Kind, fate entryFate) func(state.Entry) entryFate {
 	used := false
-	return func(e state.Entry) fate {
-		if used || !has(e, kind) {
-			return fate{}
+	return func(e state.Entry) entryFate {
+		if used || !hasCommand(e, kind) {
+			return entryFate{}
 		}
 		used = true
-		return it
+		return fate
 	}
 }

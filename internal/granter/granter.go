@@ -15,58 +15,57 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Config is what a Granter stands on. Fields without a default are required.
+// Config has the dependencies of a Granter. Fields without a default are required.
 type Config struct {
-	Term  uint64 // the term it serves: the result of its own Epoch command
+	Term  uint64 // the term to serve, which is the result of this leader's Epoch command
 	Clock clock.Granter
-	// Confirm asks the voters whether Term is still the highest term they
-	// promised. It returns nil when a majority of the voters of the configuration
-	// that was the latest at some moment after the call said so, each in answer to
-	// a message sent after the call; it returns within a bounded time, and soon after
-	// ctx has ended. One call at a time.
+	// CheckQuorum asks the voters whether Term is still the highest term that they have promised. It returns nil if a
+	// majority confirms this, each voter in response to a message that was sent after the call began. The majority
+	// must be that of a configuration that was the latest at some moment after the call began.
+	//
+	// It must return within a bounded time, and soon after ctx ends. Calls never overlap.
 	Confirm func(ctx context.Context) error
 	Log     Log
 	Quota   Quota
-	// Ended tells why a grant that is no longer live ended, if that is known. It
-	// is called without any lock held. May be nil.
+	// EndReason reports why a grant ended, if that is still known. It is called with no lock held. It may be nil.
 	Ended   func(token uint64) (lease.Reason, bool)
-	Logger  hclog.Logger // Defaults to none
-	Metrics *Metrics     // Defaults to some that nobody reads
+	Logger  hclog.Logger // defaults to a logger that discards its output
+	Metrics *Metrics     // defaults to metrics that are not exported
 }
 
 // Granter decides the grants of one term. Safe for concurrent use.
 type Granter struct {
-	cfg      Config
-	log      hclog.Logger
-	proposer *proposer
-	ctx      context.Context // ends with the term
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup
-	rearm    chan struct{} // capacity 1: the agenda has an earlier first slot
-	roundDue chan struct{} // capacity 1: a call waits for a confirm round
-	serving  atomic.Bool   // set by TakeOver; machine is set before it
-	machine  *state.Machine
-	began    time.Duration // when TakeOver was called, set with machine
+	cfg             Config
+	log             hclog.Logger
+	proposer        *proposer
+	ctx             context.Context // ends with the term
+	cancel          context.CancelFunc
+	wg              sync.WaitGroup
+	wakeExpiry      chan struct{} // capacity 1: the earliest entry of expiries has changed
+	wakeQuorumCheck chan struct{} // capacity 1: a call is waiting for a quorum check
+	serving         atomic.Bool   // set by TakeOver, after machine
+	machine         *state.Machine
+	takeOverTime    time.Duration // set together with machine
 
-	mu      sync.Mutex // is never held across a call out or for long
-	closed  bool
-	slots   map[string]*slot // see find
-	agenda  agenda
-	waiters int   // in all queues
-	longer  []int // at i, how many queues have more than i waiters; never 0
+	mu               sync.Mutex // held only briefly, and never across a call out
+	closed           bool
+	states           map[string]*leaseState // by name; look up with findState, which also covers inherited grants
+	expiries         expiryHeap
+	waiterCount      int   // total of all queues
+	queuesLongerThan []int // element i counts the queues with more than i waiters; none is 0
 
-	calls       list.List  // of *call: those without an answer
-	unconfirmed []*call    // wait for the next confirm round
-	undelivered []delivery // answered under mu, see unlockAndDeliver
+	calls          list.List  // of *call: the calls that have no response yet
+	awaitingQuorum []*call    // calls that wait for the next quorum check
+	undelivered    []delivery // responses that were decided under mu; see unlockAndDeliver
 
-	inherited *state.Snapshot // the state at the take-over; nil when all its grants have had a slot
-	passed    string          // up to this name they have
+	inherited     *state.Snapshot // the state at the takeover; nil once all its grants are inherited
+	inheritedUpTo string          // the last name that inheritBatch has processed
 
-	notes    notes
-	listened time.Duration // when listen was called last
+	changes         changeLog
+	lastSilenceScan time.Duration // when markSilentHolders last scanned
 }
 
-// New makes a granter for cfg.Term. Until TakeOver it serves nothing.
+// New returns a granter for cfg.Term. It rejects all requests until TakeOver is called.
 func New(cfg Config) *Granter {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -76,37 +75,35 @@ func New(cfg Config) *Granter {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &Granter{
-		cfg:      cfg,
-		log:      cfg.Logger,
-		ctx:      ctx,
-		cancel:   cancel,
-		rearm:    make(chan struct{}, 1),
-		roundDue: make(chan struct{}, 1),
-		slots:    map[string]*slot{},
+		cfg:             cfg,
+		log:             cfg.Logger,
+		ctx:             ctx,
+		cancel:          cancel,
+		wakeExpiry:      make(chan struct{}, 1),
+		wakeQuorumCheck: make(chan struct{}, 1),
+		states:          map[string]*leaseState{},
 	}
 	g.proposer = newProposer(cfg.Term, cfg.Log, g.End)
-	g.wg.Go(g.confirmRounds)
-	g.wg.Go(g.cancelAtEnd)
+	g.wg.Go(g.runQuorumChecks)
+	g.wg.Go(g.cancelCallsAtTermEnd)
 	return g
 }
 
-// Term returns the term served.
+// Term returns the term that g serves.
 func (g *Granter) Term() uint64 { return g.cfg.Term }
 
-// Over reports whether the term is over: End or Close was called, an entry of a
-// later term was applied, or the log answered with ErrTermOver.
+// TermOver reports whether the term is over: End or Close was called, an entry of a later term was applied, or the
+// log returned ErrTermOver.
 func (g *Granter) Over() bool { return g.ctx.Err() != nil }
 
 // Done is closed when the term is over.
 func (g *Granter) Done() <-chan struct{} { return g.ctx.Done() }
 
-// End says that the term is over: requests under way are answered at once. It does not
-// wait.
+// End marks the term as over, which promptly fails the requests in flight. It does not block.
 func (g *Granter) End() { g.cancel() }
 
-// Close ends the term and waits until the log has answered for the entries under
-// way. So it is called before raft is shut down: a raft that was shut down leaves
-// some of them without an answer for ever.
+// Close ends the term and waits until the log has reported the outcome of every entry in flight. Call it before raft
+// shuts down, because raft may never report those outcomes afterwards.
 func (g *Granter) Close() {
 	g.End()
 	g.mu.Lock()
@@ -116,134 +113,132 @@ func (g *Granter) Close() {
 	g.wg.Wait()
 }
 
-// Applied follows the state machine, entry by entry, in log order. It is called
-// by the state machine's goroutine before anybody learns the results.
+// Applied updates the granter for a log entry that the state machine has applied. The state machine's goroutine calls
+// it for every entry in log order, before any caller learns the results.
 func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 	if term != g.cfg.Term {
 		g.End() // a later term has begun
 		return
 	}
 	if e.Term != term {
-		return // void (rule 13): it says nothing about what this granter decided
+		return // the entry is void (rule 13), and is not the outcome of a decision of this granter
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.cfg.Clock()
 	late := func(l state.Lease) time.Duration {
-		if s := g.find(l.Name); s != nil {
+		if s := g.findState(l.Name); s != nil {
 			return max(now-s.deadline, 0)
 		}
 		return 0
 	}
 	for i, r := range results {
-		g.cfg.Metrics.applied(e.Commands[i], r, late)
+		g.cfg.Metrics.countResult(e.Commands[i], r, late)
 		if c := e.Commands[i]; r.Code == state.OK && (c.Kind == state.KindAcquire || c.Kind == state.KindRenew) {
-			g.granted(c, r, now)
+			g.applyGrant(c, r, now)
 		}
 		for _, l := range r.Ended {
-			g.freed(l)
+			g.applyEnd(l)
 		}
 	}
 	if answered := g.undelivered; len(answered) > 0 {
 		g.undelivered = nil
-		// Not on this goroutine, which holds the state machine's lock. Close has not returned:
-		// cancelAtEnd runs for as long as a call has no answer.
+		// Deliver on another goroutine, because this one holds the state machine's lock. Adding to g.wg is safe:
+		// Close cannot have returned, because cancelCallsAtTermEnd runs for as long as any call lacks a response.
 		g.wg.Go(func() { g.deliver(answered) })
 	}
 }
 
-// granted follows a grant or a refresh. g.mu is held.
-func (g *Granter) granted(c state.Command, r state.Result, now time.Duration) {
-	s := g.slot(c.Name)
-	s.follow(r.Lease, now, c.TTL)
+// applyGrant records a committed grant or refresh. g.mu is held.
+func (g *Granter) applyGrant(c state.Command, r state.Result, now time.Duration) {
+	s := g.findOrAddState(c.Name)
+	s.recordGrant(r.Lease, now, c.TTL)
 	s.claimed = s.claimed || !r.New
 	g.schedule(s, s.deadline)
 	s.endHandovers(s.owner, s.token)
-	g.serveOwner(s)
+	g.restartHolderWaiters(s)
 }
 
-// freed follows the end of a grant. g.mu is held.
-func (g *Granter) freed(l state.Lease) {
-	if s := g.find(l.Name); s != nil && s.live && s.token == l.Token {
-		s.free()
-		g.agenda.drop(s)
-		g.offer(s)
-		g.tidy(s)
+// applyEnd records the committed end of a grant. g.mu is held.
+func (g *Granter) applyEnd(l state.Lease) {
+	if s := g.findState(l.Name); s != nil && s.live && s.token == l.Token {
+		s.clearGrant()
+		g.expiries.remove(s)
+		g.proposeNextWaiter(s)
+		g.removeIfIdle(s)
 	}
 }
 
-// slot returns the slot of name, made when there is none. g.mu is held.
-func (g *Granter) slot(name string) *slot {
-	if s := g.find(name); s != nil {
+// findOrAddState returns the state of name, and creates it if there is none. g.mu is held.
+func (g *Granter) findOrAddState(name string) *leaseState {
+	if s := g.findState(name); s != nil {
 		return s
 	}
-	return g.newSlot(name)
+	return g.addState(name)
 }
 
-func (g *Granter) newSlot(name string) *slot {
-	s := &slot{name: name, heapPos: -1, notes: &g.notes}
-	g.slots[name] = s
+func (g *Granter) addState(name string) *leaseState {
+	s := &leaseState{name: name, heapIndex: -1, changes: &g.changes}
+	g.states[name] = s
 	return s
 }
 
-// tidy forgets a slot with neither a grant nor a queue. g.mu is held.
-func (g *Granter) tidy(s *slot) {
+// removeIfIdle forgets s if it has neither a grant nor waiters. g.mu is held.
+func (g *Granter) removeIfIdle(s *leaseState) {
 	if s.live || !s.queue.empty() {
 		return
 	}
-	g.agenda.drop(s)
-	if _, ahead := g.ahead(s.name); !ahead { // else a grant that has ended would be inherited again
-		delete(g.slots, s.name)
+	g.expiries.remove(s)
+	if _, pending := g.pendingInheritance(s.name); !pending { // otherwise the ended grant would be inherited again
+		delete(g.states, s.name)
 	}
 }
 
-// schedule puts s on the agenda and wakes the expiry when s comes first. g.mu is
-// held.
-func (g *Granter) schedule(s *slot, due time.Duration) {
-	g.agenda.schedule(s, due)
-	if s.heapPos == 0 {
+// schedule sets the time at which the expiry loop examines s, and wakes the loop if s is now first. g.mu is held.
+func (g *Granter) schedule(s *leaseState, due time.Duration) {
+	g.expiries.schedule(s, due)
+	if s.heapIndex == 0 {
 		select {
-		case g.rearm <- struct{}{}:
+		case g.wakeExpiry <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// propose has the commands of c carried out through the log, and behind them, in the same entry, the
-// acquires of next. applied is called with their results and g.mu held, also when c was cancelled
-// meanwhile. g.mu is held.
+// propose submits the commands of c to the log, followed in the same entry by the acquires of the waiters in next.
+// applied is called with the results of cmds and with g.mu held, even if c was canceled meanwhile. g.mu is held.
 func (g *Granter) propose(c *call, cmds []state.Command, next []*call, applied func([]state.Result)) {
-	c.proposal = g.proposal(cmds, next, func(rs []state.Result, err error) {
+	c.proposal = g.newProposal(cmds, next, func(rs []state.Result, err error) {
 		if err != nil {
-			c.fail(refusal(err))
+			c.fail(callError(err))
 			return
 		}
 		applied(rs)
 	})
-	c.proposal.extra = c.Verb == Acquire || c.Verb == AcquireAll || c.Verb == Put
+	c.proposal.subjectToBacklog = c.Verb == Acquire || c.Verb == AcquireAll || c.Verb == Put
 	if err := g.proposer.propose(c.proposal); err != nil {
 		c.fail(err)
 	}
 }
 
-// proposal makes a proposal of cmds and the acquires of next behind them. done is
-// called with the outcome of cmds, and g.mu held.
-func (g *Granter) proposal(cmds []state.Command, next []*call, done func([]state.Result, error)) *proposal {
-	own := len(cmds)
+// newProposal returns a proposal of cmds, followed by the acquires of the waiters in next. done is called with the
+// outcome of cmds and with g.mu held.
+func (g *Granter) newProposal(cmds []state.Command, next []*call, done func([]state.Result, error)) *proposal {
+	ownCommands := len(cmds)
 	for _, w := range next {
-		cmds = append(cmds, w.command())
+		cmds = append(cmds, w.acquireCommand())
 	}
 	return &proposal{cmds: cmds, done: func(rs []state.Result, err error) {
 		g.mu.Lock()
 		defer g.unlockAndDeliver()
-		n := min(own, len(rs)) // an error comes without results
+		n := min(ownCommands, len(rs)) // an error comes without results
 		done(rs[:n], err)
-		g.offered(next, rs[n:], err)
+		g.finishWaiters(next, rs[n:], err)
 	}}
 }
 
-// refusal turns an error of the log into one of Start.
-func refusal(err error) error {
+// callError converts an error of the log into the error that Start reports.
+func callError(err error) error {
 	if errors.Is(err, ErrNotAppended) {
 		return ErrNotLeader
 	}

@@ -9,90 +9,90 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-func handoverTo(name, to string) Request { return Request{Verb: Handover, Name: name, Owner: to} }
+func handoverReq(name, to string) Request { return Request{Verb: Handover, Name: name, Owner: to} }
 
-// wanted checks whom a renewal names as the next owner.
-func (w *world) wanted(name, owner string, token uint64, by string) {
+// wantHandoverTarget renews a grant, and checks the handover target in the response.
+func (w *testCluster) wantHandoverTarget(name, owner string, token uint64, by string) {
 	w.Helper()
-	r := w.do(renewOf(name, owner, token, ttl))
-	if w.done(r); r.WantedBy != by {
+	r := w.do(renewReq(name, owner, token, ttl))
+	if w.wantOK(r); r.WantedBy != by {
 		w.Errorf("%q of %q is wanted by %q, want %q", name, owner, r.WantedBy, by)
 	}
 }
 
-// queued returns the answers to waiting acquires of these owners, in that order.
-func (w *world) queued(name string, owners ...string) map[string]<-chan reply {
-	answers := map[string]<-chan reply{}
+// queueWaiters starts a waiting acquire for each owner in order, and returns their result channels.
+func (w *testCluster) queueWaiters(name string, owners ...string) map[string]<-chan result {
+	answers := map[string]<-chan result{}
 	for _, o := range owners {
-		answers[o] = w.async(waitFor(name, o, ttl))
+		answers[o] = w.start(waitReq(name, o, ttl))
 		synctest.Wait()
 	}
 	return answers
 }
 
-func TestGranter_HandoverGoesToWhomItNames(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		waiting := w.queued("a", "first", "second")
-		w.wanted("a", "x", token, "")
-		handover := w.async(handoverTo("a", "second"))
+func TestGranter_HandoverServesItsTargetFirst(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		waiting := w.queueWaiters("a", "first", "second")
+		w.wantHandoverTarget("a", "x", token, "")
+		handover := w.start(handoverReq("a", "second"))
 		synctest.Wait()
-		w.wanted("a", "x", token, "second")
-		w.pending(handover)
-		before := w.writes()
-		w.done(w.do(releaseOf("a", "x", token)))
-		next := w.got(<-waiting["second"])
-		w.pending(waiting["first"])
-		if got := w.got(<-handover); got != next {
+		w.wantHandoverTarget("a", "x", token, "second")
+		w.wantPending(handover)
+		before := w.entryCount()
+		w.wantOK(w.do(releaseReq("a", "x", token)))
+		next := w.wantToken(<-waiting["second"])
+		w.wantPending(waiting["first"])
+		if got := w.wantToken(<-handover); got != next {
 			t.Errorf("handover: got token %d, want %d", got, next)
 		}
-		if n := w.writes() - before; n != 1 {
+		if n := w.entryCount() - before; n != 1 {
 			t.Errorf("entries for a release and the next grant: got %d, want 1", n)
 		}
-		w.wanted("a", "second", next, "")
-		w.done(w.do(releaseOf("a", "second", next)))
-		w.got(<-waiting["first"])
+		w.wantHandoverTarget("a", "second", next, "")
+		w.wantOK(w.do(releaseReq("a", "second", next)))
+		w.wantToken(<-waiting["first"])
 	})
 }
 
-// Every pending handover counts until its own caller leaves.
+// Each pending handover stays in effect until its own caller cancels.
 func TestGranter_RepeatedHandoverOutlivesTheFirstCaller(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		waiting := w.queued("a", "first", "second", "third")
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		waiting := w.queueWaiters("a", "first", "second", "third")
 		ctx, leave := context.WithCancel(w.Context())
-		abandoned := w.asyncCtx(ctx, handoverTo("a", "second"))
+		abandoned := w.startCtx(ctx, handoverReq("a", "second"))
 		synctest.Wait()
-		third := w.async(handoverTo("a", "third"))
+		third := w.start(handoverReq("a", "third"))
 		synctest.Wait()
-		repeated := w.async(handoverTo("a", "second"))
+		repeated := w.start(handoverReq("a", "second"))
 		synctest.Wait()
-		w.wanted("a", "x", token, "second")
+		w.wantHandoverTarget("a", "x", token, "second")
 		leave()
-		w.fails(<-abandoned, lease.ErrUnknownOutcome)
-		w.wanted("a", "x", token, "third")
-		w.done(w.do(releaseOf("a", "x", token)))
-		token = w.got(<-waiting["third"])
-		w.got(<-third)
-		w.wanted("a", "third", token, "second")
-		w.done(w.do(releaseOf("a", "third", token)))
-		w.got(<-waiting["second"])
-		w.got(<-repeated)
-		w.pending(waiting["first"])
+		w.wantError(<-abandoned, lease.ErrUnknownOutcome)
+		w.wantHandoverTarget("a", "x", token, "third")
+		w.wantOK(w.do(releaseReq("a", "x", token)))
+		token = w.wantToken(<-waiting["third"])
+		w.wantToken(<-third)
+		w.wantHandoverTarget("a", "third", token, "second")
+		w.wantOK(w.do(releaseReq("a", "third", token)))
+		w.wantToken(<-waiting["second"])
+		w.wantToken(<-repeated)
+		w.wantPending(waiting["first"])
 	})
 }
 
-func TestGranter_HandoverNeedsSomebodyWhoWaits(t *testing.T) {
-	bubble(t, func(w *world) {
-		w.fails(w.do(handoverTo("a", "y")), ErrNotLeader) // its waiter may be on the way to this new leader
-		time.Sleep(returnTime)
-		w.fails(w.do(handoverTo("a", "y")), lease.ErrNotFound)
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		w.fails(w.do(handoverTo("a", "y")), lease.ErrInvalid)
-		if got := w.got(w.do(handoverTo("a", "x"))); got != token {
+func TestGranter_HandoverNeedsAWaitingTarget(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.wantError(w.do(handoverReq("a", "y")), ErrNotLeader) // the waiter may still be reconnecting to this new leader
+		time.Sleep(waiterReturnTime)
+		w.wantError(w.do(handoverReq("a", "y")), lease.ErrNotFound)
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.wantError(w.do(handoverReq("a", "y")), lease.ErrInvalid)
+		if got := w.wantToken(w.do(handoverReq("a", "x"))); got != token {
 			t.Errorf("handover to the holder: got token %d, want %d", got, token)
 		}
-		w.wanted("a", "x", token, "")
+		w.wantHandoverTarget("a", "x", token, "")
 	})
 }
 
@@ -106,75 +106,75 @@ func TestGranter_HandoverEnds(t *testing.T) {
 		{"with the waiter", func(_, waiterLeaves func()) { waiterLeaves() }, lease.ErrInvalid},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(w *world) {
-				token := w.got(w.do(acquireOf("a", "x", ttl)))
-				first := w.queued("a", "first")["first"]
+			withLeader(t, func(w *testCluster) {
+				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+				first := w.queueWaiters("a", "first")["first"]
 				waiter, waiterLeaves := context.WithCancel(w.Context())
 				defer waiterLeaves()
-				w.asyncCtx(waiter, waitFor("a", "second", ttl))
+				w.startCtx(waiter, waitReq("a", "second", ttl))
 				synctest.Wait()
 				caller, callerLeaves := context.WithCancel(w.Context())
 				defer callerLeaves()
-				handover := w.asyncCtx(caller, handoverTo("a", "second"))
+				handover := w.startCtx(caller, handoverReq("a", "second"))
 				synctest.Wait()
 				c.end(callerLeaves, waiterLeaves)
-				w.fails(<-handover, c.want)
-				w.wanted("a", "x", token, "")
-				w.done(w.do(releaseOf("a", "x", token)))
-				w.got(<-first)
+				w.wantError(<-handover, c.want)
+				w.wantHandoverTarget("a", "x", token, "")
+				w.wantOK(w.do(releaseReq("a", "x", token)))
+				w.wantToken(<-first)
 			})
 		})
 	}
 }
 
-// G6: the log may have the release and the grant behind it when the term ends. The next
-// leader applies them, and the new holder may have finished before the request is repeated.
+// G6: when the term ends, the release and the next grant may already be in the log. The next leader applies them, and
+// the new holder may finish before the request is retried.
 func TestGranter_HandoverWhenTheTermEnds(t *testing.T) {
-	bubble(t, func(w *world) {
-		w.got(w.do(acquireOf("a", "x", ttl)))
-		w.queued("a", "y")
-		handover := w.async(handoverTo("a", "y"))
+	withLeader(t, func(w *testCluster) {
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.queueWaiters("a", "y")
+		handover := w.start(handoverReq("a", "y"))
 		synctest.Wait()
 		w.leader().End()
-		w.fails(<-handover, lease.ErrUnknownOutcome)
+		w.wantError(<-handover, lease.ErrUnknownOutcome)
 	})
 }
 
-// A holder that does not release keeps what it has.
-func TestGranter_HandoverTakesNothing(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		waiting := w.queued("a", "y")
+// A holder that does not release keeps its grant.
+func TestGranter_HandoverRevokesNothing(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		waiting := w.queueWaiters("a", "y")
 		ctx, cancel := context.WithTimeout(w.Context(), 3*ttl)
 		defer cancel()
-		handover := w.asyncCtx(ctx, handoverTo("a", "y"))
+		handover := w.startCtx(ctx, handoverReq("a", "y"))
 		for range 6 {
 			time.Sleep(ttl / 2)
-			w.done(w.do(renewOf("a", "x", token, ttl)))
+			w.wantOK(w.do(renewReq("a", "x", token, ttl)))
 		}
-		w.fails(<-handover, lease.ErrUnknownOutcome)
-		w.pending(waiting["y"])
+		w.wantError(<-handover, lease.ErrUnknownOutcome)
+		w.wantPending(waiting["y"])
 	})
 }
 
-// G6: a leader that was replaced does not know who has the lease, or waits for it.
-func TestGranter_HandoverIsNotAnsweredByAFormerLeader(t *testing.T) {
-	bubble(t, func(w *world) {
-		time.Sleep(returnTime)
-		w.got(w.do(acquireOf("a", "x", ttl)))
+// G6: a deposed leader knows neither the current holder nor the waiters.
+func TestGranter_HandoverFailsAtADeposedLeader(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		time.Sleep(waiterReturnTime)
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
-		for _, r := range []Request{handoverTo("a", "x"), handoverTo("a", "y"), handoverTo("b", "x")} {
-			w.fails(w.do(r), ErrNotLeader)
+		for _, r := range []Request{handoverReq("a", "x"), handoverReq("a", "y"), handoverReq("b", "x")} {
+			w.wantError(w.do(r), ErrNotLeader)
 		}
 	})
 }
 
-// A free name has no slot, and nobody has heard of its handover.
+// A free name has no lease state, and no holder can have seen the handover.
 func TestGranter_HandoverOfAFreeNameIsCancelled(t *testing.T) {
-	bubble(t, func(w *world) {
-		w.quorum.set(func(q *fakeQuorum) { q.trip = time.Second })
+	withLeader(t, func(w *testCluster) {
+		w.quorum.set(func(q *fakeQuorum) { q.roundTrip = time.Second })
 		ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)
 		defer cancel()
-		w.fails(w.doCtx(ctx, handoverTo("a", "x")), ErrNotLeader)
+		w.wantError(w.doCtx(ctx, handoverReq("a", "x")), ErrNotLeader)
 	})
 }

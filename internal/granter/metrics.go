@@ -8,15 +8,15 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// Metrics count what the granters of a node decide, one after the other.
+// Metrics count the decisions of a node's granters, across all its terms.
 type Metrics struct {
 	Granted, Refused            atomic.Uint64
 	Released, Expired, Broken   atomic.Uint64     // grants, by how they ended
-	Renewal, Confirmation, Late *metric.Histogram // seconds: of a renewal, of a confirm round, from a deadline to the end
-	Left                        *metric.Histogram // part of the ttl that was left when a renewal came
+	Renewal, Confirmation, Late *metric.Histogram // seconds: per renewal, per quorum check, from deadline to expiry
+	Left                        *metric.Histogram // fraction of the TTL that was left when a renewal arrived
 }
 
-// NewMetrics returns metrics that have counted nothing.
+// NewMetrics returns empty metrics.
 func NewMetrics() *Metrics {
 	return &Metrics{
 		Renewal: metric.Times(), Confirmation: metric.Times(), Late: metric.Times(),
@@ -24,9 +24,8 @@ func NewMetrics() *Metrics {
 	}
 }
 
-// applied counts what one command did. late is how long ago the deadline of a grant was
-// that expired.
-func (m *Metrics) applied(c state.Command, r state.Result, late func(state.Lease) time.Duration) {
+// countResult counts the effects of one command. late returns how long ago an expired grant reached its deadline.
+func (m *Metrics) countResult(c state.Command, r state.Result, late func(state.Lease) time.Duration) {
 	if r.New {
 		m.Granted.Add(1)
 	}

@@ -9,15 +9,14 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// Log is what a granter appends to.
+// Log is the replicated log to which a granter appends.
 type Log interface {
-	// Append queues entry and returns at once or after a bounded time. wait blocks
-	// until the entry was applied, and returns its results, or until it is known
-	// that nobody will learn them. It is called once, and has to return in the end.
+	// Append queues entry and returns within a bounded time. wait blocks until the entry is applied and returns its
+	// results, or until it is clear that the results will never be known. wait is called once, and must eventually
+	// return.
 	//
-	// Its errors say by errors.Is what is known: ErrNotAppended, ErrTermOver, both
-	// or neither. Without ErrNotAppended the entry may have been applied or be so
-	// later.
+	// An error of wait may match ErrNotAppended, ErrTermOver, both or neither. Unless it matches ErrNotAppended, the
+	// entry may have been applied, or may still be.
 	Append(entry []byte) (wait func() ([]state.Result, error))
 }
 
@@ -30,8 +29,8 @@ var (
 	ErrTermOver = errors.New("this node is no longer the leader of this term")
 )
 
-// Bounds of one log entry and of the entries under way. One commit costs a
-// flush however many commands it carries, so packing them is the throughput.
+// Limits of one log entry, and of the entries in flight. A commit costs one flush however many commands it carries,
+// so batching determines the throughput.
 const (
 	maxEntryCommands = 512
 	maxEntryBytes    = 64 << 10
@@ -45,9 +44,9 @@ type proposal struct {
 	cmds []state.Command
 	done func([]state.Result, error)
 
-	extra bool // it is refused when too much waits already
+	subjectToBacklog bool // it is refused while the backlog is full
 
-	queued bool // and neither taken nor withdrawn; guarded by proposer.mu
+	queued bool // neither taken nor withdrawn yet; guarded by proposer.mu
 }
 
 func (q *proposal) size() (n int) {
@@ -57,69 +56,68 @@ func (q *proposal) size() (n int) {
 	return n
 }
 
-// proposer packs proposals into log entries. It has no timer: while entries are
-// in flight, commands gather into the next one, which follows early only when it
-// is full. Safe for concurrent use.
+// proposer batches proposals into log entries. It uses no timer: while entries are in flight, commands accumulate for
+// the next one, which is appended early only if it is full. It is safe for concurrent use.
 type proposer struct {
-	term uint64 // in which everything proposed is decided
-	log  Log
-	over func() // called when the log has answered that the term is over
+	term       uint64 // the term in which all proposals were decided
+	log        Log
+	onTermOver func() // called when the log has reported that the term is over
 
-	mu       sync.Mutex
-	queue    []*proposal
-	size     int  // of what is queued, in bytes
-	inFlight int  // entries appended whose outcome is not known
-	ended    bool // the log has answered that the term is over
-	closed   bool
+	mu          sync.Mutex
+	queue       []*proposal
+	queuedBytes int  // total size of the queued proposals
+	inFlight    int  // entries appended whose outcome is not known
+	termOver    bool // the log has reported that the term is over
+	closed      bool
 
 	wake    chan struct{} // capacity 1
-	stop    chan struct{} // closed with closed set
-	entries chan entry
+	stop    chan struct{} // closed when the field closed is set
+	entries chan inFlightEntry
 	wg      sync.WaitGroup
 }
 
-// entry is one that was appended and whose outcome is not known.
-type entry struct {
-	wait  func() ([]state.Result, error)
-	batch []*proposal
-	size  int // commands
+// inFlightEntry is a log entry that was appended, and whose outcome is not known yet.
+type inFlightEntry struct {
+	wait         func() ([]state.Result, error)
+	batch        []*proposal
+	commandCount int
 }
 
-func newProposer(term uint64, log Log, over func()) *proposer {
+func newProposer(term uint64, log Log, onTermOver func()) *proposer {
 	p := &proposer{
-		term: term,
-		log:  log,
-		over: over,
-		wake: make(chan struct{}, 1),
-		stop: make(chan struct{}),
-		// Beside those in the channel one is with awaitOutcomes, and one with
-		// appendEntries, which waits for room.
-		entries: make(chan entry, maxInFlight-2),
+		term:       term,
+		log:        log,
+		onTermOver: onTermOver,
+		wake:       make(chan struct{}, 1),
+		stop:       make(chan struct{}),
+		// Two more entries are in flight outside the channel: awaitOutcomes holds one, and appendEntries holds one
+		// while it waits to send.
+		entries: make(chan inFlightEntry, maxInFlight-2),
 	}
 	p.wg.Go(p.appendEntries)
 	p.wg.Go(p.awaitOutcomes)
 	return p
 }
 
-// propose queues a proposal and returns at once. With an error it has taken none and does
-// not call done: ErrNotLeader after close, or a *lease.FullError.
+// propose queues q and returns at once. If it returns an error, q is not queued and q.done is never called. The error
+// is ErrNotExecuted after close, or a *lease.FullError.
 func (p *proposer) propose(q *proposal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.closed:
 		return ErrNotLeader
-	case q.extra && p.size >= maxBacklog:
-		return full("commands that wait for the log", p.size, maxBacklog, "bytes: retry, or check the leader's disk")
+	case q.subjectToBacklog && p.queuedBytes >= maxBacklog:
+		return fullError("commands that wait for the log", p.queuedBytes, maxBacklog, "bytes: retry, or check the leader's disk")
 	}
 	q.queued = true
 	p.queue = appendPruned(p.queue, q, func(q *proposal) bool { return !q.queued })
-	p.size += q.size()
+	p.queuedBytes += q.size()
 	p.signal()
 	return nil
 }
 
-// signal makes appendEntries look at the queue.
+// signal wakes appendEntries.
 func (p *proposer) signal() {
 	select {
 	case p.wake <- struct{}{}:
@@ -127,21 +125,20 @@ func (p *proposer) signal() {
 	}
 }
 
-// backlog returns the size of what waits for the log, in bytes.
+// backlog returns the bytes of commands that wait to enter the log.
 func (p *proposer) backlog() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.size
+	return p.queuedBytes
 }
 
-// withdraw takes a proposal back that is still queued: it fails with
-// ErrNotAppended. On any other it has no effect.
+// withdraw fails q with ErrNotAppended if it is still queued, and otherwise does nothing.
 func (p *proposer) withdraw(q *proposal) {
 	p.mu.Lock()
 	queued := q.queued
 	if queued {
 		q.queued = false
-		p.size -= q.size()
+		p.queuedBytes -= q.size()
 	}
 	p.mu.Unlock()
 	if queued {
@@ -149,8 +146,7 @@ func (p *proposer) withdraw(q *proposal) {
 	}
 }
 
-// close refuses what is queued and waits until the log has answered for the
-// entries under way.
+// close fails the queued proposals, and waits for the outcomes of the entries in flight.
 func (p *proposer) close() {
 	p.mu.Lock()
 	if !p.closed {
@@ -161,13 +157,13 @@ func (p *proposer) close() {
 	p.wg.Wait()
 }
 
-// take returns what goes into the next entry, or what is refused when the
-// proposer is closed or its term is over.
-func (p *proposer) take() (batch []*proposal, refuse bool) {
+// takeBatch removes and returns the proposals for the next entry. If refuse is true, the proposer is closed or its
+// term is over, and the caller must fail them instead.
+func (p *proposer) takeBatch() (batch []*proposal, refuse bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	refuse = p.closed || p.ended
-	if !refuse && p.inFlight > 0 && p.size < maxEntryBytes {
+	refuse = p.closed || p.termOver
+	if !refuse && p.inFlight > 0 && p.queuedBytes < maxEntryBytes {
 		return nil, false
 	}
 	n, cmds, size := 0, 0, 0
@@ -182,7 +178,7 @@ func (p *proposer) take() (batch []*proposal, refuse bool) {
 			break
 		}
 		q.queued = false
-		p.size -= q.size()
+		p.queuedBytes -= q.size()
 		batch = append(batch, q)
 	}
 	p.queue = p.queue[n:]
@@ -203,19 +199,19 @@ func (p *proposer) appendEntries() {
 		case <-p.stop:
 			open = false
 		}
-		for batch, refuse := p.take(); len(batch) > 0; batch, refuse = p.take() {
+		for batch, refuse := p.takeBatch(); len(batch) > 0; batch, refuse = p.takeBatch() {
 			if refuse {
-				finish(batch, nil, fmt.Errorf("%w: %w", ErrNotAppended, ErrTermOver))
+				completeBatch(batch, nil, fmt.Errorf("%w: %w", ErrNotAppended, ErrTermOver))
 				continue
 			}
-			cmds := commands(batch)
+			cmds := batchCommands(batch)
 			data := state.EncodeEntry(state.Entry{Term: p.term, Commands: cmds})
-			p.entries <- entry{p.log.Append(data), batch, len(cmds)}
+			p.entries <- inFlightEntry{p.log.Append(data), batch, len(cmds)}
 		}
 	}
 }
 
-func commands(batch []*proposal) []state.Command {
+func batchCommands(batch []*proposal) []state.Command {
 	cmds := make([]state.Command, 0, len(batch))
 	for _, q := range batch {
 		cmds = append(cmds, q.cmds...)
@@ -225,33 +221,33 @@ func commands(batch []*proposal) []state.Command {
 
 func (p *proposer) awaitOutcomes() {
 	for e := range p.entries {
-		results, err := e.outcome()
-		finish(e.batch, results, err)
+		results, err := e.awaitOutcome()
+		completeBatch(e.batch, results, err)
 		if err == nil && len(e.batch) > 1 {
-			runtime.Gosched() // what these callers ask next can then share the next entry
+			runtime.Gosched() // lets these callers submit their next commands in time to share an entry
 		}
-		if p.finished(err) {
-			p.over()
+		if p.entryFinished(err) {
+			p.onTermOver()
 		}
 	}
 }
 
-// finished counts an entry off and reports whether the term is over. That is told
-// only when no entry is in flight any more, because the callers that wait for the
-// rest would take its outcome for unknown; raft answers for all of it at once.
-func (p *proposer) finished(err error) bool {
+// entryFinished records the outcome of an entry, and reports whether the granter should end its term. It reports that
+// only when no entry is in flight, because ending earlier would give the other entries' callers an unknown outcome.
+// The delay is short, because raft fails all entries at once.
+func (p *proposer) entryFinished(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.inFlight--
 	if len(p.queue) > 0 {
 		p.signal()
 	}
-	p.ended = p.ended || errors.Is(err, ErrTermOver)
-	return p.ended && p.inFlight == 0
+	p.termOver = p.termOver || errors.Is(err, ErrTermOver)
+	return p.termOver && p.inFlight == 0
 }
 
-// finish hands each proposal its part of the results.
-func finish(batch []*proposal, results []state.Result, err error) {
+// completeBatch passes each proposal its share of the results.
+func completeBatch(batch []*proposal, results []state.Result, err error) {
 	for _, q := range batch {
 		if err != nil {
 			q.done(nil, err)
@@ -262,15 +258,14 @@ func finish(batch []*proposal, results []state.Result, err error) {
 	}
 }
 
-// outcome waits for the results of e. When it came into the log in a later term all
-// of it is void (rule 13).
-func (e entry) outcome() ([]state.Result, error) {
+// awaitOutcome waits for the results of e. If e entered the log in a later term, all its commands are void (rule 13).
+func (e inFlightEntry) awaitOutcome() ([]state.Result, error) {
 	results, err := e.wait()
 	switch {
 	case err != nil:
 		return nil, err
-	case len(results) != e.size:
-		return nil, fmt.Errorf("the log returned %d results for %d commands", len(results), e.size)
+	case len(results) != e.commandCount:
+		return nil, fmt.Errorf("the log returned %d results for %d commands", len(results), e.commandCount)
 	case results[0].Code == state.Stale:
 		return nil, fmt.Errorf("%w in its own term: %w", ErrNotAppended, ErrTermOver)
 	}

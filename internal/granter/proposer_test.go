@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// logFunc is a Log that answers at once.
+// logFunc is a Log whose entries all have the outcome that the function returns.
 type logFunc func() ([]state.Result, error)
 
 // Append implements Log.
@@ -32,8 +32,7 @@ func proposeOne(t *testing.T, p *proposer) error {
 	return err
 }
 
-// What is queued when the log has said that the term is over is not appended: the
-// node may lead again, in another term.
+// Nothing is appended after the log has reported the end of the term, because the node may lead again in a later one.
 func TestProposer_NothingFollowsTheEndOfTheTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		appended, over := 0, 0
@@ -45,13 +44,13 @@ func TestProposer_NothingFollowsTheEndOfTheTerm(t *testing.T) {
 			}
 		}
 		if appended != 1 || over != 1 {
-			t.Errorf("got %d entries and told %d times that the term is over, want 1 and 1", appended, over)
+			t.Errorf("got %d entries and %d reports that the term is over, want 1 and 1", appended, over)
 		}
 	})
 }
 
-// An answer of the log that fits no entry is an unknown outcome.
-func TestProposer_StrangeAnswersAreUnknown(t *testing.T) {
+// If the number of results does not match the entry, the outcome is unknown.
+func TestProposer_WrongResultCountIsAnUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, rs := range [][]state.Result{nil, make([]state.Result, 2)} {
 			p := newProposer(1, logFunc(func() ([]state.Result, error) { return rs, nil }), func() { t.Error("the term is over") })
@@ -63,14 +62,14 @@ func TestProposer_StrangeAnswersAreUnknown(t *testing.T) {
 	})
 }
 
-// heldLog counts entries, and refuses them when gate is closed.
-type heldLog struct {
+// gatedLog counts entries, and refuses them once gate is closed.
+type gatedLog struct {
 	entries atomic.Int32
 	gate    chan struct{}
 }
 
 // Append implements Log.
-func (l *heldLog) Append([]byte) func() ([]state.Result, error) {
+func (l *gatedLog) Append([]byte) func() ([]state.Result, error) {
 	l.entries.Add(1)
 	return func() ([]state.Result, error) { <-l.gate; return nil, ErrNotAppended }
 }
@@ -78,7 +77,7 @@ func (l *heldLog) Append([]byte) func() ([]state.Result, error) {
 func TestProposer_OnlyFullEntriesFollowOneInFlight(t *testing.T) {
 	for data, want := range map[int]struct{ inFlight, all int32 }{1: {1, 2}, maxEntryBytes: {maxInFlight, 10}} {
 		synctest.Test(t, func(t *testing.T) {
-			log := &heldLog{gate: make(chan struct{})}
+			log := &gatedLog{gate: make(chan struct{})}
 			p := newProposer(1, log, func() {})
 			defer p.close()
 			for range 10 {

@@ -6,66 +6,66 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Quota bounds what owners can make all replicas keep. The leader looks at it before it
-// writes: replicas that decided themselves would need the same one at the same entry.
-// What is under way may exceed it, by no more than the leader's queue.
+// Quota limits how much owners can store on every replica. The leader checks it before proposing; if the state
+// machine checked it, all replicas would need the same quota at the same entry. Commands in flight may exceed it, by
+// at most the leader's backlog.
 type Quota struct {
-	Names int // with a grant or data
-	Data  int // bytes, of all names together
+	Names int // names with a grant or data
+	Data  int // bytes of data, over all names
 }
 
 const (
-	// maxWaiters is how many acquires may wait, and maxQueue how many for one name. Each
-	// takes about a kilobyte here.
-	maxWaiters = 1 << 16
-	maxQueue   = 1 << 15
+	// maxWaiters limits the waiting acquires in total, and maxQueueLength those for one name. Each takes about a
+	// kilobyte at the leader.
+	maxWaiters     = 1 << 16
+	maxQueueLength = 1 << 15
 
-	// maxBacklog is the size of the commands that wait for the log, in bytes. What comes
-	// behind them, such as a release, waits for a second on a slow disk.
+	// maxBacklog limits the bytes of commands that wait to enter the log. On a slow disk, a full backlog delays the
+	// next command, such as a release, by about a second.
 	maxBacklog = 8 << 20
 )
 
-// Use is how much there is of what a granter bounds. Queue is the length of the longest one.
+// Usage is the amount in use of each resource that a granter limits. Queue is the length of the longest wait queue.
 type Use struct{ Waiters, Queue, Backlog int }
 
-// Limits are the bounds of Use.
-var Limits = Use{Waiters: maxWaiters, Queue: maxQueue, Backlog: maxBacklog}
+// Limits has the maximum of each field of Usage.
+var Limits = Use{Waiters: maxWaiters, Queue: maxQueueLength, Backlog: maxBacklog}
 
-// Use returns how much there is at the moment.
+// Usage returns the current usage.
 func (g *Granter) Use() Use {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Use{Waiters: g.waiters, Queue: len(g.longer), Backlog: g.proposer.backlog()}
+	return Use{Waiters: g.waiterCount, Queue: len(g.queuesLongerThan), Backlog: g.proposer.backlog()}
 }
 
-// room returns a *lease.FullError if r would make the cluster keep more than it may.
-func (g *Granter) room(r Request) error {
+// checkQuota returns a *lease.FullError if r would exceed the quota.
+func (g *Granter) checkQuota(r Request) error {
 	old, exists := g.machine.Get(r.Name)
 	names, data := g.machine.Size()
-	switch more := len(r.Data) - len(old.Data); {
+	switch growth := len(r.Data) - len(old.Data); {
 	case r.Verb == Acquire && !exists && names >= g.cfg.Quota.Names:
-		return full("names", names, g.cfg.Quota.Names, "with a grant or data")
-	case r.Verb == Put && more > 0 && data+more > g.cfg.Quota.Data:
-		return full("data", data, g.cfg.Quota.Data, fmt.Sprintf("bytes in total, and this put adds %d: put empty data to delete the data of a lease", more))
+		return fullError("names", names, g.cfg.Quota.Names, "with a grant or data")
+	case r.Verb == Put && growth > 0 && data+growth > g.cfg.Quota.Data:
+		return fullError("data", data, g.cfg.Quota.Data, fmt.Sprintf("bytes in total, and this put adds %d: put empty data to delete the data of a lease", growth))
 	}
 	return nil
 }
 
-// line returns a *lease.FullError if nobody more may wait in s. g.mu is held; s may be nil.
-func (g *Granter) line(s *slot) error {
+// checkWaiterLimit returns a *lease.FullError if no further acquire may wait for s. g.mu is held; s may be nil.
+func (g *Granter) checkWaiterLimit(s *leaseState) error {
 	switch {
-	case s != nil && s.queue.all.Len() >= maxQueue:
-		return full("acquires that wait for this name", s.queue.all.Len(), maxQueue, "")
-	case g.waiters >= maxWaiters:
-		return full("acquires that wait", g.waiters, maxWaiters, "")
+	case s != nil && s.queue.all.Len() >= maxQueueLength:
+		return fullError("acquires that wait for this name", s.queue.all.Len(), maxQueueLength, "")
+	case g.waiterCount >= maxWaiters:
+		return fullError("acquires that wait", g.waiterCount, maxWaiters, "")
 	}
 	return nil
 }
 
-func full(field string, used, most int, of string) error {
-	allowed := fmt.Sprintf("at most %d", most)
-	if of != "" {
-		allowed += " " + of
+func fullError(field string, used, limit int, unit string) error {
+	allowed := fmt.Sprintf("at most %d", limit)
+	if unit != "" {
+		allowed += " " + unit
 	}
 	return &lease.FullError{Fault: lease.Fault{Field: field, Value: fmt.Sprint(used), Allowed: allowed}}
 }

@@ -10,73 +10,72 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-func (w *world) full(r reply, field string) {
+func (w *testCluster) wantFull(r result, field string) {
 	w.Helper()
 	var e *lease.FullError
 	if !errors.As(r.err, &e) || e.Field != field || !errors.Is(r.err, lease.ErrUnavailable) {
-		w.Errorf("got %+v, want that there are too many %s", r, field)
+		w.Errorf("got %+v, want a FullError for %q", r, field)
 	}
 }
 
-// G8: nobody can make the cluster keep more than the quota, and whoever has something can
-// always give it back.
+// G8: no caller can exceed the quota, and a holder can always release its lease or shrink its data.
 func TestGranter_Quota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		w.quota = Quota{Names: 2, Data: 100}
-		w.lead("n1", 1)
-		put := func(name, owner string, token uint64, n int) reply {
+		w.elect("n1", 1)
+		put := func(name, owner string, token uint64, n int) result {
 			return w.do(Request{Verb: Put, Name: name, Owner: owner, Token: token, Data: make([]byte, n)})
 		}
-		a, b := w.got(w.do(acquireOf("a", "x", ttl))), w.got(w.do(acquireOf("b", "x", ttl)))
-		w.full(w.do(acquireOf("c", "x", ttl)), "names")
-		w.full(w.do(waitFor("c", "x", ttl)), "names")
-		w.done(put("a", "x", a, 60))
-		w.full(put("b", "x", b, 41), "data")
-		w.fails(put("b", "y", b+1, 41), lease.ErrLost)
+		a, b := w.wantToken(w.do(acquireReq("a", "x", ttl))), w.wantToken(w.do(acquireReq("b", "x", ttl)))
+		w.wantFull(w.do(acquireReq("c", "x", ttl)), "names")
+		w.wantFull(w.do(waitReq("c", "x", ttl)), "names")
+		w.wantOK(put("a", "x", a, 60))
+		w.wantFull(put("b", "x", b, 41), "data")
+		w.wantError(put("b", "y", b+1, 41), lease.ErrLost)
 
-		// What does not grow goes on.
-		w.done(w.do(Request{Verb: Renew, Name: "a", Owner: "x", Token: a, TTL: 2 * ttl}))
-		w.got(w.do(acquireOf("a", "x", ttl)))
-		w.done(put("b", "x", b, 40))
-		w.done(put("a", "x", a, 60))
-		w.done(put("a", "x", a, 59))
-		w.done(w.do(releaseOf("a", "x", a)))
-		w.got(w.do(acquireOf("a", "y", ttl))) // it kept its place, by its data
-		w.done(put("b", "x", b, 0))
-		w.done(w.do(releaseOf("b", "x", b)))
-		w.got(w.do(acquireOf("c", "x", ttl)))
+		// Requests that add nothing still succeed.
+		w.wantOK(w.do(Request{Verb: Renew, Name: "a", Owner: "x", Token: a, TTL: 2 * ttl}))
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.wantOK(put("b", "x", b, 40))
+		w.wantOK(put("a", "x", a, 60))
+		w.wantOK(put("a", "x", a, 59))
+		w.wantOK(w.do(releaseReq("a", "x", a)))
+		w.wantToken(w.do(acquireReq("a", "y", ttl))) // the name still counts toward the quota, because it has data
+		w.wantOK(put("b", "x", b, 0))
+		w.wantOK(w.do(releaseReq("b", "x", b)))
+		w.wantToken(w.do(acquireReq("c", "x", ttl)))
 	})
 }
 
-// What waits for a log that takes nothing is bounded, and those who have a lease come past.
+// The backlog of a stuck log is limited, but holders can still renew and release.
 func TestGranter_Backlog(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.set(func(state.Entry) fate { return fate{hold: gate} })
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
 		for range 2 * maxBacklog / (64 << 10) {
-			w.async(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: make([]byte, 64<<10)})
+			w.start(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: make([]byte, 64<<10)})
 		}
 		synctest.Wait()
-		if n := w.leader().Use().Backlog; n < maxBacklog || n > maxBacklog+1<<20 { // some ask at once
+		if n := w.leader().Use().Backlog; n < maxBacklog || n > maxBacklog+1<<20 { // the last accepted put may exceed the limit
 			t.Errorf("a backlog of %d bytes, want about %d", n, maxBacklog)
 		}
-		w.full(w.do(acquireOf("b", "y", ttl)), "commands that wait for the log")
-		w.done(w.do(Request{Verb: Renew, Name: "a", Owner: "x", Token: token, TTL: ttl}))
-		released := w.async(releaseOf("a", "x", token))
+		w.wantFull(w.do(acquireReq("b", "y", ttl)), "commands that wait for the log")
+		w.wantOK(w.do(Request{Verb: Renew, Name: "a", Owner: "x", Token: token, TTL: ttl}))
+		released := w.start(releaseReq("a", "x", token))
 		close(gate)
-		w.done(<-released)
+		w.wantOK(<-released)
 	})
 }
 
 func TestGranter_KnowsItsLongestQueue(t *testing.T) {
-	bubble(t, func(w *world) {
+	withLeader(t, func(w *testCluster) {
 		queue := func(name string, n int) context.CancelFunc {
-			w.got(w.do(acquireOf(name, "x", ttl)))
+			w.wantToken(w.do(acquireReq(name, "x", ttl)))
 			ctx, leave := context.WithCancel(w.Context())
 			for range n {
-				w.asyncCtx(ctx, waitFor(name, "y", ttl))
+				w.startCtx(ctx, waitReq(name, "y", ttl))
 			}
 			return leave
 		}
@@ -97,14 +96,14 @@ func TestGranter_KnowsItsLongestQueue(t *testing.T) {
 }
 
 func TestGranter_BoundsItsWaiters(t *testing.T) {
-	bubble(t, func(w *world) {
-		g, long := &Granter{}, &slot{}
-		for range maxQueue {
+	withLeader(t, func(w *testCluster) {
+		g, long := &Granter{}, &leaseState{}
+		for range maxQueueLength {
 			long.queue.all.PushBack(nil)
 		}
-		w.full(reply{err: g.line(long)}, "acquires that wait for this name")
-		w.done(reply{err: g.line(nil)})
-		g.waiters = maxWaiters
-		w.full(reply{err: g.line(nil)}, "acquires that wait")
+		w.wantFull(result{err: g.checkWaiterLimit(long)}, "acquires that wait for this name")
+		w.wantOK(result{err: g.checkWaiterLimit(nil)})
+		g.waiterCount = maxWaiters
+		w.wantFull(result{err: g.checkWaiterLimit(nil)}, "acquires that wait")
 	})
 }

@@ -15,29 +15,28 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// believed is one answer that made an owner believe: from when it was sent, for
-// how long.
-type believed struct {
+// holdPeriod is the period for which one response lets an owner hold a grant.
+type holdPeriod struct {
 	name, owner string
 	token       uint64
 	sent, until time.Time
 }
 
-// oracle collects what owners were told, and checks it against the log.
+// oracle collects the responses that owners received, and checks them against the log.
 type oracle struct {
 	mu       sync.Mutex
-	beliefs  []believed
+	holds    []holdPeriod
 	released map[uint64]time.Time // when the release of a token was first sent
-	lost     []believed           // refusals of renewals: sent, and answered at until
+	lost     []holdPeriod         // refused renewals; until is when the refusal arrived
 }
 
-func (o *oracle) believe(name, owner string, token uint64, sent time.Time, parked, ttl time.Duration) {
+func (o *oracle) recordHold(name, owner string, token uint64, sent time.Time, queueTime, ttl time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.beliefs = append(o.beliefs, believed{name, owner, token, sent, sent.Add(lease.Shorter(parked) + lease.Shorter(ttl))})
+	o.holds = append(o.holds, holdPeriod{name, owner, token, sent, sent.Add(lease.Shorter(queueTime) + lease.Shorter(ttl))})
 }
 
-func (o *oracle) release(token uint64) {
+func (o *oracle) recordRelease(token uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if _, twice := o.released[token]; !twice {
@@ -45,18 +44,17 @@ func (o *oracle) release(token uint64) {
 	}
 }
 
-func (o *oracle) lose(name, owner string, token uint64, sent time.Time) {
+func (o *oracle) recordLoss(name, owner string, token uint64, sent time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.lost = append(o.lost, believed{name, owner, token, sent, time.Now()})
+	o.lost = append(o.lost, holdPeriod{name, owner, token, sent, time.Now()})
 }
 
-// check proves G1, G2 and G3 over a whole run: the tokens of the log rise, no
-// name is granted while an owner believes in an earlier token, and no grant is
-// ended or refused before that.
-func (o *oracle) check(t testing.TB, log []appended) {
+// check verifies G1, G2 and G3 for a whole run: tokens increase in the log, and no grant is ended, reassigned or
+// refused while its owner still holds it.
+func (o *oracle) check(t testing.TB, log []appliedEntry) {
 	t.Helper()
-	end := map[uint64]time.Time{} // of each token
+	end := map[uint64]time.Time{} // when each token's grant ended
 	last := uint64(0)
 	for _, a := range log {
 		for _, r := range a.results {
@@ -71,13 +69,13 @@ func (o *oracle) check(t testing.TB, log []appended) {
 			}
 		}
 	}
-	for _, b := range o.beliefs {
+	for _, b := range o.holds {
 		at, ended := end[b.token]
 		if sent, own := o.released[b.token]; own && !at.Before(sent) {
 			continue
 		}
 		if ended && at.Before(b.until) {
-			t.Errorf("G3: %q of %q with token %d ended %v before its owner stopped believing (sent %v)",
+			t.Errorf("G3: %q of %q with token %d ended %v before its owner stopped holding it (sent %v)",
 				b.name, b.owner, b.token, b.until.Sub(at), b.sent.Format("05.000"))
 		}
 		for _, l := range o.lost {
@@ -88,136 +86,136 @@ func (o *oracle) check(t testing.TB, log []appended) {
 	}
 }
 
-// chaos is one random run.
-type chaos struct {
-	*world
+// chaosRun is one run with random calls, faults and elections.
+type chaosRun struct {
+	*testCluster
 	oracle
-	rmu  sync.Mutex
-	rand *rand.Rand
-	old  *Granter // the leader before; it may not know yet
+	randMu    sync.Mutex
+	rand      *rand.Rand
+	oldLeader *Granter // the previous leader, which may not know that it was deposed
 }
 
-func (c *chaos) n(n int) int {
-	c.rmu.Lock()
-	defer c.rmu.Unlock()
+func (c *chaosRun) randInt(n int) int {
+	c.randMu.Lock()
+	defer c.randMu.Unlock()
 	return c.rand.IntN(n)
 }
 
-func (c *chaos) ms(n int) time.Duration { return time.Duration(c.n(n)) * time.Millisecond }
+func (c *chaosRun) randMillis(n int) time.Duration {
+	return time.Duration(c.randInt(n)) * time.Millisecond
+}
 
-// ask sends one request to the leader, now and then to the one before.
-func (c *chaos) ask(ctx context.Context, r Request) (Answer, error) {
+// send sends one request to the leader or, occasionally, to the previous leader.
+func (c *chaosRun) send(ctx context.Context, r Request) (Answer, error) {
 	g := c.leader()
-	c.rmu.Lock()
-	if c.old != nil && c.rand.IntN(4) == 0 {
-		g = c.old
+	c.randMu.Lock()
+	if c.oldLeader != nil && c.rand.IntN(4) == 0 {
+		g = c.oldLeader
 	}
-	c.rmu.Unlock()
-	got := ask(ctx, g, r)
+	c.randMu.Unlock()
+	got := execute(ctx, g, r)
 	return got.Answer, got.err
 }
 
-const owners = 8
+const ownerCount = 8
 
-// lengths of leases that owners ask for.
-var lengths = []time.Duration{time.Second, 4500 * time.Millisecond, 5 * time.Second, time.Minute}
+// randomTTLs are the TTLs that owners request.
+var randomTTLs = []time.Duration{time.Second, 4500 * time.Millisecond, 5 * time.Second, time.Minute}
 
-// owner acts at random for one owner until ctx ends. It waits for no answer, so
-// that calls with very different ttls are under way at once, as those of several
-// processes that share an owner; and then it may be silent for longer than a
-// lease lasts. Either is needed to see a promise that a take-over does not know.
-func (c *chaos) owner(ctx context.Context, owner string) {
+// runOwner makes random calls for one owner until ctx ends. It does not wait for responses, so calls with very
+// different TTLs overlap, as they do when several processes share an owner. It may then pause for longer than a TTL.
+// Both are needed to expose a promise that the next leader does not know about.
+func (c *chaosRun) runOwner(ctx context.Context, owner string) {
 	var tokens sync.Map // by name
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for ctx.Err() == nil {
-		name := fmt.Sprint("l", c.n(4))
-		for range 1 + c.n(5) {
-			length := lengths[c.n(len(lengths))]
-			own, cancel := context.WithTimeout(ctx, []time.Duration{3 * time.Second, 8 * time.Second, 20 * time.Millisecond}[c.n(3)])
+		name := fmt.Sprint("l", c.randInt(4))
+		for range 1 + c.randInt(5) {
+			length := randomTTLs[c.randInt(len(randomTTLs))]
+			own, cancel := context.WithTimeout(ctx, []time.Duration{3 * time.Second, 8 * time.Second, 20 * time.Millisecond}[c.randInt(3)])
 			wg.Go(func() {
 				defer cancel()
-				c.step(own, name, owner, length, &tokens)
+				c.randomCall(own, name, owner, length, &tokens)
 			})
-			time.Sleep(c.ms([]int{3, 1500}[c.n(2)]))
+			time.Sleep(c.randMillis([]int{3, 1500}[c.randInt(2)]))
 		}
-		time.Sleep(c.ms([]int{1000, 20000}[c.n(2)]))
+		time.Sleep(c.randMillis([]int{1000, 20000}[c.randInt(2)]))
 	}
 }
 
-func (c *chaos) step(ctx context.Context, name, owner string, length time.Duration, tokens *sync.Map) {
+func (c *chaosRun) randomCall(ctx context.Context, name, owner string, length time.Duration, tokens *sync.Map) {
 	v, _ := tokens.LoadOrStore(name, uint64(0))
 	held, sent := v.(uint64), time.Now()
-	switch k := c.n(10); {
-	case k == 0 && c.n(2) == 0:
-		r := allOf(owner, length, name, "l0", "l3")
+	switch k := c.randInt(10); {
+	case k == 0 && c.randInt(2) == 0:
+		r := acquireAllReq(owner, length, name, "l0", "l3")
 		if name == "l0" || name == "l3" {
 			r.Names = r.Names[1:]
 		}
-		a, err := c.ask(ctx, r)
+		a, err := c.send(ctx, r)
 		for i, token := range a.Tokens {
 			if err == nil {
 				tokens.Store(r.Names[i], token)
-				c.believe(r.Names[i], owner, token, sent, 0, a.TTL)
+				c.recordHold(r.Names[i], owner, token, sent, 0, a.TTL)
 			}
 		}
 	case held == 0 || k == 0:
-		r := acquireOf(name, owner, length)
-		r.Wait = c.n(2) == 0
-		if a, err := c.ask(ctx, r); err == nil {
+		r := acquireReq(name, owner, length)
+		r.Wait = c.randInt(2) == 0
+		if a, err := c.send(ctx, r); err == nil {
 			tokens.Store(name, a.Token)
-			c.believe(name, owner, a.Token, sent, a.Parked, a.TTL)
+			c.recordHold(name, owner, a.Token, sent, a.Parked, a.TTL)
 		}
 	case k <= 3:
-		c.oracle.release(held)
-		_, _ = c.ask(ctx, releaseOf(name, owner, held))
+		c.oracle.recordRelease(held)
+		_, _ = c.send(ctx, releaseReq(name, owner, held))
 		tokens.CompareAndDelete(name, held)
 	case k == 4:
-		_, _ = c.ask(ctx, handoverTo(name, fmt.Sprint("o", c.n(owners))))
+		_, _ = c.send(ctx, handoverReq(name, fmt.Sprint("o", c.randInt(ownerCount))))
 	default:
-		switch _, err := c.ask(ctx, renewOf(name, owner, held, length)); {
+		switch _, err := c.send(ctx, renewReq(name, owner, held, length)); {
 		case errors.Is(err, lease.ErrLost):
-			c.lose(name, owner, held, sent)
+			c.recordLoss(name, owner, held, sent)
 			tokens.CompareAndDelete(name, held)
 		case err == nil:
-			c.believe(name, owner, held, sent, 0, length)
+			c.recordHold(name, owner, held, sent, 0, length)
 		}
 	}
 }
 
-// fate chooses what befalls an entry: mostly nothing.
-func (c *chaos) fate(state.Entry) fate {
-	switch c.n(40) {
+// chooseFate chooses the fate of an entry. Most entries commit after a short delay.
+func (c *chaosRun) chooseFate(state.Entry) entryFate {
+	switch c.randInt(40) {
 	case 0:
-		return fate{refuse: errQueueFull}
+		return entryFate{refuseWith: errQueueFull}
 	case 1:
-		return fate{fail: errStrange} // an unknown outcome that does not end the term
+		return entryFate{failWith: errUnclassified} // an unknown outcome that does not end the term
 	case 2, 3, 4, 5, 6, 7, 8, 9:
-		return fate{late: c.ms(3000)}
+		return entryFate{delay: c.randMillis(3000)}
 	case 10:
-		if c.n(5) == 0 { // and all that follows is refused until the next election
-			return fate{fail: errDeposed}
+		if c.randInt(5) == 0 { // all later entries are refused until the next election
+			return entryFate{failWith: errDeposed}
 		}
 	}
-	return fate{late: c.ms([]int{5, 5, 1500}[c.n(3)])}
+	return entryFate{delay: c.randMillis([]int{5, 5, 1500}[c.randInt(3)])}
 }
 
-// elections gives the lead to one of two nodes now and then. The one before it
-// goes on until it notices.
-func (c *chaos) elections(ctx context.Context) {
+// runElections elects one of two nodes at random intervals. The previous leader keeps running until it notices.
+func (c *chaosRun) runElections(ctx context.Context) {
 	term := uint64(1)
 	for ctx.Err() == nil {
-		time.Sleep(2*time.Second + c.ms(8000))
-		term += uint64(1 + c.n(2))
+		time.Sleep(2*time.Second + c.randMillis(8000))
+		term += uint64(1 + c.randInt(2))
 		c.quorum.set(func(q *fakeQuorum) { q.promised = term }) // voted, and not yet applied
-		time.Sleep(c.ms(500))
-		// Rates of the granters' clocks differ by no more than the drift allowed for.
-		c.clock = rated(clock.Monotonic(), 0.99+float64(c.n(11))/1000)
+		time.Sleep(c.randMillis(500))
+		// The rates of the granters' clocks stay within the allowed drift.
+		c.clock = scaledClock(clock.Monotonic(), 0.99+float64(c.randInt(11))/1000)
 		old := c.leader()
-		c.lead(fmt.Sprint("n", 1+c.n(2)), term)
-		c.rmu.Lock()
-		c.old = old
-		c.rmu.Unlock()
+		c.elect(fmt.Sprint("n", 1+c.randInt(2)), term)
+		c.randMu.Lock()
+		c.oldLeader = old
+		c.randMu.Unlock()
 	}
 }
 
@@ -231,8 +229,8 @@ func TestGranter_RandomRuns(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := randomRun(t, rand.NewPCG(uint64(seed), 1), 3*time.Minute)
-				if grants := c.log.machine.NextToken(); grants < 5 || len(c.beliefs) < 20 {
-					t.Errorf("%d grants and %d answers: the run is too idle to prove anything", grants, len(c.beliefs))
+				if grants := c.log.machine.NextToken(); grants < 5 || len(c.holds) < 20 {
+					t.Errorf("%d grants and %d responses: the run is too idle to prove anything", grants, len(c.holds))
 				}
 			})
 			if t.Failed() {
@@ -242,13 +240,13 @@ func TestGranter_RandomRuns(t *testing.T) {
 	}
 }
 
-// chosen is a source of randomness that a fuzzer chooses, as far as that goes.
-type chosen struct {
+// fuzzSource is a random source that returns the fuzzer's bytes first, and then falls back to rest.
+type fuzzSource struct {
 	data []byte
 	rest rand.Source
 }
 
-func (c *chosen) Uint64() uint64 {
+func (c *fuzzSource) Uint64() uint64 {
 	if len(c.data) == 0 {
 		return c.rest.Uint64()
 	}
@@ -257,33 +255,32 @@ func (c *chosen) Uint64() uint64 {
 	return uint64(n) * 0x0101010101010101
 }
 
-// FuzzGranter lets the fuzzer choose what owners do, when, what befalls the log,
-// and who leads.
+// FuzzGranter lets the fuzzer choose the owners' calls and their timing, the faults of the log, and the leaders.
 func FuzzGranter(f *testing.F) { // G1, G2, G3, G5
 	f.Add([]byte(nil))
 	f.Add([]byte("acquire, renew, expire, elect; acquire, renew, expire, elect"))
 	f.Add([]byte{0, 255, 128, 3, 77, 200, 9, 31, 64, 250, 1, 2, 90, 160, 240, 17})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		synctest.Test(t, func(t *testing.T) { randomRun(t, &chosen{data, rand.NewPCG(1, 2)}, time.Minute) })
+		synctest.Test(t, func(t *testing.T) { randomRun(t, &fuzzSource{data, rand.NewPCG(1, 2)}, time.Minute) })
 	})
 }
 
-// randomRun is one run of that length.
-func randomRun(t *testing.T, source rand.Source, length time.Duration) *chaos {
-	c := &chaos{world: newWorld(t), oracle: oracle{released: map[uint64]time.Time{}}, rand: rand.New(source)}
-	c.log.set(c.fate)
-	c.lead("n1", 1)
+// randomRun performs and checks one run of the given length.
+func randomRun(t *testing.T, source rand.Source, length time.Duration) *chaosRun {
+	c := &chaosRun{testCluster: newTestCluster(t), oracle: oracle{released: map[uint64]time.Time{}}, rand: rand.New(source)}
+	c.log.setScript(c.chooseFate)
+	c.elect("n1", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), length)
 	defer cancel()
 	var wg sync.WaitGroup
-	for i := range owners {
-		wg.Go(func() { c.owner(ctx, fmt.Sprint("o", i)) })
+	for i := range ownerCount {
+		wg.Go(func() { c.runOwner(ctx, fmt.Sprint("o", i)) })
 	}
-	wg.Go(func() { c.elections(ctx) })
+	wg.Go(func() { c.runElections(ctx) })
 	wg.Wait()
-	c.log.set(nil)
-	c.lead("n1", c.leader().Term()+1) // the last one may have been deposed
-	time.Sleep(65 * time.Second)      // more than the longest ttl: what nobody renews has ended
+	c.log.setScript(nil)
+	c.elect("n1", c.leader().Term()+1) // the last one may have been deposed
+	time.Sleep(65 * time.Second)       // more than the longest TTL, so every grant has expired
 	for l := range c.log.machine.Snapshot().All("") {
 		t.Errorf("%q is still held by %q with token %d, want everything ended", l.Name, l.Owner, l.Token)
 	}

@@ -8,56 +8,55 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Bounds of one page of List, behind which renewals may wait (G8). A record counts with its name, owner
-// and data, and the largest has to fit.
+// Limits of one page of List, which may delay renewals on the same connection (G8). A record's size is that of its
+// name, owner and data. The largest possible record must fit.
 const (
 	maxPageRecords = 1024
 	maxPageBytes   = 128 << 10
 )
 
-// maxWaitersTold bounds the answer to Waiters.
-const maxWaitersTold = 4096
+// maxListedWaiters limits the response to Waiters.
+const maxListedWaiters = 4096
 
-// read answers c by look, on a goroutine of its own: a page takes long, and renewals wait for the next round.
+// read replies to c with the result of query, after a quorum check. query runs on its own goroutine, because building
+// a page is slow and would delay the next check, for which renewals are waiting.
 //
-// That is linearizable: every change that was acknowledged before the
-// call is applied here, those of this term because this leader acknowledged them
-// after applying, earlier ones because the Epoch entry came after them; and the
-// round proves that no later term had begun when it began. Each page of a list is
-// so for itself.
-func (g *Granter) read(c *call, look func(Request) (Answer, error)) {
-	g.confirm(c, func() {
-		c.settle() // no limit would count the work for a call that was cancelled (G8)
-		g.wg.Go(func() { c.done(look(c.Request)) })
+// The read is linearizable, because every change that was acknowledged before the call has been applied here. This
+// leader acknowledges its own changes only after applying them, earlier changes precede its Epoch entry, and the
+// quorum check proves that no later term had begun when it started. Each page of a list is linearizable on its own.
+func (g *Granter) read(c *call, query func(Request) (Answer, error)) {
+	g.afterQuorumCheck(c, func() {
+		c.markAnswered() // a canceled call would escape the concurrency limits while query runs (G8)
+		g.wg.Go(func() { c.done(query(c.Request)) })
 	})
 }
 
 func (g *Granter) get(r Request) (Answer, error) {
-	index := g.machine.Index() // first: the record has everything up to it
+	index := g.machine.Index() // read first, so that the record includes every change up to it
 	l, ok := g.machine.Get(r.Name)
 	if !ok {
 		return Answer{}, lease.ErrNotFound
 	}
-	return Answer{Records: []lease.Record{g.timed(Record(l))}, Index: index}, nil
+	return Answer{Records: []lease.Record{g.withRemaining(Record(l))}, Index: index}, nil
 }
 
 func (g *Granter) list(r Request) (Answer, error) {
 	a := Page(g.machine.Snapshot(), r)
 	for i, r := range a.Records {
-		a.Records[i] = g.timed(r)
+		a.Records[i] = g.withRemaining(r)
 	}
 	return a, nil
 }
 
-// Page is the answer to List from a state, without the remaining times.
+// Page returns the response to a List request from a snapshot, without the remaining times.
 func Page(view *state.Snapshot, r Request) Answer {
 	a := Answer{Index: view.Index()}
 	size := 0
-	among := r.Names
-	if len(among) == 0 {
-		among = []string{""}
+	prefixes := r.Names
+	if len(prefixes) == 0 {
+		prefixes = []string{""}
 	}
-	for _, prefix := range among {
+	for _, prefix := range prefixes {
 		if !strings.HasPrefix(prefix, r.Name) {
 			if !strings.HasPrefix(r.Name, prefix) {
 				continue
@@ -76,26 +75,26 @@ func Page(view *state.Snapshot, r Request) Answer {
 	return a
 }
 
-// waiting tells who waits at this leader. After a change of leader they come back one by one.
-func (g *Granter) waiting(r Request) (Answer, error) {
+// listWaiters returns the owners that are waiting at this leader. After a leader change they return one by one.
+func (g *Granter) listWaiters(r Request) (Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.find(r.Name)
+	s := g.findState(r.Name)
 	if s == nil {
 		return Answer{}, nil
 	}
 	var a Answer
-	for _, w := range s.inLine(maxWaitersTold) {
-		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.Owner, Waited: g.cfg.Clock() - w.arrived})
+	for _, w := range s.distinctWaiters(maxListedWaiters) {
+		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.Owner, Waited: g.cfg.Clock() - w.arrivedAt})
 	}
 	return a, nil
 }
 
-// inLine returns the first waiter of each owner, who may wait in several calls, in order and
-// at most so many. Granter.mu is held.
-func (s *slot) inLine(most int) (first []*call) {
+// distinctWaiters returns up to limit waiters in queue order. An owner may wait in several calls, of which only the
+// first is returned. Granter.mu is held.
+func (s *leaseState) distinctWaiters(limit int) (first []*call) {
 	seen := map[string]bool{}
-	for e := s.queue.all.Front(); e != nil && len(first) < most; e = e.Next() {
+	for e := s.queue.all.Front(); e != nil && len(first) < limit; e = e.Next() {
 		if w := e.Value.(*call); !w.answered && !seen[w.Owner] {
 			seen[w.Owner] = true
 			first = append(first, w)
@@ -104,17 +103,16 @@ func (s *slot) inLine(most int) (first []*call) {
 	return first
 }
 
-// timed returns r with the time that remains.
-func (g *Granter) timed(r lease.Record) lease.Record {
+// withRemaining returns r with its remaining time filled in.
+func (g *Granter) withRemaining(r lease.Record) lease.Record {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r.Remaining = g.remaining(r.Name, r.Token)
 	return r
 }
 
-// Record turns a lease of the state into a record, without the remaining time,
-// which only a granter knows. The data is a copy: a caller who changes it must not
-// make replicas differ.
+// Record converts a lease of the state machine into a record, without the remaining time, which only a granter knows.
+// It copies the data, so that a caller who modifies it cannot make replicas diverge.
 func Record(l state.Lease) lease.Record {
 	return lease.Record{Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Index: l.Revision, Data: bytes.Clone(l.Data), DataToken: l.DataToken}
 }

@@ -13,49 +13,47 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Rule 1: a renewal that comes during a round waits for the next one.
-func TestGranter_RenewalIsConfirmedByARoundBegunAfterIt(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
+// Rule 1: a renewal that arrives during a quorum check waits for the next one.
+func TestGranter_RenewalNeedsAQuorumCheckThatStartsLater(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
 		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
-		first := w.async(renewOf("a", "x", token, ttl))
+		first := w.start(renewReq("a", "x", token, ttl))
 		synctest.Wait()
 		time.Sleep(time.Millisecond)
 		sent := time.Now()
-		second := w.async(renewOf("a", "x", token, ttl))
-		w.pending(second)
+		second := w.start(renewReq("a", "x", token, ttl))
+		w.wantPending(second)
 		time.Sleep(time.Millisecond)
 		close(gate)
-		w.done(<-first)
-		w.pending(second)
-		w.done(<-second)
-		starts := w.quorum.rounds()
+		w.wantOK(<-first)
+		w.wantPending(second)
+		w.wantOK(<-second)
+		starts := w.quorum.checkTimes()
 		if last := starts[len(starts)-1]; len(starts) != 2 || last.Before(sent) {
-			t.Errorf("rounds began at %v, want two and the last not before %v", starts, sent)
+			t.Errorf("quorum checks began at %v, want two and the last not before %v", starts, sent)
 		}
 	})
 }
 
-// Rule 1, G3: a voter that promises a later term while the round is under way
-// makes the renewal fail.
+// Rule 1, G3: a renewal fails if the voters have promised a later term when the quorum check reaches them.
 func TestGranter_RenewalFailsWhenALaterTermWasPromised(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
-		w.fails(w.do(renewOf("a", "x", token, ttl)), ErrNotLeader)
+		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotLeader)
 	})
 }
 
-// Rules 5 and 7, G3: the deadline counts from the renewal, with the drift, and
-// is moved before anything is sent.
+// Rules 5 and 7, G3: the deadline counts from the renewal, includes the drift, and moves before anything is sent.
 func TestGranter_RenewedGrantLastsItsTTLFromTheRenewal(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		time.Sleep(ttl - time.Millisecond) // so short before the end that the round passes it
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		time.Sleep(ttl - time.Millisecond) // the old deadline passes during the quorum check
 		sent := time.Now()
-		w.done(w.do(renewOf("a", "x", token, ttl)))
-		next := w.got(w.do(waitFor("a", "y", ttl)))
+		w.wantOK(w.do(renewReq("a", "x", token, ttl)))
+		next := w.wantToken(w.do(waitReq("a", "y", ttl)))
 		if gone := time.Since(sent); gone < lease.Longer(ttl) || gone > lease.Longer(ttl)+100*time.Millisecond {
 			t.Errorf("the name was granted again %v after the renewal, want %v at least", gone, lease.Longer(ttl))
 		}
@@ -66,14 +64,14 @@ func TestGranter_RenewedGrantLastsItsTTLFromTheRenewal(t *testing.T) {
 }
 
 // Rule 7: the granter counts the drift.
-func TestGranter_DeadlineHasRoomForDrift(t *testing.T) {
-	bubble(t, func(w *world) {
-		w.got(w.do(acquireOf("a", "x", time.Hour)))
-		granted := w.log.history()[w.writes()-1].at
+func TestGranter_DeadlineAllowsForDrift(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.wantToken(w.do(acquireReq("a", "x", time.Hour)))
+		granted := w.log.history()[w.entryCount()-1].at
 		time.Sleep(time.Hour + time.Hour/1000 - time.Millisecond)
-		w.holds("a", "x")
+		w.wantHolder("a", "x")
 		time.Sleep(50 * time.Millisecond)
-		w.holds("a", "")
+		w.wantHolder("a", "")
 		if es, _ := w.log.commands(state.KindExpire); len(es) != 1 {
 			t.Errorf("expiries %v after %v, want one", es, time.Since(granted))
 		}
@@ -83,121 +81,121 @@ func TestGranter_DeadlineHasRoomForDrift(t *testing.T) {
 // G3: a granter whose clock runs slow only makes grants longer.
 func TestGranter_SlowClockMakesGrantsLonger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.clock = rated(clock.Monotonic(), 0.5)
-		w.lead("n1", 1)
-		w.got(w.do(acquireOf("a", "x", ttl)))
+		w := newTestCluster(t)
+		w.clock = scaledClock(clock.Monotonic(), 0.5)
+		w.elect("n1", 1)
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		time.Sleep(2*ttl - time.Millisecond)
-		w.holds("a", "x")
+		w.wantHolder("a", "x")
 		time.Sleep(ttl / 10)
-		w.holds("a", "")
+		w.wantHolder("a", "")
 	})
 }
 
-func rated(c clock.Granter, rate float64) clock.Granter {
+func scaledClock(c clock.Granter, rate float64) clock.Granter {
 	return func() time.Duration { return time.Duration(float64(c()) * rate) }
 }
 
 func TestGranter_RenewalsWriteNothingToTheLog(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		before := w.writes()
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		before := w.entryCount()
 		for range 10_000 {
-			w.done(w.do(renewOf("a", "x", token, ttl)))
+			w.wantOK(w.do(renewReq("a", "x", token, ttl)))
 		}
-		if got := w.writes(); got != before {
+		if got := w.entryCount(); got != before {
 			t.Errorf("entries: got %d after 10000 renewals, want %d as before", got, before)
 		}
-		w.holds("a", "x")
+		w.wantHolder("a", "x")
 	})
 }
 
-func TestGranter_ManyRenewalsShareARound(t *testing.T) {
-	bubble(t, func(w *world) {
+func TestGranter_RenewalsShareAQuorumCheck(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
 		tokens := make([]uint64, 1000)
 		for i := range tokens {
-			tokens[i] = w.got(w.do(acquireOf(fmt.Sprint("a", i), "x", time.Minute)))
+			tokens[i] = w.wantToken(w.do(acquireReq(fmt.Sprint("a", i), "x", time.Minute)))
 		}
-		before := len(w.quorum.rounds())
+		before := len(w.quorum.checkTimes())
 		var wg sync.WaitGroup
 		for i, token := range tokens {
-			wg.Go(func() { w.done(w.do(renewOf(fmt.Sprint("a", i), "x", token, time.Minute))) })
+			wg.Go(func() { w.wantOK(w.do(renewReq(fmt.Sprint("a", i), "x", token, time.Minute))) })
 		}
 		wg.Wait()
-		if n := len(w.quorum.rounds()) - before; n < 1 || n > 3 {
-			t.Errorf("rounds for 1000 renewals at once: got %d, want 1 to 3", n)
+		if n := len(w.quorum.checkTimes()) - before; n < 1 || n > 3 {
+			t.Errorf("quorum checks for 1000 renewals at once: got %d, want 1 to 3", n)
 		}
 	})
 }
 
 func TestGranter_LongerRenewalIsRecordedFirst(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
-		rounds := len(w.quorum.rounds())
-		w.done(w.do(renewOf("a", "x", token, 6*ttl)))
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		rounds := len(w.quorum.checkTimes())
+		w.wantOK(w.do(renewReq("a", "x", token, 6*ttl)))
 		if l, _ := w.log.machine.Get("a"); l.TTL != 6*ttl {
 			t.Errorf("recorded ttl: got %v, want %v", l.TTL, 6*ttl)
 		}
-		if n := len(w.quorum.rounds()); n != rounds {
-			t.Errorf("rounds: got %d, want %d: the commit is the proof", n, rounds)
+		if n := len(w.quorum.checkTimes()); n != rounds {
+			t.Errorf("quorum checks: got %d, want %d: the commit is the proof", n, rounds)
 		}
 		time.Sleep(6 * ttl)
-		w.holds("a", "x")
+		w.wantHolder("a", "x")
 	})
 }
 
-// G3: a shorter ttl takes back no longer promise, here or at the next leader.
+// G3: a shorter TTL does not shorten an earlier promise, at this leader or the next.
 func TestGranter_ShorterRenewalKeepsTheLongerPromise(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", time.Minute)))
-		w.done(w.do(renewOf("a", "x", token, time.Second)))
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", time.Minute)))
+		w.wantOK(w.do(renewReq("a", "x", token, time.Second)))
 		time.Sleep(time.Minute - 10*time.Millisecond)
-		w.holds("a", "x")
-		w.lead("n2", 2)
+		w.wantHolder("a", "x")
+		w.elect("n2", 2)
 		time.Sleep(time.Minute - 10*time.Millisecond)
-		w.holds("a", "x")
+		w.wantHolder("a", "x")
 	})
 }
 
-// Rule 17, G3: two acquires of one owner and a short renewal are under way at
-// once; the next leader restarts the longest of the three.
+// Rule 17, G3: two acquires of one owner and a short renewal are in flight at once. The next leader restarts the
+// grant with the longest of the three TTLs.
 func TestGranter_TakeOverCoversThePromiseThatWasInFlight(t *testing.T) {
-	bubble(t, func(w *world) {
-		first := w.async(acquireOf("a", "x", 5*time.Second))
+	withLeader(t, func(w *testCluster) {
+		first := w.start(acquireReq("a", "x", 5*time.Second))
 		synctest.Wait()
-		w.log.set(func(state.Entry) fate { return fate{late: time.Second} })
-		longest := w.async(acquireOf("a", "x", time.Minute))
-		token := w.got(<-first)
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: time.Second} })
+		longest := w.start(acquireReq("a", "x", time.Minute))
+		token := w.wantToken(<-first)
 		time.Sleep(600 * time.Millisecond) // so that 4.5 s reach beyond the first promise
-		w.done(w.do(renewOf("a", "x", token, 4500*time.Millisecond)))
-		w.got(<-longest)
+		w.wantOK(w.do(renewReq("a", "x", token, 4500*time.Millisecond)))
+		w.wantToken(<-longest)
 		time.Sleep(2 * time.Second)
-		w.lead("n2", 2)
+		w.elect("n2", 2)
 		time.Sleep(time.Minute - 10*time.Millisecond)
-		w.holds("a", "x")
+		w.wantHolder("a", "x")
 	})
 }
 
-// Rule 10: a refresh through the log extends when it is proposed, so that no
-// expiry is decided that would follow it in the log.
+// Rule 10: a refresh that goes through the log moves the deadline when it is proposed, so that no expiry can be
+// decided that would follow it in the log.
 func TestGranter_RefreshExtendsWhenItIsProposed(t *testing.T) {
 	for name, op := range map[string]func(token uint64) Request{
-		"longer renewal":           func(token uint64) Request { return renewOf("a", "x", token, 2*ttl) },
-		"acquire by its own owner": func(uint64) Request { return acquireOf("a", "x", 2*ttl) },
+		"longer renewal":           func(token uint64) Request { return renewReq("a", "x", token, 2*ttl) },
+		"acquire by its own owner": func(uint64) Request { return acquireReq("a", "x", 2*ttl) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(w *world) {
-				token := w.got(w.do(acquireOf("a", "x", ttl)))
+			withLeader(t, func(w *testCluster) {
+				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				gate := make(chan struct{})
-				w.log.set(func(state.Entry) fate { return fate{hold: gate} })
-				answer := w.async(op(token))
+				w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+				answer := w.start(op(token))
 				time.Sleep(2*ttl - time.Second) // its old deadline is over
-				w.pending(answer)
+				w.wantPending(answer)
 				close(gate)
 				r := <-answer
-				w.done(r)
+				w.wantOK(r)
 				time.Sleep(time.Second)
-				w.holds("a", "x")
+				w.wantHolder("a", "x")
 				if es, _ := w.log.commands(state.KindExpire); len(es) != 0 {
 					t.Errorf("expiries %v, want none", es)
 				}
@@ -206,42 +204,42 @@ func TestGranter_RefreshExtendsWhenItIsProposed(t *testing.T) {
 	}
 }
 
-// Rule 5: what the log did during the round decides.
-func TestGranter_RenewalLooksAgainAfterTheRound(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
+// Rule 5: a renewal takes into account the entries that were applied during its quorum check.
+func TestGranter_RenewalRechecksAfterQuorumCheck(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
 		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
-		renewal := w.async(renewOf("a", "x", token, ttl))
-		w.pending(renewal)
-		w.command(state.Command{Kind: state.KindBreak, Name: "a"})
-		w.got(w.do(acquireOf("a", "y", ttl)))
+		renewal := w.start(renewReq("a", "x", token, ttl))
+		w.wantPending(renewal)
+		w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
+		w.wantToken(w.do(acquireReq("a", "y", ttl)))
 		close(gate)
-		d := refused[*lease.LostError](w, <-renewal)
+		d := wantRefusal[*lease.LostError](w, <-renewal)
 		if d.NewOwner != "y" || d.Reason != lease.ReasonTaken {
 			t.Errorf("lost: got %v, want taken by y", d)
 		}
 	})
 }
 
-func TestGranter_RenewalOfWhatIsNotLiveIsLost(t *testing.T) {
-	bubble(t, func(w *world) {
-		token := w.got(w.do(acquireOf("a", "x", ttl)))
+func TestGranter_RenewalOfAnUnknownGrantIsLost(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		for name, op := range map[string]Request{
-			"another token": renewOf("a", "x", token+1, ttl),
-			"another owner": renewOf("a", "y", token, ttl),
-			"another name":  renewOf("b", "x", token, ttl),
+			"another token": renewReq("a", "x", token+1, ttl),
+			"another owner": renewReq("a", "y", token, ttl),
+			"another name":  renewReq("b", "x", token, ttl),
 		} {
-			before := len(w.quorum.rounds())
-			d := refused[*lease.LostError](w, w.do(op))
+			before := len(w.quorum.checkTimes())
+			d := wantRefusal[*lease.LostError](w, w.do(op))
 			if d.Name != op.Name || d.Owner != op.Owner || d.Token != op.Token {
 				t.Errorf("%s: got %v, want the grant that was asked for", name, d)
 			}
-			if len(w.quorum.rounds()) == before {
-				t.Errorf("%s: refused without a round", name)
+			if len(w.quorum.checkTimes()) == before {
+				t.Errorf("%s: refused without a quorum check", name)
 			}
 		}
 		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
-		w.fails(w.do(renewOf("a", "x", token+1, ttl)), ErrNotLeader)
+		w.wantError(w.do(renewReq("a", "x", token+1, ttl)), ErrNotLeader)
 	})
 }

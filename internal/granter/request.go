@@ -8,13 +8,13 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Verb says what a Request asks for.
+// Verb is the operation of a Request.
 type Verb uint8
 
-// The verbs, each with the fields of Request that it reads and those of Answer
-// that it fills.
+// The comment on each verb lists the fields of Request that it reads and, after the colon, the fields of Response
+// that it sets.
 const (
-	Acquire    Verb = 1 + iota // Name, Owner, TTL, Wait: Token, TTL, Parked
+	Acquire    Verb = 1 + iota // Name, Owner, TTL, Wait: Token, TTL, QueueTime
 	Renew                      // Name, Owner, Token, TTL: WantedBy
 	Release                    // Name, Owner, Token, Data (a lease.Outcome); no error when that grant is not live
 	Put                        // Name, Owner, Token, Data, Order
@@ -26,16 +26,16 @@ const (
 	AcquireAll                 // Names, Owner, TTL: Tokens, TTL
 )
 
-// Reads reports whether v changes nothing.
+// ReadOnly reports whether v changes nothing.
 func (v Verb) Reads() bool { return v == Get || v == List || v == Waiters }
 
-// Request is one call of a store. Which fields count is said at the verb.
+// Request is one call of a store. Each [Verb] lists the fields that it uses.
 type Request struct {
 	Verb  Verb
-	Name  string   // of the lease; List: a prefix
-	Names []string // AcquireAll: of the leases; List: only names with one of these prefixes, in order and none a prefix of another, or empty
+	Name  string   // the lease's name; for List, a prefix
+	Names []string // AcquireAll: the names; List: optional prefixes to filter by, sorted and not overlapping
 	After string   // List: only names after this one, in byte order
-	Owner string   // Handover: the waiting owner who shall have the lease
+	Owner string   // for Handover, the waiting owner that should get the lease
 	Token uint64
 	TTL   time.Duration
 	Wait  bool // Acquire: wait in the queue while another owner has the lease
@@ -43,49 +43,47 @@ type Request struct {
 	Order Order // the same in every attempt of one call
 }
 
-// Order numbers what one process puts.
+// Order is the sequence number of a Put among those of one process.
 type Order = state.Order
 
-// Answer is what a Request was answered. Which fields are set is said at the
-// verb.
+// Response is the result of a Request. Each [Verb] lists the fields that it sets.
 type Answer struct {
 	Token    uint64
 	Tokens   []uint64        // AcquireAll: in the order of Names
-	TTL      time.Duration   // Acquire, AcquireAll: the granted length
-	Parked   time.Duration   // Acquire: time in the queue, which is not lease time
-	WantedBy string          // Renew: the owner to whom a Handover shall give the lease, "" for nobody
+	TTL      time.Duration   // Acquire, AcquireAll: the granted TTL
+	Parked   time.Duration   // Acquire: time in the queue, which does not count against the TTL
+	WantedBy string          // Renew: the target of a pending handover, or ""
 	Records  []lease.Record  // Get, Break: one; List: a page
-	Waiting  []lease.Waiting // Waiters: who waits, in the order in which they came
+	Waiting  []lease.Waiting // Waiters: the waiting owners, in order of arrival
 	More     bool            // List: names follow after the last record
 	Index    uint64          // Get, List: index of the last entry applied
 }
 
-// ErrNotLeader means that nothing was done: another node leads, or this one can
-// do nothing at the moment. The request may be repeated, here or there.
+// ErrNotExecuted means that a request certainly had no effect, and may be retried at this node or another. The usual
+// cause is that this node is not the leader. Other packages also use it for a request that was never sent, or that a
+// registry or disk failure prevented.
 var ErrNotLeader = errors.New("this node is not serving as the leader")
 
-// errChanged means that the lease changed while its request was under way, and
-// that the request has to be carried out from the start.
+// errChanged means that the lease changed while a request was in flight, so the request must start over.
 var errChanged = errors.New("the lease has changed")
 
-// held is the refusal of an acquire. g.mu is held.
-func (g *Granter) held(name, owner string, token uint64) error {
+// heldError returns the refusal of an acquire, and counts it. g.mu is held.
+func (g *Granter) heldError(name, owner string, token uint64) error {
 	g.cfg.Metrics.Refused.Add(1)
 	return &lease.HeldError{Name: name, Owner: owner, Token: token, Remaining: g.remaining(name, token)}
 }
 
-// lost is the refusal of a call for a grant that is not live. It gets its reason when it is delivered.
-// g.mu is held.
-func (g *Granter) lost(c *call) error {
+// lostError returns the refusal of a call whose grant is not live. deliver fills in the reason. g.mu is held.
+func (g *Granter) lostError(c *call) error {
 	e := &lease.LostError{Name: c.Name, Owner: c.Owner, Token: c.Token}
-	if s := g.find(c.Name); s != nil && s.live {
+	if s := g.findState(c.Name); s != nil && s.live {
 		e.NewOwner, e.NewToken = s.owner, s.token
 	}
 	return e
 }
 
-// reason tells why a grant was lost. g.mu is not held.
-func (g *Granter) reason(e *lease.LostError) lease.Reason {
+// lossReason returns why a grant was lost. g.mu is not held.
+func (g *Granter) lossReason(e *lease.LostError) lease.Reason {
 	reason := lease.ReasonGone
 	if g.cfg.Ended != nil {
 		if known, ok := g.cfg.Ended(e.Token); ok {
@@ -98,8 +96,8 @@ func (g *Granter) reason(e *lease.LostError) lease.Reason {
 	return reason
 }
 
-// rejected is the refusal of a command that breaks the limits of the state.
-func rejected(r state.Result) error {
+// rejectedError returns the refusal of a command that violates the state machine's limits.
+func rejectedError(r state.Result) error {
 	e := &lease.InvalidError{}
 	for _, f := range r.Faults {
 		e.Faults = append(e.Faults, lease.Fault(f))
@@ -107,10 +105,9 @@ func rejected(r state.Result) error {
 	return e
 }
 
-// remaining returns how long that grant still lasts, 0 when it is not live.
-// g.mu is held.
+// remaining returns the time left for the given grant, or 0 if it is not live. g.mu is held.
 func (g *Granter) remaining(name string, token uint64) time.Duration {
-	if s := g.find(name); s != nil && s.live && s.token == token {
+	if s := g.findState(name); s != nil && s.live && s.token == token {
 		return max(s.deadline-g.cfg.Clock(), 0)
 	}
 	return 0

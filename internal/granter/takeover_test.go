@@ -10,15 +10,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G3, rule 2: more leases than get their slots at once.
+// G3, rule 2: there are more leases than one batch inherits.
 func TestGranter_TakeOverOfManyLeases(t *testing.T) {
-	bubble(t, func(w *world) {
-		const leases = 3*inheritAtOnce + 1
+	withLeader(t, func(w *testCluster) {
+		const leases = 3*inheritBatchSize + 1
 		for i := range leases {
-			w.command(state.Command{Kind: state.KindAcquire, Name: fmt.Sprint("job ", i), Owner: "x", TTL: ttl})
+			w.injectCommand(state.Command{Kind: state.KindAcquire, Name: fmt.Sprint("job ", i), Owner: "x", TTL: ttl})
 		}
 		time.Sleep(ttl / 2)
-		w.lead("n2", 2)
+		w.elect("n2", 2)
 		for _, want := range []int{leases, 0} {
 			time.Sleep(ttl)
 			if got := w.log.machine.Live(); got != want {
@@ -28,29 +28,29 @@ func TestGranter_TakeOverOfManyLeases(t *testing.T) {
 	})
 }
 
-// G1, G3: requests come before the take-over has reached their names.
+// G1, G3: requests arrive before the takeover has reached their names.
 func TestGranter_RequestsAheadOfTheTakeOver(t *testing.T) {
-	bubble(t, func(w *world) {
+	withLeader(t, func(w *testCluster) {
 		tokens := map[string]uint64{}
 		for _, name := range []string{"broken", "left alone", "refused", "released", "renewed"} {
-			tokens[name] = w.got(w.do(acquireOf(name, "x", ttl)))
+			tokens[name] = w.wantToken(w.do(acquireReq(name, "x", ttl)))
 		}
-		g := w.lead("n2", 2)
+		g := w.elect("n2", 2)
 		synctest.Wait()
-		g.mu.Lock() // as if it had not got that far
-		g.slots, g.agenda, g.inherited, g.passed = map[string]*slot{}, nil, w.log.machine.Snapshot(), ""
+		g.mu.Lock() // rewind the takeover to its start
+		g.states, g.expiries, g.inherited, g.inheritedUpTo = map[string]*leaseState{}, nil, w.log.machine.Snapshot(), ""
 		g.mu.Unlock()
 
 		time.Sleep(ttl / 2)
-		w.done(w.do(renewOf("renewed", "x", tokens["renewed"], ttl)))
-		if e := refused[*lease.HeldError](w, w.do(acquireOf("refused", "y", ttl))); e.Remaining < ttl/3 || e.Remaining > 2*ttl/3 {
+		w.wantOK(w.do(renewReq("renewed", "x", tokens["renewed"], ttl)))
+		if e := wantRefusal[*lease.HeldError](w, w.do(acquireReq("refused", "y", ttl))); e.Remaining < ttl/3 || e.Remaining > 2*ttl/3 {
 			t.Errorf("%v remain, want half of %v", e.Remaining, ttl)
 		}
-		w.done(w.do(releaseOf("released", "x", tokens["released"])))
-		w.command(state.Command{Kind: state.KindBreak, Name: "broken"})
+		w.wantOK(w.do(releaseReq("released", "x", tokens["released"])))
+		w.injectCommand(state.Command{Kind: state.KindBreak, Name: "broken"})
 		stayLost := func() {
 			for _, name := range []string{"broken", "released"} {
-				w.fails(w.do(renewOf(name, "x", tokens[name], ttl)), lease.ErrLost)
+				w.wantError(w.do(renewReq(name, "x", tokens[name], ttl)), lease.ErrLost)
 			}
 		}
 		stayLost()
@@ -58,13 +58,13 @@ func TestGranter_RequestsAheadOfTheTakeOver(t *testing.T) {
 		stayLost()
 
 		time.Sleep(3 * ttl / 4)
-		w.holds("left alone", "")
-		w.holds("renewed", "x")
+		w.wantHolder("left alone", "")
+		w.wantHolder("renewed", "x")
 		time.Sleep(ttl)
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if len(g.slots) > 0 {
-			t.Errorf("%d slots are left", len(g.slots))
+		if len(g.states) > 0 {
+			t.Errorf("%d lease states are left", len(g.states))
 		}
 	})
 }

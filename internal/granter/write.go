@@ -5,12 +5,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// release ends exactly that grant. The acquire of the next waiter goes into the
-// same entry, so that both cost one commit.
+// release ends the grant that c names, and no other. The next waiter's acquire goes into the same entry, so both cost
+// one commit.
 func (g *Granter) release(c *call) {
-	s := g.find(c.Name)
-	if !s.is(c.Owner, c.Token) {
-		g.notLive(c)
+	s := g.findState(c.Name)
+	if !s.hasGrant(c.Owner, c.Token) {
+		g.replyNotLive(c)
 		return
 	}
 	cmd := state.Command{Kind: state.KindRelease, Name: c.Name, Owner: c.Owner, Token: c.Token, Data: []byte(s.wantedBy())}.WithOutcome(string(c.Data))
@@ -18,14 +18,14 @@ func (g *Granter) release(c *call) {
 }
 
 func (g *Granter) put(c *call) {
-	// The command names the token alone. Whose token it is never changes, so no
-	// round is needed to refuse another owner.
-	s := g.find(c.Name)
+	// The command has only the token, so the owner is checked here. A token's owner never changes, so refusing
+	// another owner needs no quorum check.
+	s := g.findState(c.Name)
 	if s != nil && s.live && s.token == c.Token && s.owner != c.Owner {
-		c.fail(g.lost(c))
+		c.fail(g.lostError(c))
 		return
 	}
-	if err := g.room(c.Request); s.is(c.Owner, c.Token) && err != nil { // else it is refused as lost
+	if err := g.checkQuota(c.Request); s.hasGrant(c.Owner, c.Token) && err != nil { // a lost grant is reported as lost instead
 		c.fail(err)
 		return
 	}
@@ -33,26 +33,26 @@ func (g *Granter) put(c *call) {
 	g.propose(c, []state.Command{cmd}, nil, func(rs []state.Result) {
 		switch rs[0].Code {
 		case state.NotLive:
-			c.fail(g.lost(c))
+			c.fail(g.lostError(c))
 		case state.Rejected:
-			c.fail(rejected(rs[0]))
+			c.fail(rejectedError(rs[0]))
 		default:
 			c.reply(Answer{}, nil)
 		}
 	})
 }
 
-// breakLease ends the grant of a name, whoever has it; with a token only that one.
+// breakLease ends the live grant of a name regardless of its owner. If c has a token, it ends only that grant.
 func (g *Granter) breakLease(c *call) {
 	cmd := state.Command{Kind: state.KindBreak, Name: c.Name, Token: c.Token}
-	g.propose(c, []state.Command{cmd}, g.nextWaiter(g.find(c.Name)), func(rs []state.Result) {
+	g.propose(c, []state.Command{cmd}, g.nextWaiter(g.findState(c.Name)), func(rs []state.Result) {
 		switch r := rs[0]; {
 		case r.Code == state.NotLive && r.Lease.Token != 0:
-			c.fail(g.lost(c))
+			c.fail(g.lostError(c))
 		case r.Code == state.NotLive:
 			c.fail(lease.ErrNotFound)
 		case r.Code == state.Rejected:
-			c.fail(rejected(r))
+			c.fail(rejectedError(r))
 		default:
 			c.reply(Answer{Records: []lease.Record{Record(r.Lease)}}, nil)
 		}

@@ -1,0 +1,32 @@
+package granter
+
+import (
+	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// acquireAll acquires every lease in c.Names or none, with commands that the state machine executes atomically. So at
+// one log position, every name was free or already the owner's (G1). An Expire of one of the owner's grants either
+// precedes that position and ends the grant, or follows it and names an outdated revision.
+//
+// It never queues, because holding some leases while waiting for others could deadlock.
+func (g *Granter) acquireAll(c *call) {
+	var f lease.Faults
+	if f.Names(c.Names); f.Err() != nil {
+		c.fail(f.Err())
+		return
+	}
+	cmds := []state.Command{{Kind: state.KindTogether, Token: uint64(len(c.Names))}}
+	for _, name := range c.Names {
+		if err := g.checkQuota(Request{Verb: Acquire, Name: name}); err != nil {
+			c.fail(err)
+			return
+		}
+		if s := g.findState(name); s != nil && s.live && !s.expiring && s.owner != c.Owner {
+			g.refuseHeld(c, s)
+			return
+		}
+		cmds = append(cmds, state.Command{Kind: state.KindAcquire, Name: name, Owner: c.Owner, TTL: c.TTL})
+	}
+	g.propose(c, cmds, nil, func(rs []state.Result) { g.finishAcquire(c, rs[1:]) })
+}

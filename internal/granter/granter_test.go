@@ -1,0 +1,271 @@
+package granter
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Rule 2, G3: a takeover restarts every grant with its full recorded TTL.
+func TestGranter_TakeOverGivesAFreshFullTTL(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.wantToken(w.do(acquireReq("b", "x", 3*ttl)))
+		time.Sleep(ttl - time.Second)
+		w.elect("n2", 2)
+		time.Sleep(lease.Longer(ttl) - time.Millisecond)
+		w.wantHolder("a", "x")
+		time.Sleep(20 * time.Millisecond)
+		w.wantHolder("a", "")
+		w.wantHolder("b", "x")
+		time.Sleep(2 * ttl)
+		w.wantHolder("b", "x")
+		time.Sleep(ttl)
+		w.wantHolder("b", "")
+	})
+}
+
+// Rule 3: a granter serves nothing before it has taken over.
+func TestGranter_ServesNothingBeforeTakeOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		w.g = w.newGranter("n1", 1)
+		w.log.leader, w.log.term = "n1", 1
+		for _, op := range []Request{{Verb: Get, Name: "a"}, renewReq("a", "x", 1, ttl), acquireReq("a", "x", ttl), {Verb: List}} {
+			w.wantError(w.do(op), ErrNotLeader)
+		}
+		if n := w.entryCount(); n != 0 {
+			t.Errorf("entries: got %d, want none", n)
+		}
+	})
+}
+
+// Case 1, G3: a leader that was deposed while its log hung expires no grant and serves no request when it resumes.
+func TestGranter_DeposedLeaderExpiresNothing(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		old := w.leader()
+		time.Sleep(ttl - time.Second)
+		w.elect("n2", 2)
+		for range 5 { // past the deadline that the old leader knows
+			time.Sleep(time.Second)
+			w.wantOK(w.do(renewReq("a", "x", token, ttl)))
+		}
+		w.wantHolder("a", "x")
+		w.wantError(execute(w.Context(), old, renewReq("a", "x", token, ttl)), ErrNotLeader)
+		if !old.Over() {
+			t.Error("the old granter's term: got not over, want over after raft refused its entry")
+		}
+	})
+}
+
+// Rule 13, case 27: a node is deposed and elected again while an entry of its first term is stuck. The entry is void,
+// and its caller learns that the request was not executed.
+func TestGranter_EntryOfAnEarlierTermIsVoid(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		gate := make(chan struct{})
+		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		late := w.start(acquireReq("b", "x", ttl))
+		put := w.start(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: []byte("late")})
+		w.wantPending(late)
+		old := w.leader()
+		w.elect("n2", 2)
+		w.elect("n1", 3)
+		close(gate)
+		w.wantError(<-late, ErrNotLeader)
+		w.wantError(<-put, ErrNotLeader)
+		w.wantHolder("b", "")
+		if !old.Over() {
+			t.Error("old granter: got not over, want over")
+		}
+		w.wantToken(w.do(acquireReq("b", "x", ttl)))
+	})
+}
+
+// Rules 4 and 13: the granter does not mistake a void Expire of an earlier term for the outcome of its own Expire.
+func TestGranter_VoidExpireOfAnEarlierTermSettlesNothing(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.elect("n1", 3)
+		gate := make(chan struct{})
+		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate}))
+		time.Sleep(lease.Longer(ttl) + time.Millisecond)
+		renewal := w.start(renewReq("a", "x", token, ttl))
+		w.wantPending(renewal)
+		l, _ := w.log.machine.Get("a")
+		w.log.mu.Lock()
+		w.log.append(state.Entry{Term: 1, Commands: []state.Command{
+			{Kind: state.KindExpire, Ends: []state.End{{Name: "a", Token: token, Revision: l.Revision}}}}})
+		w.log.mu.Unlock()
+		time.Sleep(time.Second)
+		w.wantPending(renewal)
+		close(gate)
+		wantRefusal[*lease.LostError](w, <-renewal)
+	})
+}
+
+// An entry of a later term ends the granter, and later calls are not executed.
+func TestGranter_LaterTermInTheLogEndsIt(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		g := w.leader()
+		begin := time.Now()
+		w.log.mu.Lock()
+		w.log.term = 2
+		w.log.append(state.Entry{Term: 2, Commands: []state.Command{{Kind: state.KindEpoch}}})
+		w.log.mu.Unlock()
+		if <-g.Done(); !g.Over() || g.Term() != 1 {
+			t.Errorf("over: got %v in term %d, want true in 1", g.Over(), g.Term())
+		}
+		if d := time.Since(begin); d != 0 {
+			t.Errorf("over after %v, want at once", d)
+		}
+		for _, op := range []Request{acquireReq("a", "x", ttl), renewReq("a", "x", token, ttl), releaseReq("a", "x", token)} {
+			w.wantError(w.do(op), ErrNotLeader)
+		}
+	})
+}
+
+// End fails all calls at once. Those whose commands have reached the log have an unknown outcome, and the others were
+// not executed (G6).
+func TestGranter_EndFailsAllCalls(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		held := w.wantToken(w.do(acquireReq("held", "x", ttl)))
+		mine := w.wantToken(w.do(acquireReq("mine", "x", ttl)))
+		free := w.wantToken(w.do(acquireReq("free", "x", ttl)))
+		first, gate := make(chan struct{}), make(chan struct{})
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: first} })
+		w.start(acquireReq("first", "x", ttl)) // the next commands accumulate behind it, into one entry
+		synctest.Wait()
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+		w.quorum.set(func(q *fakeQuorum) { q.hold, q.ignoreCancel = gate, true })
+		unknown := []<-chan result{}
+		for _, op := range []Request{
+			acquireReq("new", "x", ttl), renewReq("mine", "x", mine, 2*ttl), releaseReq("free", "x", free),
+			{Verb: Put, Name: "mine", Owner: "x", Token: mine}, {Verb: Break, Name: "held"},
+		} {
+			unknown = append(unknown, w.start(op))
+			synctest.Wait()
+		}
+		close(first)
+		time.Sleep(w.log.latency)
+		synctest.Wait()
+		notExecuted := []<-chan result{
+			w.start(waitReq("held", "y", ttl)), w.start(acquireReq("held", "y", ttl)), w.start(renewReq("held", "x", held, ttl)),
+			w.start(renewReq("held", "y", 99, ttl)), w.start(releaseReq("held", "y", 99)), w.start(Request{Verb: Get, Name: "a"}), w.start(Request{Verb: List}),
+			w.start(Request{Verb: Put, Name: "mine", Owner: "x", Token: mine}), // still queued, because an entry is in flight
+		}
+		synctest.Wait()
+		begin := time.Now()
+		w.leader().End()
+		for _, c := range notExecuted {
+			w.wantError(<-c, ErrNotLeader)
+		}
+		for _, c := range unknown {
+			w.wantError(<-c, lease.ErrUnknownOutcome)
+		}
+		if d := time.Since(begin); d != 0 {
+			t.Errorf("woken after %v, want at once", d)
+		}
+		close(gate)
+	})
+}
+
+// Close returns whatever the log reports for the calls in flight. It leaks no goroutine, which synctest would detect,
+// and nothing can start afterwards.
+func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
+	for _, answer := range []error{nil, errNotLeading, errQueueFull, errDeposed, errUnclassified} {
+		t.Run(fmt.Sprint("the log returns ", answer), func(t *testing.T) {
+			withLeader(t, func(w *testCluster) {
+				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+				w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: 100 * time.Millisecond, failWith: answer} })
+				var wg sync.WaitGroup
+				for _, op := range []Request{
+					acquireReq("b", "x", ttl), waitReq("a", "y", ttl), acquireReq("a", "y", ttl), renewReq("a", "x", token, ttl),
+					renewReq("a", "x", token, 2*ttl), releaseReq("a", "x", token), {Verb: List}, handoverReq("a", "y"),
+				} {
+					wg.Go(func() { w.do(op) })
+				}
+				time.Sleep(time.Millisecond)
+				g := w.leader()
+				wg.Go(g.Close) // concurrent calls are allowed
+				g.Close()
+				wg.Wait()
+				g.TakeOver(w.log.machine)
+				w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotLeader)
+				before := len(w.quorum.checkTimes())
+				err := w.do(Request{Verb: List}).err
+				synctest.Wait()
+				if n := len(w.quorum.checkTimes()); err == nil || n != before {
+					t.Errorf("after Close: got %v and %d quorum checks, want an error and none", err, n-before)
+				}
+			})
+		})
+	}
+}
+
+// G6: raft's error for an entry decides between "not executed" and "outcome unknown".
+func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		it   entryFate
+		want error
+		over bool
+	}{
+		{"not the leader", entryFate{refuseWith: errNotLeading}, ErrNotLeader, true},
+		{"queue full", entryFate{refuseWith: errQueueFull}, ErrNotLeader, false},
+		{"leadership lost after commit", entryFate{failWith: errDeposed}, lease.ErrUnknownOutcome, true},
+		{"aborted by a restore", entryFate{failWith: errUnclassified}, lease.ErrUnknownOutcome, false},
+	} {
+		for kind, op := range map[string]Request{
+			"acquire": acquireReq("new", "x", ttl), "wait": waitReq("new", "x", ttl), "renew": renewReq("a", "x", 1, 2*ttl),
+			"release": releaseReq("a", "x", 1), "put": {Verb: Put, Name: "a", Owner: "x", Token: 1}, "break": {Verb: Break, Name: "a"},
+		} {
+			if kind == "wait" && c.want == ErrNotLeader && !c.over {
+				continue // the waiter stays in the queue
+			}
+			t.Run(c.name+"/"+kind, func(t *testing.T) {
+				withLeader(t, func(w *testCluster) {
+					w.wantToken(w.do(acquireReq("a", "x", ttl)))
+					w.log.setScript(func(state.Entry) entryFate { return c.it })
+					w.wantError(w.do(op), c.want)
+					synctest.Wait()
+					if got := w.leader().Over(); got != c.over {
+						t.Errorf("term over: got %v, want %v", got, c.over)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Case 12: a command whose response was lost after the commit is retried at the next leader, with the same effect as
+// if it had been executed once.
+func TestGranter_RetryAtTheNextLeaderIsIdempotent(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		repeat := func(op Request) result {
+			w.log.setScript(func(state.Entry) entryFate { return entryFate{failWith: errDeposed} })
+			w.wantError(w.do(op), lease.ErrUnknownOutcome)
+			w.log.setScript(nil)
+			w.elect("n1", w.leader().Term()+1)
+			return w.do(op)
+		}
+		token := w.wantToken(repeat(acquireReq("a", "x", ttl)))
+		if token != 1 {
+			t.Errorf("token: got %d, want 1: the grant whose response was lost", token)
+		}
+		w.wantOK(repeat(renewReq("a", "x", token, 2*ttl)))
+		w.wantOK(repeat(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: []byte("d")}))
+		w.wantOK(repeat(releaseReq("a", "x", token)))
+		w.wantHolder("a", "")
+		if got := w.wantToken(w.do(acquireReq("a", "y", ttl))); got != 2 {
+			t.Errorf("token of the next grant: got %d, want 2", got)
+		}
+	})
+}

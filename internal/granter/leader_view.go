@@ -1,0 +1,147 @@
+package granter
+
+import (
+	"slices"
+	"time"
+)
+
+// Limits of the leader view.
+const (
+	maxChanges          = 4096    // names in a changeLog
+	maxViewWaiters      = 16      // owners listed in one LeaseStatus
+	maxViewBytes        = 1 << 20 // bytes of names and owners in a LeaderView
+	silenceScanInterval = 500 * time.Millisecond
+	silenceScanBatch    = 4096 // lease states scanned before g.mu is briefly released
+	// maxRenewedTTL is the longest TTL for which a new leader assumes that the holder renews. Leases that AtLeast
+	// extends, and those acquired by hand, usually have longer ones.
+	maxRenewedTTL = time.Minute
+)
+
+// LeaderView is the information about leases that only the leader has. It is for display only: no decision depends on
+// it, so it needs no quorum check.
+type Picture struct {
+	Term   uint64
+	Number uint64 // number of the latest change; pass it to the next call
+	// Complete means that every lease missing from Leases has no waiters and no silent holder. Otherwise Leases has
+	// only the leases that changed.
+	Whole  bool
+	Leases []Standing
+	// Unresponsive lists the servers that do not respond to the leader. A Granter does not know the members, so it
+	// leaves this field for its caller to fill in.
+	Missing []string
+}
+
+// LeaseStatus is what the leader knows about one lease in addition to its record.
+type Standing struct {
+	Name      string
+	Token     uint64        // of the live grant; 0 when free
+	Remaining time.Duration // 0 when free
+	Line      []string      // the first 16 waiting owners, each listed once
+	Waiting   int           // number of waiting acquires
+	WantedBy  string        // target of the pending handover, or ""
+	Silent    bool          // the holder has renewed, but not within half of its TTL
+}
+
+// LeaderView returns the status of the named leases, and of those that have changed since the change with the
+// sequence number after. If term is not the current term, or those changes are no longer known, the view is Complete.
+// The view is cut off at one mebibyte; the omitted leases appear when they next change.
+func (g *Granter) Picture(term, after uint64, names []string) Picture {
+	g.markSilentHolders()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	changed, known := g.changes.since(after)
+	view := Picture{Term: g.cfg.Term, Number: g.changes.sequence, Whole: term != g.cfg.Term || !known}
+	if view.Whole {
+		changed = nil
+		for name, s := range g.states {
+			if !s.queue.empty() || len(s.handovers) > 0 || s.silent {
+				changed = append(changed, name)
+			}
+		}
+	}
+	seen := make(map[string]bool, len(changed)+len(names))
+	size := 0
+	for _, name := range slices.Concat(names, changed) {
+		if seen[name] || size > maxViewBytes {
+			continue
+		}
+		seen[name] = true
+		l := g.leaseStatus(name)
+		size += len(name)
+		for _, owner := range l.Line {
+			size += len(owner)
+		}
+		view.Leases = append(view.Leases, l)
+	}
+	return view
+}
+
+// leaseStatus returns the status of name. g.mu is held.
+func (g *Granter) leaseStatus(name string) Standing {
+	s := g.findState(name)
+	if s == nil {
+		return Standing{Name: name}
+	}
+	st := Standing{
+		Name: name, Token: s.token, Remaining: g.remaining(name, s.token), Waiting: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.silent,
+	}
+	for _, w := range s.distinctWaiters(maxViewWaiters) {
+		st.Line = append(st.Line, w.Owner)
+	}
+	return st
+}
+
+// markSilentHolders scans for holders that have stopped renewing. Only a LeaderView needs the result, so the scan
+// runs only when one is requested.
+func (g *Granter) markSilentHolders() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := g.cfg.Clock()
+	if now < g.lastSilenceScan+silenceScanInterval && g.lastSilenceScan > 0 {
+		return
+	}
+	g.lastSilenceScan = now
+	// The heap may change while g.mu is released. The next scan finds any holder that this one misses.
+	for i := 0; i < len(g.expiries); i++ {
+		if s := g.expiries[i]; s.live && !s.silent && s.deadline-now < s.renewedTTL/2 {
+			s.silent = true
+			s.changes.add(s.name)
+		}
+		if i%silenceScanBatch == silenceScanBatch-1 {
+			g.mu.Unlock()
+			g.mu.Lock()
+		}
+	}
+}
+
+// recordRenewal records that the holder has renewed for ttl. A ttl of 0 means that it has not renewed since the grant
+// was last committed. Granter.mu is held.
+func (s *leaseState) recordRenewal(ttl time.Duration) {
+	s.renewedTTL = ttl
+	if s.silent {
+		s.silent = false
+		s.changes.add(s.name)
+	}
+}
+
+// changeLog holds the names of the leases whose status changed most recently. It is guarded by Granter.mu.
+type changeLog struct {
+	names    [maxChanges]string // ring buffer
+	sequence uint64             // number of changes so far
+}
+
+func (n *changeLog) add(name string) {
+	n.names[n.sequence%maxChanges] = name
+	n.sequence++
+}
+
+// since returns the names that changed after the given sequence number. known is false if some are no longer stored.
+func (n *changeLog) since(after uint64) (names []string, known bool) {
+	if after > n.sequence || n.sequence-after > maxChanges {
+		return nil, false
+	}
+	for ; after < n.sequence; after++ {
+		names = append(names, n.names[after%maxChanges])
+	}
+	return names, true
+}

@@ -1,0 +1,96 @@
+package granter
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// wantView requests a leader view and checks its leases, ignoring their remaining times. It returns the sequence
+// number for the next call.
+func (w *testCluster) wantView(term, after uint64, complete bool, want ...Standing) uint64 {
+	w.Helper()
+	p := w.leader().Picture(term, after, nil)
+	for i := range p.Leases {
+		if p.Leases[i].Token != 0 && p.Leases[i].Remaining <= 0 {
+			w.Errorf("%+v has no time left", p.Leases[i])
+		}
+		p.Leases[i].Remaining = 0
+	}
+	if p.Whole != complete || len(p.Leases)+len(want) > 0 && !reflect.DeepEqual(p.Leases, want) {
+		w.Errorf("complete %v %+v\nwant %v %+v", p.Whole, p.Leases, complete, want)
+	}
+	return p.Number
+}
+
+func TestLeaderView_ListsChangedLeases(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.wantToken(w.do(acquireReq("quiet", "x", ttl)))
+		after := w.wantView(0, 0, true)
+		waiting := w.queueWaiters("a", "y", "z")
+		after = w.wantView(1, after, false, Standing{Name: "a", Token: token, Line: []string{"y", "z"}, Waiting: 2})
+		after = w.wantView(1, after, false)
+		handover := w.start(handoverReq("a", "z"))
+		synctest.Wait()
+		after = w.wantView(1, after, false, Standing{Name: "a", Token: token, Line: []string{"y", "z"}, Waiting: 2, WantedBy: "z"})
+		w.wantOK(w.do(releaseReq("a", "x", token)))
+		next := w.wantToken(<-waiting["z"])
+		w.wantToken(<-handover)
+		w.wantView(1, after, false, Standing{Name: "a", Token: next, Line: []string{"y"}, Waiting: 1})
+		w.wantView(7, after, true, Standing{Name: "a", Token: next, Line: []string{"y"}, Waiting: 1})
+	})
+}
+
+func TestLeaderView_IsCompleteWhenChangesAreForgotten(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.queueWaiters("a", "y")
+		after := w.wantView(0, 0, true, Standing{Name: "a", Token: token, Line: []string{"y"}, Waiting: 1})
+		for i := range maxChanges + 1 {
+			w.leader().mu.Lock()
+			w.leader().changes.add(fmt.Sprint(i))
+			w.leader().mu.Unlock()
+		}
+		w.wantView(1, after, true, Standing{Name: "a", Token: token, Line: []string{"y"}, Waiting: 1})
+	})
+}
+
+// A holder is silent if it has renewed and then stops. It is not silent if it never renewed, or if it deliberately
+// raised its TTL and left.
+func TestLeaderView_ReportsSilentHolders(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		stops := w.wantToken(w.do(acquireReq("stops", "x", ttl)))
+		w.wantToken(w.do(acquireReq("by hand", "x", ttl)))
+		leaves := w.wantToken(w.do(acquireReq("leaves", "x", ttl)))
+		w.wantOK(w.do(renewReq("stops", "x", stops, ttl)))
+		w.wantOK(w.do(renewReq("leaves", "x", leaves, ttl)))
+		w.wantOK(w.do(renewReq("leaves", "x", leaves, 2*ttl)))
+		time.Sleep(ttl / 3)
+		after := w.wantView(1, 0, false)
+		time.Sleep(ttl / 3)
+		after = w.wantView(1, after, false, Standing{Name: "stops", Token: stops, Silent: true})
+		w.wantOK(w.do(renewReq("stops", "x", stops, ttl)))
+		after = w.wantView(1, after, false, Standing{Name: "stops", Token: stops})
+		time.Sleep(ttl * 2 / 3)
+		after = w.wantView(1, after, false, Standing{Name: "stops", Token: stops, Silent: true})
+		time.Sleep(ttl)
+		w.wantView(1, after, false, Standing{Name: "stops"})
+	})
+}
+
+// A new leader has seen no renewals. It reports a holder that does not reconnect as silent, such as one that died
+// with the previous leader.
+func TestLeaderView_AfterTakeOver(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		short := w.wantToken(w.do(acquireReq("short", "x", ttl)))
+		w.wantToken(w.do(acquireReq("long", "x", time.Hour)))
+		w.elect("n2", 2)
+		time.Sleep(ttl * 2 / 3)
+		w.wantView(0, 0, true, Standing{Name: "short", Token: short, Silent: true})
+		time.Sleep(45 * time.Minute)
+		w.wantView(0, 0, true)
+	})
+}

@@ -1,0 +1,395 @@
+package granter
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/lease"
+)
+
+func TestGranter_WaitersAreServedInFIFOOrder(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		order := []string{"w1", "w2", "w3", "w4"}
+		waiting := w.queueWaiters("a", order...)
+		holder := "x"
+		for i, next := range order {
+			before := w.entryCount()
+			w.wantOK(w.do(releaseReq("a", holder, token)))
+			holder, token = next, w.wantToken(<-waiting[next])
+			w.wantHolder("a", holder)
+			if n := w.entryCount() - before; n != 1 {
+				t.Errorf("entries for a release and the next grant: got %d, want 1", n)
+			}
+			for _, later := range order[i+1:] {
+				w.wantPending(waiting[later])
+			}
+		}
+	})
+}
+
+// A waiter whose Acquire lost a race in the log is not overtaken by one that arrived meanwhile.
+func TestGranter_WaiterThatLostTheRaceKeepsItsPosition(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		gate := make(chan struct{})
+		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		x := w.start(acquireReq("a", "x", ttl))
+		synctest.Wait()
+		first := w.start(waitReq("a", "first", ttl)) // its Acquire is in the log behind x's
+		synctest.Wait()
+		w.log.setScript(onFirst(state.KindAcquire, entryFate{delay: time.Second}))
+		close(gate)
+		token := w.wantToken(<-x)
+		second := w.start(waitReq("a", "second", ttl))
+		time.Sleep(2 * time.Second)
+		w.wantPending(first)
+		w.wantPending(second)
+		w.wantOK(w.do(releaseReq("a", "x", token)))
+		w.wantToken(<-first)
+		w.wantPending(second)
+	})
+}
+
+func TestGranter_ExpiryAndNextGrantShareAnEntry(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.wantToken(w.do(acquireReq("b", "x", ttl)))
+		w.elect("n2", 2)
+		a, b := w.start(waitReq("a", "y", ttl)), w.start(waitReq("b", "z", ttl))
+		synctest.Wait()
+		before := w.entryCount()
+		w.wantToken(<-a)
+		w.wantToken(<-b)
+		if n := w.entryCount() - before; n != 1 {
+			t.Errorf("entries for two expiries and two grants: got %d, want 1", n)
+		}
+	})
+}
+
+// G3: the queue time is reported and does not count against the TTL, which runs from the grant.
+func TestGranter_QueueTimeDoesNotCountAgainstTTL(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		sent := time.Now()
+		r := <-w.start(waitReq("a", "y", ttl))
+		w.wantToken(r)
+		queueTime := r.Parked
+		if queueTime < ttl-time.Second || queueTime > time.Since(sent) {
+			t.Errorf("queue time: got %v, want %v at most and about %v", queueTime, time.Since(sent), ttl)
+		}
+		if got := r.TTL; got != ttl {
+			t.Errorf("ttl: got %v, want %v", got, ttl)
+		}
+		w.wantToken(w.do(waitReq("a", "z", ttl)))
+		if until := lease.Shorter(queueTime) + lease.Shorter(ttl); time.Since(sent) < until {
+			t.Errorf("granted again %v after y sent, but y holds it for %v", time.Since(sent), until)
+		}
+	})
+}
+
+// An immediate grant has no queue time.
+func TestGranter_NoQueueTimeForAFreeName(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.log.latency = time.Second
+		r := w.do(waitReq("a", "x", ttl))
+		w.wantToken(r)
+		if p := r.Parked; p != 0 {
+			t.Errorf("queue time: got %v, want 0: the commit counts against the TTL", p)
+		}
+	})
+}
+
+// Case 19: a waiter whose ctx ended is never granted.
+func TestGranter_WaiterThatLeftIsNotGranted(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		ctx, cancel := context.WithCancel(w.Context())
+		gone := w.startCtx(ctx, waitReq("a", "gone", ttl))
+		synctest.Wait()
+		next := w.start(waitReq("a", "next", ttl))
+		synctest.Wait()
+		cancel()
+		w.wantError(<-gone, ErrNotLeader)
+		w.wantOK(w.do(releaseReq("a", "x", token)))
+		w.wantToken(<-next)
+		acquires, _ := w.log.commands(state.KindAcquire)
+		for _, c := range acquires {
+			if c.Owner == "gone" {
+				t.Errorf("acquires: got one for the owner that left, want none")
+			}
+		}
+	})
+}
+
+// Case 19: if a waiter cancels while its Acquire is in flight, its grant is ended at once, and the next waiter gets
+// the name in the same entry.
+func TestGranter_GrantOfAWaiterThatLeftIsEnded(t *testing.T) {
+	for _, behindRelease := range []bool{true, false} {
+		t.Run(fmt.Sprint("behind a release ", behindRelease), func(t *testing.T) {
+			withLeader(t, func(w *testCluster) {
+				var token uint64
+				if behindRelease {
+					token = w.wantToken(w.do(acquireReq("a", "x", ttl)))
+				}
+				ctx, cancel := context.WithCancel(w.Context())
+				gate := make(chan struct{})
+				gone := w.startCtx(ctx, waitReq("a", "gone", time.Hour))
+				if behindRelease {
+					synctest.Wait()
+					w.log.setScript(onFirst(state.KindRelease, entryFate{hold: gate}))
+					release := w.start(releaseReq("a", "x", token))
+					defer func() { w.wantOK(<-release) }()
+				} else {
+					w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+				}
+				synctest.Wait()
+				cancel()
+				w.wantError(<-gone, lease.ErrUnknownOutcome)
+				var next <-chan result
+				if behindRelease {
+					next = w.start(waitReq("a", "next", ttl))
+				}
+				synctest.Wait()
+				close(gate)
+				time.Sleep(100 * time.Millisecond)
+				if behindRelease {
+					w.wantToken(<-next)
+				} else {
+					w.wantHolder("a", "")
+				}
+				if es, _ := w.log.commands(state.KindExpire); len(es) != 1 {
+					t.Errorf("expiries: got %d, want one that ends the abandoned grant", len(es))
+				}
+			})
+		})
+	}
+}
+
+// The expiry of an abandoned grant is retried if its entry fails.
+func TestGranter_RetriesExpiryOfAnAbandonedGrant(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		ctx, cancel := context.WithCancel(w.Context())
+		gate := make(chan struct{})
+		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		gone := w.startCtx(ctx, acquireReq("a", "gone", time.Hour))
+		synctest.Wait()
+		cancel()
+		w.wantError(<-gone, lease.ErrUnknownOutcome)
+		w.log.setScript(onFirst(state.KindExpire, entryFate{refuseWith: errQueueFull}))
+		close(gate)
+		time.Sleep(time.Second)
+		w.wantHolder("a", "")
+	})
+}
+
+// An abandoned grant stays if its owner has claimed it with a retry, which either shared its entry or arrived just
+// after that was applied.
+func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
+	for _, packed := range []bool{true, false} {
+		t.Run(fmt.Sprint("packed ", packed), func(t *testing.T) {
+			withLeader(t, func(w *testCluster) {
+				ctx, cancel := context.WithCancel(w.Context())
+				gate, report := make(chan struct{}), make(chan struct{})
+				w.log.setScript(func(e state.Entry) entryFate {
+					if e.Commands[0].Name == "a" && hasCommand(e, state.KindAcquire) {
+						return entryFate{hold: gate, after: func() { <-report }}
+					}
+					return entryFate{hold: gate}
+				})
+				if packed { // the next commands wait for this entry, and then share one
+					w.start(acquireReq("b", "x", ttl))
+					synctest.Wait()
+				}
+				gone := w.startCtx(ctx, acquireReq("a", "x", ttl))
+				var again <-chan result
+				if packed {
+					synctest.Wait()
+					again = w.start(acquireReq("a", "x", ttl))
+				}
+				synctest.Wait()
+				close(gate)
+				time.Sleep(time.Second)
+				cancel()
+				w.wantError(<-gone, lease.ErrUnknownOutcome)
+				if !packed {
+					again = w.start(acquireReq("a", "x", ttl))
+					time.Sleep(100 * time.Millisecond)
+				}
+				close(report)
+				token := w.wantToken(<-again)
+				time.Sleep(ttl / 2)
+				w.wantOK(w.do(renewReq("a", "x", token, ttl)))
+				if es, _ := w.log.commands(state.KindExpire); len(es) != 0 {
+					t.Errorf("expiries: got %v, want none", es)
+				}
+			})
+		})
+	}
+}
+
+// A grant that commits just as its caller's context ends is expired, because the caller never receives it.
+func TestGranter_GrantThatRacesWithCancellationIsEnded(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		ctx, cancel := context.WithCancel(w.Context())
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: 100 * time.Millisecond} })
+		answer := make(chan result, 1)
+		w.leader().Start(async.New(ctx), acquireReq("a", "x", ttl), func(a Answer, err error) { answer <- result{a, err} })
+		cancel() // the task itself is not canceled yet
+		w.wantError(<-answer, lease.ErrUnknownOutcome)
+		time.Sleep(time.Second)
+		if n := w.log.machine.Live(); n != 0 {
+			t.Errorf("live: got %d, want 0", n)
+		}
+	})
+}
+
+// By the time a waiter's Acquire is reported as refused, the name may be free again, or held by the waiter's own
+// owner.
+func TestGranter_WaiterIsServedAfterAStaleRefusal(t *testing.T) {
+	for _, own := range []bool{false, true} {
+		t.Run(fmt.Sprint("own ", own), func(t *testing.T) {
+			withLeader(t, func(w *testCluster) {
+				w.log.latency = time.Second
+				x := w.start(acquireReq("a", "x", ttl))
+				synctest.Wait()
+				w.log.setScript(onFirst(state.KindAcquire, entryFate{after: func() {
+					w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
+					if own {
+						w.injectCommand(state.Command{Kind: state.KindAcquire, Name: "a", Owner: "y", TTL: ttl})
+					}
+				}}))
+				y := w.start(waitReq("a", "y", ttl)) // behind x's
+				first := w.wantToken(<-x)
+				begin := time.Now()
+				if token := w.wantToken(<-y); token != first+1 {
+					t.Errorf("token: got %d, want %d", token, first+1)
+				}
+				if d := time.Since(begin); d > 3*time.Second {
+					t.Errorf("granted after %v, want about 2s", d)
+				}
+			})
+		})
+	}
+}
+
+// A waiter keeps its position while the log refuses its acquire. After an unknown outcome, the next waiter is served.
+func TestGranter_WaiterKeepsItsPositionWhenTheLogRefuses(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		it          entryFate
+		err         error
+		first, then string
+	}{
+		{"queue full", entryFate{refuseWith: errQueueFull}, nil, "y", "z"},
+		{"unknown", entryFate{refuseWith: errUnclassified}, lease.ErrUnknownOutcome, "z", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withLeader(t, func(w *testCluster) {
+				w.wantToken(w.do(acquireReq("a", "x", ttl)))
+				waiting := w.queueWaiters("a", "y", "z")
+				refused := 0
+				w.log.setScript(func(e state.Entry) entryFate {
+					if refused++; refused > 1 && c.err != nil || refused > 20 {
+						return entryFate{}
+					}
+					return c.it
+				})
+				w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
+				if c.err != nil {
+					w.wantError(<-waiting["y"], c.err)
+				}
+				token := w.wantToken(<-waiting[c.first])
+				if c.then != "" {
+					w.wantPending(waiting[c.then])
+					w.wantOK(w.do(releaseReq("a", c.first, token)))
+					w.wantToken(<-waiting[c.then])
+				}
+			})
+		})
+	}
+}
+
+// A command that is canceled before it is appended is not executed.
+func TestGranter_WithdrawnProposalNeverEntersTheLog(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		held := w.wantToken(w.do(acquireReq("held", "x", ttl)))
+		waiter := w.start(waitReq("held", "y", ttl))
+		gate := make(chan struct{})
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+		w.start(acquireReq("b", "x", ttl))
+		synctest.Wait()
+		ctx, cancel := context.WithCancel(w.Context())
+		answers := []<-chan result{
+			w.startCtx(ctx, acquireReq("a", "x", ttl)), w.startCtx(ctx, renewReq("held", "x", held, 2*ttl)),
+			w.startCtx(ctx, releaseReq("held", "x", held)),
+		}
+		synctest.Wait()
+		cancel()
+		for _, c := range answers {
+			w.wantError(<-c, ErrNotLeader)
+		}
+		w.log.setScript(nil)
+		close(gate)
+		time.Sleep(time.Second)
+		w.wantHolder("a", "")
+		w.wantHolder("held", "x")
+		w.wantPending(waiter)
+		w.wantOK(w.do(releaseReq("held", "x", held)))
+		w.wantToken(<-waiter)
+	})
+}
+
+func TestGranter_WaitersOfTheSameOwnerGetTheSameGrant(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		first, second := w.start(waitReq("a", "y", ttl)), w.start(waitReq("a", "y", ttl))
+		synctest.Wait()
+		w.wantOK(w.do(releaseReq("a", "x", token)))
+		if a, b := w.wantToken(<-first), w.wantToken(<-second); a != b || a == token {
+			t.Errorf("tokens: got %d and %d, want the same new one", a, b)
+		}
+	})
+}
+
+// A waiter is also served when its owner gets the name through another call.
+func TestGranter_WaiterIsServedWhenItsOwnerHasTheName(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		y := w.start(waitReq("a", "y", ttl))
+		z := w.start(waitReq("a", "z", ttl))
+		synctest.Wait()
+		w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"}) // y's Acquire is proposed, but commits after z's
+		w.injectCommand(state.Command{Kind: state.KindAcquire, Name: "a", Owner: "z", TTL: ttl})
+		token := w.wantToken(<-z)
+		w.wantPending(y)
+		w.wantOK(w.do(releaseReq("a", "z", token)))
+		w.wantToken(<-y)
+	})
+}
+
+// An owner that waits behind a void expiry of its own grant keeps that grant, and each of its calls gets one
+// response.
+func TestGranter_WaiterBehindAVoidExpiryOfItsOwnGrant(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		gate := make(chan struct{})
+		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate, before: func() {
+			w.injectCommand(state.Command{Kind: state.KindRenew, Name: "a", Owner: "x", Token: token, TTL: ttl})
+		}}))
+		y := w.start(waitReq("a", "y", ttl))
+		time.Sleep(lease.Longer(ttl) + time.Second)
+		x := w.start(waitReq("a", "x", ttl)) // waits for the outcome
+		x2 := w.start(waitReq("a", "x", ttl))
+		w.wantPending(x)
+		close(gate)
+		if a, b := w.wantToken(<-x), w.wantToken(<-x2); a != token || b != token {
+			t.Errorf("tokens: got %d and %d, want %d: it never expired", a, b, token)
+		}
+		w.wantPending(y)
+	})
+}
