@@ -12,11 +12,12 @@ import (
 // It never queues, because holding some leases while waiting for others could deadlock.
 func (g *Granter) acquireAll(c *call) {
 	var f lease.Faults
-	if f.Names(c.Names); f.Err() != nil {
-		c.fail(f.Err())
+	f.Names(c.Names)
+	if err := f.Err(); err != nil {
+		c.fail(err)
 		return
 	}
-	cmds := []state.Command{{Kind: state.KindTogether, Token: uint64(len(c.Names))}}
+	cmds := []state.Command{state.NewTogether(len(c.Names))}
 	for _, name := range c.Names {
 		if err := g.checkQuota(Request{Verb: Acquire, Name: name}); err != nil {
 			c.fail(err)

@@ -20,7 +20,8 @@ func TestGranter_AcquireAllGrantsAllOrNone(t *testing.T) { // G1
 	withLeader(t, func(w *testCluster) {
 		before := w.entryCount()
 		r := w.do(acquireAllReq("x", ttl, "a", "b", "c"))
-		if w.wantOK(r); len(r.Tokens) != 3 || r.Tokens[0] == 0 || r.Tokens[1] <= r.Tokens[0] || r.Tokens[2] <= r.Tokens[1] || r.TTL != ttl {
+		w.wantOK(r)
+		if len(r.Tokens) != 3 || r.Tokens[0] == 0 || r.Tokens[1] <= r.Tokens[0] || r.Tokens[2] <= r.Tokens[1] || r.TTL != ttl {
 			t.Fatalf("got %+v, want three tokens that rise", r)
 		}
 		if n := w.entryCount() - before; n != 1 {
@@ -31,7 +32,8 @@ func TestGranter_AcquireAllGrantsAllOrNone(t *testing.T) { // G1
 		if d.Name != "b" || d.Owner != "x" || d.Token != r.Tokens[1] || d.Remaining <= 0 {
 			t.Errorf("held: got %+v, want the first of the names that x has", d)
 		}
-		if w.wantHolder("d", ""); len(w.quorum.checkTimes()) != rounds+1 {
+		w.wantHolder("d", "")
+		if len(w.quorum.checkTimes()) != rounds+1 {
 			t.Error("the refusal had no quorum check")
 		}
 		// When two calls race, the log gives all names to one of them.
@@ -50,7 +52,8 @@ func TestGranter_AcquireAllIsIdempotent(t *testing.T) { // G3, G6
 		// An expiry of the owner's grant that is decided while the entry is in flight follows it in the log.
 		w.log.setScript(onFirst(state.KindTogether, entryFate{delay: 2 * time.Second}))
 		r := w.do(acquireAllReq("x", ttl, "b", "a"))
-		if w.wantOK(r); r.Tokens[1] != own {
+		w.wantOK(r)
+		if r.Tokens[1] != own {
 			t.Errorf("token of a: got %d, want %d as before", r.Tokens[1], own)
 		}
 		if again := w.do(acquireAllReq("x", ttl, "b", "a")); again.err != nil || again.Tokens[0] != r.Tokens[0] || again.Tokens[1] != own {

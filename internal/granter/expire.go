@@ -65,7 +65,8 @@ func (g *Granter) proposeDue() (wait time.Duration, scheduled bool) {
 	if len(g.expiries) == 0 {
 		return 0, false
 	}
-	if wait = g.expiries[0].due - now; wait > 0 {
+	wait = g.expiries[0].due - now
+	if wait > 0 {
 		wait = max(wait, time.Millisecond) // the granter's clock may run slower than the timer's
 	}
 	return wait, true

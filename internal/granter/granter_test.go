@@ -120,7 +120,8 @@ func TestGranter_LaterTermInTheLogEndsIt(t *testing.T) {
 		w.log.term = 2
 		w.log.append(state.Entry{Term: 2, Commands: []state.Command{{Kind: state.KindEpoch}}})
 		w.log.mu.Unlock()
-		if <-g.Done(); !g.Over() || g.Term() != 1 {
+		<-g.Done()
+		if !g.Over() || g.Term() != 1 {
 			t.Errorf("over: got %v in term %d, want true in 1", g.Over(), g.Term())
 		}
 		if d := time.Since(begin); d != 0 {

@@ -15,7 +15,8 @@ func handoverReq(name, to string) Request { return Request{Verb: Handover, Name:
 func (w *testCluster) wantHandoverTarget(name, owner string, token uint64, by string) {
 	w.Helper()
 	r := w.do(renewReq(name, owner, token, ttl))
-	if w.wantOK(r); r.WantedBy != by {
+	w.wantOK(r)
+	if r.WantedBy != by {
 		w.Errorf("%q of %q is wanted by %q, want %q", name, owner, r.WantedBy, by)
 	}
 }

@@ -11,8 +11,8 @@ import (
 // acquireCommand returns the Acquire command for c. A waiter's command carries its queue time, for the history.
 func (c *call) acquireCommand() state.Command {
 	cmd := state.Command{Kind: state.KindAcquire, Name: c.Name, Owner: c.Owner, TTL: c.TTL}
-	if waited := (c.proposedAt - c.arrivedAt).Round(time.Millisecond); c.queueElement != nil && waited > 0 {
-		cmd.Data = []byte(waited.String())
+	if c.queueElement != nil {
+		cmd = cmd.WithWaited((c.proposedAt - c.arrivedAt).Round(time.Millisecond))
 	}
 	return cmd
 }
@@ -73,7 +73,8 @@ func (g *Granter) dequeue(s *leaseState, w *call) {
 	s.queue.remove(w)
 	g.waiterCount--
 	n := s.queue.all.Len()
-	if g.queuesLongerThan[n]--; g.queuesLongerThan[n] == 0 {
+	g.queuesLongerThan[n]--
+	if g.queuesLongerThan[n] == 0 {
 		g.queuesLongerThan = g.queuesLongerThan[:n]
 	}
 	s.changes.add(s.name)

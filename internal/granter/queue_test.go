@@ -294,7 +294,8 @@ func TestGranter_WaiterKeepsItsPositionWhenTheLogRefuses(t *testing.T) {
 				waiting := w.queueWaiters("a", "y", "z")
 				refused := 0
 				w.log.setScript(func(e state.Entry) entryFate {
-					if refused++; refused > 1 && c.err != nil || refused > 20 {
+					refused++
+					if refused > 1 && c.err != nil || refused > 20 {
 						return entryFate{}
 					}
 					return c.it

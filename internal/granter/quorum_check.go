@@ -7,7 +7,8 @@ import "time"
 // nothing, and c fails with ErrNotExecuted. g.mu is held.
 func (g *Granter) afterQuorumCheck(c *call, then func()) {
 	c.onQuorum = then
-	if g.awaitingQuorum = appendPruned(g.awaitingQuorum, c, (*call).isAnswered); len(g.awaitingQuorum) == 1 {
+	g.awaitingQuorum = appendPruned(g.awaitingQuorum, c, (*call).isAnswered)
+	if len(g.awaitingQuorum) == 1 {
 		select {
 		case g.wakeQuorumCheck <- struct{}{}:
 		default:

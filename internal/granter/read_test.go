@@ -125,7 +125,8 @@ func TestGranter_ListsWaiters(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			r := w.do(Request{Verb: Waiters, Name: "a"})
-			if w.wantOK(r); !slices.Equal(r.Waiting, want) {
+			w.wantOK(r)
+			if !slices.Equal(r.Waiting, want) {
 				t.Errorf("waiting: got %v, want %v", r.Waiting, want)
 			}
 		}

@@ -48,7 +48,8 @@ func (g *Granter) inheritBatch() (more bool) {
 		} else if l.Token != 0 { // a lease without a token has only data
 			g.inherit(l)
 		}
-		if n++; n == inheritBatchSize {
+		n++
+		if n == inheritBatchSize {
 			return true
 		}
 	}

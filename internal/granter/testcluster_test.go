@@ -208,7 +208,8 @@ func (w *testCluster) wantError(r result, want error) {
 // wantRecords checks the number of records in a response, and returns them.
 func (w *testCluster) wantRecords(r result, want int) []lease.Record {
 	w.Helper()
-	if w.wantOK(r); len(r.Records) != want {
+	w.wantOK(r)
+	if len(r.Records) != want {
 		w.Fatalf("got %d records, want %d", len(r.Records), want)
 	}
 	return r.Records

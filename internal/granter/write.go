@@ -13,7 +13,8 @@ func (g *Granter) release(c *call) {
 		g.replyNotLive(c)
 		return
 	}
-	cmd := state.Command{Kind: state.KindRelease, Name: c.Name, Owner: c.Owner, Token: c.Token, Data: []byte(s.wantedBy())}.WithOutcome(string(c.Data))
+	cmd := state.Command{Kind: state.KindRelease, Name: c.Name, Owner: c.Owner, Token: c.Token}
+	cmd = cmd.WithHandoverTarget(s.wantedBy()).WithOutcome(string(c.Data))
 	g.propose(c, []state.Command{cmd}, g.nextWaiter(s), func([]state.Result) { c.reply(Answer{}, nil) })
 }
 
