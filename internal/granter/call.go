@@ -131,14 +131,12 @@ func (c *call) Cancel(error) {
 	g.mu.Lock()
 	q := c.proposal
 	g.mu.Unlock()
-	if q != nil {
-		g.proposer.withdraw(q) // this fails c, unless the proposal has left the queue
-	}
+	sent := q != nil && g.proposer.withdraw(q) // withdraw fails c if its proposal is still queued
 	g.mu.Lock()
 	defer g.unlockAndDeliver()
 	switch s := g.states[c.Name]; {
 	case c.answered:
-	case q != nil, c.queueElement != nil && s.proposedWaiter == c: // its command may be in the log
+	case sent, c.queueElement != nil && s.proposedWaiter == c: // its command may be in the log
 		c.fail(lease.ErrUnknownOutcome)
 	case c.Verb == Handover && s != nil: // the holder may have seen it, and its release may be in the log
 		s.handovers = slices.DeleteFunc(s.handovers, func(other *call) bool { return other == c })

@@ -92,3 +92,29 @@ func TestGranter_CloseWaitsForDeliveries(t *testing.T) {
 		}
 	})
 }
+
+// G6: at the end of a term, the proposer fails its queued proposals while the granter cancels all calls.
+// Whichever is first, a command that never reached the log is reported as not executed.
+func TestGranter_RefusedProposalIsNotAnUnknownOutcome(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		gate := make(chan struct{})
+		defer close(gate)
+		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+		w.wantPending(w.start(acquireReq("in flight", "x", ttl)))
+		queued := w.start(acquireReq("queued", "x", ttl))
+		w.wantPending(queued)
+
+		// Act as appendEntries, and stop between taking the proposal and failing it.
+		g := w.leader()
+		g.proposer.mu.Lock()
+		g.proposer.termOver = true
+		g.proposer.mu.Unlock()
+		batch, refuse := g.proposer.takeBatch()
+		if len(batch) != 1 || !refuse {
+			w.Fatalf("got %d proposals and refuse %v, want one to refuse", len(batch), refuse)
+		}
+		g.End()
+		w.wantError(<-queued, ErrNotLeader)
+		completeBatch(batch, nil, errNotLeading)
+	})
+}

@@ -46,7 +46,9 @@ type proposal struct {
 
 	subjectToBacklog bool // it is refused while the backlog is full
 
-	queued bool // neither taken nor withdrawn yet; guarded by proposer.mu
+	// Guarded by proposer.mu.
+	queued bool // neither taken nor withdrawn yet
+	sent   bool // taken for a log entry, and not to be refused
 }
 
 func (q *proposal) size() (n int) {
@@ -132,10 +134,11 @@ func (p *proposer) backlog() int {
 	return p.queuedBytes
 }
 
-// withdraw fails q with ErrNotAppended if it is still queued, and otherwise does nothing.
-func (p *proposer) withdraw(q *proposal) {
+// withdraw fails q with ErrNotAppended if it is still queued, and otherwise does nothing. It reports whether q was
+// sent to the log. If not, it never will be, although another goroutine may still be about to fail it.
+func (p *proposer) withdraw(q *proposal) (sent bool) {
 	p.mu.Lock()
-	queued := q.queued
+	queued, sent := q.queued, q.sent
 	if queued {
 		q.queued = false
 		p.queuedBytes -= q.size()
@@ -144,6 +147,7 @@ func (p *proposer) withdraw(q *proposal) {
 	if queued {
 		q.done(nil, ErrNotAppended)
 	}
+	return sent
 }
 
 // close fails the queued proposals, and waits for the outcomes of the entries in flight.
@@ -177,7 +181,7 @@ func (p *proposer) takeBatch() (batch []*proposal, refuse bool) {
 		if len(batch) > 0 && (cmds > maxEntryCommands || size > maxEntryBytes) {
 			break
 		}
-		q.queued = false
+		q.queued, q.sent = false, !refuse
 		p.queuedBytes -= q.size()
 		batch = append(batch, q)
 	}
