@@ -10,17 +10,17 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 )
 
-// sender is one attempt of a call.
+// sender sends one attempt of a call to m.
 type sender func(ctx context.Context, m *member) error
 
-// effect is what is known of an attempt.
-type effect int
+// attemptOutcome is what the client knows about the effect of an attempt.
+type attemptOutcome int
 
 const (
-	answered effect = iota // carried out or refused
-	notSent                // it never left this process
-	notDone                // the member says that it did not do it
-	perhaps                // nobody knows
+	definiteAnswer attemptOutcome = iota // a definite answer: executed or refused
+	notSent                              // the request never left this process
+	notExecuted                          // the member reports that it did not execute the request
+	outcomeUnknown                       // the request may have been executed
 )
 
 // attempt is the result of sending a call to one member. The zero value means that it was not sent to any.
@@ -29,84 +29,83 @@ type attempt struct {
 	err    error
 }
 
-// try makes one attempt.
-func (c *Client) try(ctx context.Context, v call, m *member, send sender) attempt {
-	bound, cancel := c.bound(ctx, v)
+// tryMember makes one attempt at m.
+func (c *Client) tryMember(ctx context.Context, v callSpec, m *member, send sender) attempt {
+	attemptCtx, cancel := c.attemptContext(ctx, v)
 	defer cancel()
-	return attempt{m, m.inTurn(earlier(bound), v.turn, send)}
+	return attempt{m, m.sendLimited(withEarlyDeadline(attemptCtx), v.class, send)}
 }
 
-// assess judges an attempt and notes it for the outage log. The error of an answer is one of package lease.
-func (c *Client) assess(ctx context.Context, v call, a attempt) (effect, error) {
-	effect, err := judge(a.err)
+// recordAttempt classifies an attempt and reports it to the outage tracker. For a definite answer, the error is one
+// of package lease.
+func (c *Client) recordAttempt(ctx context.Context, v callSpec, a attempt) (attemptOutcome, error) {
+	outcome, err := classifyError(a.err)
 	switch {
-	case effect == answered:
-		c.outage.over()
-	case v.only == nil && ctx.Err() == nil: // else the caller did not wait for it
-		c.outage.failed(c.members, a.member, effect, err)
+	case outcome == definiteAnswer:
+		c.outage.recordSuccess()
+	case v.onlyMember == nil && ctx.Err() == nil: // otherwise the failure says nothing about the cluster
+		c.outage.recordFailure(c.members, a.member, outcome, err)
 	}
-	return effect, err
+	return outcome, err
 }
 
-// bound limits an attempt. A member that is frozen or cut off says nothing, so some of the caller's time is
-// left for another one.
-func (c *Client) bound(ctx context.Context, v call) (context.Context, context.CancelFunc) {
-	if v.waits {
+// attemptContext limits the duration of an attempt. A frozen or partitioned member never responds, so part of the
+// caller's time is reserved for another member.
+func (c *Client) attemptContext(ctx context.Context, v callSpec) (context.Context, context.CancelFunc) {
+	if v.blocking {
 		return ctx, func() {}
 	}
-	if v.limit > 0 {
-		return context.WithTimeout(ctx, v.limit)
+	if v.attemptLimit > 0 {
+		return context.WithTimeout(ctx, v.attemptLimit)
 	}
-	limit := c.patient
-	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !v.once && v.only == nil {
+	limit := c.attemptTimeout
+	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !v.atMostOnce && v.onlyMember == nil {
 		limit = min(limit, time.Until(at)/2)
 	}
 	return context.WithTimeout(ctx, limit)
 }
 
-// judge says what err tells of an attempt.
-func judge(err error) (effect, error) {
+// classifyError derives the outcome of an attempt from its error.
+func classifyError(err error) (attemptOutcome, error) {
 	if err == nil {
-		return answered, nil
+		return definiteAnswer, nil
 	}
-	told := wire.Err(rpc.Detail(err)) // nil where no member said anything
+	remoteErr := wire.Err(rpc.Detail(err)) // nil unless a member sent the error
 	var full *lease.FullError
 	var denied *lease.DeniedError
 	switch {
 	case rpc.NotSent(err):
 		return notSent, err
-	case errors.As(told, &full), errors.As(told, &denied): // so it is at every member
-		return answered, told
-	case told == nil, errors.Is(told, lease.ErrUnknownOutcome):
-		return perhaps, err
-	case errors.Is(told, lease.ErrUnavailable), errors.Is(told, lease.ErrClosed):
-		return notDone, err
+	case errors.As(remoteErr, &full), errors.As(remoteErr, &denied): // every member would give the same response
+		return definiteAnswer, remoteErr
+	case remoteErr == nil, errors.Is(remoteErr, lease.ErrUnknownOutcome):
+		return outcomeUnknown, err
+	case errors.Is(remoteErr, lease.ErrUnavailable), errors.Is(remoteErr, lease.ErrClosed):
+		return notExecuted, err
 	}
-	return answered, told
+	return definiteAnswer, remoteErr
 }
 
-// early is a context that announces an earlier deadline than it has. Members
-// answer by the deadline that they are told. If that were the moment at which
-// the client stops listening, every call that they could not carry out in time
-// would have an unknown outcome (G6), and a waiter might be granted the name
-// just then.
-type early struct {
+// earlyDeadlineContext reports an earlier deadline than it really has. A member responds by the deadline that it is
+// sent. If the client stopped listening at that same moment, every call that timed out at the member would have an
+// unknown outcome (G6), and a waiter might be granted the lease just then.
+type earlyDeadlineContext struct {
 	context.Context
-	at time.Time
+	deadline time.Time
 }
 
-const mostEarly = 100 * time.Millisecond
+const maxDeadlineMargin = 100 * time.Millisecond
 
-func earlier(ctx context.Context) context.Context {
+func withEarlyDeadline(ctx context.Context) context.Context {
 	at, ok := ctx.Deadline()
 	if !ok {
 		return ctx
 	}
-	return early{ctx, at.Add(-earlyBy(time.Until(at)))}
+	return earlyDeadlineContext{ctx, at.Add(-deadlineMargin(time.Until(at)))}
 }
 
-// earlyBy returns how much earlier the announced deadline is, if the real one is left away.
-func earlyBy(left time.Duration) time.Duration { return min(left/8, mostEarly) }
+// deadlineMargin returns how much earlier the reported deadline is, given the time left until the real one.
+func deadlineMargin(left time.Duration) time.Duration { return min(left/8, maxDeadlineMargin) }
 
 // Deadline implements context.Context.
-func (e early) Deadline() (time.Time, bool) { return e.at, true }
+func (e earlyDeadlineContext) Deadline() (time.Time, bool) { return e.deadline, true }

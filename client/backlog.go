@@ -8,20 +8,20 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 )
 
-// backlog holds the renewals that wait for a turn at their member (see maxTurns). One goroutine for each
-// member waits on behalf of all of them. The zero value is ready to use. It is safe for concurrent use.
+// backlog holds the renewals that wait because their member has maxInFlight renewals in flight. One goroutine for
+// each member waits on behalf of all of them. The zero value is ready to use. It is safe for concurrent use.
 type backlog struct {
 	mu      sync.Mutex
 	waiting map[*member][]*renewCall // has a member for as long as drain runs for it
 }
 
-// sendInTurn sends r at once if its member has a free turn, and otherwise after those that already wait.
-func (b *backlog) sendInTurn(r *renewCall) {
+// sendOrQueue sends r at once if its member's limit allows it, and otherwise after the renewals that already wait.
+func (b *backlog) sendOrQueue(r *renewCall) {
 	b.mu.Lock()
 	waiting, draining := b.waiting[r.member]
 	if !draining {
 		select {
-		case r.member.turns[renewTurn] <- struct{}{}:
+		case r.member.inFlight[classRenew] <- struct{}{}:
 			b.mu.Unlock()
 			r.send()
 			return
@@ -40,16 +40,16 @@ func (b *backlog) sendInTurn(r *renewCall) {
 	}
 }
 
-// drain sends the renewals that wait for m, in order, until there are none. Every turn is returned when its
-// attempt times out or the client closes, so drain does not wait for ever.
+// drain sends the renewals that wait for m, in order, until there are none. Every attempt releases the semaphore when
+// it times out or the client closes, so drain cannot block forever.
 func (b *backlog) drain(m *member) {
 	for waiting := b.take(m); len(waiting) > 0; waiting = b.take(m) {
 		for _, r := range waiting {
-			m.turns[renewTurn] <- struct{}{}
+			m.inFlight[classRenew] <- struct{}{}
 			if r.dequeued.CompareAndSwap(false, true) {
 				r.send()
 			} else {
-				<-m.turns[renewTurn]
+				<-m.inFlight[classRenew]
 			}
 		}
 	}
@@ -72,6 +72,6 @@ func (b *backlog) take(m *member) []*renewCall {
 func (r *renewCall) Cancel(error) {
 	if r.dequeued.CompareAndSwap(false, true) {
 		err := rpc.Error(wire.Detail(lease.ErrUnavailable), "not sent: too many calls to this member are in flight")
-		r.endFirst(renewResult{attempt: attempt{r.member, err}})
+		r.finishFirstAttempt(renewResult{attempt: attempt{r.member, err}})
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// backoff is the pauses between attempts, which grow from firstPause to
-// lastPause. The zero value is ready to use.
+// backoff produces the delays between attempts, which grow from minBackoff to maxBackoff. The zero value is ready to
+// use.
 type backoff struct{ next time.Duration }
 
-// pause waits, or until ctx ends. It varies, so that many clients which lost the
-// same member do not come to the next one at once.
+// pause waits for the next delay, or until ctx ends. The delay is jittered, so that clients that lost the same member
+// do not all reach the next one at once.
 func (b *backoff) pause(ctx context.Context) {
-	b.next = min(max(b.next, firstPause), lastPause)
+	b.next = min(max(b.next, minBackoff), maxBackoff)
 	timer := time.NewTimer(b.next/2 + rand.N(b.next/2))
 	defer timer.Stop()
 	b.next *= 2
@@ -23,5 +23,5 @@ func (b *backoff) pause(ctx context.Context) {
 	}
 }
 
-// reset starts over, after something went well.
+// reset returns to the shortest delay, after a success.
 func (b *backoff) reset() { b.next = 0 }

@@ -11,117 +11,117 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// call says how a call is tried.
-type call struct {
-	what  string  // is being done, for errors
-	name  string  // of the lease to which that is done; may be empty
-	reads bool    // it changes nothing, so no attempt can have had an effect
-	waits bool    // a member may take any time to answer
-	turn  turn    // with which others it takes turns
-	once  bool    // it is not repeated when it may have been carried out
-	only  *member // ask this one and only once; nil for any
-	// acquires says that it would be tried for ever, and to no end when the cluster is gone.
+// callSpec describes a call, and how it is retried.
+type callSpec struct {
+	operation  string    // the operation, for error messages
+	name       string    // the lease's name; may be empty
+	readOnly   bool      // the call changes nothing, so no attempt can have an effect
+	blocking   bool      // the member may take any time to respond
+	class      callClass // the concurrency limit that applies
+	atMostOnce bool      // do not retry after an attempt with an unknown outcome
+	onlyMember *member   // make a single attempt at this member; nil for any member
+	// acquires marks an acquire, which fails once the cluster has been replaced. It would otherwise be retried
+	// forever.
 	acquires bool
-	// leaves says that an attempt that was carried out leaves something behind
-	// when a later one is refused: then the refusal is not the whole answer (G6).
-	leaves bool
+	// lastingEffect means that an executed attempt keeps its effect even if a later attempt is refused. A refusal
+	// after an unknown outcome is then reported as an unknown outcome (G6).
+	lastingEffect bool
 
 	// A loop of a hedged renewal chooses its own members and attempt limit. Both are zero for other calls.
-	pick  func() *member
-	limit time.Duration
+	pick         func() *member
+	attemptLimit time.Duration
 }
 
-// String says what is being done to what.
-func (v call) String() string {
+// String describes the call for error messages.
+func (v callSpec) String() string {
 	if v.name == "" {
-		return v.what
+		return v.operation
 	}
-	return fmt.Sprintf("%s %q", v.what, v.name)
+	return fmt.Sprintf("%s %q", v.operation, v.name)
 }
 
-// call tries v at one member after the other until one gives an answer or ctx
-// ends. The error is a refusal, or says which of not done and perhaps done it is,
-// with what went wrong last.
-func (c *Client) call(ctx context.Context, v call, send sender) error {
-	ctx, end, err := c.begin(ctx, v)
+// call sends v to one member after another, until one gives a definite answer or ctx ends. The error is a refusal, or
+// else says whether the call was not executed or has an unknown outcome, and describes the last failure.
+func (c *Client) call(ctx context.Context, v callSpec, send sender) error {
+	ctx, end, err := c.beginCall(ctx, v)
 	if err != nil {
 		return err
 	}
 	defer end()
-	return c.repeat(ctx, v, send, attempt{})
+	return c.retry(ctx, v, send, attempt{})
 }
 
-// repeat is call for a call that has begun. If its first attempt was already made, last is the result.
-func (c *Client) repeat(ctx context.Context, v call, send sender, last attempt) error {
+// retry is the retry loop of a registered call. If the first attempt was already made, last is its result.
+func (c *Client) retry(ctx context.Context, v callSpec, send sender, last attempt) error {
 	var (
-		unknown bool
-		inRow   int // attempts since the last pause
-		deny    denials
-		wait    backoff
+		unknown    bool
+		sincePause int // attempts since the last pause
+		denied     authFailures
+		delay      backoff
 	)
 	for ; ; last = (attempt{}) {
 		if last.member == nil {
-			last = c.try(ctx, v, c.pick(v), send)
+			last = c.tryMember(ctx, v, c.pickMember(v), send)
 		}
 		m := last.member
-		effect, err := c.assess(ctx, v, last)
-		if v.waits && errors.Is(err, lease.ErrHeld) {
-			effect = perhaps // the member's time was up; a grant may have been on its way into the log (G6)
+		outcome, err := c.recordAttempt(ctx, v, last)
+		if v.blocking && errors.Is(err, lease.ErrHeld) {
+			outcome = outcomeUnknown // the wait timed out at the member, perhaps while a grant was committing (G6)
 		}
-		switch effect {
-		case answered:
-			if unknown && err != nil && (v.leaves || errors.Is(err, lease.ErrUnavailable)) {
-				return v.ended(ctx, true, fmt.Errorf("an earlier attempt may have taken effect, and the last one was refused: %v", err))
+		switch outcome {
+		case definiteAnswer:
+			if unknown && err != nil && (v.lastingEffect || errors.Is(err, lease.ErrUnavailable)) {
+				return v.giveUpError(ctx, true, fmt.Errorf("an earlier attempt may have taken effect, and the last one was refused: %v", err))
 			}
-			return refusal(v, err)
-		case perhaps:
-			unknown = unknown || !v.reads
+			return refusalError(v, err)
+		case outcomeUnknown:
+			unknown = unknown || !v.readOnly
 		}
-		c.moveOn(ctx, v, m)
-		if final := deny.note(ctx, c, v, m, err); final != nil && !unknown {
+		c.failOver(ctx, v, m)
+		if final := denied.record(ctx, c, v, m, err); final != nil && !unknown {
 			return final
 		}
-		if v.acquires && c.outage.replaced() {
+		if v.acquires && c.outage.clusterReplaced() {
 			return fmt.Errorf("%s: %w: this client's cluster no longer exists; open a new client: %v", v, lease.ErrClosed, err)
 		}
 		err = fmt.Errorf("member %q: %w", m.addr, err)
-		if v.once && unknown || v.only != nil {
-			return v.ended(ctx, unknown, err)
+		if v.atMostOnce && unknown || v.onlyMember != nil {
+			return v.giveUpError(ctx, unknown, err)
 		}
-		inRow++
-		if effect != notSent || inRow >= c.members.count() {
-			inRow = 0
-			wait.pause(ctx)
+		sincePause++
+		if outcome != notSent || sincePause >= c.members.count() {
+			sincePause = 0
+			delay.pause(ctx)
 		}
-		if spent(ctx) {
-			return v.ended(ctx, unknown, err)
+		if outOfTime(ctx) {
+			return v.giveUpError(ctx, unknown, err)
 		}
 	}
 }
 
-// pick returns the member for the next attempt.
-func (c *Client) pick(v call) *member {
+// pickMember returns the member for the next attempt.
+func (c *Client) pickMember(v callSpec) *member {
 	switch {
-	case v.only != nil:
-		return v.only
+	case v.onlyMember != nil:
+		return v.onlyMember
 	case v.pick != nil:
 		return v.pick()
 	}
 	return c.members.first()
 }
 
-// moveOn lets this call and later ones go on at another member than the one that
-// did not answer. That a caller went away says nothing of a member.
-func (c *Client) moveOn(ctx context.Context, v call, m *member) {
-	gone := errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && v.waits
-	if v.only == nil && !gone {
-		c.members.pass(m)
+// failOver makes this call and later ones start at another member than m, which gave no definite answer. It does
+// nothing if the caller gave up, because that is no evidence against m.
+func (c *Client) failOver(ctx context.Context, v callSpec, m *member) {
+	callerGaveUp := errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && v.blocking
+	if v.onlyMember == nil && !callerGaveUp {
+		c.members.rotatePast(m)
 	}
 }
 
-// refusal is the error of an answer. Those that carry data stand for
-// themselves.
-func refusal(v call, err error) error {
+// refusalError returns the error for a definite answer. It adds the call's description, except to structured errors,
+// which describe themselves.
+func refusalError(v callSpec, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -136,13 +136,13 @@ func refusal(v call, err error) error {
 	return fmt.Errorf("%s: %w", v, err)
 }
 
-// denials are the members that have denied this client, if all did that were asked last.
-type denials []*member
+// authFailures lists the members at which authentication failed, in an unbroken series of such attempts.
+type authFailures []*member
 
-// note takes in why m has not answered. It returns the error of the call if there is nobody left to
-// ask, because this client belongs to another cluster.
-func (d *denials) note(ctx context.Context, c *Client, v call, m *member, err error) error {
-	why, denied := errors.AsType[*secure.DeniedError](err)
+// record notes the error of a failed attempt at m. It returns the call's final error if no member is left that could
+// accept the client's credentials, and otherwise nil.
+func (d *authFailures) record(ctx context.Context, c *Client, v callSpec, m *member, err error) error {
+	authErr, denied := errors.AsType[*secure.DeniedError](err)
 	switch {
 	case !denied:
 		*d = nil
@@ -150,45 +150,45 @@ func (d *denials) note(ctx context.Context, c *Client, v call, m *member, err er
 	case !slices.Contains(*d, m):
 		*d = append(*d, m)
 	}
-	if v.only != nil || c.unknownTo(ctx, *d) {
-		return c.strange(v, m, why)
+	if v.onlyMember != nil || c.rejectedByAll(ctx, *d) {
+		return c.credentialsError(v, m, authErr)
 	}
 	return nil
 }
 
-// unknownTo reports whether this client belongs to another cluster than all members,
-// after these have denied it. One that has answered it before is changing its secret.
-func (c *Client) unknownTo(ctx context.Context, deny []*member) bool {
-	if c.cluster.Known() || !c.members.within(deny) {
+// rejectedByAll reports whether the client's credentials are wrong for the whole cluster, given that the members in
+// denied have rejected them. That is never assumed for a cluster that has responded before, because it may be
+// rotating its secret.
+func (c *Client) rejectedByAll(ctx context.Context, denied []*member) bool {
+	if c.cluster.Known() || !c.members.allIn(denied) {
 		return false
 	}
-	c.findNames(ctx) // behind a name there may be others
-	return c.members.within(deny)
+	c.resolveNames(ctx) // a DNS name may resolve to further members
+	return c.members.allIn(denied)
 }
 
-// strange is the error of a call that no member takes from this client. To try again
-// does not help.
-func (c *Client) strange(v call, m *member, why *secure.DeniedError) error {
+// credentialsError reports that authentication failed at every member. A retry would not help.
+func (c *Client) credentialsError(v callSpec, m *member, authErr *secure.DeniedError) error {
 	var f lease.Faults
 	field, want := "Secret", "the cluster's node secret or a secret derived from it"
-	if _, ok := c.proof.(*secure.Certificates); ok {
+	if _, ok := c.credentials.(*secure.Certificates); ok {
 		field, want = "TLS", "a certificate that the nodes trust, and the CA that issued their certificates"
 	}
-	is, reason := "not accepted", why.Reason
+	problem, reason := "not accepted", authErr.Reason
 	switch {
-	case why.Reason == secure.NotEncrypted:
-		is, reason = "set on the client only", "the server does not use TLS, or is not a raftlease node"
+	case authErr.Reason == secure.NotEncrypted:
+		problem, reason = "set on the client only", "the server does not use TLS, or is not a raftlease node"
 		want = "credentials on both the client and the nodes, or on neither"
-	case c.proof == nil:
-		is, want = "not set", want+" (or TLS, if the nodes use certificates)"
+	case c.credentials == nil:
+		problem, want = "not set", want+" (or TLS, if the nodes use certificates)"
 	}
-	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", is, m.addr, reason)), want)
+	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", problem, m.addr, reason)), want)
 	return fmt.Errorf("%s: %w", v, f.Err())
 }
 
-// ended is the error of a call without an answer. last is told but not wrapped: the
-// contexts of attempts are nobody else's business.
-func (v call) ended(ctx context.Context, unknown bool, last error) error {
+// giveUpError returns the error of a call that got no definite answer. It quotes last without wrapping it, so that
+// the caller cannot mistake the timeout of an attempt for its own.
+func (v callSpec) giveUpError(ctx context.Context, unknown bool, last error) error {
 	kind := lease.ErrUnavailable
 	if unknown {
 		kind = lease.ErrUnknownOutcome
@@ -203,18 +203,18 @@ func (v call) ended(ctx context.Context, unknown bool, last error) error {
 	return fmt.Errorf("%s: %w: %w (last attempt: %v)", v, kind, cause, last)
 }
 
-// Pauses between attempts.
+// Timing of retries.
 const (
-	firstPause = 10 * time.Millisecond
-	lastPause  = 250 * time.Millisecond
-	// leastTime is what has to be left of a ctx for one more attempt. One that
-	// ctx cuts off has an unknown outcome, so a hopeless one does harm.
-	leastTime = 10 * time.Millisecond
+	minBackoff = 10 * time.Millisecond
+	maxBackoff = 250 * time.Millisecond
+	// minAttemptTime is the time that must be left in a context for another attempt. An attempt that the context
+	// interrupts has an unknown outcome, so a hopeless one does harm.
+	minAttemptTime = 10 * time.Millisecond
 )
 
-// spent reports whether ctx has ended, and waits for that if it is about to.
-func spent(ctx context.Context) bool {
-	if at, ok := ctx.Deadline(); ok && time.Until(at) < leastTime {
+// outOfTime reports whether ctx has ended. If it is about to end, outOfTime waits for that.
+func outOfTime(ctx context.Context) bool {
+	if at, ok := ctx.Deadline(); ok && time.Until(at) < minAttemptTime {
 		<-ctx.Done()
 	}
 	return ctx.Err() != nil

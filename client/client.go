@@ -24,32 +24,32 @@ import (
 // Unless their comments say otherwise, its methods retry until they get a definite answer or their
 // context ends, so give the context a deadline.
 type Client struct {
-	limits  lease.Limits
-	patient time.Duration // Config.AttemptTimeout
-	rpc     *rpc.Clients
-	members *members
-	outage  outage
-	cluster *rpc.Cluster // the one that has answered
-	resolve resolver     // nil when Config.Dial does that
-	proof   secure.Credentials
+	limits         lease.Limits
+	attemptTimeout time.Duration // Config.AttemptTimeout
+	rpc            *rpc.Clients
+	members        *memberList
+	outage         outageTracker
+	cluster        *rpc.Cluster // the first cluster that responded
+	resolve        resolver     // nil if Config.Dial resolves names
+	credentials    secure.Credentials
 
-	names *dnscache.Cache // nil with Config.Dial
+	dnsCache *dnscache.Cache // nil with Config.Dial
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 
-	writer uint64        // names this client in what it puts
-	puts   atomic.Uint64 // calls so far
+	writerID uint64        // identifies this client in its puts
+	putCount atomic.Uint64 // number of Put calls so far
 
-	schedule renewal.Schedule // of the jobs that use this client
+	schedule renewal.Schedule // renewal timers of the jobs that use this client
 	backlog  backlog
-	timeouts async.Timeouts // of renewals on links
+	timeouts async.Timeouts // for renewals on links (multiplexed connections)
 
-	mu        sync.Mutex
-	closed    bool
-	following bool           // follow runs, or has
-	cancels   list.List      // of async.Canceller: one for each call under way
-	calls     sync.WaitGroup // calls under way; Add only under mu, or within a call
+	mu             sync.Mutex
+	closed         bool
+	trackerStarted bool           // the memberTracker has been started
+	cancels        list.List      // of async.Canceller: one for each call in flight
+	calls          sync.WaitGroup // calls in flight; Add only under mu, or within a call
 }
 
 // Dial is shorthand for [Open] with only [Config.Addrs] set. It has no credentials, so the addresses
@@ -63,40 +63,40 @@ func Open(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	var resolve resolver
-	var names *dnscache.Cache
+	var dnsCache *dnscache.Cache
 	if cfg.Dial == nil {
-		names = newNames()
-		resolve = names.Lookup
-		cfg.Dial = defaultDial(names, cfg.open())
+		dnsCache = newDNSCache()
+		resolve = dnsCache.Lookup
+		cfg.Dial = defaultDial(dnsCache, cfg.loopbackOnly())
 	}
-	proof, err := secure.Choose(false, cfg.Secret, cfg.TLS, nil)
+	credentials, err := secure.Choose(false, cfg.Secret, cfg.TLS, nil)
 	if err != nil {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Client{
-		limits:  cfg.Limits,
-		patient: cfg.AttemptTimeout,
-		resolve: resolve,
-		names:   names,
-		proof:   proof,
-		outage:  outage{log: cfg.Logger},
-		writer:  rand.Uint64(),
-		ctx:     ctx,
-		cancel:  cancel,
+		limits:         cfg.Limits,
+		attemptTimeout: cfg.AttemptTimeout,
+		resolve:        resolve,
+		dnsCache:       dnsCache,
+		credentials:    credentials,
+		outage:         outageTracker{log: cfg.Logger},
+		writerID:       rand.Uint64(),
+		ctx:            ctx,
+		cancel:         cancel,
 	}
 	c.rpc = rpc.NewClients(func(ctx context.Context, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, c.patient/2)
+		ctx, cancel := context.WithTimeout(ctx, c.attemptTimeout/2)
 		defer cancel()
 		conn, err := cfg.Dial(ctx, addr)
-		if err != nil || proof == nil {
+		if err != nil || credentials == nil {
 			return conn, err
 		}
-		return proof.Connect(ctx, conn)
+		return credentials.Connect(ctx, conn)
 	})
 	c.cluster = c.rpc.OneCluster()
-	c.members = newMembers(cfg.Addrs, c.member)
+	c.members = newMemberList(cfg.Addrs, c.newMember)
 	return c, nil
 }
 
@@ -115,13 +115,13 @@ func (c *Client) Close() error {
 	}
 	c.mu.Unlock()
 	for _, call := range inFlight {
-		call.Cancel(lease.ErrClosed) // which may end the call, and that takes c.mu
+		call.Cancel(lease.ErrClosed) // outside c.mu, because a call that ends takes it
 	}
 	c.cancel()
 	c.calls.Wait()
 	c.rpc.Close()
-	if c.names != nil {
-		c.names.Close()
+	if c.dnsCache != nil {
+		c.dnsCache.Close()
 	}
 	return nil
 }
@@ -130,14 +130,14 @@ func (c *Client) Close() error {
 // authenticated with a removed secret are closed, and their calls are retried. It returns
 // [secure.ErrNoSecret] if the client was opened without a secret, and a [*secure.ConfigError] if secret
 // is malformed. After an error the old secret stays in use.
-func (c *Client) SetSecret(secret string) error { return secure.Replace(c.proof, secret) }
+func (c *Client) SetSecret(secret string) error { return secure.Replace(c.credentials, secret) }
 
 // Guarantee returns [lease.Exclusive]: a client has the same guarantees as a member.
 func (c *Client) Guarantee() lease.Guarantee { return lease.Exclusive }
 
-// begin starts v. Its context ends with ctx, or with the client and
-// lease.ErrClosed as the cause; end has to be called when the call is over.
-func (c *Client) begin(ctx context.Context, v call) (_ context.Context, end func(), err error) {
+// beginCall registers the call v. The returned context ends with ctx, or with the cause lease.ErrClosed when the
+// client closes. The caller must call end when the call is over.
+func (c *Client) beginCall(ctx context.Context, v callSpec) (_ context.Context, end func(), err error) {
 	inner, cancel := context.WithCancelCause(ctx)
 	entry, err := c.register(ctx, v, async.CancelFunc(cancel))
 	if err != nil {
@@ -151,7 +151,7 @@ func (c *Client) begin(ctx context.Context, v call) (_ context.Context, end func
 }
 
 // register makes Close cancel the call v and wait until the result is passed to unregister.
-func (c *Client) register(ctx context.Context, v call, cancel async.Canceller) (*list.Element, error) {
+func (c *Client) register(ctx context.Context, v callSpec, cancel async.Canceller) (*list.Element, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -160,9 +160,9 @@ func (c *Client) register(ctx context.Context, v call, cancel async.Canceller) (
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s: %w: %w", v, lease.ErrUnavailable, context.Cause(ctx))
 	}
-	if !c.following && v.only == nil { // a call to one address needs no other members
-		c.following = true
-		c.calls.Go((&follower{Client: c}).follow)
+	if !c.trackerStarted && v.onlyMember == nil { // a call to one address needs no other members
+		c.trackerStarted = true
+		c.calls.Go((&memberTracker{Client: c}).run)
 	}
 	c.calls.Add(1)
 	return c.cancels.PushBack(cancel), nil

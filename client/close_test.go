@@ -13,14 +13,14 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// counted counts connections that are open.
-type counted struct {
+// countedConn decrements a count of open connections when it is closed.
+type countedConn struct {
 	net.Conn
 	once sync.Once
 	open *atomic.Int64
 }
 
-func (c *counted) Close() error {
+func (c *countedConn) Close() error {
 	c.once.Do(func() { c.open.Add(-1) })
 	return c.Conn.Close()
 }
@@ -28,7 +28,7 @@ func (c *counted) Close() error {
 func TestClient_CloseEndsEveryCall(t *testing.T) {
 	var open atomic.Int64
 	arrived := make(chan string, 16)
-	m := start(t, newStore(t), heldStore(t), func(m *member) {
+	m := startMember(t, newStore(t), holdSomeGrant(t), func(m *member) {
 		m.intercept = func(ctx context.Context, verb string) error {
 			arrived <- verb
 			if verb != "wait" && verb != "watch" {
@@ -41,7 +41,7 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		if err == nil {
 			open.Add(1)
-			conn = &counted{Conn: conn, open: &open}
+			conn = &countedConn{Conn: conn, open: &open}
 		}
 		return conn, err
 	}}, m.addr)
@@ -56,7 +56,7 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 		results[i] = make(chan error, 1)
 		go func() { results[i] <- v.call(bg, c) }()
 	}
-	for range len(all) - 1 { // break is none of the verbs that intercept sees
+	for range len(all) - 1 { // intercept does not see break
 		<-arrived
 	}
 	var closing sync.WaitGroup
@@ -70,7 +70,7 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 	closing.Wait()
 	for i, v := range all {
 		if v.name == "break" {
-			continue // answered at once, or closed
+			continue // it either failed at once or was closed
 		}
 		err := <-results[i]
 		if !errors.Is(err, lease.ErrClosed) || errors.Is(err, lease.ErrUnavailable) {
@@ -93,7 +93,7 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 
 func TestClient_CloseEndsAWaiter(t *testing.T) {
 	parked := make(chan struct{})
-	m := start(t, newStore(t), func(m *member) {
+	m := startMember(t, newStore(t), func(m *member) {
 		m.intercept = func(_ context.Context, verb string) error {
 			if verb == "wait" {
 				close(parked)
@@ -120,9 +120,9 @@ func TestClient_CloseEndsAWaiter(t *testing.T) {
 	}
 }
 
-// A dial that ignores its context may come back when all is over.
-func TestClient_ConnectionThatComesTooLateIsClosed(t *testing.T) {
-	m := start(t, newStore(t))
+// A Dial that ignores its context may return after Close.
+func TestClient_ClosesALateConnection(t *testing.T) {
+	m := startMember(t, newStore(t))
 	var open atomic.Int64
 	dialling, goOn := make(chan struct{}), make(chan struct{})
 	began := sync.OnceFunc(func() { close(dialling) }) // the client also asks for the members
@@ -131,7 +131,7 @@ func TestClient_ConnectionThatComesTooLateIsClosed(t *testing.T) {
 		began()
 		<-goOn
 		conn, err := net.Dial("tcp", addr)
-		return &counted{Conn: conn, open: &open}, err
+		return &countedConn{Conn: conn, open: &open}, err
 	}}, m.addr)
 	done := make(chan error, 1)
 	go func() {
@@ -144,17 +144,17 @@ func TestClient_ConnectionThatComesTooLateIsClosed(t *testing.T) {
 		t.Errorf("get: %v, want ErrClosed", err)
 	}
 	close(goOn)
-	until(t, "the late connection is closed", func() bool { return open.Load() == 0 })
+	eventually(t, "the late connection is closed", func() bool { return open.Load() == 0 })
 }
 
-// until waits for a condition.
-func until(t testing.TB, what string, done func() bool) {
+// eventually waits for a condition.
+func eventually(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(generous); !done(); <-tick.C {
+	for end := time.Now().Add(testTimeout); !done(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, generous)
+			t.Fatalf("%s: not within %v", what, testTimeout)
 		}
 	}
 }

@@ -14,21 +14,21 @@ import (
 // attempt at addr (host:port), which may belong to another cluster, and returns [lease.ErrUnavailable]
 // if that node does not respond.
 func (c *Client) Status(ctx context.Context, addr string) (Status, error) {
-	v := call{what: "status", reads: true}
+	v := callSpec{operation: "status", readOnly: true}
 	if addr != "" {
-		v.what = fmt.Sprintf("status of %q", addr)
+		v.operation = fmt.Sprintf("status of %q", addr)
 		var f lease.Faults
 		checkAddr(&f, "addr", addr)
 		if err := f.Err(); err != nil {
 			return Status{}, err
 		}
-		v.only = c.member(addr)
+		v.onlyMember = c.newMember(addr)
 	}
 	var s Status
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Status(ctx, &pb.StatusRequest{})
 		if err == nil {
-			s = statusOf(resp)
+			s = statusFromProto(resp)
 		}
 		return err
 	})
@@ -42,7 +42,7 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	if err := checkID(id); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("remove member %q", id)}
+	v := callSpec{operation: fmt.Sprintf("remove member %q", id)}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.cluster.RemoveMember(ctx, &pb.RemoveMemberRequest{Id: id})
 		return err
@@ -53,12 +53,12 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 // If to is empty, the leader chooses the first voter that is replicating its log. It requires operator
 // credentials.
 func (c *Client) Transfer(ctx context.Context, to string) (leaderID string, err error) {
-	v := call{what: "transfer leadership"}
+	v := callSpec{operation: "transfer leadership"}
 	if to != "" {
 		if err := checkID(to); err != nil {
 			return "", err
 		}
-		v.what = fmt.Sprintf("transfer leadership to %q", to)
+		v.operation = fmt.Sprintf("transfer leadership to %q", to)
 	}
 	err = c.call(ctx, v, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Transfer(ctx, &pb.TransferRequest{To: to})
@@ -87,16 +87,16 @@ func (c *Client) BreakGrant(ctx context.Context, name string, token uint64) (lea
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	v := call{what: "break lease", name: name, once: true}
-	var was lease.Record
+	v := callSpec{operation: "break lease", name: name, atMostOnce: true}
+	var broken lease.Record
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Break(ctx, &pb.BreakRequest{Name: name, Token: token})
 		if err == nil {
-			was = lease.Record{Name: name, Owner: resp.GetOwner(), Token: resp.GetToken()}
+			broken = lease.Record{Name: name, Owner: resp.GetOwner(), Token: resp.GetToken()}
 		}
 		return err
 	})
-	return was, err
+	return broken, err
 }
 
 // Handover asks the holder of name to release the lease to the waiting owner to. It blocks until that
@@ -110,7 +110,7 @@ func (c *Client) Handover(ctx context.Context, name, to string) (token uint64, e
 	if err := lease.CheckHandover(name, to); err != nil {
 		return 0, err
 	}
-	v := call{what: fmt.Sprintf("hand lease %q over to %q", name, to), waits: true, leaves: true}
+	v := callSpec{operation: fmt.Sprintf("hand lease %q over to %q", name, to), blocking: true, lastingEffect: true}
 	err = c.call(ctx, v, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Handover(ctx, &pb.HandoverRequest{Name: name, To: to})
 		token = resp.GetToken()
@@ -119,8 +119,7 @@ func (c *Client) Handover(ctx context.Context, name, to string) (token uint64, e
 	return token, err
 }
 
-// checkID checks the id of a member; what else it has to be is the cluster's
-// decision.
+// checkID checks the length of a node ID. The cluster does any further validation.
 func checkID(id string) error {
 	var f lease.Faults
 	if id == "" || len(id) > lease.MaxNameLen {

@@ -20,58 +20,57 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// operated is the operators' service of a member. It notes what it was asked
-// and answers with the errors that it was given, one after the other, then with
-// success.
-type operated struct {
+// fakeAdminService is the administrative service of a member. It records its requests, and responds with the given
+// errors in order, and then with success.
+type fakeAdminService struct {
 	raftleasev1connect.UnimplementedClusterServiceHandler
 	status *pb.StatusResponse
 
-	mu      sync.Mutex
-	answers []error
-	asked   []string
+	mu        sync.Mutex
+	responses []error
+	requests  []string
 }
 
-func (o *operated) answer(format string, args ...any) error {
+func (o *fakeAdminService) respond(format string, args ...any) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.asked = append(o.asked, fmt.Sprintf(format, args...))
-	if len(o.answers) == 0 {
+	o.requests = append(o.requests, fmt.Sprintf(format, args...))
+	if len(o.responses) == 0 {
 		return nil
 	}
-	err := o.answers[0]
-	o.answers = o.answers[1:]
+	err := o.responses[0]
+	o.responses = o.responses[1:]
 	return err
 }
 
-func (o *operated) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	return o.status, o.answer("status")
+func (o *fakeAdminService) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return o.status, o.respond("status")
 }
 
-func (o *operated) RemoveMember(_ context.Context, r *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
-	return &pb.RemoveMemberResponse{}, o.answer("remove %s", r.Id)
+func (o *fakeAdminService) RemoveMember(_ context.Context, r *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
+	return &pb.RemoveMemberResponse{}, o.respond("remove %s", r.Id)
 }
 
-func (o *operated) Transfer(_ context.Context, r *pb.TransferRequest) (*pb.TransferResponse, error) {
-	return &pb.TransferResponse{LeaderId: "n2"}, o.answer("transfer to %q", r.To)
+func (o *fakeAdminService) Transfer(_ context.Context, r *pb.TransferRequest) (*pb.TransferResponse, error) {
+	return &pb.TransferResponse{LeaderId: "n2"}, o.respond("transfer to %q", r.To)
 }
 
-func (o *operated) Break(_ context.Context, r *pb.BreakRequest) (*pb.BreakResponse, error) {
-	return &pb.BreakResponse{Owner: "a", Token: 7}, o.answer("break %s", r.Name)
+func (o *fakeAdminService) Break(_ context.Context, r *pb.BreakRequest) (*pb.BreakResponse, error) {
+	return &pb.BreakResponse{Owner: "a", Token: 7}, o.respond("break %s", r.Name)
 }
 
-func (o *operated) Handover(_ context.Context, r *pb.HandoverRequest) (*pb.HandoverResponse, error) {
-	return &pb.HandoverResponse{Token: 8}, o.answer("hand over %s to %s", r.Name, r.To)
+func (o *fakeAdminService) Handover(_ context.Context, r *pb.HandoverRequest) (*pb.HandoverResponse, error) {
+	return &pb.HandoverResponse{Token: 8}, o.respond("hand over %s to %s", r.Name, r.To)
 }
 
-func operate(t *testing.T, answers ...error) (*client.Client, *operated) {
+func dialAdmin(t *testing.T, answers ...error) (*client.Client, *fakeAdminService) {
 	t.Helper()
-	o := &operated{status: &pb.StatusResponse{}, answers: answers}
-	m := start(t, newStore(t), func(m *member) { m.cluster = o })
+	o := &fakeAdminService{status: &pb.StatusResponse{}, responses: answers}
+	m := startMember(t, newStore(t), func(m *member) { m.cluster = o })
 	return dial(t, client.Config{}, m.addr), o
 }
 
-var operations = []struct {
+var adminCalls = []struct {
 	asked string
 	once  bool
 	call  func(ctx context.Context, c *client.Client) (any, error)
@@ -93,30 +92,30 @@ var operations = []struct {
 	}, ""},
 }
 
-func TestClient_OperatorsCallsAreRepeatedUntilAnswered(t *testing.T) {
+func TestClient_RetriesAdminCalls(t *testing.T) {
 	t.Parallel()
-	for _, op := range operations {
+	for _, op := range adminCalls {
 		t.Run(op.asked, func(t *testing.T) {
-			c, o := operate(t, notDone, stopping)
-			got, err := op.call(within(t), c)
+			c, o := dialAdmin(t, errRemoteUnavailable, errRemoteClosed)
+			got, err := op.call(testContext(t), c)
 			if err != nil || got != op.want {
 				t.Errorf("got %v, %v, want %v", got, err, op.want)
 			}
-			if want := []string{op.asked, op.asked, op.asked}; !reflect.DeepEqual(o.asked, want) {
-				t.Errorf("asked %q, want %q", o.asked, want)
+			if want := []string{op.asked, op.asked, op.asked}; !reflect.DeepEqual(o.requests, want) {
+				t.Errorf("asked %q, want %q", o.requests, want)
 			}
 		})
 	}
 }
 
-// A break that may have been carried out would break the next holder's grant.
-func TestClient_BreakIsNotRepeatedAfterAnUnknownOutcome(t *testing.T) {
+// Retrying a break that may have been executed could end the next holder's grant.
+func TestClient_BreakIsNotRetriedAfterAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
-	for _, op := range operations {
-		for name, answer := range map[string]error{"unknown": unknown, "no detail": noDetail} {
+	for _, op := range adminCalls {
+		for name, answer := range map[string]error{"unknown": errRemoteUnknown, "no detail": errNoDetail} {
 			t.Run(op.asked+", "+name, func(t *testing.T) {
-				c, o := operate(t, notDone, answer)
-				_, err := op.call(within(t), c)
+				c, o := dialAdmin(t, errRemoteUnavailable, answer)
+				_, err := op.call(testContext(t), c)
 				attempts := 3
 				if op.once {
 					attempts = 2
@@ -124,8 +123,8 @@ func TestClient_BreakIsNotRepeatedAfterAnUnknownOutcome(t *testing.T) {
 				if errors.Is(err, lease.ErrUnknownOutcome) != op.once || errors.Is(err, lease.ErrUnavailable) {
 					t.Errorf("got %v, want ErrUnknownOutcome: %v", err, op.once)
 				}
-				if len(o.asked) != attempts {
-					t.Errorf("%d attempts, want %d", len(o.asked), attempts)
+				if len(o.requests) != attempts {
+					t.Errorf("%d attempts, want %d", len(o.requests), attempts)
 				}
 			})
 		}
@@ -134,56 +133,56 @@ func TestClient_BreakIsNotRepeatedAfterAnUnknownOutcome(t *testing.T) {
 
 // G6: the first attempt may have handed over, and the new holder may have finished since.
 func TestClient_HandoverRefusedAfterAnUnknownOutcome(t *testing.T) {
-	c, _ := operate(t, unknown, sent(lease.ErrNotFound))
-	if token, err := c.Handover(within(t), "x", "b"); !errors.Is(err, lease.ErrUnknownOutcome) || errors.Is(err, lease.ErrNotFound) || token != 0 {
+	c, _ := dialAdmin(t, errRemoteUnknown, wireError(lease.ErrNotFound))
+	if token, err := c.Handover(testContext(t), "x", "b"); !errors.Is(err, lease.ErrUnknownOutcome) || errors.Is(err, lease.ErrNotFound) || token != 0 {
 		t.Errorf("got %d, %v, want ErrUnknownOutcome alone", token, err)
 	}
 }
 
-// G6: these refusals say that nothing was done, which holds for the last attempt only.
-func TestClient_NotDoneAfterAnUnknownOutcome(t *testing.T) {
+// G6: these errors mean "not executed", which is true only of the last attempt.
+func TestClient_NotExecutedAfterAnUnknownOutcome(t *testing.T) {
 	fault := lease.Fault{Field: "f", Value: "v", Allowed: "a"}
 	for _, last := range []error{&lease.FullError{Fault: fault}, &lease.DeniedError{Fault: fault}} {
-		c, _ := operate(t, unknown, sent(last))
-		if err := c.RemoveMember(within(t), "b"); !errors.Is(err, lease.ErrUnknownOutcome) || errors.Is(err, lease.ErrUnavailable) {
+		c, _ := dialAdmin(t, errRemoteUnknown, wireError(last))
+		if err := c.RemoveMember(testContext(t), "b"); !errors.Is(err, lease.ErrUnknownOutcome) || errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("got %v, want ErrUnknownOutcome alone", err)
 		}
 	}
 }
 
 func TestClient_BreakOfAFreeName(t *testing.T) {
-	c, _ := operate(t, sent(lease.ErrNotFound))
-	if was, err := c.Break(within(t), "x"); !errors.Is(err, lease.ErrNotFound) || was.Held() || was.Token != 0 {
+	c, _ := dialAdmin(t, wireError(lease.ErrNotFound))
+	if was, err := c.Break(testContext(t), "x"); !errors.Is(err, lease.ErrNotFound) || was.Held() || was.Token != 0 {
 		t.Errorf("got %+v, %v, want ErrNotFound alone", was, err)
 	}
 }
 
 func TestClient_StatusOfOneMember(t *testing.T) {
-	a, b := start(t, newStore(t)), start(t, newStore(t))
+	a, b := startMember(t, newStore(t)), startMember(t, newStore(t))
 	c := dial(t, client.Config{}, a.addr)
 	for _, m := range []*member{a, b} {
-		if s, err := c.Status(within(t), m.addr); err != nil || s.ID != m.addr {
+		if s, err := c.Status(testContext(t), m.addr); err != nil || s.ID != m.addr {
 			t.Errorf("status of %q: %q, %v", m.addr, s.ID, err)
 		}
 	}
-	if s, err := c.Status(bg, loopback.Addr(t)); !errors.Is(err, lease.ErrUnavailable) { // and at once
+	if s, err := c.Status(bg, loopback.Addr(t)); !errors.Is(err, lease.ErrUnavailable) { // without retries
 		t.Errorf("status of a dead member: %+v, %v, want ErrUnavailable", s, err)
 	}
 	b.stop(t)
-	if _, err := c.Get(within(t), "x"); !errors.Is(err, lease.ErrNotFound) {
+	if _, err := c.Get(testContext(t), "x"); !errors.Is(err, lease.ErrNotFound) {
 		t.Errorf("get: %v; a status must not change which member is asked", err)
 	}
 }
 
-func TestStatus_IsTheMembersWithTheNamesOfTheProto(t *testing.T) {
-	c, o := operate(t)
+func TestStatus_MatchesProtoFields(t *testing.T) {
+	c, o := dialAdmin(t)
 	o.status = &pb.StatusResponse{
 		Id: "n1", ClusterId: "c", Address: "h:1", State: "follower", LeaderId: "n2", LeaderAddress: "h:2", Term: 3, AppliedIndex: 4,
 		CommitIndex: 5, LastIndex: 6, Members: []*pb.Member{{Id: "n2", Address: "h:2", Voter: true, Leader: true, Silent: durationpb.New(time.Minute)}}, Leases: 7,
 		NextToken: 8, LastContact: durationpb.New(250 * time.Millisecond), Version: "v", Owner: "o", Waiting: "w",
 		Limits: []*pb.Limit{{Of: "names", Used: 1, Most: 2}},
 	}
-	got, err := c.Status(within(t), "")
+	got, err := c.Status(testContext(t), "")
 	want := client.Status{
 		ID: "n1", Cluster: "c", Address: "h:1", State: "follower", Leader: "n2", LeaderAddress: "h:2", Term: 3, AppliedIndex: 4,
 		CommitIndex: 5, LastIndex: 6, Members: []client.Member{{ID: "n2", Address: "h:2", Voter: true, Leader: true, Silent: time.Minute}}, Leases: 7,

@@ -72,8 +72,8 @@ func (c Config) Validate() error {
 	for i, addr := range c.Addrs {
 		checkAddr(&f, fmt.Sprintf("Addrs[%d]", i), addr)
 	}
-	if i := slices.IndexFunc(c.Addrs, func(addr string) bool { return !secure.Loopback(addr) }); i >= 0 && c.open() && f.Err() == nil {
-		f.Add("Secret", "", fmt.Sprintf(openAdvice, c.Addrs[i]))
+	if i := slices.IndexFunc(c.Addrs, func(addr string) bool { return !secure.Loopback(addr) }); i >= 0 && c.loopbackOnly() && f.Err() == nil {
+		f.Add("Secret", "", fmt.Sprintf(secretAdvice, c.Addrs[i]))
 	}
 	if _, err := secure.Choose(false, c.Secret, c.TLS, nil); err != nil {
 		bad, _ := errors.AsType[*secure.ConfigError](err)
@@ -108,21 +108,24 @@ func (c Config) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), plain(c))
 }
 
-// openAdvice is what is wanted for an address that others can reach.
-const openAdvice = "the cluster's secret for %s, which is not loopback, or Insecure if the network is trusted"
+// secretAdvice says what a client needs for an address that is not loopback.
+const secretAdvice = "the cluster's secret for %s, which is not loopback, or Insecure if the network is trusted"
 
-// open reports whether c would believe anybody who answers.
-func (c Config) open() bool { return c.Secret == "" && c.TLS == nil && !c.Insecure && c.Dial == nil }
+// loopbackOnly reports whether c cannot authenticate members and has not opted out of that, so that only loopback
+// addresses are safe.
+func (c Config) loopbackOnly() bool {
+	return c.Secret == "" && c.TLS == nil && !c.Insecure && c.Dial == nil
+}
 
-// checkAddr checks that addr is something to connect to. Names of ports are not
-// taken, because what they mean differs between machines.
+// checkAddr adds a validation error to f unless addr is a valid host:port. It rejects named ports, because their
+// numbers differ between machines.
 func checkAddr(f *lease.Faults, field, addr string) {
 	host, port, err := net.SplitHostPort(addr)
 	n, numErr := strconv.ParseUint(port, 10, 16)
-	if err != nil || numErr != nil || n == 0 || net.ParseIP(host) == nil && !hostname.MatchString(host) {
+	if err != nil || numErr != nil || n == 0 || net.ParseIP(host) == nil && !hostnamePattern.MatchString(host) {
 		f.Add(field, addr, "host:port with a port of 1 to 65535")
 	}
 }
 
-// hostname has nothing that would mean something else in a URL.
-var hostname = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
+// hostnamePattern excludes the characters that have a special meaning in a URL.
+var hostnamePattern = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)

@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G8: all faults at once, each by its field.
+// G8: Validate reports every invalid field at once, by name.
 func TestConfig_Validate(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  client.Config
@@ -20,7 +20,7 @@ func TestConfig_Validate(t *testing.T) {
 			"localhost:1", "a-1.example.org:65535", "127.0.0.1:7000", "[::1]:7000", "node_1:7000",
 		}, Insecure: true}, nil},
 		"addresses of this machine": {client.Config{Addrs: []string{"localhost:1", "127.0.0.1:7000", "[::1]:7000"}}, nil},
-		// Without a secret whoever answers is believed.
+		// Without a secret, the client cannot authenticate the member.
 		"an address that others can reach": {client.Config{Addrs: []string{"127.0.0.1:7000", "10.0.0.1:7000"}}, []string{"Secret"}},
 		"a name":                           {client.Config{Addrs: []string{"raftlease:7000"}}, []string{"Secret"}},
 		"no secret":                        {client.Config{Addrs: []string{"10.0.0.1:7000"}, Secret: "hunter2"}, []string{"Secret"}},

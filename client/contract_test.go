@@ -12,16 +12,16 @@ import (
 func TestClient_Contract(t *testing.T) {
 	leasetest.Suite{
 		Open: func(t testing.TB) lease.Store {
-			return dial(t, client.Config{}, start(t, newStore(t)).addr)
+			return dial(t, client.Config{}, startMember(t, newStore(t)).addr)
 		},
 		Closes: true,
 	}.Run(t)
 }
 
-// Clients of different members, each with a dead one before its own.
+// The clients use different members, and some must first skip a dead address.
 func TestClient_ContractOverTwoMembers(t *testing.T) {
 	store := newStore(t)
-	a, b := start(t, store), start(t, store)
+	a, b := startMember(t, store), startMember(t, store)
 	leasetest.Suite{
 		Open: func(t testing.TB) lease.Store { return dial(t, client.Config{}, loopback.Addr(t), a.addr) },
 		Others: func(t testing.TB, _ lease.Store) []lease.Store {

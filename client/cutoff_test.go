@@ -18,7 +18,7 @@ func TestClient_CutOff(t *testing.T) {
 			t.Parallel()
 			silent := make(chan struct{})
 			silence := sync.OnceFunc(func() { close(silent) })
-			m := start(t, newStore(t), func(m *member) {
+			m := startMember(t, newStore(t), func(m *member) {
 				m.intercept = func(ctx context.Context, _ string) error {
 					select {
 					case <-silent:
@@ -29,7 +29,7 @@ func TestClient_CutOff(t *testing.T) {
 					}
 				}
 			})
-			c := dial(t, client.Config{AttemptTimeout: attempt}, m.addr, frozen(t))
+			c := dial(t, client.Config{AttemptTimeout: attempt}, m.addr, frozenAddr(t))
 			leasetest.CutOff(t, c, func(lease.Grant) { silence() })
 		})
 	}

@@ -2,9 +2,11 @@ package client
 
 import "context"
 
-// ResolveBy replaces what tells the addresses of a host. Call it before the first call.
-func (c *Client) ResolveBy(f func(ctx context.Context, host string) ([]string, error)) { c.resolve = f }
+// SetResolver replaces the resolver for configured host names. Call it before the first call.
+func (c *Client) SetResolver(f func(ctx context.Context, host string) ([]string, error)) {
+	c.resolve = f
+}
 
-// DoNotFollow keeps c from asking who the members are, so that it connects and goes on to the next
-// member only for the calls of the test. Call it before the first call.
-func (c *Client) DoNotFollow() { c.following = true }
+// DisableTracking keeps c from tracking the members, so that only the test's own calls open connections and fail
+// over. Call it before the first call.
+func (c *Client) DisableTracking() { c.trackerStarted = true }

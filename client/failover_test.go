@@ -14,9 +14,9 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// frozen returns the address of a process that is stopped: its kernel takes
-// connections, and nobody answers.
-func frozen(t testing.TB) string {
+// frozenAddr returns an address that behaves like a paused process: the kernel accepts connections, but nothing
+// responds.
+func frozenAddr(t testing.TB) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -26,23 +26,23 @@ func frozen(t testing.TB) string {
 	return ln.Addr().String()
 }
 
-// within is a context of generous time.
-func within(t testing.TB) context.Context {
+// testContext returns a context that ends after testTimeout.
+func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(bg, generous)
+	ctx, cancel := context.WithTimeout(bg, testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func TestClient_GoesOnAtTheNextMember(t *testing.T) {
-	const unreachable = "198.51.100.1:7000" // connecting there takes for ever
+func TestClient_FailsOverToTheNextMember(t *testing.T) {
+	const unreachable = "198.51.100.1:7000" // the test's Dial blocks for this address
 	for name, first := range map[string]string{
 		"when one is down":           loopback.Addr(t),
-		"when one does not answer":   frozen(t),
+		"when one does not answer":   frozenAddr(t),
 		"when one cannot be reached": unreachable,
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := start(t, newStore(t))
+			m := startMember(t, newStore(t))
 			var dials atomic.Int64
 			c := dial(t, client.Config{AttemptTimeout: 200 * time.Millisecond, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 				if addr == first {
@@ -55,8 +55,8 @@ func TestClient_GoesOnAtTheNextMember(t *testing.T) {
 				var d net.Dialer
 				return d.DialContext(ctx, "tcp", addr)
 			}}, first, m.addr)
-			c.DoNotFollow()
-			ctx := within(t)
+			c.DisableTracking()
+			ctx := testContext(t)
 			g, err := c.Acquire(ctx, "x", "a", time.Minute)
 			if err != nil {
 				t.Fatalf("acquire: %v", err)
@@ -81,16 +81,15 @@ func TestClient_GoesOnAtTheNextMember(t *testing.T) {
 	}
 }
 
-// A holder renews within a fifth of its ttl, which may be less than
-// AttemptTimeout. Members that say nothing must not take all of it, nor be asked
-// first again and again.
+// A holder allows a fifth of its TTL for a renewal, which may be less than AttemptTimeout. Unresponsive members must
+// neither use up that time nor stay first in the list.
 func TestClient_CallsThatAreShorterThanAnAttempt(t *testing.T) {
-	m := start(t, newStore(t))
+	m := startMember(t, newStore(t))
 	for _, silent := range []int{1, 3} {
 		t.Run(fmt.Sprint(silent, " silent"), func(t *testing.T) {
 			var addrs []string
 			for range silent {
-				addrs = append(addrs, frozen(t))
+				addrs = append(addrs, frozenAddr(t))
 			}
 			c := dial(t, client.Config{AttemptTimeout: time.Hour}, append(addrs, m.addr)...)
 			for calls := 1; ; calls++ {
@@ -100,7 +99,7 @@ func TestClient_CallsThatAreShorterThanAnAttempt(t *testing.T) {
 				if err == nil {
 					return
 				}
-				if calls == 10 { // a busy machine may need some
+				if calls == 10 { // a busy machine may need several
 					t.Fatalf("%d calls, the last: %v", calls, err)
 				}
 			}
@@ -108,24 +107,23 @@ func TestClient_CallsThatAreShorterThanAnAttempt(t *testing.T) {
 	}
 }
 
-func TestClient_ComesBackWhenAMemberDies(t *testing.T) {
+func TestClient_FailsOverWhenAMemberDies(t *testing.T) {
 	store := newStore(t)
-	a, b := start(t, store), start(t, store)
+	a, b := startMember(t, store), startMember(t, store)
 	c := dial(t, client.Config{}, a.addr, b.addr)
-	g, err := c.Acquire(within(t), "x", "a", time.Minute)
+	g, err := c.Acquire(testContext(t), "x", "a", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a.stop(t)
-	again, err := c.Acquire(within(t), "x", "a", time.Minute)
+	again, err := c.Acquire(testContext(t), "x", "a", time.Minute)
 	if err != nil || again.Token != g.Token {
 		t.Errorf("acquire at the other member: token %d, %v, want %d", again.Token, err, g.Token)
 	}
 }
 
-// A waiting acquire has no attempt timeout; a member that dies under it has to
-// be noticed all the same.
-func TestClient_WaitGoesOnAtTheNextMember(t *testing.T) {
+// A waiting acquire has no attempt timeout, but must still detect that its member has died.
+func TestClient_WaitFailsOver(t *testing.T) {
 	store := newStore(t)
 	parked := make(chan struct{}, 2)
 	waits := func(m *member) {
@@ -136,7 +134,7 @@ func TestClient_WaitGoesOnAtTheNextMember(t *testing.T) {
 			return nil
 		}
 	}
-	a, b := start(t, store, waits), start(t, store, waits)
+	a, b := startMember(t, store, waits), startMember(t, store, waits)
 	c := dial(t, client.Config{AttemptTimeout: time.Second}, a.addr, b.addr)
 	held, err := store.Acquire(bg, "x", "holder", time.Minute)
 	if err != nil {
@@ -144,7 +142,7 @@ func TestClient_WaitGoesOnAtTheNextMember(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() {
-		g, err := c.AcquireWait(within(t), "x", "waiter", time.Minute)
+		g, err := c.AcquireWait(testContext(t), "x", "waiter", time.Minute)
 		if err == nil && g.Token <= held.Token {
 			err = errors.New("the token did not rise")
 		}
@@ -161,11 +159,11 @@ func TestClient_WaitGoesOnAtTheNextMember(t *testing.T) {
 	}
 }
 
-// G6: what cannot have left this process was not done.
+// G6: a request that never left this process is reported as not executed.
 func TestClient_NotSentIsUnavailable(t *testing.T) {
 	for name, connect := range map[string]func(ctx context.Context) error{
 		"refused":            func(context.Context) error { return errors.New("connection refused") },
-		"nobody picks up":    func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
+		"connect hangs":      func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
 		"cut during connect": func(ctx context.Context) error { return context.DeadlineExceeded },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -182,23 +180,23 @@ func TestClient_NotSentIsUnavailable(t *testing.T) {
 	}
 }
 
-// A watch has no attempt timeout either; connecting has.
-func TestClient_WatchGoesOnWhenAMemberCannotBeReached(t *testing.T) {
-	m := start(t, newStore(t))
-	c := dial(t, client.Config{AttemptTimeout: slow, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+// A watch has no attempt timeout, but connecting does.
+func TestClient_WatchSkipsAnUnreachableMember(t *testing.T) {
+	m := startMember(t, newStore(t))
+	c := dial(t, client.Config{AttemptTimeout: memberDelay, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		if addr != m.addr {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
 		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	}}, "198.51.100.1:7000", m.addr)
-	err := c.Watch(within(t), "", 0, func(lease.Event) error { return errEnough })
+	err := c.Watch(testContext(t), "", 0, func(lease.Event) error { return errEnough })
 	if err != errEnough {
 		t.Errorf("watch: %v", err)
 	}
 }
 
-func TestClient_PausesWhenNobodyCanBeReached(t *testing.T) {
+func TestClient_BacksOffWhenAllMembersAreUnreachable(t *testing.T) {
 	var dials atomic.Int64
 	c := dial(t, client.Config{Dial: func(context.Context, string) (net.Conn, error) {
 		dials.Add(1)

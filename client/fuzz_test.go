@@ -11,8 +11,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// G4: whatever a member answers, parked time is not believed beyond the time that
-// the request was under way, so that a grant never lasts longer than its ttl.
+// G4: whatever a member responds, the queue time is capped at the time in flight, so a grant never has more than its
+// TTL left.
 func FuzzGranted(f *testing.F) {
 	for _, resp := range []*pb.AcquireResponse{
 		{Token: 1, Ttl: durationpb.New(time.Minute), Parked: durationpb.New(time.Hour)},
@@ -28,7 +28,7 @@ func FuzzGranted(f *testing.F) {
 			return
 		}
 		req := &pb.AcquireRequest{Name: "n", Owner: "o", Ttl: durationpb.New(time.Minute)}
-		g, err := granted(lease.NewAnchor(), req, &resp)
+		g, err := grantFromResponse(lease.NewAnchor(), req, &resp)
 		if bad := resp.Token == 0 || resp.Token > lease.MaxToken; bad || err != nil {
 			if !bad || err == nil {
 				t.Errorf("%v became %+v, %v", &resp, g, err)

@@ -18,7 +18,7 @@ import (
 // another cluster, Acquire, AcquireAll and AcquireWait return [lease.ErrClosed]. Open a new client in
 // that case.
 func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, call{acquires: true, turn: acquireTurn}, name, owner, ttl)
+	return c.acquire(ctx, callSpec{acquires: true, class: classAcquire}, name, owner, ttl)
 }
 
 // AcquireWait is like [Client.Acquire], but waits in a queue while another owner holds name. See
@@ -28,23 +28,23 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 // A wait that ends in the queue therefore returns [lease.ErrUnknownOutcome], unless it is certain that
 // nothing was granted.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, call{acquires: true, waits: true}, name, owner, ttl)
+	return c.acquire(ctx, callSpec{acquires: true, blocking: true}, name, owner, ttl)
 }
 
-func (c *Client) acquire(ctx context.Context, v call, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (c *Client) acquire(ctx context.Context, v callSpec, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckAcquire(name, owner, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	v.what, v.name = "acquire lease", name
-	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: v.waits}
+	v.operation, v.name = "acquire lease", name
+	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: v.blocking}
 	var g lease.Grant
 	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
-		anchor := lease.NewAnchor()
+		sentAt := lease.NewAnchor()
 		resp, err := m.lease.Acquire(ctx, req)
 		if err != nil {
 			return err
 		}
-		g, err = granted(anchor, req, resp)
+		g, err = grantFromResponse(sentAt, req, resp)
 		return err
 	})
 	return g, err
@@ -58,8 +58,8 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 	}
 	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl)}
 	grants := make([]lease.Grant, len(names))
-	err := c.call(ctx, call{acquires: true, turn: acquireTurn, what: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
-		anchor := lease.NewAnchor()
+	err := c.call(ctx, callSpec{acquires: true, class: classAcquire, operation: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
+		sentAt := lease.NewAnchor()
 		resp, err := m.lease.AcquireAll(ctx, req)
 		if err != nil {
 			return err
@@ -69,7 +69,7 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 		}
 		for i, token := range resp.Tokens {
 			one := &pb.AcquireResponse{Token: token, Ttl: resp.Ttl}
-			if grants[i], err = granted(anchor, &pb.AcquireRequest{Name: names[i], Owner: owner, Ttl: req.Ttl}, one); err != nil {
+			if grants[i], err = grantFromResponse(sentAt, &pb.AcquireRequest{Name: names[i], Owner: owner, Ttl: req.Ttl}, one); err != nil {
 				return err
 			}
 		}
@@ -81,19 +81,18 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 	return grants, nil
 }
 
-// granted is the grant that an answer tells of. The time that the request was
-// parked cannot be longer than it was under way: a member that says so must not
-// make the holder believe for longer (G4).
-func granted(anchor lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireResponse) (lease.Grant, error) {
+// grantFromResponse converts the response to an acquire into a grant. It caps the reported queue time at the time for
+// which the request was in flight, so that a faulty member cannot extend the holder's deadline (G4).
+func grantFromResponse(sentAt lease.Anchor, req *pb.AcquireRequest, resp *pb.AcquireResponse) (lease.Grant, error) {
 	if t := resp.GetToken(); t == 0 || t > lease.MaxToken {
-		return lease.Grant{}, fmt.Errorf("invalid response: token is %d, want 1 to 2^53-1", t) // G2: no grant that others could not tell apart
+		return lease.Grant{}, fmt.Errorf("invalid response: token is %d, want 1 to 2^53-1", t) // G2: every token must be comparable
 	}
 	ttl := resp.GetTtl().AsDuration()
 	if ttl <= 0 {
 		ttl = req.GetTtl().AsDuration()
 	}
-	parked := min(resp.GetParked().AsDuration(), anchor.Elapsed())
-	return anchor.Grant(req.GetName(), req.GetOwner(), resp.GetToken(), ttl, parked), nil
+	queueTime := min(resp.GetParked().AsDuration(), sentAt.Elapsed())
+	return sentAt.Grant(req.GetName(), req.GetOwner(), resp.GetToken(), ttl, queueTime), nil
 }
 
 // Release frees the lease if g is its current grant, and otherwise does nothing. See [lease.Store] for
@@ -102,7 +101,7 @@ func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	v := call{what: "release lease", name: g.Name, turn: writeTurn}
+	v := callSpec{operation: "release lease", name: g.Name, class: classWrite}
 	req := &pb.ReleaseRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Outcome: string(g.Outcome())}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Release(ctx, req)
@@ -116,8 +115,8 @@ func (c *Client) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	v := call{what: "put data of lease", name: g.Name, leaves: true, turn: writeTurn}
-	req := &pb.PutRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data, Writer: c.writer, Number: c.puts.Add(1)}
+	v := callSpec{operation: "put data of lease", name: g.Name, lastingEffect: true, class: classWrite}
+	req := &pb.PutRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data, Writer: c.writerID, Number: c.putCount.Add(1)}
 	return c.call(ctx, v, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Put(ctx, req)
 		return err

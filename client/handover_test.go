@@ -34,15 +34,14 @@ func threeNodes(t testing.TB) []string {
 		addrs, nodes = append(addrs, addr), append(nodes, n)
 	}
 	for _, n := range nodes {
-		if err := n.Ready(within(t)); err != nil {
+		if err := n.Ready(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return addrs
 }
 
-// Three clients at three members of a cluster: a holder, its heir and an
-// operator.
+// The holder, the handover target and an operator each use a different member.
 func TestClient_HandsOver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -53,18 +52,18 @@ func TestClient_HandsOver(t *testing.T) {
 	for i, addr := range addrs {
 		clients[i] = dial(t, client.Config{}, addr)
 	}
-	holder, heir, operator := clients[0], clients[1], clients[2]
-	ctx := within(t)
+	holder, target, operator := clients[0], clients[1], clients[2]
+	ctx := testContext(t)
 	const ttl = 10 * time.Second
-	if _, err := operator.Handover(ctx, "x", "heir"); !errors.Is(err, lease.ErrNotFound) {
+	if _, err := operator.Handover(ctx, "x", "target"); !errors.Is(err, lease.ErrNotFound) {
 		t.Errorf("handover of a free name: %v, want ErrNotFound", err)
 	}
 	g, err := holder.Acquire(ctx, "x", "holder", ttl)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := operator.Handover(ctx, "x", "heir"); !errors.Is(err, lease.ErrInvalid) {
-		t.Errorf("handover to one who does not wait: %v, want ErrInvalid", err)
+	if _, err := operator.Handover(ctx, "x", "target"); !errors.Is(err, lease.ErrInvalid) {
+		t.Errorf("handover to an owner that is not waiting: %v, want ErrInvalid", err)
 	}
 	type granted struct {
 		lease.Grant
@@ -72,7 +71,7 @@ func TestClient_HandsOver(t *testing.T) {
 	}
 	got := make(chan granted, 1)
 	go func() {
-		g, err := heir.AcquireWait(ctx, "x", "heir", ttl)
+		g, err := target.AcquireWait(ctx, "x", "target", ttl)
 		got <- granted{g, err}
 	}()
 	type handed struct {
@@ -81,8 +80,8 @@ func TestClient_HandsOver(t *testing.T) {
 	}
 	done := make(chan handed, 1)
 	go func() {
-		for { // until the heir waits, also after an election
-			token, err := operator.Handover(ctx, "x", "heir")
+		for { // retry until the target is queued, which an election can delay
+			token, err := operator.Handover(ctx, "x", "target")
 			if !errors.Is(err, lease.ErrInvalid) || ctx.Err() != nil {
 				done <- handed{token, err}
 				return
@@ -95,15 +94,15 @@ func TestClient_HandsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if g.Wanted() != "heir" {
-		t.Errorf("wanted by %q, want heir", g.Wanted())
+	if g.Wanted() != "target" {
+		t.Errorf("wanted by %q, want target", g.Wanted())
 	}
 	for _, c := range clients {
 		waiting, err := c.Waiters(ctx, "x")
 		for ; err == nil && len(waiting) == 0; waiting, err = c.Waiters(ctx, "x") { // after an election
 		}
-		if err != nil || len(waiting) != 1 || waiting[0].Owner != "heir" || waiting[0].Waited <= 0 {
-			t.Errorf("waiting: %+v, error %v, want heir", waiting, err)
+		if err != nil || len(waiting) != 1 || waiting[0].Owner != "target" || waiting[0].Waited <= 0 {
+			t.Errorf("waiting: %+v, error %v, want target", waiting, err)
 		}
 	}
 	if len(done) > 0 || len(got) > 0 {
@@ -114,22 +113,22 @@ func TestClient_HandsOver(t *testing.T) {
 	}
 	next, end := <-got, <-done
 	if next.err != nil || next.Token <= g.Token {
-		t.Errorf("the heir got %+v, want a token above %d", next, g.Token)
+		t.Errorf("the target got %+v, want a token above %d", next, g.Token)
 	}
 	if end.err != nil || end.token != next.Token {
 		t.Errorf("handover: %+v, want token %d", end, next.Token)
 	}
 }
 
-// What is never released ends with the operator's deadline, and is not called
-// undone: the holder was asked (G6).
-func TestClient_HandoverOfWhatIsNotReleased(t *testing.T) {
+// If the holder never releases, the handover ends at the operator's deadline. Its outcome is unknown, because the
+// holder may have seen the request (G6).
+func TestClient_HandoverTimesOutWithoutARelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	addrs := threeNodes(t)
 	c := dial(t, client.Config{}, addrs...)
-	ctx := within(t)
+	ctx := testContext(t)
 	if _, err := c.Acquire(ctx, "x", "holder", time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -137,15 +136,15 @@ func TestClient_HandoverOfWhatIsNotReleased(t *testing.T) {
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
-		_, _ = c.AcquireWait(waiting, "x", "heir", time.Minute)
+		_, _ = c.AcquireWait(waiting, "x", "target", time.Minute)
 	}()
 	defer func() { leave(); <-left }()
 	for {
 		short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		_, err := c.Handover(short, "x", "heir")
+		_, err := c.Handover(short, "x", "target")
 		cancel()
 		if errors.Is(err, lease.ErrInvalid) && ctx.Err() == nil {
-			continue // the heir is still on its way
+			continue // the target is not queued yet
 		}
 		if !errors.Is(err, lease.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("handover: %v, want that its outcome is unknown", err)

@@ -14,7 +14,7 @@ import (
 // During an election every member is slow, and a distant one needs seconds for a new connection. A client that
 // canceled the slow attempt would discard one that is about to succeed, perhaps for the member that has failed.
 //
-// Hedging is safe because a renewal is idempotent, and each attempt has its own anchor (rule 6).
+// Hedging is safe because a renewal is idempotent, and each attempt has its own send time (rule 6).
 
 // maxHedges is how many members one renewal may wait for at a time.
 const maxHedges = 3
@@ -26,9 +26,9 @@ type hedgePlan struct {
 	delay time.Duration
 }
 
-// planHedges returns the plan for a caller that waits for timeout; 0 means for ever.
+// planHedges returns the plan for a caller that waits for timeout; 0 means forever.
 func (c *Client) planHedges(timeout time.Duration) hedgePlan {
-	p := hedgePlan{width: min(c.members.count(), maxHedges), delay: c.patient}
+	p := hedgePlan{width: min(c.members.count(), maxHedges), delay: c.attemptTimeout}
 	if timeout > 0 && p.width > 1 {
 		p.delay = min(p.delay, max(timeout/time.Duration(p.width), 1))
 	}
@@ -94,7 +94,7 @@ func certainty(err error) int {
 }
 
 // prefer makes calls begin at first, if that is still a member.
-func (m *members) prefer(first *member) {
+func (m *memberList) prefer(first *member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	all := *m.all.Load()
@@ -104,10 +104,10 @@ func (m *members) prefer(first *member) {
 	}
 }
 
-// picker gives the loops of one renewal their members. It does not rely on the shared order of members
+// memberPicker gives the loops of one renewal their members. It does not rely on the shared order of members
 // alone, which other calls change meanwhile. It is safe for concurrent use.
-type picker struct {
-	members *members
+type memberPicker struct {
+	members *memberList
 
 	mu     sync.Mutex
 	using  [maxHedges]*member // by loop
@@ -115,24 +115,24 @@ type picker struct {
 }
 
 // forget undoes the choice for a loop that has not used its member.
-func (p *picker) forget(loop int) {
+func (p *memberPicker) forget(loop int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.using[loop] = nil
 }
 
 // next returns a member for a loop, whose previous attempt, if any, has failed.
-func (p *picker) next(loop int) *member {
+func (p *memberPicker) next(loop int) *member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.using[loop] != nil {
 		p.failed = append(p.failed, p.using[loop])
 		p.using[loop] = nil
 	}
-	m := p.members.besides(slices.Concat(p.using[:], p.failed))
+	m := p.members.firstExcept(slices.Concat(p.using[:], p.failed))
 	if m == nil {
 		p.failed = nil
-		m = p.members.besides(p.using[:])
+		m = p.members.firstExcept(p.using[:])
 	}
 	if m == nil { // the cluster has shrunk
 		m = p.members.first()

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// hedged is a client with a grant, whose members handle renewals as the test says.
-type hedged struct {
+// hedgeClient is a client with a grant, whose members handle renewals as the test specifies.
+type hedgeClient struct {
 	*client.Client
 	grant   lease.Grant
 	arrived []atomic.Int64 // renewals, by member
@@ -20,16 +20,16 @@ type hedged struct {
 
 // onBothPaths runs test with a client that asks members in the given order, first over HTTP and then with a
 // link to the first member.
-func onBothPaths(t *testing.T, members []func(context.Context) error, test func(t *town, h *hedged)) {
+func onBothPaths(t *testing.T, members []func(context.Context) error, test func(t *testNetwork, h *hedgeClient)) {
 	for path, links := range map[string]int{"http": 0, "link": 2} {
 		t.Run(path, func(t *testing.T) {
-			inTown(t, func(t *town) {
+			withNetwork(t, func(t *testNetwork) {
 				hosts := []string{"a", "b", "c", "d", "e"}[:len(members)]
-				cluster, h := t.cluster("ours", hosts...), &hedged{arrived: make([]atomic.Int64, len(members))}
+				cluster, h := t.cluster("ours", hosts...), &hedgeClient{arrived: make([]atomic.Int64, len(members))}
 				var addrs []string
 				for i, host := range hosts {
-					addrs = append(addrs, at(host))
-					cluster.members[at(host)].intercept = func(ctx context.Context, verb string) error {
+					addrs = append(addrs, addrOf(host))
+					cluster.members[addrOf(host)].intercept = func(ctx context.Context, verb string) error {
 						if verb != "renew" {
 							return nil
 						}
@@ -38,9 +38,9 @@ func onBothPaths(t *testing.T, members []func(context.Context) error, test func(
 					}
 				}
 				h.Client = t.client("client", addrs...)
-				h.DoNotFollow()
-				for h.grant.Token == 0 || cluster.members[addrs[0]].uses("links of clients") < links {
-					g, err := h.Acquire(within(t), "x", "holder", time.Minute)
+				h.DisableTracking()
+				for h.grant.Token == 0 || cluster.members[addrs[0]].usage("links of clients") < links {
+					g, err := h.Acquire(testContext(t), "x", "holder", time.Minute)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -53,7 +53,7 @@ func onBothPaths(t *testing.T, members []func(context.Context) error, test func(
 }
 
 // renew returns how long a renewal took, and how long before its end the attempt that succeeded was sent.
-func (h *hedged) renew(timeout time.Duration) (took, age time.Duration, err error) {
+func (h *hedgeClient) renew(timeout time.Duration) (took, age time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(bg, timeout)
 	defer cancel()
 	began := time.Now()
@@ -67,17 +67,17 @@ func respondAfter(d time.Duration) func(context.Context) error {
 		case <-time.After(d):
 			return nil
 		case <-ctx.Done():
-			return unknown
+			return errRemoteUnknown
 		}
 	}
 }
 
-func unavailable(context.Context) error { return notDone }
+func unavailable(context.Context) error { return errRemoteUnavailable }
 
 // Rule 6: the grant counts from the slow attempt, not from a later one.
 func TestHedge_TakesASlowResponse(t *testing.T) {
 	members := []func(context.Context) error{respondAfter(7 * time.Second), untilCanceled, untilCanceled}
-	onBothPaths(t, members, func(t *town, h *hedged) {
+	onBothPaths(t, members, func(t *testNetwork, h *hedgeClient) {
 		took, age, err := h.renew(9 * time.Second)
 		if err != nil || took != 7*time.Second || age != took {
 			t.Errorf("%v after %v, with a grant that is %v old, want success after 7s", err, took, age)
@@ -92,7 +92,7 @@ func TestHedge_TakesASlowResponse(t *testing.T) {
 
 func TestHedge_StaysWithTheMemberThatResponded(t *testing.T) {
 	members := []func(context.Context) error{untilCanceled, unavailable, respondAfter(time.Second)}
-	onBothPaths(t, members, func(t *town, h *hedged) {
+	onBothPaths(t, members, func(t *testNetwork, h *hedgeClient) {
 		took, age, err := h.renew(9 * time.Second)
 		if err != nil || took > 4*time.Second+100*time.Millisecond || age != time.Second {
 			t.Errorf("%v after %v, with a grant that is %v old, want success after about 4s and 1s", err, took, age)
@@ -113,7 +113,7 @@ func TestHedge_GetsPastMoreHungMembersThanItWaitsFor(t *testing.T) {
 		defer inFlight.Add(-1)
 		return untilCanceled(ctx)
 	}
-	onBothPaths(t, []func(context.Context) error{hang, hang, hang, hang, respondAfter(0)}, func(t *town, h *hedged) {
+	onBothPaths(t, []func(context.Context) error{hang, hang, hang, hang, respondAfter(0)}, func(t *testNetwork, h *hedgeClient) {
 		took, _, err := h.renew(time.Hour)
 		if err != nil || took > 21*time.Second {
 			t.Errorf("%v after %v, want success after four times AttemptTimeout", err, took)
@@ -125,9 +125,9 @@ func TestHedge_GetsPastMoreHungMembersThanItWaitsFor(t *testing.T) {
 func TestHedge_ReportsAnUnknownOutcomeOfAnyLoop(t *testing.T) {
 	silent := func(context.Context) error {
 		time.Sleep(3 * time.Second)
-		return unknown
+		return errRemoteUnknown
 	}
-	onBothPaths(t, []func(context.Context) error{silent, unavailable}, func(t *town, h *hedged) {
+	onBothPaths(t, []func(context.Context) error{silent, unavailable}, func(t *testNetwork, h *hedgeClient) {
 		for range 10 {
 			if _, _, err := h.renew(2 * time.Second); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Errorf("got %v, want ErrUnknownOutcome", err)

@@ -13,19 +13,18 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 )
 
-// uses returns how many places of this kind are taken at m.
-func (m *member) uses(kind string) int {
+// usage returns how much of the named limit is in use at m.
+func (m *member) usage(kind string) int {
 	synctest.Wait()
 	all := m.server.Use()
 	return all[slices.IndexFunc(all, func(u rpc.Use) bool { return u.Of == kind })].Used
 }
 
-// linked returns a client that holds the lease x and has a link to its member, which has been at rest
-// for some seconds.
-func (t *town) linked() (*client.Client, *member) {
-	m, c := t.cluster("ours", "a").members[at("a")], t.client("client", at("a"))
-	for m.uses("links of clients") == 0 {
-		if _, err := c.Acquire(within(t), "x", "holder", time.Hour); err != nil {
+// linkedClient returns a client that holds the lease x, and whose link to its member has been idle for a few seconds.
+func (t *testNetwork) linkedClient() (*client.Client, *member) {
+	m, c := t.cluster("ours", "a").members[addrOf("a")], t.client("client", addrOf("a"))
+	for m.usage("links of clients") == 0 {
+		if _, err := c.Acquire(testContext(t), "x", "holder", time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -33,12 +32,12 @@ func (t *town) linked() (*client.Client, *member) {
 	return c, m
 }
 
-// G8: a client that was busy once does not keep one of the member's few links for ever.
+// G8: a client that was busy once does not keep one of the member's few links forever.
 func TestClient_IdleLinkEnds(t *testing.T) {
-	inTown(t, func(t *town) {
-		c, m := t.linked()
+	withNetwork(t, func(t *testNetwork) {
+		c, m := t.linkedClient()
 		for range 10 {
-			if _, err := c.Acquire(within(t), "x", "holder", time.Hour); err != nil {
+			if _, err := c.Acquire(testContext(t), "x", "holder", time.Hour); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
@@ -46,43 +45,43 @@ func TestClient_IdleLinkEnds(t *testing.T) {
 		ctx, cancel := context.WithTimeout(bg, 5*time.Minute)
 		defer cancel()
 		_, _ = c.AcquireWait(ctx, "x", "waiter", time.Hour)
-		if n := m.uses("links of clients"); n != 1 {
+		if n := m.usage("links of clients"); n != 1 {
 			t.Errorf("%d links after calls and a long wait, want 1", n)
 		}
 		time.Sleep(3 * time.Minute)
-		if n := m.uses("links of clients"); n != 0 {
+		if n := m.usage("links of clients"); n != 0 {
 			t.Errorf("%d links after minutes without a call", n)
 		}
 	})
 }
 
-// A waiter whose machine is gone would be granted the lease, and keep all others out for its ttl.
+// Otherwise a waiter whose machine is gone would get the lease, and block all others for its TTL.
 func TestClient_WaiterOnALinkGoesSilent(t *testing.T) {
-	inTown(t, func(t *town) {
-		c, m := t.linked()
+	withNetwork(t, func(t *testNetwork) {
+		c, m := t.linkedClient()
 		go c.AcquireWait(bg, "x", "waiter", time.Hour)
-		if n := m.uses("waiters on links"); n != 1 {
+		if n := m.usage("waiters on links"); n != 1 {
 			t.Fatalf("%d waiters, want 1", n)
 		}
 		t.network.SetLink("client", "a", memnet.Link{Cut: true})
 		t.network.SetLink("a", "client", memnet.Link{Cut: true})
 		time.Sleep(10 * time.Second)
-		if m.uses("waiters on links") > 0 {
-			t.Error("the waiter is still in line")
+		if m.usage("waiters on links") > 0 {
+			t.Error("the waiter is still queued")
 		}
 	})
 }
 
-// G8: a crowd that is the first thing a client does waits where that is cheap for the member.
-func TestClient_ACrowdWaitsOnALink(t *testing.T) {
-	inTown(t, func(t *town) {
-		_, m := t.linked()
-		fresh := t.client("crowd", at("a"))
+// G8: even if a client starts with a burst of waiting acquires, they use a link, where they are cheap for the member.
+func TestClient_ManyWaitersUseALink(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		_, m := t.linkedClient()
+		fresh := t.client("crowd", addrOf("a"))
 		for i := range 100 {
 			go fresh.AcquireWait(bg, "x", fmt.Sprint("waiter ", i), time.Hour)
 		}
 		time.Sleep(time.Second)
-		if linked, others := m.uses("waiters on links"), m.uses("other calls"); linked+others != 100 || others > 8 {
+		if linked, others := m.usage("waiters on links"), m.usage("other calls"); linked+others != 100 || others > 8 {
 			t.Errorf("%d wait on a link and %d over HTTP, want at most 8 of 100 over HTTP", linked, others)
 		}
 	})
@@ -98,15 +97,15 @@ func TestClient_RenewalsAvoidOtherCalls(t *testing.T) {
 		calls         []func(*client.Client)
 		before, after int // links, before and after a renewal
 	}{
-		"refused acquires leave HTTP to them": {[]func(*client.Client){refused}, 1, 1},
-		"grants on a link open theirs":        {[]func(*client.Client){granted}, 2, 2},
-		"they leave HTTP to reads":            {[]func(*client.Client){read}, 0, 1},
-		"they share no link with acquires":    {[]func(*client.Client){refused, read}, 1, 2},
+		"refused acquires move to a link":        {[]func(*client.Client){refused}, 1, 1},
+		"grants on a link open one for renewals": {[]func(*client.Client){granted}, 2, 2},
+		"renewals leave HTTP to reads":           {[]func(*client.Client){read}, 0, 1},
+		"renewals share no link with acquires":   {[]func(*client.Client){refused, read}, 1, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inTown(t, func(t *town) {
-				m, c := t.cluster("ours", "a").members[at("a")], t.client("client", at("a"))
-				g, err := c.Acquire(within(t), "x", "holder", time.Hour)
+			withNetwork(t, func(t *testNetwork) {
+				m, c := t.cluster("ours", "a").members[addrOf("a")], t.client("client", addrOf("a"))
+				g, err := c.Acquire(testContext(t), "x", "holder", time.Hour)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -116,9 +115,9 @@ func TestClient_RenewalsAvoidOtherCalls(t *testing.T) {
 						call(c)
 					}
 				}
-				before := m.uses("links of clients")
-				_, err = c.Renew(within(t), g, time.Hour)
-				if after := m.uses("links of clients"); err != nil || before != test.before || after != test.after {
+				before := m.usage("links of clients")
+				_, err = c.Renew(testContext(t), g, time.Hour)
+				if after := m.usage("links of clients"); err != nil || before != test.before || after != test.after {
 					t.Errorf("%d links and then %d, %v, want %d and %d", before, after, err, test.before, test.after)
 				}
 			})
@@ -126,11 +125,11 @@ func TestClient_RenewalsAvoidOtherCalls(t *testing.T) {
 	}
 }
 
-// The renewals of many jobs fall on one tick: all are sent before the first is answered.
+// The renewals of many jobs fall on one tick, so all are sent before the first response arrives.
 func TestClient_ABurstOpensALink(t *testing.T) {
-	inTown(t, func(t *town) {
-		m, c := t.cluster("ours", "a").members[at("a")], t.client("client", at("a"))
-		g, err := c.Acquire(within(t), "x", "holder", time.Hour)
+	withNetwork(t, func(t *testNetwork) {
+		m, c := t.cluster("ours", "a").members[addrOf("a")], t.client("client", addrOf("a"))
+		g, err := c.Acquire(testContext(t), "x", "holder", time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +138,7 @@ func TestClient_ABurstOpensALink(t *testing.T) {
 			go c.Renew(bg, g, time.Hour)
 		}
 		time.Sleep(time.Second)
-		if n := m.uses("links of clients"); n != 1 {
+		if n := m.usage("links of clients"); n != 1 {
 			t.Errorf("%d links, want 1", n)
 		}
 	})

@@ -9,49 +9,48 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// maxTurns is how many calls of one kind are under way to one member. Thousands of jobs that begin at once
-// would else take all the time of both processes, and their acquires would time out and come again while
-// those that have a lease lose it.
-const maxTurns = 256
+// maxInFlight limits the calls of one class that are in flight to one member. Without it, thousands of jobs that
+// start at once would saturate both processes: their acquires would time out and be retried, while existing holders
+// lost their leases.
+const maxInFlight = 256
 
-// turn is a kind of calls that take turns. Each has its own, so that a holder does not wait behind acquires,
-// nor a renewal behind the disk.
-type turn int
+// callClass is a class of calls that share a concurrency limit. Each class has its own, so that a holder does not
+// wait behind acquires, and a renewal does not wait behind disk writes.
+type callClass int
 
 const (
-	atOnce turn = iota // reads, and acquires that wait
-	acquireTurn
-	writeTurn // releases and puts
-	renewTurn
-	turns // how many there are
+	classUnlimited callClass = iota // reads and waiting acquires
+	classAcquire
+	classWrite // releases and puts
+	classRenew
+	numClasses // number of classes
 )
 
-// member is an address at which a client asks, and what lasts there from one call
-// to the next.
+// member is the address of one member, and the state that the client keeps for it between calls.
 type member struct {
-	addr    string
-	lease   raftleasev1connect.LeaseServiceClient
-	cluster raftleasev1connect.ClusterServiceClient
-	turns   [turns]chan struct{} // an element for each call that is under way
+	addr     string
+	lease    raftleasev1connect.LeaseServiceClient
+	cluster  raftleasev1connect.ClusterServiceClient
+	inFlight [numClasses]chan struct{} // semaphores, with an element for each call in flight
 }
 
-// member returns a new member at addr. It connects to nobody.
-func (c *Client) member(addr string) *member {
+// newMember returns a member for addr. It does not connect.
+func (c *Client) newMember(addr string) *member {
 	m := &member{addr: addr, lease: c.cluster.Lease(addr), cluster: c.rpc.Cluster(addr)}
-	for i := range m.turns {
-		m.turns[i] = make(chan struct{}, maxTurns)
+	for i := range m.inFlight {
+		m.inFlight[i] = make(chan struct{}, maxInFlight)
 	}
 	return m
 }
 
-// inTurn calls send when its turn has come.
-func (m *member) inTurn(ctx context.Context, t turn, send sender) error {
-	if t == atOnce {
+// sendLimited calls send once the concurrency limit of class allows it.
+func (m *member) sendLimited(ctx context.Context, class callClass, send sender) error {
+	if class == classUnlimited {
 		return send(ctx, m)
 	}
 	select {
-	case m.turns[t] <- struct{}{}:
-		defer func() { <-m.turns[t] }()
+	case m.inFlight[class] <- struct{}{}:
+		defer func() { <-m.inFlight[class] }()
 		return send(ctx, m)
 	case <-ctx.Done():
 		return rpc.Error(wire.Detail(lease.ErrUnavailable), "not sent: too many calls to this member are in flight")

@@ -18,98 +18,99 @@ type Logger interface {
 	Warn(msg string, args ...any)
 }
 
-// patience is how long calls go unanswered before that is told, unless nobody can be connected to.
-// A change of leader takes less.
-const patience = 3 * time.Second
+// outageGrace is how long attempts must fail before that is logged, unless no member accepts connections. A leader
+// change takes less time.
+const outageGrace = 3 * time.Second
 
-// outage tells that no member answers, and that one does again: calls that wait for ever say nothing
-// by themselves. Safe for concurrent use.
-type outage struct {
-	log Logger
-	on  atomic.Bool // an attempt has failed since the last answer
+// outageTracker logs when no member responds, and when one responds again. Without it, calls that wait forever would
+// fail silently. It is safe for concurrent use.
+type outageTracker struct {
+	log     Logger
+	failing atomic.Bool // an attempt has failed since the last definite answer
 
-	mu    sync.Mutex
-	begun time.Time // with that attempt
-	gone  []*member // could not be connected to since then, the last time
-	up    time.Time // since when some member is not gone, zero when that was never known
-	told  trouble
+	mu             sync.Mutex
+	failingSince   time.Time // time of the first such failure
+	unreachable    []*member // members whose latest attempt could not connect
+	reachableSince time.Time // since when some member has accepted connections; zero if none is known to
+	logged         outageKind
 
-	others []*member // have said since then, the last time, that they are in another cluster
-	lost   time.Time // since when that is all members; zero if it is not
+	foreign         []*member // members whose latest response came from another cluster
+	allForeignSince time.Time // since when that has been true of all members, or zero
 }
 
-// replaced reports whether the cluster is gone for good: for a while all members have said that they
-// are in another one. Its disks were lost, and who starts now belongs to the new one.
-func (o *outage) replaced() bool {
-	if !o.on.Load() {
+// clusterReplaced reports whether the client's cluster is permanently gone: for outageGrace, all members have
+// reported that they belong to another cluster. That happens when its disks were lost and a new cluster was formed.
+func (o *outageTracker) clusterReplaced() bool {
+	if !o.failing.Load() {
 		return false
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.lost.IsZero() && time.Since(o.lost) > patience
+	return !o.allForeignSince.IsZero() && time.Since(o.allForeignSince) > outageGrace
 }
 
-type trouble int
+// outageKind is the kind of outage that was logged last.
+type outageKind int
 
 const (
-	none trouble = iota
-	unreachable
-	unanswered
+	outageNone outageKind = iota
+	outageUnreachable
+	outageUnresponsive
 )
 
-// failed notes an attempt at one of all that had no answer, and tells of it if that is news.
-func (o *outage) failed(all *members, m *member, effect effect, err error) {
+// recordFailure records an attempt at m that got no definite answer, and logs if the kind of outage has changed.
+func (o *outageTracker) recordFailure(all *memberList, m *member, outcome attemptOutcome, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.on.Swap(true) {
-		o.begun = time.Now()
+	if !o.failing.Swap(true) {
+		o.failingSince = time.Now()
 	}
 	same := func(other *member) bool { return other == m }
-	o.gone, o.others = slices.DeleteFunc(o.gone, same), slices.DeleteFunc(o.others, same)
+	o.unreachable, o.foreign = slices.DeleteFunc(o.unreachable, same), slices.DeleteFunc(o.foreign, same)
 	if rpc.IsOtherCluster(err) {
-		o.others = append(o.others, m)
+		o.foreign = append(o.foreign, m)
 	}
 	switch {
-	case !all.within(o.others):
-		o.lost = time.Time{}
-	case o.lost.IsZero():
-		o.lost = time.Now()
+	case !all.allIn(o.foreign):
+		o.allForeignSince = time.Time{}
+	case o.allForeignSince.IsZero():
+		o.allForeignSince = time.Now()
 	}
-	if effect == notSent {
-		o.gone = append(o.gone, m)
-	} else if o.up.IsZero() {
-		o.up = time.Now()
+	if outcome == notSent {
+		o.unreachable = append(o.unreachable, m)
+	} else if o.reachableSince.IsZero() {
+		o.reachableSince = time.Now()
 	}
-	is := o.told
+	kind := o.logged
 	switch {
-	case all.within(o.gone):
-		is, o.up = unreachable, time.Time{}
-	case time.Since(o.begun) > patience && time.Since(o.up) > patience:
-		is = unanswered
+	case all.allIn(o.unreachable):
+		kind, o.reachableSince = outageUnreachable, time.Time{}
+	case time.Since(o.failingSince) > outageGrace && time.Since(o.reachableSince) > outageGrace:
+		kind = outageUnresponsive
 	}
-	if is != o.told {
-		o.told = is
+	if kind != o.logged {
+		o.logged = kind
 		msg := "no cluster member is responding, retrying"
 		if _, denied := errors.AsType[*secure.DeniedError](err); denied {
 			msg = "authentication with the cluster failed"
-		} else if is == unanswered {
+		} else if kind == outageUnresponsive {
 			msg = "the cluster has no leader or is not responding, retrying"
 		}
 		o.log.Warn(msg, "member", m.addr, "err", err)
 	}
 }
 
-// over notes an answer.
-func (o *outage) over() {
-	if !o.on.Load() { // most answers write nothing that is shared
+// recordSuccess records a definite answer, which ends any outage.
+func (o *outageTracker) recordSuccess() {
+	if !o.failing.Load() { // the common case takes no lock and writes no shared memory
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.told != none {
-		o.log.Info("cluster is responding again", "after", time.Since(o.begun).Round(time.Millisecond))
+	if o.logged != outageNone {
+		o.log.Info("cluster is responding again", "after", time.Since(o.failingSince).Round(time.Millisecond))
 	}
-	o.gone, o.up, o.told = nil, time.Time{}, none
-	o.others, o.lost = nil, time.Time{}
-	o.on.Store(false)
+	o.unreachable, o.reachableSince, o.logged = nil, time.Time{}, outageNone
+	o.foreign, o.allForeignSince = nil, time.Time{}
+	o.failing.Store(false)
 }

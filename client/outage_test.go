@@ -13,18 +13,20 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// said is a client.Logger that collects.
-type said struct{ lines chan string }
+// logRecorder is a client.Logger that collects its messages.
+type logRecorder struct{ lines chan string }
 
-func (s said) Info(msg string, args ...any) { s.lines <- fmt.Sprintln(append([]any{msg}, args...)...) }
-func (s said) Warn(msg string, args ...any) { s.Info(msg, args...) }
+func (s logRecorder) Info(msg string, args ...any) {
+	s.lines <- fmt.Sprintln(append([]any{msg}, args...)...)
+}
+func (s logRecorder) Warn(msg string, args ...any) { s.Info(msg, args...) }
 
-// Who waits for a lease, which may take for ever, is told at once that all members are gone, once, and
-// what to do when others have their place.
-func TestClient_TellsOfAnOutage(t *testing.T) {
-	inTown(t, func(t *town) {
-		log := said{make(chan string, 100)}
-		hears := func(want string) {
+// A waiting acquire may block forever, so the client logs promptly, and only once, that no member responds. It also
+// logs what to do when another cluster has taken over the addresses.
+func TestClient_LogsAnOutage(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		log := logRecorder{make(chan string, 100)}
+		wantLogged := func(want string) {
 			t.Helper()
 			begun := time.Now()
 			if got := <-log.lines; !strings.Contains(got, want) || time.Since(begun) > 10*time.Second {
@@ -37,28 +39,28 @@ func TestClient_TellsOfAnOutage(t *testing.T) {
 		if _, err := ours.store.Acquire(ctx, "x", "holder", 23*time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		c := dial(t, client.Config{Logger: log, Dial: t.network.Host("client").Dial}, at("a"), at("b"))
+		c := dial(t, client.Config{Logger: log, Dial: t.network.Host("client").Dial}, addrOf("a"), addrOf("b"))
 		ended := make(chan error, 1)
 		go func() {
 			_, err := c.AcquireWait(ctx, "x", "waiter", time.Minute)
 			ended <- err
 		}()
 		time.Sleep(time.Minute)
-		ours.close("a")
+		ours.removeMember("a")
 		time.Sleep(time.Minute)
 		if len(log.lines) > 0 {
 			t.Errorf("with one member of two: %s", <-log.lines)
 		}
-		ours.close("b")
-		hears("no cluster member is responding")
-		time.Sleep(5 * time.Minute) // all pauses have long stopped growing
-		ours.open("b")
-		hears("cluster is responding again")
+		ours.removeMember("b")
+		wantLogged("no cluster member is responding")
+		time.Sleep(5 * time.Minute) // the backoff reaches its maximum
+		ours.addMember("b")
+		wantLogged("cluster is responding again")
 		time.Sleep(time.Minute)
-		ours.close("b")
-		hears("no cluster member is responding")
+		ours.removeMember("b")
+		wantLogged("no cluster member is responding")
 		t.cluster("new", "a", "b")
-		hears("start the caller again")
+		wantLogged("start the caller again")
 		time.Sleep(time.Minute)
 		select {
 		case err := <-ended:
@@ -66,22 +68,22 @@ func TestClient_TellsOfAnOutage(t *testing.T) {
 				t.Errorf("the waiter ends with %v", err)
 			}
 		default:
-			t.Error("it waits for ever for a cluster that is gone")
+			t.Error("the waiter still waits for a cluster that is gone")
 		}
 		if len(log.lines) > 0 {
-			t.Errorf("besides: %s", <-log.lines)
+			t.Errorf("unexpected message: %s", <-log.lines)
 		}
 		cancel()
 		synctest.Wait()
 	})
 }
 
-// The status of one address is asked for once. Nothing is tried again, and the log does not say so.
-func TestClient_StatusOfOneMemberTellsOfNoOutage(t *testing.T) {
-	inTown(t, func(t *town) {
-		log := said{make(chan string, 100)}
-		c := dial(t, client.Config{Logger: log, Dial: t.network.Host("client").Dial}, at("a"))
-		if _, err := c.Status(bg, at("a")); !errors.Is(err, lease.ErrUnavailable) {
+// Status for one address makes a single attempt, so the client must not log that it is retrying.
+func TestClient_StatusOfOneMemberLogsNoOutage(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		log := logRecorder{make(chan string, 100)}
+		c := dial(t, client.Config{Logger: log, Dial: t.network.Host("client").Dial}, addrOf("a"))
+		if _, err := c.Status(bg, addrOf("a")); !errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 		if synctest.Wait(); len(log.lines) > 0 {

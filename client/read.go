@@ -48,7 +48,7 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 		return nil, err
 	}
 	var resp *pb.WaitersResponse
-	v := call{what: "list waiters of lease", name: name, reads: true}
+	v := callSpec{operation: "list waiters of lease", name: name, readOnly: true}
 	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Waiters(ctx, &pb.WaitersRequest{Name: name})
 		return err
@@ -62,12 +62,12 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 // The cluster remembers the last 4096 ended grants, and at most 64 for each lease. The result is
 // limited to the latest 4096 grants. Any member can respond, even without a quorum.
 func (c *Client) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
-	v := call{what: "get history of all leases", reads: true}
+	v := callSpec{operation: "get history of all leases", readOnly: true}
 	if name != "" {
 		if err := lease.CheckName(name); err != nil {
 			return nil, err
 		}
-		v.what, v.name = "get history of lease", name
+		v.operation, v.name = "get history of lease", name
 	}
 	req := &pb.HistoryRequest{Name: name}
 	if within > 0 {
@@ -86,7 +86,7 @@ func (c *Client) get(ctx context.Context, name string, stale bool) (lease.Record
 		return lease.Record{}, 0, err
 	}
 	var resp *pb.GetResponse
-	v := call{what: "get lease", name: name, reads: true}
+	v := callSpec{operation: "get lease", name: name, readOnly: true}
 	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Get(ctx, &pb.GetRequest{Name: name, Stale: stale})
 		return err
@@ -98,7 +98,7 @@ func (c *Client) list(ctx context.Context, prefix string, stale bool) ([]lease.R
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, 0, err
 	}
-	v := call{what: fmt.Sprintf("list leases %q", prefix), reads: true}
+	v := callSpec{operation: fmt.Sprintf("list leases %q", prefix), readOnly: true}
 	var rs []lease.Record
 	var applied uint64
 	for after, more := "", true; more; {

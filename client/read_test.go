@@ -12,11 +12,11 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// stuck is a member whose pages after the first lead no further.
-type stuck struct{ leases }
+// repeatingPages is a lease service that returns the first page for every List request.
+type repeatingPages struct{ leaseService }
 
-func (s stuck) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
-	return s.leases.List(ctx, &pb.ListRequest{Prefix: req.Prefix})
+func (s repeatingPages) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
+	return s.leaseService.List(ctx, &pb.ListRequest{Prefix: req.Prefix})
 }
 
 func TestClient_ListInPages(t *testing.T) {
@@ -29,15 +29,15 @@ func TestClient_ListInPages(t *testing.T) {
 		}
 	}
 	var calls atomic.Int64
-	good := start(t, store, scripted("list", &calls, nil, notDone))
-	bad := start(t, store, func(m *member) { m.lease = stuck{leases{m}} })
+	good := startMember(t, store, scripted("list", &calls, nil, errRemoteUnavailable))
+	bad := startMember(t, store, func(m *member) { m.lease = repeatingPages{leaseService{m}} })
 	for what, addrs := range map[string][]string{
-		"from one member, which is asked again for the page that failed": {good.addr},
-		"from another member, when one leads no further":                 {bad.addr, good.addr},
+		"retries a failed page":              {good.addr},
+		"fails over if pages do not advance": {bad.addr, good.addr},
 	} {
 		t.Run(what, func(t *testing.T) {
 			calls.Store(0)
-			rs, err := dial(t, client.Config{}, addrs...).List(within(t), "a/")
+			rs, err := dial(t, client.Config{}, addrs...).List(testContext(t), "a/")
 			var got []string
 			for _, r := range rs {
 				got = append(got, r.Name)

@@ -36,29 +36,29 @@ type renewalLink interface {
 	StartRenew(t *async.Task, r renewal.Request, timeout time.Duration, done func(wantedBy string, err error))
 }
 
-// renewCall is a renewal in flight. If there is a link to the member, its first attempt uses no goroutine,
-// and nearly always succeeds in time. Everything else happens in Client.hedge.
+// renewCall is a renewal in flight. If there is a link (a multiplexed connection) to the member, the first attempt
+// uses no goroutine, and nearly always succeeds in time. Everything else happens in Client.hedge.
 type renewCall struct {
 	renewal.Request
 	client  *Client
 	task    *async.Task
 	entry   *list.Element // for Client.unregister
 	began   time.Time
-	timeout time.Duration // of the caller; 0 for none
+	timeout time.Duration // the caller's timeout; 0 for none
 	plan    hedgePlan
 	done    func(lease.Grant, error)
 
 	// The first attempt, if it uses a link.
-	member   *member
-	link     renewalLink
-	attempt  *async.Task
-	slow     async.Timeout // until the first hedge is due
-	anchor   lease.Anchor
-	dequeued atomic.Bool // it has left the backlog, to be sent or because it was canceled
+	member     *member
+	link       renewalLink
+	attempt    *async.Task
+	hedgeTimer async.Timeout // fires when the first hedge is due
+	sentAt     lease.Anchor
+	dequeued   atomic.Bool // it has left the backlog, to be sent or because it was canceled
 
-	mu    sync.Mutex
-	ended bool             // it has a result
-	first chan renewResult // takes that result; nil unless it was slow
+	mu          sync.Mutex
+	firstDone   bool             // the first attempt has a result
+	firstResult chan renewResult // receives that result; nil unless the attempt was slow
 }
 
 // startRenew is a renewal.StartFunc. A timeout of 0 means that the caller has no deadline.
@@ -66,7 +66,7 @@ func (c *Client) startRenew(t *async.Task, g lease.Grant, ttl, timeout time.Dura
 	r := &renewCall{Request: renewal.Request{Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: ttl}, client: c, task: t, done: done}
 	err := lease.CheckRenew(g, ttl, c.limits)
 	if err == nil {
-		r.entry, err = c.register(t.Context(), r.call(), t)
+		r.entry, err = c.register(t.Context(), r.spec(), t)
 	}
 	if err != nil {
 		done(lease.Grant{}, err)
@@ -80,47 +80,49 @@ func (c *Client) startRenew(t *async.Task, g lease.Grant, ttl, timeout time.Dura
 		return
 	}
 	r.member, r.attempt = m, t.Child()
-	r.slow = c.timeouts.Start((*slowRenewal)(r), r.plan.delay)
-	c.backlog.sendInTurn(r)
+	r.hedgeTimer = c.timeouts.Start((*slowRenewal)(r), r.plan.delay)
+	c.backlog.sendOrQueue(r)
 }
 
-func (r *renewCall) call() call { return call{what: "renew lease", name: r.Name, turn: renewTurn} }
+func (r *renewCall) spec() callSpec {
+	return callSpec{operation: "renew lease", name: r.Name, class: classRenew}
+}
 
-// send sends the first attempt, which has taken a turn.
+// send sends the first attempt, for which the caller has acquired the member's semaphore.
 func (r *renewCall) send() {
 	left := r.plan.attemptLimit()
 	if r.timeout > 0 {
 		left = min(left, r.timeout)
 	}
 	left -= time.Since(r.began)
-	r.anchor = lease.NewAnchor() // before the request can leave (rule 6)
-	r.link.StartRenew(r.attempt, r.Request, max(left-earlyBy(left), 1), r.answered)
+	r.sentAt = lease.NewAnchor() // before the request can leave (rule 6)
+	r.link.StartRenew(r.attempt, r.Request, max(left-deadlineMargin(left), 1), r.handleResponse)
 }
 
-// answered takes the response to the first attempt. It runs on the goroutine that reads the link.
-func (r *renewCall) answered(wantedBy string, err error) {
-	<-r.member.turns[renewTurn]
+// handleResponse handles the response to the first attempt. It runs on the goroutine that reads the link.
+func (r *renewCall) handleResponse(wantedBy string, err error) {
+	<-r.member.inFlight[classRenew]
 	switch {
 	case err == nil:
-		r.endFirst(renewResult{attempt{r.member, nil}, r.grant(r.anchor, wantedBy)})
+		r.finishFirstAttempt(renewResult{attempt{r.member, nil}, r.grant(r.sentAt, wantedBy)})
 	case rpc.NotSent(err) && r.attempt.Err() == nil: // the link has ended or is full, but HTTP may work
-		r.endFirst(renewResult{})
+		r.finishFirstAttempt(renewResult{})
 	default:
-		r.endFirst(renewResult{attempt: attempt{r.member, err}})
+		r.finishFirstAttempt(renewResult{attempt: attempt{r.member, err}})
 	}
 }
 
-// endFirst takes the result of the first attempt. The zero value means that the attempt does not count.
-func (r *renewCall) endFirst(res renewResult) {
-	r.slow.Stop()
+// finishFirstAttempt handles the result of the first attempt. The zero value means that the attempt does not count.
+func (r *renewCall) finishFirstAttempt(res renewResult) {
+	r.hedgeTimer.Stop()
 	r.mu.Lock()
-	r.ended = true
-	first := r.first
+	r.firstDone = true
+	first := r.firstResult
 	r.mu.Unlock()
 	switch {
 	case first != nil:
 		first <- res
-	case res.member != nil && res.err == nil && !r.client.outage.on.Load(): // the end of an outage is logged, which may block
+	case res.member != nil && res.err == nil && !r.client.outage.failing.Load(): // the end of an outage is logged, which may block
 		r.finish(res)
 	default:
 		first = make(chan renewResult, 1)
@@ -136,9 +138,9 @@ type slowRenewal renewCall
 func (s *slowRenewal) Cancel(error) {
 	r := (*renewCall)(s)
 	r.mu.Lock()
-	ended, first := r.ended, make(chan renewResult, 1)
+	ended, first := r.firstDone, make(chan renewResult, 1)
 	if !ended {
-		r.first = first
+		r.firstResult = first
 	}
 	r.mu.Unlock()
 	if !ended {
@@ -157,7 +159,7 @@ func (r *renewCall) continueWith(first <-chan renewResult) {
 			ctx, cancel = context.WithDeadline(ctx, r.began.Add(r.timeout))
 			defer cancel()
 		}
-		members := &picker{members: r.client.members, using: [maxHedges]*member{r.member}}
+		members := &memberPicker{members: r.client.members, using: [maxHedges]*member{r.member}}
 		r.finish(r.client.hedge(ctx, r.plan, r.began, func(ctx context.Context, i int) renewResult {
 			var last renewResult
 			if i == 0 && first != nil {
@@ -166,7 +168,7 @@ func (r *renewCall) continueWith(first <-chan renewResult) {
 					members.forget(0)
 				}
 			}
-			return r.repeat(ctx, last, func() *member { return members.next(i) })
+			return r.retry(ctx, last, func() *member { return members.next(i) })
 		}))
 	})
 }
@@ -184,16 +186,16 @@ func (r *renewCall) awaitFirst(ctx context.Context, first <-chan renewResult) re
 	}
 }
 
-// repeat is one loop of a hedged renewal. last is the result of its first attempt, if that was already made.
-func (r *renewCall) repeat(ctx context.Context, last renewResult, pick func() *member) renewResult {
-	v := r.call()
-	v.pick, v.limit = pick, r.plan.attemptLimit()
+// retry is one loop of a hedged renewal. last is the result of its first attempt, if that was already made.
+func (r *renewCall) retry(ctx context.Context, last renewResult, pick func() *member) renewResult {
+	v := r.spec()
+	v.pick, v.attemptLimit = pick, r.plan.attemptLimit()
 	req := &pb.RenewRequest{Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: durationpb.New(r.TTL)}
-	err := r.client.repeat(ctx, v, func(ctx context.Context, m *member) error {
-		anchor := lease.NewAnchor()
+	err := r.client.retry(ctx, v, func(ctx context.Context, m *member) error {
+		sentAt := lease.NewAnchor()
 		resp, err := m.lease.Renew(ctx, req)
 		if err == nil {
-			last.member, last.grant = m, r.grant(anchor, resp.GetWantedBy())
+			last.member, last.grant = m, r.grant(sentAt, resp.GetWantedBy())
 		}
 		return err
 	}, last.attempt)
@@ -201,9 +203,9 @@ func (r *renewCall) repeat(ctx context.Context, last renewResult, pick func() *m
 	return last
 }
 
-// grant returns the result of a successful attempt that was sent at anchor.
-func (r *renewCall) grant(anchor lease.Anchor, wantedBy string) lease.Grant {
-	return anchor.Grant(r.Name, r.Owner, r.Token, r.TTL, 0).WithWanted(wantedBy)
+// grant returns the result of a successful attempt that was sent at the time sentAt.
+func (r *renewCall) grant(sentAt lease.Anchor, wantedBy string) lease.Grant {
+	return sentAt.Grant(r.Name, r.Owner, r.Token, r.TTL, 0).WithWanted(wantedBy)
 }
 
 func (r *renewCall) finish(res renewResult) {

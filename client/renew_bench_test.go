@@ -7,15 +7,15 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// What one renewal costs the process that sends it and the member, over loopback.
+// BenchmarkClient_Renew measures the cost of one renewal over loopback, for client and member together.
 func BenchmarkClient_Renew(b *testing.B) {
-	m := start(b, newStore(b), func(m *member) { m.id = "ours" })
+	m := startMember(b, newStore(b), func(m *member) { m.id = "ours" })
 	c := dial(b, client.Config{}, m.addr)
-	g, err := c.Acquire(within(b), "x", "a", time.Minute)
+	g, err := c.Acquire(testContext(b), "x", "a", time.Minute)
 	if err != nil {
 		b.Fatal(err)
 	}
-	ctx := within(b)
+	ctx := testContext(b)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := c.Renew(ctx, g, time.Minute); err != nil {

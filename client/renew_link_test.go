@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// renewing is a client that holds a grant and has a link for renewals to the first of its members.
-type renewing struct {
+// linkRenewer is a client that holds a grant, and has a link for renewals to its first member.
+type linkRenewer struct {
 	*client.Client
 	first     *member
 	grant     lease.Grant
@@ -23,9 +23,9 @@ type renewing struct {
 	intercept atomic.Pointer[func(ctx context.Context) error] // runs before the first member executes one
 }
 
-func newRenewing(t *town, hosts ...string) *renewing {
+func newLinkRenewer(t *testNetwork, hosts ...string) *linkRenewer {
 	cluster := t.cluster("ours", hosts...)
-	r := &renewing{first: cluster.members[at(hosts[0])]}
+	r := &linkRenewer{first: cluster.members[addrOf(hosts[0])]}
 	r.first.intercept = func(ctx context.Context, verb string) error {
 		intercept := r.intercept.Load()
 		if intercept == nil || verb != "renew" {
@@ -34,9 +34,9 @@ func newRenewing(t *town, hosts ...string) *renewing {
 		r.arrived.Add(1)
 		return (*intercept)(ctx)
 	}
-	r.Client = t.client("client", at(hosts[0]))
-	for r.first.uses("links of clients") < 2 {
-		g, err := r.Acquire(within(t), "x", "holder", time.Minute)
+	r.Client = t.client("client", addrOf(hosts[0]))
+	for r.first.usage("links of clients") < 2 {
+		g, err := r.Acquire(testContext(t), "x", "holder", time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,26 +46,26 @@ func newRenewing(t *town, hosts ...string) *renewing {
 	return r
 }
 
-func (r *renewing) intercepts(f func(context.Context) error) { r.intercept.Store(&f) }
+func (r *linkRenewer) setIntercept(f func(context.Context) error) { r.intercept.Store(&f) }
 
-func (r *renewing) renew(ctx context.Context) (lease.Grant, error) {
+func (r *linkRenewer) renew(ctx context.Context) (lease.Grant, error) {
 	return r.Renew(ctx, r.grant, time.Minute)
 }
 
 func untilCanceled(ctx context.Context) error {
 	<-ctx.Done()
-	return unknown
+	return errRemoteUnknown
 }
 
 // Rules 6 and 7.
 func TestRenewOnLink_CountsFromTheAttemptThatSucceeded(t *testing.T) {
 	for failures := range int64(2) {
-		inTown(t, func(t *town) {
-			r := newRenewing(t, "a")
-			r.intercepts(func(context.Context) error {
+		withNetwork(t, func(t *testNetwork) {
+			r := newLinkRenewer(t, "a")
+			r.setIntercept(func(context.Context) error {
 				time.Sleep(time.Second)
 				if r.arrived.Load() <= failures {
-					return notDone
+					return errRemoteUnavailable
 				}
 				return nil
 			})
@@ -78,9 +78,9 @@ func TestRenewOnLink_CountsFromTheAttemptThatSucceeded(t *testing.T) {
 }
 
 func TestRenewOnLink_ReturnsARefusal(t *testing.T) {
-	inTown(t, func(t *town) {
-		r := newRenewing(t, "a")
-		r.intercepts(func(context.Context) error { return nil })
+	withNetwork(t, func(t *testNetwork) {
+		r := newLinkRenewer(t, "a")
+		r.setIntercept(func(context.Context) error { return nil })
 		r.grant.Token++
 		_, err := r.renew(bg)
 		if _, lost := errors.AsType[*lease.LostError](err); !lost || r.arrived.Load() != 1 {
@@ -90,8 +90,8 @@ func TestRenewOnLink_ReturnsARefusal(t *testing.T) {
 }
 
 func TestRenewOnLink_LeavesTimeForAnotherMember(t *testing.T) {
-	inTown(t, func(t *town) {
-		r := newRenewing(t, "a", "b")
+	withNetwork(t, func(t *testNetwork) {
+		r := newLinkRenewer(t, "a", "b")
 		t.network.SetLink("a", "client", memnet.Link{Cut: true})
 		ctx, cancel := context.WithTimeout(bg, time.Second)
 		defer cancel()
@@ -103,25 +103,25 @@ func TestRenewOnLink_LeavesTimeForAnotherMember(t *testing.T) {
 
 // G6: the first attempt counts, although it was not made by the loop that reports the outcome.
 func TestRenewOnLink_RemembersAnUnknownOutcome(t *testing.T) {
-	inTown(t, func(t *town) {
-		r := newRenewing(t, "a")
-		r.intercepts(func(context.Context) error {
+	withNetwork(t, func(t *testNetwork) {
+		r := newLinkRenewer(t, "a")
+		r.setIntercept(func(context.Context) error {
 			if r.arrived.Load() == 1 {
-				return unknown
+				return errRemoteUnknown
 			}
-			return notDone
+			return errRemoteUnavailable
 		})
-		if _, err := r.renew(within(t)); !errors.Is(err, lease.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := r.renew(testContext(t)); !errors.Is(err, lease.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want an unknown outcome at the deadline", err)
 		}
 	})
 }
 
-func TestRenewOnLink_WaitsForATurn(t *testing.T) {
-	inTown(t, func(t *town) {
-		r := newRenewing(t, "a")
+func TestRenewOnLink_RespectsTheConcurrencyLimit(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		r := newLinkRenewer(t, "a")
 		respond := make(chan struct{})
-		r.intercepts(func(context.Context) error {
+		r.setIntercept(func(context.Context) error {
 			<-respond
 			return nil
 		})
@@ -133,7 +133,7 @@ func TestRenewOnLink_WaitsForATurn(t *testing.T) {
 				}
 			})
 		}
-		if n := r.first.uses("urgent calls on links"); n != 256 {
+		if n := r.first.usage("urgent calls on links"); n != 256 {
 			t.Errorf("%d renewals are in flight on the link, want 256", n)
 		}
 		ctx, cancel := context.WithTimeout(bg, time.Second)
@@ -151,9 +151,9 @@ func TestRenewOnLink_WaitsForATurn(t *testing.T) {
 }
 
 func TestRenewOnLink_EndsWithClose(t *testing.T) {
-	inTown(t, func(t *town) {
-		r := newRenewing(t, "a")
-		r.intercepts(untilCanceled)
+	withNetwork(t, func(t *testNetwork) {
+		r := newLinkRenewer(t, "a")
+		r.setIntercept(untilCanceled)
 		var all sync.WaitGroup
 		var unknown atomic.Int64
 		for range 300 {
@@ -178,9 +178,9 @@ func TestRenewOnLink_EndsWithClose(t *testing.T) {
 }
 
 func TestRenewOnLink_JobsSurviveASilentMember(t *testing.T) {
-	inTown(t, func(t *town) {
-		r := newRenewing(t, "a", "b")
-		lost := t.hold(r.Client, 300)
+	withNetwork(t, func(t *testNetwork) {
+		r := newLinkRenewer(t, "a", "b")
+		lost := t.runJobs(r.Client, 300)
 		time.Sleep(20 * time.Second)
 		t.network.SetLink("a", "client", memnet.Link{Cut: true})
 		time.Sleep(20 * time.Second)

@@ -13,21 +13,21 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// crowd is many leases, which are renewed at once at a member that answers
-// nothing until all have been asked for.
-type crowd struct {
+// renewalBurst is many leases that are renewed at once, at a member that holds back its responses until all renewals
+// have started.
+type renewalBurst struct {
 	client   *client.Client
-	store    *member
+	member   *member
 	grants   []lease.Grant
-	arrived  chan struct{} // a message has
-	answer   chan struct{} // closed when the member answers
+	arrived  chan struct{} // signaled when a request arrives
+	respond  chan struct{} // close it to let the member respond
 	messages atomic.Int64
 }
 
-const crowdSize = 300
+const burstSize = 300
 
-func newCrowd(t *testing.T, set ...func(*member)) *crowd {
-	c := &crowd{arrived: make(chan struct{}, 1), answer: make(chan struct{})}
+func newRenewalBurst(t *testing.T, set ...func(*member)) *renewalBurst {
+	c := &renewalBurst{arrived: make(chan struct{}, 1), respond: make(chan struct{})}
 	gate := func(m *member) {
 		m.intercept = func(ctx context.Context, verb string) error {
 			c.messages.Add(1)
@@ -35,24 +35,24 @@ func newCrowd(t *testing.T, set ...func(*member)) *crowd {
 			case c.arrived <- struct{}{}:
 			default:
 			}
-			<-c.answer
+			<-c.respond
 			return nil
 		}
 	}
-	c.store = start(t, newStore(t), append([]func(*member){gate}, set...)...)
-	for i := range crowdSize {
-		g, err := c.store.store.Acquire(bg, fmt.Sprint("job ", i), "a", time.Minute)
+	c.member = startMember(t, newStore(t), append([]func(*member){gate}, set...)...)
+	for i := range burstSize {
+		g, err := c.member.store.Acquire(bg, fmt.Sprint("job ", i), "a", time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.grants = append(c.grants, g)
 	}
-	c.client = dial(t, client.Config{}, c.store.addr)
+	c.client = dial(t, client.Config{}, c.member.addr)
 	return c
 }
 
 // renewAll renews all grants for an hour.
-func (c *crowd) renewAll(ctx context.Context) ([]lease.Grant, []error) {
+func (c *renewalBurst) renewAll(ctx context.Context) ([]lease.Grant, []error) {
 	grants, errs := make([]lease.Grant, len(c.grants)), make([]error, len(c.grants))
 	var asked, done sync.WaitGroup
 	for i, g := range c.grants {
@@ -64,21 +64,21 @@ func (c *crowd) renewAll(ctx context.Context) ([]lease.Grant, []error) {
 	}
 	asked.Wait()
 	<-c.arrived
-	close(c.answer)
+	close(c.respond)
 	done.Wait()
 	return grants, errs
 }
 
-// Of more renewals than may be under way, each gets its own answer.
+// Each renewal gets its own result, even when there are more than the concurrency limit.
 func TestClient_ManyRenewals(t *testing.T) {
-	c := newCrowd(t)
-	lost := map[int]bool{3: true, 77: true, crowdSize - 1: true}
+	c := newRenewalBurst(t)
+	lost := map[int]bool{3: true, 77: true, burstSize - 1: true}
 	for i := range lost {
-		if err := c.store.store.Release(bg, c.grants[i]); err != nil {
+		if err := c.member.store.Release(bg, c.grants[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	grants, errs := c.renewAll(within(t))
+	grants, errs := c.renewAll(testContext(t))
 	for i, g := range grants {
 		var told *lease.LostError
 		switch err := errs[i]; {
@@ -90,13 +90,13 @@ func TestClient_ManyRenewals(t *testing.T) {
 	}
 }
 
-// G6: a renewal that was given up while it waited for others was not sent.
-func TestClient_RenewalGivenUpBeforeItWasSent(t *testing.T) {
-	c := newCrowd(t)
+// G6: a renewal that times out while it waits for the concurrency limit is reported as not executed.
+func TestClient_QueuedRenewalTimesOutAsNotExecuted(t *testing.T) {
+	c := newRenewalBurst(t)
 	var first sync.WaitGroup
-	for _, g := range c.grants[:256] { // as many messages as may be under way
+	for _, g := range c.grants[:256] { // fills the concurrency limit
 		first.Go(func() {
-			if _, err := c.client.Renew(within(t), g, time.Hour); err != nil {
+			if _, err := c.client.Renew(testContext(t), g, time.Hour); err != nil {
 				t.Error(err)
 			}
 		})
@@ -110,20 +110,20 @@ func TestClient_RenewalGivenUpBeforeItWasSent(t *testing.T) {
 	if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
-	close(c.answer)
+	close(c.respond)
 	first.Wait()
 	if n := c.messages.Load(); n != 256 {
 		t.Errorf("%d messages, want 256", n)
 	}
 }
 
-// Thousands of jobs that begin at once must not take the member's time from those that have begun.
-func TestClient_AcquiresTakeTurnsAndHoldersPass(t *testing.T) {
-	inTown(t, func(t *town) {
+// Thousands of jobs that start at once must not starve the existing holders.
+func TestClient_AcquireLimitDoesNotBlockHolders(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a")
 		var arrived atomic.Int64
 		goOn := make(chan struct{})
-		b.members[at("a")].intercept = func(_ context.Context, verb string) error {
+		b.members[addrOf("a")].intercept = func(_ context.Context, verb string) error {
 			if verb == "acquire" {
 				arrived.Add(1)
 				<-goOn
@@ -134,7 +134,7 @@ func TestClient_AcquiresTakeTurnsAndHoldersPass(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := t.client("client", at("a"))
+		c := t.client("client", addrOf("a"))
 		var all sync.WaitGroup
 		for i := range 300 {
 			all.Go(func() {

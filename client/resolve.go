@@ -13,34 +13,34 @@ import (
 // prefetchedMembers limits the queries that each client of a large cluster sends to DNS.
 const prefetchedMembers = 8
 
-// newNames returns the cache through which a client without Config.Dial connects.
-func newNames() *dnscache.Cache {
+// newDNSCache returns the cache through which a client without Config.Dial connects.
+func newDNSCache() *dnscache.Cache {
 	var d net.Dialer
 	return dnscache.New(func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) })
 }
 
 // defaultDial returns the default of Config.Dial.
-func defaultDial(names *dnscache.Cache, loopbackOnly bool) rpc.Dialer {
+func defaultDial(dnsCache *dnscache.Cache, loopbackOnly bool) rpc.Dialer {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		if loopbackOnly && !secure.Loopback(addr) { // a member has advertised it
-			return nil, &secure.DeniedError{Reason: "this client has no secret, want " + fmt.Sprintf(openAdvice, addr)}
+			return nil, &secure.DeniedError{Reason: "this client has no secret, want " + fmt.Sprintf(secretAdvice, addr)}
 		}
-		return names.Dial(ctx, addr)
+		return dnsCache.Dial(ctx, addr)
 	}
 }
 
 // prefetch resolves the configured names and those of the members that would be tried next. A client
 // connects to one member only, so it would otherwise know no other address when that member crashes
 // while DNS fails. names is nil if Config.Dial resolves the names.
-func (m *members) prefetch(names *dnscache.Cache) {
-	if names == nil {
+func (m *memberList) prefetch(dnsCache *dnscache.Cache) {
+	if dnsCache == nil {
 		return
 	}
-	for _, addr := range m.fixed {
-		names.Prefetch(addr)
+	for _, addr := range m.configured {
+		dnsCache.Prefetch(addr)
 	}
 	all := *m.all.Load()
 	for _, next := range all[:min(len(all), prefetchedMembers)] {
-		names.Prefetch(next.addr)
+		dnsCache.Prefetch(next.addr)
 	}
 }

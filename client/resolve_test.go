@@ -15,7 +15,7 @@ import (
 
 // clientWithDNS returns a client with the default Dial. The address "192.0.2.N" leads to the Nth host
 // of "abc".
-func clientWithDNS(t *town, resolve func(context.Context, string) ([]string, error), addrs ...string) *client.Client {
+func clientWithDNS(t *testNetwork, resolve func(context.Context, string) ([]string, error), addrs ...string) *client.Client {
 	c, err := client.Open(client.Config{Addrs: addrs, Insecure: true})
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func clientWithDNS(t *town, resolve func(context.Context, string) ([]string, err
 func TestClient_SurvivesACrashWhileDNSFails(t *testing.T) {
 	for failure, delay := range map[string]time.Duration{"errors": 0, "silence": time.Hour} {
 		t.Run(failure, func(t *testing.T) {
-			inTown(t, func(t *town) {
+			withNetwork(t, func(t *testNetwork) {
 				members := t.cluster("ours", "a", "b", "c")
 				var failing atomic.Bool
 				c := clientWithDNS(t, func(ctx context.Context, host string) ([]string, error) {
@@ -44,12 +44,12 @@ func TestClient_SurvivesACrashWhileDNSFails(t *testing.T) {
 					case <-ctx.Done():
 					}
 					return nil, errors.New("server failure")
-				}, at("a"))
-				lost := t.hold(c, 3)
+				}, addrOf("a"))
+				lost := t.runJobs(c, 3)
 				time.Sleep(time.Second)
 				failing.Store(true)
 				for _, host := range []string{"a", "b"} {
-					members.close(host)
+					members.removeMember(host)
 					time.Sleep(time.Minute)
 				}
 				if n := lost(); n > 0 || members.renewals("c") == 0 {
@@ -61,13 +61,13 @@ func TestClient_SurvivesACrashWhileDNSFails(t *testing.T) {
 }
 
 func TestClient_TriesEveryAddressOfAName(t *testing.T) {
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		t.cluster("ours", "a", "b", "c")
 		t.network.SetLink("client", "a", memnet.Link{Cut: true})
 		t.network.SetLink("client", "b", memnet.Link{Cut: true})
 		c := clientWithDNS(t, func(_ context.Context, host string) ([]string, error) {
 			return map[string][]string{"leases": {"192.0.2.1", "192.0.2.2", "192.0.2.3"}}[host], nil
-		}, at("unknown"), at("leases"))
+		}, addrOf("unknown"), addrOf("leases"))
 		ctx, cancel := context.WithTimeout(bg, 2*time.Second)
 		defer cancel()
 		_, err := c.List(ctx, "")

@@ -11,7 +11,7 @@ type Member = cluster.Member
 // Status is one member's view of itself and of its cluster. See [cluster.Status] for its fields.
 type Status = cluster.Status
 
-func statusOf(m *pb.StatusResponse) Status {
+func statusFromProto(m *pb.StatusResponse) Status {
 	s := Status{
 		ID: m.GetId(), Cluster: m.GetClusterId(), Address: m.GetAddress(), State: m.GetState(),
 		Leader: m.GetLeaderId(), LeaderAddress: m.GetLeaderAddress(), Term: m.GetTerm(),

@@ -23,65 +23,65 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
 	}
-	v := call{what: fmt.Sprintf("watch leases %q", prefix), reads: true, waits: true}
-	ctx, end, err := c.begin(ctx, v)
+	v := callSpec{operation: fmt.Sprintf("watch leases %q", prefix), readOnly: true, blocking: true}
+	ctx, end, err := c.beginCall(ctx, v)
 	if err != nil {
 		return err
 	}
 	defer end()
 
-	w := &watch{client: c, prefix: prefix, fn: fn, place: newPlace(after)}
+	w := &watch{client: c, prefix: prefix, fn: fn, cursor: newWatchCursor(after)}
 	var (
-		full    []*member // in a row, that carry out as many watches as they can
-		skipped []*member // since one was full, by this watch alone: other calls have room there
+		full    []*member // consecutive members that are at their limit of watches
+		skipped []*member // members that only this watch avoids, because they still serve other calls
 	)
 	for {
-		m := c.members.besides(skipped)
+		m := c.members.firstExcept(skipped)
 		if m == nil {
 			m, skipped = c.members.first(), nil
 		}
-		effect, err := c.assess(ctx, v, c.try(ctx, v, m, w.stream))
+		outcome, err := c.recordAttempt(ctx, v, c.tryMember(ctx, v, m, w.stream))
 		switch {
-		case w.refused != nil:
-			return w.refused
-		case errors.As(err, new(*lease.FullError)) && !c.members.within(append(full, m)):
+		case w.callbackErr != nil:
+			return w.callbackErr
+		case errors.As(err, new(*lease.FullError)) && !c.members.allIn(append(full, m)):
 			full, skipped = append(full, m), append(skipped, m)
 			continue
-		case ctx.Err() == nil && effect == answered:
-			return refusal(v, err)
+		case ctx.Err() == nil && outcome == definiteAnswer:
+			return refusalError(v, err)
 		}
 		full = nil
-		if c.moveOn(ctx, v, m); skipped != nil {
+		if c.failOver(ctx, v, m); skipped != nil {
 			skipped = append(skipped, m)
 		}
-		if final := w.deny.note(ctx, c, v, m, err); final != nil {
+		if final := w.denied.record(ctx, c, v, m, err); final != nil {
 			return final
 		}
-		w.wait.pause(ctx)
+		w.delay.pause(ctx)
 		if ctx.Err() != nil {
-			return v.ended(ctx, false, fmt.Errorf("member %q: %w", m.addr, err))
+			return v.giveUpError(ctx, false, fmt.Errorf("member %q: %w", m.addr, err))
 		}
 	}
 }
 
-// watch is a Watch under way.
+// watch is the state of a running Watch call.
 type watch struct {
-	client  *Client
-	prefix  string
-	fn      func(lease.Event) error
-	refused error  // of fn
-	cluster string // to which the indexes in place belong; "" while that is not known
-	place   place
-	wait    backoff
-	deny    denials
+	client      *Client
+	prefix      string
+	fn          func(lease.Event) error
+	callbackErr error  // the error that fn returned
+	cluster     string // the cluster to which the cursor's indexes belong; "" until known
+	cursor      watchCursor
+	delay       backoff
+	denied      authFailures
 }
 
 var errStreamEnded = errors.New("the member ended the stream")
 
-// stream reports what one member sends. It never returns nil.
+// stream reads a watch stream from m, and passes its events to fn. It never returns nil.
 func (w *watch) stream(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithCancel(ctx)
-	req := &pb.WatchRequest{Prefix: w.prefix, After: w.place.after, ClusterId: w.cluster}
+	req := &pb.WatchRequest{Prefix: w.prefix, After: w.cursor.after, ClusterId: w.cluster}
 	stream, err := m.lease.Watch(ctx, req)
 	if err != nil {
 		cancel()
@@ -89,13 +89,13 @@ func (w *watch) stream(ctx context.Context, m *member) error {
 	}
 	defer stream.Close()
 	defer cancel() // first, so that Close does not read the rest
-	w.place.begin()
+	w.cursor.startStream()
 	for stream.Receive() {
-		w.client.outage.over()
-		w.wait.reset()
+		w.client.outage.recordSuccess()
+		w.delay.reset()
 		if id := stream.Msg().GetClusterId(); id != w.cluster {
-			if w.cluster != "" { // it was lost, and this one has followed it
-				w.place.anew()
+			if w.cluster != "" { // the cluster was lost, and this one replaced it
+				w.cursor.reset()
 			}
 			w.cluster = id
 		}
@@ -103,12 +103,12 @@ func (w *watch) stream(ctx context.Context, m *member) error {
 		if !ok {
 			event.Index = stream.Msg().GetIndex()
 		}
-		for _, e := range w.place.next(event) {
+		for _, e := range w.cursor.advance(event) {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			if w.refused = w.fn(e); w.refused != nil {
-				return w.refused
+			if w.callbackErr = w.fn(e); w.callbackErr != nil {
+				return w.callbackErr
 			}
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// verb is a call on a client, with what the member knows it as.
+// verb is a client call, with the name under which a member's hooks see it.
 type verb struct {
 	name  string
 	reads bool
@@ -44,15 +44,15 @@ var verbs = []verb{
 }
 
 var (
-	notDone   = sent(lease.ErrUnavailable)
-	stopping  = sent(lease.ErrClosed)
-	unknown   = sent(lease.ErrUnknownOutcome)
-	noDetail  = connect.NewError(connect.CodeUnavailable, errors.New("a proxy says no"))
-	errEnough = errors.New("the test has seen enough")
+	errRemoteUnavailable = wireError(lease.ErrUnavailable)
+	errRemoteClosed      = wireError(lease.ErrClosed)
+	errRemoteUnknown     = wireError(lease.ErrUnknownOutcome)
+	errNoDetail          = connect.NewError(connect.CodeUnavailable, errors.New("a proxy says no"))
+	errEnough            = errors.New("the test has seen enough")
 )
 
-// heldStore makes someGrant live.
-func heldStore(t testing.TB) func(*member) {
+// holdSomeGrant makes someGrant live in the member's store.
+func holdSomeGrant(t testing.TB) func(*member) {
 	return func(m *member) {
 		if g, err := m.store.Acquire(bg, "x", "a", time.Minute); err != nil || g.Token != someGrant.Token {
 			t.Fatalf("acquire: %+v, %v", g, err)
@@ -60,8 +60,7 @@ func heldStore(t testing.TB) func(*member) {
 	}
 }
 
-// scripted answers the calls of a verb with these errors, one after the other,
-// and then carries them out. It counts them.
+// scripted fails the calls of a verb with these errors in order, and executes later ones. It counts all of them.
 func scripted(verb string, calls *atomic.Int64, answers ...error) func(*member) {
 	return func(m *member) {
 		m.intercept = func(_ context.Context, got string) error {
@@ -76,7 +75,7 @@ func scripted(verb string, calls *atomic.Int64, answers ...error) func(*member) 
 	}
 }
 
-func TestClient_RepeatsWhatGotNoAnswer(t *testing.T) {
+func TestClient_RetriesUntilADefiniteAnswer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -84,8 +83,8 @@ func TestClient_RepeatsWhatGotNoAnswer(t *testing.T) {
 	for _, v := range verbs {
 		t.Run(v.name, func(t *testing.T) {
 			var calls atomic.Int64
-			m := start(t, newStore(t), heldStore(t), scripted(v.name, &calls, notDone, stopping, unknown, noDetail, notDone))
-			if err := v.call(within(t), dial(t, client.Config{}, m.addr)); err != nil {
+			m := startMember(t, newStore(t), holdSomeGrant(t), scripted(v.name, &calls, errRemoteUnavailable, errRemoteClosed, errRemoteUnknown, errNoDetail, errRemoteUnavailable))
+			if err := v.call(testContext(t), dial(t, client.Config{}, m.addr)); err != nil {
 				t.Errorf("got %v, want the sixth answer", err)
 			}
 			if n := calls.Load(); n != 6 {
@@ -105,8 +104,8 @@ func TestClient_RefusalsAreFinal(t *testing.T) {
 		} {
 			t.Run(fmt.Sprintf("%s, %T", v.name, refusal), func(t *testing.T) {
 				var calls atomic.Int64
-				m := start(t, newStore(t), scripted(v.name, &calls, unknown, sent(refusal)))
-				err := v.call(within(t), dial(t, client.Config{}, m.addr))
+				m := startMember(t, newStore(t), scripted(v.name, &calls, errRemoteUnknown, wireError(refusal)))
+				err := v.call(testContext(t), dial(t, client.Config{}, m.addr))
 				if n := calls.Load(); n != 2 {
 					t.Errorf("%d attempts, want 2", n)
 				}
@@ -127,9 +126,9 @@ func TestClient_RefusalsAreFinal(t *testing.T) {
 	}
 }
 
-// G6: not done and perhaps done, by everything that happened before ctx ended.
-// It ends while the client connects to another member, where nothing is open.
-func TestClient_SaysWhetherItMayHaveBeenDone(t *testing.T) {
+// G6: the choice between "not executed" and "outcome unknown" depends on all attempts. The context ends while the
+// client dials another member, so that no attempt is in flight.
+func TestClient_DistinguishesNotExecutedFromUnknown(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -139,16 +138,16 @@ func TestClient_SaysWhetherItMayHaveBeenDone(t *testing.T) {
 		answers []error
 		unknown bool
 	}{
-		{"nothing but unavailable", []error{notDone, stopping, notDone}, false},
-		{"unknown at last", []error{notDone, unknown}, true},
-		{"unknown at first", []error{unknown, notDone, notDone}, true},
-		{"an error without a detail", []error{noDetail, notDone}, true},
+		{"nothing but unavailable", []error{errRemoteUnavailable, errRemoteClosed, errRemoteUnavailable}, false},
+		{"unknown at last", []error{errRemoteUnavailable, errRemoteUnknown}, true},
+		{"unknown at first", []error{errRemoteUnknown, errRemoteUnavailable, errRemoteUnavailable}, true},
+		{"an error without a detail", []error{errNoDetail, errRemoteUnavailable}, true},
 	} {
 		for _, v := range verbs {
 			t.Run(c.name+", "+v.name, func(t *testing.T) {
-				ctx, cancel := context.WithCancelCause(within(t))
+				ctx, cancel := context.WithCancelCause(testContext(t))
 				var calls atomic.Int64
-				m := start(t, newStore(t), scripted(v.name, &calls, c.answers...))
+				m := startMember(t, newStore(t), scripted(v.name, &calls, c.answers...))
 				other := loopback.Addr(t)
 				cl := dial(t, client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 					if addr == other && int(calls.Load()) == len(c.answers) {
@@ -156,22 +155,22 @@ func TestClient_SaysWhetherItMayHaveBeenDone(t *testing.T) {
 					}
 					return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 				}}, m.addr, other)
-				cl.DoNotFollow()
+				cl.DisableTracking()
 				want := lease.ErrUnavailable
 				if c.unknown && !v.reads {
 					want = lease.ErrUnknownOutcome
 				}
-				endedAs(t, v.call(ctx, cl), want)
+				wantEndedAs(t, v.call(ctx, cl), want)
 			})
 		}
 	}
 }
 
-func TestClient_AttemptUnderWayAtTheEndIsUnknown(t *testing.T) {
+func TestClient_InterruptedAttemptHasAnUnknownOutcome(t *testing.T) {
 	for _, v := range verbs {
 		t.Run(v.name, func(t *testing.T) {
-			ctx, cancel := context.WithCancelCause(within(t))
-			m := start(t, newStore(t), func(m *member) {
+			ctx, cancel := context.WithCancelCause(testContext(t))
+			m := startMember(t, newStore(t), func(m *member) {
 				m.intercept = func(ctx context.Context, _ string) error {
 					cancel(errEnough)
 					<-ctx.Done()
@@ -182,13 +181,13 @@ func TestClient_AttemptUnderWayAtTheEndIsUnknown(t *testing.T) {
 			if !v.reads {
 				want = lease.ErrUnknownOutcome
 			}
-			endedAs(t, v.call(ctx, dial(t, client.Config{}, m.addr)), want)
+			wantEndedAs(t, v.call(ctx, dial(t, client.Config{}, m.addr)), want)
 		})
 	}
 }
 
-// endedAs checks the error of a call whose ctx ended with errEnough.
-func endedAs(t *testing.T, err, want error) {
+// wantEndedAs checks the error of a call whose context ended with errEnough.
+func wantEndedAs(t *testing.T, err, want error) {
 	t.Helper()
 	for _, kind := range []error{lease.ErrUnavailable, lease.ErrUnknownOutcome} {
 		if errors.Is(err, kind) != (kind == want) {
@@ -200,15 +199,15 @@ func endedAs(t *testing.T, err, want error) {
 	}
 }
 
-// G6: a member that answers by the deadline it was told is heard.
-func TestClient_MemberIsToldAnEarlierDeadline(t *testing.T) {
+// G6: a response that a member sends at the deadline it was given still reaches the caller.
+func TestClient_SendsAnEarlierDeadline(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	m := start(t, newStore(t), func(m *member) {
+	m := startMember(t, newStore(t), func(m *member) {
 		m.intercept = func(ctx context.Context, _ string) error {
 			<-ctx.Done()
-			return notDone
+			return errRemoteUnavailable
 		}
 	})
 	c := dial(t, client.Config{}, m.addr)
@@ -219,7 +218,7 @@ func TestClient_MemberIsToldAnEarlierDeadline(t *testing.T) {
 		if errors.Is(err, lease.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
 			return
 		}
-		if try == 5 { // a machine that stops can be late
+		if try == 5 { // a stalled machine can delay the response
 			t.Fatalf("got %v, want ErrUnavailable", err)
 		}
 	}
@@ -227,7 +226,7 @@ func TestClient_MemberIsToldAnEarlierDeadline(t *testing.T) {
 
 func TestClient_EndedContextSendsNothing(t *testing.T) {
 	var calls atomic.Int64
-	m := start(t, newStore(t), func(m *member) {
+	m := startMember(t, newStore(t), func(m *member) {
 		m.intercept = func(context.Context, string) error { calls.Add(1); return nil }
 	})
 	c := dial(t, client.Config{}, m.addr)
@@ -244,7 +243,7 @@ func TestClient_EndedContextSendsNothing(t *testing.T) {
 	}
 }
 
-// G8: nothing leaves that cannot succeed, and all faults are named.
+// G8: invalid calls are not sent, and the error lists every invalid argument.
 func TestClient_ChecksArgumentsFirst(t *testing.T) {
 	c := dial(t, client.Config{}, loopback.Addr(t))
 	_, acquire := c.Acquire(bg, "", " a", 0)

@@ -15,12 +15,11 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// All members are replaced, one after the other, under a client that was given one
-// address.
+// The client has one configured address, and all members are replaced one after another.
 func TestClient_FollowsItsCluster(t *testing.T) {
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a0", "b0", "c0")
-		lost := t.hold(t.client("client", at("a0")), 100)
+		lost := t.runJobs(t.client("client", addrOf("a0")), 100)
 		for i := range 3 {
 			time.Sleep(time.Minute)
 			b.replaceAll(i, 5*time.Second)
@@ -33,13 +32,13 @@ func TestClient_FollowsItsCluster(t *testing.T) {
 }
 
 func TestClient_FollowsWhileItWaits(t *testing.T) {
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a0", "b0", "c0")
 		held, err := b.store.Acquire(bg, "x", "holder", time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := t.client("client", at("a0"))
+		c := t.client("client", addrOf("a0"))
 		granted := make(chan error, 1)
 		go func() {
 			_, err := c.AcquireWait(bg, "x", "waiter", time.Hour)
@@ -59,12 +58,12 @@ func TestClient_FollowsWhileItWaits(t *testing.T) {
 	})
 }
 
-func TestClient_FollowsWhileNobodyCalls(t *testing.T) {
-	inTown(t, func(t *town) {
+func TestClient_FollowsWhileIdle(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a0", "b0", "c0")
-		c := t.client("client", at("a0"))
+		c := t.client("client", addrOf("a0"))
 		for i := range 3 {
-			if _, err := c.List(within(t), ""); err != nil {
+			if _, err := c.List(testContext(t), ""); err != nil {
 				t.Fatalf("after %d rounds: %v", i, err)
 			}
 			time.Sleep(time.Hour)
@@ -73,9 +72,9 @@ func TestClient_FollowsWhileNobodyCalls(t *testing.T) {
 	})
 }
 
-// All members are replaced soon after another, while a client has nothing to ask for. It knows one
-// address. Those that end in good order have the last word; the others say nothing.
-func TestClient_FollowsAQuickUpdate(t *testing.T) {
+// All members are replaced in quick succession while a client with one configured address is idle. Members that stop
+// gracefully send a final update, and killed ones do not.
+func TestClient_FollowsAFastRollout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -88,12 +87,12 @@ func TestClient_FollowsAQuickUpdate(t *testing.T) {
 		"stopped, a second apart": {time.Second, time.Second, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inTown(t, func(t *town) {
+			withNetwork(t, func(t *testNetwork) {
 				b := t.cluster("ours", "a0", "b0", "c0")
-				b.patient = c.patient
-				cl := t.client("client", at("a0"))
+				b.shutdownGrace = c.patient
+				cl := t.client("client", addrOf("a0"))
 				for i := range 30 {
-					if _, err := cl.List(within(t), ""); err != nil {
+					if _, err := cl.List(testContext(t), ""); err != nil {
 						t.Fatalf("after %d updates: %v", i, err)
 					}
 					time.Sleep(time.Minute)
@@ -106,13 +105,13 @@ func TestClient_FollowsAQuickUpdate(t *testing.T) {
 	}
 }
 
-// The one member that a client was told of ends right after the first call.
+// The only configured member stops right after the client's first call.
 func TestClient_FollowsFromItsFirstCall(t *testing.T) {
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a", "b", "c")
-		lost := t.hold(t.client("client", at("a")), 10)
+		lost := t.runJobs(t.client("client", addrOf("a")), 10)
 		time.Sleep(time.Millisecond)
-		b.close("a")
+		b.removeMember("a")
 		time.Sleep(time.Minute)
 		if n := lost(); n > 0 {
 			t.Errorf("%d of 10 leases were lost", n)
@@ -120,16 +119,16 @@ func TestClient_FollowsFromItsFirstCall(t *testing.T) {
 	})
 }
 
-// A leader that stops has handed leadership over, and may not know to whom. It is the last one to
-// tell where the others are.
+// A stopping leader has transferred leadership, and may not know its successor. It is the client's last source of the
+// other addresses.
 func TestClient_FollowsAMemberWithoutALeader(t *testing.T) {
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a")
-		b.patient = time.Second
-		lost := t.hold(t.client("client", at("a")), 10)
+		b.shutdownGrace = time.Second
+		lost := t.runJobs(t.client("client", addrOf("a")), 10)
 		time.Sleep(10 * time.Second)
-		b.stick("a", func(s *pb.StatusResponse) {
-			s.LeaderId, s.Members = "", append(s.Members, &pb.Member{Address: at("b")})
+		b.freezeStatus("a", func(s *pb.StatusResponse) {
+			s.LeaderId, s.Members = "", append(s.Members, &pb.Member{Address: addrOf("b")})
 		})
 		b.replace("a", "b")
 		time.Sleep(time.Minute)
@@ -139,32 +138,31 @@ func TestClient_FollowsAMemberWithoutALeader(t *testing.T) {
 	})
 }
 
-// G1: the address of a member that is gone comes to belong to another cluster, which
-// names members of its own.
+// G1: another cluster takes over the address of a former member, and advertises its own members there.
 func TestClient_NeverFollowsAnotherCluster(t *testing.T) {
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		ours := t.cluster("ours", "a", "b")
-		var stray atomic.Bool
+		var dialedForeign atomic.Bool
 		dials := func(ctx context.Context, addr string) (net.Conn, error) {
-			if addr == at("x") || addr == at("y") {
-				stray.Store(true)
+			if addr == addrOf("x") || addr == addrOf("y") {
+				dialedForeign.Store(true)
 			}
 			return t.network.Host("client").Dial(ctx, addr)
 		}
-		lost := t.hold(dial(t, client.Config{Dial: dials}, at("a")), 10)
-		idle := dial(t, client.Config{Dial: dials}, at("a")) // nobody tells it that the member has changed
-		if _, err := idle.List(within(t), ""); err != nil {
+		lost := t.runJobs(dial(t, client.Config{Dial: dials}, addrOf("a")), 10)
+		idle := dial(t, client.Config{Dial: dials}, addrOf("a")) // makes no calls while the members change
+		if _, err := idle.List(testContext(t), ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		ours.close("a")
+		ours.removeMember("a")
 		theirs := t.cluster("theirs", "a", "x", "y")
 		time.Sleep(time.Minute)
-		ours.open("c")
+		ours.addMember("c")
 		time.Sleep(10 * time.Second)
-		ours.close("b")
+		ours.removeMember("b")
 		time.Sleep(time.Minute)
-		if _, err := idle.List(within(t), ""); err != nil {
+		if _, err := idle.List(testContext(t), ""); err != nil {
 			t.Error(err)
 		}
 		if n := lost(); n > 0 {
@@ -173,49 +171,48 @@ func TestClient_NeverFollowsAnotherCluster(t *testing.T) {
 		if rs, err := theirs.store.List(bg, ""); err != nil || len(rs) > 0 {
 			t.Errorf("the other cluster has %v, %v", rs, err)
 		}
-		if stray.Load() {
+		if dialedForeign.Load() {
 			t.Error("asked at an address that only the other cluster named")
 		}
 	})
 }
 
-// A name stands for all members of a service. They all go at once, and come back
-// elsewhere. Among them are always one that is out of reach and one of another
-// cluster, and connecting by name leads to the former.
-func TestClient_ResolvesNamesAnew(t *testing.T) {
-	inTown(t, func(t *town) {
+// A service name resolves to all members, which stop at once and restart at new addresses. The name then also
+// resolves to an unreachable host, to which dialing the name leads, and to a node of another cluster.
+func TestClient_ResolvesNamesAgain(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a0", "b0")
-		t.cluster("theirs", "stranger")
-		t.network.SetLink("client", "away", memnet.Link{Cut: true})
-		var now atomic.Pointer[[]string] // what the name stands for
+		t.cluster("theirs", "foreign")
+		t.network.SetLink("client", "unreachable", memnet.Link{Cut: true})
+		var now atomic.Pointer[[]string] // the hosts to which the name resolves
 		now.Store(&[]string{"a0", "b0"})
 		c := dial(t, client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			if addr == at("service") {
-				addr = at((*now.Load())[0])
+			if addr == addrOf("service") {
+				addr = addrOf((*now.Load())[0])
 			}
 			return t.network.Host("client").Dial(ctx, addr)
-		}}, at("service"))
+		}}, addrOf("service"))
 		var lookups atomic.Int64
-		c.ResolveBy(func(_ context.Context, host string) ([]string, error) {
+		c.SetResolver(func(_ context.Context, host string) ([]string, error) {
 			if host != "service" {
 				return nil, fmt.Errorf("no host %q", host)
 			}
 			lookups.Add(1)
 			return *now.Load(), nil
 		})
-		lost := t.hold(c, 10)
+		lost := t.runJobs(c, 10)
 		time.Sleep(time.Minute)
 		if n := lookups.Load(); n > 0 {
 			t.Errorf("%d look-ups while members answered", n)
 		}
 		for i := range 3 {
 			for _, host := range []string{"a", "b"} {
-				b.close(fmt.Sprint(host, i))
+				b.removeMember(fmt.Sprint(host, i))
 			}
 			for _, host := range []string{"a", "b"} {
-				b.open(fmt.Sprint(host, i+1))
+				b.addMember(fmt.Sprint(host, i+1))
 			}
-			now.Store(&[]string{"away", "stranger", fmt.Sprint("a", i+1), fmt.Sprint("b", i+1)})
+			now.Store(&[]string{"unreachable", "foreign", fmt.Sprint("a", i+1), fmt.Sprint("b", i+1)})
 			time.Sleep(time.Minute)
 		}
 		if n := lost(); n > 0 {
@@ -224,27 +221,27 @@ func TestClient_ResolvesNamesAnew(t *testing.T) {
 	})
 }
 
-// A member that lags, or is cut off from the others, tells of members that are gone.
-func TestClient_DoesNotBelieveAMemberThatLags(t *testing.T) {
+// A lagging or partitioned member advertises an outdated member list.
+func TestClient_KeepsAddressesDespiteAStaleStatus(t *testing.T) {
 	for name, lags := range map[string]func(*pb.StatusResponse){
 		"behind":  func(*pb.StatusResponse) {},
 		"cut off": func(s *pb.StatusResponse) { s.LeaderId = ""; s.AppliedIndex = 1 << 40 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inTown(t, func(t *town) {
+			withNetwork(t, func(t *testNetwork) {
 				b := t.cluster("ours", "a", "b", "late")
-				b.stick("late", lags)
-				c := t.client("client", at("a"))
-				lost := t.hold(c, 10)
+				b.freezeStatus("late", lags)
+				c := t.client("client", addrOf("a"))
+				lost := t.runJobs(c, 10)
 				time.Sleep(time.Minute)
 				b.replace("b", "c")
-				time.Sleep(time.Minute) // it has heard of c
+				time.Sleep(time.Minute) // the client learns of c
 				t.network.SetLink("client", "c", memnet.Link{Cut: true})
-				b.close("a")
-				time.Sleep(8 * time.Second) // only the late one answers
+				b.removeMember("a")
+				time.Sleep(8 * time.Second) // only the lagging member responds
 				t.network.SetLink("client", "c", memnet.Link{})
 				time.Sleep(time.Minute)
-				b.close("late")
+				b.removeMember("late")
 				time.Sleep(time.Minute)
 				if n := lost(); n > 0 {
 					t.Errorf("%d of 10 leases were lost", n)
@@ -254,31 +251,30 @@ func TestClient_DoesNotBelieveAMemberThatLags(t *testing.T) {
 	}
 }
 
-// Many clients neither ask all the time nor all at once, and those of a member that
-// dies go to different ones.
+// Clients poll rarely and not all at once, and those of a dead member spread over the others.
 func TestClient_ManyClientsFollow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	inTown(t, func(t *town) {
+	withNetwork(t, func(t *testNetwork) {
 		const clients = 60
 		b := t.cluster("ours", "a", "b", "c", "d")
 		var ends []func() int
 		for i := range clients {
-			ends = append(ends, t.hold(t.client(fmt.Sprint("client", i), at("a")), 1))
+			ends = append(ends, t.runJobs(t.client(fmt.Sprint("client", i), addrOf("a")), 1))
 		}
 		time.Sleep(time.Minute)
-		b.questions()
+		b.takeFollowCalls()
 		time.Sleep(time.Minute)
-		if n := b.questions(); n > 3*clients {
-			t.Errorf("%d questions of %d clients for the members within a minute in which nothing changed", n, clients)
+		if n := b.takeFollowCalls(); n > 3*clients {
+			t.Errorf("%d Follow calls from %d clients within a minute in which nothing changed", n, clients)
 		}
 		b.replace("d", "e")
 		time.Sleep(time.Minute)
-		if n := b.questions(); n < clients || n > 4*clients {
-			t.Errorf("%d questions of %d clients after a change, want a few each", n, clients)
+		if n := b.takeFollowCalls(); n < clients || n > 4*clients {
+			t.Errorf("%d Follow calls from %d clients after a change, want a few each", n, clients)
 		}
-		b.close("a")
+		b.removeMember("a")
 		time.Sleep(time.Minute)
 		for _, host := range []string{"b", "c", "e"} {
 			if n := b.renewals(host); n == 0 {
@@ -293,21 +289,21 @@ func TestClient_ManyClientsFollow(t *testing.T) {
 	})
 }
 
-// A member that has no room for another follower is there all the same: holders stay with it, and
-// the client learns from it who the others are.
-func TestClient_FollowsAMemberWithoutRoom(t *testing.T) {
-	inTown(t, func(t *town) {
+// A member at its limit of Follow calls still serves: holders stay with it, and the client still learns the other
+// members from it.
+func TestClient_FollowsAMemberAtItsFollowLimit(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a", "b", "c")
-		b.full = []string{"a"}
-		lost := t.hold(t.client("client", at("a")), 10)
+		b.followLimited = []string{"a"}
+		lost := t.runJobs(t.client("client", addrOf("a")), 10)
 		time.Sleep(5 * time.Minute)
 		if b.renewals("b")+b.renewals("c") > 0 || b.renewals("a") == 0 {
 			t.Errorf("renewals at a %d, b %d, c %d; want all at a", b.renewals("a"), b.renewals("b"), b.renewals("c"))
 		}
-		if n := b.questions(); n > 60 {
-			t.Errorf("%d questions for the members within 5 minutes", n)
+		if n := b.takeFollowCalls(); n > 60 {
+			t.Errorf("%d Follow calls within 5 minutes", n)
 		}
-		b.close("a")
+		b.removeMember("a")
 		time.Sleep(time.Minute)
 		if n := lost(); n > 0 {
 			t.Errorf("%d leases were lost", n)
@@ -316,10 +312,10 @@ func TestClient_FollowsAMemberWithoutRoom(t *testing.T) {
 }
 
 func TestClient_CloseEndsALookUp(t *testing.T) {
-	inTown(t, func(t *town) {
-		c := t.client("client", at("nobody"))
+	withNetwork(t, func(t *testNetwork) {
+		c := t.client("client", addrOf("nobody"))
 		looking := make(chan struct{})
-		c.ResolveBy(func(ctx context.Context, _ string) ([]string, error) {
+		c.SetResolver(func(ctx context.Context, _ string) ([]string, error) {
 			close(looking)
 			<-ctx.Done()
 			return nil, ctx.Err()

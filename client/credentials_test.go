@@ -16,23 +16,23 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// gate connects to the nodes of a town, some of which have another secret.
-type gate struct {
-	town *town
+// authDialer connects to the nodes of a testNetwork, and simulates that some of them have another secret.
+type authDialer struct {
+	env *testNetwork
 
 	mu     sync.Mutex
 	denies []string
 	open   []net.Conn
 }
 
-func (g *gate) dial(ctx context.Context, addr string) (net.Conn, error) {
+func (g *authDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
 	g.mu.Lock()
 	denied := slices.Contains(g.denies, addr)
 	g.mu.Unlock()
 	if denied {
 		return nil, &secure.DeniedError{Reason: "it has another secret"}
 	}
-	conn, err := g.town.network.Host("client").Dial(ctx, addr)
+	conn, err := g.env.network.Host("client").Dial(ctx, addr)
 	if err == nil {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -41,8 +41,8 @@ func (g *gate) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, err
 }
 
-// deny ends all connections. From now on the nodes at these addresses have another secret.
-func (g *gate) deny(addrs ...string) {
+// deny closes all connections. From now on, authentication fails at these addresses.
+func (g *authDialer) deny(addrs ...string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.open {
@@ -51,31 +51,31 @@ func (g *gate) deny(addrs ...string) {
 	g.denies, g.open = addrs, nil
 }
 
-// A name stands for all nodes, and the one to which it leads has another secret.
-func TestClient_DeniedByOneBehindAName(t *testing.T) {
-	inTown(t, func(t *town) {
+// A name resolves to several nodes, and dialing it reaches one that has another secret.
+func TestClient_AuthFailsAtOneAddressOfAName(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
 		t.cluster("ours", "good")
-		g := &gate{town: t}
-		c := dial(t, client.Config{Dial: g.dial}, at("service"))
-		c.ResolveBy(func(context.Context, string) ([]string, error) { return []string{"bad", "good"}, nil })
-		g.deny(at("service"), at("bad"))
-		if _, err := c.List(within(t), ""); err != nil {
+		g := &authDialer{env: t}
+		c := dial(t, client.Config{Dial: g.dial}, addrOf("service"))
+		c.SetResolver(func(context.Context, string) ([]string, error) { return []string{"bad", "good"}, nil })
+		g.deny(addrOf("service"), addrOf("bad"))
+		if _, err := c.List(testContext(t), ""); err != nil {
 			t.Error(err)
 		}
-		alone := dial(t, client.Config{Dial: g.dial}, at("service"))
-		alone.ResolveBy(func(context.Context, string) ([]string, error) { return []string{"bad"}, nil })
+		alone := dial(t, client.Config{Dial: g.dial}, addrOf("service"))
+		alone.SetResolver(func(context.Context, string) ([]string, error) { return []string{"bad"}, nil })
 		if _, err := alone.List(bg, ""); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), "another secret") {
 			t.Errorf("where all deny it: %v, want ErrInvalid", err)
 		}
 	})
 }
 
-// While a secret is replaced the two ends may differ for a while. That ends no schedule.
-func TestClient_DeniedForAWhile(t *testing.T) {
-	inTown(t, func(t *town) {
+// During a secret rotation, authentication may fail for a while. That must not end a schedule.
+func TestClient_SurvivesTemporaryAuthFailure(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
 		t.cluster("ours", "a")
-		g := &gate{town: t}
-		c := dial(t, client.Config{Dial: g.dial}, at("a"))
+		g := &authDialer{env: t}
+		c := dial(t, client.Config{Dial: g.dial}, addrOf("a"))
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		var runs atomic.Int64
@@ -85,8 +85,8 @@ func TestClient_DeniedForAWhile(t *testing.T) {
 				func(context.Context, time.Time, lease.Grant) error { runs.Add(1); return nil })
 		}()
 		time.Sleep(5 * time.Minute)
-		g.deny(at("a"))
-		if _, err := c.List(within(t), ""); !errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), "another secret") {
+		g.deny(addrOf("a"))
+		if _, err := c.List(testContext(t), ""); !errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), "another secret") {
 			t.Errorf("denied: %v, want ErrUnavailable with the reason", err)
 		}
 		time.Sleep(5 * time.Minute)
@@ -94,7 +94,7 @@ func TestClient_DeniedForAWhile(t *testing.T) {
 		g.deny()
 		time.Sleep(5 * time.Minute)
 		if after := runs.Load(); before == 0 || after == before {
-			t.Errorf("%d runs before the secret was another, and %d later", before, after-before)
+			t.Errorf("%d runs before the secret changed, and %d later", before, after-before)
 		}
 		cancel()
 		if err := <-ended; err != nil {

@@ -27,8 +27,8 @@ import (
 
 var bg = context.Background()
 
-// generous bounds the wait for what must happen.
-const generous = 30 * time.Second
+// testTimeout limits the wait for something that must happen.
+const testTimeout = 30 * time.Second
 
 // member serves a store over loopback, as a node of a cluster does.
 type member struct {
@@ -37,63 +37,62 @@ type member struct {
 	raftleasev1connect.UnimplementedPeerServiceHandler
 
 	addr  string
-	id    string // of its cluster
+	id    string // the cluster's ID
 	store *memstore.Store
-	// intercept, if set, is asked before a call is carried out. What it returns
-	// besides nil is the answer.
+	// intercept, if set, is called before a call is executed. If it returns an error, that is the response.
 	intercept func(ctx context.Context, verb string) error
-	// answer, if set, may hold an answer back or replace it by an error.
-	answer  func(ctx context.Context, verb string) error
-	lease   raftleasev1connect.LeaseServiceHandler // defaults to one that serves store
-	cluster raftleasev1connect.ClusterServiceHandler
-	server  *rpc.Server
-	served  chan error
-	once    sync.Once
+	// beforeReply, if set, is called after a call is executed. It may delay the response or replace it with an error.
+	beforeReply func(ctx context.Context, verb string) error
+	lease       raftleasev1connect.LeaseServiceHandler // defaults to one that serves store
+	cluster     raftleasev1connect.ClusterServiceHandler
+	server      *rpc.Server
+	served      chan error
+	once        sync.Once
 }
 
-// members is a listener of connections that may ask for anything.
-type members struct{ net.Listener }
+// trustedListener gives every connection the role of a member, which may make any call.
+type trustedListener struct{ net.Listener }
 
-func (l members) Accept() (net.Conn, error) {
+func (l trustedListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return trusted{c}, err
+	return trustedConn{c}, err
 }
 
-type trusted struct{ net.Conn }
+type trustedConn struct{ net.Conn }
 
-func (trusted) Peer() secure.Peer { return secure.Peer{Role: secure.Member} }
+func (trustedConn) Peer() secure.Peer { return secure.Peer{Role: secure.Member} }
 
-// start starts a member of the given store on a port of its own.
-func start(t testing.TB, store *memstore.Store, set ...func(*member)) *member {
+// startMember starts a member for store on its own loopback port.
+func startMember(t testing.TB, store *memstore.Store, set ...func(*member)) *member {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startOn(t, ln, store, set...)
+	return startMemberOn(t, ln, store, set...)
 }
 
-func startOn(t testing.TB, ln net.Listener, store *memstore.Store, set ...func(*member)) *member {
+func startMemberOn(t testing.TB, ln net.Listener, store *memstore.Store, set ...func(*member)) *member {
 	t.Helper()
 	m := &member{addr: ln.Addr().String(), store: store, served: make(chan error, 1)}
-	m.lease, m.cluster = leases{m}, m
+	m.lease, m.cluster = leaseService{m}, m
 	for _, f := range set {
 		f(m)
 	}
-	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Start: m.start, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }})
-	go func() { m.served <- m.server.Serve(members{ln}) }()
+	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Start: m.startCall, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }})
+	go func() { m.served <- m.server.Serve(trustedListener{ln}) }()
 	t.Cleanup(func() { m.stop(t) })
 	return m
 }
 
-// stop cuts everybody off.
-func (m *member) stop(t testing.TB) { m.finish(t, 0) }
+// stop closes the member and all its connections at once.
+func (m *member) stop(t testing.TB) { m.shutDown(t, 0) }
 
-// finish stops the member, which has so much time to answer.
-func (m *member) finish(t testing.TB, within time.Duration) {
+// shutDown stops the member, and gives its calls the time grace to finish.
+func (m *member) shutDown(t testing.TB, grace time.Duration) {
 	t.Helper()
 	m.once.Do(func() {
-		ctx, cancel := context.WithTimeout(bg, within)
+		ctx, cancel := context.WithTimeout(bg, grace)
 		defer cancel()
 		if err := m.server.Close(ctx); err != nil {
 			t.Errorf("close member: %v", err)
@@ -123,13 +122,13 @@ func dial(t testing.TB, cfg client.Config, addrs ...string) *client.Client {
 	return c
 }
 
-// sent is err as a member sends it.
-func sent(err error) error { return rpc.Error(wire.Detail(err), err.Error()) }
+// wireError returns err as a member would send it.
+func wireError(err error) error { return rpc.Error(wire.Detail(err), err.Error()) }
 
-// leases is the lease service of a member.
-type leases struct{ *member }
+// leaseService is the lease service of a member.
+type leaseService struct{ *member }
 
-// serve carries out one call.
+// serve executes one call, between the member's hooks.
 func serve[Resp any](ctx context.Context, m *member, verb string, do func() (*Resp, error)) (*Resp, error) {
 	if m.intercept != nil {
 		if err := m.intercept(ctx, verb); err != nil {
@@ -137,18 +136,18 @@ func serve[Resp any](ctx context.Context, m *member, verb string, do func() (*Re
 		}
 	}
 	resp, err := do()
-	if m.answer != nil {
-		if err := m.answer(ctx, verb); err != nil {
+	if m.beforeReply != nil {
+		if err := m.beforeReply(ctx, verb); err != nil {
 			return nil, err
 		}
 	}
 	if err != nil {
-		return nil, sent(err)
+		return nil, wireError(err)
 	}
 	return resp, nil
 }
 
-func (l leases) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	verb := "acquire"
 	if req.Wait {
 		verb = "wait"
@@ -165,14 +164,14 @@ func (l leases) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.Acquir
 			return nil, err
 		}
 		resp := &pb.AcquireResponse{Token: g.Token, Ttl: durationpb.New(ttl)}
-		if req.Wait { // the store keeps to itself how long, but a grant shows it
+		if req.Wait { // memstore does not report the queue time, but the grant implies it
 			resp.Parked = durationpb.New(max(0, g.Remaining()+anchor.Elapsed()-lease.Shorter(ttl)))
 		}
 		return resp, nil
 	})
 }
 
-func (l leases) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
+func (l leaseService) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
 	return serve(ctx, l.member, "acquire all", func() (*pb.AcquireAllResponse, error) {
 		grants, err := l.store.AcquireAll(ctx, req.Names, req.Owner, req.Ttl.AsDuration())
 		resp := &pb.AcquireAllResponse{Ttl: req.Ttl}
@@ -191,30 +190,30 @@ func grantOf(req interface {
 	return lease.Grant{Name: req.GetName(), Owner: req.GetOwner(), Token: req.GetToken()}
 }
 
-func (l leases) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
+func (l leaseService) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
 	return serve(ctx, l.member, "renew", func() (*pb.RenewResponse, error) {
 		_, err := l.store.Renew(ctx, grantOf(req), req.Ttl.AsDuration())
 		return &pb.RenewResponse{}, err
 	})
 }
 
-func (leases) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
+func (leaseService) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
 	return nil, errors.New("this client sends each renewal by itself")
 }
 
-func (l leases) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
+func (l leaseService) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
 	return serve(ctx, l.member, "release", func() (*pb.ReleaseResponse, error) {
 		return &pb.ReleaseResponse{}, l.store.Release(ctx, grantOf(req))
 	})
 }
 
-func (l leases) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, error) {
+func (l leaseService) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, error) {
 	return serve(ctx, l.member, "put", func() (*pb.PutResponse, error) {
 		return &pb.PutResponse{}, l.store.Put(ctx, grantOf(req), req.Data)
 	})
 }
 
-func (l leases) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, error) {
+func (l leaseService) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, error) {
 	verb := "get"
 	if req.Stale {
 		verb = "get stale"
@@ -228,7 +227,7 @@ func (l leases) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, e
 // listPage is small, so that the tests see many pages.
 const listPage = 2
 
-func (l leases) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
+func (l leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
 	verb := "list"
 	if req.Stale {
 		verb = "list stale"
@@ -249,7 +248,7 @@ func (l leases) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse
 	})
 }
 
-func (l leases) Watch(ctx context.Context, req *pb.WatchRequest, stream *connect.ServerStream[pb.WatchResponse]) error {
+func (l leaseService) Watch(ctx context.Context, req *pb.WatchRequest, stream *connect.ServerStream[pb.WatchResponse]) error {
 	_, err := serve(ctx, l.member, "watch", func() (*struct{}, error) {
 		return nil, l.store.Watch(ctx, req.Prefix, req.After, func(e lease.Event) error {
 			return stream.Send(wire.WatchResponse(e))
@@ -262,14 +261,14 @@ func (m *member) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse,
 	return &pb.StatusResponse{Id: m.addr}, nil
 }
 
-// Follow has no news, ever.
+// Follow never reports a change.
 func (m *member) Follow(ctx context.Context, _ *pb.FollowRequest) (*pb.FollowResponse, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-// start is rpc.ServerConfig.Start.
-func (m *member) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
+// startCall implements rpc.ServerConfig.Start.
+func (m *member) startCall(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
 	t.Go(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, math.MaxInt64))
 		defer cancel()

@@ -9,26 +9,26 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// history is what the members of a cluster report to a watch.
-type history []lease.Event
+// eventHistory is the sequence of events that the members of a cluster report to a watch.
+type eventHistory []lease.Event
 
-func histories(t *rapid.T) history {
-	var h history
+func drawHistory(t *rapid.T) eventHistory {
+	var h eventHistory
 	index := uint64(0)
 	for n := rapid.IntRange(1, 30).Draw(t, "events"); len(h) < n; {
 		index += rapid.Uint64Range(1, 3).Draw(t, "step")
 		for range rapid.IntRange(1, 4).Draw(t, "of one index") {
 			kind := rapid.SampledFrom([]lease.EventKind{lease.EventGranted, lease.EventExtended, ""}).Draw(t, "kind")
-			// Equal events of one index can be told apart only by their number.
+			// Events of one index differ only in their position, which the token makes visible.
 			h = append(h, lease.Event{Index: index, Kind: kind, Record: lease.Record{Name: "x", Token: uint64(len(h) + 1)}})
 		}
 	}
 	return h
 }
 
-// stream is what a member reports after an index, if it knows up to a position.
-// Without the changes after that index it begins with its state.
-func (h history) stream(after uint64, upTo int, forgotten bool) []lease.Event {
+// stream returns what a member sends for a watch that starts after the given index. If after is 0, or the member has
+// forgotten those changes, it first sends its state as of position upTo.
+func (h eventHistory) stream(after uint64, upTo int, forgotten bool) []lease.Event {
 	var out []lease.Event
 	if after == 0 || forgotten {
 		at := uint64(0)
@@ -47,35 +47,34 @@ func (h history) stream(after uint64, upTo int, forgotten bool) []lease.Event {
 	return out
 }
 
-// ends moves a position to the end of its index: a state is one of whole
-// entries.
-func (h history) ends(upTo int) int {
+// endOfIndex advances a position to the end of its index, because a state includes only whole entries.
+func (h eventHistory) endOfIndex(upTo int) int {
 	for upTo > 0 && upTo < len(h) && h[upTo].Index == h[upTo-1].Index {
 		upTo++
 	}
 	return upTo
 }
 
-func TestPlace_LosesNothingAndRepeatsNothing(t *testing.T) {
+func TestWatchCursor_LosesNothingAndRepeatsNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := histories(t)
+		h := drawHistory(t)
 		var seen []lease.Event
-		p := newPlace(0)
+		p := newWatchCursor(0)
 		for cuts := rapid.IntRange(0, 8).Draw(t, "cuts"); cuts >= 0; cuts-- {
-			upTo := h.ends(rapid.IntRange(0, len(h)).Draw(t, "member knows"))
+			upTo := h.endOfIndex(rapid.IntRange(0, len(h)).Draw(t, "member knows"))
 			all := h.stream(p.after, upTo, rapid.Bool().Draw(t, "forgotten"))
 			if cuts > 0 {
 				all = all[:rapid.IntRange(0, len(all)).Draw(t, "cut")]
 			}
-			p.begin()
+			p.startStream()
 			for _, e := range all {
-				seen = append(seen, p.next(e)...)
+				seen = append(seen, p.advance(e)...)
 			}
 		}
 
 		// Replay what was reported: each state stands for all changes up to its
 		// index, and each change has to be the next one.
-		at := 0 // events of h that were told
+		at := 0 // number of events of h that were reported
 		for i, e := range seen {
 			switch e.Kind {
 			case lease.EventState:
@@ -103,7 +102,7 @@ func TestPlace_LosesNothingAndRepeatsNothing(t *testing.T) {
 			at++
 		}
 		if at != len(h) {
-			t.Fatalf("%d of %d events were told: %v of %v", at, len(h), seen, h)
+			t.Fatalf("%d of %d events were reported: %v of %v", at, len(h), seen, h)
 		}
 	})
 }

@@ -1,0 +1,114 @@
+package client
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// memberList is the ordered list of members that a client tries. Calls start at the first member, and move to the
+// next if it does not respond. Configured addresses stay in the list forever, and others for as long as the cluster
+// or DNS reports them. It is safe for concurrent use.
+type memberList struct {
+	newMember  func(addr string) *member
+	configured []string // Config.Addrs
+
+	all atomic.Pointer[[]*member] // never empty; replaced as a whole, under mu
+
+	mu         sync.Mutex
+	advertised []string // addresses that the cluster reported
+	resolved   []string // addresses to which the configured names resolve
+}
+
+func newMemberList(configured []string, newMember func(addr string) *member) *memberList {
+	m := &memberList{newMember: newMember, configured: slices.Clone(configured)}
+	m.reorder()
+	return m
+}
+
+func (m *memberList) first() *member { return (*m.all.Load())[0] }
+func (m *memberList) count() int     { return len(*m.all.Load()) }
+
+// firstExcept returns the first member that is not in excluded, or nil.
+func (m *memberList) firstExcept(excluded []*member) *member {
+	for _, candidate := range *m.all.Load() {
+		if !slices.Contains(excluded, candidate) {
+			return candidate
+		}
+	}
+	return nil
+}
+
+// allIn reports whether set contains every member.
+func (m *memberList) allIn(set []*member) bool { return m.firstExcept(set) == nil }
+
+// rotatePast moves failed to the end of the list, if it is still the first member.
+func (m *memberList) rotatePast(failed *member) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if all := *m.all.Load(); all[0] == failed {
+		all = append(slices.Clone(all[1:]), failed)
+		m.all.Store(&all)
+	}
+}
+
+// setAdvertised replaces the addresses that the cluster reported.
+func (m *memberList) setAdvertised(addrs []string) { m.replace(&m.advertised, addrs) }
+
+// setResolved replaces the addresses to which the configured names resolve.
+func (m *memberList) setResolved(addrs []string) { m.replace(&m.resolved, addrs) }
+
+func (m *memberList) replace(old *[]string, addrs []string) {
+	slices.Sort(addrs)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !slices.Equal(*old, addrs) {
+		*old = addrs
+		m.reorder()
+	}
+}
+
+// reorder rebuilds the list from all known addresses. The current first member stays first. The others are shuffled,
+// so that the clients of a dead member do not all move to the same one. Advertised addresses alternate with
+// configured and resolved ones, because the former may be unreachable from here, and the latter may be out of date.
+func (m *memberList) reorder() {
+	var current []*member
+	if all := m.all.Load(); all != nil {
+		current = *all
+	}
+	rest := slices.DeleteFunc(slices.Concat(m.configured, m.resolved), func(addr string) bool { return slices.Contains(m.advertised, addr) })
+	advertised := slices.Clone(m.advertised)
+	if current != nil {
+		shuffle(advertised)
+		shuffle(rest)
+	}
+	var next []*member
+	add := func(addr string) {
+		same := func(m *member) bool { return m.addr == addr }
+		if slices.ContainsFunc(next, same) {
+			return
+		}
+		if i := slices.IndexFunc(current, same); i >= 0 {
+			next = append(next, current[i])
+		} else {
+			next = append(next, m.newMember(addr))
+		}
+	}
+	if current != nil && (slices.Contains(advertised, current[0].addr) || slices.Contains(rest, current[0].addr)) {
+		add(current[0].addr)
+	}
+	for i := range max(len(advertised), len(rest)) {
+		if i < len(advertised) {
+			add(advertised[i])
+		}
+		if i < len(rest) {
+			add(rest[i])
+		}
+	}
+	m.all.Store(&next)
+}
+
+func shuffle(addrs []string) {
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+}

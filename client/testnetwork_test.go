@@ -1,0 +1,224 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/transport/memnet"
+	"github.com/raftlease/raftlease/transport/rpc"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
+)
+
+// testNetwork is an in-memory network of fake clusters, in virtual time.
+type testNetwork struct {
+	testing.TB
+	network *memnet.Network
+	jobs    int
+}
+
+func withNetwork(t *testing.T, f func(t *testNetwork)) {
+	synctest.Test(t, func(t *testing.T) { f(&testNetwork{TB: t, network: memnet.New()}) })
+}
+
+// client returns a client on a host of its own.
+func (t *testNetwork) client(host string, addrs ...string) *client.Client {
+	return dial(t, client.Config{Dial: t.network.Host(host).Dial}, addrs...)
+}
+
+// fakeCluster is a cluster of fake members that share one store and one member list.
+type fakeCluster struct {
+	env   *testNetwork
+	id    string
+	store *memstore.Store
+
+	shutdownGrace time.Duration // how long a closing member may take to finish its calls
+
+	mu            sync.Mutex
+	members       map[string]*member // by address
+	former        []string           // addresses of closed members that are still advertised
+	index         uint64             // rises with every change of members
+	followCalls   int                // number of Follow calls
+	renewed       map[string]int     // number of renewals, by address
+	followLimited []string           // hosts that are at their limit of Follow calls
+}
+
+func (t *testNetwork) cluster(id string, hosts ...string) *fakeCluster {
+	b := &fakeCluster{env: t, id: id, store: newStore(t), members: map[string]*member{}, renewed: map[string]int{}}
+	for _, host := range hosts {
+		b.addMember(host)
+	}
+	return b
+}
+
+func addrOf(host string) string { return host + ":7400" }
+
+// addMember starts a member on host.
+func (b *fakeCluster) addMember(host string) {
+	b.env.Helper()
+	ln, err := b.env.network.Host(host).Listen(addrOf(host))
+	if err != nil {
+		b.env.Fatal(err)
+	}
+	m := startMemberOn(b.env, ln, b.store, func(m *member) {
+		m.id, m.cluster = b.id, &statusService{fakeCluster: b, id: host}
+		m.intercept = func(_ context.Context, verb string) error {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			if verb == "renew" {
+				b.renewed[addrOf(host)]++
+			}
+			return nil
+		}
+	})
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.members[addrOf(host)] = m
+	b.index++
+}
+
+// removeMember stops the member on host.
+func (b *fakeCluster) removeMember(host string) {
+	b.mu.Lock()
+	m := b.members[addrOf(host)]
+	delete(b.members, addrOf(host))
+	b.former = append(b.former, addrOf(host))
+	b.index++
+	b.mu.Unlock()
+	m.shutDown(b.env, b.shutdownGrace)
+}
+
+func (b *fakeCluster) replace(old, replacement string) {
+	b.addMember(replacement)
+	b.removeMember(old)
+}
+
+// replaceAll replaces the members a, b and c of one round by those of the next.
+func (b *fakeCluster) replaceAll(round int, pace time.Duration) {
+	b.mu.Lock()
+	b.former = nil
+	b.mu.Unlock()
+	for _, host := range []string{"b", "c", "a"} {
+		time.Sleep(pace)
+		b.replace(fmt.Sprint(host, round), fmt.Sprint(host, round+1))
+	}
+}
+
+// freezeStatus makes a member report its current status forever, as modified by change.
+func (b *fakeCluster) freezeStatus(host string, change func(*pb.StatusResponse)) {
+	service := b.members[addrOf(host)].cluster.(*statusService)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := service.status()
+	change(s)
+	service.frozen = s
+}
+
+// takeFollowCalls returns the number of Follow calls since it was last called.
+func (b *fakeCluster) takeFollowCalls() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	defer func() { b.followCalls = 0 }()
+	return b.followCalls
+}
+
+// renewals returns the number of renewals that the member on host has received.
+func (b *fakeCluster) renewals(host string) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.renewed[addrOf(host)]
+}
+
+// statusService reports the status of one member.
+type statusService struct {
+	raftleasev1connect.UnimplementedClusterServiceHandler
+	*fakeCluster
+	id     string
+	frozen *pb.StatusResponse // if set, the member always reports this status
+}
+
+// Status implements ClusterServiceHandler.
+func (c *statusService) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.status(), nil
+}
+
+// Follow responds like a real node: when the members change, or after a timeout.
+func (c *statusService) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.FollowResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	c.mu.Lock()
+	c.followCalls++
+	full := slices.Contains(c.followLimited, c.id)
+	c.mu.Unlock()
+	if full {
+		return nil, rpc.Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, "too many calls")
+	}
+	for {
+		c.mu.Lock()
+		res := &pb.FollowResponse{Members: fmt.Sprint(c.index), Status: c.status()}
+		c.mu.Unlock()
+		if res.Members != req.Members || ctx.Err() != nil {
+			return res, nil
+		}
+		select {
+		case <-time.After(time.Second / 2):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// status is called with mu held.
+func (c *statusService) status() *pb.StatusResponse {
+	if c.frozen != nil {
+		return c.frozen
+	}
+	s := &pb.StatusResponse{Id: c.id, ClusterId: c.fakeCluster.id, LeaderId: c.id, AppliedIndex: c.index}
+	for _, addr := range slices.AppendSeq(slices.Clone(c.former), maps.Keys(c.members)) {
+		s.Members = append(s.Members, &pb.Member{Address: addr})
+	}
+	return s
+}
+
+// runJobs runs jobs under leases from c. The returned function stops them, and returns how many lost their lease.
+func (t *testNetwork) runJobs(c *client.Client, jobs int) (lost func() int) {
+	ctx, cancel := context.WithCancel(bg)
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	var losses []error
+	for range jobs {
+		t.jobs++
+		job := lease.Job{Name: fmt.Sprint("job ", t.jobs)}
+		all.Go(func() {
+			err := lease.Run(ctx, c, job, func(ctx context.Context, _ lease.Grant) error {
+				<-ctx.Done()
+				return context.Cause(ctx)
+			})
+			if !errors.Is(err, context.Canceled) {
+				mu.Lock()
+				defer mu.Unlock()
+				losses = append(losses, err)
+			}
+		})
+	}
+	return func() int {
+		cancel()
+		all.Wait()
+		if len(losses) > 0 {
+			t.Log(losses[0])
+		}
+		return len(losses)
+	}
+}
