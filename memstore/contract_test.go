@@ -20,7 +20,7 @@ func TestStore_Contract(t *testing.T) {
 	}.Run(t)
 }
 
-// The shorter the leases, the more a slow machine gets in between.
+// With short leases, scheduling delays exercise more of the timing paths.
 func TestStore_ContractWithShortLeases(t *testing.T) {
 	const shortest = 50 * time.Millisecond
 	leasetest.Suite{

@@ -14,28 +14,28 @@ import (
 	"pgregory.net/rapid"
 )
 
-// G3: to the nanosecond, ttl and drift.
+// G3: a grant lasts exactly its TTL plus the drift allowance.
 func TestStore_ExpiresAfterTTLAndDrift(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", 10*time.Second)
 		time.Sleep(lease.Longer(10*time.Second) - 1)
 		if r := remaining(t, s, "x"); r != 1 {
 			t.Errorf("%v remain, want 1ns", r)
 		}
 		if g.Check() == nil {
-			t.Error("the holder believes in its grant up to the last moment, want it to stop earlier (G4)")
+			t.Error("the holder's grant is valid up to the last moment, want it to stop earlier (G4)")
 		}
 		time.Sleep(time.Nanosecond)
 		if next := acquire(t, s, "x", "b", time.Second); next.Token <= g.Token {
 			t.Errorf("token %d after %d (G2)", next.Token, g.Token)
 		}
-		lostBecause(t, s, g, lease.ReasonTaken)
+		wantLost(t, s, g, lease.ReasonTaken)
 	})
 }
 
-// The holder stops 0.1 % before and the store waits 0.1 % longer.
+// The holder stops 0.1% early, and the store waits 0.1% longer.
 func TestStore_HolderStopsBeforeTheTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", 10*time.Second)
 		time.Sleep(lease.Shorter(10*time.Second) - 1)
 		if err := g.Check(); err != nil {
@@ -53,20 +53,20 @@ func TestStore_HolderStopsBeforeTheTTL(t *testing.T) {
 }
 
 func TestStore_TimerExpiresWithoutACall(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		start := time.Now()
 		x := acquire(t, s, "x", "a", 10*time.Second)
-		acquire(t, s, "y", "a", 3*time.Second) // the alarm has to move forward
+		acquire(t, s, "y", "a", 3*time.Second) // the timer must move to an earlier time
 		acquire(t, s, "z", "a", 11*time.Second)
 		ends := map[string]time.Duration{
 			"x": 2*time.Second + lease.Longer(10*time.Second), "y": lease.Longer(3 * time.Second), "z": lease.Longer(11 * time.Second),
 		}
-		waiters := map[string]*waiting{}
+		waiters := map[string]*waitCall{}
 		for name := range ends {
-			waiters[name] = parks(bg, s, name, "b", time.Minute)
+			waiters[name] = startWait(bg, s, name, "b", time.Minute)
 		}
 		time.Sleep(2 * time.Second)
-		renew(t, s, x, 10*time.Second) // now behind z; after this nobody calls
+		renew(t, s, x, 10*time.Second) // now later than z; this is the last call
 		for name, w := range waiters {
 			<-w.done
 			if got := w.at.Sub(start); got != ends[name] {
@@ -76,11 +76,11 @@ func TestStore_TimerExpiresWithoutACall(t *testing.T) {
 	})
 }
 
-func TestStore_AlarmThatRingsTooEarlyIsSetAgain(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+func TestStore_TimerThatFiresEarlyIsReset(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		start := time.Now()
 		g := acquire(t, s, "x", "a", 10*time.Second)
-		w := parks(bg, s, "x", "b", time.Minute)
+		w := startWait(bg, s, "x", "b", time.Minute)
 		time.Sleep(5 * time.Second)
 		renew(t, s, g, 10*time.Second)
 		<-w.done
@@ -91,7 +91,7 @@ func TestStore_AlarmThatRingsTooEarlyIsSetAgain(t *testing.T) {
 }
 
 func TestStore_EqualDeadlinesEndInOrderOfName(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		for _, name := range []string{"c", "a", "d", "b"} {
 			acquire(t, s, name, "o", time.Second)
 		}
@@ -112,9 +112,9 @@ func TestStore_EqualDeadlinesEndInOrderOfName(t *testing.T) {
 	})
 }
 
-// G3: what was promised stays promised; the recorded ttl follows later.
-func TestStore_ShorterTTLFollowsDownOnceTheLongerRanOut(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+// G3: a shorter TTL does not shorten an earlier promise, and is recorded only once it reaches beyond it.
+func TestStore_ShorterTTLKeepsTheLongerPromise(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", 10*time.Second)
 		recorded := func(want time.Duration) {
 			t.Helper()
@@ -139,8 +139,8 @@ func TestStore_ShorterTTLFollowsDownOnceTheLongerRanOut(t *testing.T) {
 	})
 }
 
-func TestStore_KeepsNothingOfWhatEnded(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+func TestStore_ForgetsEndedLeases(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		for i := range 100 {
 			g := acquire(t, s, fmt.Sprint(i), "a", time.Second)
 			if i%2 == 0 {
@@ -159,15 +159,14 @@ func TestStore_KeepsNothingOfWhatEnded(t *testing.T) {
 		synctest.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(s.records) != 0 || s.next != never || s.rings != never {
-			t.Errorf("%d records, a deadline at %v, an alarm at %v; want nothing", len(s.records), s.next, s.rings)
+		if len(s.records) != 0 || s.nextDeadline != never || s.timerAt != never {
+			t.Errorf("%d records, a deadline at %v, a timer at %v; want nothing", len(s.records), s.nextDeadline, s.timerAt)
 		}
 	})
 }
 
-// A store does what the plainest model of a lease does (G1, G2, G3), whatever
-// the order of calls and times.
-func TestStore_DoesWhatTheModelDoes(t *testing.T) {
+// For any sequence of calls and delays, a Store behaves like a minimal model of a lease (G1, G2, G3).
+func TestStore_MatchesModel(t *testing.T) {
 	type modelled struct {
 		owner    string
 		token    uint64
@@ -252,22 +251,22 @@ func TestStore_HolderClock(t *testing.T) {
 		{"G4 at the deadline the grant is over", lease.Shorter(ttl), 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			holder := &handClock{at: clock.Reading{Boot: time.Hour, Wall: 50 * 365 * 24 * time.Hour}}
-			s := open(Config{Holder: holder}, func() time.Duration { return 0 }) // the store's clock stands
+			holder := &manualClock{at: clock.Reading{Boot: time.Hour, Wall: 50 * 365 * 24 * time.Hour}}
+			s := open(Config{Holder: holder}, func() time.Duration { return 0 }) // the store's clock is stopped
 			defer s.Close()
 			g := acquire(t, s, "x", "a", ttl)
-			holder.moves(c.boot, c.wall)
+			holder.advance(c.boot, c.wall)
 			if err := g.Check(); (err == nil) != c.good {
 				t.Errorf("check: %v, want good: %v", err, c.good)
 			}
-			holder.moves(0, -c.wall) // once lost, lost for ever
+			holder.advance(0, -c.wall) // correcting the clock does not revive the grant
 			if err := g.Check(); (err == nil) != c.good {
 				t.Errorf("check after the clock was set right: %v, want good: %v", err, c.good)
 			}
 			if r := remaining(t, s, "x"); r != lease.Longer(ttl) {
 				t.Errorf("%v remain by the store's clock, want %v (G3)", r, lease.Longer(ttl))
 			}
-			// The holder lost it, the store did not: it may be renewed.
+			// The grant has ended for the holder but not for the store, so it can be renewed.
 			if err := renew(t, s, g, ttl).Check(); err != nil {
 				t.Errorf("renewed: %v", err)
 			}

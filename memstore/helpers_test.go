@@ -14,36 +14,35 @@ import (
 
 var bg = context.Background()
 
-// handClock is a holder's clock that a test sets.
-type handClock struct {
+// manualClock is a holder's clock that a test sets.
+type manualClock struct {
 	mu sync.Mutex
 	at clock.Reading
 }
 
-func (c *handClock) Now() clock.Reading {
+func (c *manualClock) Now() clock.Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.at
 }
 
-// moves advances the two clocks, each by its own.
-func (c *handClock) moves(boot, wall time.Duration) {
+// advance moves the boot clock and the wall clock independently.
+func (c *manualClock) advance(boot, wall time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at.Boot += boot
 	c.at.Wall += wall
 }
 
-// bubbleClock is a holder's clock on a bubble's virtual time alone.
+// bubbleClock is a holder's clock that reads only the virtual time of a synctest bubble.
 type bubbleClock struct{}
 
 func (bubbleClock) Now() clock.Reading {
 	return clock.Reading{Wall: time.Duration(time.Now().UnixNano())}
 }
 
-// inBubble runs a test with a store in virtual time. Close has to end all that
-// the store has under way, or the bubble reports it.
-func inBubble(t *testing.T, test func(t *testing.T, s *Store)) {
+// withStore runs a test with a store in virtual time. synctest fails the test if Close leaves a call blocked.
+func withStore(t *testing.T, test func(t *testing.T, s *Store)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := open(Config{Holder: bubbleClock{}}, clock.Monotonic())
@@ -77,10 +76,10 @@ func release(t testing.TB, s *Store, g lease.Grant) {
 	}
 }
 
-// remaining returns what a refused owner is told.
+// remaining returns the remaining time that a refused acquire reports.
 func remaining(t testing.TB, s *Store, name string) time.Duration {
 	t.Helper()
-	_, err := s.Acquire(bg, name, "stranger", time.Second)
+	_, err := s.Acquire(bg, name, "rival", time.Second)
 	var h *lease.HeldError
 	if !errors.As(err, &h) {
 		t.Fatalf("acquire %q, which should be held: %v", name, err)
@@ -88,8 +87,8 @@ func remaining(t testing.TB, s *Store, name string) time.Duration {
 	return h.Remaining
 }
 
-// lostBecause checks that g is lost for that reason.
-func lostBecause(t testing.TB, s *Store, g lease.Grant, want lease.Reason) *lease.LostError {
+// wantLost checks that g is lost for the given reason.
+func wantLost(t testing.TB, s *Store, g lease.Grant, want lease.Reason) *lease.LostError {
 	t.Helper()
 	_, err := s.Renew(bg, g, time.Minute)
 	var l *lease.LostError
@@ -102,17 +101,17 @@ func lostBecause(t testing.TB, s *Store, g lease.Grant, want lease.Reason) *leas
 	return l
 }
 
-// waiting is an AcquireWait under way.
-type waiting struct {
+// waitCall is an AcquireWait in flight.
+type waitCall struct {
 	done  chan struct{}
 	grant lease.Grant
 	err   error
-	at    time.Time // of its return
+	at    time.Time // when it returned
 }
 
-// parks starts an AcquireWait and returns when it is parked or done.
-func parks(ctx context.Context, s *Store, name, owner string, ttl time.Duration) *waiting {
-	w := &waiting{done: make(chan struct{})}
+// startWait starts an AcquireWait, and returns once it is queued or done.
+func startWait(ctx context.Context, s *Store, name, owner string, ttl time.Duration) *waitCall {
+	w := &waitCall{done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		w.grant, w.err = s.AcquireWait(ctx, name, owner, ttl)
@@ -122,7 +121,7 @@ func parks(ctx context.Context, s *Store, name, owner string, ttl time.Duration)
 	return w
 }
 
-func (w *waiting) isDone() bool {
+func (w *waitCall) isDone() bool {
 	select {
 	case <-w.done:
 		return true

@@ -17,16 +17,16 @@ func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	now, err := s.begin(ctx)
+	now, err := s.beginCall(ctx)
 	if err != nil {
 		return lease.Record{}, fmt.Errorf("get lease %q: %w", name, err)
 	}
-	defer s.finish(now)
+	defer s.endCall(now)
 	r := s.records[name]
 	if r == nil {
 		return lease.Record{}, fmt.Errorf("get lease %q: %w", name, lease.ErrNotFound)
 	}
-	return outside(r.record(now)), nil
+	return cloneRecord(r.toRecord(now)), nil
 }
 
 // List returns the records of the leases whose names start with prefix. See [lease.Inspector].
@@ -34,11 +34,11 @@ func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error)
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, err
 	}
-	now, err := s.begin(ctx)
+	now, err := s.beginCall(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list leases: %w", err)
 	}
-	defer s.finish(now)
+	defer s.endCall(now)
 	return s.list(prefix, now), nil
 }
 
@@ -47,14 +47,14 @@ func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	now, err := s.begin(ctx)
+	now, err := s.beginCall(ctx)
 	if err != nil {
 		return fmt.Errorf("put data of lease %q: %w", g.Name, err)
 	}
-	defer s.finish(now)
-	r := s.live(g)
+	defer s.endCall(now)
+	r := s.liveRecord(g)
 	if r == nil {
-		return s.lost(g)
+		return s.lostError(g)
 	}
 	r.data, r.dataToken = nil, 0
 	if len(data) > 0 {
@@ -64,19 +64,19 @@ func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	return nil
 }
 
-// list returns the records with that prefix in byte order of their names.
+// list returns the records whose names start with prefix, sorted by name.
 func (s *Store) list(prefix string, now time.Duration) []lease.Record {
 	out := []lease.Record{}
 	for _, name := range slices.Sorted(maps.Keys(s.records)) {
 		if strings.HasPrefix(name, prefix) {
-			out = append(out, outside(s.records[name].record(now)))
+			out = append(out, cloneRecord(s.records[name].toRecord(now)))
 		}
 	}
 	return out
 }
 
-// outside returns r for a caller, who may change its data.
-func outside(r lease.Record) lease.Record {
+// cloneRecord returns r with a copy of its data, which the caller may modify.
+func cloneRecord(r lease.Record) lease.Record {
 	r.Data = bytes.Clone(r.Data)
 	return r
 }

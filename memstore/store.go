@@ -30,32 +30,32 @@ func (c Config) Validate() error {
 // Store is an in-memory [lease.FullStore]. It is safe for concurrent use. It runs no background
 // goroutine; a single timer expires leases.
 type Store struct {
-	limits lease.Limits
-	holder clock.Holder
-	now    clock.Granter
-	done   chan struct{} // closed by Close
+	limits      lease.Limits
+	holderClock clock.Holder
+	now         clock.Granter
+	done        chan struct{} // closed by Close
 
-	mu      sync.Mutex
-	closed  bool
-	token   uint64 // the last one given; at one a microsecond, 2^53 of them last 285 years
-	records map[string]*record
-	next    time.Duration // no grant ends before this, on Store.now
-	alarm   *time.Timer   // nil before the first grant
-	rings   time.Duration // when alarm does, on Store.now
-	past    history
+	mu           sync.Mutex
+	closed       bool
+	lastToken    uint64 // the last token issued; at one per microsecond, 2^53 last 285 years
+	records      map[string]*record
+	nextDeadline time.Duration // no grant ends before this, on Store.now
+	timer        *time.Timer   // nil before the first grant
+	timerAt      time.Duration // when timer fires, on Store.now
+	history      history
 }
 
-// record is one name that is held or has data.
+// record is the state of a name that is held or has data.
 type record struct {
 	name      string
 	owner     string // "" when free
 	token     uint64
 	ttl       time.Duration
 	deadline  time.Duration // on Store.now
-	data      []byte        // never changed in place
+	data      []byte        // never modified in place
 	dataToken uint64
 	index     uint64    // of the change that last granted, extended or freed it
-	queue     []*waiter // in the order of their calls; empty when free
+	queue     []*waiter // in order of arrival; empty when free
 }
 
 // New returns an empty Store with the default configuration.
@@ -73,17 +73,17 @@ func Open(c Config) (*Store, error) {
 
 func open(c Config, now clock.Granter) *Store {
 	s := &Store{
-		limits:  c.Limits.WithDefaults(),
-		holder:  c.Holder,
-		now:     now,
-		done:    make(chan struct{}),
-		records: map[string]*record{},
-		next:    never,
-		rings:   never,
-		past:    newHistory(),
+		limits:       c.Limits.WithDefaults(),
+		holderClock:  c.Holder,
+		now:          now,
+		done:         make(chan struct{}),
+		records:      map[string]*record{},
+		nextDeadline: never,
+		timerAt:      never,
+		history:      newHistory(),
 	}
-	if s.holder == nil {
-		s.holder = clock.System()
+	if s.holderClock == nil {
+		s.holderClock = clock.System()
 	}
 	return s
 }
@@ -97,8 +97,8 @@ func (s *Store) Close() error {
 	if !s.closed {
 		s.closed = true
 		close(s.done)
-		if s.alarm != nil {
-			s.alarm.Stop()
+		if s.timer != nil {
+			s.timer.Stop()
 		}
 	}
 	return nil
@@ -107,9 +107,9 @@ func (s *Store) Close() error {
 // Guarantee returns [lease.Exclusive].
 func (s *Store) Guarantee() lease.Guarantee { return lease.Exclusive }
 
-// begin locks s for one call and returns the time at which the call happens.
-// What is due by then has expired. On an error s is not locked.
-func (s *Store) begin(ctx context.Context) (time.Duration, error) {
+// beginCall locks s, expires the grants that are due, and returns the time of the call. After an error, s is not
+// locked.
+func (s *Store) beginCall(ctx context.Context) (time.Duration, error) {
 	s.mu.Lock()
 	switch {
 	case s.closed:
@@ -117,26 +117,26 @@ func (s *Store) begin(ctx context.Context) (time.Duration, error) {
 		return 0, lease.ErrClosed
 	case ctx.Err() != nil:
 		s.mu.Unlock()
-		return 0, ended(ctx)
+		return 0, contextError(ctx)
 	}
 	now := s.now()
 	s.expire(now)
 	return now, nil
 }
 
-// finish ends what begin began.
-func (s *Store) finish(now time.Duration) {
-	s.arm(now)
+// endCall sets the timer and unlocks s. It follows every successful beginCall.
+func (s *Store) endCall(now time.Duration) {
+	s.armTimer(now)
 	s.mu.Unlock()
 }
 
-// ended is the error of a call that did nothing because its ctx ended first.
-func ended(ctx context.Context) error {
+// contextError returns the error of a call that was not executed because ctx ended first.
+func contextError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 }
 
-// record returns r as others see it at now.
-func (r *record) record(now time.Duration) lease.Record {
+// toRecord returns the public form of r at the time now. It shares r's data.
+func (r *record) toRecord(now time.Duration) lease.Record {
 	out := lease.Record{
 		Name: r.name, Owner: r.owner, Token: r.token, TTL: r.ttl,
 		Data: r.data, DataToken: r.dataToken, Index: r.index,

@@ -9,13 +9,13 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// waiter is one parked AcquireWait.
+// waiter is one queued AcquireWait.
 type waiter struct {
-	ctx    context.Context
-	owner  string
-	ttl    time.Duration
-	anchor lease.Anchor
-	since  time.Duration // when it was parked, on Store.now
+	ctx      context.Context
+	owner    string
+	ttl      time.Duration
+	sentAt   lease.Anchor
+	queuedAt time.Duration // on Store.now
 
 	granted bool          // guarded by Store.mu
 	grant   lease.Grant   // set before ready is closed
@@ -28,7 +28,7 @@ func (s *Store) AcquireWait(ctx context.Context, name, owner string, ttl time.Du
 	if err := lease.CheckAcquire(name, owner, ttl, s.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	w := &waiter{ctx: ctx, owner: owner, ttl: ttl, anchor: lease.AnchorOn(s.holder), ready: make(chan struct{})}
+	w := &waiter{ctx: ctx, owner: owner, ttl: ttl, sentAt: lease.AnchorOn(s.holderClock), ready: make(chan struct{})}
 	if err := s.enqueue(w, name); err != nil {
 		return lease.Grant{}, fmt.Errorf("wait for lease %q: %w", name, err)
 	}
@@ -37,7 +37,7 @@ func (s *Store) AcquireWait(ctx context.Context, name, owner string, ttl time.Du
 	case <-w.ready:
 		return w.grant, nil
 	case <-ctx.Done():
-		err = ended(ctx)
+		err = contextError(ctx)
 	case <-s.done:
 		err = lease.ErrClosed
 	}
@@ -47,15 +47,15 @@ func (s *Store) AcquireWait(ctx context.Context, name, owner string, ttl time.Du
 	return lease.Grant{}, fmt.Errorf("wait for lease %q: %w", name, err)
 }
 
-// enqueue serves w at once or parks it.
+// enqueue grants the lease to w at once if it can, and otherwise queues w.
 func (s *Store) enqueue(w *waiter, name string) error {
-	now, err := s.begin(w.ctx)
+	now, err := s.beginCall(w.ctx)
 	if err != nil {
 		return err
 	}
-	defer s.finish(now)
-	w.since = now
-	r := s.take(name, w.owner, w.ttl, now)
+	defer s.endCall(now)
+	w.queuedAt = now
+	r := s.tryAcquire(name, w.owner, w.ttl, now)
 	if r.owner == w.owner {
 		w.serve(r, now)
 		return nil
@@ -64,8 +64,7 @@ func (s *Store) enqueue(w *waiter, name string) error {
 	return nil
 }
 
-// dequeue takes w out of the queue, unless it was granted the name before that,
-// which it reports.
+// dequeue removes w from the queue. It returns true if w was granted the lease first.
 func (s *Store) dequeue(w *waiter, name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,10 +74,9 @@ func (s *Store) dequeue(w *waiter, name string) bool {
 	return w.granted
 }
 
-// handOver grants the free record r to its first waiter whose ctx has not
-// ended. Other calls of the same owner wait for nothing any more: they get the
-// same grant, extended.
-func (s *Store) handOver(r *record, now time.Duration) {
+// grantToNextWaiter grants the free record r to the first waiter whose context has not ended. Other waiters of the
+// same owner receive the same grant, extended by their TTLs.
+func (s *Store) grantToNextWaiter(r *record, now time.Duration) {
 	for r.owner == "" && len(r.queue) > 0 {
 		w := r.queue[0]
 		r.queue = r.queue[1:]
@@ -98,9 +96,9 @@ func (s *Store) handOver(r *record, now time.Duration) {
 	})
 }
 
-// serve gives w the grant of r. Its time in the queue is not lease time.
+// serve gives w the grant of r. The queue time does not count against the TTL.
 func (w *waiter) serve(r *record, now time.Duration) {
 	w.granted = true
-	w.grant = w.anchor.Grant(r.name, w.owner, r.token, w.ttl, now-w.since)
+	w.grant = w.sentAt.Grant(r.name, w.owner, r.token, w.ttl, now-w.queuedAt)
 	close(w.ready)
 }

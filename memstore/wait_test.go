@@ -12,11 +12,11 @@ import (
 )
 
 func TestStore_WaitersAreServedInOrder(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Minute)
-		var queue []*waiting
+		var queue []*waitCall
 		for i := range 20 {
-			queue = append(queue, parks(bg, s, "x", fmt.Sprint("owner ", i), time.Minute))
+			queue = append(queue, startWait(bg, s, "x", fmt.Sprint("owner ", i), time.Minute))
 		}
 		for i, w := range queue {
 			if w.isDone() {
@@ -40,11 +40,11 @@ func TestStore_WaitersAreServedInOrder(t *testing.T) {
 }
 
 func TestStore_WaitersOfOneOwnerAreServedTogether(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Minute)
-		first := parks(bg, s, "x", "b", 10*time.Second)
-		other := parks(bg, s, "x", "c", 10*time.Second)
-		again := parks(bg, s, "x", "b", 20*time.Second) // a retry of a call that is still parked
+		first := startWait(bg, s, "x", "b", 10*time.Second)
+		other := startWait(bg, s, "x", "c", 10*time.Second)
+		again := startWait(bg, s, "x", "b", 20*time.Second) // a retry of a call that is still queued
 		release(t, s, g)
 		synctest.Wait()
 		if !first.isDone() || !again.isDone() || first.grant.Token != again.grant.Token {
@@ -61,15 +61,14 @@ func TestStore_WaitersOfOneOwnerAreServedTogether(t *testing.T) {
 	})
 }
 
-// A context that ended before the name became free decides, also when its
-// waiter has not had time to leave.
-func TestStore_WaiterThatEndedIsPassedOver(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+// A waiter whose context ended before the name became free is skipped, even if it has not left the queue yet.
+func TestStore_SkipsACanceledWaiter(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Minute)
 		cause := errors.New("gone home")
 		ctx, cancel := context.WithCancelCause(bg)
-		left := parks(ctx, s, "x", "b", time.Minute)
-		stays := parks(bg, s, "x", "c", time.Minute)
+		left := startWait(ctx, s, "x", "b", time.Minute)
+		stays := startWait(bg, s, "x", "c", time.Minute)
 		cancel(cause)
 		release(t, s, g)
 		<-left.done
@@ -83,12 +82,12 @@ func TestStore_WaiterThatEndedIsPassedOver(t *testing.T) {
 	})
 }
 
-func TestStore_WaiterThatEndedLeavesTheQueue(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+func TestStore_CanceledWaiterLeavesTheQueue(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Minute)
 		ctx, cancel := context.WithTimeout(bg, time.Second)
 		defer cancel()
-		w := parks(ctx, s, "x", "b", time.Minute)
+		w := startWait(ctx, s, "x", "b", time.Minute)
 		<-w.done
 		if !errors.Is(w.err, context.DeadlineExceeded) {
 			t.Errorf("error %v, want the context's", w.err)
@@ -100,22 +99,22 @@ func TestStore_WaiterThatEndedLeavesTheQueue(t *testing.T) {
 		s.mu.Unlock()
 		release(t, s, g)
 		if _, err := s.Get(bg, "x"); !errors.Is(err, lease.ErrNotFound) {
-			t.Errorf("get: %v, want that nobody was granted the name", err)
+			t.Errorf("get: %v, want the name to be free", err)
 		}
 	})
 }
 
-// G4: to the nanosecond, a wait of any length costs its drift and no more.
-func TestStore_WaitIsNotLeaseTime(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+// G4: a wait of any length shortens the grant by exactly the drift allowance for that wait.
+func TestStore_QueueTimeDoesNotCountAgainstTTL(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Hour)
-		w := parks(bg, s, "x", "b", 10*time.Second)
+		w := startWait(bg, s, "x", "b", 10*time.Second)
 		time.Sleep(30 * time.Minute)
 		release(t, s, g)
 		<-w.done
-		parked := 30 * time.Minute
-		if got, want := w.grant.Remaining(), lease.Shorter(10*time.Second)-(parked-lease.Shorter(parked)); got != want {
-			t.Errorf("%v remain after a wait of %v, want %v", got, parked, want)
+		queueTime := 30 * time.Minute
+		if got, want := w.grant.Remaining(), lease.Shorter(10*time.Second)-(queueTime-lease.Shorter(queueTime)); got != want {
+			t.Errorf("%v remain after a wait of %v, want %v", got, queueTime, want)
 		}
 	})
 }

@@ -10,22 +10,20 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// historyLen is how many of the last changes a Store keeps for watchers at
-// least; at most it is twice as many. If each of them has the largest data of
-// its own, those are 32 MiB.
+// historyLen is the minimum number of recent changes that a Store keeps for watchers. It keeps at most twice as many,
+// which take 32 MiB if each has different data of the maximum size.
 const historyLen = 256
 
-// history is the last changes of a Store, one event for each index.
+// history holds the latest changes of a Store, one event for each index.
 type history struct {
-	events  []lease.Event // at most twice historyLen, so that it is moved seldom
+	events  []lease.Event // grows to twice historyLen, so that it is rarely copied
 	index   uint64        // of the last change
 	changed chan struct{} // closed at the next change
 }
 
 func newHistory() history { return history{changed: make(chan struct{})} }
 
-// since returns the events after an index; ok is false when some of them are
-// gone, or when there never was such an index.
+// since returns the events after an index. ok is false if some were dropped, or if the index is in the future.
 func (h *history) since(after uint64) (events []lease.Event, ok bool) {
 	missing := h.index - after // events the watcher has not seen
 	if after > h.index || missing > uint64(len(h.events)) {
@@ -34,8 +32,8 @@ func (h *history) since(after uint64) (events []lease.Event, ok bool) {
 	return h.events[uint64(len(h.events))-missing:], true
 }
 
-// ending says how g ended, as far as it is still known.
-func (h *history) ending(g lease.Grant) lease.Reason {
+// endReason returns why g ended, or ReasonGone if that is no longer known.
+func (h *history) endReason(g lease.Grant) lease.Reason {
 	for _, e := range slices.Backward(h.events) {
 		if e.Record.Name != g.Name || e.Record.Token != g.Token || e.Record.Owner != g.Owner {
 			continue
@@ -54,12 +52,12 @@ func (h *history) ending(g lease.Grant) lease.Reason {
 
 // publish records a change of r and wakes the watchers.
 func (s *Store) publish(kind lease.EventKind, r *record, now time.Duration) lease.Record {
-	h := &s.past
+	h := &s.history
 	h.index++
 	if kind != lease.EventData {
 		r.index = h.index
 	}
-	rec := r.record(now)
+	rec := r.toRecord(now)
 	if len(h.events) == 2*historyLen {
 		h.events = slices.Clone(h.events[historyLen:])
 	}
@@ -78,7 +76,7 @@ func (s *Store) Watch(ctx context.Context, prefix string, after uint64, fn func(
 	}
 	known := after != 0
 	for {
-		events, index, changed, err := s.changes(ctx, prefix, after, known)
+		events, index, changed, err := s.nextEvents(ctx, prefix, after, known)
 		if err != nil {
 			return fmt.Errorf("watch leases: %w", err)
 		}
@@ -87,9 +85,9 @@ func (s *Store) Watch(ctx context.Context, prefix string, after uint64, fn func(
 				continue
 			}
 			if ctx.Err() != nil {
-				return fmt.Errorf("watch leases: %w", ended(ctx))
+				return fmt.Errorf("watch leases: %w", contextError(ctx))
 			}
-			e.Record = outside(e.Record)
+			e.Record = cloneRecord(e.Record)
 			if err := fn(e); err != nil {
 				return err
 			}
@@ -98,25 +96,25 @@ func (s *Store) Watch(ctx context.Context, prefix string, after uint64, fn func(
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("watch leases: %w", ended(ctx))
+			return fmt.Errorf("watch leases: %w", contextError(ctx))
 		case <-s.done:
 			return fmt.Errorf("watch leases: %w", lease.ErrClosed)
 		}
 	}
 }
 
-// changes returns what a watcher that has seen everything up to after has to
-// see next, the index it then has seen, and a channel that is closed when there
-// is more. Without a known position it is the present state.
-func (s *Store) changes(ctx context.Context, prefix string, after uint64, known bool) (
+// nextEvents returns the events for a watcher that has seen everything up to after, the index that it has then
+// reached, and a channel that is closed at the next change. If the position is not known, or too old, the events are
+// the current state.
+func (s *Store) nextEvents(ctx context.Context, prefix string, after uint64, known bool) (
 	events []lease.Event, index uint64, changed <-chan struct{}, err error,
 ) {
-	now, err := s.begin(ctx)
+	now, err := s.beginCall(ctx)
 	if err != nil {
 		return nil, 0, nil, err
 	}
-	defer s.finish(now)
-	h := &s.past
+	defer s.endCall(now)
+	h := &s.history
 	past, ok := h.since(after)
 	if known && ok {
 		return slices.Clone(past), h.index, h.changed, nil

@@ -11,8 +11,8 @@ import (
 
 var errEnough = errors.New("enough")
 
-// first returns the first n events that a watch reports.
-func first(t testing.TB, s *Store, prefix string, after uint64, n int) []lease.Event {
+// firstEvents returns the first n events that a watch reports.
+func firstEvents(t testing.TB, s *Store, prefix string, after uint64, n int) []lease.Event {
 	t.Helper()
 	var events []lease.Event
 	err := s.Watch(bg, prefix, after, func(v lease.Event) error {
@@ -27,7 +27,7 @@ func first(t testing.TB, s *Store, prefix string, after uint64, n int) []lease.E
 	return events
 }
 
-func kinds(events []lease.Event) string {
+func describeEvents(events []lease.Event) string {
 	var out string
 	for _, v := range events {
 		out += fmt.Sprintf("%s %s %d; ", v.Kind, v.Record.Name, v.Index)
@@ -35,8 +35,8 @@ func kinds(events []lease.Event) string {
 	return out
 }
 
-// changes makes n changes.
-func changes(t testing.TB, s *Store, n int) {
+// makeChanges makes n changes.
+func makeChanges(t testing.TB, s *Store, n int) {
 	t.Helper()
 	for range n / 2 {
 		release(t, s, acquire(t, s, "x", "a", time.Minute))
@@ -44,28 +44,28 @@ func changes(t testing.TB, s *Store, n int) {
 }
 
 func TestStore_HistoryIsBoundedAndResumesWithin(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		acquire(t, s, "kept", "k", time.Hour)
 		for done := 1; done < 6*historyLen; done += 2 {
 			s.mu.Lock()
-			kept, index := uint64(len(s.past.events)), s.past.index
+			kept, index := uint64(len(s.history.events)), s.history.index
 			s.mu.Unlock()
 			if kept > 2*historyLen || kept < min(historyLen, index) {
 				t.Fatalf("%d of %d changes are kept, want %d to %d", kept, index, historyLen, 2*historyLen)
 			}
-			if oldest := index - kept; oldest > 0 { // after 0 means the state
-				resumesWithin(t, s, oldest, index)
+			if oldest := index - kept; oldest > 0 { // a watch after index 0 starts with the state
+				checkResume(t, s, oldest, index)
 			}
-			changes(t, s, 2)
+			makeChanges(t, s, 2)
 		}
 	})
 }
 
-// resumesWithin checks what is reported to a watcher that resumes at the oldest
-// index from which that is possible, and outside of what is kept.
-func resumesWithin(t testing.TB, s *Store, oldest, index uint64) {
+// checkResume checks a watch that resumes at the oldest possible index, and watches that resume outside the retained
+// range.
+func checkResume(t testing.TB, s *Store, oldest, index uint64) {
 	t.Helper()
-	for i, v := range first(t, s, "", oldest, int(index-oldest)) {
+	for i, v := range firstEvents(t, s, "", oldest, int(index-oldest)) {
 		if v.Index != oldest+1+uint64(i) {
 			t.Fatalf("resumed after %d: event %d has index %d", oldest, i, v.Index)
 		}
@@ -74,19 +74,19 @@ func resumesWithin(t testing.TB, s *Store, oldest, index uint64) {
 		if gone == 0 {
 			continue
 		}
-		if got, want := kinds(first(t, s, "k", gone, 2)), fmt.Sprintf("state kept %d; synced  %d; ", index, index); got != want {
+		if got, want := describeEvents(firstEvents(t, s, "k", gone, 2)), fmt.Sprintf("state kept %d; synced  %d; ", index, index); got != want {
 			t.Errorf("resumed after %d, which is gone: %s want %s", gone, got, want)
 		}
 	}
 }
 
 func TestStore_WatcherThatFellBehindGetsTheState(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		var events []lease.Event
 		err := s.Watch(bg, "", 0, func(v lease.Event) error {
 			events = append(events, v)
 			if len(events) == 1 {
-				changes(t, s, 4*historyLen) // fn may call the store
+				makeChanges(t, s, 4*historyLen) // fn may call the store
 				acquire(t, s, "live", "l", time.Minute)
 				return nil
 			}
@@ -96,14 +96,14 @@ func TestStore_WatcherThatFellBehindGetsTheState(t *testing.T) {
 			return nil
 		})
 		last := uint64(4*historyLen + 1)
-		if got, want := kinds(events), fmt.Sprintf("synced  0; state live %d; synced  %d; ", last, last); err != errEnough || got != want {
+		if got, want := describeEvents(events), fmt.Sprintf("synced  0; state live %d; synced  %d; ", last, last); err != errEnough || got != want {
 			t.Errorf("%s (%v), want %s", got, err, want)
 		}
 	})
 }
 
-func TestStore_EventsTellWhatHappened(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+func TestStore_ReportsEveryKindOfEvent(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		a := acquire(t, s, "x", "a", time.Second) // 1
 		acquire(t, s, "x", "a", time.Second)      // 2 extended: a repeated acquire is recorded
 		renew(t, s, a, time.Second)               // a renewal within the ttl is not
@@ -117,14 +117,14 @@ func TestStore_EventsTellWhatHappened(t *testing.T) {
 			t.Errorf("broke %+v (%v), want the grant of b", ended, err) // 7
 		}
 		c := acquire(t, s, "x", "c", time.Second) // 8
-		events := first(t, s, "", 0, 2)           // the state
-		if got, want := kinds(events), "state x 8; synced  8; "; got != want {
+		events := firstEvents(t, s, "", 0, 2)     // the state
+		if got, want := describeEvents(events), "state x 8; synced  8; "; got != want {
 			t.Errorf("%s want %s", got, want)
 		}
 		time.Sleep(2 * time.Second) // 9
-		events = first(t, s, "x", 1, 8)
+		events = firstEvents(t, s, "x", 1, 8)
 		want := "extended x 2; extended x 3; data x 4; released x 5; granted x 6; broken x 7; granted x 8; expired x 9; "
-		if got := kinds(events); got != want {
+		if got := describeEvents(events); got != want {
 			t.Errorf("%s\nwant %s", got, want)
 		}
 		for i, token := range []uint64{a.Token, a.Token, a.Token, a.Token, b.Token, b.Token, c.Token, c.Token} {
@@ -132,15 +132,15 @@ func TestStore_EventsTellWhatHappened(t *testing.T) {
 				t.Errorf("%s: token %d, data %q, want %d and d", events[i].Kind, r.Token, r.Data, token)
 			}
 		}
-		lostBecause(t, s, a, lease.ReasonReleased)
-		lostBecause(t, s, b, lease.ReasonBroken)
-		lostBecause(t, s, c, lease.ReasonExpired)
-		lostBecause(t, s, lease.Grant{Name: "x", Owner: "c", Token: c.Token + 1}, lease.ReasonGone)
+		wantLost(t, s, a, lease.ReasonReleased)
+		wantLost(t, s, b, lease.ReasonBroken)
+		wantLost(t, s, c, lease.ReasonExpired)
+		wantLost(t, s, lease.Grant{Name: "x", Owner: "c", Token: c.Token + 1}, lease.ReasonGone)
 		for i := range historyLen {
-			changes(t, s, 4+i%2)
+			makeChanges(t, s, 4+i%2)
 		}
-		if l := lostBecause(t, s, c, lease.ReasonGone); l.NewOwner != "" { // no longer known why
-			t.Errorf("now held by %q, want nobody", l.NewOwner)
+		if l := wantLost(t, s, c, lease.ReasonGone); l.NewOwner != "" { // the reason was dropped from the history
+			t.Errorf("now held by %q, want no owner", l.NewOwner)
 		}
 		if _, err := s.Break(bg, "x"); !errors.Is(err, lease.ErrNotFound) {
 			t.Errorf("break of a free name: %v, want lease.ErrNotFound", err)
@@ -148,9 +148,9 @@ func TestStore_EventsTellWhatHappened(t *testing.T) {
 	})
 }
 
-// A caller may do with a record and an event what it likes.
-func TestStore_HandsOutCopies(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+// A caller may modify the data of a record or event.
+func TestStore_ReturnsCopiesOfData(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Minute)
 		if err := s.Put(bg, g, []byte("good")); err != nil {
 			t.Fatal(err)
@@ -165,15 +165,15 @@ func TestStore_HandsOutCopies(t *testing.T) {
 			t.Fatal(err)
 		}
 		spoil(rs[0].Data)
-		spoil(first(t, s, "", 1, 1)[0].Record.Data)
-		spoil(first(t, s, "", 0, 1)[0].Record.Data)
+		spoil(firstEvents(t, s, "", 1, 1)[0].Record.Data)
+		spoil(firstEvents(t, s, "", 0, 1)[0].Record.Data)
 		r, err := s.Break(bg, "x")
 		if err != nil {
 			t.Fatal(err)
 		}
 		spoil(r.Data)
 		r, err = s.Get(bg, "x")
-		if err != nil || string(r.Data) != "good" || string(first(t, s, "", 1, 1)[0].Record.Data) != "good" {
+		if err != nil || string(r.Data) != "good" || string(firstEvents(t, s, "", 1, 1)[0].Record.Data) != "good" {
 			t.Errorf("data %q (%v), want good", r.Data, err)
 		}
 	})

@@ -10,9 +10,9 @@ import (
 )
 
 func TestStore_CloseEndsEveryCall(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", time.Minute)
-		w := parks(bg, s, "x", "b", time.Minute)
+		w := startWait(bg, s, "x", "b", time.Minute)
 		watched := make(chan error)
 		go func() { watched <- s.Watch(bg, "", 0, func(lease.Event) error { return nil }) }()
 
@@ -33,7 +33,7 @@ func TestStore_CloseEndsEveryCall(t *testing.T) {
 		_, renewed := s.Renew(bg, g, time.Minute)
 		_, broken := s.Break(bg, "x")
 		for verb, err := range map[string]error{
-			"parked": w.err, "watched": <-watched, "get": get, "list": list, "acquire": acquired, "wait": waited, "renew": renewed,
+			"queued": w.err, "watched": <-watched, "get": get, "list": list, "acquire": acquired, "wait": waited, "renew": renewed,
 			"break": broken, "release": s.Release(bg, g), "put": s.Put(bg, g, nil),
 			"watch": s.Watch(bg, "", 0, func(lease.Event) error { return nil }),
 		} {
@@ -44,7 +44,7 @@ func TestStore_CloseEndsEveryCall(t *testing.T) {
 		if err := g.Check(); err != nil {
 			t.Errorf("a grant of a closed store: %v, want it to keep its deadline", err)
 		}
-		time.Sleep(time.Hour) // no timer is left to ring
+		time.Sleep(time.Hour) // Close has stopped the timer
 		if g.Check() == nil {
 			t.Error("a grant of a closed store never ends (G4)")
 		}
