@@ -18,7 +18,8 @@ import (
 	"sync"
 )
 
-// Task carries the cancellation of a call to the one step for which the call waits. Safe for concurrent use.
+// Task passes the cancellation of a call to the step for which the call is currently waiting. It is safe for
+// concurrent use.
 type Task struct {
 	ctx context.Context
 
@@ -27,22 +28,23 @@ type Task struct {
 	step  Canceller
 }
 
-// Canceller is a step of a task. Cancel does not block, and does nothing when the step is over.
+// Canceller is a step of a task. Cancel must not block, and does nothing if the step has finished.
 type Canceller interface{ Cancel(cause error) }
 
-// CancelFunc is a function as a Canceller.
+// CancelFunc adapts a function to the Canceller interface.
 type CancelFunc func(cause error)
 
 // Cancel implements Canceller.
 func (f CancelFunc) Cancel(cause error) { f(cause) }
 
-// New returns a task with the values of ctx. Nobody waits for ctx: when it ends, the caller has to Cancel.
+// New returns a task with the values of ctx. The task does not watch ctx, so the caller must call Cancel when ctx
+// ends.
 func New(ctx context.Context) *Task { return &Task{ctx: ctx} }
 
-// Context returns the context that t was made with. Cancel does not end it.
+// Context returns the context that t was created with. Cancel does not end it.
 func (t *Task) Context() context.Context { return t.ctx }
 
-// Err returns why t was cancelled or its context has ended; nil before.
+// Err returns the cause if t was canceled or its context has ended, and otherwise nil.
 func (t *Task) Err() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,8 +58,8 @@ func (t *Task) err() error {
 	return t.cause
 }
 
-// Cancel cancels the present step and refuses later ones. The first cause counts. The caller must hold
-// no lock, because done may be called meanwhile.
+// Cancel cancels the current step and rejects later ones. Only the first cause is kept. The caller must hold no lock,
+// because done may run during the call.
 func (t *Task) Cancel(cause error) {
 	t.mu.Lock()
 	if t.cause == nil {
@@ -71,8 +73,8 @@ func (t *Task) Cancel(cause error) {
 	}
 }
 
-// Enter makes step the present one, or returns Err. Call it before the step can end, and under the lock
-// that the step's Cancel takes: then no cancellation is lost, and none finds the step half begun.
+// Enter makes step the current step, or returns Err if that is not nil. Call it before the step can finish, and under
+// the lock that the step's Cancel takes. Then no cancellation is lost, and none sees a half-started step.
 func (t *Task) Enter(step Canceller) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,7 +85,7 @@ func (t *Task) Enter(step Canceller) error {
 	return err
 }
 
-// Child returns a task that is the present step of t, and that can be cancelled without t.
+// Child returns a task that is the current step of t, and that can be canceled without canceling t.
 func (t *Task) Child() *Task {
 	child := New(t.ctx)
 	if err := t.Enter(child); err != nil {
@@ -92,19 +94,19 @@ func (t *Task) Child() *Task {
 	return child
 }
 
-// Go runs f on a goroutine of its own, as the present step of t. Its context ends when t is cancelled.
+// Go runs f on a new goroutine, as the current step of t. The context of f ends when t is canceled.
 func (t *Task) Go(f func(context.Context)) {
 	ctx, cancel := context.WithCancelCause(t.ctx)
 	if err := t.Enter(CancelFunc(cancel)); err != nil {
 		cancel(err)
 	}
-	go func() { // whoever waits for done waits for this
+	go func() { // the caller waits for this goroutine by waiting for done
 		defer cancel(nil)
 		f(ctx)
 	}()
 }
 
-// Wait calls start and returns what done is called with. The task is cancelled when ctx ends.
+// Wait calls start, blocks until done is called, and returns its arguments. It cancels the task when ctx ends.
 func Wait[T any](ctx context.Context, start func(t *Task, done func(T, error))) (T, error) {
 	call := &struct {
 		Task

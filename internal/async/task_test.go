@@ -6,31 +6,31 @@ import (
 	"testing"
 )
 
-var errWhy = errors.New("why")
+var errCause = errors.New("why")
 
-func TestTask_CancelsOnlyThePresentStepAndOnlyOnce(t *testing.T) {
+func TestTask_CancelsOnlyTheCurrentStepAndOnlyOnce(t *testing.T) {
 	task, calls := New(t.Context()), 0
 	_ = task.Enter(CancelFunc(func(error) { t.Error("a step that is over was cancelled") }))
 	_ = task.Enter(CancelFunc(func(error) { calls++ }))
-	task.Cancel(errWhy)
+	task.Cancel(errCause)
 	task.Cancel(context.Canceled)
-	if err := task.Enter(CancelFunc(nil)); calls != 1 || err != errWhy || task.Child().Err() != errWhy {
+	if err := task.Enter(CancelFunc(nil)); calls != 1 || err != errCause || task.Child().Err() != errCause {
 		t.Errorf("%d cancellations, then a step got %v and a child %v", calls, err, task.Child().Err())
 	}
 }
 
 func TestTask_OutlivesItsChild(t *testing.T) {
 	task := New(t.Context())
-	if task.Child().Cancel(errWhy); task.Err() != nil {
+	if task.Child().Cancel(errCause); task.Err() != nil {
 		t.Errorf("got %v", task.Err())
 	}
 }
 
-// Wherever among the steps a context ends, the last of them hears of it.
+// The last step sees the cancellation, whichever step is running when the context ends.
 func TestWait_LosesNoCancellation(t *testing.T) {
 	for range 1000 {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		go cancel(errWhy)
+		go cancel(errCause)
 		_, err := Wait(ctx, func(task *Task, done func(int, error)) {
 			task.Go(func(context.Context) {
 				if err := task.Child().Enter(CancelFunc(func(cause error) { done(0, cause) })); err != nil {
@@ -38,7 +38,7 @@ func TestWait_LosesNoCancellation(t *testing.T) {
 				}
 			})
 		})
-		if err != errWhy {
+		if err != errCause {
 			t.Fatalf("got %v", err)
 		}
 	}

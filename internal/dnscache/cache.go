@@ -2,7 +2,7 @@
 //
 // Every connection starts with a lookup, so a changed record takes effect at once. The last known
 // addresses of a name are used only if that lookup fails or is slow. They may belong to another
-// service by then, so callers must check who responds.
+// service by then, so callers must check the identity of the peer.
 package dnscache
 
 import (
@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// lookupWait is how long a lookup may delay a caller for whom earlier addresses are known.
+	// lookupWait is how long a lookup may delay a caller if earlier addresses are known.
 	lookupWait = 250 * time.Millisecond
 
-	// lookupLimit ends a lookup. It is long enough for the resolver to try a second name server.
-	lookupLimit = 15 * time.Second
+	// lookupTimeout ends a lookup. It is long enough for the resolver to try a second name server.
+	lookupTimeout = 15 * time.Second
 
 	// prefetchEvery is the minimum age of a name's last lookup at which Prefetch starts another.
 	prefetchEvery = 20 * time.Second
@@ -42,11 +42,11 @@ type Cache struct {
 	lookups sync.WaitGroup
 
 	mu    sync.Mutex
-	names map[string]*name
+	names map[string]*hostEntry
 }
 
-// name is the state of one host name. Cache.mu guards its fields.
-type name struct {
+// hostEntry is the state of one host name. Cache.mu guards its fields.
+type hostEntry struct {
 	ips     []string      // from the last successful lookup
 	err     error         // from the last lookup
 	started time.Time     // of the last lookup
@@ -57,7 +57,7 @@ type name struct {
 // call Close.
 func New(connect func(ctx context.Context, addr string) (net.Conn, error)) *Cache {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Cache{Resolve: net.DefaultResolver.LookupHost, Connect: connect, ctx: ctx, cancel: cancel, names: map[string]*name{}}
+	return &Cache{Resolve: net.DefaultResolver.LookupHost, Connect: connect, ctx: ctx, cancel: cancel, names: map[string]*hostEntry{}}
 }
 
 // Close cancels the lookups in flight and waits for them. It is idempotent.
@@ -114,11 +114,11 @@ func (c *Cache) Prefetch(addr string) {
 
 // start begins a lookup of host, unless one is in flight or began less than minAge ago. The caller
 // holds c.mu.
-func (c *Cache) start(host string, minAge time.Duration) *name {
+func (c *Cache) start(host string, minAge time.Duration) *hostEntry {
 	n := c.names[host]
 	if n == nil {
-		maps.DeleteFunc(c.names, func(_ string, n *name) bool { return time.Since(n.started) > forgetAfter })
-		n = &name{}
+		maps.DeleteFunc(c.names, func(_ string, n *hostEntry) bool { return time.Since(n.started) > forgetAfter })
+		n = &hostEntry{}
 		c.names[host] = n
 	}
 	if n.done == nil && time.Since(n.started) >= minAge && c.ctx.Err() == nil {
@@ -130,8 +130,8 @@ func (c *Cache) start(host string, minAge time.Duration) *name {
 }
 
 // resolve outlives the caller that started it, so that a slow name server still updates n.
-func (c *Cache) resolve(host string, n *name) {
-	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
+func (c *Cache) resolve(host string, n *hostEntry) {
+	ctx, cancel := context.WithTimeout(c.ctx, lookupTimeout)
 	defer cancel()
 	ips, err := c.Resolve(ctx, host)
 	if err == nil && len(ips) == 0 {

@@ -73,7 +73,7 @@ func TestLookup_UsesLastKnownAddressesWhileDNSFails(t *testing.T) {
 		expectLookup(t, c, lookupWait, "10.0.0.2")
 		expectLookup(t, c, 0, "10.0.0.2")
 		server.set(0, "10.0.0.3")
-		time.Sleep(lookupLimit)
+		time.Sleep(lookupTimeout)
 		expectLookup(t, c, 0, "10.0.0.3")
 	})
 }

@@ -42,7 +42,7 @@ func (s *Schedule) After(d time.Duration, f func()) {
 	b.calls = append(b.calls, f)
 }
 
-// remove returns the batch that is due, after which nothing is added to it.
+// remove returns the batch for the time due, and prevents further additions to it.
 func (s *Schedule) remove(due time.Duration) *batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +57,7 @@ type batch struct {
 	taken atomic.Int64 // how often next was called
 }
 
-// next returns a function that nobody has taken yet, or nil.
+// next returns the next function that has not been taken, or nil.
 func (b *batch) next() func() {
 	i := b.taken.Add(1) - 1
 	if i >= int64(len(b.calls)) {

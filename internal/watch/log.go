@@ -12,30 +12,29 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Bounds of what a node keeps for watchers and for explaining losses.
+// Limits of the events and end reasons that a node keeps.
 const (
-	keepEvents = 4096
-	keepData   = 8 << 20 // bytes of data in the kept events
-	keepEnds   = 8192
+	maxEvents     = 4096
+	maxDataBytes  = 8 << 20 // bytes of data in the kept events
+	maxEndReasons = 8192
 )
 
-// Log holds the latest changes of the state in the order in which this node applied them, and why
-// the latest grants ended. It is not replicated, and no decision rests on it. It is safe for
-// concurrent use.
+// Log holds the latest changes of the state, in the order in which this node applied them, and the reasons why the
+// latest grants ended. It is not replicated, and no decision depends on it. It is safe for concurrent use.
 type Log struct {
-	mu      sync.Mutex
-	events  history.Window[lease.Event]
-	data    int    // bytes of data in events
-	floor   uint64 // all changes after this index are in events
-	changed chan struct{}
+	mu        sync.Mutex
+	events    history.Window[lease.Event]
+	dataBytes int    // bytes of data in events
+	floor     uint64 // all changes after this index are in events
+	changed   chan struct{}
 
-	ends  map[uint64]lease.Reason // by token
-	order []uint64                // tokens in ends, the oldest first
+	endReasons map[uint64]lease.Reason // by token
+	endOrder   []uint64                // tokens in ends, the oldest first
 }
 
 // New returns an empty Log.
 func New() *Log {
-	return &Log{changed: make(chan struct{}), ends: map[uint64]lease.Reason{}}
+	return &Log{changed: make(chan struct{}), endReasons: map[uint64]lease.Reason{}}
 }
 
 // Record adds the changes that one log entry made.
@@ -55,9 +54,9 @@ func (l *Log) Record(index uint64, cmds []state.Command, results []state.Result)
 			l.add(index, lease.EventData, r.Lease)
 		}
 		for _, ended := range r.Ended {
-			kind, reason := ending(c.Kind)
+			kind, reason := classifyEnd(c.Kind)
 			l.add(index, kind, ended)
-			l.end(ended.Token, reason)
+			l.recordEnd(ended.Token, reason)
 		}
 	}
 	if len(l.events.All()) == before {
@@ -68,7 +67,7 @@ func (l *Log) Record(index uint64, cmds []state.Command, results []state.Result)
 	l.changed = make(chan struct{})
 }
 
-func ending(k state.Kind) (lease.EventKind, lease.Reason) {
+func classifyEnd(k state.Kind) (lease.EventKind, lease.Reason) {
 	switch k {
 	case state.KindExpire:
 		return lease.EventExpired, lease.ReasonExpired
@@ -78,28 +77,28 @@ func ending(k state.Kind) (lease.EventKind, lease.Reason) {
 	return lease.EventReleased, lease.ReasonReleased
 }
 
-func (l *Log) add(index uint64, kind lease.EventKind, of state.Lease) {
-	l.events.Add(lease.Event{Index: index, Kind: kind, Record: granter.Record(of)})
-	l.data += len(of.Data)
+func (l *Log) add(index uint64, kind lease.EventKind, changed state.Lease) {
+	l.events.Add(lease.Event{Index: index, Kind: kind, Record: granter.Record(changed)})
+	l.dataBytes += len(changed.Data)
 }
 
-func (l *Log) end(token uint64, why lease.Reason) {
-	l.ends[token] = why
-	l.order = append(l.order, token)
-	if len(l.order) > keepEnds {
-		delete(l.ends, l.order[0])
-		l.order = l.order[1:]
+func (l *Log) recordEnd(token uint64, reason lease.Reason) {
+	l.endReasons[token] = reason
+	l.endOrder = append(l.endOrder, token)
+	if len(l.endOrder) > maxEndReasons {
+		delete(l.endReasons, l.endOrder[0])
+		l.endOrder = l.endOrder[1:]
 	}
 }
 
-// trim forgets the oldest events, whole entries at a time, so that floor is
-// true.
+// trim drops the oldest events that exceed the limits. It drops whole log entries, so that every change after floor
+// is still present.
 func (l *Log) trim() {
 	n, all := 0, l.events.All()
-	for n < len(all) && (len(all)-n > keepEvents || l.data > keepData) {
+	for n < len(all) && (len(all)-n > maxEvents || l.dataBytes > maxDataBytes) {
 		l.floor = all[n].Index
 		for n < len(all) && all[n].Index == l.floor {
-			l.data -= len(all[n].Record.Data)
+			l.dataBytes -= len(all[n].Record.Data)
 			n++
 		}
 	}
@@ -110,13 +109,13 @@ func (l *Log) trim() {
 func (l *Log) Reset(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.events, l.data, l.floor = history.Window[lease.Event]{}, 0, index
+	l.events, l.dataBytes, l.floor = history.Window[lease.Event]{}, 0, index
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// Since returns the events after an index; ok is false when some are gone.
-// changed is closed at the next change.
+// Since returns the events after an index. ok is false if some of them were dropped. changed is closed at the next
+// change.
 func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -135,7 +134,7 @@ func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan
 func (l *Log) Ended(token uint64) (lease.Reason, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	why, ok := l.ends[token]
+	why, ok := l.endReasons[token]
 	return why, ok
 }
 

@@ -8,27 +8,27 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// granted records one grant at an index.
-func granted(l *Log, index uint64, data int) {
+// recordGrant records one grant at an index, with data bytes of data.
+func recordGrant(l *Log, index uint64, data int) {
 	l.Record(index, []state.Command{{Kind: state.KindAcquire}}, []state.Result{{
 		Code: state.OK, New: true, Lease: state.Lease{Name: fmt.Sprint(index), Owner: "x", Token: index, Data: make([]byte, data)},
 	}})
 }
 
-func TestLog_ForgetsTheOldestAndSaysSo(t *testing.T) {
+func TestLog_DropsOldestEventsAndReportsTheGap(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		data int
 		keep int
 	}{
-		{"by their number", 0, keepEvents},
-		{"by their data", 64 << 10, keepData / (64 << 10)},
+		{"by their number", 0, maxEvents},
+		{"by their data", 64 << 10, maxDataBytes / (64 << 10)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := New()
 			last := uint64(c.keep + 10)
 			for i := uint64(1); i <= last; i++ {
-				granted(l, i, c.data)
+				recordGrant(l, i, c.data)
 			}
 			first := last - uint64(c.keep) + 1
 			events, ok, _ := l.Since(first - 1)
@@ -36,7 +36,7 @@ func TestLog_ForgetsTheOldestAndSaysSo(t *testing.T) {
 				t.Errorf("after %d: %d events, complete: %v", first-1, len(events), ok)
 			}
 			if _, ok, _ := l.Since(first - 2); ok {
-				t.Errorf("events after %d are said to be complete", first-2)
+				t.Errorf("events after %d are reported as complete", first-2)
 			}
 			if events, ok, _ := l.Since(last); !ok || len(events) != 0 {
 				t.Errorf("after the last: %d events, complete: %v", len(events), ok)
@@ -48,19 +48,19 @@ func TestLog_ForgetsTheOldestAndSaysSo(t *testing.T) {
 // Events of one index are kept or forgotten together.
 func TestLog_KeepsWholeEntries(t *testing.T) {
 	l := New()
-	cmds, results := make([]state.Command, keepEvents-1), make([]state.Result, keepEvents-1)
+	cmds, results := make([]state.Command, maxEvents-1), make([]state.Result, maxEvents-1)
 	for i := range cmds {
 		cmds[i] = state.Command{Kind: state.KindAcquire}
 		results[i] = state.Result{Code: state.OK, New: true, Lease: state.Lease{Name: "a", Owner: "x", Token: 1}}
 	}
 	l.Record(1, cmds, results)
-	granted(l, 2, 0)
-	granted(l, 3, 0)
+	recordGrant(l, 2, 0)
+	recordGrant(l, 3, 0)
 	if events, ok, _ := l.Since(1); !ok || len(events) != 2 {
 		t.Errorf("after 1: %d events, complete: %v", len(events), ok)
 	}
 	if _, ok, _ := l.Since(0); ok {
-		t.Error("half of the first entry is said to be complete")
+		t.Error("half of the first entry is reported as complete")
 	}
 }
 
@@ -70,16 +70,16 @@ func TestLog_WakesWatchers(t *testing.T) {
 	l.Record(1, []state.Command{{Kind: state.KindEpoch}}, []state.Result{{Code: state.OK}})
 	select {
 	case <-changed:
-		t.Error("woken by nothing")
+		t.Error("woken without a change")
 	default:
 	}
-	granted(l, 2, 0)
+	recordGrant(l, 2, 0)
 	<-changed
 	_, _, changed = l.Since(2)
 	l.Reset(9)
 	<-changed
 	if _, ok, _ := l.Since(2); ok {
-		t.Error("events before a restored snapshot are said to be complete")
+		t.Error("events before a restored snapshot are reported as complete")
 	}
 	if events, ok, _ := l.Since(9); !ok || len(events) != 0 {
 		t.Errorf("after the snapshot: %d events, complete: %v", len(events), ok)
@@ -88,13 +88,13 @@ func TestLog_WakesWatchers(t *testing.T) {
 
 func TestLog_RemembersReasonsWithinBounds(t *testing.T) {
 	l := New()
-	for i := uint64(1); i <= keepEnds+5; i++ {
+	for i := uint64(1); i <= maxEndReasons+5; i++ {
 		l.Record(i, []state.Command{{Kind: state.KindBreak}}, []state.Result{{
 			Code: state.OK, Ended: []state.Lease{{Name: "a", Owner: "x", Token: i}},
 		}})
 	}
-	if _, ok := l.Ended(5); ok || len(l.ends) != keepEnds || len(l.order) != keepEnds {
-		t.Errorf("token 5 is known: %v; %d reasons, want %d", ok, len(l.ends), keepEnds)
+	if _, ok := l.Ended(5); ok || len(l.endReasons) != maxEndReasons || len(l.endOrder) != maxEndReasons {
+		t.Errorf("token 5 is known: %v; %d reasons, want %d", ok, len(l.endReasons), maxEndReasons)
 	}
 	if why, ok := l.Ended(6); !ok || why != lease.ReasonBroken {
 		t.Errorf("token 6 ended as %q, %v", why, ok)

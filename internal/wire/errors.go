@@ -11,8 +11,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// sentinels are the errors that carry nothing but their kind, the more telling
-// first: a call that was cut off while its outcome was unknown is unknown.
+// sentinels are the errors that consist only of their kind, in order of precedence. For example, a canceled call with
+// an unknown outcome is sent as an unknown outcome.
 var sentinels = []struct {
 	err  error
 	code pb.ErrorCode
@@ -25,8 +25,8 @@ var sentinels = []struct {
 	{context.DeadlineExceeded, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
 }
 
-// Detail describes err, which is not nil, for the wire. An error that is none of
-// package lease is ErrUnknownOutcome: nothing is known about what was done.
+// Detail converts err, which must not be nil, into its protobuf message. An unrecognized error becomes
+// ErrUnknownOutcome, because nothing is known about its effect.
 func Detail(err error) *pb.ErrorDetail {
 	var (
 		held    *lease.HeldError
@@ -37,9 +37,9 @@ func Detail(err error) *pb.ErrorDetail {
 	)
 	switch {
 	case errors.As(err, &denied):
-		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_DENIED, Faults: faults(denied.Fault)}
+		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_DENIED, Faults: faultsToProto(denied.Fault)}
 	case errors.As(err, &full):
-		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE, Faults: faults(full.Fault)}
+		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE, Faults: faultsToProto(full.Fault)}
 	case errors.As(err, &held):
 		return &pb.ErrorDetail{
 			Code: pb.ErrorCode_ERROR_CODE_HELD, Name: held.Name, Owner: held.Owner, Token: held.Token,
@@ -51,7 +51,7 @@ func Detail(err error) *pb.ErrorDetail {
 			Reason: string(lost.Reason), NewOwner: lost.NewOwner, NewToken: lost.NewToken,
 		}
 	case errors.As(err, &invalid):
-		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: faults(invalid.Faults...)}
+		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: faultsToProto(invalid.Faults...)}
 	}
 	for _, s := range sentinels {
 		if errors.Is(err, s.err) {
@@ -61,19 +61,19 @@ func Detail(err error) *pb.ErrorDetail {
 	return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME}
 }
 
-func faults(fs ...lease.Fault) (all []*pb.Fault) {
+func faultsToProto(fs ...lease.Fault) (all []*pb.Fault) {
 	for _, f := range fs {
 		all = append(all, &pb.Fault{Field: f.Field, Value: f.Value, Allowed: f.Allowed})
 	}
 	return all
 }
 
-func fault(f *pb.Fault) lease.Fault {
+func faultFromProto(f *pb.Fault) lease.Fault {
 	return lease.Fault{Field: f.GetField(), Value: f.GetValue(), Allowed: f.GetAllowed()}
 }
 
-// Err is the error that d describes, nil for nil. A code of a later version is
-// ErrUnknownOutcome.
+// Err returns the error that d describes, or nil if d is nil. An unrecognized code, such as one from a newer version,
+// becomes ErrUnknownOutcome.
 func Err(d *pb.ErrorDetail) error {
 	if d == nil {
 		return nil
@@ -89,18 +89,18 @@ func Err(d *pb.ErrorDetail) error {
 	case pb.ErrorCode_ERROR_CODE_INVALID:
 		e := &lease.InvalidError{}
 		for _, f := range d.Faults {
-			e.Faults = append(e.Faults, fault(f))
+			e.Faults = append(e.Faults, faultFromProto(f))
 		}
 		return e
 	case pb.ErrorCode_ERROR_CODE_DENIED:
 		e := &lease.DeniedError{}
 		if len(d.Faults) > 0 {
-			e.Fault = fault(d.Faults[0])
+			e.Fault = faultFromProto(d.Faults[0])
 		}
 		return e
 	}
 	if d.Code == pb.ErrorCode_ERROR_CODE_UNAVAILABLE && len(d.Faults) > 0 {
-		return &lease.FullError{Fault: fault(d.Faults[0])}
+		return &lease.FullError{Fault: faultFromProto(d.Faults[0])}
 	}
 	for _, s := range sentinels {
 		if d.Code == s.code {

@@ -9,10 +9,10 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// MaxRenewals is how many renewals go into one RenewManyRequest.
+// MaxRenewals is the maximum number of renewals in one RenewManyRequest.
 const MaxRenewals = 512
 
-// Record turns a lease of the wire into a record. The data is shared.
+// Record converts a Lease message into a record. They share the data.
 func Record(l *pb.Lease) lease.Record {
 	return lease.Record{
 		Name: l.GetName(), Owner: l.GetOwner(), Token: l.GetToken(), TTL: l.GetTtl().AsDuration(),
@@ -20,7 +20,7 @@ func Record(l *pb.Lease) lease.Record {
 	}
 }
 
-// Records is Record for many.
+// Records applies Record to each message.
 func Records(ls []*pb.Lease) []lease.Record {
 	rs := make([]lease.Record, len(ls))
 	for i, l := range ls {
@@ -29,15 +29,15 @@ func Records(ls []*pb.Lease) []lease.Record {
 	return rs
 }
 
-// Lease turns a record into a lease of the wire. The data is shared.
+// Lease converts a record into a Lease message. They share the data.
 func Lease(r lease.Record) *pb.Lease {
 	return &pb.Lease{
-		Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: optional(r.TTL), Remaining: optional(r.Remaining),
+		Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: optionalDuration(r.TTL), Remaining: optionalDuration(r.Remaining),
 		Data: r.Data, DataToken: r.DataToken, Index: r.Index,
 	}
 }
 
-// Leases is Lease for many.
+// Leases applies Lease to each record.
 func Leases(rs []lease.Record) []*pb.Lease {
 	ls := make([]*pb.Lease, len(rs))
 	for i, r := range rs {
@@ -46,7 +46,7 @@ func Leases(rs []lease.Record) []*pb.Lease {
 	return ls
 }
 
-// Waiting turns those who wait of the wire into those of package lease.
+// Waiting converts Waiting messages into lease.Waiting values.
 func Waiting(ms []*pb.Waiting) []lease.Waiting {
 	var ws []lease.Waiting
 	for _, m := range ms {
@@ -64,13 +64,13 @@ func WaitingMessages(ws []lease.Waiting) []*pb.Waiting {
 	return ms
 }
 
-// Holdings turns a history of the wire into one of package lease.
+// Holdings converts the messages of a history into lease.Holding values.
 func Holdings(ms []*pb.Holding) []lease.Holding {
 	hs := make([]lease.Holding, len(ms))
 	for i, m := range ms {
 		hs[i] = lease.Holding{
 			Name: m.GetName(), Owner: m.GetOwner(), Token: m.GetToken(), TTL: m.GetTtl().AsDuration(),
-			Since: moment(m.GetSince()), Until: moment(m.GetUntil()), End: m.GetEnd(), Waited: m.GetWaited().AsDuration(),
+			Since: timeFromMillis(m.GetSince()), Until: timeFromMillis(m.GetUntil()), End: m.GetEnd(), Waited: m.GetWaited().AsDuration(),
 			Outcome: lease.Outcome(m.GetOutcome()),
 		}
 	}
@@ -82,36 +82,36 @@ func HoldingMessages(hs []lease.Holding) []*pb.Holding {
 	ms := make([]*pb.Holding, len(hs))
 	for i, h := range hs {
 		ms[i] = &pb.Holding{
-			Name: h.Name, Owner: h.Owner, Token: h.Token, Ttl: optional(h.TTL),
-			Since: milliseconds(h.Since), Until: milliseconds(h.Until), End: h.End, Waited: optional(h.Waited),
+			Name: h.Name, Owner: h.Owner, Token: h.Token, Ttl: optionalDuration(h.TTL),
+			Since: timeToMillis(h.Since), Until: timeToMillis(h.Until), End: h.End, Waited: optionalDuration(h.Waited),
 			Outcome: string(h.Outcome),
 		}
 	}
 	return ms
 }
 
-func moment(ms uint64) time.Time {
+func timeFromMillis(ms uint64) time.Time {
 	if ms == 0 {
 		return time.Time{}
 	}
 	return time.UnixMilli(int64(ms))
 }
 
-func milliseconds(t time.Time) uint64 {
+func timeToMillis(t time.Time) uint64 {
 	if t.IsZero() {
 		return 0
 	}
 	return uint64(max(t.UnixMilli(), 1))
 }
 
-func optional(d time.Duration) *durationpb.Duration {
+func optionalDuration(d time.Duration) *durationpb.Duration {
 	if d == 0 {
 		return nil
 	}
 	return durationpb.New(d)
 }
 
-var kinds = map[lease.EventKind]pb.EventKind{
+var eventKinds = map[lease.EventKind]pb.EventKind{
 	lease.EventState:    pb.EventKind_EVENT_KIND_STATE,
 	lease.EventSynced:   pb.EventKind_EVENT_KIND_SYNCED,
 	lease.EventGranted:  pb.EventKind_EVENT_KIND_GRANTED,
@@ -122,15 +122,14 @@ var kinds = map[lease.EventKind]pb.EventKind{
 	lease.EventData:     pb.EventKind_EVENT_KIND_DATA,
 }
 
-// WatchResponse turns an event into a message.
+// WatchResponse converts an event into a message.
 func WatchResponse(e lease.Event) *pb.WatchResponse {
-	return &pb.WatchResponse{Index: e.Index, Kind: kinds[e.Kind], Lease: Lease(e.Record)}
+	return &pb.WatchResponse{Index: e.Index, Kind: eventKinds[e.Kind], Lease: Lease(e.Record)}
 }
 
-// Event turns a message into an event; false when a later version sent a kind
-// that this one does not know.
+// Event converts a message into an event. It returns false for a kind that only a newer version knows.
 func Event(m *pb.WatchResponse) (lease.Event, bool) {
-	for kind, k := range kinds {
+	for kind, k := range eventKinds {
 		if k == m.Kind {
 			return lease.Event{Index: m.Index, Kind: kind, Record: Record(m.Lease)}, true
 		}

@@ -15,7 +15,7 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-func overTheWire[M any, P interface {
+func roundTrip[M any, P interface {
 	*M
 	proto.Message
 }](t *testing.T, m P) P {
@@ -31,8 +31,8 @@ func overTheWire[M any, P interface {
 	return out
 }
 
-// G6: denied, not done and unknown stay three different answers on their way.
-func TestErr_IsTheErrorThatWasSent(t *testing.T) {
+// G6: refused, not executed and outcome unknown stay distinct across a round trip.
+func TestErr_RoundTrip(t *testing.T) {
 	for _, sent := range []error{
 		&lease.HeldError{Name: "n", Owner: "o", Token: 7, Remaining: 3 * time.Second},
 		&lease.LostError{Name: "n", Owner: "o", Token: 7, Reason: lease.ReasonTaken, NewOwner: "p", NewToken: 8},
@@ -40,14 +40,14 @@ func TestErr_IsTheErrorThatWasSent(t *testing.T) {
 		&lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: "a client", Allowed: "an operator"}},
 		lease.ErrNotFound, lease.ErrUnavailable, lease.ErrUnknownOutcome, lease.ErrClosed,
 	} {
-		got := wire.Err(overTheWire(t, wire.Detail(fmt.Errorf("acquire: %w", sent))))
+		got := wire.Err(roundTrip(t, wire.Detail(fmt.Errorf("acquire: %w", sent))))
 		if !reflect.DeepEqual(got, sent) {
 			t.Errorf("got %#v, want %#v", got, sent)
 		}
 	}
 }
 
-func TestDetail_OfWhatIsNotDone(t *testing.T) {
+func TestDetail_DistinguishesNotExecutedFromUnknown(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want pb.ErrorCode
@@ -63,7 +63,7 @@ func TestDetail_OfWhatIsNotDone(t *testing.T) {
 	}
 }
 
-func TestErr_OfALaterVersionIsNoRefusal(t *testing.T) {
+func TestErr_UnknownCodeIsAnUnknownOutcome(t *testing.T) {
 	if err := wire.Err(&pb.ErrorDetail{Code: 99}); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("got %v, want ErrUnknownOutcome", err)
 	}
@@ -72,12 +72,12 @@ func TestErr_OfALaterVersionIsNoRefusal(t *testing.T) {
 	}
 }
 
-func TestEvent_IsTheEventThatWasSent(t *testing.T) {
+func TestEvent_RoundTrip(t *testing.T) {
 	for _, kind := range []lease.EventKind{lease.EventState, lease.EventSynced, lease.EventGranted, lease.EventExtended,
 		lease.EventReleased, lease.EventExpired, lease.EventBroken, lease.EventData} {
 		sent := lease.Event{Index: 9, Kind: kind, Record: lease.Record{
 			Name: "n", Owner: "o", Token: 3, TTL: time.Second, Remaining: time.Millisecond, Data: []byte("d"), DataToken: 2, Index: 8}}
-		got, ok := wire.Event(overTheWire(t, wire.WatchResponse(sent)))
+		got, ok := wire.Event(roundTrip(t, wire.WatchResponse(sent)))
 		if !ok || !reflect.DeepEqual(got, sent) {
 			t.Errorf("got %+v, %v, want %+v", got, ok, sent)
 		}
@@ -91,15 +91,15 @@ func TestRecords_KeepTheirOrder(t *testing.T) {
 	sent := []lease.Record{{Name: "a", Owner: "o", Token: 1, TTL: time.Second}, {Name: "b", Data: []byte("x"), DataToken: 1}}
 	var ls []*pb.Lease
 	for _, r := range sent {
-		ls = append(ls, overTheWire(t, wire.Lease(r)))
+		ls = append(ls, roundTrip(t, wire.Lease(r)))
 	}
 	if got := wire.Records(ls); !reflect.DeepEqual(got, sent) {
 		t.Errorf("got %+v, want %+v", got, sent)
 	}
 }
 
-// G6: whatever bytes come, an error stays one, never turns into a refusal that
-// was not sent, and is the same once it has been over the wire again.
+// G6: for any input, an error stays an error, never becomes a refusal that was not sent, and survives another round
+// trip unchanged.
 func FuzzErr(f *testing.F) {
 	for _, err := range []error{
 		&lease.HeldError{Name: "n", Owner: "o", Token: 7, Remaining: 3 * time.Second},
@@ -130,7 +130,7 @@ func FuzzErr(f *testing.F) {
 			}
 		}
 		_, known := pb.ErrorCode_name[int32(d.Code)]
-		if again := wire.Err(overTheWire(t, wire.Detail(err))); known && d.Code != 0 && again.Error() != err.Error() {
+		if again := wire.Err(roundTrip(t, wire.Detail(err))); known && d.Code != 0 && again.Error() != err.Error() {
 			t.Errorf("%v turns into %v, once more over the wire into %v", &d, err, again)
 		}
 	})
