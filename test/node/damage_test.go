@@ -25,7 +25,7 @@ var (
 	damageRounds = flag.Int("damage.rounds", 1, "how often the damage tests try each case, at new offsets")
 )
 
-const block = 4096
+const blockSize = 4096
 
 // A damage changes a file's content from an offset on. nil deletes the file.
 type damage struct {
@@ -40,10 +40,10 @@ var damages = []damage{
 	{"truncate", func(b []byte, at int) []byte { return b[:at] }},
 	{"zero the end", func(b []byte, at int) []byte { return zero(b, at, len(b)) }},
 	{"zero the start", func(b []byte, at int) []byte { return zero(b, 0, at+1) }},
-	{"zero a block", func(b []byte, at int) []byte { return zero(b, at, at+block) }},
+	{"zero a block", func(b []byte, at int) []byte { return zero(b, at, at+blockSize) }},
 	{"zero a block in both halves", func(b []byte, at int) []byte { // both copies of a journal frame
 		at %= max(len(b)/2, 1)
-		return zero(zero(b, at, at+block), len(b)/2+at, len(b)/2+at+block)
+		return zero(zero(b, at, at+blockSize), len(b)/2+at, len(b)/2+at+blockSize)
 	}},
 }
 
@@ -52,8 +52,8 @@ func zero(b []byte, from, to int) []byte {
 	return b
 }
 
-// A blow is one damage to one file. file is a name, or the number of a snapshot.
-type blow struct {
+// A fileDamage is one damage to one file. file is a name, or the number of a snapshot.
+type fileDamage struct {
 	file    string
 	damage  damage
 	aligned bool
@@ -61,36 +61,36 @@ type blow struct {
 
 // damageCases returns every damage to each file, at a block boundary and at a random offset. For each
 // pair of files it returns the deletion of both, and perPair random combinations.
-func damageCases(r *rand.Rand, logStore raftlease.LogStore, perPair int) (cases [][]blow) {
+func damageCases(r *rand.Rand, logStore raftlease.LogStore, perPair int) (cases [][]fileDamage) {
 	files := []string{"raft.db", "journal", "0", "1"}
 	if logStore.String() == "boltdb" {
 		files = append(files, "raft-boltdb.db")
 	}
-	random := func(file string) blow { return blow{file, damages[r.IntN(len(damages))], r.IntN(2) == 0} }
+	random := func(file string) fileDamage { return fileDamage{file, damages[r.IntN(len(damages))], r.IntN(2) == 0} }
 	for i, file := range files {
 		for j, d := range damages {
-			cases = append(cases, []blow{{file, d, true}})
+			cases = append(cases, []fileDamage{{file, d, true}})
 			if j >= 3 { // the others have no offset
-				cases = append(cases, []blow{{file, d, false}})
+				cases = append(cases, []fileDamage{{file, d, false}})
 			}
 		}
 		for _, other := range files[:i] {
-			cases = append(cases, []blow{{file, damages[0], true}, {other, damages[0], true}})
+			cases = append(cases, []fileDamage{{file, damages[0], true}, {other, damages[0], true}})
 			for range perPair {
-				cases = append(cases, []blow{random(file), random(other)})
+				cases = append(cases, []fileDamage{random(file), random(other)})
 			}
 		}
 	}
 	return slices.Repeat(cases, *damageRounds)
 }
 
-// strike damages dir and describes what it did. Offsets lie in blocks that are in use.
-func strike(t *testing.T, r *rand.Rand, dir string, blows []blow) string {
+// damageDir applies damage to the files in dir, and describes what it did. Offsets lie in blocks that are in use.
+func damageDir(t *testing.T, r *rand.Rand, dir string, plan []fileDamage) string {
 	snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
 	var done []string
-	for _, blow := range blows {
-		path := filepath.Join(dir, blow.file)
-		if n := int(blow.file[0] - '0'); n < 2 {
+	for _, d := range plan {
+		path := filepath.Join(dir, d.file)
+		if n := int(d.file[0] - '0'); n < 2 {
 			if n >= len(snapshots) {
 				continue
 			}
@@ -99,22 +99,22 @@ func strike(t *testing.T, r *rand.Rand, dir string, blows []blow) string {
 		b, err := os.ReadFile(path)
 		noError(t, err)
 		var used []int
-		for at := 0; at < len(b); at += block {
-			if part := b[at:min(at+block, len(b))]; bytes.Count(part, []byte{0}) < len(part) {
+		for at := 0; at < len(b); at += blockSize {
+			if part := b[at:min(at+blockSize, len(b))]; bytes.Count(part, []byte{0}) < len(part) {
 				used = append(used, at)
 			}
 		}
 		at := used[r.IntN(len(used))]
-		if !blow.aligned {
-			at += r.IntN(min(block, len(b)-at))
+		if !d.aligned {
+			at += r.IntN(min(blockSize, len(b)-at))
 		}
-		b = blow.damage.apply(b, at)
+		b = d.damage.apply(b, at)
 		if b == nil {
 			noError(t, os.Remove(path))
 		} else {
 			noError(t, os.WriteFile(path, b, 0o600))
 		}
-		done = append(done, fmt.Sprintf("%s: %s at %d", filepath.Base(path), blow.damage.name, at))
+		done = append(done, fmt.Sprintf("%s: %s at %d", filepath.Base(path), d.damage.name, at))
 	}
 	return strings.Join(done, ", ")
 }
@@ -171,10 +171,10 @@ func openWith(c *nodetest.Cluster, id string, logStore raftlease.LogStore) (*raf
 	return n, err
 }
 
-// ledger has the grants that were acknowledged.
-type ledger []lease.Grant
+// grantLedger holds the grants that were acknowledged.
+type grantLedger []lease.Grant
 
-func (l *ledger) grant(t *testing.T, n *raftlease.Node, count int) {
+func (l *grantLedger) grant(t *testing.T, n *raftlease.Node, count int) {
 	t.Helper()
 	for range count {
 		g, err := n.Acquire(nodetest.Context(t), fmt.Sprintf("job/%05d", len(*l)), "first", time.Hour)
@@ -184,7 +184,7 @@ func (l *ledger) grant(t *testing.T, n *raftlease.Node, count int) {
 }
 
 // check fails unless n has all grants with their tokens.
-func (l ledger) check(t *testing.T, n *raftlease.Node, after string) {
+func (l grantLedger) check(t *testing.T, n *raftlease.Node, after string) {
 	t.Helper()
 	all, err := n.List(nodetest.Context(t), "job/")
 	same := func(r lease.Record, g lease.Grant) bool { return r.Name == g.Name && r.Token == g.Token }
@@ -196,7 +196,7 @@ func (l ledger) check(t *testing.T, n *raftlease.Node, after string) {
 // A single node starts with every grant, or refuses to start and changes no file.
 func TestDamage_Alone(t *testing.T) {
 	eachLogStore(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore, r *rand.Rand) {
-		var grants ledger
+		var grants grantLedger
 		for run := range 3 { // a restart moves the journal to the table
 			n, err := openWith(c, "a", logStore)
 			noError(t, err)
@@ -210,9 +210,9 @@ func TestDamage_Alone(t *testing.T) {
 		dir, intact := c.Config("a").Dir, t.TempDir()
 		noError(t, os.CopyFS(intact, os.DirFS(dir)))
 		outcomes := map[string]int{}
-		for _, blows := range damageCases(r, logStore, 4) {
+		for _, plan := range damageCases(r, logStore, 4) {
 			noError(t, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(intact)))
-			what := strike(t, r, dir, blows)
+			what := damageDir(t, r, dir, plan)
 			before := readFiles(t, dir)
 			n, err := openWith(c, "a", logStore)
 			if err == nil {

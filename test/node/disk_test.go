@@ -22,11 +22,11 @@ import (
 // faultyDisk is a data directory whose writes can be made to hang or to fail.
 type faultyDisk struct {
 	raftstore.Directory
-	hang  atomic.Pointer[chan struct{}] // writes wait for it
-	fail  atomic.Pointer[error]
-	slow  time.Duration // that each write takes
-	step  time.Duration // that each piece of a snapshot takes
-	wrote atomic.Int32  // pieces begun
+	hang       atomic.Pointer[chan struct{}] // if set, writes block until it is closed
+	fail       atomic.Pointer[error]
+	writeDelay time.Duration // duration of each write
+	chunkDelay time.Duration // duration of each write of a snapshot chunk
+	chunks     atomic.Int32  // snapshot chunks started
 }
 
 // Open implements raftstore.Disk.
@@ -44,7 +44,7 @@ func (v faultyVolume) Write(r raftstore.Records) error {
 	if hang := v.d.hang.Load(); hang != nil {
 		<-*hang
 	}
-	<-time.After(v.d.slow)
+	<-time.After(v.d.writeDelay)
 	if err := v.d.fail.Load(); err != nil {
 		return *err
 	}
@@ -52,20 +52,21 @@ func (v faultyVolume) Write(r raftstore.Records) error {
 }
 
 func (v faultyVolume) Append(file string, data []byte) error {
-	v.d.wrote.Add(1)
-	<-time.After(v.d.step)
+	v.d.chunks.Add(1)
+	<-time.After(v.d.chunkDelay)
 	return v.Volume.Append(file, data)
 }
 
-// G7: a caller may use its buffer again as soon as Put has returned, also when that was given
-// up and is still written. The race detector tells; not in virtual time, which orders too much.
+// G7: a caller may reuse its buffer as soon as Put returns, even if the call timed out and its write is still in
+// flight. The race detector checks this. The test runs in real time, because virtual time adds synchronization that
+// hides the race.
 func TestNode_PutKeepsNoBuffer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
 	on := host.Machine("")
-	on.Disk = &faultyDisk{Directory: raftstore.Directory(t.TempDir()), slow: 300 * time.Millisecond}
+	on.Disk = &faultyDisk{Directory: raftstore.Directory(t.TempDir()), writeDelay: 300 * time.Millisecond}
 	n, err := raftlease.OpenOn(raftlease.Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)}, on)
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +74,7 @@ func TestNode_PutKeepsNoBuffer(t *testing.T) {
 	defer n.Close()
 	g := nodetest.Acquire(t, n, "job", "owner")
 	var puts sync.WaitGroup
-	for range 4 { // those that wait for the first one's write
+	for range 4 { // the later puts wait for the first one's write
 		puts.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
@@ -88,13 +89,12 @@ func TestNode_PutKeepsNoBuffer(t *testing.T) {
 	puts.Wait()
 }
 
-// A large snapshot on a slow disk takes minutes. A node that closes does not wait for
-// it, and gives its directory back.
+// A large snapshot on a slow disk takes minutes. Close does not wait for it, and still releases the data directory.
 func TestNode_ClosesDuringASnapshot(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), step: 1500 * time.Millisecond}
+	d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), chunkDelay: 1500 * time.Millisecond}
 	on := host.Machine("")
 	on.Disk = d
 	cfg := raftlease.Config{ID: "a", Dir: "a", Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)}
@@ -102,7 +102,7 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := 0; d.wrote.Load() == 0; i++ {
+	for i := 0; d.chunks.Load() == 0; i++ {
 		g := nodetest.Acquire(t, n, fmt.Sprint("job ", i), "owner")
 		if err := n.Put(nodetest.Context(t), g, make([]byte, 64<<10)); err != nil {
 			t.Fatal(err)
@@ -119,7 +119,7 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 	}
 }
 
-// A leader does not wait either for a member whose slow disk takes a large snapshot.
+// A leader's Close does not wait for a member that receives a large snapshot on a slow disk.
 func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Leader()
@@ -129,8 +129,8 @@ func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		nodetest.Parts(n).Replica.Snapshot(0) // a new node gets it
-		d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), step: time.Second}
+		nodetest.Parts(n).Replica.Snapshot(0) // compacts the log, so a new node needs the snapshot
+		d := &faultyDisk{Directory: raftstore.Directory(t.TempDir()), chunkDelay: time.Second}
 		cfg := c.Config("d")
 		cfg.Listen = c.Addr("d")
 		on := c.Host(cfg)
@@ -140,14 +140,13 @@ func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { slow.Close() })
-		c.Eventually("the new node gets a snapshot", func() bool { return d.wrote.Load() > 0 })
+		c.Eventually("the new node gets a snapshot", func() bool { return d.chunks.Load() > 0 })
 		c.Close(n)
 	})
 }
 
-// catchingUp calls f while a leads, and c, which was away, stores a snapshot for 20 s before it
-// can follow again.
-func catchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *faultyDisk)) {
+// whileCatchingUp calls f while node a leads, and node c, which was down, spends 20 s storing a snapshot.
+func whileCatchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *faultyDisk)) {
 	synctest.Test(t, func(t *testing.T) {
 		network, c := memnet.New(), nodetest.Prepare(t, "a", "b", "c")
 		for id := range c.Peers {
@@ -167,15 +166,15 @@ func catchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *fault
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(5 * time.Second) // a leaves out of its log what is in its snapshot
-		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, "c")), step: 3 * time.Second}
+		time.Sleep(5 * time.Second) // a compacts its log
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, "c")), chunkDelay: 3 * time.Second}
 		on := host.Machine("")
 		on.Network, on.Disk = network.Host("c"), d
 		var err error
 		if c.Nodes["c"], err = raftlease.OpenOn(c.Config("c"), on); err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually("it gets a snapshot", func() bool { return d.wrote.Load() > 0 })
+		c.Eventually("it gets a snapshot", func() bool { return d.chunks.Load() > 0 })
 		f(t, c, d)
 		for _, n := range c.Nodes {
 			c.Close(n)
@@ -183,13 +182,13 @@ func catchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *fault
 	})
 }
 
-// While a leader waits for a voter that has to catch up, raft refuses every entry, and the
-// leader could end neither that nor itself.
-func TestNode_TransferToOneThatHasToCatchUp(t *testing.T) {
+// raft refuses every entry while a transfer waits for its target to catch up, and the leader could neither cancel
+// that wait nor stop. So the transfer must not start until then.
+func TestNode_TransferToALaggingVoter(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	catchingUp(t, func(t *testing.T, c *nodetest.Cluster, d *faultyDisk) {
+	whileCatchingUp(t, func(t *testing.T, c *nodetest.Cluster, d *faultyDisk) {
 		leads := make(chan error, 1)
 		go func() {
 			_, err := c.Nodes["a"].Transfer(nodetest.Context(t), "c")
@@ -203,19 +202,18 @@ func TestNode_TransferToOneThatHasToCatchUp(t *testing.T) {
 			}
 			time.Sleep(3500 * time.Millisecond)
 		}
-		if err := <-leads; err != nil || d.wrote.Load() < 5 {
-			t.Errorf("transfer after %d pieces of a snapshot: %v", d.wrote.Load(), err)
+		if err := <-leads; err != nil || d.chunks.Load() < 5 {
+			t.Errorf("transfer after %d chunks of a snapshot: %v", d.chunks.Load(), err)
 		}
 	})
 }
 
-// A leader that closes does not wait either for what a member has still to store of a
-// snapshot that was sent.
+// A leader's Close does not wait for a member that is still storing a snapshot.
 func TestNode_ClosesWhileASnapshotIsStored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	catchingUp(t, func(t *testing.T, c *nodetest.Cluster, _ *faultyDisk) {
+	whileCatchingUp(t, func(t *testing.T, c *nodetest.Cluster, _ *faultyDisk) {
 		began := time.Now()
 		c.Close(c.Nodes["a"])
 		if took := time.Since(began); took > 2*time.Second {
@@ -224,16 +222,16 @@ func TestNode_ClosesWhileASnapshotIsStored(t *testing.T) {
 	})
 }
 
-// Case 28, G5: the leader's disk hangs or fails. It stops leading and closes, the
-// others go on, and nothing acknowledged is lost.
+// Case 28, G5: the leader's disk hangs or fails. It steps down and stops, the others keep serving, and no
+// acknowledged write is lost.
 func TestNode_LeaderWithABadDisk(t *testing.T) {
 	for _, what := range []string{"hangs", "fails"} {
 		t.Run("that "+what, func(t *testing.T) {
 			nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-				disks := onFaultyDisks(c, t, 0)
+				disks := startOnFaultyDisks(c, t, 0)
 				ctx := nodetest.Context(t)
 				n := c.Leader()
-				held := nodetest.Acquire(t, n, "held", "somebody")
+				held := nodetest.Acquire(t, n, "held", "holder")
 				var other *raftlease.Node
 				for id := range c.Nodes {
 					if c.Nodes[id] != n {
@@ -267,8 +265,7 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 	}
 }
 
-// All disks are slow at once, as on one network storage: somebody leads, and stays, and
-// leases are granted.
+// When all disks are slow, as on shared network storage, the cluster keeps one leader and still grants leases.
 func TestNode_AllDisksAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, c := memnet.New(), nodetest.Prepare(t, "a", "b", "c")
@@ -278,7 +275,7 @@ func TestNode_AllDisksAreSlow(t *testing.T) {
 		for id := range c.Peers {
 			on := host.Machine("")
 			on.Network = network.Host(id)
-			on.Disk = &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, id)), slow: 700 * time.Millisecond}
+			on.Disk = &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, id)), writeDelay: 700 * time.Millisecond}
 			n, err := raftlease.OpenOn(c.Config(id), on)
 			if err != nil {
 				t.Fatal(err)
@@ -306,7 +303,7 @@ func TestNode_AllDisksAreSlow(t *testing.T) {
 	})
 }
 
-// A follower's bad disk stops that follower and nobody else.
+// A follower's bad disk stops only that follower.
 func TestNode_FollowerWithABadDisk(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		c.Start("a")
@@ -345,7 +342,7 @@ func TestNode_FollowerWithABadDisk(t *testing.T) {
 	})
 }
 
-// A node that is told to stop while its disk hangs does so within the bound of docs/operations/deployment.md.
+// Close returns within the time that docs/operations/deployment.md states, even while the disk hangs.
 func TestNode_ClosesWhileItsDiskHangs(t *testing.T) {
 	for _, leader := range []string{"a", "b"} {
 		nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
@@ -360,13 +357,13 @@ func TestNode_ClosesWhileItsDiskHangs(t *testing.T) {
 			c.Start("b")
 			c.Start("c")
 			c.Ready()
-			ledBy(c, leader)
+			makeLeader(c, leader)
 			hang := make(chan struct{})
 			defer close(hang)
 			d.hang.Store(&hang)
 			ctx, cancel := nodetest.WithTimeout(100 * time.Millisecond)
 			defer cancel()
-			_, _ = n.Acquire(ctx, "job", "owner", nodetest.TTL) // for a write
+			_, _ = n.Acquire(ctx, "job", "owner", nodetest.TTL) // starts a write
 			began := time.Now()
 			err = n.Close()
 			if took := time.Since(began); took > 2*nodetest.Config(n).DiskTimeout+2*time.Second {

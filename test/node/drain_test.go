@@ -15,8 +15,7 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// Case 17: Close waits for jobs, whose leases are released when they have
-// returned and not before.
+// Case 17: Close waits for jobs, and their leases are released only after they have returned.
 func TestNode_CloseDrainsJobs(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
@@ -57,14 +56,14 @@ func TestNode_CloseDrainsJobs(t *testing.T) {
 	})
 }
 
-// A service that stops does not wait for connections on which nobody asks anything.
+// Close does not wait for idle connections.
 func TestNode_CloseOfAnIdleFollower(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		fastest := time.Hour
 		for range 5 { // a busy machine may hold up any of them
 			n := c.Follower()
 			begun := time.Now()
-			nodetest.Eventually(t, "nobody reads an answer any more", func() bool { return time.Since(begun) > 1100*time.Millisecond })
+			nodetest.Eventually(t, "all connections are idle", func() bool { return time.Since(begun) > 1100*time.Millisecond })
 			begun = time.Now()
 			if err := n.Close(); err != nil {
 				t.Error(err)
@@ -92,9 +91,9 @@ func TestNode_CloseDoesNotWaitForEver(t *testing.T) {
 	}
 	<-drain.Done()
 	if again, release := n.Hold(); true {
-		<-again.Done() // closed already
+		<-again.Done() // already canceled
 		release()
-		release() // once is enough, twice does no harm
+		release() // a second call is harmless
 	}
 }
 
@@ -108,7 +107,7 @@ func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {
 	}()
 	watching := make(chan error, 1)
 	go func() { watching <- n.Watch(context.Background(), "", 0, func(lease.Event) error { return nil }) }()
-	nodetest.Eventually(t, "both are under way", func() bool { return n.Status().Leases == 1 })
+	nodetest.Eventually(t, "both calls are in flight", func() bool { return n.Status().Leases == 1 })
 	for range 2 {
 		if err := n.Close(); err != nil {
 			t.Error(err)
@@ -130,7 +129,7 @@ func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {
 	}
 }
 
-// Close returns after the goroutine that ends the calls under way, however many there are.
+// Close waits for the goroutine that fails the calls in flight, however many there are.
 func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
 	nodetest.InMemory(t, []string{"a"}, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")
@@ -138,11 +137,11 @@ func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
 		task, ended := async.New(t.Context()), make(chan time.Time, 1)
 		wait := granter.Request{Verb: granter.Acquire, Name: "job", Owner: "next", TTL: nodetest.TTL, Wait: true}
 		nodetest.Parts(n).Replica.Start(task, wait, replica.Local, func(replica.Result, error) {
-			time.Sleep(2 * time.Second) // stands for thousands of other calls
+			time.Sleep(2 * time.Second) // simulates thousands of other calls
 			ended <- time.Now()
 		})
 		synctest.Wait()
-		nodetest.Parts(n).Cancel(lease.ErrClosed) // before the end of the term can answer the call
+		nodetest.Parts(n).Cancel(lease.ErrClosed) // before the end of the term can fail the call
 		synctest.Wait()
 		err := n.Close()
 		if closed := time.Now(); err != nil || closed.Before(<-ended) {
@@ -151,17 +150,18 @@ func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
 	})
 }
 
-// While the last answers are read, a client that comes is refused at once, and shakes no hands in vain.
+// While Close waits for clients to read their last responses, new connections are refused at once, without a wasted
+// handshake.
 func TestNode_ClosesItsPortFirst(t *testing.T) {
 	nodetest.InMemory(t, []string{"a"}, func(t *testing.T, c *nodetest.Cluster) {
 		n, host := c.Start("a"), c.Network.Host("client")
-		lingers, err := host.Dial(t.Context(), nodetest.Parts(n).Listen)
+		lingering, err := host.Dial(t.Context(), nodetest.Parts(n).Listen)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer lingers.Close()
-		// HTTP/2: the preface, SETTINGS, and a request whose answer is never read.
-		_, _ = lingers.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" + "\x00\x00\x06\x01\x05\x00\x00\x00\x01\x82\x86\x84\x01\x01x"))
+		defer lingering.Close()
+		// HTTP/2: the preface, SETTINGS, and a request whose response is never read.
+		_, _ = lingering.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" + "\x00\x00\x06\x01\x05\x00\x00\x00\x01\x82\x86\x84\x01\x01x"))
 		time.Sleep(10 * time.Millisecond)
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()

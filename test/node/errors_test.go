@@ -16,9 +16,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// A program can tell why its node has stopped, also from the calls that were under way and
-// from its jobs.
-func TestNode_WhyItStopped(t *testing.T) {
+// A program can find out why its node has stopped, including from the errors of its jobs and of the calls in flight.
+func TestNode_ReportsWhyItStopped(t *testing.T) {
 	for what, end := range map[string]struct {
 		kind error
 		do   func(*raftlease.Node, *faultyDisk)
@@ -32,7 +31,7 @@ func TestNode_WhyItStopped(t *testing.T) {
 			if err := nodetest.Parts(n).State.Snapshot().Write(&state); err != nil {
 				t.Fatal(err)
 			}
-			state.Bytes()[len("RLSTATE")]++ // its format
+			state.Bytes()[len("RLSTATE")]++ // the format version
 			if err := nodetest.Parts(n).Readable(&state); err == nil {
 				t.Error("it was read")
 			}
@@ -63,7 +62,7 @@ func TestNode_WhyItStopped(t *testing.T) {
 				}()
 				synctest.Wait()
 				end.do(n, d)
-				go func() { _, _ = n.Acquire(nodetest.Context(t), "next", "owner", nodetest.TTL) }() // it writes
+				go func() { _, _ = n.Acquire(nodetest.Context(t), "next", "owner", nodetest.TTL) }() // triggers a write
 				for _, err := range []error{<-waiting, <-cause, <-loop} {
 					if nodetest.Says(t, err, end.kind); !errors.Is(err, lease.ErrClosed) {
 						t.Errorf("got %v, want %v", err, lease.ErrClosed)

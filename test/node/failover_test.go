@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// G3, G5: a leader that closes hands its cluster over; calls under way on the
-// other nodes succeed and no grant is lost.
+// G3, G5: a leader that closes transfers leadership. Calls in flight at the other nodes succeed, and no grant is
+// lost.
 func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
@@ -63,8 +63,8 @@ func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
 	})
 }
 
-// Renewals are answered from memory: ten thousand add no entry to the log. An
-// election does, so they are counted in a term that lasts.
+// Renewals are served from memory: ten thousand add no log entry. An election does add one, so the test retries if
+// the term changes.
 func TestNode_RenewalsWriteNothing(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		var grants []lease.Grant
@@ -94,7 +94,7 @@ func TestNode_RenewalsWriteNothing(t *testing.T) {
 			}
 			return
 		}
-		t.Error("the leader changed again and again")
+		t.Error("the leader changed in every try")
 	})
 }
 
@@ -146,12 +146,11 @@ func TestNode_PacksCommands(t *testing.T) {
 	})
 }
 
-// G1, G2, G5: everything acknowledged is there after all nodes were closed and
-// opened again, and tokens go on rising.
+// G1, G2, G5: every acknowledged write survives a restart of all nodes, and tokens keep increasing.
 func TestNode_KeepsGrantsOverARestart(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
-		held := nodetest.Acquire(t, c.Nodes["a"], "held", "somebody")
+		held := nodetest.Acquire(t, c.Nodes["a"], "held", "holder")
 		if err := c.Nodes["b"].Put(ctx, held, []byte("checkpoint")); err != nil {
 			t.Fatal(err)
 		}
@@ -163,7 +162,7 @@ func TestNode_KeepsGrantsOverARestart(t *testing.T) {
 		}
 		c.Ready()
 		r, err := c.Nodes["c"].Get(ctx, "held")
-		if err != nil || r.Owner != "somebody" || r.Token != held.Token || string(r.Data) != "checkpoint" {
+		if err != nil || r.Owner != "holder" || r.Token != held.Token || string(r.Data) != "checkpoint" {
 			t.Fatalf("after the restart: %+v, %v", r, err)
 		}
 		if _, err := c.Nodes["a"].Acquire(ctx, "held", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
@@ -175,9 +174,9 @@ func TestNode_KeepsGrantsOverARestart(t *testing.T) {
 	})
 }
 
-// Row a of the faults at the edges (G3): a process that closes its node and opens it
-// again may still believe in what it had. Nobody else gets it before its ttl.
-func TestNode_KeepsWhatItsFormerRunHad(t *testing.T) {
+// G3: a process that closes and reopens its node may still use its earlier grants, so no other owner gets them before
+// their TTL has passed.
+func TestNode_ReopenKeepsEarlierGrants(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
 		n := c.Follower()
@@ -200,14 +199,14 @@ func TestNode_KeepsWhatItsFormerRunHad(t *testing.T) {
 		if err := g.Check(); err != nil {
 			t.Error(err)
 		}
-		if err := again.Release(ctx, g); err != nil { // as whoever has the grant may
+		if err := again.Release(ctx, g); err != nil { // any caller with the grant may release it
 			t.Fatal(err)
 		}
 		nodetest.Acquire(t, again, "job", again.Owner())
 	})
 }
 
-// G6: without a majority nothing is done, and the error says that.
+// G6: without a majority, calls fail as not executed or with an unknown outcome, and never as refused.
 func TestNode_WithoutAMajority(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
@@ -249,10 +248,10 @@ func TestNode_Transfer(t *testing.T) {
 		before := c.Leader()
 		got, err := before.Transfer(ctx, "")
 		if err != nil || got == before.ID() || got == "" {
-			t.Errorf("transfer to anybody: %q, %v", got, err)
+			t.Errorf("transfer to any voter: %q, %v", got, err)
 		}
 		if _, err := c.Nodes["a"].Transfer(ctx, "nobody"); !errors.Is(err, lease.ErrInvalid) {
-			t.Errorf("transfer to nobody: %v, want %v", err, lease.ErrInvalid)
+			t.Errorf("transfer to an unknown node: %v, want %v", err, lease.ErrInvalid)
 		}
 	})
 }

@@ -20,9 +20,10 @@ import (
 
 var newGolden = flag.String("golden.add", "", "add testdata/NAME-journal.zip, NAME-boltdb.zip and NAME.backup, written by this build")
 
-// addGolden keeps what a node has written: a snapshot with notes, and log entries behind it.
+// addGolden saves a node's data directory and backup as golden files. The directory has a snapshot with history, and
+// later log entries.
 func addGolden(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore) {
-	inThisYear()
+	sleepToPresent()
 	n, err := openWith(c, "a", logStore)
 	noError(t, err)
 	g := nodetest.Acquire(t, n, "kept", "owner")
@@ -39,9 +40,9 @@ func addGolden(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore) {
 	}
 }
 
-// eachGolden calls f for the files with this ending, each with a node "a" that is not started yet.
-func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader)) {
-	paths, _ := filepath.Glob("testdata/*" + ending)
+// eachGolden calls f for each golden file with this suffix, and a node "a" that is not started yet.
+func eachGolden(t *testing.T, suffix string, f func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader)) {
+	paths, _ := filepath.Glob("testdata/*" + suffix)
 	if len(paths) == 0 {
 		t.Fatal("no golden files")
 	}
@@ -52,7 +53,7 @@ func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *nodetest.Cl
 				t.Fatal(err)
 			}
 			nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
-				inThisYear()
+				sleepToPresent()
 				time.Sleep(time.Hour)
 				f(t, c, bytes.NewReader(b))
 			})
@@ -60,7 +61,7 @@ func eachGolden(t *testing.T, ending string, f func(t *testing.T, c *nodetest.Cl
 	}
 }
 
-func hasRecords(t *testing.T, n *raftlease.Node, want string) {
+func wantRecords(t *testing.T, n *raftlease.Node, want string) {
 	t.Helper()
 	records, err := n.List(nodetest.Context(t), "")
 	var got []string
@@ -72,7 +73,7 @@ func hasRecords(t *testing.T, n *raftlease.Node, want string) {
 	}
 }
 
-// G5: a node goes on with the data directory of every earlier version, with either log store.
+// G5: a node starts from the data directory of every earlier version, with either log store.
 func TestGolden_Directory(t *testing.T) {
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
 		if *newGolden != "" {
@@ -93,7 +94,7 @@ func openGoldenDirectories(t *testing.T, logStore raftlease.LogStore) {
 		}
 		n, err := openWith(c, "a", logStore)
 		noError(t, err)
-		hasRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
+		wantRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
 		past, err := n.History(nodetest.Context(t), "kept", 0)
 		if err != nil || len(past) != 1 {
 			t.Fatalf("history %v, %v; want one grant", past, err)
@@ -104,8 +105,7 @@ func openGoldenDirectories(t *testing.T, logStore raftlease.LogStore) {
 	})
 }
 
-// The backup of every earlier version is restored. It has no level, so it is the way back to an
-// older build too.
+// The backup of every earlier version can be restored. A backup has no format level, so it also serves to downgrade.
 func TestGolden_Backup(t *testing.T) {
 	eachGolden(t, ".backup", func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader) {
 		if _, err := raftlease.RestoreSnapshot(c.Config("a").Dir, file, time.Hour); err != nil {
@@ -115,11 +115,11 @@ func TestGolden_Backup(t *testing.T) {
 			t.Fatal(err)
 		}
 		deploy(c, oldBuild, "a")
-		hasRecords(t, c.Nodes["a"], "kept//in the snapshot, one//in the log")
+		wantRecords(t, c.Nodes["a"], "kept//in the snapshot, one//in the log")
 	})
 }
 
-// A member of this version shakes hands and asks for the promised term, byte by byte.
+// The handshake and the quorum check of a link between members are fixed, byte for byte.
 func TestGolden_Link(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")
@@ -141,7 +141,7 @@ func TestGolden_Link(t *testing.T) {
 				_, err = io.ReadFull(conn, got)
 			}
 			if err != nil || string(got) != turn[1] {
-				t.Fatalf("answer to %x: %x, %v; want %x", turn[0], got, err, turn[1])
+				t.Fatalf("response to %x: %x, %v; want %x", turn[0], got, err, turn[1])
 			}
 		}
 	})

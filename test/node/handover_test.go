@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-const handoverTTL = 3 * time.Second // a holder is asked with its next renewal, after a third
+const handoverTTL = 3 * time.Second // a holder learns of a handover at its next renewal, within a third of this
 
 // tenure is one run of a job of a replica.
 type tenure struct {
@@ -22,8 +22,8 @@ type tenure struct {
 	end   chan struct{} // close it and the job returns
 }
 
-// competitor runs tenures of the lease "job" at n until the test ends.
-func competitor(t testing.TB, n *raftlease.Node, owner string) <-chan tenure {
+// runCompetitor runs tenures of the lease "job" at n until the test ends.
+func runCompetitor(t testing.TB, n *raftlease.Node, owner string) <-chan tenure {
 	t.Helper()
 	begun := make(chan tenure)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -52,8 +52,8 @@ func competitor(t testing.TB, n *raftlease.Node, owner string) <-chan tenure {
 	return begun
 }
 
-// next waits for a tenure to begin.
-func next(t testing.TB, begun <-chan tenure) tenure {
+// nextTenure waits for a tenure to begin.
+func nextTenure(t testing.TB, begun <-chan tenure) tenure {
 	t.Helper()
 	select {
 	case now := <-begun:
@@ -64,8 +64,8 @@ func next(t testing.TB, begun <-chan tenure) tenure {
 	}
 }
 
-// asked waits until the job is asked to hand over.
-func (now tenure) asked(t testing.TB, to string) {
+// awaitHandoverRequest waits until the job is asked to hand over.
+func (now tenure) awaitHandoverRequest(t testing.TB, to string) {
 	t.Helper()
 	select {
 	case <-now.ctx.Done():
@@ -81,26 +81,25 @@ func (now tenure) asked(t testing.TB, to string) {
 	}
 }
 
-type handedOver struct {
+type handoverResult struct {
 	token uint64
 	err   error
 }
 
-// handover hands the lease over in the background, as soon as one waits for it whose owner begins
-// with to.
-func handover(t testing.TB, n *raftlease.Node, to string) <-chan handedOver {
-	done := make(chan handedOver, 1)
+// startHandover hands the lease over in the background, as soon as there is a waiter whose owner starts with to.
+func startHandover(t testing.TB, n *raftlease.Node, to string) <-chan handoverResult {
+	done := make(chan handoverResult, 1)
 	ctx := nodetest.Context(t)
 	go func() {
 		for {
-			line, err := n.Waiters(ctx, "job")
-			i := slices.IndexFunc(line, func(w lease.Waiting) bool { return strings.HasPrefix(w.Owner, to) })
+			waiters, err := n.Waiters(ctx, "job")
+			i := slices.IndexFunc(waiters, func(w lease.Waiting) bool { return strings.HasPrefix(w.Owner, to) })
 			if err != nil || i >= 0 {
 				var token uint64
 				if err == nil {
-					token, err = n.Handover(ctx, "job", line[i].Owner)
+					token, err = n.Handover(ctx, "job", waiters[i].Owner)
 				}
-				done <- handedOver{token, err}
+				done <- handoverResult{token, err}
 				return
 			}
 			<-time.After(5 * time.Millisecond)
@@ -109,9 +108,9 @@ func handover(t testing.TB, n *raftlease.Node, to string) <-chan handedOver {
 	return done
 }
 
-// inLine waits for the lease and does nothing with it. It leaves the line, or
-// dies, when leave returns.
-func inLine(t testing.TB, n *raftlease.Node, owner string) (got <-chan lease.Grant, leave func()) {
+// startWaiter waits for the lease "job" in the background, and never renews it. leave cancels the wait, and returns
+// when it has ended.
+func startWaiter(t testing.TB, n *raftlease.Node, owner string) (got <-chan lease.Grant, leave func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	granted, gone := make(chan lease.Grant, 1), make(chan struct{})
@@ -126,93 +125,92 @@ func inLine(t testing.TB, n *raftlease.Node, owner string) (got <-chan lease.Gra
 	return granted, leave
 }
 
-// The heir is chosen from those who wait, and the former holder comes back behind
-// it. One node has no elections, after which the line forms anew.
+// The chosen waiter gets the lease, and the former holder queues behind it. The test uses one node, because an
+// election would rebuild the queue.
 func TestNode_HandoverOfARunningJob(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")
 		c.Ready()
-		holder := competitor(t, n, "holder")
-		first := next(t, holder)
-		got, leave := inLine(t, n, "another")
-		heir := competitor(t, n, "heir")
+		holder := runCompetitor(t, n, "holder")
+		first := nextTenure(t, holder)
+		got, leave := startWaiter(t, n, "another")
+		target := runCompetitor(t, n, "target")
 
-		done := handover(t, n, "heir")
-		first.asked(t, "heir")
+		done := startHandover(t, n, "target")
+		first.awaitHandoverRequest(t, "target")
 		select {
 		case r := <-done:
 			t.Fatalf("handed over while the job still runs: %+v", r)
-		case now := <-heir:
-			t.Fatalf("the heir begins with token %d while the job still runs", now.grant.Token)
+		case now := <-target:
+			t.Fatalf("the target begins with token %d while the job still runs", now.grant.Token)
 		default:
 		}
 		close(first.end)
-		second := next(t, heir)
+		second := nextTenure(t, target)
 		if r := <-done; r.err != nil || r.token != second.grant.Token || r.token <= first.grant.Token {
-			t.Errorf("handover: %+v, want token %d of the heir, after %d", r, second.grant.Token, first.grant.Token)
+			t.Errorf("handover: %+v, want token %d of the target, after %d", r, second.grant.Token, first.grant.Token)
 		}
 		leave()
 		if len(got) > 0 {
-			t.Error("another one of those who waited was granted the lease")
+			t.Error("another waiter was granted the lease")
 		}
-		back := handover(t, n, "holder") // which has come back, or will have
-		second.asked(t, "holder")
+		back := startHandover(t, n, "holder") // it has queued again, or soon will
+		second.awaitHandoverRequest(t, "holder")
 		close(second.end)
-		third := next(t, holder)
+		third := nextTenure(t, holder)
 		if r := <-back; r.err != nil || r.token != third.grant.Token || r.token <= second.grant.Token {
 			t.Errorf("handed back: %+v, want token %d of the holder, after %d", r, third.grant.Token, second.grant.Token)
 		}
 	})
 }
 
-// An heir that leaves before its turn inherits nothing: the operator is told, and
-// the one who was asked has the lease again.
-func TestNode_HandoverToOneWhoLeaves(t *testing.T) {
+// If the target stops waiting before it is served, the handover fails, and the former holder gets the lease again.
+func TestNode_HandoverTargetLeaves(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")
 		c.Ready()
-		holder := competitor(t, n, "holder")
-		first := next(t, holder)
-		got, leave := inLine(t, n, "heir")
+		holder := runCompetitor(t, n, "holder")
+		first := nextTenure(t, holder)
+		got, leave := startWaiter(t, n, "target")
 		ctx := nodetest.Context(t)
-		told := make(chan error, 1)
+		result := make(chan error, 1)
 		go func() {
-			for asked := false; ; { // until it waits, and then until it has left
-				_, err := n.Handover(ctx, "job", "heir")
+			for asked := false; ; { // retry until the target is queued; that call returns when it leaves
+				_, err := n.Handover(ctx, "job", "target")
 				if asked = first.ctx.Err() != nil; asked || ctx.Err() != nil {
-					told <- err
+					result <- err
 					return
 				}
 			}
 		}()
-		first.asked(t, "heir")
+		first.awaitHandoverRequest(t, "target")
 		leave()
-		if err := <-told; !errors.Is(err, lease.ErrInvalid) {
+		if err := <-result; !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("handover: %v, want %v", err, lease.ErrInvalid)
 		}
 		close(first.end)
-		if again := next(t, holder); again.grant.Token <= first.grant.Token || len(got) > 0 {
-			t.Errorf("token %d after %d, grants to the heir: %d", again.grant.Token, first.grant.Token, len(got))
+		if again := nextTenure(t, holder); again.grant.Token <= first.grant.Token || len(got) > 0 {
+			t.Errorf("token %d after %d, grants to the target: %d", again.grant.Token, first.grant.Token, len(got))
 		}
 	})
 }
 
-// An heir that dies with the lease loses it like any holder, with its ttl.
-func TestNode_HandoverToOneWhoDies(t *testing.T) {
+// A target that dies with the lease loses it after its TTL, like any holder.
+func TestNode_HandoverTargetDies(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")
 		c.Ready()
-		holder := competitor(t, n, "holder")
-		first := next(t, holder)
-		got, _ := inLine(t, n, "heir")
-		done := handover(t, n, "heir")
-		first.asked(t, "heir")
+		holder := runCompetitor(t, n, "holder")
+		first := nextTenure(t, holder)
+		got, _ := startWaiter(t, n, "target")
+		done := startHandover(t, n, "target")
+		first.awaitHandoverRequest(t, "target")
 		close(first.end)
 		r := <-done
 		if g := <-got; r.err != nil || r.token != g.Token {
-			t.Fatalf("handover: %+v, the heir has token %d", r, g.Token)
+			t.Fatalf("handover: %+v, the target has token %d", r, g.Token)
 		}
-		if again := next(t, holder); again.grant.Token <= r.token {
+		if again := nextTenure(t, holder); again.grant.Token <= r.token {
 			t.Errorf("token %d after %d", again.grant.Token, r.token)
 		}
 	})

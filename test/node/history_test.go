@@ -16,8 +16,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// told is what a node tells of the past of job.
-func told(t testing.TB, n *raftlease.Node) string {
+// historyOf returns the history of the lease "job" as n reports it.
+func historyOf(t testing.TB, n *raftlease.Node) string {
 	t.Helper()
 	hs, err := n.History(nodetest.Context(t), "job", 0)
 	if err != nil {
@@ -26,19 +26,19 @@ func told(t testing.TB, n *raftlease.Node) string {
 	var lines []string
 	for _, h := range hs {
 		if h.Since.IsZero() || (h.End != "") == h.Until.IsZero() || h.Until.After(time.Now()) || time.Since(h.Since) > nodetest.Patience {
-			t.Errorf("%s tells impossible times: %+v", n.ID(), h)
+			t.Errorf("%s reports impossible times: %+v", n.ID(), h)
 		}
 		lines = append(lines, fmt.Sprint(h.Owner, " ", h.Token, " ", h.End, " ", h.Since.UnixMicro(), " ", h.Until.UnixMicro(), " ", h.Waited, " ", h.Outcome))
 	}
 	return strings.Join(lines, "\n")
 }
 
-// All members tell the same, also those that start again, and those that are new.
+// All members report the same history, including restarted and new ones.
 func TestNode_History(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		lead := c.Leader()
 		first := nodetest.Acquire(t, lead, "job", "x")
-		granted, _ := inLine(t, c.Follower(), "y")
+		granted, _ := startWaiter(t, c.Follower(), "y")
 		nodetest.Eventually(t, "y waits", func() bool {
 			waiting, err := lead.Waiters(nodetest.Context(t), "job")
 			return err == nil && len(waiting) == 1 && waiting[0].Waited > 10*time.Millisecond
@@ -60,20 +60,20 @@ func TestNode_History(t *testing.T) {
 			hs[1].Owner != "y" || hs[1].End != "broken" || hs[1].Waited < 10*time.Millisecond || hs[2].Owner != "z" || hs[2].End != "" {
 			t.Fatalf("got %+v and %v, want x released, y who had waited broken, and z", hs, err)
 		}
-		want := told(t, lead)
+		want := historyOf(t, lead)
 		same := func(when string) {
 			t.Helper()
 			for id, n := range c.Nodes {
-				if got := told(t, n); got != want {
-					t.Errorf("%s %s tells\n%s\nwant\n%s", when, id, got, want)
+				if got := historyOf(t, n); got != want {
+					t.Errorf("%s %s reports\n%s\nwant\n%s", when, id, got, want)
 				}
 			}
 		}
 		same("at first")
 
 		for _, id := range []string{"a", "b", "c"} {
-			if id != "b" { // which has its past from the log alone
-				nodetest.Parts(c.Nodes[id]).Replica.Snapshot(256) // as the store leaves at least
+			if id != "b" { // b rebuilds its history from the log alone
+				nodetest.Parts(c.Nodes[id]).Replica.Snapshot(256) // the minimum number of entries that the store keeps
 			}
 			c.Close(c.Nodes[id])
 		}
@@ -85,7 +85,7 @@ func TestNode_History(t *testing.T) {
 
 		lost := c.Follower()
 		c.Close(lost)
-		nodetest.Parts(c.Leader()).Replica.Snapshot(0) // the new disk gets it
+		nodetest.Parts(c.Leader()).Replica.Snapshot(0) // compacts the log, so the new disk needs the snapshot
 		if err := os.RemoveAll(filepath.Join(c.Dir, lost.ID())); err != nil {
 			t.Fatal(err)
 		}
@@ -103,24 +103,24 @@ func TestNode_History(t *testing.T) {
 	})
 }
 
-// Who looks at the past often does so in an outage.
+// Operators often need the history during an outage.
 func TestNode_HistoryWithoutALeader(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		nodetest.Acquire(t, c.Leader(), "job", "x")
 		n := c.Follower()
-		want := told(t, n)
+		want := historyOf(t, n)
 		for _, other := range c.Nodes {
 			if other != n {
 				c.Close(other)
 			}
 		}
-		if got := told(t, n); got != want {
+		if got := historyOf(t, n); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }
 
-// Clients take turns at histories. In an outage each turn must not wait for a leader again.
+// History calls have a concurrency limit. During an outage, each of them must not wait for a leader again.
 func TestNode_ManyHistoriesWithoutALeader(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		last := c.Follower()
@@ -141,7 +141,7 @@ func TestNode_ManyHistoriesWithoutALeader(t *testing.T) {
 		}
 		readers.Wait()
 		if took := time.Since(began); took > 8*time.Second {
-			t.Errorf("the last answer came after %v", took)
+			t.Errorf("the last response came after %v", took)
 		}
 	})
 }

@@ -19,20 +19,20 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// lines are those of a log at the level that a service has by default.
-type lines struct {
+// logBuffer collects log output. It is safe for concurrent use.
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
 // take returns what was logged since the last call.
-func (l *lines) take() []string {
+func (l *logBuffer) take() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.text.Reset()
@@ -40,7 +40,7 @@ func (l *lines) take() []string {
 }
 
 // expect compares what all nodes have logged since the last call with patterns, in any order.
-func (l *lines) expect(t *testing.T, when string, want ...string) {
+func (l *logBuffer) expect(t *testing.T, when string, want ...string) {
 	t.Helper()
 	got := l.take()
 	more := slices.Clone(got)
@@ -57,10 +57,9 @@ func (l *lines) expect(t *testing.T, when string, want ...string) {
 	}
 }
 
-// A node that has no logger of its own logs to that of the process, with its keys, and
-// what matters alone.
+// Without Config.Logger, a node logs to slog.Default, with structured keys and only a few lines.
 func TestNode_LogsToSlog(t *testing.T) {
-	log, before := &lines{}, slog.Default()
+	log, before := &logBuffer{}, slog.Default()
 	slog.SetDefault(slog.New(slog.NewTextHandler(log, nil)))
 	defer slog.SetDefault(before)
 	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone()})
@@ -82,20 +81,20 @@ func TestNode_LogsToSlog(t *testing.T) {
 	}
 }
 
-// What only a person can mend is one line when it has lasted, and one when it is over.
-func TestNode_LogOfTroubles(t *testing.T) {
+// A problem that needs an operator is logged once, after it has persisted.
+func TestNode_LogsPersistentProblemsOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		log := &lines{}
+		log := &logBuffer{}
 		s.Log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn, DisableTime: true})
 		s.Begin("a")
 		s.Ready()
 		log.take()
 		s.Places["a"].SetLink(clustertest.Link{Cut: true})
 		time.Sleep(5 * time.Minute)
-		log.expect(t, "the record is away", `\[WARN\]  cannot write the cluster record, .*: node=a err=".*" for=1\ds`)
+		log.expect(t, "the registry is unavailable", `\[WARN\]  cannot write the cluster record, .*: node=a err=".*" for=1\ds`)
 		s.Places["a"].SetLink(clustertest.Link{})
 		time.Sleep(time.Minute)
 		s.Close(s.Nodes["a"])
@@ -113,7 +112,7 @@ func TestNode_LogOfTroubles(t *testing.T) {
 		s.Ready()
 		time.Sleep(time.Minute)
 		log.expect(t, "all have the same founders")
-		lists["c"] = raftlease.Founders("b:7400", "c:7400", "slip:7400")
+		lists["c"] = raftlease.Founders("b:7400", "c:7400", "typo:7400")
 		s.Close(s.Nodes["c"])
 		open("c")
 		s.Ready()
@@ -123,11 +122,10 @@ func TestNode_LogOfTroubles(t *testing.T) {
 	})
 }
 
-// A member that stops, or that nobody reaches, is one line of each other member, and one
-// when it is back.
+// Each other member logs one line when a member stops or becomes unreachable, and one when it returns.
 func TestNode_LogOfAMissingMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network, log := memnet.New(), &lines{}
+		network, log := memnet.New(), &logBuffer{}
 		c := nodetest.Prepare(t, "a", "b", "c")
 		c.Log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Info, DisableTime: true})
 		for id := range c.Peers {
@@ -186,26 +184,28 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 	})
 }
 
-// pipe is a log that takes nothing while there is something in it. It is no lock, for which
-// virtual time would wait.
-type pipe chan struct{}
+// blockingWriter blocks writes while the channel is full. It is not a mutex, because virtual time does not advance
+// while a goroutine waits for one.
+type blockingWriter chan struct{}
 
-func (p pipe) Write(line []byte) (int, error) {
+func (p blockingWriter) Write(line []byte) (int, error) {
 	p <- struct{}{}
 	<-p
 	return len(line), nil
 }
 
-// A leader whose log nobody takes, because a pipe is full or a terminal stopped, goes on
-// serving: also when it has much to tell, and when it leads for a second time.
+// A leader keeps serving while its logger blocks, as it does on a full pipe or a stopped terminal. That holds even
+// when it has much to log, and when it is elected again.
 func TestNode_LoggerThatHangs(t *testing.T) {
-	for what, logger := range map[string]func(pipe) raftlease.Logger{
-		"slog":  func(p pipe) raftlease.Logger { return slog.New(slog.NewTextHandler(p, nil)) },
-		"hclog": func(p pipe) raftlease.Logger { return hclog.New(&hclog.LoggerOptions{Output: p, Level: hclog.Debug}) },
+	for what, logger := range map[string]func(blockingWriter) raftlease.Logger{
+		"slog": func(p blockingWriter) raftlease.Logger { return slog.New(slog.NewTextHandler(p, nil)) },
+		"hclog": func(p blockingWriter) raftlease.Logger {
+			return hclog.New(&hclog.LoggerOptions{Output: p, Level: hclog.Debug})
+		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network, c, log := memnet.New(), nodetest.Prepare(t, "a", "b", "c"), make(pipe, 1)
+				network, c, log := memnet.New(), nodetest.Prepare(t, "a", "b", "c"), make(blockingWriter, 1)
 				for id := range c.Peers {
 					c.Peers[id] = id + ":7400"
 				}
@@ -227,7 +227,7 @@ func TestNode_LoggerThatHangs(t *testing.T) {
 				lead("a")
 				log <- struct{}{}
 				c.Close(c.Nodes["c"])
-				time.Sleep(time.Minute) // it says that c is silent
+				time.Sleep(time.Minute) // the leader logs that c is not responding
 				nodetest.Acquire(t, c.Nodes["b"], "job", "owner")
 				c.StartOn(network, "c")
 				c.Ready()

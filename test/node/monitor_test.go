@@ -10,13 +10,13 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// happens waits until a node tells an event, and returns it.
-func happens(t testing.TB, n *raftlease.Node, what string, is func(history.Event) bool) (found history.Event) {
+// awaitEvent waits until n reports a matching event, and returns it.
+func awaitEvent(t testing.TB, n *raftlease.Node, what string, matches func(history.Event) bool) (found history.Event) {
 	t.Helper()
 	nodetest.Eventually(t, what, func() bool {
 		_, _ = nodetest.Parts(n).Monitor.Look(nodetest.Context(t), nil)
 		events := nodetest.Parts(n).Monitor.Present().Events
-		i := slices.IndexFunc(events, is)
+		i := slices.IndexFunc(events, matches)
 		if i >= 0 {
 			found = events[i]
 		}
@@ -25,26 +25,26 @@ func happens(t testing.TB, n *raftlease.Node, what string, is func(history.Event
 	return found
 }
 
-// A follower tells what only the leader knows.
-func TestNode_TellsPeopleWhatHappens(t *testing.T) {
+// A follower's monitor reports events that only the leader observes.
+func TestNode_MonitorReportsEvents(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		lead, n := c.Leader(), c.Follower()
 		g := nodetest.Acquire(t, lead, "job", "x")
-		granted, _ := inLine(t, lead, "y")
-		e := happens(t, n, "y waits", func(e history.Event) bool { return e.Kind == history.Waits && slices.Equal(e.Line, []string{"y"}) })
+		granted, _ := startWaiter(t, lead, "y")
+		e := awaitEvent(t, n, "y waits", func(e history.Event) bool { return e.Kind == history.Waits && slices.Equal(e.Line, []string{"y"}) })
 		if e.Name != "job" {
 			t.Errorf("y waits for %q, want job", e.Name)
 		}
-		handed := handover(t, lead, "y")
-		happens(t, n, "y is to have it", func(e history.Event) bool { return e.Kind == history.Wanted && e.Name == "job" && e.Owner == "y" })
+		handed := startHandover(t, lead, "y")
+		awaitEvent(t, n, "a handover to y is pending", func(e history.Event) bool { return e.Kind == history.Wanted && e.Name == "job" && e.Owner == "y" })
 		if err := lead.Release(nodetest.Context(t), g); err != nil {
 			t.Fatal(err)
 		}
 		<-granted
 		<-handed
-		e = happens(t, n, "it was handed over", func(e history.Event) bool { return e.Kind == history.HandedOver })
+		e = awaitEvent(t, n, "it was handed over", func(e history.Event) bool { return e.Kind == history.HandedOver })
 		if e.Token != g.Token || e.Owner != "x" || e.Held <= 0 {
-			t.Errorf("it tells %+v, want the grant of x", e)
+			t.Errorf("got %+v, want the grant of x", e)
 		}
 		left, err := nodetest.Parts(n).Monitor.Look(nodetest.Context(t), []string{"job", "free"})
 		if err != nil || len(left) != 1 || left["job"] <= 0 || left["job"] > 2*handoverTTL {
@@ -58,22 +58,22 @@ func TestNode_TellsPeopleWhatHappens(t *testing.T) {
 
 		id := lead.ID()
 		c.Close(lead)
-		e = happens(t, n, "another one leads", func(e history.Event) bool { return e.Kind == history.Leader && e.Node != "" && e.Node != id })
+		e = awaitEvent(t, n, "another one leads", func(e history.Event) bool { return e.Kind == history.Leader && e.Node != "" && e.Node != id })
 		if e.Term == 0 {
-			t.Errorf("it tells no term: %+v", e)
+			t.Errorf("the event has no term: %+v", e)
 		}
-		happens(t, n, "the former leader is missing", func(e history.Event) bool { return e.Kind == history.Lost && e.Node == id })
+		awaitEvent(t, n, "the former leader is missing", func(e history.Event) bool { return e.Kind == history.Lost && e.Node == id })
 		for _, m := range nodetest.Parts(n).Monitor.Status().Members {
 			if (m.Silent > 0) != (m.ID == id) {
 				t.Errorf("%s is silent for %v", m.ID, m.Silent)
 			}
 		}
 		c.Start(id)
-		happens(t, n, "it is back", func(e history.Event) bool { return e.Kind == history.Back && e.Node == id })
+		awaitEvent(t, n, "it is back", func(e history.Event) bool { return e.Kind == history.Back && e.Node == id })
 	})
 }
 
-// The loss of a leader is not dated before changes that it still made.
+// The loss of a leader is dated at its crash, and not before changes that it still made.
 func TestNode_DatesTheLossOfALeader(t *testing.T) {
 	for _, uptime := range []time.Duration{11 * time.Second, 13 * time.Second, 14 * time.Second} { // between two discovery probes
 		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
@@ -81,7 +81,7 @@ func TestNode_DatesTheLossOfALeader(t *testing.T) {
 			lead, n := c.Leader(), c.Follower()
 			crashed := time.Now()
 			c.Lose(c.Network, lead)
-			e := happens(t, n, "the leader is missing", func(e history.Event) bool { return e.Kind == history.Lost })
+			e := awaitEvent(t, n, "the leader is missing", func(e history.Event) bool { return e.Kind == history.Lost })
 			if off := e.At.Sub(crashed); off.Abs() > time.Second {
 				t.Errorf("the loss is dated %v after the crash", off)
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// again closes a node and opens it on what it had kept.
-func again(t testing.TB, n *raftlease.Node) *raftlease.Node {
+// reopen closes a node, and opens it again with the same data directory.
+func reopen(t testing.TB, n *raftlease.Node) *raftlease.Node {
 	t.Helper()
 	if err := n.Close(); err != nil {
 		t.Error(err)
@@ -32,12 +32,12 @@ func again(t testing.TB, n *raftlease.Node) *raftlease.Node {
 func TestNode_ContractAlone(t *testing.T) {
 	leasetest.Suite{
 		Open:   func(t testing.TB) lease.Store { return nodetest.OpenOne(t, lease.Limits{}) },
-		Reopen: func(t testing.TB, s lease.Store) lease.Store { return again(t, s.(*raftlease.Node)) },
+		Reopen: func(t testing.TB, s lease.Store) lease.Store { return reopen(t, s.(*raftlease.Node)) },
 		Closes: true,
 	}.Run(t)
 }
 
-// A client of a real node, which is closed and opened again under it.
+// The client's node is real, and restarts during the suite.
 func TestClient_ContractOnANode(t *testing.T) {
 	var nodes sync.Map // by client
 	dial := func(t testing.TB, n *raftlease.Node) lease.Store {
@@ -53,7 +53,7 @@ func TestClient_ContractOnANode(t *testing.T) {
 		Open: func(t testing.TB) lease.Store { return dial(t, nodetest.OpenOne(t, lease.Limits{})) },
 		Reopen: func(t testing.TB, s lease.Store) lease.Store {
 			n, _ := nodes.Load(s)
-			return dial(t, again(t, n.(*raftlease.Node)))
+			return dial(t, reopen(t, n.(*raftlease.Node)))
 		},
 		Closes: true,
 	}.Run(t)
@@ -70,7 +70,7 @@ func TestNode_ContractOnThree(t *testing.T) {
 	}.Run(t)
 }
 
-func TestNode_Works(t *testing.T) {
+func TestNode_GrantsALease(t *testing.T) {
 	n := nodetest.OpenOne(t, lease.Limits{})
 	g, err := n.Acquire(nodetest.Context(t), "report", n.Owner(), 10*time.Second)
 	if err != nil {
@@ -79,8 +79,7 @@ func TestNode_Works(t *testing.T) {
 	t.Logf("%+v", g)
 }
 
-// G2: a node that has lost its only disk forms another cluster, whose tokens are larger than
-// those that its resources have seen.
+// G2: a node that has lost its only disk forms a new cluster, whose tokens are larger than those of the old one.
 func TestNode_TokensRiseAfterAllDisksWereLost(t *testing.T) {
 	first := nodetest.Acquire(t, nodetest.OpenOne(t, lease.Limits{}), "job", "owner")
 	if second := nodetest.Acquire(t, nodetest.OpenOne(t, lease.Limits{}), "job", "owner"); second.Token <= first.Token {

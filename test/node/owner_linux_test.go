@@ -37,7 +37,7 @@ func asUser(t *testing.T, uid int, f func()) {
 // runAs starts a single node on dir as a user, calls f, and closes the node.
 func runAs(t *testing.T, uid int, dir string, logStore raftlease.LogStore, f func(*testing.T, *raftlease.Node)) (err error) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
-		inThisYear()
+		sleepToPresent()
 		time.Sleep(time.Hour)
 		cfg := c.Config("a")
 		cfg.Dir, cfg.LogStore = dir, logStore
@@ -106,7 +106,7 @@ func TestRecover_AsRootLeavesFilesToTheOwner(t *testing.T) {
 			ctx, cancel := nodetest.WithTimeout(time.Hour)
 			defer cancel()
 			noError(t, n.Ready(ctx))
-			hasRecords(t, n, "kept//data")
+			wantRecords(t, n, "kept//data")
 		}))
 	}
 }
@@ -130,7 +130,7 @@ func TestNode_NewUserOnAVolumeWithFSGroup(t *testing.T) {
 			nodetest.Parts(n).Replica.Snapshot(0)
 		}))
 		check := func(t *testing.T, n *raftlease.Node) {
-			hasRecords(t, n, "kept/owner/data")
+			wantRecords(t, n, "kept/owner/data")
 			nodetest.Parts(n).Replica.Snapshot(0)
 		}
 		nodetest.Says(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "belongs to user 61001", "mode 0600", "chown -R 61002")

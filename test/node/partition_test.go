@@ -13,10 +13,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// G1, G3, G4: whichever direction of the leader's links is cut, nobody else is
-// granted its lease before the holder on its side has been told by its own clock
-// that it is over. The real node, raft and disk run on a network in memory and in
-// virtual time.
+// G1, G3, G4: whichever direction of the leader's connections is cut, no other owner gets a lease until its holder on
+// the leader's side has passed its own deadline. Real nodes, raft and disks run on an in-memory network, in virtual
+// time.
 func TestNode_LeaderCutOff(t *testing.T) {
 	for _, cut := range []struct {
 		what         string
@@ -44,7 +43,7 @@ func TestNode_LeaderCutOff(t *testing.T) {
 					t.Fatalf("acquire on the other side: %v", err)
 				}
 				if err := g.Check(); err == nil {
-					t.Error("G4: the holder on the leader's side still believes in its grant, and another has one")
+					t.Error("G4: the holder on the leader's side still has a valid grant, and so does another owner")
 				}
 				if next.Token <= g.Token {
 					t.Errorf("G2: token %d after %d", next.Token, g.Token)
@@ -67,7 +66,7 @@ func TestNode_LeaderCutOff(t *testing.T) {
 	}
 }
 
-// Case 13 (G4): the node of the holder reaches nobody.
+// Case 13 (G4): the holder's node is cut off from all others.
 func TestNode_CutOff(t *testing.T) {
 	for _, where := range []string{"the leader", "a follower"} {
 		t.Run(where, func(t *testing.T) {
@@ -94,9 +93,9 @@ func TestNode_CutOff(t *testing.T) {
 	}
 }
 
-// A rolling restart: once a node that was down is ready, the next one may go, and the
-// cluster grants leases all the same.
-func TestNode_ReadyMeansThatTheNextMayGo(t *testing.T) {
+// In a rolling restart, the next node may stop as soon as the previous one is ready, and the cluster keeps granting
+// leases.
+func TestNode_ReadyAllowsTheNextRestart(t *testing.T) {
 	for _, down := range []time.Duration{time.Second, 11 * time.Second, time.Minute} {
 		t.Run("after "+down.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -139,8 +138,7 @@ func TestNode_ReadyMeansThatTheNextMayGo(t *testing.T) {
 	}
 }
 
-// A member that is cut off from the others cannot grant anything. Who waits for a lease
-// through it goes on to another one.
+// A partitioned member cannot grant anything, so a client that waits there fails over to another.
 func TestClient_WaitsAtAMemberThatIsCutOff(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

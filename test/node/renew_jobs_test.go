@@ -18,8 +18,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// onEveryPath runs f with the leader, a follower and a client that has its links as the store. host is the
-// name of that store on the network.
+// onEveryPath runs f with three stores: the leader, a follower, and a client whose links are open. host is the
+// store's name on the network.
 func onEveryPath(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string)) {
 	for _, path := range []string{"leader", "follower", "client"} {
 		t.Run(path, func(t *testing.T) {
@@ -34,7 +34,7 @@ func onEveryPath(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, store l
 					cl := c.Client(client.Config{Addrs: []string{c.Leader().Addr()}})
 					defer cl.Close()
 					for range 3 {
-						everyone(t, cl, 10)
+						acquireMany(t, cl, 10)
 						time.Sleep(100 * time.Millisecond)
 					}
 					f(t, c, cl, "client")
@@ -95,7 +95,7 @@ func TestJobs_CallRenewOfAWrapper(t *testing.T) {
 	})
 }
 
-// Rules 6 and 7: the time of a slow response and the drift allowance are no lease time.
+// Rules 6 and 7: the response time and the drift allowance are deducted from the holder's TTL.
 func TestJobs_CountFromBeforeTheRenewal(t *testing.T) {
 	const ttl, delay = 6 * time.Second, 50 * time.Millisecond
 	onEveryPath(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string) {

@@ -18,9 +18,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// everyone acquires n names, through the node that s is served by, and returns
-// what renews them.
-func everyone(t testing.TB, s lease.Store, n int) []*pb.RenewRequest {
+// acquireMany acquires n leases from s, and returns the requests that renew them.
+func acquireMany(t testing.TB, s lease.Store, n int) []*pb.RenewRequest {
 	t.Helper()
 	rs := make([]*pb.RenewRequest, n)
 	var wg sync.WaitGroup
@@ -37,22 +36,21 @@ func everyone(t testing.TB, s lease.Store, n int) []*pb.RenewRequest {
 	return rs
 }
 
-// rawClients speak to the services of a node and know nothing of leases.
+// rawClients returns plain RPC clients, without the logic of package client.
 func rawClients(t testing.TB, from transport.Network) *rpc.Clients {
 	c := rpc.NewClients(from.Dial)
 	t.Cleanup(c.Close)
 	return c
 }
 
-// Case 24: one message with many renewals, to a node that does not lead; each has
-// its own answer.
+// Case 24: a follower receives many renewals in one message, and each gets its own result.
 func TestNode_RenewsMany(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		if _, err := c.Nodes["a"].Transfer(nodetest.Context(t), "a"); err != nil {
 			t.Fatal(err)
 		}
 		s := rawClients(t, c.Network.Host("client")).Lease(c.Peers["b"])
-		rs := everyone(t, c.Nodes["b"], 20)
+		rs := acquireMany(t, c.Nodes["b"], 20)
 		rs[3] = &pb.RenewRequest{Name: rs[3].Name, Owner: rs[3].Owner, Token: rs[3].Token + 100, Ttl: rs[3].Ttl}
 		rs[5] = &pb.RenewRequest{}
 		res, err := s.RenewMany(nodetest.Context(t), &pb.RenewManyRequest{Renewals: rs})
@@ -70,7 +68,7 @@ func TestNode_RenewsMany(t *testing.T) {
 	})
 }
 
-func TestNode_RenewsNoMoreThanItSays(t *testing.T) {
+func TestNode_RenewManyEnforcesItsLimit(t *testing.T) {
 	t.Parallel()
 	c := nodetest.OpenCluster(t, "a")
 	req := &pb.RenewManyRequest{Renewals: make([]*pb.RenewRequest, wire.MaxRenewals+1)}
@@ -81,8 +79,8 @@ func TestNode_RenewsNoMoreThanItSays(t *testing.T) {
 	}
 }
 
-// A thousand leases of one process that is no member are renewed at once: in
-// shared messages, and each in its own.
+// BenchmarkClient_RenewAThousand renews a thousand leases of one client at once, both in shared messages and in one
+// message each.
 func BenchmarkClient_RenewAThousand(b *testing.B) {
 	c := nodetest.OpenCluster(b, "a", "b", "c")
 	cl, err := client.Dial(c.Peers["a"], c.Peers["b"], c.Peers["c"])
@@ -90,7 +88,7 @@ func BenchmarkClient_RenewAThousand(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer cl.Close()
-	rs := everyone(b, cl, 1000)
+	rs := acquireMany(b, cl, 1000)
 	raw := rawClients(b, transport.TCP())
 	all := func(b *testing.B, renew func(*pb.RenewRequest) error) {
 		for b.Loop() {

@@ -12,15 +12,15 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-func serverOf(n *raftlease.Node) string { return nodetest.Parts(n).Store.Identity().Disk }
+func serverID(n *raftlease.Node) string { return nodetest.Parts(n).Store.Identity().Disk }
 
-// awaitVoters waits until the voters are exactly the servers that run.
+// awaitVoters waits until the voters are exactly the running servers.
 func awaitVoters(c *nodetest.Cluster) {
 	c.T.Helper()
 	c.Eventually("the running servers are the voters", func() bool {
 		members := c.Leader().Status().Members
 		return len(members) == len(c.Nodes) && !slices.ContainsFunc(members, func(m raftlease.Member) bool {
-			return !m.Voter || c.Nodes[m.ID] == nil || serverOf(c.Nodes[m.ID]) != m.Server
+			return !m.Voter || c.Nodes[m.ID] == nil || serverID(c.Nodes[m.ID]) != m.Server
 		})
 	})
 	c.Ready()
@@ -33,10 +33,10 @@ func TestDamage_InACluster(t *testing.T) {
 			_, err := openWith(c, id, logStore)
 			noError(t, err)
 		}
-		var grants ledger
+		var grants grantLedger
 		grants.grant(t, c.Leader(), 50)
 		outcomes := map[string]int{}
-		for _, blows := range damageCases(r, logStore, 1) {
+		for _, plan := range damageCases(r, logStore, 1) {
 			if *damageRounds == 1 && r.IntN(2) == 0 { // a repair is slow, and TestDamage_Alone tries every case
 				continue
 			}
@@ -49,14 +49,14 @@ func TestDamage_InACluster(t *testing.T) {
 			c.Close(n)
 			old, dir := nodetest.Parts(n).Store, c.Config(id).Dir
 			noError(t, os.RemoveAll(filepath.Join(dir, "damaged")))
-			what := strike(t, r, dir, blows)
+			what := damageDir(t, r, dir, plan)
 			before := readFiles(t, dir)
 			n, err := openWith(c, id, logStore)
 			if err != nil {
 				t.Fatalf("%s: %v", what, err)
 			}
 			now := nodetest.Parts(n).Store
-			if serverOf(n) == old.Identity().Disk {
+			if serverID(n) == old.Identity().Disk {
 				outcomes["complete"]++
 				_, had := old.Last()
 				_, has := now.Last()
@@ -113,11 +113,11 @@ func TestRepair_WithARegistry(t *testing.T) {
 			s.Begin(id)
 		}
 		s.Votes(3)
-		var grants ledger
+		var grants grantLedger
 		grants.grant(t, s.Leader(), 3)
-		id, old := s.Leader().ID(), serverOf(s.Leader())
+		id, old := s.Leader().ID(), serverID(s.Leader())
 		deleteTable(s.Cluster, id)
-		if serverOf(s.Begin(id)) == old {
+		if serverID(s.Begin(id)) == old {
 			t.Error("the damaged server has kept its ID")
 		}
 		awaitVoters(s.Cluster)

@@ -17,11 +17,12 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// inThisYear makes the time of day in a bubble one at which there are clusters.
-func inThisYear() { time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) }
+// sleepToPresent advances a bubble's clock from the year 2000 to a realistic date, because a new cluster derives its
+// first token from the wall clock.
+func sleepToPresent() { time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) }
 
-// loseAll ends all nodes without a word, and removes their disks but those of kept.
-func loseAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
+// crashAll crashes all nodes, and deletes their data directories except that of kept.
+func crashAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
 	c.T.Helper()
 	for id := range c.Peers {
 		if n := c.Nodes[id]; n != nil {
@@ -35,7 +36,7 @@ func loseAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
 	}
 }
 
-// put keeps data with a lease.
+// put stores data with a lease.
 func put(t testing.TB, n *raftlease.Node, g lease.Grant, data string) {
 	t.Helper()
 	if err := n.Put(nodetest.Context(t), g, []byte(data)); err != nil {
@@ -43,14 +44,14 @@ func put(t testing.TB, n *raftlease.Node, g lease.Grant, data string) {
 	}
 }
 
-// G1, G2, G3: all disks are lost, and a new cluster begins with a backup. It has the data,
-// nothing is granted while a grant of the last one may be believed, and tokens rise.
-func TestSnapshot_BeginsANewCluster(t *testing.T) {
+// G1, G2, G3: all disks are lost, and a new cluster starts from a backup. It has the data, grants nothing while a
+// grant of the old cluster may still be valid, and issues larger tokens.
+func TestSnapshot_StartsANewCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		inThisYear()
+		sleepToPresent()
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		g := nodetest.Acquire(t, c.Leader(), "kept", "owner")
@@ -65,7 +66,7 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		index := c.Leader().Status().AppliedIndex
-		loseAll(c, network)
+		crashAll(c, network)
 
 		info, err := raftlease.RestoreSnapshot(filepath.Join(c.Dir, "b"), &file, 2*time.Minute)
 		if err != nil || info.WithData != 1 || info.Leases != 1 {
@@ -81,13 +82,13 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		if last.Check() == nil {
-			t.Error("G3: two holders believe in their grants")
+			t.Error("G3: two holders have valid grants")
 		}
 		if next.Token <= last.Token {
 			t.Errorf("G2: token %d after %d", next.Token, last.Token)
 		}
 		if _, err := c.Leader().Renew(ctx, g, nodetest.TTL); !errors.Is(err, lease.ErrLost) {
-			t.Errorf("renew a grant of the last cluster: %v, want %v", err, lease.ErrLost)
+			t.Errorf("renew a grant of the old cluster: %v, want %v", err, lease.ErrLost)
 		}
 		if r, err := c.Leader().Get(ctx, "kept"); err != nil || string(r.Data) != "as it was" || r.Held() {
 			t.Errorf("got %+v, %v", r, err)
@@ -100,7 +101,7 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 			return nil
 		})
 		if err != synced {
-			t.Errorf("a watch that goes on from the last cluster: %v, want the present state", err)
+			t.Errorf("a watch that goes on from the old cluster: %v, want the present state", err)
 		}
 		c.Ready()
 		for id, n := range c.Nodes {
@@ -112,12 +113,11 @@ func TestSnapshot_BeginsANewCluster(t *testing.T) {
 	})
 }
 
-// G1, G2, G5: two of three disks are lost, and the third one begins a new cluster. Then the
-// others come back with what they had: a majority of the last cluster. They do not go on with
-// that one, but join.
+// G1, G2, G5: two of three disks seem lost, and the third starts a new cluster. Then the other two return with their
+// data, as a majority of the old cluster. They join the new cluster instead of resuming the old one.
 func TestRecover_FormerMembersComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inThisYear()
+		sleepToPresent()
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		lead := c.Leader()
@@ -133,10 +133,10 @@ func TestRecover_FormerMembersComeBack(t *testing.T) {
 			t.Fatalf("recovered %+v, %v", info, err)
 		}
 		a := c.StartOn(network, "a")
-		c.Eventually("the new cluster has begun", func() bool { return formed(a) })
+		c.Eventually("the new cluster has begun", func() bool { return hasJoined(a) })
 		b := c.StartOn(network, "b")
 		if s := b.Status(); s.Cluster == old {
-			t.Errorf("the last cluster goes on: %+v", s)
+			t.Errorf("the old cluster goes on: %+v", s)
 		}
 		c.StartOn(network, "c")
 		c.Ready()
@@ -155,9 +155,9 @@ func TestRecover_FormerMembersComeBack(t *testing.T) {
 	})
 }
 
-// restartEnded starts the nodes again that have ended by themselves, as a supervisor does,
-// until all are members of one cluster.
-func restartEnded(c *nodetest.Cluster, network *memnet.Network) {
+// restartStopped restarts the nodes that have stopped by themselves, as a supervisor would, until all are members of
+// one cluster.
+func restartStopped(c *nodetest.Cluster, network *memnet.Network) {
 	c.T.Helper()
 	c.Eventually("all are members of one cluster", func() bool {
 		clusters := map[string]bool{}
@@ -180,7 +180,7 @@ func restartEnded(c *nodetest.Cluster, network *memnet.Network) {
 // After a recovery all nodes start at once: one has its old directory, one an empty one.
 func TestRecover_AllStartAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inThisYear()
+		sleepToPresent()
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		for _, n := range c.Nodes {
@@ -195,13 +195,13 @@ func TestRecover_AllStartAtOnce(t *testing.T) {
 		for _, id := range []string{"b", "c", "a"} {
 			c.StartOn(network, id)
 		}
-		restartEnded(c, network)
+		restartStopped(c, network)
 		c.CloseAll()
 	})
 }
 
-// G1: a majority of the last cluster is back before the new one has begun, or at the same
-// time. It goes on, and the node that was to begin another one waits, and says for what.
+// G1: a majority of the old cluster returns before the new one has formed, or at the same time. The old cluster
+// resumes, and the recovered node waits and reports why.
 func TestRecover_MajorityIsBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -213,7 +213,7 @@ func TestRecover_MajorityIsBack(t *testing.T) {
 
 func majorityIsBack(t *testing.T, order string) {
 	synctest.Test(t, func(t *testing.T) {
-		inThisYear()
+		sleepToPresent()
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		old := c.Leader().Status().Cluster
@@ -231,17 +231,17 @@ func majorityIsBack(t *testing.T, order string) {
 			t.Errorf("a is %+v", s)
 		}
 		if got := nodetest.Acquire(t, c.Nodes["b"], "job", "owner"); got.Check() != nil || c.Nodes["b"].Status().Cluster != old {
-			t.Errorf("the last cluster does not go on: %+v", c.Nodes["b"].Status())
+			t.Errorf("the old cluster does not go on: %+v", c.Nodes["b"].Status())
 		}
 		c.CloseAll()
 	})
 }
 
-// G1, G2: somebody declares a cluster for lost that only could not be reached. Its members
-// give it up when they hear of the other one, before that grants anything.
+// G1, G2: an operator recovers a cluster that was only unreachable. Its members abandon it when they learn of the new
+// cluster, before that grants anything.
 func TestRecover_WhileTheOthersServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inThisYear()
+		sleepToPresent()
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		c.Close(c.Nodes["a"])
@@ -257,7 +257,7 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 			network.SetLink(id, "a", memnet.Link{Cut: true})
 		}
 		a := c.StartOn(network, "a")
-		c.Eventually("the new cluster has begun", func() bool { return formed(a) })
+		c.Eventually("the new cluster has begun", func() bool { return hasJoined(a) })
 		for _, id := range []string{"b", "c"} {
 			network.SetLink("a", id, memnet.Link{})
 			network.SetLink(id, "a", memnet.Link{})
@@ -269,7 +269,8 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 				t.Errorf("node %s ends with %v, want %v", id, n.Err(), raftlease.ErrRemoved)
 			}
 		}
-		// Only now: an empty disk may join the last cluster while that has a leader, and end again.
+		// Restart them only now. Earlier, a node with an empty disk could join the old cluster while that has a
+		// leader, and would have to stop again.
 		c.StartOn(network, "b")
 		c.StartOn(network, "c")
 		next, err := a.AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
@@ -277,16 +278,15 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 			t.Fatal(err)
 		}
 		if g.Check() == nil || next.Token <= g.Token {
-			t.Errorf("granted token %d after %d, which is believed: %t", next.Token, g.Token, g.Check() == nil)
+			t.Errorf("granted token %d after %d, which is still valid: %t", next.Token, g.Token, g.Check() == nil)
 		}
 		c.Ready()
 		c.CloseAll()
 	})
 }
 
-// G1, G2: with a record a backup begins the next generation, and only when the last cluster
-// is over.
-func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
+// G1, G2: with a registry, a restored backup starts the next generation, but only once the old cluster is lost.
+func TestSnapshot_StartsTheNextGeneration(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
@@ -299,7 +299,7 @@ func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
 		if err := s.Leader().SaveSnapshot(nodetest.Context(t), &file); err != nil {
 			t.Fatal(err)
 		}
-		last, err := s.Leader().Acquire(nodetest.Context(t), "job", "one", 2*time.Minute) // the record has that ttl
+		last, err := s.Leader().Acquire(nodetest.Context(t), "job", "one", 2*time.Minute) // the cluster record now has this TTL
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -309,7 +309,7 @@ func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
 		next := s.Begin("next")
 		time.Sleep(time.Minute)
 		if w := next.Status().Waiting; !strings.Contains(w, "when the previous one is lost") {
-			t.Errorf("the last cluster is there, and the next one waits for %q", w)
+			t.Errorf("the old cluster is there, and the next one waits for %q", w)
 		}
 		for _, id := range []string{"a", "b", "c"} {
 			s.Lose(id)
@@ -321,7 +321,7 @@ func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
 			t.Fatal(err)
 		}
 		if last.Check() == nil || now.Token <= last.Token {
-			t.Errorf("granted token %d after %d, which is believed: %t", now.Token, last.Token, last.Check() == nil)
+			t.Errorf("granted token %d after %d, which is still valid: %t", now.Token, last.Token, last.Check() == nil)
 		}
 		if r, err := next.Get(ctx, "kept"); err != nil || string(r.Data) != "data" {
 			t.Errorf("got %+v, %v", r, err)
@@ -333,7 +333,7 @@ func TestSnapshot_BeginsTheNextGeneration(t *testing.T) {
 	})
 }
 
-// G8: whatever is not a whole backup is refused, and nothing is written.
+// G8: anything but a complete backup is refused, and nothing is written.
 func TestRestoreSnapshot_Refuses(t *testing.T) {
 	n, err := raftlease.Open(raftlease.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: nodetest.Logger(t)})
 	if err != nil {
@@ -358,10 +358,10 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 		}
 	}
 	for i := range whole {
-		refuses("what is cut off", whole[:i], "")
+		refuses("a truncated file", whole[:i], "")
 		b := bytes.Clone(whole)
 		b[i] ^= 0x10
-		refuses("what is damaged", b, "")
+		refuses("a damaged file", b, "")
 	}
 	newer := bytes.Clone(whole)
 	newer[8]++
@@ -378,7 +378,7 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 		t.Errorf("restore over a node that runs: %v, want %v", err, raftlease.ErrDirectory)
 	}
 	if _, err := raftlease.Recover(dir, nodetest.TTL); !errors.Is(err, raftlease.ErrDirectory) {
-		t.Errorf("recover what is not there: %v, want %v", err, raftlease.ErrDirectory)
+		t.Errorf("recover a missing directory: %v, want %v", err, raftlease.ErrDirectory)
 	}
 	for _, want := range []error{nil, raftlease.ErrDirectory} {
 		if _, err := raftlease.RestoreSnapshot(dir, bytes.NewReader(whole), nodetest.TTL); !errors.Is(err, want) {
@@ -387,10 +387,10 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 	}
 }
 
-// G1: a wait below the ttl of a known lease is refused. Only a second step shortens the pause.
+// G1: a wait that is shorter than the TTL of a known lease is refused. Only a second Recover can shorten it.
 func TestRecover_WaitCoversKnownLeases(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
-		inThisYear()
+		sleepToPresent()
 		n := c.Start("a")
 		var file bytes.Buffer
 		g, err := n.Acquire(nodetest.Context(t), "job", "one", time.Hour)
@@ -412,9 +412,9 @@ func TestRecover_WaitCoversKnownLeases(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		hasRecords(t, c.Start("a"), "job//data")
+		wantRecords(t, c.Start("a"), "job//data")
 	})
 }
 
-// formed reports whether n has its part in a cluster.
-func formed(n *raftlease.Node) bool { return nodetest.Parts(n).Replica != nil }
+// hasJoined reports whether n has joined or formed a cluster.
+func hasJoined(n *raftlease.Node) bool { return nodetest.Parts(n).Replica != nil }

@@ -12,13 +12,13 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// sharing counts which node's replica works on what, and that no two do at once.
-type sharing struct {
+// shardTracker records which replica works on each shard, and checks that no two do so at once.
+type shardTracker struct {
 	mu   sync.Mutex
 	work map[string]map[string]lease.Grant // by shard and node
 }
 
-func (s *sharing) counts() map[string]int {
+func (s *shardTracker) counts() map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := map[string]int{}
@@ -30,8 +30,8 @@ func (s *sharing) counts() map[string]int {
 	return n
 }
 
-// spread runs a replica beside n until ctx ends or the node closes.
-func (s *sharing) spread(ctx context.Context, t testing.TB, n *raftlease.Node) error {
+// spread runs lease.Spread on n until ctx ends or the node closes.
+func (s *shardTracker) spread(ctx context.Context, t testing.TB, n *raftlease.Node) error {
 	job := lease.Job{Name: "orders", TTL: 3 * time.Second, Require: lease.Exclusive}
 	shards := lease.Shards{Names: lease.Numbered(30), Settle: 500 * time.Millisecond}
 	return lease.Spread(ctx, n, job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
@@ -54,11 +54,11 @@ func (s *sharing) spread(ctx context.Context, t testing.TB, n *raftlease.Node) e
 	})
 }
 
-// Three replicas have ten shards each. The leader closes, which moves its ten and no
-// others: the two that are left keep what they have through the change of leader.
+// Three replicas have ten shards each. When the leader closes, only its ten move: the other replicas keep theirs
+// through the leader change.
 func TestNode_SpreadOutlivesTheLeader(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		s := sharing{work: map[string]map[string]lease.Grant{}}
+		s := shardTracker{work: map[string]map[string]lease.Grant{}}
 		ctx, cancel := context.WithCancel(context.Background())
 		var all sync.WaitGroup
 		defer all.Wait()

@@ -18,16 +18,16 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// Builds, by the newest level that they read.
+// Simulated builds, identified by the highest format level that they can read.
 const (
 	oldBuild raftstore.Level = 0
 	newBuild                 = raftstore.NewestLevel
 )
 
-// greeted is after which time all members have greeted each other.
-const greeted = 7 * time.Second
+// probeRound is the time within which all members have probed each other.
+const probeRound = 7 * time.Second
 
-// openBuild opens a node that plays this build, in place of the one that runs.
+// openBuild restarts or starts a node that simulates the given build.
 func openBuild(c *nodetest.Cluster, id string, build raftstore.Level) error {
 	c.T.Helper()
 	if n := c.Nodes[id]; n != nil {
@@ -44,7 +44,7 @@ func openBuild(c *nodetest.Cluster, id string, build raftstore.Level) error {
 	return err
 }
 
-// deploy starts these nodes with this build, all at once, and waits until that is known.
+// deploy starts these nodes with the given build, and waits until all members know their format levels.
 func deploy(c *nodetest.Cluster, build raftstore.Level, ids ...string) {
 	c.T.Helper()
 	for _, id := range ids {
@@ -53,17 +53,17 @@ func deploy(c *nodetest.Cluster, build raftstore.Level, ids ...string) {
 		}
 	}
 	c.Ready()
-	time.Sleep(greeted)
+	time.Sleep(probeRound)
 }
 
-func ledBy(c *nodetest.Cluster, id string) {
+func makeLeader(c *nodetest.Cluster, id string) {
 	c.T.Helper()
 	if _, err := c.Nodes[id].Transfer(nodetest.Context(c.T), id); err != nil {
 		c.T.Fatal(err)
 	}
 }
 
-// acquireBoth wants an AcquireAll to be refused because of the member older, or with "" granted.
+// acquireBoth checks that an AcquireAll is refused because of the member named older, or granted if older is "".
 func acquireBoth(t *testing.T, s lease.MultiStore, older string) {
 	t.Helper()
 	_, err := s.AcquireAll(nodetest.Context(t), []string{"one", "two"}, "owner", time.Hour)
@@ -72,7 +72,7 @@ func acquireBoth(t *testing.T, s lease.MultiStore, older string) {
 	}
 }
 
-// newerOnDisk has n take a snapshot, and tells what on its disk an old build could not read.
+// newerOnDisk makes n take a snapshot, and reports what its disk contains that an old build cannot read.
 func newerOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 	t.Helper()
 	if err := n.Ready(nodetest.Context(t)); err != nil {
@@ -104,8 +104,8 @@ func newerOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 	return together, len(s.Notes) > 0
 }
 
-// G8: a cluster is upgraded in part, goes back, and is upgraded whole, while a lease is held. The
-// node that was just replaced leads. Nothing new is on any disk before the last one reads it.
+// G8: a cluster is partly upgraded, rolled back, and then fully upgraded, while a lease is held. The node that was
+// just replaced is made the leader. No disk has the new format until every member can read it.
 func TestUpgrade_AndBack(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		deploy(c, oldBuild, nodetest.ABC...)
@@ -125,7 +125,7 @@ func TestUpgrade_AndBack(t *testing.T) {
 			{"a", newBuild, "b"}, {"b", newBuild, "c"}, {"c", newBuild, ""},
 		} {
 			deploy(c, step.build, step.id)
-			ledBy(c, step.id)
+			makeLeader(c, step.id)
 			nodetest.Acquire(t, c.Nodes[step.id], fmt.Sprint("job ", i), "owner")
 			acquireBoth(t, cl, step.older)
 			for id, n := range c.Nodes {
@@ -141,8 +141,8 @@ func TestUpgrade_AndBack(t *testing.T) {
 	})
 }
 
-// An older member counts without a vote and while it is down, also for processes that have never
-// seen it, until it is removed.
+// An older member blocks the new level until it is removed, even if it has no vote, is down, and was never seen by
+// the running processes.
 func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		deploy(c, oldBuild, "d")
@@ -151,7 +151,7 @@ func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
 		}
 		deploy(c, newBuild, nodetest.ABC...)
 		for _, id := range nodetest.ABC {
-			ledBy(c, id)
+			makeLeader(c, id)
 			acquireBoth(t, c.Nodes[id], "d")
 		}
 		if err := c.Leader().RemoveMember(nodetest.Context(t), "d"); err != nil {
@@ -161,7 +161,7 @@ func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
 	})
 }
 
-// Equal builds lose nothing by a member that has been down from the first moment.
+// If all builds are equal, a member that has been down since the start blocks nothing.
 func TestUpgrade_EqualBuildsWithAMemberDown(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		for _, n := range c.Nodes {
@@ -172,7 +172,7 @@ func TestUpgrade_EqualBuildsWithAMemberDown(t *testing.T) {
 	})
 }
 
-// Once a level is in use an older build does not start, and takes nothing away from the others.
+// Once a level is in use, an older build refuses to start, and does not affect the others.
 func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		refused := func(id, who string) {
@@ -181,7 +181,7 @@ func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 				t.Fatalf("%s: %v, want ErrVersion", who, err)
 			}
 		}
-		ledBy(c, "a")
+		makeLeader(c, "a")
 		c.Close(c.Nodes["c"])
 		acquireBoth(t, c.Nodes["a"], "")
 		refused("c", "a member that was down meanwhile")
@@ -189,27 +189,27 @@ func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 		if got := c.Nodes["a"].Status().Members; len(got) != 3 {
 			t.Errorf("members %v, want three", got)
 		}
-		time.Sleep(greeted)
+		time.Sleep(probeRound)
 		c.Close(c.Nodes["a"])
-		refused("b", "a follower that has nobody to ask")
+		refused("b", "a follower that cannot reach another member")
 		deploy(c, newBuild, "b", "c")
 		acquireBoth(t, c.Leader(), "")
 	})
 }
 
-// A node that joins hears of the leader before its log names any member. A call at that moment
-// must not put a level into use that the members cannot read.
+// A joining node learns of the leader before its log lists any member. A call at that moment must not activate a
+// level that the members cannot read.
 func TestUpgrade_ANewerNodeJoins(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		deploy(c, oldBuild, nodetest.ABC...)
 		deploy(c, newBuild, "a")
-		ledBy(c, "a")
+		makeLeader(c, "a")
 		c.Network.SetLink("a", "d", memnet.Link{Delay: func() time.Duration { return 20 * time.Millisecond }})
 		if err := openBuild(c, "d", newBuild); err != nil {
 			t.Fatal(err)
 		}
 		acquireBoth(t, c.Nodes["d"], "b")
-		time.Sleep(2 * greeted)
+		time.Sleep(2 * probeRound)
 		acquireBoth(t, c.Nodes["a"], "b")
 		deploy(c, oldBuild, "b")
 	})

@@ -10,14 +10,14 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// Every node tells who waits, wherever they do, also after a change of leader.
+// Every node lists all waiters, whichever node they use, including after a leader change.
 func TestNode_Waiters(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		nodetest.Acquire(t, c.Leader(), "job", "holder")
-		told := func(want ...string) {
+		wantWaiters := func(want ...string) {
 			t.Helper()
 			for id, n := range c.Nodes {
-				c.Eventually(fmt.Sprintf("%s tells that %v wait", id, want), func() bool {
+				c.Eventually(fmt.Sprintf("%s lists the waiters %v", id, want), func() bool {
 					waiting, err := n.Waiters(nodetest.Context(t), "job")
 					if err != nil {
 						t.Fatal(err)
@@ -25,7 +25,7 @@ func TestNode_Waiters(t *testing.T) {
 					var owners []string
 					for _, w := range waiting {
 						if owners = append(owners, w.Owner); w.Waited <= 0 {
-							return false // it came at this moment
+							return false // it has only just arrived
 						}
 					}
 					slices.Sort(owners) // they come back in any order after an election
@@ -33,16 +33,16 @@ func TestNode_Waiters(t *testing.T) {
 				})
 			}
 		}
-		told()
-		_, leave := inLine(t, c.Follower(), "y")
-		inLine(t, c.Leader(), "z")
-		told("y", "z")
+		wantWaiters()
+		_, leave := startWaiter(t, c.Follower(), "y")
+		startWaiter(t, c.Leader(), "z")
+		wantWaiters("y", "z")
 		if _, err := c.Leader().Transfer(nodetest.Context(t), ""); err != nil {
 			t.Fatal(err)
 		}
-		told("y", "z")
+		wantWaiters("y", "z")
 		leave()
-		told("z")
+		wantWaiters("z")
 		if _, err := c.Leader().Waiters(nodetest.Context(t), ""); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("without a name: %v, want %v", err, lease.ErrInvalid)
 		}

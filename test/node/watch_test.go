@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// The log of a cluster that follows a lost one begins anew, and whoever kept an index would hear
-// nothing until it has as many entries.
+// A replacement cluster starts a new log. A watch from an index of the old cluster must get the current state,
+// instead of waiting until the new log is as long.
 func TestNode_WatchFromBeyondTheLog(t *testing.T) {
 	n := nodetest.OpenOne(t, lease.Limits{})
 	nodetest.Acquire(t, n, "job", "owner")
@@ -21,6 +21,6 @@ func TestNode_WatchFromBeyondTheLog(t *testing.T) {
 		return enough
 	})
 	if err != enough {
-		t.Errorf("got %v, want what is there", err)
+		t.Errorf("got %v, want the current state", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Eventually waits for a condition.
+// Eventually waits for a condition, and fails the test after WaitTimeout.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	ctx := Context(t)
@@ -29,14 +29,14 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// Context ends after Patience, or with the test.
+// Context returns a context that ends after WaitTimeout, or with the test.
 func Context(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// Logger logs only when asked to, because a cluster says a lot.
+// Logger returns a logger that discards its output unless RAFTLEASE_TEST_LOG is set, because clusters are verbose.
 func Logger(t testing.TB) hclog.Logger {
 	if os.Getenv("RAFTLEASE_TEST_LOG") == "" {
 		return hclog.NewNullLogger()
@@ -62,7 +62,8 @@ func Acquire(t testing.TB, n *raftlease.Node, name, owner string) lease.Grant {
 	return g
 }
 
-// Says checks the text of an error, and that it is no other kind than those in want.
+// AssertError checks that err contains each string in want, and that it matches exactly those node errors, such as
+// raftlease.ErrDisk, that are in want.
 func Says(t testing.TB, err error, want ...any) {
 	t.Helper()
 	for _, w := range want {
@@ -77,7 +78,7 @@ func Says(t testing.TB, err error, want ...any) {
 	}
 }
 
-// Stopped waits until a node has stopped by itself, and checks why.
+// AwaitStop waits until n has stopped by itself, and checks its error as AssertError does.
 func Stopped(t testing.TB, n *raftlease.Node, want ...any) {
 	t.Helper()
 	select {

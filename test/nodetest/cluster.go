@@ -22,12 +22,12 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// Patience bounds the wait for what must happen, on a machine of any speed.
+// WaitTimeout limits the wait for something that must happen. It is long enough for a slow machine.
 const Patience = 60 * time.Second
 
 // Main is the TestMain of a package that uses the harness. It fails if a goroutine leaks.
 func Main(m *testing.M) {
-	_ = flag.Set("test.parallel", "4") // most tests wait, for elections above all
+	_ = flag.Set("test.parallel", "4") // most tests are idle, mainly waiting for elections
 	goleak.VerifyTestMain(m)
 }
 
@@ -37,10 +37,10 @@ type Cluster struct {
 	Dir     string
 	Network *memnet.Network // nil for loopback
 	Peers   map[string]string
-	Nodes   map[string]*raftlease.Node // those that are open
+	Nodes   map[string]*raftlease.Node // the open nodes, by ID
 	Log     raftlease.Logger           // of all nodes
 
-	// Of nodes that are opened from now on:
+	// These fields apply to nodes that are opened later.
 	Secret string
 	TLS    func() (*tls.Config, error)
 	Rules  string
@@ -49,8 +49,8 @@ type Cluster struct {
 // ABC is the IDs of a cluster of three.
 var ABC = []string{"a", "b", "c"}
 
-// InMemory calls f in virtual time, with nodes prepared on a network in memory. Those that are
-// open in the end are closed.
+// InMemory calls f in virtual time, with a cluster on an in-memory network whose nodes are not started yet. It closes
+// the nodes that are still open at the end.
 func InMemory(t *testing.T, ids []string, f func(t *testing.T, c *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Prepare(t, ids...)
@@ -67,7 +67,7 @@ func InMemory(t *testing.T, ids []string, f func(t *testing.T, c *Cluster)) {
 	})
 }
 
-// InCluster is inMemory with three nodes that are ready.
+// InCluster is like InMemory, with three nodes that are ready.
 func InCluster(t *testing.T, f func(t *testing.T, c *Cluster)) {
 	InMemory(t, ABC, func(t *testing.T, c *Cluster) {
 		for _, id := range ABC {
@@ -89,7 +89,7 @@ func OpenCluster(t testing.TB, ids ...string) *Cluster {
 	return c
 }
 
-// Prepare makes a cluster whose nodes are not started yet.
+// Prepare returns a cluster whose nodes are not started yet.
 func Prepare(t testing.TB, ids ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{T: t, Dir: t.TempDir(), Peers: map[string]string{}, Nodes: map[string]*raftlease.Node{}, Log: Logger(t)}
@@ -118,26 +118,27 @@ func (c *Cluster) Start(id string) *raftlease.Node {
 // Open is Start for a node that may fail to open. The caller closes it.
 func (c *Cluster) Open(id string) (*raftlease.Node, error) { return c.OpenAs(c.Config(id)) }
 
-// OpenAs opens any node on the network of the cluster.
+// OpenConfig opens a node with any configuration on the cluster's network.
 func (c *Cluster) OpenAs(cfg raftlease.Config) (*raftlease.Node, error) {
 	return raftlease.OpenOn(cfg, c.Host(cfg))
 }
 
-// Host is the machine of a node on the network of the cluster.
+// Host returns the machine for a node on the cluster's network.
 func (c *Cluster) Host(cfg raftlease.Config) host.Host {
 	on := host.Machine(cfg.Dir)
 	if c.Network != nil {
 		name, _, _ := net.SplitHostPort(cfg.Listen)
-		on.Network, on.Holder = c.Network.Host(name), virtual{}
+		on.Network, on.Holder = c.Network.Host(name), virtualClock{}
 	}
 	return on
 }
 
-// virtual is a holder's clock in a bubble. The machine's own would count how long that takes.
-type virtual struct{}
+// virtualClock is a holder's clock for a synctest bubble. The system clock would count the real time that the test
+// takes.
+type virtualClock struct{}
 
 // Now implements clock.Holder.
-func (virtual) Now() clock.Reading {
+func (virtualClock) Now() clock.Reading {
 	now := time.Duration(time.Now().UnixNano())
 	return clock.Reading{Boot: now, Wall: now}
 }
@@ -150,7 +151,7 @@ func (c *Cluster) Addr(host string) string {
 	return loopback.Addr(c.T)
 }
 
-// Founders is the cluster of all nodes that were prepared, where they are now.
+// Founders returns a cluster setting with the current addresses of all prepared nodes.
 func (c *Cluster) Founders() raftlease.Cluster {
 	return raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)
 }
@@ -262,8 +263,8 @@ func OpenOn(t testing.TB, network *memnet.Network, ids ...string) *Cluster {
 func (c *Cluster) StartOn(network *memnet.Network, id string) *raftlease.Node {
 	c.T.Helper()
 	on := host.Machine(filepath.Join(c.Dir, id))
-	on.Network, on.Holder = network.Host(id), virtual{}
-	on.SnapshotEvery = 16 // who was away for longer gets one
+	on.Network, on.Holder = network.Host(id), virtualClock{}
+	on.SnapshotEvery = 16 // a node that has missed more entries receives a snapshot
 	n, err := raftlease.OpenOn(c.Config(id), on)
 	if err != nil {
 		c.T.Fatal(err)
@@ -278,7 +279,7 @@ func (c *Cluster) ClientWith(secret string, addrs ...string) *client.Client {
 	return c.Client(client.Config{Addrs: addrs, Secret: secret})
 }
 
-// OpenWith opens nodes that have a secret.
+// OpenWithSecret is like OpenCluster, with nodes that share secret.
 func OpenWith(t testing.TB, secret string, ids ...string) *Cluster {
 	t.Helper()
 	c := Prepare(t, ids...)
@@ -290,14 +291,14 @@ func OpenWith(t testing.TB, secret string, ids ...string) *Cluster {
 	return c
 }
 
-// Lose ends a node without a word.
+// Crash disconnects a node abruptly, and then closes it.
 func (c *Cluster) Lose(network *memnet.Network, n *raftlease.Node) {
 	delete(c.Nodes, n.ID())
 	network.Crash(n.ID())
 	n.Close()
 }
 
-// CloseAll closes all nodes, which a bubble needs.
+// CloseAll closes all nodes. A synctest bubble cannot end before that.
 func (c *Cluster) CloseAll() {
 	c.T.Helper()
 	for _, n := range c.Nodes {

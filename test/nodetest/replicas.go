@@ -18,34 +18,34 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// Replicas is a service whose replicas come and go, each with the same configuration and
-// a disk that goes with it.
+// Replicas simulates a service that uses a registry, and whose replicas come and go. All have the same configuration,
+// and each has a disk that is lost with it.
 type Replicas struct {
 	*Cluster
 	Memory  *clustertest.Memory
 	Network *memnet.Network
 	Places  map[string]*clustertest.Place
-	Loads   atomic.Int64 // of the record, by all
+	Loads   atomic.Int64 // reads of the cluster record, by all nodes
 
 	mu      sync.Mutex
-	written cluster.Record // the last that a node wrote
+	written cluster.Record // the last record that a node wrote
 }
 
-// watched is a registry that sees how nodes use the record.
-type watched struct {
+// checkedRegistry counts the reads of the cluster record, and checks its writes.
+type checkedRegistry struct {
 	cluster.Registry
 	s *Replicas
 }
 
-func (w watched) Load(ctx context.Context) (cluster.Record, error) {
+func (w checkedRegistry) Load(ctx context.Context) (cluster.Record, error) {
 	w.s.Loads.Add(1)
 	return w.Registry.Load(ctx)
 }
 
-// Swap implements cluster.Registry. G1: the voters of a cluster never change from one record
-// to the next, but by one that has them before and after the change. Else a replica with an
-// empty disk could take those for all who can elect a leader who are not.
-func (w watched) Swap(ctx context.Context, from, to cluster.Record) error {
+// Swap implements cluster.Registry. It checks G1: the voters change only through an intermediate record that lists
+// both the old and the new set. Otherwise a replica with an empty disk could be wrong about which servers can elect a
+// leader.
+func (w checkedRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
 	err := w.Registry.Swap(ctx, from, to)
 	if err != nil {
 		return err
@@ -60,10 +60,10 @@ func (w watched) Swap(ctx context.Context, from, to cluster.Record) error {
 	return nil
 }
 
-// sameServer leaves out the place, which may become known later.
+// sameServer compares voters without their place, which may become known later.
 func sameServer(a, b cluster.Voter) bool { return a.Server == b.Server }
 
-// InReplicas calls f in a bubble with virtual time, and closes all nodes.
+// InReplicas calls f in virtual time with a service that has no replicas yet, and then closes all nodes.
 func InReplicas(t *testing.T, f func(t *testing.T, s *Replicas)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Replicas{
@@ -79,13 +79,13 @@ func InReplicas(t *testing.T, f func(t *testing.T, s *Replicas)) {
 	})
 }
 
-// Begin starts a replica, at a new place if it is new, else with the disk that it had.
+// StartReplica starts a replica. A new one gets a new volume, and a known one keeps its disk.
 func (s *Replicas) Begin(id string) *raftlease.Node {
 	s.T.Helper()
 	if s.Places[id] == nil {
 		s.Places[id] = s.Memory.Start(id)
 	}
-	n, err := s.OpenAt(id, id, cluster.Recorded(watched{s.Places[id], s}))
+	n, err := s.OpenAt(id, id, cluster.Recorded(checkedRegistry{s.Places[id], s}))
 	if err != nil {
 		s.T.Fatal(err)
 	}
@@ -93,14 +93,14 @@ func (s *Replicas) Begin(id string) *raftlease.Node {
 	return n
 }
 
-// OpenAt opens the node of a replica that has this address now.
+// OpenAt opens the node of replica id at the given host name.
 func (s *Replicas) OpenAt(id, address string, in raftlease.Cluster) (*raftlease.Node, error) {
 	on := host.Machine(filepath.Join(s.Dir, id))
-	on.Network, on.Holder, on.SnapshotEvery = s.Network.Host(address), virtual{}, 16
+	on.Network, on.Holder, on.SnapshotEvery = s.Network.Host(address), virtualClock{}, 16
 	return raftlease.OpenOn(raftlease.Config{ID: id, Dir: id, Listen: address + ":7400", Cluster: in, Logger: cmp.Or[raftlease.Logger](s.Log, Logger(s.T))}, on)
 }
 
-// Retire stops a replica that does not come back.
+// Retire stops a replica gracefully and permanently.
 func (s *Replicas) Retire(id string) {
 	s.T.Helper()
 	s.Places[id].SetLeaving(true)
@@ -108,7 +108,7 @@ func (s *Replicas) Retire(id string) {
 	s.Places[id].End()
 }
 
-// Lose ends a replica and its disk without a word.
+// Destroy crashes a replica and removes its volume.
 func (s *Replicas) Lose(id string) {
 	n := s.Nodes[id]
 	delete(s.Nodes, id)
@@ -117,10 +117,10 @@ func (s *Replicas) Lose(id string) {
 	s.Places[id].End()
 }
 
-// Votes waits until so many servers have votes, and all of them run.
+// AwaitVoters waits until there are exactly n voters, all of them running.
 func (s *Replicas) Votes(n int) {
 	s.T.Helper()
-	s.Eventually(fmt.Sprintf("%d voters, which run", n), func() bool {
+	s.Eventually(fmt.Sprintf("%d running voters", n), func() bool {
 		count := 0
 		for _, m := range s.Leader().Status().Members {
 			if m.Voter {

@@ -13,13 +13,13 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// onFaultyDisks starts all nodes of c on disks whose writes take so long.
-func onFaultyDisks(c *nodetest.Cluster, t *testing.T, slow time.Duration) map[*raftlease.Node]*faultyDisk {
+// startOnFaultyDisks starts all nodes of c on faulty disks with the given write delay.
+func startOnFaultyDisks(c *nodetest.Cluster, t *testing.T, writeDelay time.Duration) map[*raftlease.Node]*faultyDisk {
 	disks := map[*raftlease.Node]*faultyDisk{}
 	for id := range c.Peers {
 		cfg := c.Config(id)
 		cfg.DiskTimeout = 2 * time.Second
-		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, id)), slow: slow}
+		d := &faultyDisk{Directory: raftstore.Directory(filepath.Join(c.Dir, id)), writeDelay: writeDelay}
 		on := c.Host(cfg)
 		on.Disk = d
 		n, err := raftlease.OpenOn(cfg, on)
@@ -36,7 +36,7 @@ func onFaultyDisks(c *nodetest.Cluster, t *testing.T, slow time.Duration) map[*r
 func TestNode_AGrantTakesOneFlush(t *testing.T) {
 	const flush = 20 * time.Millisecond
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		onFaultyDisks(c, t, flush)
+		startOnFaultyDisks(c, t, flush)
 		n := c.Leader()
 		nodetest.Acquire(t, n, "first", "owner")
 		for i := range 20 {
@@ -49,11 +49,11 @@ func TestNode_AGrantTakesOneFlush(t *testing.T) {
 	})
 }
 
-// G5, G6: the followers have an entry while the leader's own write has not ended. Nobody is told that it is
-// done, nor that it is not. If the leader never stores it, the next one commits it.
+// G5, G6: the followers store an entry while the leader's own write hangs. The caller gets an unknown outcome. If the
+// leader never stores the entry, the next leader commits it.
 func TestNode_EntryThatOnlyFollowersHave(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		disks := onFaultyDisks(c, t, 0)
+		disks := startOnFaultyDisks(c, t, 0)
 		n, other := c.Leader(), c.Follower()
 		nodetest.Acquire(t, n, "first", "owner")
 		time.Sleep(time.Second) // both followers have it

@@ -21,13 +21,13 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Thousands who wait for one name through a follower outlive a change of leader, without a
-// second one, and the lease goes on being renewed. Each takes little memory (G8).
-func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
+// Thousands of waiters at a follower survive a leader change without causing another, and the holder can still renew.
+// Each waiter takes little memory (G8).
+func TestNode_ManyWaitersSurviveALeaderChange(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	const crowd = 20_000
+	const waiters = 20_000
 	c := nodetest.OpenCluster(t, "a", "b", "c")
 	n := c.Follower()
 	const ttl = time.Hour
@@ -43,7 +43,7 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 	}
 	conn := linkTo(t, n)
 	before := size()
-	for i := range crowd {
+	for i := range waiters {
 		const acquire = 1
 		request, err := proto.MarshalOptions{}.MarshalAppend(binary.AppendUvarint([]byte{acquire}, uint64(time.Hour)),
 			&pb.AcquireRequest{Name: "wanted", Owner: fmt.Sprint("waiter ", i), Ttl: durationpb.New(ttl), Wait: true})
@@ -54,10 +54,10 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 	}
 	all := func() bool {
 		use, leads := nodetest.Parts(c.Leader()).Replica.Use()
-		return leads && use.Waiters == crowd
+		return leads && use.Waiters == waiters
 	}
 	c.Eventually("all wait", all)
-	each := (size() - before) / crowd
+	each := (size() - before) / waiters
 	if t.Logf("a waiter takes %d bytes on all three members together", each); each > 4000 {
 		t.Error("want at most 4000")
 	}
@@ -79,7 +79,7 @@ func TestNode_ACrowdOutlivesItsLeader(t *testing.T) {
 	}
 }
 
-// linkTo returns a client's link to n. Its calls take next to no memory on this side.
+// linkTo returns a client's link to n. Its calls take almost no memory on the client's side.
 func linkTo(t *testing.T, n *raftlease.Node) *link.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", n.Addr())
