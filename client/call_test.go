@@ -227,7 +227,10 @@ func TestClient_SendsAnEarlierDeadline(t *testing.T) {
 func TestClient_EndedContextSendsNothing(t *testing.T) {
 	var calls atomic.Int64
 	m := startMember(t, newStore(t), func(m *member) {
-		m.intercept = func(context.Context, string) error { calls.Add(1); return nil }
+		m.intercept = func(context.Context, string) error {
+			calls.Add(1)
+			return nil
+		}
 	})
 	c := dial(t, client.Config{}, m.addr)
 	ctx, cancel := context.WithCancelCause(bg)

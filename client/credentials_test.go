@@ -82,7 +82,10 @@ func TestClient_SurvivesTemporaryAuthFailure(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() {
 			ended <- lease.RunSchedule(ctx, c, lease.Job{Name: "x"}, lease.Every(time.Minute),
-				func(context.Context, time.Time, lease.Grant) error { runs.Add(1); return nil })
+				func(context.Context, time.Time, lease.Grant) error {
+					runs.Add(1)
+					return nil
+				})
 		}()
 		time.Sleep(5 * time.Minute)
 		g.deny(addrOf("a"))

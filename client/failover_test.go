@@ -162,8 +162,11 @@ func TestClient_WaitFailsOver(t *testing.T) {
 // G6: a request that never left this process is reported as not executed.
 func TestClient_NotSentIsUnavailable(t *testing.T) {
 	for name, connect := range map[string]func(ctx context.Context) error{
-		"refused":            func(context.Context) error { return errors.New("connection refused") },
-		"connect hangs":      func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
+		"refused": func(context.Context) error { return errors.New("connection refused") },
+		"connect hangs": func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		},
 		"cut during connect": func(ctx context.Context) error { return context.DeadlineExceeded },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -239,7 +239,8 @@ func (l leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListRe
 			if r.Name <= req.After {
 				continue
 			}
-			if resp.More = len(resp.Leases) == listPage; resp.More {
+			resp.More = len(resp.Leases) == listPage
+			if resp.More {
 				break
 			}
 			resp.Leases = append(resp.Leases, wire.Lease(r))

@@ -138,7 +138,10 @@ func TestClient_HandoverTimesOutWithoutARelease(t *testing.T) {
 		defer close(left)
 		_, _ = c.AcquireWait(waiting, "x", "target", time.Minute)
 	}()
-	defer func() { leave(); <-left }()
+	defer func() {
+		leave()
+		<-left
+	}()
 	for {
 		short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		_, err := c.Handover(short, "x", "target")

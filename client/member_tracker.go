@@ -48,12 +48,14 @@ func (f *memberTracker) run() {
 		f.members.prefetch(f.dnsCache)
 		began := time.Now()
 		updated := f.awaitUpdate(f.members.first())
-		if pause = minFollowInterval - time.Since(began); updated {
+		pause = minFollowInterval - time.Since(began)
+		if updated {
 			failures, roundDelay = 0, minRoundDelay
 			continue
 		}
 		f.resolveNames(f.ctx)
-		if failures++; failures >= f.members.count() {
+		failures++
+		if failures >= f.members.count() {
 			pause, roundDelay, failures = roundDelay, min(2*roundDelay, maxRoundDelay), 0
 		}
 	}
@@ -112,7 +114,8 @@ func (f *memberTracker) applyStatus(s *pb.StatusResponse) bool {
 	var addrs []string
 	for _, m := range s.Members {
 		var bad lease.Faults
-		if checkAddr(&bad, "address", m.Address); bad.Err() == nil {
+		checkAddr(&bad, "address", m.Address)
+		if bad.Err() == nil {
 			addrs = append(addrs, m.Address)
 		}
 	}

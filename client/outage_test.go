@@ -86,7 +86,8 @@ func TestClient_StatusOfOneMemberLogsNoOutage(t *testing.T) {
 		if _, err := c.Status(bg, addrOf("a")); !errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("got %v, want ErrUnavailable", err)
 		}
-		if synctest.Wait(); len(log.lines) > 0 {
+		synctest.Wait()
+		if len(log.lines) > 0 {
 			t.Error(<-log.lines)
 		}
 	})

@@ -114,7 +114,8 @@ func (c *Client) list(ctx context.Context, prefix string, stale bool) ([]lease.R
 			return nil, 0, err
 		}
 		rs = append(rs, wire.Records(page.GetLeases())...)
-		if more = page.GetMore(); more {
+		more = page.GetMore()
+		if more {
 			after = rs[len(rs)-1].Name
 		}
 		if applied == 0 || page.GetAppliedIndex() < applied {

@@ -51,7 +51,8 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 			return refusalError(v, err)
 		}
 		full = nil
-		if c.failOver(ctx, v, m); skipped != nil {
+		c.failOver(ctx, v, m)
+		if skipped != nil {
 			skipped = append(skipped, m)
 		}
 		if final := w.denied.record(ctx, c, v, m, err); final != nil {
@@ -107,7 +108,8 @@ func (w *watch) stream(ctx context.Context, m *member) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			if w.callbackErr = w.fn(e); w.callbackErr != nil {
+			w.callbackErr = w.fn(e)
+			if w.callbackErr != nil {
 				return w.callbackErr
 			}
 		}

@@ -16,7 +16,8 @@ func firstEvents(t testing.TB, s *Store, prefix string, after uint64, n int) []l
 	t.Helper()
 	var events []lease.Event
 	err := s.Watch(bg, prefix, after, func(v lease.Event) error {
-		if events = append(events, v); len(events) == n {
+		events = append(events, v)
+		if len(events) == n {
 			return errEnough
 		}
 		return nil

@@ -21,7 +21,8 @@ func TestTask_CancelsOnlyTheCurrentStepAndOnlyOnce(t *testing.T) {
 
 func TestTask_OutlivesItsChild(t *testing.T) {
 	task := New(t.Context())
-	if task.Child().Cancel(errCause); task.Err() != nil {
+	task.Child().Cancel(errCause)
+	if task.Err() != nil {
 		t.Errorf("got %v", task.Err())
 	}
 }

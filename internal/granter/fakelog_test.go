@@ -87,7 +87,10 @@ func (l nodeLog) Append(data []byte) func() ([]state.Result, error) {
 	l.peakInFlight = max(l.peakInFlight, l.inFlight)
 	f := &pendingEntry{node: l.node, data: data, done: make(chan struct{})}
 	l.queue <- f
-	return func() ([]state.Result, error) { <-f.done; return f.results, f.err }
+	return func() ([]state.Result, error) {
+		<-f.done
+		return f.results, f.err
+	}
 }
 
 func (l *fakeLog) run() {

@@ -36,7 +36,10 @@ func proposeOne(t *testing.T, p *proposer) error {
 func TestProposer_NothingFollowsTheEndOfTheTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		appended, over := 0, 0
-		p := newProposer(1, logFunc(func() ([]state.Result, error) { appended++; return nil, errNotLeading }), func() { over++ })
+		p := newProposer(1, logFunc(func() ([]state.Result, error) {
+			appended++
+			return nil, errNotLeading
+		}), func() { over++ })
 		t.Cleanup(p.close)
 		for range 3 {
 			if err := proposeOne(t, p); !errors.Is(err, ErrNotAppended) {
@@ -71,7 +74,10 @@ type gatedLog struct {
 // Append implements Log.
 func (l *gatedLog) Append([]byte) func() ([]state.Result, error) {
 	l.entries.Add(1)
-	return func() ([]state.Result, error) { <-l.gate; return nil, ErrNotAppended }
+	return func() ([]state.Result, error) {
+		<-l.gate
+		return nil, ErrNotAppended
+	}
 }
 
 func TestProposer_OnlyFullEntriesFollowOneInFlight(t *testing.T) {

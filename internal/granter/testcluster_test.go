@@ -195,7 +195,10 @@ func (w *testCluster) wantToken(r result) uint64 {
 }
 
 // wantOK checks that a request succeeded.
-func (w *testCluster) wantOK(r result) { w.Helper(); w.wantError(r, nil) }
+func (w *testCluster) wantOK(r result) {
+	w.Helper()
+	w.wantError(r, nil)
+}
 
 // wantError checks the error of a request.
 func (w *testCluster) wantError(r result, want error) {

@@ -227,7 +227,8 @@ func TestDamage_Alone(t *testing.T) {
 				t.Fatalf("%s: the refusal is unclear, or has changed a file", what)
 			}
 		}
-		if t.Log(outcomes); len(outcomes) < 2 {
+		t.Log(outcomes)
+		if len(outcomes) < 2 {
 			t.Error("want both outcomes")
 		}
 	})

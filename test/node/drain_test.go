@@ -90,11 +90,10 @@ func TestNode_CloseDoesNotWaitForEver(t *testing.T) {
 		t.Error(err)
 	}
 	<-drain.Done()
-	if again, release := n.Hold(); true {
-		<-again.Done() // already canceled
-		release()
-		release() // a second call is harmless
-	}
+	again, releaseAgain := n.Hold()
+	<-again.Done() // already canceled
+	releaseAgain()
+	releaseAgain() // a second call is harmless
 }
 
 func TestNode_CloseIsIdempotentAndEndsCalls(t *testing.T) {

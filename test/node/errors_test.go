@@ -64,7 +64,8 @@ func TestNode_ReportsWhyItStopped(t *testing.T) {
 				end.do(n, d)
 				go func() { _, _ = n.Acquire(nodetest.Context(t), "next", "owner", nodetest.TTL) }() // triggers a write
 				for _, err := range []error{<-waiting, <-cause, <-loop} {
-					if nodetest.Says(t, err, end.kind); !errors.Is(err, lease.ErrClosed) {
+					nodetest.Says(t, err, end.kind)
+					if !errors.Is(err, lease.ErrClosed) {
 						t.Errorf("got %v, want %v", err, lease.ErrClosed)
 					}
 				}

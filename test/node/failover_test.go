@@ -50,13 +50,21 @@ func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
 				}
 			})
 		}
-		c.Eventually("some renewals", func() bool { mu.Lock(); defer mu.Unlock(); return renewals > 50 })
+		c.Eventually("some renewals", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return renewals > 50
+		})
 		c.Close(leader)
 		next := c.Leader()
 		mu.Lock()
 		before := renewals
 		mu.Unlock()
-		c.Eventually("more renewals", func() bool { mu.Lock(); defer mu.Unlock(); return renewals > before+50 })
+		c.Eventually("more renewals", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return renewals > before+50
+		})
 		stop()
 		wg.Wait()
 		t.Logf("%s handed over to %s: %d renewals, the longest took %v", leader.ID(), next.ID(), renewals, longest)

@@ -120,7 +120,10 @@ func startWaiter(t testing.TB, n *raftlease.Node, owner string) (got <-chan leas
 			granted <- g
 		}
 	}()
-	leave = func() { cancel(); <-gone }
+	leave = func() {
+		cancel()
+		<-gone
+	}
 	t.Cleanup(leave)
 	return granted, leave
 }
@@ -175,9 +178,9 @@ func TestNode_HandoverTargetLeaves(t *testing.T) {
 		ctx := nodetest.Context(t)
 		result := make(chan error, 1)
 		go func() {
-			for asked := false; ; { // retry until the target is queued; that call returns when it leaves
+			for { // retry until the target is queued; that call returns when it leaves
 				_, err := n.Handover(ctx, "job", "target")
-				if asked = first.ctx.Err() != nil; asked || ctx.Err() != nil {
+				if first.ctx.Err() != nil || ctx.Err() != nil {
 					result <- err
 					return
 				}

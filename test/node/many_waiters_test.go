@@ -58,7 +58,8 @@ func TestNode_ManyWaitersSurviveALeaderChange(t *testing.T) {
 	}
 	c.Eventually("all wait", all)
 	each := (size() - before) / waiters
-	if t.Logf("a waiter takes %d bytes on all three members together", each); each > 4000 {
+	t.Logf("a waiter takes %d bytes on all three members together", each)
+	if each > 4000 {
 		t.Error("want at most 4000")
 	}
 
@@ -93,6 +94,9 @@ func linkTo(t *testing.T, n *raftlease.Node) *link.Conn {
 	c := link.Calling(conn, link.Config{MaxCalls: 1 << 16, MaxRequest: 1 << 10})
 	var running sync.WaitGroup
 	running.Go(func() { _ = c.Run(func() {}) })
-	t.Cleanup(func() { c.Close(); running.Wait() })
+	t.Cleanup(func() {
+		c.Close()
+		running.Wait()
+	})
 	return c
 }

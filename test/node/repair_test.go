@@ -72,7 +72,8 @@ func TestDamage_InACluster(t *testing.T) {
 			awaitVoters(c)
 			grants.check(t, n, what)
 		}
-		if t.Log(outcomes); len(outcomes) < 2 {
+		t.Log(outcomes)
+		if len(outcomes) < 2 {
 			t.Error("want both outcomes")
 		}
 	})

@@ -24,7 +24,8 @@ func TestNode_Waiters(t *testing.T) {
 					}
 					var owners []string
 					for _, w := range waiting {
-						if owners = append(owners, w.Owner); w.Waited <= 0 {
+						owners = append(owners, w.Owner)
+						if w.Waited <= 0 {
 							return false // it has only just arrived
 						}
 					}

@@ -88,7 +88,8 @@ func Stopped(t testing.TB, n *raftlease.Node, want ...any) {
 	}
 	Says(t, n.Err(), want...)
 	_, err := n.Acquire(Context(t), "job", "owner", TTL)
-	if Says(t, err, want...); !errors.Is(err, lease.ErrClosed) {
+	Says(t, err, want...)
+	if !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("acquire at a node that stopped: %v, want %v", err, lease.ErrClosed)
 	}
 }
