@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// The contract, kill -9 and disk faults again, with raft-boltdb as the log store of every node.
+// TestBoltDB repeats the contract, crash and disk fault tests with raft-boltdb as the log store of every node.
 func TestBoltDB(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: clusters of processes")
 	}
 	t.Parallel()
 	t.Run("IsInUse", func(t *testing.T) {
-		c := start(t, nil, "a")
+		c := startCluster(t, nil, "a")
 		if _, err := os.Stat(filepath.Join(c.dir, "a", "raft-boltdb.db")); err != nil {
 			t.Error(err)
 		}

@@ -10,116 +10,114 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// during cuts these ways while f runs, and for some time.
-func (c *chaos) during(ways []way, f func()) {
-	c.links.cut(true, ways...)
+// whileCut cuts these paths, runs f, waits for a random time and restores them.
+func (c *chaos) whileCut(paths []netPath, f func()) {
+	c.links.cut(true, paths...)
 	f()
-	c.wait(c.between(chaosTTL/4, 2*chaosTTL))
-	c.links.cut(false, ways...)
+	c.wait(c.randomDuration(chaosTTL/4, 2*chaosTTL))
+	c.links.cut(false, paths...)
 }
 
-// cutOff lets a node reach nobody. The others go on; on its own side nothing is
-// granted (G3).
+// cutOff isolates a node. The other nodes must keep granting, and the isolated one must grant nothing (G3).
 func (c *chaos) cutOff(id string) {
 	to, from := c.links.toAndFrom(id)
-	c.during(append(to, from...), func() {
+	c.whileCut(append(to, from...), func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		if g, err := c.at(id).Acquire(ctx, fmt.Sprint("cut off ", c.rng.Uint64()), "the test", chaosTTL); err == nil {
-			c.t.Errorf("G3: node %q, which reaches nobody, has granted %+v", id, g)
+		if g, err := c.clientOf(id).Acquire(ctx, fmt.Sprint("cut off ", c.rng.Uint64()), "the test", chaosTTL); err == nil {
+			c.t.Errorf("G3: the isolated node %q granted %+v", id, g)
 		}
-		c.progress("")
+		c.requireGrant("")
 	})
 }
 
-// cutOneWay cuts what a node hears, or what it says.
+// cutOneWay cuts either all incoming or all outgoing traffic of a node.
 func (c *chaos) cutOneWay(id string) {
 	to, from := c.links.toAndFrom(id)
 	if c.rng.IntN(2) == 0 {
 		to = from
 	}
-	c.during(to, func() { c.progress("") })
+	c.whileCut(to, func() { c.requireGrant("") })
 }
 
-// cutOne cuts one way of one link.
-func (c *chaos) cutOne(id string) {
+// cutOnePath cuts one direction of one link.
+func (c *chaos) cutOnePath(id string) {
 	to, from := c.links.toAndFrom(id)
-	ways := append(to, from...)
-	c.during(ways[c.rng.IntN(len(ways)):][:1], func() { c.progress("") })
+	paths := append(to, from...)
+	c.whileCut(paths[c.rng.IntN(len(paths)):][:1], func() { c.requireGrant("") })
 }
 
-// flap cuts and mends the links of a node, many times a second.
+// flap cuts and restores the links of a node several times a second.
 func (c *chaos) flap(id string) {
 	to, from := c.links.toAndFrom(id)
-	ways := append(to, from...)
-	for end := time.Now().Add(c.between(chaosTTL/2, 2*chaosTTL)); time.Now().Before(end); {
-		some := slices.DeleteFunc(slices.Clone(ways), func(way) bool { return c.rng.IntN(2) == 0 })
+	paths := append(to, from...)
+	for end := time.Now().Add(c.randomDuration(chaosTTL/2, 2*chaosTTL)); time.Now().Before(end); {
+		some := slices.DeleteFunc(slices.Clone(paths), func(netPath) bool { return c.rng.IntN(2) == 0 })
 		c.links.cut(true, some...)
-		c.wait(c.between(0, 300*time.Millisecond))
+		c.wait(c.randomDuration(0, 300*time.Millisecond))
 		c.links.cut(false, some...)
-		c.wait(c.between(0, 150*time.Millisecond))
+		c.wait(c.randomDuration(0, 150*time.Millisecond))
 	}
 }
 
-// slow lets what a node hears or says take long, or both.
-func (c *chaos) slow(id string) {
+// slowLinks delays a node's incoming traffic, its outgoing traffic or both.
+func (c *chaos) slowLinks(id string) {
 	to, from := c.links.toAndFrom(id)
-	ways := [][]way{to, from, append(to, from...)}[c.rng.IntN(3)]
-	for _, w := range ways {
-		c.links.delay(c.between(50*time.Millisecond, 1500*time.Millisecond), w)
+	paths := [][]netPath{to, from, append(to, from...)}[c.rng.IntN(3)]
+	for _, w := range paths {
+		c.links.delay(c.randomDuration(50*time.Millisecond, 1500*time.Millisecond), w)
 	}
-	c.wait(c.between(chaosTTL/2, 2*chaosTTL))
-	c.links.delay(0, ways...)
+	c.wait(c.randomDuration(chaosTTL/2, 2*chaosTTL))
+	c.links.delay(0, paths...)
 }
 
-// G1, G3, cases 1 and 4: whichever way of the leader's links is cut, a holder on
-// another node, which stays in touch with a majority, keeps its lease; on the
-// leader's side nothing is granted, and the others go on.
+// G1, G3, cases 1 and 4: whichever direction of the leader's links is cut, a holder that can reach the majority
+// through another node keeps its lease, and the other nodes keep granting.
 func TestProcesses_LeaderIsCutOff(t *testing.T) {
 	t.Parallel()
-	both := func(to, from []way) []way { return append(to, from...) }
+	both := func(to, from []netPath) []netPath { return append(to, from...) }
 	for _, cut := range []struct {
 		what  string
-		ways  func(to, from []way) []way
+		ways  func(to, from []netPath) []netPath
 		links func(testing.TB, ...string) *links
 	}{
 		{"both ways", both, newLinks},
-		{"what it hears", func(to, _ []way) []way { return to }, newLinks},
-		{"what it says", func(_, from []way) []way { return from }, newLinks},
-		{"one of its links", func(to, from []way) []way { return []way{to[0], from[0]} }, newLinks},
+		{"incoming", func(to, _ []netPath) []netPath { return to }, newLinks},
+		{"outgoing", func(_, from []netPath) []netPath { return from }, newLinks},
+		{"one of its links", func(to, from []netPath) []netPath { return []netPath{to[0], from[0]} }, newLinks},
 		{"both ways, on loopback", both, func(t testing.TB, ids ...string) *links { return linksOn(t, nil, ids...) }},
 	} {
 		t.Run(cut.what, func(t *testing.T) {
 			t.Parallel()
 			l := cut.links(t, "a", "b", "c")
-			keepsThrough(t, l, cut.ways(l.toAndFrom("a")))
+			checkLeasesSurviveCut(t, l, cut.ways(l.toAndFrom("a")))
 		})
 	}
 }
 
-// keepsThrough cuts these ways of the leader, a, and mends them.
-func keepsThrough(t *testing.T, l *links, ways []way) {
-	c := startOn(t, l, l.addrs, nil)
+// checkLeasesSurviveCut makes node a the leader, cuts these paths, and restores them.
+func checkLeasesSurviveCut(t *testing.T, l *links, paths []netPath) {
+	c := startClusterOn(t, l, l.addrs, nil)
 	if _, err := c.client().Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
 	others, old := c.client("b", "c"), c.client("a")
-	h := renewAll(t, others, 15*time.Second, "kept 1", "kept 2")
-	c.eventually("renewals", func() bool { return h.count() > 3 })
-	l.cut(true, ways...)
+	renewals := renewAll(t, others, 15*time.Second, "kept 1", "kept 2")
+	c.eventually("renewals", func() bool { return renewals.count() > 3 })
+	l.cut(true, paths...)
 	var g lease.Grant
-	c.eventually("the others go on", func() (ok bool) {
+	c.eventually("the other nodes grant a lease", func() (ok bool) {
 		var err error
 		g, err = others.Acquire(testContext(t), "during the cut", "the test", time.Hour)
 		return err == nil
 	})
-	before := h.count()
-	c.eventually("renewals", func() bool { return h.count() > before+5 })
-	l.cut(false, ways...)
-	c.eventually("the leader of before knows", func() bool {
+	before := renewals.count()
+	c.eventually("renewals", func() bool { return renewals.count() > before+5 })
+	l.cut(false, paths...)
+	c.eventually("the former leader sees the new grant", func() bool {
 		r, err := old.Get(testContext(t), g.Name)
 		return err == nil && r.Token == g.Token
 	})
-	h.end()
-	t.Logf("%d renewals, the longest took %v", h.renewed, h.longest.Round(time.Millisecond))
+	renewals.stop()
+	t.Logf("%d renewals, the longest took %v", renewals.renewed, renewals.longest.Round(time.Millisecond))
 }

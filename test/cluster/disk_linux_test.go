@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// tool runs a program of the machine.
-func tool(name string, args ...string) error {
+// runTool runs an external program. Its error includes the program's output.
+func runTool(name string, args ...string) error {
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, strings.TrimSpace(string(out)))
@@ -24,11 +24,11 @@ func tool(name string, args ...string) error {
 	return nil
 }
 
-// volume is a file system of its own, which can be frozen: every write to it then
-// hangs in the kernel, and whoever writes cannot even be killed.
+// volume is a separate file system that can be frozen. Every write to it then blocks in the kernel, and the writer
+// cannot even be killed.
 type volume struct{ dir string }
 
-// mountVolume returns nil where the user or the machine does not allow for one.
+// mountVolume creates and mounts a volume. It returns nil if this user or machine cannot.
 func mountVolume(t *testing.T) *volume {
 	t.Helper()
 	image, dir := filepath.Join(t.TempDir(), "image"), filepath.Join(t.TempDir(), "volume")
@@ -44,44 +44,44 @@ func mountVolume(t *testing.T) *volume {
 	}
 	f.Close()
 	for _, cmd := range [][]string{{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, dir}} {
-		if err := tool(cmd[0], cmd[1:]...); err != nil {
+		if err := runTool(cmd[0], cmd[1:]...); err != nil {
 			t.Logf("no file system that can be frozen: %v", err)
 			return nil
 		}
 	}
 	v := &volume{dir}
-	v.guard(t)
+	v.startWatchdog(t)
 	t.Cleanup(func() {
 		_ = v.freeze(false)
-		eventually(t, "unmounted", func() bool { return tool("umount", dir) == nil })
+		eventually(t, "unmounted", func() bool { return runTool("umount", dir) == nil })
 	})
 	return v
 }
 
-// guard sees to it that nothing stays frozen when the test is killed.
-func (v *volume) guard(t *testing.T) {
+// startWatchdog starts a process that thaws and unmounts the volume if the test is killed.
+func (v *volume) startWatchdog(t *testing.T) {
 	t.Helper()
-	guard := exec.Command("sh", "-c", `sleep 180; fsfreeze -u "$1"; umount -l "$1"`, "sh", v.dir)
-	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := guard.Start(); err != nil {
+	watchdog := exec.Command("sh", "-c", `sleep 180; fsfreeze -u "$1"; umount -l "$1"`, "sh", v.dir)
+	watchdog.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := watchdog.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = syscall.Kill(-guard.Process.Pid, syscall.SIGKILL)
-		_ = guard.Wait()
+		_ = syscall.Kill(-watchdog.Process.Pid, syscall.SIGKILL)
+		_ = watchdog.Wait()
 	})
 }
 
 func (v *volume) freeze(frozen bool) error {
 	if frozen {
-		return tool("fsfreeze", "-f", v.dir)
+		return runTool("fsfreeze", "-f", v.dir)
 	}
-	return tool("fsfreeze", "-u", v.dir)
+	return runTool("fsfreeze", "-u", v.dir)
 }
 
-// injected lets the system calls of a running process go wrong as strace puts it,
-// until undo. It returns an error where tracing is not allowed.
-func injected(t *testing.T, p *process, fault string) (undo func(), err error) {
+// injectSyncFault makes the sync calls of a running process fail or stall until undo is called. fault is in the
+// syntax of strace's inject option. It returns an error if tracing is not allowed.
+func injectSyncFault(t *testing.T, p *process, fault string) (undo func(), err error) {
 	t.Helper()
 	cmd := exec.Command("strace", "-f", "-qq", "-o", "/dev/null", "-p", fmt.Sprint(p.cmd.Process.Pid),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+fault)
@@ -105,23 +105,22 @@ func injected(t *testing.T, p *process, fault string) (undo func(), err error) {
 	}
 	return func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		// strace may wait for ever for a process that ends just then. The kernel lets go of it, too.
+		// strace may wait forever for a process that exits at this moment. Killing strace also detaches it.
 		defer time.AfterFunc(2*time.Second, func() { _ = cmd.Process.Kill() }).Stop()
 		<-done
 	}, nil
 }
 
-// leaderFails lets the disk of the leader, a, go wrong under load. Another leads
-// and goes on, and holders there keep their leases; nothing that was acknowledged
-// is lost, at the node itself either, when it is back (G5).
-func leaderFails(t *testing.T, c *processes, fault func(*process) (undo func())) {
+// checkLeaderDiskFault injects a disk fault into the leader, node a, under load. Another node must take over, and
+// holders there must keep their leases. No acknowledged grant may be lost, even on node a after its restart (G5).
+func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*process) (undo func())) {
 	t.Helper()
-	bad := c.run["a"]
+	bad := c.running["a"]
 	others := c.client("b", "c")
 	if _, err := others.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
-	h := renewAll(t, others, 15*time.Second, "held 1", "held 2")
+	renewals := renewAll(t, others, 15*time.Second, "held 1", "held 2")
 	all := c.client()
 	kept := map[string]lease.Grant{}
 	keep := func() {
@@ -141,11 +140,11 @@ func leaderFails(t *testing.T, c *processes, fault func(*process) (undo func()))
 	for range 20 {
 		keep()
 	}
-	before := h.count()
-	c.eventually("renewals", func() bool { return h.count() > before+3 })
+	before := renewals.count()
+	c.eventually("renewals", func() bool { return renewals.count() > before+3 })
 	undo()
-	c.eventually("the node with the bad disk has stopped", func() bool { return ended(bad) })
-	delete(c.run, "a")
+	c.eventually("the node with the bad disk has stopped", func() bool { return hasExited(bad) })
+	delete(c.running, "a")
 	c.startAll("a")
 	if _, err := others.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
@@ -162,8 +161,8 @@ func leaderFails(t *testing.T, c *processes, fault func(*process) (undo func()))
 	if len(kept) > 0 {
 		t.Errorf("G5: acknowledged and lost: %v", kept)
 	}
-	h.end()
-	t.Logf("the next grant took %v; renewals, of which there were %d, at most %v", first.Round(time.Millisecond), h.renewed, h.longest.Round(time.Millisecond))
+	renewals.stop()
+	t.Logf("the next grant took %v; %d renewals, the longest took %v", first.Round(time.Millisecond), renewals.renewed, renewals.longest.Round(time.Millisecond))
 }
 
 // Case 28: the disk of the leader hangs.
@@ -173,12 +172,12 @@ func TestProcesses_DiskHangs(t *testing.T) {
 	}
 	t.Parallel()
 	v := mountVolume(t)
-	jobs := map[string]program{}
+	specs := map[string]nodeSpec{}
 	if v != nil {
-		jobs["a"] = program{Dir: filepath.Join(v.dir, "a")}
+		specs["a"] = nodeSpec{Dir: filepath.Join(v.dir, "a")}
 	}
-	c := start(t, jobs, "a", "b", "c")
-	leaderFails(t, c, func(p *process) func() {
+	c := startCluster(t, specs, "a", "b", "c")
+	checkLeaderDiskFault(t, c, func(p *process) func() {
 		if v != nil {
 			if err := v.freeze(true); err != nil {
 				t.Fatal(err)
@@ -189,7 +188,7 @@ func TestProcesses_DiskHangs(t *testing.T) {
 				}
 			}
 		}
-		undo, err := injected(t, p, "delay_enter=30s")
+		undo, err := injectSyncFault(t, p, "delay_enter=30s")
 		if err != nil {
 			t.Skipf("neither a file system to freeze nor a process to trace; the simulation has disks that hang: %v", err)
 		}
@@ -197,16 +196,15 @@ func TestProcesses_DiskHangs(t *testing.T) {
 	})
 }
 
-// Case 28: fsync fails. What it was about may be on the disk or not, so the node
-// must not go on.
+// Case 28: fsync fails. The data may or may not be on the disk, so the node must stop.
 func TestProcesses_SyncFails(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := start(t, nil, "a", "b", "c")
-	leaderFails(t, c, func(p *process) func() {
-		undo, err := injected(t, p, "error=EIO")
+	c := startCluster(t, nil, "a", "b", "c")
+	checkLeaderDiskFault(t, c, func(p *process) func() {
+		undo, err := injectSyncFault(t, p, "error=EIO")
 		if err != nil {
 			t.Skipf("processes cannot be traced here; the simulation has disks that fail: %v", err)
 		}
@@ -214,47 +212,47 @@ func TestProcesses_SyncFails(t *testing.T) {
 	})
 }
 
-// Case 28: the disk of a follower fails, and the first that it has to write is the
-// term of another leader. raft panics on that.
+// Case 28: a follower's disk fails, and its first write is the term of a new leader. raft panics if that write
+// fails.
 func TestProcesses_SyncFailsAtALeaderChange(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := start(t, nil, "a", "b", "c")
+	c := startCluster(t, nil, "a", "b", "c")
 	others := c.client("a", "b")
 	if _, err := others.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
-	bad := c.run["c"]
-	undo, err := injected(t, bad, "error=EIO")
+	bad := c.running["c"]
+	undo, err := injectSyncFault(t, bad, "error=EIO")
 	if err != nil {
 		t.Skipf("processes cannot be traced here: %v", err)
 	}
 	if _, err := others.Transfer(testContext(t), "b"); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("the node with the bad disk has stopped", func() bool { return ended(bad) })
+	c.eventually("the node with the bad disk has stopped", func() bool { return hasExited(bad) })
 	undo()
 	if code := bad.cmd.ProcessState.ExitCode(); code != 0 && code != 1 {
-		t.Errorf("exit status: got %d, want that of an orderly end", code)
+		t.Errorf("exit status: got %d, want 0 or 1", code)
 	}
 	c.startAll("c")
 }
 
-// A leader whose flushes take 1.3 s makes every acquire wait for them, while the
-// others could do without it.
+// A leader whose flushes take 1.3 s delays every acquire, although the other nodes could form a majority without
+// it.
 func TestProcesses_LeaderWithASlowDiskHandsOver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := start(t, nil, "a", "b", "c")
+	c := startCluster(t, nil, "a", "b", "c")
 	cl := c.client()
 	if _, err := cl.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
-	undo, err := injected(t, c.run["a"], "delay_enter=1300ms")
+	undo, err := injectSyncFault(t, c.running["a"], "delay_enter=1300ms")
 	if err != nil {
 		t.Skipf("processes cannot be traced here: %v", err)
 	}
@@ -268,22 +266,22 @@ func TestProcesses_LeaderWithASlowDiskHandsOver(t *testing.T) {
 			t.Logf("after %v and %d acquires %s leads", time.Since(began).Round(time.Millisecond), i+1, s.Leader)
 			break
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > waitLimit {
 			t.Fatal("the node with the slow disk still leads")
 		}
 	}
-	if ended(c.run["a"]) {
+	if hasExited(c.running["a"]) {
 		t.Error("the node with the slow disk has stopped, want it to follow")
 	}
 }
 
-// A pause of the whole machine is nobody's failure.
+// A pause of the whole machine must not be mistaken for the failure of a node's disk.
 func TestProcesses_AllArePausedUnderWrites(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := start(t, nil, "a", "b", "c")
+	c := startCluster(t, nil, "a", "b", "c")
 	cl := c.client()
 	ctx, stop := context.WithCancel(testContext(t))
 	var writers sync.WaitGroup
@@ -297,19 +295,19 @@ func TestProcesses_AllArePausedUnderWrites(t *testing.T) {
 		})
 	}
 	for range 3 {
-		for _, p := range c.run {
+		for _, p := range c.running {
 			c.freeze(p)
 		}
 		<-time.After(5 * time.Second)
-		for _, p := range c.run {
+		for _, p := range c.running {
 			c.thaw(p)
 		}
 		if _, err := cl.Acquire(testContext(t), "afterwards", "the test", time.Hour); err != nil {
 			t.Errorf("acquire after the pause: %v", err)
 		}
 	}
-	for id, p := range c.run {
-		if ended(p) {
+	for id, p := range c.running {
+		if hasExited(p) {
 			t.Errorf("node %s has stopped after a pause", id)
 		}
 	}

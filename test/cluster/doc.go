@@ -1,6 +1,4 @@
-// Package cluster is about whole clusters. Some are of real processes: its tests
-// kill them with SIGKILL, stop them with SIGSTOP and look at what clients and
-// holders then see. Others are simulated in virtual time (package sim), by the
-// thousand. Package oracle judges both. It has no code of its own outside its
-// tests.
+// Package cluster tests whole clusters. Some tests run real processes, kill them with SIGKILL or stop them with
+// SIGSTOP, and check what clients and holders observe. Others run thousands of simulated clusters in virtual time
+// (package sim). Package oracle checks the results of both. The package contains only tests.
 package cluster

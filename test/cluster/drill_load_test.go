@@ -13,30 +13,30 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
-// load are holders who fight for a few names through a client, also while there is no
-// cluster. What they believe goes on when it is lost.
+// load is a set of holders that compete for a few names through a client. They keep running, and keep relying on
+// their grants, while the cluster is lost.
 type load struct {
-	cl    *client.Client
-	ttl   time.Duration // the longest
-	began time.Time
-	stop  chan struct{}
-	work  sync.WaitGroup
+	cl     *client.Client
+	maxTTL time.Duration // the longest TTL
+	began  time.Time
+	stop   chan struct{}
+	work   sync.WaitGroup
 
-	mu     sync.Mutex
-	latest time.Duration // that now returned
-	holds  []oracle.Hold
-	tokens map[uint64]string // whose each was
-	last   map[string]int    // by name, the number of the last value that somebody tried to keep
-	kept   map[string]int    // the same, acknowledged
-	wrong  []error
+	mu          sync.Mutex
+	lastNow     time.Duration // the last result of now
+	holds       []oracle.Hold
+	tokenOwners map[uint64]string // the owner to which each token was granted
+	attempted   map[string]int    // by name, the number of the last value that a holder tried to write
+	acked       map[string]int    // by name, the number of the last acknowledged value
+	violations  []error
 }
 
 func startLoad(cl *client.Client, seed uint64, ttl time.Duration) *load {
-	l := &load{cl: cl, ttl: ttl, began: time.Now(), stop: make(chan struct{}), tokens: map[uint64]string{}, last: map[string]int{}, kept: map[string]int{}}
+	l := &load{cl: cl, maxTTL: ttl, began: time.Now(), stop: make(chan struct{}), tokenOwners: map[uint64]string{}, attempted: map[string]int{}, acked: map[string]int{}}
 	for i := range 8 {
 		rng := rand.New(rand.NewPCG(seed, uint64(100+i)))
 		l.work.Go(func() {
-			for n := 0; !l.over(); { // who has released something goes on as somebody else (rule 15)
+			for n := 0; !l.stopped(); { // after a release, continue under a new owner name (rule 15)
 				if l.tenure(rng, fmt.Sprintf("job-%d", rng.IntN(4)), fmt.Sprintf("%d.%d", i, n)) {
 					n++
 				}
@@ -46,15 +46,16 @@ func startLoad(cl *client.Client, seed uint64, ttl time.Duration) *load {
 	return l
 }
 
-// now tells what came first also where no virtual time passes between.
+// now returns the time since the load started. Its results strictly increase, so they order events even if no
+// virtual time passes between them.
 func (l *load) now() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.latest = max(l.latest+1, time.Since(l.began))
-	return l.latest
+	l.lastNow = max(l.lastNow+1, time.Since(l.began))
+	return l.lastNow
 }
 
-func (l *load) over() bool {
+func (l *load) stopped() bool {
 	select {
 	case <-l.stop:
 		return true
@@ -63,43 +64,43 @@ func (l *load) over() bool {
 	}
 }
 
-func (l *load) end() {
+func (l *load) stopAndWait() {
 	close(l.stop)
 	l.work.Wait()
 }
 
-// tenure is one of an owner: it acquires the name, renews and writes for a while, and
-// releases it or dies. One that is dead may still have believed in its grant.
+// tenure acquires the name, renews and writes for a while, and then either releases the lease or simulates a crash.
+// After a crash, the hold lasts until the grant expires.
 func (l *load) tenure(rng *rand.Rand, name, owner string) (released bool) {
-	ttl := time.Second + time.Duration(rng.Int64N(int64(l.ttl-time.Second))).Truncate(time.Millisecond)
+	ttl := time.Second + time.Duration(rng.Int64N(int64(l.maxTTL-time.Second))).Truncate(time.Millisecond)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	g, err := l.cl.AcquireWait(ctx, name, owner, ttl)
 	if err != nil {
 		time.Sleep(drillStep)
-		return true // perhaps: a place in line is given back
+		return true // the store may have released a grant for the abandoned wait
 	}
-	l.granted(g)
+	l.noteGrant(g)
 	hold := oracle.Hold{Name: name, Owner: owner, Token: g.Token, From: l.now()}
 	hold.To = hold.From
-	alive := time.Now().Add(time.Duration(rng.Int64N(int64(ttl))))
-	for next := time.Now().Add(ttl / 3); ; time.Sleep(drillStep) {
-		now := l.now() // before the check: real time may pass between the two
+	workUntil := time.Now().Add(time.Duration(rng.Int64N(int64(ttl))))
+	for nextRenewal := time.Now().Add(ttl / 3); ; time.Sleep(drillStep) {
+		now := l.now() // read before the check, because real time may pass between the two
 		if g.Check() != nil {
 			break
 		}
 		hold.To = now
-		if time.Now().After(alive) {
-			if rng.IntN(2) == 0 && !l.over() {
+		if time.Now().After(workUntil) {
+			if rng.IntN(2) == 0 && !l.stopped() {
 				l.release(g)
 				released = true
 				break
 			}
-			alive = alive.Add(time.Hour) // dead
-			next = alive
+			workUntil = workUntil.Add(time.Hour) // simulate a crash: stop renewing
+			nextRenewal = workUntil
 		}
-		if time.Now().After(next) {
-			next = time.Now().Add(ttl / 3)
+		if time.Now().After(nextRenewal) {
+			nextRenewal = time.Now().Add(ttl / 3)
 			g = l.renew(g, ttl)
 			l.put(g)
 		}
@@ -112,18 +113,19 @@ func (l *load) tenure(rng *rand.Rand, name, owner string) (released bool) {
 	return released
 }
 
-// granted notes a grant. G2: no token is handed out twice, but to an owner that asks again
-// before the cluster has noticed that its time is over.
-func (l *load) granted(g lease.Grant) {
+// noteGrant records a grant and checks G2: no token is granted twice, except to an owner that acquires again before
+// the cluster has expired its grant.
+func (l *load) noteGrant(g lease.Grant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if whose, twice := l.tokens[g.Token]; twice && whose != g.Owner {
-		l.wrong = append(l.wrong, fmt.Errorf("G2: token %d of %s was granted to %s before", g.Token, g.Owner, whose))
+	if earlierOwner, twice := l.tokenOwners[g.Token]; twice && earlierOwner != g.Owner {
+		l.violations = append(l.violations, fmt.Errorf("G2: token %d of %s was granted to %s before", g.Token, g.Owner, earlierOwner))
 	}
-	l.tokens[g.Token] = g.Owner
+	l.tokenOwners[g.Token] = g.Owner
 }
 
-// renew renews g, if there is somebody who can. G3: nobody loses a lease before its time.
+// renew tries to renew g, and returns g itself on failure. It checks G3: no holder loses a lease before its
+// deadline.
 func (l *load) renew(g lease.Grant, ttl time.Duration) lease.Grant {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -134,45 +136,45 @@ func (l *load) renew(g lease.Grant, ttl time.Duration) lease.Grant {
 	if errors.Is(err, lease.ErrLost) && g.Check() == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.wrong = append(l.wrong, fmt.Errorf("G3: %s has lost %s with token %d, %v before its time: %w", g.Owner, g.Name, g.Token, g.Remaining(), err))
+		l.violations = append(l.violations, fmt.Errorf("G3: %s lost %s with token %d, %v before its deadline: %w", g.Owner, g.Name, g.Token, g.Remaining(), err))
 	}
 	return g
 }
 
-// put keeps the next number with g.
+// put writes the name's next sequence number under g.
 func (l *load) put(g lease.Grant) {
 	l.mu.Lock()
-	l.last[g.Name]++
-	n := l.last[g.Name]
+	l.attempted[g.Name]++
+	n := l.attempted[g.Name]
 	l.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if l.cl.Put(ctx, g, fmt.Append(nil, n)) == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.kept[g.Name] = n
+		l.acked[g.Name] = n
 	}
 }
 
 func (l *load) release(g lease.Grant) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = l.cl.Release(ctx, g) // else it is over with its ttl
+	_ = l.cl.Release(ctx, g) // after an error, the grant expires
 }
 
-// acknowledged returns the values that are kept, by name.
+// acknowledged returns the last acknowledged value of each name.
 func (l *load) acknowledged() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := map[string]int{}
-	for name, n := range l.kept {
+	for name, n := range l.acked {
 		all[name] = n
 	}
 	return all
 }
 
-func (l *load) count() int {
+func (l *load) grantCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.tokens)
+	return len(l.tokenOwners)
 }

@@ -26,18 +26,18 @@ import (
 )
 
 var (
-	drillRuns = flag.Int("drill.runs", 2, "clusters that are restored from a backup, and as many that are recovered from one disk")
-	drillSeed = flag.Uint64("drill.seed", 0, "seed of the first one; 0 takes a random one")
+	drillRuns = flag.Int("drill.runs", 2, "number of clusters to restore from a backup, and to recover from one disk")
+	drillSeed = flag.Uint64("drill.seed", 0, "seed of the first drill; 0 picks a random one")
 )
 
 const (
-	drillTTL  = 40 * time.Second // the longest in use
+	drillTTL  = 40 * time.Second // the longest TTL in use
 	drillStep = 200 * time.Millisecond
 )
 
-// G1–G3, G5: a cluster is lost under load, and another one begins with a backup or with the
-// disk that is left. No two holders believe in one name, no token is handed out twice,
-// nobody loses a lease before its time, and the data is there that has to be.
+// G1–G3, G5: a cluster is lost under load, and a new one starts from a backup or from the remaining disk. No two
+// holders overlap, no token is granted twice, no holder loses a lease before its deadline, and the data that must
+// survive does.
 func TestDrill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -54,51 +54,51 @@ func TestDrill(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					d = newDrill(t, seed)
 					lose(d)
-					d.end()
+					d.finish()
 				})
-				grants, kept = grants+len(d.load.holds), kept+d.kept
+				grants, kept = grants+len(d.load.holds), kept+d.valuesChecked
 				if n := seed - first + 1; n%25 == 0 {
 					t.Logf("%d drills: %d holds", n, grants)
 				}
 				if t.Failed() {
-					t.Fatalf("again: -run TestDrill/%s -drill.runs=1 -drill.seed=%d", name, seed)
+					t.Fatalf("reproduce with: -run TestDrill/%s -drill.runs=1 -drill.seed=%d", name, seed)
 				}
 			}
-			t.Logf("%d drills from seed %d on: %d holds, %d values kept, nothing wrong", *drillRuns, first, grants, kept)
+			t.Logf("%d drills from seed %d on: %d holds, %d values checked, no violations", *drillRuns, first, grants, kept)
 		})
 	}
 }
 
-// drill is one cluster that is lost, and the one that follows.
+// drill is the loss of one cluster and the start of its replacement.
 type drill struct {
-	t       *testing.T
-	rng     *rand.Rand
-	dir     string
-	network *memnet.Network
-	memory  *clustertest.Memory // the record; nil with a list of founders
-	places  map[string]*clustertest.Place
-	nodes   map[string]*raftlease.Node
-	cl      *client.Client
-	load    *load
-	kept    int // values that had to be there
-	granted int // by the cluster that was lost
+	t                *testing.T
+	rng              *rand.Rand
+	dir              string
+	network          *memnet.Network
+	registry         *clustertest.Memory // nil with a list of founders
+	places           map[string]*clustertest.Place
+	nodes            map[string]*raftlease.Node
+	cl               *client.Client
+	load             *load
+	valuesChecked    int // the number of values whose survival was checked
+	grantsBeforeLoss int // the number of grants by the lost cluster
 }
 
 var drillNodes = []string{"a", "b", "c"}
 
 func newDrill(t *testing.T, seed uint64) *drill {
-	time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // at whose time tokens begin
+	time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // first tokens derive from the date
 	d := &drill{
 		t: t, rng: rand.New(rand.NewPCG(seed, 3)), dir: t.TempDir(), network: memnet.New(),
 		places: map[string]*clustertest.Place{}, nodes: map[string]*raftlease.Node{},
 	}
 	if d.rng.IntN(2) == 0 {
-		d.memory = clustertest.NewMemory(seed)
+		d.registry = clustertest.NewMemory(seed)
 	}
 	for _, id := range drillNodes {
 		d.start(id)
 	}
-	d.ready()
+	d.awaitOneCluster()
 	var err error
 	d.cl, err = client.Open(client.Config{Addrs: []string{"a:7400", "b:7400", "c:7400"}, Dial: d.network.Host("clients").Dial, Insecure: true})
 	if err != nil {
@@ -109,32 +109,32 @@ func newDrill(t *testing.T, seed uint64) *drill {
 	return d
 }
 
-// pause lets the holders work for a while.
-func (d *drill) pause(least, most time.Duration) {
-	time.Sleep(least + time.Duration(d.rng.Int64N(int64(most-least))))
+// pause lets the holders work for a random time in [low, high).
+func (d *drill) pause(low, high time.Duration) {
+	time.Sleep(low + time.Duration(d.rng.Int64N(int64(high-low))))
 }
 
 func (d *drill) path(id string) string { return filepath.Join(d.dir, id) }
 
 func (d *drill) start(id string) {
 	d.t.Helper()
-	on := host.Machine(d.path(id))
-	on.Network, on.SnapshotEvery = d.network.Host(id), 200
-	in := raftlease.Founders("a:7400", "b:7400", "c:7400")
-	if d.memory != nil {
+	machine := host.Machine(d.path(id))
+	machine.Network, machine.SnapshotEvery = d.network.Host(id), 200
+	membership := raftlease.Founders("a:7400", "b:7400", "c:7400")
+	if d.registry != nil {
 		if d.places[id] == nil {
-			d.places[id] = d.memory.Start(id)
+			d.places[id] = d.registry.Start(id)
 		}
-		in = cluster.Recorded(d.places[id])
+		membership = cluster.Recorded(d.places[id])
 	}
-	n, err := raftlease.OpenOn(raftlease.Config{ID: id, Dir: id, Listen: id + ":7400", Cluster: in, Logger: hclog.NewNullLogger()}, on)
+	n, err := raftlease.OpenOn(raftlease.Config{ID: id, Dir: id, Listen: id + ":7400", Cluster: membership, Logger: hclog.NewNullLogger()}, machine)
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	d.nodes[id] = n
 }
 
-// crash ends all nodes at once, without a word.
+// crash stops all nodes at once, without letting them notify their peers.
 func (d *drill) crash() {
 	for _, id := range drillNodes {
 		d.network.Crash(id)
@@ -143,10 +143,10 @@ func (d *drill) crash() {
 		n.Close()
 	}
 	clear(d.nodes)
-	d.granted = d.load.count()
+	d.grantsBeforeLoss = d.load.grantCount()
 }
 
-// wipe loses the disk of a node.
+// wipe deletes the data directory of a node.
 func (d *drill) wipe(id string) {
 	d.t.Helper()
 	if err := os.RemoveAll(d.path(id)); err != nil {
@@ -158,9 +158,9 @@ func (d *drill) wipe(id string) {
 	}
 }
 
-// restore loses everything but a backup, which was made while the cluster served.
+// restore loses everything except a backup that was taken under load, and restores the cluster from it.
 func (d *drill) restore() {
-	must := d.load.acknowledged()
+	minValues := d.load.acknowledged()
 	file, err := os.Create(filepath.Join(d.dir, "backup"))
 	if err != nil {
 		d.t.Fatal(err)
@@ -181,31 +181,32 @@ func (d *drill) restore() {
 	if _, err := raftlease.RestoreSnapshot(d.path(chosen), file, drillTTL); err != nil {
 		d.t.Fatal(err)
 	}
-	d.begin(chosen)
-	d.check(must)
+	d.startNewCluster(chosen)
+	d.checkValues(minValues)
 }
 
-// recover loses two of three disks, or only believes so: then they come back later.
+// recover recovers the cluster from one disk. The other two are either lost, or only presumed lost and return
+// later.
 func (d *drill) recover() {
-	must := d.load.acknowledged()
-	time.Sleep(5 * time.Second) // in which every member hears of that
+	minValues := d.load.acknowledged()
+	time.Sleep(5 * time.Second) // until every member has these values
 	d.crash()
 	chosen := drillNodes[d.rng.IntN(3)]
-	back := d.memory == nil && d.rng.IntN(2) == 0
+	othersReturn := d.registry == nil && d.rng.IntN(2) == 0
 	for _, id := range drillNodes {
-		if id != chosen && !back {
+		if id != chosen && !othersReturn {
 			d.wipe(id)
 		}
 	}
 	if _, err := raftlease.Recover(d.path(chosen), drillTTL); err != nil {
 		d.t.Fatal(err)
 	}
-	d.begin(chosen)
-	d.check(must)
+	d.startNewCluster(chosen)
+	d.checkValues(minValues)
 }
 
-// begin starts the node with which the new cluster begins, and then the others.
-func (d *drill) begin(chosen string) {
+// startNewCluster starts the node that has the restored data, and then the others.
+func (d *drill) startNewCluster(chosen string) {
 	d.t.Helper()
 	d.start(chosen)
 	d.eventually("the new cluster begins", func() bool { s := d.nodes[chosen].Status(); return s.State != "waiting" && s.State != "forming" })
@@ -216,11 +217,12 @@ func (d *drill) begin(chosen string) {
 			d.pause(0, 10*time.Second)
 		}
 	}
-	d.ready()
+	d.awaitOneCluster()
 }
 
-// ready waits until all are members of one cluster. Who has ended by itself is started again.
-func (d *drill) ready() {
+// awaitOneCluster waits until all nodes are members of one cluster. It restarts nodes that have closed because they
+// were removed.
+func (d *drill) awaitOneCluster() {
 	d.t.Helper()
 	d.eventually("all nodes are in one cluster", func() bool {
 		clusters := map[string]bool{}
@@ -253,42 +255,41 @@ func (d *drill) eventually(what string, ok func() bool) {
 			for id, n := range d.nodes {
 				d.t.Logf("node %s: %+v", id, n.Status())
 			}
-			d.t.Fatalf("it did not happen: %s", what)
+			d.t.Fatalf("timed out waiting until: %s", what)
 		}
 	}
 }
 
-// check looks for values in the new cluster that are older than they have to be. must has
-// the number of the value that each name has to have, or a later one.
-func (d *drill) check(must map[string]int) {
+// checkValues checks that each name in the new cluster has at least the value that minValues gives for it.
+func (d *drill) checkValues(minValues map[string]int) {
 	d.t.Helper()
-	for name, least := range must {
+	for name, minValue := range minValues {
 		r, err := d.cl.Get(testContext(d.t), name)
 		got := 0
 		if err == nil {
 			_, err = fmt.Sscan(string(r.Data), &got)
 		}
-		if err != nil || got < least {
-			d.t.Errorf("G5: the value of %s is %q, %v; want %d or a later one", name, r.Data, err, least)
+		if err != nil || got < minValue {
+			d.t.Errorf("G5: the value of %s is %q, %v; want %d or a later one", name, r.Data, err, minValue)
 		}
-		d.kept++
+		d.valuesChecked++
 	}
 }
 
-// end lets the new cluster work, and judges what the holders saw.
-func (d *drill) end() {
+// finish lets the new cluster work for a while, stops it, and checks what the holders observed.
+func (d *drill) finish() {
 	d.pause(10*time.Second, time.Minute)
-	if d.load.count() == d.granted {
-		d.t.Error("nothing is granted in the new cluster")
+	if d.load.grantCount() == d.grantsBeforeLoss {
+		d.t.Error("the new cluster granted nothing")
 	}
-	d.load.end()
+	d.load.stopAndWait()
 	d.cl.Close()
 	for _, n := range d.nodes {
 		if err := n.Close(); err != nil {
 			d.t.Error(err)
 		}
 	}
-	for _, err := range slices.Concat(oracle.CheckHolds(d.load.holds), d.load.wrong) {
+	for _, err := range slices.Concat(oracle.CheckHolds(d.load.holds), d.load.violations) {
 		d.t.Error(err)
 	}
 }

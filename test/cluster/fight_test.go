@@ -14,23 +14,23 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// fight holds the names that p fights for, again and again, for as long as it is
-// let, and reports every look at a grant that was good.
-func fight(ctx context.Context, n *raftlease.Node, p program, out *json.Encoder) {
-	var mu sync.Mutex // of out
-	say := func(r report) {
+// contend repeatedly acquires and holds each name in p.Contended until ctx ends, and reports every successful check
+// of a grant.
+func contend(ctx context.Context, n *raftlease.Node, p nodeSpec, out *json.Encoder) {
+	var mu sync.Mutex // guards out
+	emit := func(r report) {
 		mu.Lock()
 		defer mu.Unlock()
 		_ = out.Encode(r)
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for _, name := range p.Fight {
+	for _, name := range p.Contended {
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				job := lease.Job{Name: name, TTL: p.TTL}
 				_ = lease.Run(ctx, n, job, func(ctx context.Context, g lease.Grant) error {
-					watch(ctx, g, say)
+					observeGrant(ctx, g, emit)
 					return nil
 				})
 			}
@@ -38,31 +38,30 @@ func fight(ctx context.Context, n *raftlease.Node, p program, out *json.Encoder)
 	}
 }
 
-// slack is how long a goroutine may wait for a processor that is busy.
-const slack = 500 * time.Millisecond
+// schedulingSlack is how long a goroutine may wait for a busy processor.
+const schedulingSlack = 500 * time.Millisecond
 
-// watch looks at g until it is lost, or for some time.
-func watch(ctx context.Context, g lease.Grant, say func(report)) {
+// observeGrant checks g periodically, until it is lost or a random time has passed.
+func observeGrant(ctx context.Context, g lease.Grant, emit func(report)) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	last := machineTime()
 	for end := last + rand.N(2*g.TTL); last < end; {
-		// The time is read before the look: a freeze in between lets a hold seem
-		// shorter, not longer.
+		// Read the time before the check, so that a freeze in between makes the hold seem shorter, not longer.
 		now, err := machineTime(), g.Check()
 		r := report{Name: g.Name, Owner: g.Owner, Token: g.Token, At: now}
-		if now-last > g.TTL+slack { // what was renewed before the freeze is over as well
+		if now-last > g.TTL+schedulingSlack { // even a renewal just before the freeze has expired
 			r.What = "lost in a freeze"
 			if err == nil {
 				r.What = "good after a freeze"
 			}
-			say(r)
+			emit(r)
 		}
 		if err != nil {
 			return
 		}
 		r.What = "holds"
-		say(r)
+		emit(r)
 		last = now
 		select {
 		case <-tick.C:
@@ -72,7 +71,7 @@ func watch(ctx context.Context, g lease.Grant, say func(report)) {
 	}
 }
 
-// machineTime is a clock that all processes of the machine share.
+// machineTime reads a clock that all processes on the machine share.
 func machineTime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
@@ -81,12 +80,11 @@ func machineTime() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// limitFiles lets files get no longer than that: what is written beyond fails, as on
-// a disk that is full.
-func limitFiles(most uint64) error {
-	if most == 0 {
+// limitFileSize makes writes beyond maxBytes of any file fail, as on a full disk. Zero means no limit.
+func limitFileSize(maxBytes uint64) error {
+	if maxBytes == 0 {
 		return nil
 	}
 	signal.Ignore(unix.SIGXFSZ)
-	return unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: most, Max: most})
+	return unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: maxBytes, Max: maxBytes})
 }

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// G5: the disk of the leader is full. It stops, another leads, and everything that
-// was acknowledged is there, also at the node whose disk was full, when it is back.
+// G5: the leader's disk fills up. It stops, another node takes over, and all acknowledged data survives, also on
+// the first node after its restart.
 func TestProcesses_DiskIsFull(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	c := start(t, map[string]program{"a": {FileLimit: 1 << 20}}, "a", "b", "c")
-	full := c.run["a"]
+	c := startCluster(t, map[string]nodeSpec{"a": {MaxFileSize: 1 << 20}}, "a", "b", "c")
+	full := c.running["a"]
 	if _, err := c.client("b", "c").Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
@@ -32,16 +32,16 @@ func TestProcesses_DiskIsFull(t *testing.T) {
 			t.Fatalf("put %q: %v", name, err)
 		}
 		kept[name] = data
-		if ended(full) {
+		if hasExited(full) {
 			break
 		}
 		if i > 1000 {
 			t.Fatal("the node writes more than its limit")
 		}
 	}
-	t.Logf("the node stopped after %d values; the last were kept without it", len(kept))
-	delete(c.run, "a")
-	c.jobs["a"] = program{} // there is room again
+	t.Logf("the node stopped after %d values; the last ones were committed without it", len(kept))
+	delete(c.running, "a")
+	c.specs["a"] = nodeSpec{} // the disk has space again
 	c.startAll("a")
 	if _, err := c.client("b", "c").Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
@@ -49,12 +49,12 @@ func TestProcesses_DiskIsFull(t *testing.T) {
 	for name, data := range kept {
 		r, err := cl.Get(testContext(t), name)
 		if err != nil || r.Owner != "owner" || !bytes.Equal(r.Data, data) {
-			t.Errorf("G5: %q is held by %q with %d bytes, %v; it was kept with %d", name, r.Owner, len(r.Data), err, len(data))
+			t.Errorf("G5: %q is held by %q with %d bytes, %v; want %d bytes", name, r.Owner, len(r.Data), err, len(data))
 		}
 	}
 }
 
-func ended(p *process) bool {
+func hasExited(p *process) bool {
 	select {
 	case <-p.done:
 		return true

@@ -11,58 +11,57 @@ import (
 	"time"
 )
 
-// Thousands of connections with rubbish: the leader goes on to lead, and gives
-// back what they took.
-func (b *binaries) garbageOnThePort(t *testing.T) {
-	before, err := b.cl.Status(testContext(t), "")
+// Thousands of connections send garbage. The leader must stay in office, and free their resources afterwards.
+func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
+	before, err := b.client.Status(testContext(t), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	lead := b.run[before.Leader]
-	fds, memory := lead.fds(), lead.memory()
+	lead := b.running[before.Leader]
+	fds, memory := lead.openFiles(), lead.residentBytes()
 	ctx, stop := context.WithCancel(context.Background())
-	var dripping sync.WaitGroup
-	for _, what := range rubbish[1:] {
-		dripping.Go(func() { drip(ctx, b.peers[before.Leader], what) })
+	var slowSenders sync.WaitGroup
+	for _, payload := range garbagePayloads[1:] {
+		slowSenders.Go(func() { sendSlowly(ctx, b.peers[before.Leader], payload) })
 	}
-	end := garbage(t, b.peers[before.Leader], 3000)
+	closeConns := openGarbageConns(t, b.peers[before.Leader], 3000)
 	for i := range 50 {
-		if _, err := b.cl.Acquire(testContext(t), fmt.Sprint("meanwhile ", i), "the test", time.Hour); err != nil {
+		if _, err := b.client.Acquire(testContext(t), fmt.Sprint("meanwhile ", i), "the test", time.Hour); err != nil {
 			t.Errorf("acquire: %v", err)
 		}
 	}
-	most, took := lead.fds(), lead.memory()
-	end()
+	peakFDs, peakMemory := lead.openFiles(), lead.residentBytes()
+	closeConns()
 	stop()
-	dripping.Wait()
-	eventually(t, "the leader closes them", func() bool { return lead.fds() < fds+50 })
-	after, err := b.cl.Status(testContext(t), "")
+	slowSenders.Wait()
+	eventually(t, "the leader closes them", func() bool { return lead.openFiles() < fds+50 })
+	after, err := b.client.Status(testContext(t), "")
 	if err != nil || after.Term != before.Term || after.Leader != before.Leader {
 		t.Errorf("the leader of term %d was %q; now it is %q in term %d, %v", before.Term, before.Leader, after.Leader, after.Term, err)
 	}
-	if took > memory+256<<20 {
-		t.Errorf("memory went from %d to %d MiB", memory>>20, took>>20)
+	if peakMemory > memory+256<<20 {
+		t.Errorf("memory went from %d to %d MiB", memory>>20, peakMemory>>20)
 	}
-	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, most, lead.fds(), memory>>20, took>>20, lead.memory()>>20)
+	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, lead.openFiles(), memory>>20, peakMemory>>20, lead.residentBytes()>>20)
 }
 
-// fds counts what a process has open.
-func (d *daemon) fds() int {
+// openFiles returns the number of the process's open file descriptors.
+func (d *daemon) openFiles() int {
 	open, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", d.cmd.Process.Pid))
 	return len(open)
 }
 
-// memory is what a process has in memory, in bytes.
-func (d *daemon) memory() int64 {
+// residentBytes returns the resident memory of the process.
+func (d *daemon) residentBytes() int64 {
 	var size, resident int64
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", d.cmd.Process.Pid))
 	_, _ = fmt.Sscan(string(b), &size, &resident)
 	return resident * int64(os.Getpagesize())
 }
 
-// rubbish is what connections begin with that nobody wants.
-var rubbish = []string{
-	"", // keeps silent
+// garbagePayloads are the first bytes of invalid connections.
+var garbagePayloads = []string{
+	"", // sends nothing
 	"\x00", "\xff\xff\xff\xff", strings.Repeat("\x00", 5000), strings.Repeat("A", 100_000),
 	"GET / HTTP/1.1\r\nHost: x\r\n", "GET / HTTP/1.1\r\n\r\n", "GET /" + strings.Repeat("x", 100_000),
 	"POST /raftlease.v1.PeerService/Submit HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n{",
@@ -72,9 +71,9 @@ var rubbish = []string{
 	"RL", "\x01\x00\x00", "\x02" + strings.Repeat("\xff", 300),
 }
 
-// garbage opens connections that say rubbish, n of them, and keeps those open
-// that the other side lets.
-func garbage(t testing.TB, addr string, n int) (end func()) {
+// openGarbageConns opens n connections that send garbage. They stay open until the peer closes them or end is
+// called.
+func openGarbageConns(t testing.TB, addr string, n int) (end func()) {
 	t.Helper()
 	var mu sync.Mutex
 	var conns []net.Conn
@@ -82,12 +81,12 @@ func garbage(t testing.TB, addr string, n int) (end func()) {
 	for i := range 8 {
 		wg.Go(func() {
 			for j := i; j < n; j += 8 {
-				c, err := net.DialTimeout("tcp", addr, patience)
+				c, err := net.DialTimeout("tcp", addr, waitLimit)
 				if err != nil {
 					t.Errorf("connect %d of %d: %v", j, n, err)
 					return
 				}
-				_, _ = c.Write([]byte(rubbish[j%len(rubbish)])) // it may have been cut off
+				_, _ = c.Write([]byte(garbagePayloads[j%len(garbagePayloads)])) // the peer may have closed the connection
 				mu.Lock()
 				conns = append(conns, c)
 				mu.Unlock()
@@ -102,8 +101,8 @@ func garbage(t testing.TB, addr string, n int) (end func()) {
 	}
 }
 
-// drip says something a byte at a time until stop.
-func drip(ctx context.Context, addr, what string) {
+// sendSlowly sends a payload one byte at a time, repeatedly, until ctx ends.
+func sendSlowly(ctx context.Context, addr, payload string) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return
@@ -114,7 +113,7 @@ func drip(ctx context.Context, addr, what string) {
 	for i := 0; ; i++ {
 		select {
 		case <-tick.C:
-			if _, err := c.Write([]byte{what[i%len(what)]}); err != nil {
+			if _, err := c.Write([]byte{payload[i%len(payload)]}); err != nil {
 				return
 			}
 		case <-ctx.Done():

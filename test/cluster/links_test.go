@@ -14,20 +14,19 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// links are the ways between nodes that are processes. Each goes over a relay,
-// which can delay it. Where the machine allows for it each node is on a host of
-// its own and a cut drops packets; elsewhere all are on loopback and the relay
-// holds back what is sent.
+// links are the network paths between node processes. Each goes through a relay, which can delay it. If the machine
+// allows, each node has its own network namespace and a cut drops packets. Otherwise all nodes are on loopback, and
+// the relay blocks the traffic.
 type links struct {
-	t      testing.TB
-	ids    []string
-	hosts  *netns.Net // nil for loopback
-	addrs  map[string]string
-	ways   map[way]*relay.Direction
-	routes map[string]map[string]string // of each node: the relay for an address
+	t          testing.TB
+	ids        []string
+	hosts      *netns.Net // nil for loopback
+	addrs      map[string]string
+	directions map[netPath]*relay.Direction
+	routes     map[string]map[string]string // for each node, the relay's address for each peer address
 }
 
-type way struct{ from, to string }
+type netPath struct{ from, to string }
 
 func newLinks(t testing.TB, ids ...string) *links {
 	t.Helper()
@@ -41,10 +40,10 @@ func newLinks(t testing.TB, ids ...string) *links {
 	return linksOn(t, hosts, ids...)
 }
 
-// linksOn is newLinks for these hosts, or loopback when they are nil.
+// linksOn is like newLinks for the given hosts, or for loopback if hosts is nil.
 func linksOn(t testing.TB, hosts *netns.Net, ids ...string) *links {
 	t.Helper()
-	l := &links{t: t, ids: ids, hosts: hosts, addrs: map[string]string{}, ways: map[way]*relay.Direction{}, routes: map[string]map[string]string{}}
+	l := &links{t: t, ids: ids, hosts: hosts, addrs: map[string]string{}, directions: map[netPath]*relay.Direction{}, routes: map[string]map[string]string{}}
 	for _, id := range ids {
 		l.addrs[id] = loopback.Addr(t)
 		if l.hosts != nil {
@@ -52,28 +51,28 @@ func linksOn(t testing.TB, hosts *netns.Net, ids ...string) *links {
 		}
 		l.routes[id] = map[string]string{}
 		for _, other := range ids {
-			l.ways[way{id, other}] = &relay.Direction{}
+			l.directions[netPath{id, other}] = &relay.Direction{}
 		}
 	}
-	for w := range l.ways {
-		if w.from != w.to {
-			l.relay(w)
+	for p := range l.directions {
+		if p.from != p.to {
+			l.startRelay(p)
 		}
 	}
 	return l
 }
 
-// relay starts the relay for what the node at one end connects to.
-func (l *links) relay(w way) {
+// startRelay starts the relay for the connections that one node opens to another.
+func (l *links) startRelay(p netPath) {
 	l.t.Helper()
-	ln, err := l.listen(w.from)
+	ln, err := l.listen(p.from)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	to := l.addrs[w.to]
-	r := relay.Start(ln, func(ctx context.Context) (net.Conn, error) { return l.dial(ctx, w.from, to) }, l.ways[w], l.ways[way{w.to, w.from}])
+	to := l.addrs[p.to]
+	r := relay.Start(ln, func(ctx context.Context) (net.Conn, error) { return l.dial(ctx, p.from, to) }, l.directions[p], l.directions[netPath{p.to, p.from}])
 	l.t.Cleanup(r.Close)
-	l.routes[w.from][to] = ln.Addr().String()
+	l.routes[p.from][to] = ln.Addr().String()
 }
 
 func (l *links) listen(at string) (net.Listener, error) {
@@ -90,7 +89,7 @@ func (l *links) dial(ctx context.Context, from, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
-// start starts a process where a node is.
+// start starts a process on the host of a node.
 func (l *links) start(id string, cmd *exec.Cmd) error {
 	if l != nil && l.hosts != nil {
 		return l.hosts.Start(id, cmd)
@@ -98,43 +97,43 @@ func (l *links) start(id string, cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-// cut cuts these ways, or mends them.
-func (l *links) cut(cut bool, ways ...way) {
+// cut cuts or restores these paths.
+func (l *links) cut(cut bool, paths ...netPath) {
 	l.t.Helper()
-	for _, w := range ways {
+	for _, p := range paths {
 		if l.hosts == nil {
-			l.ways[w].Cut(cut)
-		} else if err := l.hosts.Cut(w.from, w.to, cut); err != nil {
+			l.directions[p].Cut(cut)
+		} else if err := l.hosts.Cut(p.from, p.to, cut); err != nil {
 			l.t.Fatal(err)
 		}
 	}
 }
 
-// delay lets everything take that long on these ways.
-func (l *links) delay(d time.Duration, ways ...way) {
-	for _, w := range ways {
-		l.ways[w].Delay(d)
+// delay sets the latency of these paths.
+func (l *links) delay(d time.Duration, paths ...netPath) {
+	for _, p := range paths {
+		l.directions[p].Delay(d)
 	}
 }
 
-// toAndFrom returns the ways to a node and those from it.
-func (l *links) toAndFrom(id string) (to, from []way) {
+// toAndFrom returns the paths to a node and those from it.
+func (l *links) toAndFrom(id string) (to, from []netPath) {
 	for _, other := range slices.Sorted(slices.Values(l.ids)) {
 		if other != id {
-			to, from = append(to, way{other, id}), append(from, way{id, other})
+			to, from = append(to, netPath{other, id}), append(from, netPath{id, other})
 		}
 	}
 	return to, from
 }
 
-// routed is the network of a node process: it reaches others over relays.
-type routed struct {
+// routedNetwork is the network of a node process. It dials other nodes through relays.
+type routedNetwork struct {
 	transport.Network
 	routes map[string]string
 }
 
 // Dial implements transport.Network.
-func (r routed) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (r routedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if by, ok := r.routes[addr]; ok {
 		addr = by
 	}

@@ -20,32 +20,32 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// nodeEnv makes this test binary a node: its value says which.
+// nodeEnv is the environment variable that makes this test binary run as a node. Its value is a nodeSpec in JSON.
 const nodeEnv = "RAFTLEASE_TEST_NODE"
 
-// program says what a node process does.
-type program struct {
+// nodeSpec describes what a node process does.
+type nodeSpec struct {
 	ID, Dir, Listen string
 	Peers           map[string]string
-	Routes          map[string]string // the relay for an address; none for the way that it says
-	Insecure        bool              // the addresses are not of loopback
+	Routes          map[string]string // the relay for each address; other addresses are dialed directly
+	Insecure        bool              // the addresses are not loopback addresses
 	Job             string            // the name of a lease to hold; empty for none
-	Fight           []string          // names of leases to hold for a while, again and again
-	TTL             time.Duration     // of these leases
+	Contended       []string          // the names of leases to hold briefly and repeatedly
+	TTL             time.Duration     // the TTL of all these leases
 	Bolt            bool              // the log store is raft-boltdb
-	FileLimit       uint64            // how long a file can get, in bytes; 0 for no limit
+	MaxFileSize     uint64            // the maximum file size in bytes; 0 for no limit
 }
 
 // report is one line that a node process writes.
 type report struct {
-	What  string // ready, acquired, renewed, lost; of a fight: holds, lost in a freeze, good after a freeze
+	What  string // ready, acquired, renewed or lost; from contend: holds, lost in a freeze, good after a freeze
 	Name  string `json:",omitempty"`
 	Token uint64 `json:",omitempty"`
 	Owner string `json:",omitempty"`
 	// Sent is when the acquire or renewal was sent, as Unix nanoseconds. All
 	// processes are on one machine.
 	Sent int64 `json:",omitempty"`
-	// At is when a holder looked at its grant, on a clock that all processes share.
+	// At is when a holder checked its grant, on a clock that all processes share.
 	At   time.Duration `json:",omitempty"`
 	Text string        `json:",omitempty"`
 }
@@ -58,28 +58,27 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	_ = flag.Set("test.parallel", "2")                             // most tests wait for processes; package test/bubble makes it one
-	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // else each process takes a second to end
+	_ = flag.Set("test.parallel", "2")                             // most tests wait for processes; package test/bubble would set it to 1
+	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	goleak.VerifyTestMain(m)
 }
 
-// runNode is a node process: it ends, in good order, when its standard input
-// does.
+// runNode is the main function of a node process. It shuts down gracefully when its standard input is closed.
 func runNode(spec string) error {
-	var p program
+	var p nodeSpec
 	if err := json.Unmarshal([]byte(spec), &p); err != nil {
 		return err
 	}
-	if err := limitFiles(p.FileLimit); err != nil {
+	if err := limitFileSize(p.MaxFileSize); err != nil {
 		return err
 	}
-	on := host.Machine(p.Dir)
-	on.Network = routed{on.Network, p.Routes}
+	machine := host.Machine(p.Dir)
+	machine.Network = routedNetwork{machine.Network, p.Routes}
 	cfg := raftlease.Config{ID: p.ID, Dir: p.Dir, Listen: p.Listen, Cluster: raftlease.Founders(slices.Collect(maps.Values(p.Peers))...), Insecure: p.Insecure}
 	if p.Bolt {
 		cfg.LogStore = boltstore.New()
 	}
-	n, err := raftlease.OpenOn(cfg, on)
+	n, err := raftlease.OpenOn(cfg, machine)
 	if err != nil {
 		return err
 	}
@@ -96,9 +95,9 @@ func runNode(spec string) error {
 		return err
 	}
 	if p.Job != "" {
-		hold(ctx, n, p, out)
+		holdLease(ctx, n, p, out)
 	}
-	fight(ctx, n, p, out)
+	contend(ctx, n, p, out)
 	select {
 	case <-ctx.Done():
 	case <-n.Done():
@@ -106,8 +105,8 @@ func runNode(spec string) error {
 	return n.Close()
 }
 
-// hold acquires the lease and renews it for as long as it can.
-func hold(ctx context.Context, n *raftlease.Node, p program, out *json.Encoder) {
+// holdLease acquires the lease and renews it for as long as it can.
+func holdLease(ctx context.Context, n *raftlease.Node, p nodeSpec, out *json.Encoder) {
 	sent := time.Now()
 	g, err := n.AcquireWait(ctx, p.Job, n.Owner(), p.TTL)
 	if err != nil {
@@ -123,7 +122,7 @@ func hold(ctx context.Context, n *raftlease.Node, p program, out *json.Encoder) 
 		case <-ctx.Done():
 			return
 		}
-		// G4: nothing may be believed past the deadline, whatever is answered.
+		// G4: the holder must not rely on the grant past its deadline, whatever the store responds.
 		if err := g.Check(); err != nil {
 			_ = out.Encode(report{What: "lost", Token: g.Token, Text: err.Error()})
 			return

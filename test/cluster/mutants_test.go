@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// Each rule of docs/DESIGN.md, section 8, can still be left out: the patches of
-// tools/mutants match the files that they change. `make mutants` then demands that
-// something notices.
+// The patches of tools/mutants, which each remove one rule of docs/DESIGN.md, section 8, still match the source.
+// `make mutants` then checks that some test detects each removal.
 func TestMutants_Match(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

@@ -11,23 +11,23 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// withNames has founders that are listed by host name, so that one name of the list leads each node to itself.
-// Names stay names, also after a restart and a lost disk, and one of them is enough for a client.
-func withNames(t *testing.T, b *binaries) {
+// testHostNames lists the founders by host name, so each node must recognize one name in the list as its own.
+// Members keep their names after a restart and after a lost disk, and a client needs only one of them.
+func testHostNames(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	named := strings.NewReplacer("127.0.0.1", "localhost").Replace
 	b.cluster = named(b.cluster)
 	ids := slices.Sorted(maps.Keys(b.peers))
 	haveNames := func() {
 		t.Helper()
-		b.settled(ids...)
+		b.awaitVoters(ids...)
 		for _, id := range ids {
 			var s client.Status
 			eventually(t, "node "+id+" knows all members by name", func() bool {
 				var err error
-				s, err = b.cl.Status(testContext(t), b.peers[id])
+				s, err = b.client.Status(testContext(t), b.peers[id])
 				return err == nil && !slices.ContainsFunc(s.Members, func(m client.Member) bool { return m.Address != named(b.peers[m.ID]) })
-			}, func() { t.Logf("it knows %+v", s.Members) })
+			}, func() { t.Logf("its members: %+v", s.Members) })
 		}
 	}
 	b.join(ids...)

@@ -18,62 +18,63 @@ import (
 )
 
 var (
-	operationSteps   = flag.Int("operations.steps", 2, "ordinary operations that real processes live through")
-	operationSeed    = flag.Uint64("operations.seed", 1, "seed of their order; 0 takes a random one")
+	operationSteps   = flag.Int("operations.steps", 2, "number of routine operations to perform on real processes")
+	operationSeed    = flag.Uint64("operations.seed", 1, "seed of their order; 0 picks a random one")
 	operationOutages = flag.Bool("operations.outages", false, "also cut nodes off and lock their database, which takes longer")
 )
 
-// service is a cluster of the program with a record in a database, and what a platform does with it.
+// service is a binaryCluster with its registry in a database, and the operations that a platform performs on it.
 type service struct {
-	*binaries
-	rng  *rand.Rand
-	ids  []string // of the nodes that are to run
-	made int
+	*binaryCluster
+	rng        *rand.Rand
+	ids        []string // the nodes that should be running
+	nodesAdded int
 
-	database string            // the file with the record
+	database string            // the file that contains the cluster record
 	hosts    *netns.Net        // nil for loopback
-	hostOf   map[string]string // by node
+	hostOf   map[string]string // the network namespace of each node
 
-	// Of these two, one is granted at the start and has to stay, the other after every operation.
-	kept, last lease.Grant
-	slowest    time.Duration // from the end of an operation to a grant
+	// kept is granted at the start and must survive. last is the grant after the latest operation.
+	kept, last    lease.Grant
+	longestOutage time.Duration // the longest time from the end of an operation to a grant
 }
 
-// inRandomOrder goes through ordinary operations while holders fight for leases: there is one cluster all the
-// time, never two believers (G1), tokens rise (G2), nobody loses a lease early (G3), and the votes recover (G5).
-// The time until leases are served again depends on the machine: it is told here, and TestYear limits it.
-func inRandomOrder(t *testing.T, b *binaries) {
+// testRandomOperations performs routine operations while holders compete for leases. There must always be one
+// cluster, holders must not overlap (G1), tokens must increase (G2), no lease may be lost early (G3), and the
+// voters must recover (G5). The time until leases are served again depends on the machine, so this test only logs
+// it, and TestYear bounds it.
+func testRandomOperations(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	seed := *operationSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	t.Logf("the same order again: -operations.seed=%d -operations.steps=%d -operations.outages=%t", seed, *operationSteps, *operationOutages)
-	s := &service{binaries: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, database: filepath.Join(b.dir, "app.db")}
+	t.Logf("reproduce with: -operations.seed=%d -operations.steps=%d -operations.outages=%t", seed, *operationSteps, *operationOutages)
+	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, database: filepath.Join(b.dir, "app.db")}
 	b.cluster = "sqlite:" + s.database + "#orders"
 	operations := s.prepare()
 	s.join(s.ids...)
 	var err error
-	if s.kept, err = b.cl.Acquire(testContext(t), "kept", "the test", time.Hour); err != nil {
+	if s.kept, err = b.client.Acquire(testContext(t), "kept", "the test", time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	s.recovers()
-	holders := startLoad(b.cl, seed, 2*time.Second)
+	s.awaitThreeVoters()
+	holders := startLoad(b.client, seed, 2*time.Second)
 	defer func() {
-		b.cl.Close()
-		holders.end()
-		for _, err := range slices.Concat(oracle.CheckHolds(holders.holds), holders.wrong) {
+		b.client.Close()
+		holders.stopAndWait()
+		for _, err := range slices.Concat(oracle.CheckHolds(holders.holds), holders.violations) {
 			t.Error(err)
 		}
-		t.Logf("%d grants; leases were served at most %v after an operation", holders.count(), s.slowest.Round(time.Millisecond))
+		t.Logf("%d grants; leases were served at most %v after an operation", holders.grantCount(), s.longestOutage.Round(time.Millisecond))
 	}()
 	for step := range *operationSteps {
 		s.rng.Shuffle(len(s.ids), func(i, j int) { s.ids[i], s.ids[j] = s.ids[j], s.ids[i] })
 		o := operations[s.rng.IntN(len(operations))]
 		t.Logf("%d: %s, of %v", step+1, o.name, s.ids)
 		o.do()
-		s.serves()
-		s.recovers()
+		s.checkServes()
+		s.awaitThreeVoters()
 	}
 }
 
@@ -82,53 +83,53 @@ type operation struct {
 	do   func()
 }
 
-// prepare returns the operations of this run, and makes the hosts that they need.
+// prepare returns the operations of this run, and creates the network namespaces that they need.
 func (s *service) prepare() []operation {
 	operations := []operation{
 		{"scale", s.scale},
 		{"down to one and back", s.shrink},
-		{"rolling update", s.update},
-		{"rolling restart", s.restart},
+		{"rolling update", s.rollingUpdate},
+		{"rolling restart", s.rollingRestart},
 		{"crash of one", func() { s.crash(s.ids[0]) }},
 		{"crash of all", func() { s.crash(s.ids...) }},
-		{"new addresses", s.move},
+		{"new addresses", s.changeAddresses},
 		{"lost disk", s.wipe},
 		{"freeze", s.freeze},
 	}
 	if !*operationOutages {
 		return operations
 	}
-	operations = append(operations, operation{"registry away", s.withoutRegistry})
-	if err := s.onHosts(); err != nil {
+	operations = append(operations, operation{"registry unavailable", s.withoutRegistry})
+	if err := s.useNamespaces(); err != nil {
 		s.t.Logf("no node is cut off: %v", err)
 		return operations
 	}
 	return append(operations, operation{"cut off", s.cutOff})
 }
 
-// serves checks that the client of the first day gets a larger token, and still has its first lease.
-func (s *service) serves() {
+// checkServes checks that the original client gets a higher token, and still holds its first lease.
+func (s *service) checkServes() {
 	s.t.Helper()
 	began, ctx := time.Now(), testContext(s.t)
-	g, err := s.cl.Acquire(ctx, fmt.Sprint("after ", s.last.Token), "the test", time.Minute)
+	g, err := s.client.Acquire(ctx, fmt.Sprint("after ", s.last.Token), "the test", time.Minute)
 	if err != nil || g.Token <= s.last.Token {
 		s.t.Fatalf("token %d after %d: %v", g.Token, s.last.Token, err)
 	}
-	s.last, s.slowest = g, max(s.slowest, time.Since(began))
-	if s.kept, err = s.cl.Renew(ctx, s.kept, time.Hour); err != nil {
+	s.last, s.longestOutage = g, max(s.longestOutage, time.Since(began))
+	if s.kept, err = s.client.Renew(ctx, s.kept, time.Hour); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// recovers waits until all nodes know the same cluster and the same three voters, which answer.
-func (s *service) recovers() {
+// awaitThreeVoters waits until all nodes report the same cluster and the same three responsive voters.
+func (s *service) awaitThreeVoters() {
 	s.t.Helper()
 	var status client.Status
 	var err error
 	eventually(s.t, "all nodes know the same three voters", func() bool {
 		votes := map[string]int{}
 		for _, id := range s.ids {
-			if status, err = s.cl.Status(testContext(s.t), s.peers[id]); err != nil || status.Leader == "" {
+			if status, err = s.client.Status(testContext(s.t), s.peers[id]); err != nil || status.Leader == "" {
 				return false
 			}
 			voters := votersOf(status)
@@ -147,15 +148,15 @@ func votersOf(status client.Status) []client.Member {
 	return slices.DeleteFunc(slices.Clone(status.Members), func(m client.Member) bool { return !m.Voter })
 }
 
-func (s *service) add() {
-	s.made++
-	id := fmt.Sprint("n", s.made)
+func (s *service) addNode() {
+	s.nodesAdded++
+	id := fmt.Sprint("n", s.nodesAdded)
 	s.ids = append(s.ids, id)
-	s.place(id)
+	s.assignAddress(id)
 	s.join(id)
 }
 
-func (s *service) retire(nodes int) {
+func (s *service) stopNodes(nodes int) {
 	s.stop(s.ids[:nodes]...)
 	s.ids = s.ids[nodes:]
 }
@@ -163,40 +164,40 @@ func (s *service) retire(nodes int) {
 // scale goes from three nodes to five, or back.
 func (s *service) scale() {
 	if len(s.ids) == 5 {
-		s.retire(2)
+		s.stopNodes(2)
 		return
 	}
-	s.add()
-	s.add()
+	s.addNode()
+	s.addNode()
 }
 
-// shrink goes down to one node and back to three. A database cannot tell that a voter will not return, so an
-// operator stops and removes the last two, as docs/SQL.md says.
+// shrink scales down to one node and back to three. A database cannot report that a voter is permanently gone, so
+// an operator stops and removes the last two, as docs/SQL.md describes.
 func (s *service) shrink() {
-	s.retire(len(s.ids) - 3)
-	s.recovers()
+	s.stopNodes(len(s.ids) - 3)
+	s.awaitThreeVoters()
 	for _, id := range s.ids[1:] {
 		s.stop(id)
-		if err := s.cl.RemoveMember(testContext(s.t), id); err != nil {
+		if err := s.client.RemoveMember(testContext(s.t), id); err != nil {
 			s.t.Fatal(err)
 		}
-		s.until(s.ids[0], "knows one voter", func(status client.Status) bool { return len(votersOf(status)) == 1 })
+		s.awaitStatus(s.ids[0], "knows one voter", func(status client.Status) bool { return len(votersOf(status)) == 1 })
 	}
 	s.ids = s.ids[:1]
-	s.serves()
-	s.add()
-	s.add()
+	s.checkServes()
+	s.addNode()
+	s.addNode()
 }
 
-func (s *service) update() {
+func (s *service) rollingUpdate() {
 	for range len(s.ids) {
-		s.add()
-		s.retire(1)
-		s.recovers()
+		s.addNode()
+		s.stopNodes(1)
+		s.awaitThreeVoters()
 	}
 }
 
-func (s *service) restart() {
+func (s *service) rollingRestart() {
 	for _, id := range s.ids {
 		s.stop(id)
 		s.join(id)
@@ -206,38 +207,38 @@ func (s *service) restart() {
 func (s *service) crash(ids ...string) {
 	s.kill(ids...)
 	for _, id := range ids {
-		s.run[id] = s.start(id)
+		s.running[id] = s.start(id)
 	}
 }
 
-// move gives all nodes but one a new address at once. By that one the client finds them.
-func (s *service) move() {
+// changeAddresses gives all nodes but one a new address at once. The client finds them through the remaining one.
+func (s *service) changeAddresses() {
 	for _, id := range s.ids[1:] {
-		s.place(id)
+		s.assignAddress(id)
 	}
 	s.crash(s.ids[1:]...)
 }
 
 func (s *service) wipe() {
-	s.lose(s.ids[0])
+	s.killAndWipe(s.ids[0])
 	s.join(s.ids[0])
 }
 
-// lose ends a node with its disk.
-func (s *service) lose(id string) {
+// killAndWipe kills a node and deletes its data directory.
+func (s *service) killAndWipe(id string) {
 	s.kill(id)
 	if err := os.RemoveAll(s.dirOf(id)); err != nil {
 		s.t.Fatal(err)
 	}
-	s.serves()
+	s.checkServes()
 }
 
-// freeze is a cut, as the others see it.
+// freeze stops and resumes a node. To the other nodes, that looks like a partition.
 func (s *service) freeze() {
 	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
-		if err := s.run[s.ids[0]].cmd.Process.Signal(signal); err != nil {
+		if err := s.running[s.ids[0]].cmd.Process.Signal(signal); err != nil {
 			s.t.Fatal(err)
 		}
-		s.serves()
+		s.checkServes()
 	}
 }

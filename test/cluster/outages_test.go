@@ -19,8 +19,9 @@ import (
 // serviceHosts are enough for a rolling update of five nodes.
 var serviceHosts = []string{"1", "2", "3", "4", "5", "6"}
 
-// onHosts gives each node a network namespace, if the machine allows it. The client reaches all of them at all times.
-func (s *service) onHosts() (err error) {
+// useNamespaces gives each node a network namespace, if the machine allows it. The client can always reach all of
+// them.
+func (s *service) useNamespaces() (err error) {
 	if s.hosts, err = netns.New(serviceHosts...); err != nil {
 		return err
 	}
@@ -32,20 +33,20 @@ func (s *service) onHosts() (err error) {
 	}
 	cfg := client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) { return s.hosts.Dial(ctx, "", addr) }}
 	for _, id := range s.ids {
-		s.place(id)
+		s.assignAddress(id)
 		cfg.Addrs = append(cfg.Addrs, s.peers[id])
 	}
 	cl, err := client.Open(cfg)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.cl.Close()
-	s.cl = cl
+	s.client.Close()
+	s.client = cl
 	return nil
 }
 
-// place gives a node a new address for its next start.
-func (s *service) place(id string) {
+// assignAddress gives a node a new address for its next start.
+func (s *service) assignAddress(id string) {
 	s.peers[id] = loopback.Addr(s.t)
 	if s.hosts == nil {
 		return
@@ -58,42 +59,42 @@ func (s *service) place(id string) {
 	s.peers[id] = net.JoinHostPort(s.hosts.Addr(s.hostOf[id]), port)
 }
 
-// until waits for a status of a node.
-func (s *service) until(id, what string, ok func(client.Status) bool) {
+// awaitStatus waits until the status of a node satisfies ok.
+func (s *service) awaitStatus(id, what string, ok func(client.Status) bool) {
 	s.t.Helper()
 	var status client.Status
 	var err error
 	eventually(s.t, fmt.Sprintf("node %s %s", id, what), func() bool {
-		status, err = s.cl.Status(testContext(s.t), s.peers[id])
+		status, err = s.client.Status(testContext(s.t), s.peers[id])
 		return err == nil && ok(status)
 	}, func() { s.t.Logf("status %+v, %v", status, err) })
 }
 
-// cutOff drops the packets between one node and the others, at times for so long that a stand-by gets its vote.
-// The node still reaches the record.
+// cutOff drops the packets between one node and the others, sometimes for so long that a standby gets its vote. The
+// node can still reach the registry.
 func (s *service) cutOff() {
 	id, l := s.ids[0], links{t: s.t, ids: serviceHosts, hosts: s.hosts}
-	ways := slices.Concat(l.toAndFrom(s.hostOf[id]))
-	l.cut(true, ways...)
-	s.serves()
-	s.until(id, "knows no leader", func(status client.Status) bool { return status.Leader == "" })
+	paths := slices.Concat(l.toAndFrom(s.hostOf[id]))
+	l.cut(true, paths...)
+	s.checkServes()
+	s.awaitStatus(id, "knows no leader", func(status client.Status) bool { return status.Leader == "" })
 	time.Sleep(time.Duration(s.rng.IntN(20)) * time.Second)
-	s.serves()
-	l.cut(false, ways...)
+	s.checkServes()
+	l.cut(false, paths...)
 }
 
-// withoutRegistry replaces a crashed node while nobody can read or write the database. The other nodes serve, and the
-// new one waits for the record.
+// withoutRegistry replaces a crashed node while the database is locked. The other nodes keep serving, and the new
+// one waits for the cluster record.
 func (s *service) withoutRegistry() {
 	defer s.lockDatabase().Close()
-	s.serves()
+	s.checkServes()
 	id := s.ids[0]
-	s.lose(id)
-	s.run[id] = s.start(id)
-	s.until(id, "waits for the record", func(status client.Status) bool {
+	s.killAndWipe(id)
+	s.running[id] = s.start(id)
+	s.awaitStatus(id, "waits for the record", func(status client.Status) bool {
 		return strings.Contains(status.Waiting, "cannot read the cluster record")
 	})
-	s.serves()
+	s.checkServes()
 }
 
 // lockDatabase keeps readers and writers out until the file is closed. It takes the eight locks of SQLite's write-ahead

@@ -24,17 +24,17 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// patience bounds the wait for what must happen, on a machine of any speed.
-const patience = 60 * time.Second
+// waitLimit bounds the wait for a condition that must become true. It is long enough for a slow machine.
+const waitLimit = 60 * time.Second
 
-// processes is a cluster whose nodes are processes.
-type processes struct {
-	t     testing.TB
-	dir   string
-	peers map[string]string
-	links *links             // nil for loopback
-	jobs  map[string]program // what a node does beside being one, by id
-	run   map[string]*process
+// processCluster is a cluster whose nodes are processes of the test binary.
+type processCluster struct {
+	t       testing.TB
+	dir     string
+	peers   map[string]string
+	links   *links              // nil for loopback
+	specs   map[string]nodeSpec // by node ID, what the process does besides running the node
+	running map[string]*process
 }
 
 // process is a running node.
@@ -45,27 +45,26 @@ type process struct {
 	done  chan struct{} // closed when the process has ended and its output is read
 
 	mu      sync.Mutex
-	reports []report      // but for these:
-	holds   []oracle.Hold // what its holders believed in
+	reports []report      // all reports except those of holds
+	holds   []oracle.Hold // the holds that its holders have reported
 }
 
-// start starts nodes with these ids and waits until all are ready. jobs may be
-// nil.
-func start(t testing.TB, jobs map[string]program, ids ...string) *processes {
+// startCluster starts nodes with these IDs and waits until all are ready. specs may be nil.
+func startCluster(t testing.TB, specs map[string]nodeSpec, ids ...string) *processCluster {
 	t.Helper()
 	peers := map[string]string{}
 	for _, id := range ids {
 		peers[id] = loopback.Addr(t)
 	}
-	return startOn(t, nil, peers, jobs)
+	return startClusterOn(t, nil, peers, specs)
 }
 
-// startOn is start for nodes with these addresses.
-func startOn(t testing.TB, l *links, peers map[string]string, jobs map[string]program) *processes {
+// startClusterOn is like startCluster, for nodes with these links and addresses.
+func startClusterOn(t testing.TB, l *links, peers map[string]string, specs map[string]nodeSpec) *processCluster {
 	t.Helper()
-	c := &processes{t: t, dir: t.TempDir(), peers: peers, links: l, jobs: jobs, run: map[string]*process{}}
+	c := &processCluster{t: t, dir: t.TempDir(), peers: peers, links: l, specs: specs, running: map[string]*process{}}
 	t.Cleanup(func() {
-		for _, p := range c.run {
+		for _, p := range c.running {
 			c.kill(p)
 		}
 	})
@@ -74,21 +73,21 @@ func startOn(t testing.TB, l *links, peers map[string]string, jobs map[string]pr
 }
 
 // startAll starts nodes and waits until they are ready.
-func (c *processes) startAll(ids ...string) {
+func (c *processCluster) startAll(ids ...string) {
 	c.t.Helper()
 	for _, id := range ids {
-		c.begin(id)
+		c.launch(id)
 	}
 	for _, id := range ids {
-		p := c.run[id]
-		c.eventually("node "+id+" is ready", func() bool { return p.count("ready") > 0 })
+		p := c.running[id]
+		c.eventually("node "+id+" is ready", func() bool { return p.countReports("ready") > 0 })
 	}
 }
 
-// begin starts a node without waiting for it. Within TestBoltDB its log store is raft-boltdb.
-func (c *processes) begin(id string) *process {
+// launch starts a node without waiting for it. Within TestBoltDB, its log store is raft-boltdb.
+func (c *processCluster) launch(id string) *process {
 	c.t.Helper()
-	spec := c.jobs[id]
+	spec := c.specs[id]
 	spec.ID, spec.Listen, spec.Peers = id, c.peers[id], c.peers
 	spec.Bolt = strings.HasPrefix(c.t.Name(), "TestBoltDB/")
 	if spec.Dir == "" {
@@ -119,9 +118,9 @@ func (c *processes) begin(id string) *process {
 	go func() {
 		defer close(p.done)
 		p.read(stdout)
-		_ = cmd.Wait() // how it ended is its killer's business
+		_ = cmd.Wait() // the test checks the exit status where it matters
 	}()
-	c.run[id] = p
+	c.running[id] = p
 	return p
 }
 
@@ -140,16 +139,16 @@ func (p *process) read(r io.Reader) {
 	}
 }
 
-// said returns what the process has reported.
-func (p *process) said() []report {
+// allReports returns what the process has reported so far.
+func (p *process) allReports() []report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.reports)
 }
 
-// last returns the last report of one kind.
-func (p *process) last(what string) (report, bool) {
-	for _, r := range slices.Backward(p.said()) {
+// lastReport returns the last report of one kind.
+func (p *process) lastReport(what string) (report, bool) {
+	for _, r := range slices.Backward(p.allReports()) {
 		if r.What == what {
 			return r, true
 		}
@@ -157,9 +156,9 @@ func (p *process) last(what string) (report, bool) {
 	return report{}, false
 }
 
-func (p *process) count(what string) int {
+func (p *process) countReports(what string) int {
 	n := 0
-	for _, r := range p.said() {
+	for _, r := range p.allReports() {
 		if r.What == what {
 			n++
 		}
@@ -167,28 +166,27 @@ func (p *process) count(what string) int {
 	return n
 }
 
-// kill ends a process without a warning, as a power cut would.
-func (c *processes) kill(p *process) {
+// kill sends SIGKILL to a process and waits for it to exit.
+func (c *processCluster) kill(p *process) {
 	c.t.Helper()
 	_ = p.cmd.Process.Signal(syscall.SIGKILL)
 	<-p.done
-	delete(c.run, p.id)
+	delete(c.running, p.id)
 }
 
 // freeze stops a process until thaw.
-func (c *processes) freeze(p *process) { c.signal(p, syscall.SIGSTOP) }
-func (c *processes) thaw(p *process)   { c.signal(p, syscall.SIGCONT) }
+func (c *processCluster) freeze(p *process) { c.signal(p, syscall.SIGSTOP) }
+func (c *processCluster) thaw(p *process)   { c.signal(p, syscall.SIGCONT) }
 
-func (c *processes) signal(p *process, s syscall.Signal) {
+func (c *processCluster) signal(p *process, s syscall.Signal) {
 	c.t.Helper()
 	if err := p.cmd.Process.Signal(s); err != nil {
 		c.t.Fatalf("signal node %s: %v", p.id, err)
 	}
 }
 
-// client returns a client that reaches the nodes with these ids and no other ones, or all
-// when there are none.
-func (c *processes) client(ids ...string) *client.Client {
+// client returns a client that can reach only the nodes with these IDs, or all nodes if ids is empty.
+func (c *processCluster) client(ids ...string) *client.Client {
 	c.t.Helper()
 	if len(ids) == 0 {
 		ids = slices.Sorted(maps.Keys(c.peers))
@@ -202,8 +200,8 @@ func (c *processes) client(ids ...string) *client.Client {
 		dial = func(ctx context.Context, addr string) (net.Conn, error) { return c.links.dial(ctx, "", addr) }
 	}
 	cfg := client.Config{Addrs: addrs, AttemptTimeout: 2 * time.Second, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		if !slices.Contains(addrs, addr) { // which the members have told
-			return nil, errors.New("this client is to ask others")
+		if !slices.Contains(addrs, addr) { // an address that the client learned from a member
+			return nil, errors.New("this client may not dial that node")
 		}
 		return dial(ctx, addr)
 	}}
@@ -215,33 +213,33 @@ func (c *processes) client(ids ...string) *client.Client {
 	return cl
 }
 
-func (c *processes) eventually(what string, ok func() bool) {
+func (c *processCluster) eventually(what string, ok func() bool) {
 	c.t.Helper()
 	eventually(c.t, what, ok, func() {
-		for id, p := range c.run {
-			c.t.Logf("node %s: %+v", id, p.said())
+		for id, p := range c.running {
+			c.t.Logf("node %s: %+v", id, p.allReports())
 		}
 	})
 }
 
-// eventually waits for a condition. If it waits too long it fails, after tell.
-func eventually(t testing.TB, what string, ok func() bool, tell ...func()) {
+// eventually waits until ok returns true. After waitLimit, it calls the onTimeout functions and fails the test.
+func eventually(t testing.TB, what string, ok func() bool, onTimeout ...func()) {
 	t.Helper()
 	ctx := testContext(t)
 	for !ok() {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
-			for _, f := range tell {
+			for _, f := range onTimeout {
 				f()
 			}
-			t.Fatalf("waited %v and it did not happen: %s", patience, what)
+			t.Fatalf("timed out after %v waiting until: %s", waitLimit, what)
 		}
 	}
 }
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	t.Cleanup(cancel)
 	return ctx
 }

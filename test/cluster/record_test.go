@@ -19,57 +19,56 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// withARecord has one configuration for every node at every start, a record in a database,
-// and goes through what a service lives through: it starts one after the other, grows, is
-// updated, shrinks, loses disks and addresses. Holders in other processes notice nothing.
-func withARecord(t *testing.T, b *binaries) {
+// testLifecycleWithRegistry starts every node with the same configuration and a registry in a database. The service
+// starts one node at a time, grows, is updated, shrinks, and loses disks and addresses. Holders in other processes
+// must keep their leases.
+func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	b.cluster = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
 
-	// A library that is rolled into a running service: nobody waits for the others.
-	b.run["a"] = b.start("a")
-	b.says("1 of 1 voters is up")
-	kept, err := b.cl.Acquire(testContext(t), "kept", "the test", time.Hour)
+	// The library is rolled out to a running service: the first node does not wait for the others.
+	b.running["a"] = b.start("a")
+	b.awaitStatusText("1 of 1 voters is up")
+	kept, err := b.client.Acquire(testContext(t), "kept", "the test", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.join("b", "c")
-	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: a, b, c")
+	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: a, b, c")
 	lost := runJobs(t, b.peers["a"], 100)
 
-	// A rolling update to new nodes with empty disks, until nobody of before is left.
+	// A rolling update to new nodes with empty disks, until no original node is left.
 	b.join("d", "e", "f")
 	for _, id := range []string{"a", "b", "c"} {
 		b.stop(id)
 	}
-	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: d, e, f")
+	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: d, e, f")
 
 	// From five to three: two voters stop at once.
 	b.join("g", "h")
 	b.stop("d", "e")
-	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
+	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 
-	// It grows again on a volume that was kept, and shrinks.
+	// The service grows again on a retained volume, and shrinks.
 	b.join("d")
 	b.stop("d")
 
-	// A disk is lost, and the node comes back without it. Nobody takes its vote from the
-	// living meanwhile.
+	// A disk is lost, and the node returns without it. Meanwhile, a live voter cannot be removed.
 	b.kill("f")
-	b.says("2 of 3 voters are up: cannot tolerate a failure", "f has been unreachable for ")
-	if err := b.cl.RemoveMember(testContext(t), "g"); err == nil || !strings.Contains(err.Error(), "f at ") {
-		t.Errorf("remove a living voter while another is dead: %v, want a refusal that names f", err)
+	b.awaitStatusText("2 of 3 voters are up: cannot tolerate a failure", "f has been unreachable for ")
+	if err := b.client.RemoveMember(testContext(t), "g"); err == nil || !strings.Contains(err.Error(), "f at ") {
+		t.Errorf("remove a live voter while another is down: %v, want a refusal that names f", err)
 	}
 	if err := os.RemoveAll(b.dirOf("f")); err != nil {
 		t.Fatal(err)
 	}
 	b.join("f")
-	b.says("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
+	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 	if n := lost(); n > 0 {
 		t.Errorf("%d of 100 holders lost their leases", n)
 	}
 
-	// All addresses are new at once, and at an old one is a node of another service.
+	// All addresses change at once, and a node of another service takes over an old one.
 	b.kill("f", "g", "h")
 	old := b.peers["f"]
 	for _, id := range []string{"f", "g", "h"} {
@@ -83,9 +82,9 @@ func withARecord(t *testing.T, b *binaries) {
 	}
 	defer cl.Close()
 	if r, err := cl.Get(testContext(t), "kept"); err != nil || r.Token != kept.Token {
-		t.Errorf("after all the lease is %+v, %v; want token %d", r, err, kept.Token)
+		t.Errorf("the lease is finally %+v, %v; want token %d", r, err, kept.Token)
 	}
-	eventually(t, "the stranger serves a cluster of its own", func() bool {
+	eventually(t, "the other service's node serves its own cluster", func() bool {
 		s, err := cl.Status(testContext(t), old)
 		return err == nil && s.Leader == "stranger" && len(s.Members) == 1 && s.Leases == 0
 	})
@@ -94,15 +93,15 @@ func withARecord(t *testing.T, b *binaries) {
 	}
 }
 
-// losesAll has a majority of the voters lose their disks, in a cluster whose record is in a
-// database. A person says so. Then the nodes go on, when nobody can believe in a lease of before
-// (G1), and with larger tokens (G2).
-func losesAll(t *testing.T, b *binaries) {
+// testLostMajority loses the disks of a majority of the voters, in a cluster whose registry is a database. An
+// operator declares them gone. The nodes then resume granting, after all earlier grants have expired (G1) and with
+// higher tokens (G2).
+func testLostMajority(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	b.cluster = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
 	b.join("a", "b", "c")
-	b.says("3 of 3 voters are up")
-	before, err := b.cl.Acquire(testContext(t), "job", "before", 15*time.Second)
+	b.awaitStatusText("3 of 3 voters are up")
+	before, err := b.client.Acquire(testContext(t), "job", "before", 15*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,9 +111,9 @@ func losesAll(t *testing.T, b *binaries) {
 			t.Fatal(err)
 		}
 	}
-	b.run["a"] = b.start("a")
-	b.says("1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up", "a is waiting: ")
-	s, err := b.cl.Status(testContext(t), b.peers["a"])
+	b.running["a"] = b.start("a")
+	b.awaitStatusText("1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up", "a is waiting: ")
+	s, err := b.client.Status(testContext(t), b.peers["a"])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,51 +123,51 @@ func losesAll(t *testing.T, b *binaries) {
 			gone = append(gone, m.ID+"/"+m.Server)
 		}
 	}
-	eventually(t, "the command believes that the disks are lost", func() bool { return exec.Command(b.path, gone...).Run() == nil })
-	b.ends(b.run["a"], 67, "permanently lost its majority")
-	b.run["a"], b.run["b"] = b.start("a"), b.start("b") // as a supervisor does
-	b.says("1 of 1 voters is up: nothing is granted for another ")
-	after, err := b.cl.AcquireWait(testContext(t), "job", "after", time.Minute)
+	eventually(t, "cluster gone accepts the lost disks", func() bool { return exec.Command(b.path, gone...).Run() == nil })
+	b.awaitExit(b.running["a"], 67, "permanently lost its majority")
+	b.running["a"], b.running["b"] = b.start("a"), b.start("b") // as a supervisor does
+	b.awaitStatusText("1 of 1 voters is up: nothing is granted for another ")
+	after, err := b.client.AcquireWait(testContext(t), "job", "after", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if before.Check() == nil || after.Token <= before.Token {
-		t.Errorf("token %d after %d, of which the holder says %v", after.Token, before.Token, before.Check())
+		t.Errorf("token %d after %d, whose Check returns %v", after.Token, before.Token, before.Check())
 	}
 }
 
-// join starts nodes, and waits until they are in the cluster with everything.
-func (b *binaries) join(ids ...string) {
+// join starts nodes, and waits until each knows the leader and has applied entries.
+func (b *binaryCluster) join(ids ...string) {
 	b.t.Helper()
 	for _, id := range ids {
 		if b.peers[id] == "" {
 			b.peers[id] = loopback.Addr(b.t)
 		}
-		b.run[id] = b.start(id)
+		b.running[id] = b.start(id)
 	}
 	for _, id := range ids {
 		eventually(b.t, "node "+id+" is in the cluster", func() bool {
-			s, err := b.cl.Status(testContext(b.t), b.peers[id])
+			s, err := b.client.Status(testContext(b.t), b.peers[id])
 			return err == nil && s.Leader != "" && s.AppliedIndex > 0
 		})
 	}
 }
 
-// stop ends nodes in good order, all at once.
-func (b *binaries) stop(ids ...string) {
+// stop shuts nodes down gracefully, all at once.
+func (b *binaryCluster) stop(ids ...string) {
 	b.t.Helper()
 	for _, id := range ids {
-		if err := b.run[id].cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		if err := b.running[id].cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			b.t.Fatal(err)
 		}
 	}
 	for _, id := range ids {
-		b.ends(b.run[id], 0)
+		b.awaitExit(b.running[id], 0)
 	}
 }
 
-// runJobs has so many jobs run under leases, by a client that was told one address. The function
-// that it returns ends them, and says how many had lost theirs.
+// runJobs runs jobs under leases, through a client that is configured with one address. The returned function stops
+// them, and returns how many lost their lease.
 func runJobs(t testing.TB, addr string, jobs int) (end func() int) {
 	t.Helper()
 	cl, err := client.Dial(addr)

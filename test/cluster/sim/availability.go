@@ -14,29 +14,30 @@ import (
 const (
 	// lanBound applies on a LAN, if the leader works or has failed entirely.
 	lanBound = 2500 * time.Millisecond
-	// unreachableBound applies to a leader that is heard, but loses large packets or hears nothing.
+	// unreachableBound applies if the leader's heartbeats arrive, but it loses large packets or receives nothing.
 	unreachableBound = 7500 * time.Millisecond
 	// distantBound applies to voters that are up to maxDistance apart.
 	distantBound = 9500 * time.Millisecond
 )
 
-// samplePause is the time between two samples of the conditions.
-const samplePause = 100 * time.Millisecond
+// sampleInterval is the time between two samples of the cluster's conditions.
+const sampleInterval = 100 * time.Millisecond
 
-// obligation is what the guarantee demands at one moment: that these nodes serve calls within bound.
-type obligation struct {
-	majority []runner
+// currentObligation is what the availability guarantee requires at one moment: the nodes of majority must serve calls
+// within bound.
+type currentObligation struct {
+	majority []runningNode
 	bound    time.Duration
-	// largePacketsLost says that the check must send a message that does not pass every path.
+	// largePacketsLost is true if the check must send a message that is too large for some path.
 	largePacketsLost bool
-	// situation identifies the majority and the bound. The bound counts from its last change.
-	situation string
-	outside   string // describes the other nodes
+	// key identifies the majority and the bound. The bound is measured from its last change.
+	key     string
+	outside string // describes the nodes outside the majority
 }
 
-// check is a set of calls that an obligation applies to.
-type check struct {
-	obligation
+// availabilityCheck is a set of calls to which an obligation applies.
+type availabilityCheck struct {
+	currentObligation
 	began   time.Time
 	pending atomic.Int32
 	cancel  context.CancelFunc
@@ -49,20 +50,20 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 	var running sync.WaitGroup
 	var passed atomic.Int32
 	running.Go(func() {
-		current := &check{cancel: nothing}
+		current := &availabilityCheck{cancel: noop}
 		defer func() { current.cancel() }()
-		for number := 0; ctx.Err() == nil; time.Sleep(samplePause) {
-			next := w.obligation(current.obligation)
+		for number := 0; ctx.Err() == nil; time.Sleep(sampleInterval) {
+			next := w.obligation(current.currentObligation)
 			// Any change outside the majority starts a check, unless one is still waiting for its calls.
-			if next.situation != current.situation || next.outside != current.outside && current.pending.Load() == 0 {
+			if next.key != current.key || next.outside != current.outside && current.pending.Load() == 0 {
 				current.cancel()
 				number++
 				current = w.startCheck(next, number, &passed)
 			} else if current.pending.Load() > 0 && time.Since(current.began) >= current.bound {
 				for _, r := range next.majority {
-					w.tell("%+v", r.status)
+					w.tracef("%+v", r.status)
 				}
-				w.fault(fmt.Errorf("G9: at %v, a responsive majority has not served calls for %v: %s; others: %s", w.now(), current.bound, current.situation, next.outside))
+				w.reportViolation(fmt.Errorf("G9: at %v, a responsive majority has not served calls for %v: %s; others: %s", w.now(), current.bound, current.key, next.outside))
 				return
 			}
 		}
@@ -75,20 +76,20 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 }
 
 // startCheck acquires a lease on every node of the majority, and stores more than one packet with it.
-func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *check {
+func (w *world) startCheck(o currentObligation, number int, passed *atomic.Int32) *availabilityCheck {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &check{obligation: o, began: time.Now(), cancel: cancel}
+	c := &availabilityCheck{currentObligation: o, began: time.Now(), cancel: cancel}
 	c.pending.Store(int32(len(o.majority)))
 	for _, r := range o.majority {
 		name, node := fmt.Sprintf("check-%d-%s", number, r.status.ID), r.process.node()
 		w.work.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(samplePause) {
+			for ; ctx.Err() == nil; time.Sleep(sampleInterval) {
 				g, err := node.Acquire(ctx, name, "check", 5*time.Second)
 				if err == nil && o.largePacketsLost {
 					err = node.Put(ctx, g, make([]byte, 2*maxPacket))
 					_ = node.Put(ctx, g, nil) // keeps the state small
 				}
-				w.tell("%s: %v", name, err)
+				w.tracef("%s: %v", name, err)
 				if err != nil {
 					continue
 				}
@@ -102,19 +103,19 @@ func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *chec
 	return c
 }
 
-// obligation returns what the guarantee demands now, or the zero value if its conditions do not hold.
-// The previous majority is preferred, so that a repair elsewhere does not restart the bound.
-func (w *world) obligation(previous obligation) obligation {
+// currentObligation returns what the guarantee requires now, or the zero value if its conditions do not hold. It
+// prefers the previous majority, so that a repair elsewhere does not restart the bound.
+func (w *world) obligation(previous currentObligation) currentObligation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	all := w.runners()
-	waitsForOldLeases := slices.ContainsFunc(all, func(r runner) bool { return strings.Contains(r.status.Waiting, "previous cluster") })
-	if w.forming || waitsForOldLeases || w.transfers.Load() > 0 || w.failedTransfer.active() {
-		return obligation{}
+	all := w.runningNodes()
+	waitsForOldLeases := slices.ContainsFunc(all, func(r runningNode) bool { return strings.Contains(r.status.Waiting, "previous cluster") })
+	if w.forming || waitsForOldLeases || w.transfersInFlight.Load() > 0 || w.failedTransfer.active() {
+		return currentObligation{}
 	}
-	var found obligation
+	var found currentObligation
 	for members := 1; members < 1<<len(all); members++ {
-		var inside, outside []runner
+		var inside, outside []runningNode
 		for i, r := range all {
 			if members&(1<<i) != 0 {
 				inside = append(inside, r)
@@ -123,7 +124,7 @@ func (w *world) obligation(previous obligation) obligation {
 			}
 		}
 		o, applies := w.obligationOf(inside, outside)
-		if applies && o.situation == previous.situation {
+		if applies && o.key == previous.key {
 			return o
 		}
 		if applies && (found.majority == nil || o.bound < found.bound || o.bound == found.bound && len(o.majority) > len(found.majority)) {
@@ -133,9 +134,10 @@ func (w *world) obligation(previous obligation) obligation {
 	return found
 }
 
-// obligationOf reports whether the guarantee applies to the nodes inside. w.mu is held.
-func (w *world) obligationOf(inside, outside []runner) (o obligation, applies bool) {
-	o = obligation{majority: inside, bound: lanBound}
+// obligationOf returns the obligation of the nodes inside, and reports whether the guarantee applies to them. w.mu
+// is held.
+func (w *world) obligationOf(inside, outside []runningNode) (o currentObligation, applies bool) {
+	o = currentObligation{majority: inside, bound: lanBound}
 	leads := false
 	for _, a := range inside {
 		if a.condition != healthy || !a.seesMajority(inside) {
@@ -144,14 +146,14 @@ func (w *world) obligationOf(inside, outside []runner) (o obligation, applies bo
 		for _, b := range inside {
 			switch c := w.pathCondition(a.process.host, b.process.host); {
 			case a.process == b.process:
-			case c > far:
+			case c > distantPath:
 				return o, false
-			case c == far:
+			case c == distantPath:
 				o.bound = distantBound
 			}
 		}
 		leads = leads || a.status.State == "leader"
-		o.situation += a.status.Owner + " "
+		o.key += a.status.Owner + " "
 	}
 	for _, r := range outside {
 		c := w.conditionFrom(inside, r)
@@ -161,26 +163,26 @@ func (w *world) obligationOf(inside, outside []runner) (o obligation, applies bo
 		case c == sizeLimited && o.bound != distantBound:
 			o.bound, o.largePacketsLost = unreachableBound, true
 		case leads && r.status.State != "leader":
-		case c == deaf && o.bound != distantBound:
+		case c == inboundCut && o.bound != distantBound:
 			o.bound = unreachableBound
-		default: // it may be the leader or become it, and has neither failed nor is it healthy
+		default: // r may be or become the leader, and it is neither healthy nor completely failed
 			return o, false
 		}
 	}
-	o.situation += fmt.Sprintf("within %v, large packets lost: %t", o.bound, o.largePacketsLost)
+	o.key += fmt.Sprintf("within %v, large packets lost: %t", o.bound, o.largePacketsLost)
 	return o, true
 }
 
-// conditionFrom returns the condition in which a group sees r. It is degraded unless all agree.
-func (w *world) conditionFrom(group []runner, r runner) condition {
+// conditionFrom returns the condition of r as the nodes of group see it. If they disagree, it is degraded.
+func (w *world) conditionFrom(group []runningNode, r runningNode) condition {
 	if r.condition == failed {
 		return failed
 	}
 	var seen []condition
 	for _, g := range group {
 		c := max(r.condition, w.pathCondition(g.process.host, r.process.host))
-		if c == failed && w.path(r.process.host, g.process.host).configured != failed {
-			c = deaf
+		if c == failed && w.pathBetween(r.process.host, g.process.host).configured != failed {
+			c = inboundCut
 		}
 		seen = append(seen, c)
 	}

@@ -10,24 +10,24 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// failoverScript runs script on three voters whose holders must keep their leases, except for those of
-// the first leader. It checks the availability guarantee throughout.
+// failoverScript runs script on three voters, and checks the availability guarantee throughout. The holders on the
+// initial followers must keep their leases.
 func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *machine, followers []*machine)) {
 	t.Helper()
-	scriptedWith(t, Options{Nodes: 3}, func(t *testing.T, w *world) {
-		w.step(nothing)
+	runScriptWith(t, Options{Nodes: 3}, func(t *testing.T, w *world) {
+		w.step(noop)
 		w.mu.Lock()
 		leader := w.leader()
 		var followers []*machine
-		for _, m := range w.all() {
+		for _, m := range w.allMachines() {
 			if m != leader {
 				followers = append(followers, m)
 			}
 		}
 		w.mu.Unlock()
-		for i := range 10 { // renewals in every phase
-			h := w.holder(followers[i%2].process, fmt.Sprint("steady-", i))
-			w.work.Go(func() { h.steady(h.name) })
+		for i := range 10 { // spread the renewals over the whole renewal interval
+			h := w.newHolder(followers[i%2].process, fmt.Sprint("steady-", i))
+			w.work.Go(func() { h.holdSteadily(h.name) })
 			time.Sleep(steadyTTL / 3 / 10)
 		}
 		stop := w.checkAvailability()
@@ -35,15 +35,15 @@ func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *ma
 		if passed := stop(); passed == 0 {
 			t.Error("the guarantee never applied")
 		}
-		w.seen.Lock()
-		defer w.seen.Unlock()
-		if w.lost > 0 {
-			t.Errorf("%d holders on the followers lost their leases", w.lost)
+		w.resultsMu.Lock()
+		defer w.resultsMu.Unlock()
+		if w.leasesLost > 0 {
+			t.Errorf("%d holders on the followers lost their leases", w.leasesLost)
 		}
 	})
 }
 
-func (w *world) isolate(m *machine) { w.links(m, true, true, memnet.Link{Cut: true}) }
+func (w *world) isolate(m *machine) { w.setLinksLocked(m, true, true, memnet.Link{Cut: true}) }
 
 // G9: a stall that has ended does not delay the next failover, whichever server had it.
 func TestAvailability_AfterAStall(t *testing.T) {
@@ -66,7 +66,8 @@ func TestAvailability_AfterAStall(t *testing.T) {
 	}
 }
 
-// G9: a distant voter's log lags under writes, so it cannot win. The near voter has to ask it again.
+// G9: a distant voter's log lags under writes, so it cannot win an election. The near voter has to request its vote
+// again.
 func TestAvailability_WithADistantVoter(t *testing.T) {
 	for run := range 4 {
 		failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
@@ -90,7 +91,7 @@ func TestAvailability_WithAllVotersDistant(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			failoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
 				w.step(func() {
-					for _, m := range w.all() {
+					for _, m := range w.allMachines() {
 						m.distance.Store(int64(maxDistance))
 					}
 				})
@@ -100,7 +101,7 @@ func TestAvailability_WithAllVotersDistant(t *testing.T) {
 	}
 }
 
-// G9: every election restarts the TTLs, so reloading proxies must not cause one after the other.
+// G9: every election restarts the TTLs, so reloading proxies must not cause repeated elections.
 func TestAvailability_ConnectionResets(t *testing.T) {
 	for name, c := range map[string]struct {
 		all       bool
@@ -114,21 +115,21 @@ func TestAvailability_ConnectionResets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
-				node, term := followers[0].process.node(), w.term()
+				node, term := followers[0].process.node(), w.highestTerm()
 				if _, err := node.Acquire(t.Context(), "abandoned", "dead holder", steadyTTL); err != nil {
 					t.Fatal(err)
 				}
 				for range 20 {
 					w.mu.Lock()
 					if c.all {
-						w.reloadProxies(c.refusal, w.all()...)
+						w.reloadProxies(c.refusal, w.allMachines()...)
 					} else {
 						w.reloadProxies(c.refusal, w.leader())
 					}
 					w.mu.Unlock()
-					time.Sleep(5*time.Second + 17*time.Millisecond) // in every phase of the heartbeats
+					time.Sleep(5*time.Second + 17*time.Millisecond) // vary the offset from the heartbeats
 				}
-				if elections := w.term() - term; elections > c.elections {
+				if elections := w.highestTerm() - term; elections > c.elections {
 					t.Errorf("%d elections, want at most %d", elections, c.elections)
 				}
 				if _, err := node.Acquire(t.Context(), "abandoned", "successor", time.Second); err != nil {
@@ -144,11 +145,11 @@ func TestAvailability_LargePacketsLost(t *testing.T) {
 	for name, c := range map[string]struct{ to, from bool }{"to": {to: true}, "from": {from: true}, "both": {true, true}} {
 		t.Run(name, func(t *testing.T) {
 			failoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
-				w.step(func() { w.links(leader, c.to, c.from, memnet.Link{MaxMessage: maxPacket}) })
-				w.step(nothing)
+				w.step(func() { w.setLinksLocked(leader, c.to, c.from, memnet.Link{MaxMessage: maxPacket}) })
+				w.step(noop)
 				w.step(func() {
 					if w.leader() == leader {
-						t.Error("it still leads")
+						t.Error("the leader was not replaced")
 					}
 				})
 			})
@@ -159,11 +160,11 @@ func TestAvailability_LargePacketsLost(t *testing.T) {
 // One follower's large call is enough: the other follower and the leader test their own paths.
 func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 	for _, toLeader := range []bool{true, false} {
-		scripted(t, 3, func(t *testing.T, w *world) {
-			w.step(nothing)
+		runScript(t, 3, func(t *testing.T, w *world) {
+			w.step(noop)
 			w.mu.Lock()
 			leader := w.leader()
-			node := w.other(leader).process.node()
+			node := w.randomOther(leader).process.node()
 			w.mu.Unlock()
 			large := make([]byte, 2*maxPacket)
 			g, err := node.Acquire(t.Context(), "offsets", "owner", time.Minute)
@@ -173,7 +174,7 @@ func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.step(func() { w.links(leader, toLeader, !toLeader, memnet.Link{MaxMessage: maxPacket}) })
+			w.step(func() { w.setLinksLocked(leader, toLeader, !toLeader, memnet.Link{MaxMessage: maxPacket}) })
 			ctx, cancel := context.WithTimeout(t.Context(), unreachableBound)
 			defer cancel()
 			if toLeader {
@@ -191,14 +192,14 @@ func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 // A transfer pauses all grants, so it must end soon when its target fails.
 func TestAvailability_WhenATransferTargetFails(t *testing.T) {
 	for after := time.Duration(0); after < 4*time.Millisecond; after += 500 * time.Microsecond {
-		scripted(t, 3, func(t *testing.T, w *world) {
-			w.step(nothing)
+		runScript(t, 3, func(t *testing.T, w *world) {
+			w.step(noop)
 			w.mu.Lock()
 			leader := w.leader()
-			target := w.other(leader)
+			target := w.randomOther(leader)
 			w.mu.Unlock()
 			node := leader.process.node()
-			w.work.Go(func() { _, _ = w.ask(leader.process, target.id, 10*time.Millisecond) })
+			w.work.Go(func() { _, _ = w.transferWithin(leader.process, target.id, 10*time.Millisecond) })
 			time.Sleep(after)
 			w.setLinks(target, memnet.Link{Cut: true})
 			ctx, cancel := context.WithTimeout(t.Context(), lanBound)
@@ -212,12 +213,12 @@ func TestAvailability_WhenATransferTargetFails(t *testing.T) {
 
 // G9: raft backs off for up to 10 s after failed snapshots, which must not delay a voter that has returned.
 func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
-	scriptedWith(t, Options{Nodes: 3, SnapshotEvery: snapshotOften}, func(t *testing.T, w *world) {
-		w.step(nothing)
+	runScriptWith(t, Options{Nodes: 3, SnapshotEvery: frequentSnapshotEvery}, func(t *testing.T, w *world) {
+		w.step(noop)
 		w.mu.Lock()
 		leader := w.leader()
-		absent := w.other(leader)
-		w.links(absent, true, true, memnet.Link{MaxMessage: maxPacket})
+		absent := w.randomOther(leader)
+		w.setLinksLocked(absent, true, true, memnet.Link{MaxMessage: maxPacket})
 		w.mu.Unlock()
 		node := leader.process.node()
 		for i := range 100 { // until every attempt to replicate is a snapshot
@@ -231,13 +232,13 @@ func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
 			w.stop(absent, true)
 		})
 		w.mu.Lock()
-		w.goOn(absent)
+		w.restartAsync(absent)
 		w.mu.Unlock()
 		time.Sleep(time.Second)
 		w.mu.Lock() // the restart has replaced absent.process
 		defer w.mu.Unlock()
 		if has, want := absent.process.node().Status().CommitIndex, node.Status().CommitIndex; has != want {
-			t.Errorf("a second after its start, it has committed %d of %d entries", has, want)
+			t.Errorf("a second after its start, the node has committed %d of %d entries", has, want)
 		}
 	})
 }

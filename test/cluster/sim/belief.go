@@ -10,86 +10,87 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
-// lookEvery is how often a holder looks at its grant, at least.
-const lookEvery = 20 * time.Millisecond
+// holdCheckInterval is the longest time between two checks of a grant by its holder.
+const holdCheckInterval = 20 * time.Millisecond
 
-// belief watches a grant for as long as its holder may act.
-type belief struct {
-	grant atomic.Pointer[lease.Grant]
-	host  string        // of its process
-	until atomic.Int64  // when it was ended, by the world's clock
-	over  sync.Once     // guards until and ended
-	lost  chan struct{} // closed when a look was not good
-	ended chan struct{} // closed by end
-	done  chan struct{}
+// holdTracker observes a grant for as long as its holder may act on it.
+type holdTracker struct {
+	grant   atomic.Pointer[lease.Grant]
+	host    string        // the host of the holder's process
+	endedAt atomic.Int64  // when end was called, on the reference clock
+	endOnce sync.Once     // guards endedAt and ended
+	lost    chan struct{} // closed when a check of the grant has failed
+	ended   chan struct{} // closed by end
+	done    chan struct{}
 }
 
-// party is an owner of a name. All who act as the same owner are one party: when
-// one releases the grant, none of them believes in it any more.
-type party struct{ name, owner string }
+// ownerKey identifies an owner of a name. All holders that act as the same owner share one grant: when one of them
+// releases it, none may rely on it any more.
+type ownerKey struct{ name, owner string }
 
-// beliefs are those of all holders.
-type beliefs struct {
-	mu    sync.Mutex
-	held  []*belief        // that were not ended yet, in the order in which they began
-	spent map[party]uint64 // the token that was released, perhaps
+// trackerSet contains the hold trackers of all holders.
+type trackerSet struct {
+	mu       sync.Mutex
+	active   []*holdTracker      // the running trackers, in the order in which they started
+	released map[ownerKey]uint64 // the highest token for which a release was attempted
 }
 
-// release ends what all believe who have g, because one of them releases it.
-func (w *world) release(g lease.Grant) {
-	w.beliefs.mu.Lock()
-	defer w.beliefs.mu.Unlock()
-	p := party{g.Name, g.Owner}
-	w.beliefs.spent[p] = max(w.beliefs.spent[p], g.Token)
-	for _, b := range w.beliefs.held {
-		if of := b.grant.Load(); of.Name == g.Name && of.Owner == g.Owner && of.Token <= g.Token {
-			b.end(w.now())
+// noteRelease ends the recorded hold of every holder that shares g, because one of them is releasing it.
+func (w *world) noteRelease(g lease.Grant) {
+	w.trackers.mu.Lock()
+	defer w.trackers.mu.Unlock()
+	key := ownerKey{g.Name, g.Owner}
+	w.trackers.released[key] = max(w.trackers.released[key], g.Token)
+	for _, tracker := range w.trackers.active {
+		if tracked := tracker.grant.Load(); tracked.Name == g.Name && tracked.Owner == g.Owner && tracked.Token <= g.Token {
+			tracker.end(w.now())
 		}
 	}
 }
 
-// spent reports whether g was released, perhaps: lease.Store forbids to believe in
-// it.
-func (w *world) spent(g lease.Grant) bool {
-	w.beliefs.mu.Lock()
-	defer w.beliefs.mu.Unlock()
-	return g.Token <= w.beliefs.spent[party{g.Name, g.Owner}]
+// mayBeReleased reports whether a release of g was attempted. The lease.Store contract forbids relying on such a
+// grant.
+func (w *world) mayBeReleased(g lease.Grant) bool {
+	w.trackers.mu.Lock()
+	defer w.trackers.mu.Unlock()
+	return g.Token <= w.trackers.released[ownerKey{g.Name, g.Owner}]
 }
 
-// believe writes down from when to when g is believed in: at the times that were
-// read after the grant had arrived, and before a look at it that was good.
-func (h *holder) believe(g lease.Grant) *belief {
+// trackHold records the interval during which the holder relies on g. The interval is conservative: it starts after
+// the grant has arrived, and ends before the last successful check.
+func (h *holder) trackHold(g lease.Grant) *holdTracker {
 	w := h.world
-	b := &belief{host: h.process.host, lost: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{})}
-	b.grant.Store(&g)
-	hold := oracle.Hold{Name: h.process.inEra(g.Name), Owner: g.Owner, Token: g.Token, From: w.now()}
+	tracker := &holdTracker{host: h.process.host, lost: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{})}
+	tracker.grant.Store(&g)
+	hold := oracle.Hold{Name: h.process.nameInEra(g.Name), Owner: g.Owner, Token: g.Token, From: w.now()}
 	hold.To = hold.From
 	if g.Check() != nil {
-		close(b.done)
-		return b // the answer was late
+		close(tracker.done)
+		return tracker // the grant expired before the response arrived
 	}
-	w.beliefs.add(b)
+	w.trackers.add(tracker)
 	w.work.Go(func() {
-		defer close(b.done)
-		hold.To = h.watch(b, hold.To)
-		w.beliefs.drop(b)
-		if until := b.until.Load(); until > 0 {
-			hold.To = max(hold.From, min(hold.To, time.Duration(until)))
+		defer close(tracker.done)
+		hold.To = h.checkUntilLost(tracker, hold.To)
+		w.trackers.remove(tracker)
+		if endedAt := tracker.endedAt.Load(); endedAt > 0 {
+			hold.To = max(hold.From, min(hold.To, time.Duration(endedAt)))
 		}
-		w.held(hold)
-		if g := b.grant.Load(); g.Check() != nil && h.revives(b, g) {
-			w.fault(fmt.Errorf("G4: a grant was lost and is good again: %v", hold))
+		w.recordHold(hold)
+		if g := tracker.grant.Load(); g.Check() != nil && h.becomesValidAgain(tracker, g) {
+			w.reportViolation(fmt.Errorf("G4: a lost grant passed its check again: %v", hold))
 		}
 	})
-	return b
+	return tracker
 }
 
-// watch looks at b for as long as it is good, and returns when it was last.
-func (h *holder) watch(b *belief, last time.Duration) time.Duration {
-	for h.look(b, max(1, min(lookEvery, b.grant.Load().Remaining()-1))) {
+// checkUntilLost checks the grant periodically until a check fails or tracking ends. It returns the time of the
+// last successful check.
+func (h *holder) checkUntilLost(tracker *holdTracker, last time.Duration) time.Duration {
+	for h.awaitNextCheck(tracker, max(1, min(holdCheckInterval, tracker.grant.Load().Remaining()-1))) {
 		now := h.world.now()
-		if b.grant.Load().Check() != nil {
-			close(b.lost)
+		if tracker.grant.Load().Check() != nil {
+			close(tracker.lost)
 			break
 		}
 		last = now
@@ -97,9 +98,9 @@ func (h *holder) watch(b *belief, last time.Duration) time.Duration {
 	return last
 }
 
-// revives looks at g, which is lost, and reports whether it is good again.
-func (h *holder) revives(b *belief, g *lease.Grant) bool {
-	for h.look(b, 10*lookEvery) {
+// becomesValidAgain keeps checking the lost grant g until tracking ends, and reports whether a check succeeds.
+func (h *holder) becomesValidAgain(tracker *holdTracker, g *lease.Grant) bool {
+	for h.awaitNextCheck(tracker, 10*holdCheckInterval) {
 		if g.Check() == nil {
 			return true
 		}
@@ -107,67 +108,66 @@ func (h *holder) revives(b *belief, g *lease.Grant) bool {
 	return false
 }
 
-// look waits for d and reports whether there is still somebody to look at b.
-func (h *holder) look(b *belief, d time.Duration) bool {
+// awaitNextCheck waits for d, and reports whether the holder is still alive and tracking the grant.
+func (h *holder) awaitNextCheck(tracker *holdTracker, d time.Duration) bool {
 	select {
-	case <-b.ended:
+	case <-tracker.ended:
 		return false
 	case <-h.process.ctx.Done():
 		return false
 	case <-time.After(d):
 	}
-	h.wake()
+	h.awaitResume()
 	return !h.process.dead.Load()
 }
 
-// renewed goes on with g, and reports whether the old grant was good until now.
-func (b *belief) renewed(g lease.Grant) bool {
-	b.grant.Store(&g)
+// noteRenewal replaces the tracked grant with g, and reports whether the hold was uninterrupted until now.
+func (t *holdTracker) noteRenewal(g lease.Grant) bool {
+	t.grant.Store(&g)
 	select {
-	case <-b.done:
+	case <-t.done:
 		return false
-	case <-b.lost:
+	case <-t.lost:
 		return false
 	default:
 		return true
 	}
 }
 
-// end says that nobody does anything under the grant from now on.
-func (b *belief) end(now time.Duration) {
-	b.over.Do(func() {
-		b.until.Store(int64(now))
-		close(b.ended)
+// end records that the holder no longer acts on the grant. Only the first call has an effect.
+func (t *holdTracker) end(now time.Duration) {
+	t.endOnce.Do(func() {
+		t.endedAt.Store(int64(now))
+		close(t.ended)
 	})
 }
 
-// stop ends b, and may be called again.
-func (h *holder) stop(b *belief) { b.end(h.world.now()) }
+// endHold ends a hold now. It is idempotent.
+func (h *holder) endHold(tracker *holdTracker) { tracker.end(h.world.now()) }
 
-func (s *beliefs) add(b *belief) {
+func (s *trackerSet) add(tracker *holdTracker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held = append(s.held, b)
+	s.active = append(s.active, tracker)
 }
 
-func (s *beliefs) drop(b *belief) {
+func (s *trackerSet) remove(tracker *holdTracker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, other := range s.held {
-		if other == b {
-			s.held = append(s.held[:i:i], s.held[i+1:]...)
+	for i, other := range s.active {
+		if other == tracker {
+			s.active = append(s.active[:i:i], s.active[i+1:]...)
 			return
 		}
 	}
 }
 
-// some returns one of the beliefs that there are, nil when there is none. which is
-// from 0 to 1.
-func (s *beliefs) some(which float64) *belief {
+// pick returns the tracker at a relative position in [0, 1), or nil if there is none.
+func (s *trackerSet) pick(position float64) *holdTracker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.held) == 0 {
+	if len(s.active) == 0 {
 		return nil
 	}
-	return s.held[int(which*float64(len(s.held)))]
+	return s.active[int(position*float64(len(s.active)))]
 }

@@ -7,40 +7,40 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// maxRate is how much faster or slower than the world's a machine's clock runs.
-// Two machines then differ by less than what a holder allows for (lease.MaxDrift).
-const maxRate = 0.00045
+// maxRateError is how much faster or slower than the reference clock a machine's clock may run. Two machines then
+// differ by less than holders allow for (lease.MaxDrift).
+const maxRateError = 0.00045
 
-// machineClock is the clock of one machine, for all processes on it. It runs at a
-// rate of its own. The steady part, which is the granter's, stands still while the
-// machine is suspended; the wall part goes on then, and jumps.
+// machineClock is the clock that all processes on one machine share. It runs at its own rate. Its monotonic
+// reading, which the granter uses, stops while the machine is suspended. Its wall reading continues during a
+// suspend, and can jump.
 type machineClock struct {
-	rate   float64 // seconds in one of the world's
-	counts bool    // the holder's first clock counts suspends, as on Linux
-	start  time.Time
+	rate           float64 // machine seconds per reference second
+	countsSuspends bool    // the holder's boot clock includes suspends, as on Linux
+	start          time.Time
 
-	mu     sync.Mutex
-	wall   time.Duration // how far it is off
-	slept  time.Duration // in suspends that are over, of the world's time
-	since  time.Time     // when the last suspend began
-	wake   time.Time     // and when it ends
-	resume time.Time     // when processes that were paused go on
+	mu             sync.Mutex
+	wallOffset     time.Duration // the error of the wall reading
+	suspendedTotal time.Duration // the total length of all suspends before the last, in reference time
+	suspendStart   time.Time     // when the last suspend began
+	suspendEnd     time.Time     // when the last suspend ends
+	pauseEnd       time.Time     // when paused processes resume
 }
 
 // elapsed implements clock.Granter.
 func (c *machineClock) elapsed() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.steady(time.Now())
+	return c.monotonic(time.Now())
 }
 
-// steady is the part that stands still in a suspend. c.mu is held.
-func (c *machineClock) steady(now time.Time) time.Duration {
-	d := now.Sub(c.start) - c.slept
-	if now.Before(c.wake) {
-		d -= now.Sub(c.since)
+// monotonic returns the reading that stops during a suspend. c.mu is held.
+func (c *machineClock) monotonic(now time.Time) time.Duration {
+	d := now.Sub(c.start) - c.suspendedTotal
+	if now.Before(c.suspendEnd) {
+		d -= now.Sub(c.suspendStart)
 	} else {
-		d -= c.wake.Sub(c.since)
+		d -= c.suspendEnd.Sub(c.suspendStart)
 	}
 	return time.Duration(c.rate * float64(d))
 }
@@ -50,41 +50,40 @@ func (c *machineClock) Now() clock.Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	all := time.Duration(c.rate * float64(now.Sub(c.start)))
-	r := clock.Reading{Boot: all, Wall: all + c.wall}
-	if !c.counts {
-		r.Boot = c.steady(now)
+	total := time.Duration(c.rate * float64(now.Sub(c.start)))
+	r := clock.Reading{Boot: total, Wall: total + c.wallOffset}
+	if !c.countsSuspends {
+		r.Boot = c.monotonic(now)
 	}
 	return r
 }
 
-// jump sets the time of day.
+// jump moves the wall clock by d.
 func (c *machineClock) jump(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wall += d
+	c.wallOffset += d
 }
 
-// suspend stops the machine for d, unless it is stopped. Where only its processes
-// are, clocks go on.
-func (c *machineClock) suspend(d time.Duration, clocks bool) {
+// suspend stops the machine for d, unless it is already stopped. If stopClocks is false, only its processes stop.
+func (c *machineClock) suspend(d time.Duration, stopClocks bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if now.Before(c.wake) || now.Before(c.resume) {
+	if now.Before(c.suspendEnd) || now.Before(c.pauseEnd) {
 		return
 	}
-	if !clocks {
-		c.resume = now.Add(d)
+	if !stopClocks {
+		c.pauseEnd = now.Add(d)
 		return
 	}
-	c.slept += c.wake.Sub(c.since)
-	c.since, c.wake = now, now.Add(d)
+	c.suspendedTotal += c.suspendEnd.Sub(c.suspendStart)
+	c.suspendStart, c.suspendEnd = now, now.Add(d)
 }
 
-// asleep is for how long nothing on the machine acts; zero when it does.
-func (c *machineClock) asleep() time.Duration {
+// remainingSuspend returns how much longer the machine is suspended or paused, or zero if it is running.
+func (c *machineClock) remainingSuspend() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return max(0, time.Until(c.wake), time.Until(c.resume))
+	return max(0, time.Until(c.suspendEnd), time.Until(c.pauseEnd))
 }

@@ -15,10 +15,10 @@ type condition int
 
 const (
 	healthy     condition = iota
-	far                   // a path with a delay of up to maxDistance
+	distantPath           // a path with a delay of up to maxDistance
 	sizeLimited           // a path that drops large packets
-	deaf                  // the paths to a machine are cut, but not those from it
-	degraded              // slow or lossy, so no bound applies
+	inboundCut            // the paths to a machine are cut, but not those from it
+	degraded              // slow or lossy, so no availability bound applies
 	failed                // no message passes
 )
 
@@ -28,7 +28,7 @@ const backlogTime = 10 * time.Second
 // busyPeriod lasts until the effects of a fault have passed, such as a message that it has delayed.
 type busyPeriod struct{ until atomic.Int64 }
 
-// extend covers something that starts now and takes delay.
+// extend makes the period last for at least delay from now.
 func (b *busyPeriod) extend(delay time.Duration) {
 	if delay > 0 {
 		until := time.Now().Add(delay).UnixNano()
@@ -40,13 +40,13 @@ func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load
 
 // path is one direction between two hosts.
 type path struct {
-	configured condition // guarded by world.mu
-	reopened   time.Time // when a cut last ended; guarded by world.mu
-	slow, far  busyPeriod
+	configured    condition // guarded by world.mu
+	reopened      time.Time // when a cut last ended; guarded by world.mu
+	slow, distant busyPeriod
 }
 
-// path returns the path between two hosts. w.mu is held.
-func (w *world) path(from, to string) *path {
+// pathBetween returns the path from one host to another. w.mu is held.
+func (w *world) pathBetween(from, to string) *path {
 	key := [2]string{from, to}
 	if w.paths[key] == nil {
 		w.paths[key] = &path{}
@@ -68,43 +68,43 @@ func linkCondition(l memnet.Link) condition {
 
 // pathCondition returns the condition of the worse direction between two hosts. w.mu is held.
 func (w *world) pathCondition(a, b string) (worst condition) {
-	for _, p := range []*path{w.path(a, b), w.path(b, a)} {
-		if p.configured == failed && time.Since(p.reopened) <= samplePause { // a second failure, between two samples
+	for _, p := range []*path{w.pathBetween(a, b), w.pathBetween(b, a)} {
+		if p.configured == failed && time.Since(p.reopened) <= sampleInterval { // a second failure, between two samples
 			return degraded
 		}
 		worst = max(worst, p.configured)
 		if p.slow.active() {
 			worst = max(worst, degraded)
-		} else if p.far.active() {
-			worst = max(worst, far)
+		} else if p.distant.active() {
+			worst = max(worst, distantPath)
 		}
 	}
 	return worst
 }
 
-// runner is a node that is running Raft.
-type runner struct {
+// runningNode is a node that is running Raft.
+type runningNode struct {
 	process   *process
 	address   string
 	status    raftlease.Status
 	condition condition
 }
 
-// runners returns all nodes that can still send messages, including those that are closing, and those
-// whose disk has moved. w.mu is held.
-func (w *world) runners() (all []runner) {
+// runningNodes returns all nodes that can still send messages, including those that are closing and those whose
+// disk has moved. w.mu is held.
+func (w *world) runningNodes() (all []runningNode) {
 	for _, p := range w.processes {
 		node := p.node()
 		if node == nil || p.dead.Load() || isClosed(node) {
 			continue
 		}
-		r := runner{process: p, status: node.Status(), condition: degraded}
+		r := runningNode{process: p, status: node.Status(), condition: degraded}
 		m := w.machines[r.status.ID]
 		switch {
-		case p.clock.asleep() > 0:
+		case p.clock.remainingSuspend() > 0:
 			r.condition = failed
 		case m == nil || m.process != p || m.opening || m.leaving || !slices.Contains([]string{"follower", "candidate", "leader"}, r.status.State):
-		case m.disk.isGood() && !m.disk.slow.active() && m.starved.Load() == 0 && !m.delayed.active():
+		case m.disk.isHealthy() && !m.disk.slow.active() && m.maxSchedulingDelay.Load() == 0 && !m.delayed.active():
 			r.condition, r.address = healthy, m.addr
 		}
 		all = append(all, r)
@@ -123,14 +123,14 @@ func isClosed(node *raftlease.Node) bool {
 
 // seesMajority reports whether the group is a majority of the voters in r's configuration, and r knows
 // the address of each.
-func (r runner) seesMajority(group []runner) bool {
+func (r runningNode) seesMajority(group []runningNode) bool {
 	voters, inGroup := 0, 0
 	for _, m := range r.status.Members {
 		if !m.Voter {
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(group, func(g runner) bool { return onDisk(g.status.Owner, m.Server) && g.address == m.Address }) {
+		if slices.ContainsFunc(group, func(g runningNode) bool { return ownerIsServer(g.status.Owner, m.Server) && g.address == m.Address }) {
 			inGroup++
 		}
 	}

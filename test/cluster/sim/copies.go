@@ -7,89 +7,90 @@ import (
 	"time"
 )
 
-// A copy of a disk has a vote that is not its own. What a node can tell of it is
-// what others tell, so this happens only where all can be reached: that it is not
-// always seen is a known limit (docs/design/membership.md).
+// A copy of a disk carries the original's vote. A node can detect that it runs on a copy only from what other nodes
+// report, so these faults are injected only when all nodes are reachable. That a copy is not always detected is a
+// known limit (docs/design/membership.md).
 
-// copied starts a second process on a copy of a node's disk, at another address.
-func copied(w *world, m *machine) func() {
-	if !w.calm || w.o.Nodes == 1 || m.process == nil || m.opening {
-		return nothing
+// startOnDiskCopy starts a second process on a copy of a node's disk, at another address.
+func startOnDiskCopy(w *world, m *machine) func() {
+	if !w.harmlessOnly || w.opts.Nodes == 1 || m.process == nil || m.opening {
+		return noop
 	}
-	w.guests++
-	there := w.machine(fmt.Sprintf("copy%d", w.guests))
-	w.connect(there)
-	there.disk.image = m.disk.copied()
-	p, original := w.process(there, there.id), m.process
-	there.id = m.id // it is what it says
+	w.nameCounter++
+	clone := w.newMachine(fmt.Sprintf("copy%d", w.nameCounter))
+	w.connect(clone)
+	clone.disk.image = m.disk.copyImage()
+	p, original := w.newProcess(clone, clone.id), m.process
+	clone.id = m.id // the copy is configured with the original's ID
 	w.work.Go(func() {
-		w.refused(there, p, original.node().Owner(), func() bool { return m.process == original })
+		w.checkCopyRejected(clone, p, original.node().Owner(), func() bool { return m.process == original })
 	})
-	return nothing
+	return noop
 }
 
-// setBack restarts a node on a copy of its disk that was made some time ago. When
-// that was refused it gets an empty one.
-func setBack(w *world, m *machine) func() {
-	if !w.calm || w.o.Nodes < 3 || w.wiped != nil || m.process == nil || m.opening {
-		return nothing
+// rollBackDisk restarts a node on an old copy of its disk. After that copy has been rejected, the node gets an
+// empty disk.
+func rollBackDisk(w *world, m *machine) func() {
+	if !w.harmlessOnly || w.opts.Nodes < 3 || w.wiped != nil || m.process == nil || m.opening {
+		return noop
 	}
-	old, owner, had := m.disk.copied(), m.process.node().Owner(), m.process.node().Status().LastIndex
+	old, owner, copiedIndex := m.disk.copyImage(), m.process.node().Owner(), m.process.node().Status().LastIndex
 	original := m.disk
 	w.work.Go(func() {
 		time.Sleep(8 * time.Second)
 		w.mu.Lock()
-		lacks := m.process != nil && m.process.node().Status().CommitIndex > had // else the copy is as good
+		outdated := m.process != nil && m.process.node().Status().CommitIndex > copiedIndex // otherwise the copy is not outdated
 		w.mu.Unlock()
-		time.Sleep(7 * time.Second) // the others hear of it
+		time.Sleep(7 * time.Second) // until the other nodes know of the node's progress
 		w.mu.Lock()
-		// A copy of a disk that has been replaced meanwhile is no member, and may be admitted as a new one.
-		if w.wiped != nil || m.process == nil || m.opening || w.over || !w.mayStartEmpty() || m.disk != original {
+		// If the disk has been replaced meanwhile, its copy is no longer a member and may be admitted as a new one.
+		if w.wiped != nil || m.process == nil || m.opening || w.ending || !w.mayStartEmpty() || m.disk != original {
 			w.mu.Unlock()
 			return
 		}
 		w.stop(m, true)
-		w.wiped, m.leaving, m.disk = m, true, w.disk(m)
+		w.wiped, m.leaving, m.disk = m, true, w.newDisk(m)
 		m.disk.image = old
 		old.disk = m.disk
-		p := w.process(m, m.id+".old")
+		p := w.newProcess(m, m.id+".old")
 		w.mu.Unlock()
-		w.refused(m, p, owner, func() bool { return lacks })
+		w.checkCopyRejected(m, p, owner, func() bool { return outdated })
 		w.mu.Lock()
-		m.leaving, m.disk = false, w.disk(m)
-		w.settle(m)
-		w.goOn(m)
+		m.leaving, m.disk = false, w.newDisk(m)
+		w.assignPlace(m)
+		w.restartAsync(m)
 		w.mu.Unlock()
-		w.untilVoter(m)
+		w.awaitVoteRestored(m)
 	})
-	return nothing
+	return noop
 }
 
-// copied is what the disk has now.
-func (d *disk) copied() *image {
+// copyImage returns a copy of the disk's current contents.
+func (d *disk) copyImage() *image {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.image.copy(d.toss)
+	return d.image.copy(d.keepInFlight)
 }
 
-// refused starts a node in p that must not take part with its disk, which owner had, if
-// others can tell, which seen says. It may take part with an empty one.
-func (w *world) refused(m *machine, p *process, owner string, seen func() bool) {
-	defer p.end()
-	node, err := w.open(m, p)
+// checkCopyRejected starts a node in p on a copy of the disk of owner. If detectable reports that the other nodes
+// can recognize the copy, the node must not join with that disk's server ID. It may join after discarding the
+// disk's contents.
+func (w *world) checkCopyRejected(m *machine, p *process, owner string, detectable func() bool) {
+	defer p.cancel()
+	node, err := w.openNode(m, p)
 	if err != nil {
-		w.tell("%s is refused: %v", p.name, err)
+		w.tracef("%s is rejected: %v", p.name, err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 	defer cancel()
 	ready := node.Ready(ctx) == nil
 	w.mu.Lock()
-	known := seen()
+	detected := detectable()
 	w.mu.Unlock()
-	disk := owner[strings.LastIndex(owner, "-"):]
-	if ready && known && strings.HasSuffix(node.Owner(), disk) {
-		w.fault(fmt.Errorf("node %s takes part with a copy of a disk", p.name))
+	serverSuffix := owner[strings.LastIndex(owner, "-"):]
+	if ready && detected && strings.HasSuffix(node.Owner(), serverSuffix) {
+		w.reportViolation(fmt.Errorf("node %s joined the cluster with a copy of a disk", p.name))
 	}
-	_ = w.close(p, node)
+	_ = w.closeNode(p, node)
 }

@@ -5,122 +5,121 @@ import (
 	"time"
 )
 
-// hang is how long a hung disk takes for a write: longer than a node waits.
-const hang = 15 * time.Second
+// diskHangTime is how long a write to a hung disk takes. It is longer than a node waits.
+const diskHangTime = 15 * time.Second
 
-// logOnly is a fault of writes to the log.
-func logOnly(fault func() (time.Duration, error)) func(write) (time.Duration, error) {
-	return func(of write) (time.Duration, error) {
-		if of != writeLog {
+// logWritesOnly returns a disk fault that applies only to log writes.
+func logWritesOnly(fault func() (time.Duration, error)) func(writeKind) (time.Duration, error) {
+	return func(kind writeKind) (time.Duration, error) {
+		if kind != writeLog {
 			return 0, nil
 		}
 		return fault()
 	}
 }
 
-func (m *machine) mendDisk() { m.disk.set(nil) }
+func (m *machine) repairDisk() { m.disk.setFault(nil) }
 
 func slowDisk(w *world, m *machine) func() {
-	m.disk.set(logOnly(func() (time.Duration, error) {
+	m.disk.setFault(logWritesOnly(func() (time.Duration, error) {
 		return time.Duration(w.noise.float() * float64(300*time.Millisecond)), nil
 	}))
-	return m.mendDisk
+	return m.repairDisk
 }
 
-// slowFlush makes every write slow, and just not too slow for a node. Renewals need
-// no disk, and a holder at another node must not notice. One node at a time: a majority has
-// to be quick, or there may be no leader.
+// slowFlush makes every write almost as slow as a node tolerates. Renewals need no disk, so a holder on another
+// node must not notice. It affects one node at a time, because without a fast majority there may be no leader.
 func slowFlush(w *world, m *machine) func() {
 	for _, id := range w.ids {
-		if !w.machines[id].disk.isGood() {
-			return nothing
+		if !w.machines[id].disk.isHealthy() {
+			return noop
 		}
 	}
-	end := nothing
-	if other := w.other(m); other != nil && other.process != nil {
-		end = w.beside(other.process)
+	stopProbe := noop
+	if other := w.randomOther(m); other != nil && other.process != nil {
+		stopProbe = w.startRenewalProbe(other.process)
 	}
-	most := time.Duration(w.float() * float64(3500*time.Millisecond))
-	m.disk.set(func(write) (time.Duration, error) {
-		return time.Duration((0.5 + w.noise.float()/2) * float64(most)), nil
+	maxLatency := time.Duration(w.randomFloat() * float64(3500*time.Millisecond))
+	m.disk.setFault(func(writeKind) (time.Duration, error) {
+		return time.Duration((0.5 + w.noise.float()/2) * float64(maxLatency)), nil
 	})
 	return func() {
-		m.mendDisk()
-		end()
+		m.repairDisk()
+		stopProbe()
 	}
 }
 
-// slowDisks makes the writes of all nodes slow at once, as on one network storage.
+// slowDisks slows down the writes of all nodes at once, as on shared network storage.
 func slowDisks(w *world, _ *machine) func() {
 	for _, id := range w.ids {
-		w.machines[id].disk.set(func(write) (time.Duration, error) {
+		w.machines[id].disk.setFault(func(writeKind) (time.Duration, error) {
 			return time.Duration(w.noise.float() * float64(700*time.Millisecond)), nil
 		})
 	}
 	return func() {
 		for _, id := range w.ids {
-			w.machines[id].mendDisk()
+			w.machines[id].repairDisk()
 		}
 	}
 }
 
 func hungDisk(_ *world, m *machine) func() {
-	m.disk.set(logOnly(func() (time.Duration, error) { return hang, nil }))
-	return m.mendDisk
+	m.disk.setFault(logWritesOnly(func() (time.Duration, error) { return diskHangTime, nil }))
+	return m.repairDisk
 }
 
 func badDisk(_ *world, m *machine) func() {
-	m.disk.set(logOnly(func() (time.Duration, error) { return 0, errIO }))
-	return m.mendDisk
+	m.disk.setFault(logWritesOnly(func() (time.Duration, error) { return 0, errIO }))
+	return m.repairDisk
 }
 
-// crashInWrite crashes a node in the middle of its next write to the log, which is slow. The followers
-// of a leader have the entry by then, and its own disk may lose it.
+// crashInWrite crashes a node in the middle of its next log write, which is slow. If the node is the leader, its
+// followers have the entry by then, while its own disk may lose it.
 func crashInWrite(w *world, m *machine) func() {
-	const takes = 400 * time.Millisecond
+	const writeTime = 400 * time.Millisecond
 	var begun atomic.Bool
-	mended := false
-	m.disk.set(logOnly(func() (time.Duration, error) {
+	repaired := false
+	m.disk.setFault(logWritesOnly(func() (time.Duration, error) {
 		if !begun.CompareAndSwap(false, true) {
 			return 0, nil
 		}
-		time.AfterFunc(takes/2, func() {
+		time.AfterFunc(writeTime/2, func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			if !mended {
+			if !repaired {
 				w.stop(m, true)
 			}
 		})
-		return takes, nil
+		return writeTime, nil
 	}))
 	return func() {
-		mended = true
-		m.mendDisk()
-		w.goOn(m)
+		repaired = true
+		m.repairDisk()
+		w.restartAsync(m)
 	}
 }
 
-// hungWrite and badWrite are for the next write of one kind, whichever that is.
+// hungWrite delays the next write of a randomly chosen kind, and may then fail it.
 func hungWrite(w *world, m *machine) func() {
 	err := error(nil)
-	if w.toss() {
+	if w.coinFlip() {
 		err = errIO
 	}
-	return w.oneWrite(m, time.Duration((0.2+0.8*w.float())*float64(hang)), err)
+	return w.faultNextWrite(m, time.Duration((0.2+0.8*w.randomFloat())*float64(diskHangTime)), err)
 }
 
-func badWrite(w *world, m *machine) func() { return w.oneWrite(m, 0, errIO) }
+func badWrite(w *world, m *machine) func() { return w.faultNextWrite(m, 0, errIO) }
 
-func (w *world) oneWrite(m *machine, takes time.Duration, err error) func() {
-	kind := writes[int(w.float()*float64(len(writes)))]
-	w.tell("the next write of a %s at %s takes %v, and returns: %v", kind, m.id, takes, err)
+func (w *world) faultNextWrite(m *machine, duration time.Duration, err error) func() {
+	kind := writeKinds[int(w.randomFloat()*float64(len(writeKinds)))]
+	w.tracef("the next write of a %s at %s takes %v, and returns: %v", kind, m.id, duration, err)
 	var done atomic.Bool
-	m.disk.set(func(of write) (time.Duration, error) {
-		if of != kind || !done.CompareAndSwap(false, true) {
+	m.disk.setFault(func(actual writeKind) (time.Duration, error) {
+		if actual != kind || !done.CompareAndSwap(false, true) {
 			return 0, nil
 		}
-		w.tell("it is now")
-		return takes, err
+		w.tracef("the faulty write starts")
+		return duration, err
 	})
-	return m.mendDisk
+	return m.repairDisk
 }

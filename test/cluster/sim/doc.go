@@ -1,15 +1,22 @@
-// Package sim runs a whole cluster in one process and in virtual time: real nodes,
-// real raft, the real state machine, granter and renewer, on a network, disks and
-// clocks in memory that fail on purpose.
+// Package sim runs a whole cluster in one process and in virtual time. The nodes are real, including Raft, the
+// state machine, the granter and the renewal loop. The network, disks and clocks are simulated in memory, and fail
+// on purpose.
 //
-// A run is drawn from its seed: which kinds of faults there are, when and where,
-// and what the holders do. Faults end after some time; then everything is mended
-// and the cluster has to make progress. What holders and callers saw goes to
-// package oracle. Raft's own invariants are checked at every disk write and at every
-// applied entry, and the availability guarantee after every fault.
+// A run is derived from its seed, which determines the kinds of faults, when and where they occur, and what the
+// holders do. After some time all faults are repaired, and the cluster must make progress. Package oracle then
+// checks what holders and callers observed. Raft's invariants are checked at every disk write and every applied
+// entry, and the availability guarantee after every fault.
 //
-// A crash cannot end goroutines. Instead the process is cut off from everything
-// that outlives it: its connections are reset, its disk goes on as the copy that
-// was durable, its holders believe in nothing any more; what still runs of it
-// reaches nobody.
+// The simulation uses these terms:
+//
+//   - The world is the state of one run. Its clock is the reference clock.
+//   - A machine has a clock, a disk and an address, and outlives the processes on it.
+//   - A process is one run of a program: a node or a client, and the holders that call it.
+//   - A guest is a machine that joins after the cluster has formed, and may be removed again.
+//   - A fault is something that the simulation does to the cluster. Harmless faults break nothing.
+//   - A violation is a failed check.
+//
+// A simulated crash cannot end goroutines. Instead, the process is cut off from everything that outlives it: its
+// connections are reset, its disk continues as a copy of the durable contents, and its holders no longer count as
+// holding anything. Its remaining goroutines cannot affect the rest of the world.
 package sim

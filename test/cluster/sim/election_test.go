@@ -7,20 +7,20 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-func TestElection_NotWhileAMajorityHearsTheLeader(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
-		w.step(nothing)
+func TestElection_NotWhileAMajorityReachesTheLeader(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		w.step(noop)
 		var lead *machine
 		var term uint64
 		w.step(func() {
 			lead = w.leader()
 			term = lead.process.node().Status().Term
-			w.link(lead.id, w.other(lead).id, memnet.Link{Cut: true})
+			w.setLink(lead.id, w.randomOther(lead).id, memnet.Link{Cut: true})
 		})
 		w.step(func() {
 			for _, m := range w.machines {
 				if now := m.process.node().Status().Term; now != term {
-					t.Errorf("term %d has followed %d", now, term)
+					t.Errorf("the term is %d, want still %d", now, term)
 				}
 			}
 			w.connect(lead)
@@ -28,17 +28,17 @@ func TestElection_NotWhileAMajorityHearsTheLeader(t *testing.T) {
 	})
 }
 
-func TestElection_TheOnlyMemberWaitsForNoTimeout(t *testing.T) {
-	scripted(t, 1, func(t *testing.T, w *world) {
+func TestElection_SingleMemberLeadsImmediately(t *testing.T) {
+	runScript(t, 1, func(t *testing.T, w *world) {
 		a := w.machines["a"]
 		w.step(func() { w.stop(a, false) })
 		w.mu.Lock()
-		w.goOn(a)
+		w.restartAsync(a)
 		w.mu.Unlock()
 		time.Sleep(100 * time.Millisecond)
 		w.step(func() {
 			if w.leader() != a {
-				t.Error("it does not lead 0.1 s after its start")
+				t.Error("the node is not the leader 0.1 s after its start")
 			}
 		})
 	})
@@ -47,10 +47,10 @@ func TestElection_TheOnlyMemberWaitsForNoTimeout(t *testing.T) {
 // Followers lose their leader at the same moment, and one term must be enough to replace it.
 func TestElection_DoesNotSplitTheVote(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
-		scripted(t, nodes, func(t *testing.T, w *world) {
-			w.step(nothing)
+		runScript(t, nodes, func(t *testing.T, w *world) {
+			w.step(noop)
 			const failures = 15
-			before := w.term()
+			before := w.highestTerm()
 			for range failures {
 				w.mu.Lock()
 				leader := w.leader()
@@ -60,7 +60,7 @@ func TestElection_DoesNotSplitTheVote(t *testing.T) {
 				w.setLinks(leader, memnet.Link{})
 				time.Sleep(time.Second)
 			}
-			if terms := w.term() - before; terms != failures {
+			if terms := w.highestTerm() - before; terms != failures {
 				t.Errorf("%d voters: %d failures took %d terms", nodes, failures, terms)
 			}
 		})

@@ -13,158 +13,158 @@ import (
 
 var ttls = []time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 15 * time.Second}
 
-// quiet is the logger of jobs and clients. The trace has all that they would log.
-var quiet = slog.New(slog.DiscardHandler)
+// discardLogger is the logger of jobs and clients. The trace already has everything that they would log.
+var discardLogger = slog.New(slog.DiscardHandler)
 
-// holder is one of the callers in a process. It does one thing after another.
+// holder is one caller in a process. It performs its operations sequentially.
 type holder struct {
 	world   *world
 	process *process
 	rng     *rand.Rand
-	name    string // an owner, mostly of its own
+	name    string // its owner name, which is usually unique
 	puts    int
 }
 
-func (w *world) holder(p *process, name string) *holder {
-	return &holder{world: w, process: p, rng: w.fork(), name: name}
+func (w *world) newHolder(p *process, name string) *holder {
+	return &holder{world: w, process: p, rng: w.forkRand(), name: name}
 }
 
-// store is the node or the client of the process, as it is now.
+// store returns a recorder for the process's current node or client.
 func (h *holder) store() recorder { return recorder{h.process.store(), h.world, h.process} }
 
-// jobs is store with what lease.Run asks of a node.
-func (h *holder) jobs() lease.Store {
+// jobStore is like store, but for a node it also implements lease.Drainer, which lease.Run uses.
+func (h *holder) jobStore() lease.Store {
 	if node := h.process.node(); node != nil {
-		return member{h.store(), node}
+		return drainingRecorder{h.store(), node}
 	}
 	return h.store()
 }
 
-func (h *holder) work() {
-	for h.pause(h.between(0, time.Second)) {
+func (h *holder) runWorkload() {
+	for h.sleep(h.randomDuration(0, time.Second)) {
 		name, ttl := h.world.names[h.rng.IntN(len(h.world.names))], ttls[h.rng.IntN(len(ttls))]
 		switch h.rng.IntN(6) {
 		case 0, 1, 2:
-			h.byHand(name, ttl)
+			h.holdManually(name, ttl)
 		case 3, 4:
-			h.job(name, ttl)
+			h.runJob(name, ttl)
 		default:
-			ctx, cancel := context.WithTimeout(h.process.ctx, h.between(0, 5*time.Second))
-			_, _ = h.store().Get(ctx, name) // the oracle looks at it
+			ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(0, 5*time.Second))
+			_, _ = h.store().Get(ctx, name) // the oracle checks the result
 			cancel()
 		}
 	}
 }
 
-// job holds the lease as services do.
-func (h *holder) job(name string, ttl time.Duration) {
-	job := lease.Job{Name: name, Owner: h.name + "/job", TTL: ttl, MaxWait: h.between(time.Millisecond, 10*time.Second), Logger: quiet}
-	length := h.between(0, 3*ttl)
-	// Errors are of no interest here: what was held when is.
+// runJob holds the lease through lease.Run or lease.RunAll, as services do.
+func (h *holder) runJob(name string, ttl time.Duration) {
+	job := lease.Job{Name: name, Owner: h.name + "/job", TTL: ttl, MaxWait: h.randomDuration(time.Millisecond, 10*time.Second), Logger: discardLogger}
+	length := h.randomDuration(0, 3*ttl)
+	// Errors are ignored here: only the recorded holds matter.
 	if h.rng.IntN(3) == 0 && h.process.client == nil {
-		job.Owner = "" // as most services do
+		job.Owner = "" // the default owner, which most services use
 	}
 	work := func(ctx context.Context, all ...lease.Grant) error {
 		for _, g := range all {
-			defer h.stop(h.believe(g))
+			defer h.endHold(h.trackHold(g))
 		}
 		select {
 		case <-ctx.Done():
-			h.pause(h.between(0, time.Second)) // it takes its time
+			h.sleep(h.randomDuration(0, time.Second)) // the job is slow to stop
 		case <-time.After(length):
 		}
 		return nil
 	}
 	if other := h.world.names[h.rng.IntN(len(h.world.names))]; h.rng.IntN(5) == 0 && other != name {
 		job.Name, job.Owner = "", ""
-		_ = lease.RunAll(h.process.ctx, h.jobs(), job, []string{name, other}, func(ctx context.Context, all []lease.Grant) error { return work(ctx, all...) })
+		_ = lease.RunAll(h.process.ctx, h.jobStore(), job, []string{name, other}, func(ctx context.Context, all []lease.Grant) error { return work(ctx, all...) })
 		return
 	}
-	_ = lease.Run(h.process.ctx, h.jobs(), job, func(ctx context.Context, g lease.Grant) error { return work(ctx, g) })
+	_ = lease.Run(h.process.ctx, h.jobStore(), job, func(ctx context.Context, g lease.Grant) error { return work(ctx, g) })
 }
 
-// steadyTTL is that of a service that wants to keep its lease through a failover.
+// steadyTTL is the TTL of a service that wants to keep its lease through a failover.
 const steadyTTL = 15 * time.Second
 
-// steady keeps the lease of name for as long as its process runs, and counts when
-// it is lost.
-func (h *holder) steady(name string) {
-	job := lease.Job{Name: name, Owner: h.name, TTL: steadyTTL, Logger: quiet, Events: func(e lease.HoldEvent) {
+// holdSteadily keeps the lease name for as long as the process runs, and counts each loss.
+func (h *holder) holdSteadily(name string) {
+	job := lease.Job{Name: name, Owner: h.name, TTL: steadyTTL, Logger: discardLogger, Events: func(e lease.HoldEvent) {
 		if e.Kind == lease.HoldLost && !h.process.dead.Load() && h.process.ctx.Err() == nil {
-			h.world.lose(e.Err)
+			h.world.recordLostLease(e.Err)
 		}
 	}}
-	_ = lease.RunLoop(h.process.ctx, h.jobs(), job, func(ctx context.Context, g lease.Grant) error {
-		b := h.believe(g)
-		defer h.stop(b)
+	_ = lease.RunLoop(h.process.ctx, h.jobStore(), job, func(ctx context.Context, g lease.Grant) error {
+		tracker := h.trackHold(g)
+		defer h.endHold(tracker)
 		<-ctx.Done()
 		return nil
 	})
 }
 
-// byHand acquires, renews some times, sometimes badly, and releases or not.
-func (h *holder) byHand(name string, ttl time.Duration) {
+// holdManually calls the store directly: it acquires the lease, renews it a few times, sometimes too late, and may
+// release it.
+func (h *holder) holdManually(name string, ttl time.Duration) {
 	g, ok := h.acquire(name, ttl)
 	if !ok {
 		return
 	}
-	if h.world.spent(g) { // lease.Store: its release may still be under way
+	if h.world.mayBeReleased(g) { // an earlier release of this grant may still be in flight; see lease.Store
 		h.release(g)
 		return
 	}
-	b := h.believe(g)
-	defer func() { h.stop(b) }()
+	tracker := h.trackHold(g)
+	defer func() { h.endHold(tracker) }()
 	for range h.rng.IntN(8) {
-		if !h.pause(h.untilRenewal(g)) {
+		if !h.sleep(h.renewalDelay(g)) {
 			return
 		}
-		h.wake()
+		h.awaitResume()
 		if h.rng.IntN(4) == 0 {
 			h.put(g)
 		}
 		if h.rng.IntN(4) == 0 {
 			ttl = ttls[h.rng.IntN(len(ttls))]
 		}
-		ctx, cancel := context.WithTimeout(h.process.ctx, h.between(10*time.Millisecond, ttl))
+		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, ttl))
 		next, err := h.store().Renew(ctx, g, ttl)
 		cancel()
 		switch {
 		case err == nil:
 			g = next
-			if b.renewed(g) {
+			if tracker.noteRenewal(g) {
 				continue
 			}
-			h.stop(b)
-			b = h.believe(g)
+			h.endHold(tracker)
+			tracker = h.trackHold(g)
 		case g.Check() != nil:
 			return
 		}
 	}
 	switch h.rng.IntN(4) {
-	case 0: // forgets it
-	case 1: // holds until the end
-		h.pause(ttl)
+	case 0: // abandon the grant
+	case 1: // hold the grant until it expires
+		h.sleep(ttl)
 	default:
-		h.stop(b)
+		h.endHold(tracker)
 		h.release(g)
 	}
 }
 
-// acquire asks for name, and again after some outcomes: every call may be repeated.
+// acquire acquires name, and sometimes repeats the call, since every call must be safe to retry.
 func (h *holder) acquire(name string, ttl time.Duration) (g lease.Grant, ok bool) {
 	for range 1 + h.rng.IntN(3) {
 		acquire := h.store().Acquire
 		if h.rng.IntN(2) == 0 {
 			acquire = h.store().AcquireWait
 		}
-		ctx, cancel := context.WithTimeout(h.process.ctx, h.between(10*time.Millisecond, 8*time.Second))
+		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, 8*time.Second))
 		next, err := acquire(ctx, name, h.name, ttl)
 		cancel()
 		switch {
 		case err == nil:
 			g, ok = next, true
 		case ok || errors.Is(err, lease.ErrHeld):
-			return g, ok // what was granted before stands
+			return g, ok // a grant from an earlier attempt remains valid
 		}
 		if ok && h.rng.IntN(4) > 0 {
 			return g, ok
@@ -173,13 +173,13 @@ func (h *holder) acquire(name string, ttl time.Duration) (g lease.Grant, ok bool
 	return g, ok
 }
 
-// put keeps something with g's name that was not kept before, perhaps too late, and
-// then often something else. What is read afterwards is the last of it.
+// put writes one or more unique values under g, which may already have expired. It then reads the lease, so that
+// the oracle can check that the last write won.
 func (h *holder) put(g lease.Grant) {
 	for range 1 + h.rng.IntN(3) {
 		h.puts++
-		ctx, cancel := context.WithTimeout(h.process.ctx, h.between(10*time.Millisecond, 5*time.Second))
-		err := h.store().Put(ctx, g, fmt.Append(nil, h.name, " ", h.puts)) // the oracle looks at it
+		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, 5*time.Second))
+		err := h.store().Put(ctx, g, fmt.Append(nil, h.name, " ", h.puts)) // the oracle checks the result
 		cancel()
 		if err != nil {
 			break
@@ -190,33 +190,33 @@ func (h *holder) put(g lease.Grant) {
 	_, _ = h.store().Get(ctx, g.Name)
 }
 
-// untilRenewal is mostly well before the end of g. Sometimes it is too late, which
-// is for the store to say, or about when the store is about to end the grant.
-func (h *holder) untilRenewal(g lease.Grant) time.Duration {
+// renewalDelay returns a random time until the next renewal. Usually that is well before g ends. Sometimes it is
+// too late, which the store must detect, or close to the moment at which the store expires the grant.
+func (h *holder) renewalDelay(g lease.Grant) time.Duration {
 	switch h.rng.IntN(8) {
 	case 0:
-		return h.between(0, g.TTL*3/2)
+		return h.randomDuration(0, g.TTL*3/2)
 	case 1, 2:
-		return max(0, g.Remaining()+h.between(-5*time.Millisecond, g.TTL/250+10*time.Millisecond))
+		return max(0, g.Remaining()+h.randomDuration(-5*time.Millisecond, g.TTL/250+10*time.Millisecond))
 	}
-	return h.between(0, g.TTL*2/3)
+	return h.randomDuration(0, g.TTL*2/3)
 }
 
-// release may be repeated, and no renewal comes after it.
+// release releases g once or twice. The caller must not renew g afterwards.
 func (h *holder) release(g lease.Grant) {
 	for range 1 + h.rng.IntN(2) {
-		ctx, cancel := context.WithTimeout(h.process.ctx, h.between(10*time.Millisecond, 5*time.Second))
-		_ = h.store().Release(ctx, g) // it expires, or is released later
+		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, 5*time.Second))
+		_ = h.store().Release(ctx, g) // after an error, the grant expires or is released later
 		cancel()
 	}
 }
 
-func (h *holder) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(h.rng.Int64N(int64(most-least)+1))
+func (h *holder) randomDuration(low, high time.Duration) time.Duration {
+	return low + time.Duration(h.rng.Int64N(int64(high-low)+1))
 }
 
-// pause reports whether the process still runs after d.
-func (h *holder) pause(d time.Duration) bool {
+// sleep waits for d, and reports whether the process is still running.
+func (h *holder) sleep(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 	case <-h.process.ctx.Done():
@@ -224,9 +224,9 @@ func (h *holder) pause(d time.Duration) bool {
 	return h.process.ctx.Err() == nil
 }
 
-// wake waits while the machine does nothing.
-func (h *holder) wake() {
-	for d := h.process.clock.asleep(); d > 0; d = h.process.clock.asleep() {
+// awaitResume blocks while the machine is suspended or paused.
+func (h *holder) awaitResume() {
+	for d := h.process.clock.remainingSuspend(); d > 0; d = h.process.clock.remainingSuspend() {
 		time.Sleep(d)
 	}
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// rush closes a node while many of its callers have just asked for something.
-func rush(w *world, m *machine) func() {
+// closeUnderLoad closes or reopens a node while many calls to it are in flight.
+func closeUnderLoad(w *world, m *machine) func() {
 	p := m.process
 	if p == nil || m.opening {
-		return nothing
+		return noop
 	}
-	w.guests++
-	crowd, again := w.guests, w.toss()
-	n := 10 + int(w.float()*300)
-	wait := time.Duration(w.float() * float64(10*time.Millisecond)).Truncate(tick)
-	w.tell("%d callers of %s, which closes", n, p.name)
+	w.nameCounter++
+	batch, reopen := w.nameCounter, w.coinFlip()
+	n := 10 + int(w.randomFloat()*300)
+	wait := time.Duration(w.randomFloat() * float64(10*time.Millisecond)).Truncate(tick)
+	w.tracef("%d callers of %s, which closes", n, p.name)
 	for i := range n {
-		h := w.holder(p, fmt.Sprintf("rush-%d.%d", crowd, i))
-		w.work.Go(func() { h.hurry(h.name) })
+		h := w.newHolder(p, fmt.Sprintf("rush-%d.%d", batch, i))
+		w.work.Go(func() { h.holdBriefly(h.name) })
 	}
 	w.work.Go(func() {
 		time.Sleep(wait)
@@ -34,18 +34,18 @@ func rush(w *world, m *machine) func() {
 		if m.process != p {
 			return
 		}
-		if again {
+		if reopen {
 			w.reopen(m)
 		} else {
 			w.stop(m, false)
 		}
 	})
-	return func() { w.goOn(m) }
+	return func() { w.restartAsync(m) }
 }
 
-// hurry acquires a lease of its own, keeps something with it and gives it back.
-func (h *holder) hurry(name string) {
-	if !h.pause(h.between(0, 10*time.Millisecond).Truncate(tick)) {
+// holdBriefly acquires a lease, writes data under it and releases it.
+func (h *holder) holdBriefly(name string) {
+	if !h.sleep(h.randomDuration(0, 10*time.Millisecond).Truncate(tick)) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -54,62 +54,62 @@ func (h *holder) hurry(name string) {
 	if err != nil {
 		return
 	}
-	b := h.believe(g)
-	defer h.stop(b)
+	tracker := h.trackHold(g)
+	defer h.endHold(tracker)
 	h.put(g)
 	h.release(g)
 }
 
-// successor starts a node on another host, with its disk and its address, while the
-// last process still runs and believes to have them: its host was given up for lost.
-func successor(w *world, m *machine) func() {
-	return w.succeed(m, vanishes+symptom(w.float()*float64(hangs)))
+// startSuccessor moves a node's disk and address to another host and starts a new process there, while the old
+// process still runs and considers them its own. This happens when a platform wrongly declares a host dead.
+func startSuccessor(w *world, m *machine) func() {
+	return w.moveToNewHost(m, filesVanish+moveSymptom(w.randomFloat()*float64(writesHang)))
 }
 
-func (w *world) succeed(m *machine, how symptom) func() {
+func (w *world) moveToNewHost(m *machine, symptom moveSymptom) func() {
 	p := m.process
 	if p == nil || m.opening {
-		return nothing
+		return noop
 	}
-	w.guests++
-	m.process, m.host = nil, fmt.Sprintf("%s-%d", m.id, w.guests)
+	w.nameCounter++
+	m.process, m.host = nil, fmt.Sprintf("%s-%d", m.id, w.nameCounter)
 	w.connect(m)
-	m.disk.move(p, how)
-	w.tell("the disk of %s moves to %s", p.name, m.host)
-	w.goOn(m)
+	m.disk.moveAway(p, symptom)
+	w.tracef("the disk of %s moves to %s", p.name, m.host)
+	w.restartAsync(m)
 	return func() {
 		p.dead.Store(true)
 		w.network.Crash(p.host)
 		w.closing.Go(func() {
-			_ = w.close(p, p.node())
-			p.end()
+			_ = w.closeNode(p, p.node())
+			p.cancel()
 		})
 	}
 }
 
-// connect sets good links between m and all other machines. w.mu is held.
+// connect sets healthy links between m and all other machines. w.mu is held.
 func (w *world) connect(m *machine) {
 	for _, id := range w.ids {
 		if id != m.id {
-			w.link(id, m.id, memnet.Link{})
-			w.link(m.id, id, memnet.Link{})
+			w.setLink(id, m.id, memnet.Link{})
+			w.setLink(m.id, id, memnet.Link{})
 		}
 	}
 }
 
-// readdress gives a node another address, or all of them, or two each other's.
-// A node that has lost its disk finds the others by the addresses it was given.
-func readdress(w *world, m *machine) func() {
+// changeAddresses gives one node or all nodes a new address, or swaps the addresses of two. It does nothing while a
+// node has an empty disk, because such a node can find the others only at its configured addresses.
+func changeAddresses(w *world, m *machine) func() {
 	starting := slices.ContainsFunc(w.ids, func(id string) bool { return w.machines[id].opening })
-	if w.wiped != nil || w.forming || starting || w.behind() != nil {
-		return nothing
+	if w.wiped != nil || w.forming || starting || w.withOutdatedFounders() != nil {
+		return noop
 	}
 	moved := []*machine{m}
-	other := w.other(m)
+	other := w.randomOther(m)
 	switch {
-	case w.toss():
-		w.rename(m)
-	case w.toss() && other != nil:
+	case w.coinFlip():
+		w.assignNewAddress(m)
+	case w.coinFlip() && other != nil:
 		moved = append(moved, other)
 		m.addr, other.addr = other.addr, m.addr
 		if m.place != nil {
@@ -120,114 +120,118 @@ func readdress(w *world, m *machine) func() {
 		moved = nil
 		for _, id := range w.ids {
 			moved = append(moved, w.machines[id])
-			w.rename(w.machines[id])
+			w.assignNewAddress(w.machines[id])
 		}
 	}
 	for _, m := range moved {
-		w.stop(m, w.toss())
-		w.tell("%s is at %s", m.id, m.addr)
+		w.stop(m, w.coinFlip())
+		w.tracef("%s is at %s", m.id, m.addr)
 	}
 	return func() {
 		for _, m := range moved {
-			w.goOn(m)
+			w.restartAsync(m)
 		}
 	}
 }
 
-func (w *world) rename(m *machine) {
-	w.renamed++
-	host := fmt.Sprintf("%s-%d", m.id, w.renamed)
+func (w *world) assignNewAddress(m *machine) {
+	w.addrCounter++
+	host := fmt.Sprintf("%s-%d", m.id, w.addrCounter)
 	m.addr = host + port
 	if m.place != nil {
 		m.place.Move(host)
 	}
 }
 
-// stranger starts a node of another cluster at the address of one that is down. A
-// client that comes meanwhile could not know which cluster is meant.
-func stranger(w *world, m *machine) func() {
-	if m.opening || w.newcomers > 0 {
-		return nothing
+// startForeignNode crashes a node and starts a node of another cluster at its address. It does nothing while a new
+// client is connecting, because that client could not know which cluster is the right one.
+func startForeignNode(w *world, m *machine) func() {
+	if m.opening || w.connectingClients > 0 {
+		return noop
 	}
-	w.strangers++
+	w.foreignNodes++
 	w.stop(m, true)
-	w.guests++
-	there := w.machine(fmt.Sprintf("stranger%d", w.guests))
-	w.connect(there)
-	p := w.process(there, there.id)
-	w.processes = slices.DeleteFunc(w.processes, func(other *process) bool { return other == p }) // it outlives the loss of our cluster
+	w.nameCounter++
+	foreign := w.newMachine(fmt.Sprintf("stranger%d", w.nameCounter))
+	w.connect(foreign)
+	p := w.newProcess(foreign, foreign.id)
+	w.processes = slices.DeleteFunc(w.processes, func(other *process) bool { return other == p }) // it survives the loss of the simulated cluster
 	addr := m.addr
 	done := make(chan struct{})
 	w.work.Go(func() {
-		defer p.end()
-		node, err := raftlease.OpenOn(raftlease.Config{ID: m.id, Dir: there.id, Listen: addr, Cluster: raftlease.Alone(), Logger: w.o.Logger}, host.Host{
-			Network: p.net, Disk: ownDisk{there.disk, p}, Holder: there.clock, Granter: there.clock.elapsed, SnapshotEvery: snapshotEach,
+		defer p.cancel()
+		node, err := raftlease.OpenOn(raftlease.Config{ID: m.id, Dir: foreign.id, Listen: addr, Cluster: raftlease.Alone(), Logger: w.opts.Logger}, host.Host{
+			Network: p.net, Disk: processDisk{foreign.disk, p}, Holder: foreign.clock, Granter: foreign.clock.elapsed, SnapshotEvery: defaultSnapshotEvery,
 		})
 		if err != nil {
-			w.fault(fmt.Errorf("start a cluster of one at %s: %w", addr, err))
+			w.reportViolation(fmt.Errorf("start a cluster of one at %s: %w", addr, err))
 			return
 		}
 		<-done
-		_ = w.close(p, node)
+		_ = w.closeNode(p, node)
 	})
 	return func() {
-		w.strangers--
+		w.foreignNodes--
 		close(done)
-		w.goOn(m)
+		w.restartAsync(m)
 	}
 }
 
-// wipe loses the disk of a node, which then is another server with the same id. One
-// at a time: two would be a majority. Nor is it one of the two voters that a removal leaves for some seconds.
-func wipe(w *world, m *machine) func() {
-	if g := w.guest(); w.wiped != nil || w.o.Nodes < 3 || w.needs(m) || m.leaving || m.opening || w.behind() != nil || g != nil && (g.leaving || g.process == nil) || !w.mayStartEmpty() {
-		return nothing
+// wipeDisk crashes a node and replaces its disk with an empty one, which makes it a new server with the same node
+// ID. Only one disk is lost at a time, because two would be a majority. It also spares the two voters that remain
+// for a few seconds after a removal.
+func wipeDisk(w *world, m *machine) func() {
+	if g := w.guest(); w.wiped != nil || w.opts.Nodes < 3 || w.neededForQuorum(m) || m.leaving || m.opening || w.withOutdatedFounders() != nil || g != nil && (g.leaving || g.process == nil) || !w.mayStartEmpty() {
+		return noop
 	}
 	w.stop(m, true)
-	w.wiped, m.disk = m, w.disk(m)
-	w.settle(m)
-	w.work.Go(func() { w.untilVoter(m) })
-	return func() { w.goOn(m) }
+	w.wiped, m.disk = m, w.newDisk(m)
+	w.assignPlace(m)
+	w.work.Go(func() { w.awaitVoteRestored(m) })
+	return func() { w.restartAsync(m) }
 }
 
-// untilVoter waits until m has a vote again, as all others have, and its former disk has
-// none. It is m itself who knows, once it has all that was committed: to the others both go
-// by one name. While a disk is lost, two voters of three are left, and one of them gives its
-// vote up: two are no better than one. Until all vote again, no other disk may be lost.
-func (w *world) untilVoter(m *machine) {
+// awaitVoteRestored waits until m and all other nodes are voters again and m's former server is gone, and then
+// clears w.wiped. Only m can distinguish its two servers, once it has applied all committed entries; the other
+// nodes show both under one name.
+//
+// While a disk is lost, two of three voters remain, and one of them gives up its vote because two voters tolerate
+// no more failures than one. So no other disk may be lost until all nodes vote again.
+func (w *world) awaitVoteRestored(m *machine) {
 	for done := false; !done; time.Sleep(500 * time.Millisecond) {
 		w.mu.Lock()
 		if lead := w.leader(); lead != nil && m.process != nil {
-			own := m.process.node().Status()
-			if w.whole(own) && own.AppliedIndex >= lead.process.node().Status().CommitIndex {
+			status := m.process.node().Status()
+			if w.membershipComplete(status) && status.AppliedIndex >= lead.process.node().Status().CommitIndex {
 				w.wiped = nil
-				w.tell("%s has its vote back, and all have one", m.id)
+				w.tracef("%s and all other nodes are voters again", m.id)
 			}
 		}
-		done = w.wiped != m || w.over
+		done = w.wiped != m || w.ending
 		w.mu.Unlock()
 	}
 }
 
-// whole reports whether, by what a node knows, all machines are members and enough of them vote. w.mu is held.
-func (w *world) whole(own raftlease.Status) bool {
+// membershipComplete reports whether a node's status lists all machines as members, with enough voters. w.mu is
+// held.
+func (w *world) membershipComplete(status raftlease.Status) bool {
 	members, voters := 0, 0
-	for _, s := range own.Members {
+	for _, s := range status.Members {
 		if !slices.Contains(w.ids, s.ID) {
 			continue
 		}
-		if s.ID == own.ID && !onDisk(own.Owner, s.Server) {
-			return false // its former disk
+		if s.ID == status.ID && !ownerIsServer(status.Owner, s.Server) {
+			return false // the server of the node's former disk
 		}
 		members++
 		if s.Voter {
 			voters++
 		}
 	}
-	return members == len(w.ids) && voters >= w.o.Nodes
+	return members == len(w.ids) && voters >= w.opts.Nodes
 }
 
-// onDisk reports whether the node with this owner name is that server.
-func onDisk(owner, server string) bool {
+// ownerIsServer reports whether the node with this owner name has this server ID.
+func ownerIsServer(owner, server string) bool {
 	return strings.HasPrefix(server, owner[strings.LastIndex(owner, "-")+1:])
 }

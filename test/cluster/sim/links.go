@@ -8,56 +8,56 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// link sets the way from one machine to another. A message takes some time on
-// every link, and waits for a machine that is suspended.
-func (w *world) link(from, to string, l memnet.Link) {
+// setLink sets the link from one machine to another. On every link, a message has some latency, and is held while
+// either machine is suspended. w.mu is held.
+func (w *world) setLink(from, to string, l memnet.Link) {
 	a, b := w.machines[from], w.machines[to]
 	w.hosts.setClock(b.host, b.clock)
-	path := w.path(a.host, b.host)
+	path := w.pathBetween(a.host, b.host)
 	if path.configured == failed && !l.Cut {
 		path.reopened = time.Now()
 	}
 	path.configured = linkCondition(l)
-	own := l.Delay
+	linkDelay := l.Delay
 	l.Delay = func() time.Duration {
-		asleep, slow := max(a.clock.asleep(), b.clock.asleep()), w.schedulingDelay(b)
+		asleep, slow := max(a.clock.remainingSuspend(), b.clock.remainingSuspend()), w.schedulingDelay(b)
 		far := time.Duration(max(a.distance.Load(), b.distance.Load()))
-		hop := time.Duration(0)
-		if own == nil {
-			hop = w.hop()
+		base := time.Duration(0)
+		if linkDelay == nil {
+			base = w.baseLatency()
 		} else {
-			slow += own()
+			slow += linkDelay()
 		}
 		if l.Lose != nil || l.Bandwidth > 0 {
 			path.slow.extend(backlogTime)
 		}
-		path.slow.extend(asleep + 2*slow) // a dial takes a delay twice
-		path.far.extend(2 * far)
-		return asleep + slow + far + hop
+		path.slow.extend(asleep + 2*slow) // a dial incurs the delay twice
+		path.distant.extend(2 * far)
+		return asleep + slow + far + base
 	}
 	w.network.SetLink(a.host, b.host, l)
 }
 
-// tick is what short times are a multiple of, so that things happen at one moment:
-// then it is the scheduler's choice which comes first, and there are races.
+// tick is the granularity of short delays. It makes events coincide in virtual time, so that the scheduler decides
+// their order and races are exercised.
 const tick = 100 * time.Microsecond
 
-// hop is what a message takes on a good link, and a write on a good disk.
-func (w *world) hop() time.Duration {
+// baseLatency returns a random duration for a message on a healthy link, or a write to a healthy disk.
+func (w *world) baseLatency() time.Duration {
 	return time.Duration(w.noise.float() * float64(time.Millisecond)).Truncate(tick)
 }
 
-// links sets the links between m and all others, in one direction or both.
-func (w *world) links(m *machine, to, from bool, l memnet.Link) {
+// setLinksLocked sets the links between m and all other machines, in one direction or both. w.mu is held.
+func (w *world) setLinksLocked(m *machine, to, from bool, l memnet.Link) {
 	for _, id := range w.ids {
 		if id == m.id {
 			continue
 		}
 		if to {
-			w.link(id, m.id, l)
+			w.setLink(id, m.id, l)
 		}
 		if from {
-			w.link(m.id, id, l)
+			w.setLink(m.id, id, l)
 		}
 	}
 }
@@ -66,11 +66,11 @@ func (w *world) links(m *machine, to, from bool, l memnet.Link) {
 func (w *world) setLinks(m *machine, l memnet.Link) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.links(m, true, true, l)
+	w.setLinksLocked(m, true, true, l)
 }
 
-// directions draws the directions in which a fault affects the links of a machine.
-func (w *world) directions() (to, from bool) {
+// drawDirections draws the directions in which a fault affects the links of a machine.
+func (w *world) drawDirections() (to, from bool) {
 	switch {
 	case w.chance(0.25):
 		return false, true
@@ -81,39 +81,39 @@ func (w *world) directions() (to, from bool) {
 }
 
 func cutOff(w *world, m *machine) func() {
-	to, from := w.directions()
-	w.links(m, to, from, memnet.Link{Cut: true})
-	return func() { w.links(m, to, from, memnet.Link{}) }
+	to, from := w.drawDirections()
+	w.setLinksLocked(m, to, from, memnet.Link{Cut: true})
+	return func() { w.setLinksLocked(m, to, from, memnet.Link{}) }
 }
 
-// other is a machine that is not m, nil when there is none.
-func (w *world) other(m *machine) *machine {
+// randomOther returns a random machine other than m, or nil if there is none. w.mu is held.
+func (w *world) randomOther(m *machine) *machine {
 	others := slices.DeleteFunc(slices.Clone(w.ids), func(id string) bool { return id == m.id })
 	if len(others) == 0 {
 		return nil
 	}
-	return w.machines[others[int(w.float()*float64(len(others)))]]
+	return w.machines[others[int(w.randomFloat()*float64(len(others)))]]
 }
 
 func cutLink(w *world, m *machine) func() {
-	other := w.other(m)
+	other := w.randomOther(m)
 	if other == nil {
-		return nothing
+		return noop
 	}
 	from, to := m.id, other.id
 	if w.chance(0.5) {
 		from, to = to, from
 	}
-	w.link(from, to, memnet.Link{Cut: true})
-	return func() { w.link(from, to, memnet.Link{}) }
+	w.setLink(from, to, memnet.Link{Cut: true})
+	return func() { w.setLink(from, to, memnet.Link{}) }
 }
 
-// split cuts the machines into two groups.
-func split(w *world, _ *machine) func() {
+// partition splits the machines into two groups that cannot reach each other.
+func partition(w *world, _ *machine) func() {
 	var groups [2][]string
 	for _, id := range w.ids {
 		side := 0
-		if w.toss() {
+		if w.coinFlip() {
 			side = 1
 		}
 		groups[side] = append(groups[side], id)
@@ -121,8 +121,8 @@ func split(w *world, _ *machine) func() {
 	set := func(l memnet.Link) {
 		for _, a := range groups[0] {
 			for _, b := range groups[1] {
-				w.link(a, b, l)
-				w.link(b, a, l)
+				w.setLink(a, b, l)
+				w.setLink(b, a, l)
 			}
 		}
 	}
@@ -130,8 +130,8 @@ func split(w *world, _ *machine) func() {
 	return func() { set(memnet.Link{}) }
 }
 
-// delay is what a slow way does to a message: mostly little, sometimes much.
-func (w *world) delay() time.Duration {
+// slowLinkDelay returns the delay of a message on a slow link: usually short, sometimes long.
+func (w *world) slowLinkDelay() time.Duration {
 	d := time.Duration(w.noise.float() * float64(60*time.Millisecond))
 	if w.noise.float() < 0.1 {
 		d += time.Duration(w.noise.float() * float64(1500*time.Millisecond))
@@ -141,36 +141,36 @@ func (w *world) delay() time.Duration {
 
 func slowLinks(w *world, m *machine) func() {
 	to, from := w.chance(0.7), w.chance(0.7)
-	w.links(m, to, from, memnet.Link{Delay: w.delay})
-	return func() { w.links(m, to, from, memnet.Link{}) }
+	w.setLinksLocked(m, to, from, memnet.Link{Delay: w.slowLinkDelay})
+	return func() { w.setLinksLocked(m, to, from, memnet.Link{}) }
 }
 
-// minBandwidth is the least that a node's deadlines allow for, in bytes per second.
+// minBandwidth is the lowest bandwidth that a node's deadlines allow for, in bytes per second.
 const minBandwidth = 64 << 10
 
 // narrowLink returns a link with a bandwidth of 64 KiB/s to 1 MiB/s.
 func (w *world) narrowLink() memnet.Link {
-	return memnet.Link{Bandwidth: minBandwidth << int(5*w.float())}
+	return memnet.Link{Bandwidth: minBandwidth << int(5*w.randomFloat())}
 }
 
 func narrowLinks(w *world, m *machine) func() {
-	w.links(m, true, true, w.narrowLink())
-	return func() { w.links(m, true, true, memnet.Link{}) }
+	w.setLinksLocked(m, true, true, w.narrowLink())
+	return func() { w.setLinksLocked(m, true, true, memnet.Link{}) }
 }
 
-func loss(w *world, m *machine) func() {
-	w.links(m, true, true, memnet.Link{Lose: func() bool { return w.noise.float() < 0.02 }})
-	return func() { w.links(m, true, true, memnet.Link{}) }
+func lossyLinks(w *world, m *machine) func() {
+	w.setLinksLocked(m, true, true, memnet.Link{Lose: func() bool { return w.noise.float() < 0.02 }})
+	return func() { w.setLinksLocked(m, true, true, memnet.Link{}) }
 }
 
 // maxDistance is the one-way delay up to which the availability guarantee holds.
 const maxDistance = 300 * time.Millisecond
 
-// distant moves a machine away from all others, mostly for the rest of the run.
-func distant(w *world, m *machine) func() {
-	m.distance.Store(int64(min(w.between(0, 2*maxDistance), maxDistance)))
+// makeDistant adds latency between a machine and all others, usually for the rest of the run.
+func makeDistant(w *world, m *machine) func() {
+	m.distance.Store(int64(min(w.randomDuration(0, 2*maxDistance), maxDistance)))
 	if w.chance(0.75) {
-		return nothing
+		return noop
 	}
 	return func() { m.distance.Store(0) }
 }
@@ -180,22 +180,22 @@ const maxPacket = 1400
 
 // dropLargePackets gives the paths to a machine, from it, or both a wrong MTU.
 func dropLargePackets(w *world, m *machine) func() {
-	to, from := w.directions()
-	w.links(m, to, from, memnet.Link{MaxMessage: maxPacket})
-	return func() { w.links(m, to, from, memnet.Link{}) }
+	to, from := w.drawDirections()
+	w.setLinksLocked(m, to, from, memnet.Link{MaxMessage: maxPacket})
+	return func() { w.setLinksLocked(m, to, from, memnet.Link{}) }
 }
 
-// reloadTime is how long a proxy that reloads refuses connections.
+// reloadTime is how long a reloading proxy refuses connections.
 const reloadTime = 30 * time.Millisecond
 
 // resetConnections reloads the proxy in front of one machine, or all proxies.
 func resetConnections(w *world, m *machine) func() {
-	if w.toss() {
+	if w.coinFlip() {
 		w.reloadProxies(reloadTime, m)
 	} else {
-		w.reloadProxies(reloadTime, w.all()...)
+		w.reloadProxies(reloadTime, w.allMachines()...)
 	}
-	return nothing
+	return noop
 }
 
 // reloadProxies resets the connections of machines, and refuses new ones for length. w.mu is held.
@@ -206,47 +206,47 @@ func (w *world) reloadProxies(length time.Duration, machines ...*machine) {
 	}
 }
 
-// transfer moves leadership away over links that are slow towards the leader,
-// which then learns late that it does not lead any more. Meanwhile it is asked.
-func transfer(w *world, _ *machine) func() {
+// transferOverSlowLinks transfers leadership while the links to the leader are slow, so that it learns late that it
+// has been replaced. Meanwhile it keeps receiving reads.
+func transferOverSlowLinks(w *world, _ *machine) func() {
 	lead := w.leader()
 	if lead == nil {
 		return func() {}
 	}
-	slow, wait := w.delay, time.Duration(0)
+	slow, wait := w.slowLinkDelay, time.Duration(0)
 	if w.chance(0.7) {
-		slow, wait = w.ramp()
+		slow, wait = w.growingDelay()
 	}
-	w.links(lead, true, false, memnet.Link{Delay: slow})
+	w.setLinksLocked(lead, true, false, memnet.Link{Delay: slow})
 	p := lead.process
 	w.work.Go(func() {
 		time.Sleep(wait)
-		w.transfer(p)
+		w.transferWhileReading(p)
 	})
-	return func() { w.links(lead, true, false, memnet.Link{}) }
+	return func() { w.setLinksLocked(lead, true, false, memnet.Link{}) }
 }
 
-// transfer asks the leader p to hand over, and looks at it meanwhile. Sometimes it
-// gets the leadership back soon, and with it what is still on its way.
-func (w *world) transfer(p *process) {
+// transferWhileReading requests a leadership transfer from the leader p, and reads from p meanwhile. Sometimes
+// leadership soon returns to p, while messages from its previous term are still in flight.
+func (w *world) transferWhileReading(p *process) {
 	ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 	defer cancel()
-	w.work.Go(func() { w.stare(ctx, p) })
-	if _, err := w.requestTransfer(ctx, p, ""); err != nil || w.toss() { // it may fail, as anything here
+	w.work.Go(func() { w.pollLeases(ctx, p) })
+	if _, err := w.requestTransfer(ctx, p, ""); err != nil || w.coinFlip() { // the transfer may fail, like any call here
 		return
 	}
-	time.Sleep(time.Duration(w.float() * float64(time.Second)))
+	time.Sleep(time.Duration(w.randomFloat() * float64(time.Second)))
 	_, _ = w.requestTransfer(ctx, p, p.node().ID())
 }
 
-// failedTransferTime is how long a transfer over slow links can pause grants after its caller has left.
+// failedTransferTime is how long a transfer over slow links can pause grants after its caller has given up.
 const failedTransferTime = 12 * time.Second
 
-// requestTransfer asks for another leader. The availability check waits for that, because an operator's
-// transfer is no failure of the leader.
+// requestTransfer requests a leadership transfer. The availability check is suspended meanwhile, because an
+// operator's transfer is not a failure of the leader.
 func (w *world) requestTransfer(ctx context.Context, p *process, to string) (leader string, err error) {
-	w.transfers.Add(1)
-	defer w.transfers.Add(-1)
+	w.transfersInFlight.Add(1)
+	defer w.transfersInFlight.Add(-1)
 	leader, err = p.node().Transfer(ctx, to)
 	if err != nil {
 		w.failedTransfer.extend(failedTransferTime)
@@ -254,18 +254,18 @@ func (w *world) requestTransfer(ctx context.Context, p *process, to string) (lea
 	return leader, err
 }
 
-// ramp returns a delay that grows to at most a second, and when it has. One that
-// was there at once would be a silence, after which a leader gives up.
-func (w *world) ramp() (delay func() time.Duration, grown time.Duration) {
-	began, most := time.Now(), time.Duration(w.float()*float64(time.Second))
-	return func() time.Duration { return min(most, time.Since(began)/2) }, 2 * most
+// growingDelay returns a delay function that grows to at most a second, and the time that it needs to get there. A
+// sudden delay would look like an outage, and the leader would step down.
+func (w *world) growingDelay() (delay func() time.Duration, rampTime time.Duration) {
+	began, maxDelay := time.Now(), time.Duration(w.randomFloat()*float64(time.Second))
+	return func() time.Duration { return min(maxDelay, time.Since(began)/2) }, 2 * maxDelay
 }
 
-// stareEvery is how often somebody looks who stares.
-const stareEvery = 100 * time.Millisecond
+// pollInterval is the time between two reads of pollLeases.
+const pollInterval = 100 * time.Millisecond
 
-// stare asks p again and again who has which lease. It does not wait for answers.
-func (w *world) stare(ctx context.Context, p *process) {
+// pollLeases reads the leases from p in turn, without waiting for the responses.
+func (w *world) pollLeases(ctx context.Context, p *process) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	for i := 0; ctx.Err() == nil; i++ {
@@ -276,7 +276,7 @@ func (w *world) stare(ctx context.Context, p *process) {
 			_, _ = recorder{p.node(), w, p}.Get(ctx, name)
 		})
 		select {
-		case <-time.After(stareEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 		}
 	}

@@ -13,45 +13,45 @@ import (
 
 // loseAllDisks crashes every node and gives it an empty disk. Sometimes the cluster record is lost too.
 func loseAllDisks(w *world, _ *machine) func() {
-	starting := slices.ContainsFunc(w.all(), func(m *machine) bool { return m.opening })
-	// A cluster that is lost again and again never grants anything, so that is kept rare.
-	if starting || w.guest() != nil || w.behind() != nil || w.forming && w.chance(0.85) {
-		return nothing
+	starting := slices.ContainsFunc(w.allMachines(), func(m *machine) bool { return m.opening })
+	// A cluster that is repeatedly lost while it forms never grants anything, so that is kept rare.
+	if starting || w.guest() != nil || w.withOutdatedFounders() != nil || w.forming && w.chance(0.85) {
+		return noop
 	}
 	w.loseCluster(w.chance(0.3))
 	return func() {
-		for _, m := range w.all() {
-			w.goOn(m)
+		for _, m := range w.allMachines() {
+			w.restartAsync(m)
 		}
 	}
 }
 
 // loseCluster leaves all machines stopped, with empty disks. w.mu is held.
 //
-// With a record, only the data of the leases is lost: clients continue, no grant ends early, and
-// tokens rise. Without one, the next cluster grants at once and the operator has to stop the
-// clients. Then only the clock makes tokens rise; see tokens.
+// With a cluster record, only the data of the leases is lost: clients continue, no grant ends early, and tokens
+// increase. Without one, the next cluster grants immediately and the operator has to stop the clients. Then only
+// the clock makes tokens increase; see tokenChecker.
 func (w *world) loseCluster(recordToo bool) {
-	if recordToo && w.memory != nil {
-		w.memory.SetRecord(cluster.Record{})
+	if recordToo && w.registry != nil {
+		w.registry.SetRecord(cluster.Record{})
 	}
-	newEra := w.memory == nil || w.recordIsLost()
-	w.tell("all disks are lost; a record remains: %t", !newEra)
-	for _, m := range w.all() {
+	newEra := w.registry == nil || w.recordIsLost()
+	w.tracef("all disks are lost; a record remains: %t", !newEra)
+	for _, m := range w.allMachines() {
 		w.stop(m, true)
-		m.disk = w.disk(m)
-		w.settle(m)
+		m.disk = w.newDisk(m)
+		w.assignPlace(m)
 	}
 	for _, p := range w.processes {
 		if p.client == nil || newEra { // includes nodes that are still closing, and those whose disk has moved
 			p.dead.Store(true)
 			w.network.Crash(p.host)
-			p.end()
+			p.cancel()
 		}
 	}
 	w.tokens.clusterLost(newEra)
-	w.erased = append(w.erased, w.now())
-	w.misdateFounders()
+	w.erasedAt = append(w.erasedAt, w.now())
+	w.drawFounderDateErrors()
 	w.wiped = nil
 	if !w.forming {
 		w.forming = true
@@ -63,13 +63,13 @@ func (w *world) loseCluster(recordToo bool) {
 func (w *world) awaitFormed() {
 	for done := false; !done; time.Sleep(500 * time.Millisecond) {
 		w.mu.Lock()
-		w.forming = w.leader() == nil || slices.ContainsFunc(w.all(), func(m *machine) bool {
-			return m.process == nil || !w.whole(m.process.node().Status())
+		w.forming = w.leader() == nil || slices.ContainsFunc(w.allMachines(), func(m *machine) bool {
+			return m.process == nil || !w.membershipComplete(m.process.node().Status())
 		})
 		if !w.forming {
-			w.tell("a new cluster has formed")
+			w.tracef("a new cluster has formed")
 		}
-		done = !w.forming || w.over
+		done = !w.forming || w.ending
 		w.mu.Unlock()
 	}
 }
@@ -82,7 +82,7 @@ func (w *world) erasures() (ops []oracle.Operation) {
 			continue
 		}
 		seen[o.Name] = true
-		for _, at := range w.erased {
+		for _, at := range w.erasedAt {
 			ops = append(ops, oracle.Operation{Name: o.Name, Kind: oracle.Erase, Caller: len(w.ops) + len(ops), Call: at, Return: at, Result: oracle.Succeeded})
 		}
 	}
@@ -91,27 +91,28 @@ func (w *world) erasures() (ops []oracle.Operation) {
 
 // loseRecord deletes the cluster record. No lease depends on it, and the leader has to write it again.
 func loseRecord(w *world, _ *machine) func() {
-	if w.memory != nil && w.wiped == nil && !w.forming && w.guest() == nil { // see mayStartEmpty
-		w.memory.SetRecord(cluster.Record{})
-		w.tell("the cluster record is deleted")
+	if w.registry != nil && w.wiped == nil && !w.forming && w.guest() == nil { // see mayStartEmpty
+		w.registry.SetRecord(cluster.Record{})
+		w.tracef("the cluster record is deleted")
 	}
-	return nothing
+	return noop
 }
 
-func (w *world) recordIsLost() bool { return w.memory != nil && w.memory.Record().Cluster == "" }
+func (w *world) recordIsLost() bool { return w.registry != nil && w.registry.Record().Cluster == "" }
 
-// mayStartEmpty reports whether a node with an empty disk is certain to join the present cluster.
-// One that finds no record and reaches no member forms a second cluster, which is a documented
-// limit. So a lost record is allowed only in runs in which some member always answers. w.mu is held.
+// mayStartEmpty reports whether a node with an empty disk is certain to join the current cluster. A node that finds
+// no record and reaches no member forms a second cluster, which is a documented limit. So a lost record is allowed
+// only in runs in which some member always responds. w.mu is held.
 func (w *world) mayStartEmpty() bool {
-	silences := func(kind string) bool { return kind != "lose record" && kind != "wipe" && kind != "old copy" }
-	return !w.forming && (!w.recordIsLost() || !slices.ContainsFunc(w.o.Faults, silences))
+	silencesMembers := func(kind string) bool { return kind != "lose record" && kind != "wipe" && kind != "old copy" }
+	return !w.forming && (!w.recordIsLost() || !slices.ContainsFunc(w.opts.Faults, silencesMembers))
 }
 
-// recorded waits until the record would protect the grants of the cluster of node if all disks were lost.
-func (w *world) recorded(ctx context.Context, node *raftlease.Node) error {
-	for ; w.memory != nil; time.Sleep(100 * time.Millisecond) {
-		if err := checkRecord(w.memory.Record(), node.Status()); err == nil || ctx.Err() != nil {
+// awaitRecordCovers waits until the cluster record would protect the grants of node's cluster if all disks were
+// lost.
+func (w *world) awaitRecordCovers(ctx context.Context, node *raftlease.Node) error {
+	for ; w.registry != nil; time.Sleep(100 * time.Millisecond) {
+		if err := checkRecord(w.registry.Record(), node.Status()); err == nil || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -125,14 +126,14 @@ func checkRecord(r cluster.Record, s raftlease.Status) error {
 	return nil
 }
 
-// ownRegistry is the registry as one process sees it. A crashed process cannot change the record.
-type ownRegistry struct {
+// processRegistry is the registry as one process sees it. A crashed process cannot change the record.
+type processRegistry struct {
 	cluster.Registry
 	process *process
 }
 
 // Swap implements cluster.Registry.
-func (r ownRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
+func (r processRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
 	if r.process.dead.Load() {
 		return errClosed
 	}

@@ -12,29 +12,29 @@ import (
 
 func TestCheckRecord(t *testing.T) {
 	status := raftlease.Status{Cluster: "c", NextToken: 100}
-	expect(t, checkRecord(cluster.Record{Cluster: "c", Token: 100, TTL: longTTL}, status), "")
+	assertErrorContains(t, checkRecord(cluster.Record{Cluster: "c", Token: 100, TTL: longTTL}, status), "")
 	for _, r := range []cluster.Record{
 		{},
 		{Cluster: "d", Token: 100, TTL: longTTL},
 		{Cluster: "c", Token: 99, TTL: longTTL},
 		{Cluster: "c", Token: 100, TTL: time.Second},
 	} {
-		expect(t, checkRecord(r, status), "does not cover")
+		assertErrorContains(t, checkRecord(r, status), "does not cover")
 	}
 }
 
-// The faults reach the nodes: the next cluster reads its host's date, and only a record makes it
-// wait and keeps its tokens above the last ones.
+// The injected dates reach the nodes: the next cluster reads its host's date, and only a cluster record makes it
+// wait and keeps its tokens above the previous ones.
 func TestLoseCluster_WithAClockThatIsBehind(t *testing.T) {
 	for _, recordToo := range []bool{false, true} {
-		scripted(t, 3, func(t *testing.T, w *world) {
+		runScript(t, 3, func(t *testing.T, w *world) {
 			acquire := func(owner string) lease.Grant {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if err := w.ready(ctx); err != nil {
+				if err := w.awaitAllReady(ctx); err != nil {
 					t.Fatal(err)
 				}
-				g, err := w.holder(w.machines["a"].process, owner).store().Acquire(ctx, "x", owner, longTTL)
+				g, err := w.newHolder(w.machines["a"].process, owner).store().Acquire(ctx, "x", owner, longTTL)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -43,9 +43,9 @@ func TestLoseCluster_WithAClockThatIsBehind(t *testing.T) {
 			old := acquire("old")
 			w.mu.Lock()
 			w.loseCluster(recordToo)
-			for _, m := range w.all() {
+			for _, m := range w.allMachines() {
 				m.dateError = -day
-				w.goOn(m)
+				w.restartAsync(m)
 			}
 			w.mu.Unlock()
 			next := acquire("next")

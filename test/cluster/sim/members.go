@@ -11,10 +11,10 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// list is what all nodes are given as the founders' addresses. w.mu is held.
-func (w *world) list() []string {
-	if w.memory != nil {
-		return nil // the record says it
+// founderAddrs returns the list of founders with which nodes start now. w.mu is held.
+func (w *world) founderAddrs() []string {
+	if w.registry != nil {
+		return nil // nodes use the cluster record instead
 	}
 	var addrs []string
 	for _, id := range w.ids {
@@ -25,40 +25,41 @@ func (w *world) list() []string {
 	return addrs
 }
 
-// behind returns a machine whose node was given another list, or nil. w.mu is held.
-func (w *world) behind() *machine {
+// withOutdatedFounders returns a machine whose node started with a different list of founders, or nil. w.mu is
+// held.
+func (w *world) withOutdatedFounders() *machine {
 	for _, id := range w.ids {
-		if m := w.machines[id]; !slices.Equal(m.list, w.list()) {
+		if m := w.machines[id]; !slices.Equal(m.founders, w.founderAddrs()) {
 			return m
 		}
 	}
 	return nil
 }
 
-// operate does what an operator does with a new list of founders: it restarts one node
-// after the other, each when the last one is ready.
-func (w *world) operate() {
+// rollOutFounders acts as the operator: whenever the list of founders changes, it restarts the nodes one at a time,
+// and waits for each to become ready.
+func (w *world) rollOutFounders() {
 	for {
 		time.Sleep(time.Second)
 		w.mu.Lock()
-		m, over := w.behind(), w.over
-		if m == nil || m.opening || m.leaving || over {
+		m, ending := w.withOutdatedFounders(), w.ending
+		if m == nil || m.opening || m.leaving || ending {
 			w.mu.Unlock()
-			if over {
+			if ending {
 				return
 			}
 			continue
 		}
-		w.tell("%s gets another list of founders", m.id)
-		w.stop(m, w.toss())
-		w.goOn(m)
+		w.tracef("%s gets a new list of founders", m.id)
+		w.stop(m, w.coinFlip())
+		w.restartAsync(m)
 		w.mu.Unlock()
-		w.isReady(m)
+		w.awaitNodeReady(m)
 	}
 }
 
-// isReady waits for some time until the node of m is ready.
-func (w *world) isReady(m *machine) {
+// awaitNodeReady waits up to 20 s for the node of m to become ready.
+func (w *world) awaitNodeReady(m *machine) {
 	for range 20 {
 		w.mu.Lock()
 		p := m.process
@@ -76,156 +77,160 @@ func (w *world) isReady(m *machine) {
 	}
 }
 
-// join adds a machine to the cluster, one at a time besides the first ones, and mostly
-// to the list of founders. At first it often reaches nobody but the leader, which may be
-// about to hand over: then the two believe the same, and one of them has no vote.
-func join(w *world, _ *machine) func() {
+// joinGuest adds a guest to the cluster, and usually to the list of founders. There is at most one guest at a time.
+// At first the guest often reaches only the leader, which may be about to transfer leadership. The two then share
+// an outdated view, and one of them has no vote.
+func joinGuest(w *world, _ *machine) func() {
 	lead := w.leader()
 	if lead == nil || w.guest() != nil {
 		return func() {}
 	}
-	slow, wait := w.ramp()
+	slow, wait := w.growingDelay()
 	if w.chance(0.3) {
 		slow, wait = nil, 0
 	}
-	w.links(lead, true, false, memnet.Link{Delay: slow})
-	p, moves := lead.process, w.chance(0.8)
+	w.setLinksLocked(lead, true, false, memnet.Link{Delay: slow})
+	p, transfers := lead.process, w.chance(0.8)
 	w.work.Go(func() {
 		time.Sleep(wait)
-		if w.enter(lead) && moves {
-			time.Sleep(time.Duration(w.float() * float64(600*time.Millisecond)))
-			w.transfer(p)
+		if w.addGuest(lead) && transfers {
+			time.Sleep(time.Duration(w.randomFloat() * float64(600*time.Millisecond)))
+			w.transferWhileReading(p)
 		}
 	})
-	return func() { w.links(lead, true, false, memnet.Link{}) }
+	return func() { w.setLinksLocked(lead, true, false, memnet.Link{}) }
 }
 
-// enter starts a guest that first reaches lead, and reports whether it may.
-func (w *world) enter(lead *machine) bool {
+// addGuest starts a guest that can initially reach lead, and perhaps no other machine. It returns false if no guest
+// may join now.
+func (w *world) addGuest(lead *machine) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.guest() != nil || !w.mayStartEmpty() {
 		return false
 	}
-	if w.lastGuest == "" || w.toss() { // else the one that was removed comes again
-		w.guests++
-		w.lastGuest = fmt.Sprintf("guest%d", w.guests)
+	if w.lastGuest == "" || w.coinFlip() { // otherwise the guest that was removed returns
+		w.nameCounter++
+		w.lastGuest = fmt.Sprintf("guest%d", w.nameCounter)
 	}
 	before := w.machines[w.lastGuest]
-	m := w.machine(w.lastGuest)
+	m := w.newMachine(w.lastGuest)
 	if before != nil {
-		m.host = before.host // not the host that it has moved from, which is yet to crash; see successor
+		m.host = before.host // not its original host, which has yet to crash; see startSuccessor
 	}
 	if slices.ContainsFunc(w.ids, func(id string) bool { return w.machines[id].addr == m.addr }) {
-		w.rename(m) // another one was given its address
+		w.assignNewAddress(m) // another machine has taken its address
 	}
 	m.founder = w.chance(0.8)
 	for _, id := range w.ids {
 		l := memnet.Link{Cut: id != lead.id && w.chance(0.85)}
-		w.link(id, m.id, l)
-		w.link(m.id, id, l)
+		w.setLink(id, m.id, l)
+		w.setLink(m.id, id, l)
 	}
 	w.ids = append(w.ids, m.id)
-	w.goOn(m)
-	w.later(mendLimit, func() {
+	w.restartAsync(m)
+	w.afterRandomDelay(maxRepairDelay, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.links(m, true, true, memnet.Link{})
+		w.setLinksLocked(m, true, true, memnet.Link{})
 	})
 	return true
 }
 
-// guest returns the machine that was not there at first, or nil.
+// guest returns the machine that joined after the start, or nil. w.mu is held.
 func (w *world) guest() *machine {
-	if len(w.ids) == w.o.Nodes {
+	if len(w.ids) == w.opts.Nodes {
 		return nil
 	}
 	return w.machines[w.ids[len(w.ids)-1]]
 }
 
-// remove takes the guest out of the list of founders, stops it and removes it from the
-// cluster. That is repeated until it is done: what is half removed belongs nowhere.
-func remove(w *world, _ *machine) func() {
+// removeGuest takes the guest out of the list of founders, stops it and removes it from the cluster. It retries
+// until that succeeds, because a half-removed node belongs to no cluster.
+func removeGuest(w *world, _ *machine) func() {
 	m := w.guest()
 	if m == nil || m.leaving || w.wiped != nil {
 		return func() {}
 	}
 	m.founder = false
-	founders := slices.Clone(w.ids[:w.o.Nodes])
+	founders := slices.Clone(w.ids[:w.opts.Nodes])
 	w.work.Go(func() {
-		for !w.retire(m) {
+		for !w.tryRetire(m) {
 			time.Sleep(100 * time.Millisecond)
 		}
-		for i := 0; !w.evict(m, founders[i%len(founders)]); i++ {
-			w.recall(m)
+		for i := 0; !w.tryRemoveMember(m, founders[i%len(founders)]); i++ {
+			w.restartToPassVote(m)
 			time.Sleep(100 * time.Millisecond)
 		}
 	})
 	return func() {}
 }
 
-// retire stops m when all nodes know that it is no founder, and it has no vote any more.
-func (w *world) retire(m *machine) bool {
+// tryRetire stops m and marks it as leaving, once all nodes have the list of founders without it and it has lost
+// its vote. With a registry, m need not have lost its vote. It reports whether it stopped m.
+func (w *world) tryRetire(m *machine) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lead := w.leader()
-	votes := lead == nil || lead == m || slices.ContainsFunc(lead.process.node().Status().Members, func(s raftlease.Member) bool {
+	mayVote := lead == nil || lead == m || slices.ContainsFunc(lead.process.node().Status().Members, func(s raftlease.Member) bool {
 		return s.ID == m.id && s.Voter
 	})
-	if (w.behind() != nil || m.opening || votes && w.memory == nil) && !w.over {
+	if (w.withOutdatedFounders() != nil || m.opening || mayVote && w.registry == nil) && !w.ending {
 		return false
 	}
 	m.leaving = true
 	if m.place != nil {
 		m.place.SetLeaving(true)
 	}
-	w.stop(m, w.toss())
+	w.stop(m, w.coinFlip())
 	return true
 }
 
-// recall starts the retired m once more if the others have no majority without it, and closes it in good
-// order, so that it passes its vote on. No cluster can remove its only voter, or one of two, that is down.
-func (w *world) recall(m *machine) {
+// restartToPassVote starts the retired m once more if the other nodes have no majority without it, and closes it
+// gracefully so that it passes on its vote. A cluster cannot remove a stopped voter if that is its only voter, or
+// one of two.
+func (w *world) restartToPassVote(m *machine) {
 	w.mu.Lock()
-	if m.opening || !w.needs(m) {
+	if m.opening || !w.neededForQuorum(m) {
 		w.mu.Unlock()
 		return
 	}
 	m.opening = true
-	p := w.process(m, m.id+".recalled")
+	p := w.newProcess(m, m.id+".recalled")
 	w.mu.Unlock()
-	defer p.end()
-	if node, err := w.open(m, p); err == nil { // else the last process is still closing
-		w.tell("node %s starts, to pass its vote on", p.name)
+	defer p.cancel()
+	if node, err := w.openNode(m, p); err == nil { // otherwise the previous process is still closing
+		w.tracef("node %s starts, to pass its vote on", p.name)
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
 		_ = node.Ready(ctx)
-		w.tell("node %s has stopped: %v", p.name, w.close(p, node))
+		w.tracef("node %s has stopped: %v", p.name, w.closeNode(p, node))
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m.disk.leave(p)
+	m.disk.detach(p)
 	m.opening = false
 }
 
-// needs reports whether m is, by the record, the only voter or one of two. w.mu is held.
-func (w *world) needs(m *machine) bool {
-	if w.memory == nil || m.last == nil {
+// neededForQuorum reports whether the cluster record lists m as the only voter, or as one of two. w.mu is held.
+func (w *world) neededForQuorum(m *machine) bool {
+	if w.registry == nil || m.lastProcess == nil {
 		return false
 	}
-	its := func(v cluster.Voter) bool { return onDisk(m.last.node().Owner(), v.Server) }
-	return slices.ContainsFunc(w.memory.Record().Voters, func(voters []cluster.Voter) bool {
-		return len(voters) <= 2 && slices.ContainsFunc(voters, its)
+	isServerOfM := func(v cluster.Voter) bool { return ownerIsServer(m.lastProcess.node().Owner(), v.Server) }
+	return slices.ContainsFunc(w.registry.Record().Voters, func(voters []cluster.Voter) bool {
+		return len(voters) <= 2 && slices.ContainsFunc(voters, isServerOfM)
 	})
 }
 
-// evict asks one node to remove m, and reports whether m is gone.
-func (w *world) evict(m *machine, via string) bool {
+// tryRemoveMember requests the removal of m through the node via. It returns true if m was removed or the run is
+// over.
+func (w *world) tryRemoveMember(m *machine, via string) bool {
 	w.mu.Lock()
-	p, over := w.machines[via].process, w.over
+	p, ending := w.machines[via].process, w.ending
 	w.mu.Unlock()
-	if over || p == nil {
-		return over
+	if ending || p == nil {
+		return ending
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -234,7 +239,7 @@ func (w *world) evict(m *machine, via string) bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.tell("%s is no member any more", m.id)
+	w.tracef("%s is no longer a member", m.id)
 	if m.place != nil {
 		m.place.End()
 	}
@@ -242,8 +247,8 @@ func (w *world) evict(m *machine, via string) bool {
 	return true
 }
 
-// all returns the machines of the cluster. w.mu is held.
-func (w *world) all() []*machine {
+// allMachines returns the machines of the cluster. w.mu is held.
+func (w *world) allMachines() []*machine {
 	all := make([]*machine, len(w.ids))
 	for i, id := range w.ids {
 		all[i] = w.machines[id]
@@ -251,8 +256,8 @@ func (w *world) all() []*machine {
 	return all
 }
 
-// members returns the ids of all machines.
-func (w *world) members() []string {
+// memberIDs returns the IDs of the machines of the cluster. It takes w.mu.
+func (w *world) memberIDs() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.ids)

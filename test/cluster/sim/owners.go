@@ -9,37 +9,36 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// longTTL is what somebody asks for who does not know how short the others are.
+// longTTL is the TTL of a caller that does not know how short the other callers' TTLs are.
 const longTTL = 30 * time.Second
 
-// twin lets several processes act as one owner: services with the same
-// configuration. A store gives all of them the same grant. Some want a name that is
-// free, for which somebody else waits, some one that a holder has by now. Often
-// another leader comes, who knows only what was recorded.
-func twin(w *world, _ *machine) func() {
-	w.guests++
-	g := lease.Grant{Name: fmt.Sprintf("twins-%d", w.guests), Owner: fmt.Sprintf("twin-%d", w.guests)}
-	if b := w.beliefs.some(w.float()); b != nil && w.chance(0.3) {
+// shareOwner makes several processes act as one owner, like services with identical configurations. The store gives
+// all of them the same grant. They request either a free name or one that a holder already has, and a rival waits
+// for it. Often leadership moves meanwhile, to a node that knows only what the log contains.
+func shareOwner(w *world, _ *machine) func() {
+	w.nameCounter++
+	g := lease.Grant{Name: fmt.Sprintf("twins-%d", w.nameCounter), Owner: fmt.Sprintf("twin-%d", w.nameCounter)}
+	if b := w.trackers.pick(w.randomFloat()); b != nil && w.chance(0.3) {
 		g = *b.grant.Load()
 	}
-	w.tell("several act as %s, and want %q", g.Owner, g.Name)
-	for range 2 + int(2*w.float()) {
-		if p := w.anybody(); p != nil {
-			h := w.holder(p, g.Owner)
-			w.work.Go(func() { h.share(g) })
+	w.tracef("several processes act as %s, and request %q", g.Owner, g.Name)
+	for range 2 + int(2*w.randomFloat()) {
+		if p := w.randomProcess(); p != nil {
+			h := w.newHolder(p, g.Owner)
+			w.work.Go(func() { h.shareGrant(g) })
 		}
 	}
-	p, moves := w.anybody(), w.toss()
+	p, transfers := w.randomProcess(), w.coinFlip()
 	if p == nil {
-		return nothing
+		return noop
 	}
-	h := w.holder(p, g.Owner+".rival")
-	if moves {
-		w.passed++
+	h := w.newHolder(p, g.Owner+".rival")
+	if transfers {
+		w.requestedTransfers++
 	}
 	w.work.Go(func() {
-		h.pause(h.between(0, 5*time.Second))
-		if moves {
+		h.sleep(h.randomDuration(0, 5*time.Second))
+		if transfers {
 			ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 			_, _ = p.node().Transfer(ctx, "")
 			cancel()
@@ -47,93 +46,93 @@ func twin(w *world, _ *machine) func() {
 		ctx, cancel := context.WithTimeout(p.ctx, longTTL)
 		defer cancel()
 		if g, err := h.store().AcquireWait(ctx, g.Name, h.name, time.Second); err == nil {
-			defer h.stop(h.believe(g))
-			h.pause(time.Second)
+			defer h.endHold(h.trackHold(g))
+			h.sleep(time.Second)
 		}
 	})
-	return nothing
+	return noop
 }
 
-// share acts as the owner of g, with a ttl that the others do not know, and
-// believes in what it gets. It does not release what may be another's.
-func (h *holder) share(g lease.Grant) {
-	if !h.pause(h.between(0, 5*time.Millisecond).Truncate(tick)) {
+// shareGrant acts as the owner of g, with a TTL that the other holders do not know, and relies on each grant that
+// it receives. It never releases the grant, which others may be using.
+func (h *holder) shareGrant(g lease.Grant) {
+	if !h.sleep(h.randomDuration(0, 5*time.Millisecond).Truncate(tick)) {
 		return
 	}
 	ttl := append(ttls, longTTL)[h.rng.IntN(len(ttls)+1)]
-	do := h.rng.IntN(4)
+	operation := h.rng.IntN(4)
 	for range 1 + h.rng.IntN(4) {
-		ctx, cancel := context.WithTimeout(h.process.ctx, h.between(10*time.Millisecond, 10*time.Second))
+		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, 10*time.Second))
 		var err error
 		switch {
-		case do == 0 && g.Token > 0:
+		case operation == 0 && g.Token > 0:
 			g, err = h.store().Renew(ctx, g, ttl)
-		case do == 1:
+		case operation == 1:
 			g, err = h.store().AcquireWait(ctx, g.Name, g.Owner, ttl)
 		default:
 			g, err = h.store().Acquire(ctx, g.Name, g.Owner, ttl)
 		}
 		cancel()
-		if err != nil || h.world.spent(g) {
+		if err != nil || h.world.mayBeReleased(g) {
 			return
 		}
-		b := h.believe(g)
-		defer h.stop(b)
-		do, ttl = 0, max(time.Second, h.between(ttl*3/4, ttl).Truncate(time.Millisecond))
-		if !h.pause(h.between(0, ttl/2)) {
+		tracker := h.trackHold(g)
+		defer h.endHold(tracker)
+		operation, ttl = 0, max(time.Second, h.randomDuration(ttl*3/4, ttl).Truncate(time.Millisecond))
+		if !h.sleep(h.randomDuration(0, ttl/2)) {
 			return
 		}
 	}
-	h.pause(ttl)
+	h.sleep(ttl)
 }
 
-// clients lets a process come that is no member, for a while. Some of its owners
-// have names that begin as those of a node's own service do.
-func clients(w *world, m *machine) func() {
-	if w.strangers > 0 {
-		return nothing
+// startClient runs a client process for a while. Some of its owner names start with a node's owner name, like those
+// of the service that embeds the node.
+func startClient(w *world, m *machine) func() {
+	if w.foreignNodes > 0 {
+		return noop
 	}
-	w.guests++
-	w.newcomers++
-	host := w.machine(fmt.Sprintf("client%d", w.guests))
+	w.nameCounter++
+	w.connectingClients++
+	host := w.newMachine(fmt.Sprintf("client%d", w.nameCounter))
 	w.connect(host)
-	p := w.process(host, host.id)
+	p := w.newProcess(host, host.id)
 	var addrs []string
 	for _, id := range w.ids {
 		addrs = append(addrs, w.machines[id].addr)
 	}
-	c, err := client.Open(client.Config{Addrs: addrs, Dial: p.net.Dial, Logger: quiet})
+	c, err := client.Open(client.Config{Addrs: addrs, Dial: p.net.Dial, Logger: discardLogger})
 	if err != nil {
-		w.fault(fmt.Errorf("open client: %w", err))
-		return nothing
+		w.reportViolation(fmt.Errorf("open client: %w", err))
+		return noop
 	}
 	p.client = c
 	var callers []*holder
 	for i := range 2 {
 		name := fmt.Sprintf("%s.%d", p.name, i)
-		if m.process != nil && w.toss() {
+		if m.process != nil && w.coinFlip() {
 			name = m.process.node().Owner() + "/" + name
 		}
-		callers = append(callers, w.holder(p, name))
+		callers = append(callers, w.newHolder(p, name))
 	}
 	w.work.Go(func() {
-		_, _ = c.List(p.ctx, "") // a client stays with the cluster that answers first
+		_, _ = c.List(p.ctx, "") // a client stays with the first cluster that responds
 		w.mu.Lock()
-		w.newcomers--
+		w.connectingClients--
 		w.mu.Unlock()
 		for _, h := range callers {
-			w.work.Go(h.work)
+			w.work.Go(h.runWorkload)
 		}
 	})
-	w.later(2*mendLimit, func() {
-		w.tell("%s ends", p.name)
-		if took := w.within(clientLimit, "close "+p.name, func() { _ = c.Close() }); took > clientLimit {
-			w.fault(fmt.Errorf("close %s: it took %v, want at most %v", p.name, took, clientLimit))
+	w.afterRandomDelay(2*maxRepairDelay, func() {
+		w.tracef("%s ends", p.name)
+		if took := w.timeCall(clientCloseLimit, "close "+p.name, func() { _ = c.Close() }); took > clientCloseLimit {
+			w.reportViolation(fmt.Errorf("close %s: it took %v, want at most %v", p.name, took, clientCloseLimit))
 		}
-		p.end()
+		p.cancel()
 	})
-	return nothing
+	return noop
 }
 
-// clientLimit is more than a client needs to close (client.Client).
-const clientLimit = 3 * time.Second
+// clientCloseLimit is longer than client.Client needs to close.
+const clientCloseLimit = 3 * time.Second

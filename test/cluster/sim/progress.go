@@ -12,18 +12,18 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
-// progress demands it of a cluster without faults, and the same state
-// everywhere. It returns how many elections there were.
-func (w *world) progress() (elections int) {
-	ctx, cancel := context.WithTimeout(context.Background(), healLimit)
+// checkProgress checks that the repaired cluster grants every name, and that all nodes reach the same state. It
+// returns the number of elections after the first.
+func (w *world) checkProgress() (elections int) {
+	ctx, cancel := context.WithTimeout(context.Background(), recoveryLimit)
 	defer cancel()
-	if err := w.ready(ctx); err != nil {
-		w.fault(fmt.Errorf("no progress after all was mended: %w", err))
+	if err := w.awaitAllReady(ctx); err != nil {
+		w.reportViolation(fmt.Errorf("no progress after all faults were repaired: %w", err))
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, id := range w.ids {
 			if p := w.machines[id].process; p != nil {
-				w.tell("%s: %+v", p.name, p.node().Status())
+				w.tracef("%s: %+v", p.name, p.node().Status())
 			}
 		}
 		return 0
@@ -31,7 +31,7 @@ func (w *world) progress() (elections int) {
 	w.mu.Lock()
 	p := w.machines[w.ids[0]].process
 	for _, id := range w.ids {
-		w.machines[id].process.end() // its holders only
+		w.machines[id].process.cancel() // stops only the holders, not the node
 	}
 	w.mu.Unlock()
 	for _, name := range w.names {
@@ -39,26 +39,26 @@ func (w *world) progress() (elections int) {
 		g, err := recorder{p.node(), w, p}.AcquireWait(ctx, name, "last", time.Second)
 		cancel()
 		if err != nil {
-			w.fault(fmt.Errorf("no progress after all was mended: %w", err))
+			w.reportViolation(fmt.Errorf("no progress after all faults were repaired: %w", err))
 			continue
 		}
-		w.held(oracle.Hold{Name: p.inEra(g.Name), Owner: g.Owner, Token: g.Token, From: w.now(), To: w.now()})
+		w.recordHold(oracle.Hold{Name: p.nameInEra(g.Name), Owner: g.Owner, Token: g.Token, From: w.now(), To: w.now()})
 	}
-	ctx, cancel = context.WithTimeout(context.Background(), healLimit)
+	ctx, cancel = context.WithTimeout(context.Background(), recoveryLimit)
 	defer cancel()
-	w.violation(w.alike(ctx))
-	w.violation(w.recorded(ctx, p.node()))
-	w.violation(w.tokens.check())
+	w.traceViolation(w.compareStates(ctx))
+	w.traceViolation(w.awaitRecordCovers(ctx, p.node()))
+	w.traceViolation(w.tokens.check())
 	return int(p.node().Status().Term) - 1
 }
 
-// steady reports whether leaders have no reason to change in this run.
-func (w *world) steady() bool {
-	return w.calm && !slices.Contains(w.o.Faults, "slow flush") && !slices.Contains(w.o.Faults, "old copy")
+// expectsStableLeader reports whether the leader has no reason to change in this run, except on request.
+func (w *world) expectsStableLeader() bool {
+	return w.harmlessOnly && !slices.Contains(w.opts.Faults, "slow flush") && !slices.Contains(w.opts.Faults, "old copy")
 }
 
-// term is the highest that a node knows.
-func (w *world) term() int {
+// highestTerm returns the highest term that any node knows. It takes w.mu.
+func (w *world) highestTerm() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	term := uint64(0)
@@ -70,52 +70,51 @@ func (w *world) term() int {
 	return int(term)
 }
 
-// alike waits until all nodes have applied the same entries, and compares what
-// they made of them.
-func (w *world) alike(ctx context.Context) error {
-	type local struct {
+// compareStates waits until all nodes have applied the same entries, and compares their lease records.
+func (w *world) compareStates(ctx context.Context) error {
+	type nodeState struct {
 		records []lease.Record
 		index   uint64
 	}
 	for ; ; time.Sleep(50 * time.Millisecond) {
-		var states []local
-		for _, id := range w.members() {
+		var states []nodeState
+		for _, id := range w.memberIDs() {
 			w.mu.Lock()
 			p := w.machines[id].process
 			w.mu.Unlock()
 			if p == nil {
 				break
 			}
-			records, index, err := p.node().ListStale(context.Background(), "") // asks nobody
+			records, index, err := p.node().ListStale(context.Background(), "") // reads only local state
 			if err != nil {
 				return fmt.Errorf("node %s: %w", id, err)
 			}
-			states = append(states, local{records, index})
+			states = append(states, nodeState{records, index})
 		}
-		same := len(states) == len(w.members())
+		same := len(states) == len(w.memberIDs())
 		for _, s := range states {
 			same = same && s.index == states[0].index
 		}
 		if same {
 			for i, s := range states[1:] {
 				if !reflect.DeepEqual(s.records, states[0].records) {
-					return fmt.Errorf("at index %d node %s has %+v, node %s has %+v", s.index, w.members()[0], states[0].records, w.members()[i+1], s.records)
+					return fmt.Errorf("at index %d node %s has %+v, node %s has %+v", s.index, w.memberIDs()[0], states[0].records, w.memberIDs()[i+1], s.records)
 				}
 			}
 			return nil
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("the nodes %v do not come to the same index: %+v", w.members(), states)
+			return fmt.Errorf("the nodes %v do not reach the same index: %+v", w.memberIDs(), states)
 		}
 	}
 }
 
-// ready waits until every node of the cluster is.
-func (w *world) ready(ctx context.Context) error {
-	if err := w.gone(ctx); err != nil {
+// awaitAllReady waits until every node of the cluster is ready.
+func (w *world) awaitAllReady(ctx context.Context) error {
+	if err := w.awaitMembershipSettled(ctx); err != nil {
 		return err
 	}
-	for _, id := range w.members() {
+	for _, id := range w.memberIDs() {
 		for {
 			w.mu.Lock()
 			p, startErr := w.machines[id].process, w.startErr
@@ -132,18 +131,18 @@ func (w *world) ready(ctx context.Context) error {
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-ctx.Done():
-				return fmt.Errorf("node %s does not run: %w", id, errors.Join(startErr, context.Cause(ctx)))
+				return fmt.Errorf("node %s is not running: %w", id, errors.Join(startErr, context.Cause(ctx)))
 			}
 		}
 	}
 	return nil
 }
 
-// gone waits until no machine is leaving, and all have the present list of founders.
-func (w *world) gone(ctx context.Context) error {
+// awaitMembershipSettled waits until no machine is leaving, and all nodes have the current list of founders.
+func (w *world) awaitMembershipSettled(ctx context.Context) error {
 	for {
 		w.mu.Lock()
-		at := slices.IndexFunc(w.ids, func(id string) bool { return w.machines[id].leaving || w.machines[id] == w.behind() })
+		at := slices.IndexFunc(w.ids, func(id string) bool { return w.machines[id].leaving || w.machines[id] == w.withOutdatedFounders() })
 		id := ""
 		if at >= 0 {
 			id = w.ids[at]

@@ -11,37 +11,37 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
-// soon is how long after the end of its ctx a call may return.
-const soon = 500 * time.Millisecond
+// maxReturnDelay is how long after the end of its context a call may return.
+const maxReturnDelay = 500 * time.Millisecond
 
-// recorder is a node or a client whose operations are written down.
+// recorder wraps a node or a client, and records its operations for the oracle.
 type recorder struct {
-	to      store
+	inner   store
 	world   *world
 	process *process
 }
 
-// member is a recorder of a node, which lets jobs stop before it closes.
-type member struct {
+// drainingRecorder is the recorder of a node. Like the node, it lets jobs stop before the node closes.
+type drainingRecorder struct {
 	recorder
 	lease.Drainer
 }
 
-// call is an operation under way.
+// call is an operation in flight.
 type call struct {
 	oracle.Operation
-	gone *atomic.Int64 // when its ctx ended; 0 while it has not
-	stop func() bool
+	ctxEndedAt      *atomic.Int64 // when its context ended; 0 until then
+	stopWatchingCtx func() bool
 }
 
 // Guarantee implements lease.Store.
-func (r recorder) Guarantee() lease.Guarantee { return r.to.Guarantee() }
+func (r recorder) Guarantee() lease.Guarantee { return r.inner.Guarantee() }
 
 // Acquire implements lease.Store.
 func (r recorder) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	o := r.begin(ctx, oracle.Acquire, name, owner)
-	g, err := r.to.Acquire(ctx, name, owner, ttl)
-	r.granted(&o, g, err)
+	g, err := r.inner.Acquire(ctx, name, owner, ttl)
+	r.endWithGrant(&o, g, err)
 	return g, err
 }
 
@@ -51,14 +51,14 @@ func (r recorder) AcquireAll(ctx context.Context, names []string, owner string, 
 	for i, name := range names {
 		calls[i] = r.begin(ctx, oracle.Acquire, name, owner)
 	}
-	grants, err := r.to.AcquireAll(ctx, names, owner, ttl)
+	grants, err := r.inner.AcquireAll(ctx, names, owner, ttl)
 	held, refused := errors.AsType[*lease.HeldError](err)
 	for i := range calls {
 		switch {
 		case err == nil:
-			r.granted(&calls[i], grants[i], nil)
+			r.endWithGrant(&calls[i], grants[i], nil)
 		case refused && held.Name != names[i]:
-			r.end(&calls[i], lease.ErrUnavailable) // nothing is said of this name
+			r.end(&calls[i], lease.ErrUnavailable) // the error implies nothing about this name
 		default:
 			r.end(&calls[i], err)
 		}
@@ -69,8 +69,8 @@ func (r recorder) AcquireAll(ctx context.Context, names []string, owner string, 
 // AcquireWait implements lease.Waiter.
 func (r recorder) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	o := r.begin(ctx, oracle.Wait, name, owner)
-	g, err := r.to.AcquireWait(ctx, name, owner, ttl)
-	r.granted(&o, g, err)
+	g, err := r.inner.AcquireWait(ctx, name, owner, ttl)
+	r.endWithGrant(&o, g, err)
 	return g, err
 }
 
@@ -78,8 +78,8 @@ func (r recorder) AcquireWait(ctx context.Context, name, owner string, ttl time.
 func (r recorder) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	o := r.begin(ctx, oracle.Renew, g.Name, g.Owner)
 	o.Token, o.ValidFor = g.Token, ttl
-	next, err := r.to.Renew(ctx, g, ttl)
-	r.granted(&o, next, err)
+	next, err := r.inner.Renew(ctx, g, ttl)
+	r.endWithGrant(&o, next, err)
 	return next, err
 }
 
@@ -87,8 +87,8 @@ func (r recorder) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (
 func (r recorder) Release(ctx context.Context, g lease.Grant) error {
 	o := r.begin(ctx, oracle.Release, g.Name, g.Owner)
 	o.Token = g.Token
-	r.world.release(g)
-	err := r.to.Release(ctx, g)
+	r.world.noteRelease(g)
+	err := r.inner.Release(ctx, g)
 	r.end(&o, err)
 	return err
 }
@@ -96,7 +96,7 @@ func (r recorder) Release(ctx context.Context, g lease.Grant) error {
 // Get implements lease.Inspector.
 func (r recorder) Get(ctx context.Context, name string) (lease.Record, error) {
 	o := r.begin(ctx, oracle.Get, name, "")
-	got, err := r.to.Get(ctx, name)
+	got, err := r.inner.Get(ctx, name)
 	if errors.Is(err, lease.ErrNotFound) {
 		r.end(&o, nil)
 		return got, err
@@ -110,26 +110,26 @@ func (r recorder) Get(ctx context.Context, name string) (lease.Record, error) {
 func (r recorder) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	o := r.begin(ctx, oracle.Put, g.Name, g.Owner)
 	o.Token, o.Data = g.Token, string(data)
-	err := r.to.Put(ctx, g, data)
+	err := r.inner.Put(ctx, g, data)
 	r.end(&o, err)
 	return err
 }
 
 func (r recorder) begin(ctx context.Context, kind oracle.Kind, name, owner string) call {
-	c := call{Operation: oracle.Operation{Name: r.process.inEra(name), Kind: kind, Owner: owner, Call: r.world.now()}, gone: new(atomic.Int64)}
-	c.stop = context.AfterFunc(ctx, func() { c.gone.Store(int64(r.world.now())) })
+	c := call{Operation: oracle.Operation{Name: r.process.nameInEra(name), Kind: kind, Owner: owner, Call: r.world.now()}, ctxEndedAt: new(atomic.Int64)}
+	c.stopWatchingCtx = context.AfterFunc(ctx, func() { c.ctxEndedAt.Store(int64(r.world.now())) })
 	return c
 }
 
-// granted is end with what the holder may believe.
-func (r recorder) granted(o *call, g lease.Grant, err error) {
+// endWithGrant is like end, and also records the token and how long the holder may rely on the grant.
+func (r recorder) endWithGrant(o *call, g lease.Grant, err error) {
 	if err == nil {
 		if !r.process.dead.Load() {
-			r.world.tokens.grant(r.process.era, g.Token)
+			r.world.tokens.noteGrant(r.process.era, g.Token)
 		}
-		o.Token, o.ValidFor = g.Token, 0 // an answer that is late promises nothing
+		o.Token, o.ValidFor = g.Token, 0 // a grant that has already expired promises nothing
 		if left := g.Remaining(); left > 0 {
-			// By the holder's clock, which may be fast by its drift.
+			// Remaining uses the holder's clock, so allow for its drift.
 			o.ValidFor = r.world.now() - o.Call + lease.Shorter(left)
 		}
 	}
@@ -138,9 +138,9 @@ func (r recorder) granted(o *call, g lease.Grant, err error) {
 
 func (r recorder) end(o *call, err error) {
 	o.Return = r.world.now()
-	o.stop()
-	if gone := time.Duration(o.gone.Load()); gone > 0 && o.Return > gone+soon && !r.process.dead.Load() {
-		r.world.fault(fmt.Errorf("%v: it returned %v after its ctx had ended", o.Operation, o.Return-gone))
+	o.stopWatchingCtx()
+	if ctxEnded := time.Duration(o.ctxEndedAt.Load()); ctxEnded > 0 && o.Return > ctxEnded+maxReturnDelay && !r.process.dead.Load() {
+		r.world.reportViolation(fmt.Errorf("%v: returned %v after its context had ended", o.Operation, o.Return-ctxEnded))
 	}
 	var held *lease.HeldError
 	switch {
@@ -158,11 +158,11 @@ func (r recorder) end(o *call, err error) {
 	case errors.Is(err, lease.ErrUnavailable), errors.Is(err, lease.ErrClosed):
 		o.Result = oracle.NotExecuted
 	default:
-		r.world.fault(fmt.Errorf("%v: an error of no known kind: %w", o.Operation, err))
+		r.world.reportViolation(fmt.Errorf("%v: unexpected kind of error: %w", o.Operation, err))
 		return
 	}
 	if o.Result == oracle.Unknown && o.Kind == oracle.Get {
-		return // a read that nobody heard
+		return // a read without a result constrains nothing
 	}
-	r.world.did(o.Operation)
+	r.world.recordOperation(o.Operation)
 }

@@ -26,20 +26,20 @@ func (i *Installs) Add(other Installs) {
 	i.All, i.Diverged, i.Beyond = i.All+other.All, i.Diverged+other.Diverged, i.Beyond+other.Beyond
 }
 
-// replicas checks Raft's invariants at every disk write and at every applied entry. Callers would
-// notice a violation only if that replica became leader before a snapshot or a restart repaired it.
-type replicas struct {
+// replicaChecker checks Raft's invariants at every disk write and at every applied entry. Callers would notice a
+// violation only if that replica became leader before a snapshot or a restart repaired it.
+type replicaChecker struct {
 	mu       sync.Mutex
 	clusters map[string]*ledger
 	installs Installs
 	violated bool // only the first violation is reported, because it causes many more
 }
 
-// ledger is what the replicas of one cluster have stored and applied.
+// ledger records what the replicas of one cluster have stored and applied.
 type ledger struct {
 	stored  map[entryID]storedEntry
 	applied map[uint64]appliedEntry // by index
-	term    uint64                  // the highest in stored
+	term    uint64                  // the highest term in stored
 }
 
 type entryID struct{ index, term uint64 }
@@ -57,8 +57,8 @@ type appliedEntry struct {
 	commitTerm uint64 // it was committed in this term or an earlier one
 }
 
-// ledger returns the ledger of a cluster. r.mu is held.
-func (r *replicas) ledger(cluster string) *ledger {
+// ledgerOf returns the ledger of a cluster. r.mu is held.
+func (r *replicaChecker) ledgerOf(cluster string) *ledger {
 	if r.clusters == nil {
 		r.clusters = map[string]*ledger{}
 	}
@@ -68,8 +68,8 @@ func (r *replicas) ledger(cluster string) *ledger {
 	return r.clusters[cluster]
 }
 
-// first returns err if it is the first violation, and nil otherwise. r.mu is held.
-func (r *replicas) first(err error) error {
+// onlyFirst returns err if it is the first violation, and nil otherwise. r.mu is held.
+func (r *replicaChecker) onlyFirst(err error) error {
 	if err == nil || r.violated {
 		return nil
 	}
@@ -77,19 +77,19 @@ func (r *replicas) first(err error) error {
 	return err
 }
 
-// apply checks that all replicas apply the same entry at an index and reach the same state, and
-// that none skips an entry that another has applied. began reports the first entry of a cluster.
-func (r *replicas) apply(cluster string, index uint64, e appliedEntry) (began bool, err error) {
+// checkApply checks that all replicas apply the same entry at an index and reach the same state, and that none
+// skips an entry that another has applied. began is true for the first entry of a cluster.
+func (r *replicaChecker) checkApply(cluster string, index uint64, e appliedEntry) (began bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := r.ledger(cluster)
+	l := r.ledgerOf(cluster)
 	began = len(l.applied) == 0
-	return began, r.first(l.apply(index, e))
+	return began, r.onlyFirst(l.checkApply(index, e))
 }
 
-// leaders returns the number of terms in which an entry was applied. Terms themselves would count too
-// much: a server that has lost an election skips one when it next campaigns.
-func (r *replicas) leaders() (n int) {
+// countLeaders returns the number of terms in which an entry was applied. Counting all terms would overestimate,
+// because a server that has lost an election skips a term when it next campaigns.
+func (r *replicaChecker) countLeaders() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.clusters {
@@ -102,7 +102,7 @@ func (r *replicas) leaders() (n int) {
 	return n
 }
 
-func (l *ledger) apply(index uint64, e appliedEntry) error {
+func (l *ledger) checkApply(index uint64, e appliedEntry) error {
 	for i := e.prev + 1; i < index; i++ {
 		if skipped, ok := l.applied[i]; ok {
 			return fmt.Errorf("replicas differ: %s skips entry %d, which %s has applied", e.node, i, skipped.node)
@@ -120,7 +120,7 @@ func (l *ledger) apply(index uint64, e appliedEntry) error {
 	return nil
 }
 
-// logWrite is a write that changes the log, decoded from the records of package raftstore.
+// logWrite is a write that changes the log, decoded from the storage entries of package raftstore.
 type logWrite struct {
 	cluster, node string
 	term          uint64            // the node's current term
@@ -149,9 +149,9 @@ func decodeWrite(stored, changes raftstore.Records) (*logWrite, error) {
 		return nil, nil
 	}
 	var identity struct{ Cluster, Node string }
-	var ballot struct{ Term uint64 }
+	var voteState struct{ Term uint64 }
 	var snapshots []struct{ Index, Term uint64 }
-	for key, into := range map[string]any{"identity": &identity, "raft": &ballot, "snapshots": &snapshots} {
+	for key, into := range map[string]any{"identity": &identity, "raft": &voteState, "snapshots": &snapshots} {
 		record, changed := changes[key]
 		if !changed {
 			record = stored[key]
@@ -163,7 +163,7 @@ func decodeWrite(stored, changes raftstore.Records) (*logWrite, error) {
 			return nil, fmt.Errorf("decode the storage entry %q: %w", key, err)
 		}
 	}
-	w.cluster, w.node, w.term = identity.Cluster, identity.Node, ballot.Term
+	w.cluster, w.node, w.term = identity.Cluster, identity.Node, voteState.Term
 	if len(snapshots) > 0 {
 		w.snapshot = entryID{snapshots[0].Index, snapshots[0].Term}
 	}
@@ -179,23 +179,23 @@ func decodeWrite(stored, changes raftstore.Records) (*logWrite, error) {
 	return w, nil
 }
 
-// write checks a write before it takes effect: the log has no gap and continues its snapshot, logs
-// with the same entry are equal up to it, and a committed entry is removed only for a snapshot.
-func (r *replicas) write(stored, changes raftstore.Records) error {
+// checkWrite checks a write before it takes effect: the log has no gap and continues its snapshot, logs with the
+// same entry are equal up to it, and a committed entry is removed only for a snapshot.
+func (r *replicaChecker) checkWrite(stored, changes raftstore.Records) error {
 	w, err := decodeWrite(stored, changes)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w == nil {
-		return r.first(err)
+		return r.onlyFirst(err)
 	}
-	l := r.ledger(w.cluster)
+	l := r.ledgerOf(w.cluster)
 	if w.install {
-		r.installs.Add(l.classify(w))
+		r.installs.Add(l.classifyInstall(w))
 	}
-	return r.first(l.write(w))
+	return r.onlyFirst(l.checkWrite(w))
 }
 
-func (l *ledger) write(w *logWrite) error {
+func (l *ledger) checkWrite(w *logWrite) error {
 	all := slices.Sorted(maps.Keys(w.after))
 	if n := len(all); n > 0 && (all[0] > w.snapshot.index+1 || all[n-1]-all[0] >= uint64(n)) {
 		return fmt.Errorf("the log of %s has a gap: snapshot at %d, entries %v", w.node, w.snapshot.index, all)
@@ -225,8 +225,8 @@ func (l *ledger) write(w *logWrite) error {
 	return nil
 }
 
-// classify counts one install, by the log that it replaces.
-func (l *ledger) classify(w *logWrite) Installs {
+// classifyInstall counts one snapshot installation, according to the log that it replaces.
+func (l *ledger) classifyInstall(w *logWrite) Installs {
 	if len(w.before) == 0 {
 		return Installs{All: 1}
 	}
@@ -243,22 +243,22 @@ func (l *ledger) classify(w *logWrite) Installs {
 	return Installs{All: 1}
 }
 
-// applied implements host.Host.Applied for the node of p.
-func (w *world) applied(p *process, cluster string, prev, index, term uint64, state [32]byte) {
+// onApplied implements host.Host.Applied for the node of p.
+func (w *world) onApplied(p *process, cluster string, prev, index, term uint64, state [32]byte) {
 	if p.dead.Load() {
 		return
 	}
-	began, err := w.replicas.apply(cluster, index, appliedEntry{node: p.name, prev: prev, term: term, state: state})
+	began, err := w.replicas.checkApply(cluster, index, appliedEntry{node: p.name, prev: prev, term: term, state: state})
 	if began {
 		w.tokens.clusterBegan()
 	}
-	w.violation(err)
+	w.traceViolation(err)
 }
 
-// violation reports err, if it is not nil, and marks its place in the trace.
-func (w *world) violation(err error) {
+// traceViolation reports err as a violation and adds it to the trace. It does nothing if err is nil.
+func (w *world) traceViolation(err error) {
 	if err != nil {
-		w.tell("%v", err)
-		w.fault(err)
+		w.tracef("%v", err)
+		w.reportViolation(err)
 	}
 }

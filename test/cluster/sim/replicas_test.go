@@ -11,15 +11,15 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// expect checks that err contains want, or is nil if want is empty.
-func expect(t *testing.T, err error, want string) {
+// assertErrorContains checks that err contains want, or is nil if want is empty.
+func assertErrorContains(t *testing.T, err error, want string) {
 	t.Helper()
 	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }
 
-func TestReplicas_Apply(t *testing.T) {
+func TestReplicaChecker_CheckApply(t *testing.T) {
 	for name, c := range map[string]struct {
 		cluster string
 		index   uint64
@@ -34,12 +34,12 @@ func TestReplicas_Apply(t *testing.T) {
 		"an entry left out": {"c", 6, appliedEntry{prev: 3, term: 2}, "skips entry 5"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var r replicas
-			if began, err := r.apply("c", 5, appliedEntry{node: "a", prev: 3, term: 2}); !began || err != nil {
+			var r replicaChecker
+			if began, err := r.checkApply("c", 5, appliedEntry{node: "a", prev: 3, term: 2}); !began || err != nil {
 				t.Fatalf("the first entry: %t, %v", began, err)
 			}
-			_, err := r.apply(c.cluster, c.index, c.entry)
-			expect(t, err, c.want)
+			_, err := r.checkApply(c.cluster, c.index, c.entry)
+			assertErrorContains(t, err, c.want)
 		})
 	}
 }
@@ -64,7 +64,7 @@ func merged(all ...raftstore.Records) raftstore.Records {
 	return records
 }
 
-func TestReplicas_Write(t *testing.T) {
+func TestReplicaChecker_CheckWrite(t *testing.T) {
 	inTerm := func(term int, log raftstore.Records) raftstore.Records {
 		return merged(log, raftstore.Records{"identity": []byte(`{"Cluster":"c","Node":"b"}`), "raft": fmt.Appendf(nil, `{"Term":%d}`, term)})
 	}
@@ -97,12 +97,12 @@ func TestReplicas_Write(t *testing.T) {
 		"an install onto a longer log": {stored: inTerm(4, entries(1, 1, 3, 3, 3, 3)), changes: merged(entries(1, 0, 0, 0, 4, 0), snapshot(4, 4)), installs: Installs{1, 1, 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var r replicas
-			written := r.write(inTerm(4, nil), entries(1, 1, 2, 2, 4, 4))
-			if _, err := r.apply("c", 3, appliedEntry{node: "a", term: 2}); err != nil || written != nil {
+			var r replicaChecker
+			written := r.checkWrite(inTerm(4, nil), entries(1, 1, 2, 2, 4, 4))
+			if _, err := r.checkApply("c", 3, appliedEntry{node: "a", term: 2}); err != nil || written != nil {
 				t.Fatal(errors.Join(written, err))
 			}
-			expect(t, r.write(c.stored, c.changes), c.want)
+			assertErrorContains(t, r.checkWrite(c.stored, c.changes), c.want)
 			if r.installs != c.installs {
 				t.Errorf("installs %+v, want %+v", r.installs, c.installs)
 			}
@@ -110,26 +110,26 @@ func TestReplicas_Write(t *testing.T) {
 	}
 }
 
-// The checks are connected to the nodes and disks of a run: each notices a ledger that contradicts them.
-func TestReplicas_SeeARunningCluster(t *testing.T) {
+// The checks are connected to the nodes and disks of a run: each detects a ledger that contradicts them.
+func TestReplicaChecker_ObservesRunningCluster(t *testing.T) {
 	for want, tamper := range map[string]func(l *ledger, next entryID){
 		"replicas differ":   func(l *ledger, next entryID) { l.applied[next.index] = appliedEntry{term: next.term} },
 		"logs do not match": func(l *ledger, next entryID) { l.stored[next] = storedEntry{} },
 	} {
-		scripted(t, 3, func(t *testing.T, w *world) {
-			w.step(nothing)
+		runScript(t, 3, func(t *testing.T, w *world) {
+			w.step(noop)
 			p := w.machines["a"].process
 			s := p.node().Status()
 			w.replicas.mu.Lock()
-			tamper(w.replicas.ledger(s.Cluster), entryID{s.LastIndex + 1, s.Term})
+			tamper(w.replicas.ledgerOf(s.Cluster), entryID{s.LastIndex + 1, s.Term})
 			w.replicas.mu.Unlock()
 			if err := putBallast(p, 0); err != nil {
 				t.Fatal(err)
 			}
-			w.seen.Lock()
-			defer w.seen.Unlock()
-			expect(t, errors.Join(w.wrong...), want)
-			w.wrong = nil
+			w.resultsMu.Lock()
+			defer w.resultsMu.Unlock()
+			assertErrorContains(t, errors.Join(w.violations...), want)
+			w.violations = nil
 		})
 	}
 }

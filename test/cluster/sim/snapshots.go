@@ -16,9 +16,9 @@ import (
 func divergeLog(w *world, _ *machine) func() {
 	lead := w.leader()
 	if lead == nil || len(w.ids) == 1 {
-		return nothing
+		return noop
 	}
-	p, away := lead.process, w.between(600*time.Millisecond, 2600*time.Millisecond)
+	p, partitionTime := lead.process, w.randomDuration(600*time.Millisecond, 2600*time.Millisecond)
 	w.work.Go(func() {
 		ctx, cancel := context.WithTimeout(p.ctx, time.Second)
 		defer cancel()
@@ -32,14 +32,14 @@ func divergeLog(w *world, _ *machine) func() {
 			puts.Go(func() {
 				ctx, cancel := context.WithTimeout(p.ctx, 100*time.Millisecond)
 				defer cancel()
-				_ = p.node().Put(ctx, g, make([]byte, lease.MaxDataLen)) // a full entry does not wait for the one before
+				_ = p.node().Put(ctx, g, make([]byte, lease.MaxDataLen)) // a full-size entry is sent without waiting for the previous one
 			})
 		}
 		puts.Wait()
-		time.Sleep(away)
+		time.Sleep(partitionTime)
 		w.setLinks(lead, memnet.Link{})
 	})
-	return nothing
+	return noop
 }
 
 const (
@@ -56,40 +56,40 @@ const (
 func largeSnapshot(w *world, m *machine) func() {
 	lead := w.leader()
 	if lead != nil && m == lead {
-		m = w.other(lead)
+		m = w.randomOther(lead)
 	}
-	if lead == nil || m == nil || w.ballasted || w.largeSnapshots == maxLargeSnapshots {
-		return nothing
+	if lead == nil || m == nil || w.inLargeSnapshot || w.largeSnapshots == maxLargeSnapshots {
+		return noop
 	}
-	w.ballasted = true
+	w.inLargeSnapshot = true
 	w.largeSnapshots++
-	p, narrow, crashes := lead.process, w.narrowLink(), w.toss()
-	transfer := w.between(0, 3*time.Second)
-	w.links(m, true, true, memnet.Link{Cut: true})
+	p, narrow, crashes := lead.process, w.narrowLink(), w.coinFlip()
+	transfer := w.randomDuration(0, 3*time.Second)
+	w.setLinksLocked(m, true, true, memnet.Link{Cut: true})
 	w.work.Go(func() {
-		w.tell("%s misses a large snapshot: %v", m.id, putBallast(p, lease.MaxDataLen))
+		w.tracef("%s misses a large snapshot: %v", m.id, putBallast(p, lease.MaxDataLen))
 		time.Sleep(snapshotTime)
 		w.setLinks(m, narrow)
 		time.Sleep(transfer)
 		w.mu.Lock()
 		if crashes && lead.process == p {
 			w.stop(lead, true)
-			w.later(3*time.Second, func() { w.restart(lead) })
+			w.afterRandomDelay(3*time.Second, func() { w.restart(lead) })
 		}
 		w.mu.Unlock()
 		time.Sleep(5 * time.Second)
 		w.setLinks(m, memnet.Link{})
 		w.mu.Lock()
-		p = w.anybody()
+		p = w.randomProcess()
 		w.mu.Unlock()
 		if p != nil {
 			_ = putBallast(p, 0) // only to save processor time
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.ballasted = false
+		w.inLargeSnapshot = false
 	})
-	return nothing
+	return noop
 }
 
 // putBallast stores size bytes with each of ballastNames names. That takes enough log entries for a snapshot.

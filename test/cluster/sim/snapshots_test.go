@@ -11,10 +11,10 @@ import (
 
 // fallBehind lets a follower miss 1.3 MB, and then reconnects it at the lowest supported bandwidth.
 func fallBehind(t *testing.T, w *world) (lead, follower *machine) {
-	w.step(nothing)
+	w.step(noop)
 	w.mu.Lock()
 	lead = w.leader()
-	follower = w.other(lead)
+	follower = w.randomOther(lead)
 	w.mu.Unlock()
 	w.setLinks(follower, memnet.Link{Cut: true})
 	if err := putBallast(lead.process, lease.MaxDataLen); err != nil {
@@ -29,9 +29,9 @@ func TestNarrowLink_AFollowerCatchesUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		snapshotEvery uint64
 		installs      int
-	}{"from the log": {1000, 0}, "from a snapshot": {snapshotEach, 1}} {
+	}{"from the log": {1000, 0}, "from a snapshot": {defaultSnapshotEvery, 1}} {
 		t.Run(name, func(t *testing.T) {
-			scriptedWith(t, Options{Nodes: 3, SnapshotEvery: c.snapshotEvery}, func(t *testing.T, w *world) {
+			runScriptWith(t, Options{Nodes: 3, SnapshotEvery: c.snapshotEvery}, func(t *testing.T, w *world) {
 				lead, follower := fallBehind(t, w)
 				began, want := time.Now(), lead.process.node().Status().CommitIndex
 				for follower.process.node().Status().AppliedIndex < want && time.Since(began) < time.Minute {
@@ -53,12 +53,12 @@ func TestNarrowLink_AFollowerCatchesUp(t *testing.T) {
 
 // The receiver of a snapshot votes for the next leader without waiting for the rest of the transfer.
 func TestLargeSnapshot_TheLeaderDiesDuringTheTransfer(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
+	runScript(t, 3, func(t *testing.T, w *world) {
 		lead, follower := fallBehind(t, w)
 		time.Sleep(10 * time.Second)
 		w.mu.Lock()
 		w.connect(follower)
-		w.links(lead, true, true, memnet.Link{Cut: true}) // a power failure resets no connection
+		w.setLinksLocked(lead, true, true, memnet.Link{Cut: true}) // a power failure resets no connection
 		w.mu.Unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()

@@ -19,19 +19,19 @@ func TestSuccessor_BeginsWhenTheOldProcessHasEnded(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		follower bool
-		symptom  symptom
+		symptom  moveSymptom
 	}{
-		"the leader's disk vanishes": {false, vanishes},
-		"the leader's writes fail":   {false, refuses},
-		"the leader's writes hang":   {false, hangs},
-		"a follower's writes hang":   {true, hangs},
+		"the leader's disk vanishes": {false, filesVanish},
+		"the leader's writes fail":   {false, writesFail},
+		"the leader's writes hang":   {false, writesHang},
+		"a follower's writes hang":   {true, writesHang},
 	} {
 		t.Run(name, func(t *testing.T) {
-			scripted(t, 3, func(t *testing.T, w *world) {
-				w.step(nothing)
+			runScript(t, 3, func(t *testing.T, w *world) {
+				w.step(noop)
 				w.mu.Lock()
 				moved := w.leader()
-				near := w.other(moved)
+				near := w.randomOther(moved)
 				if c.follower {
 					moved, near = near, moved
 				}
@@ -49,16 +49,16 @@ func TestSuccessor_BeginsWhenTheOldProcessHasEnded(t *testing.T) {
 					}
 				}
 				cut := func(a, b *machine) {
-					w.link(a.id, b.id, memnet.Link{Cut: true})
-					w.link(b.id, a.id, memnet.Link{Cut: true})
+					w.setLink(a.id, b.id, memnet.Link{Cut: true})
+					w.setLink(b.id, a.id, memnet.Link{Cut: true})
 				}
 				cut(moved, far)
 				cut(near, far)
-				mend := w.succeed(moved, c.symptom)
+				repair := w.moveToNewHost(moved, c.symptom)
 				cut(moved, near)
 				rival := far.process.node()
 				w.mu.Unlock()
-				defer w.step(mend)
+				defer w.step(repair)
 
 				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 				defer cancel()
@@ -69,40 +69,41 @@ func TestSuccessor_BeginsWhenTheOldProcessHasEnded(t *testing.T) {
 					t.Fatal(err)
 				}
 				if _, err := holder.Renew(ctx, g, time.Minute); err == nil {
-					t.Error("the old leader has renewed a lease beside the new one")
+					t.Error("the old leader renewed a lease while the new leader was serving")
 				}
 			})
 		})
 	}
 }
 
-func TestSuccessor_SaysWhyItWaits(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
-		w.step(nothing)
+func TestSuccessor_ReportsWhyItWaits(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		w.step(noop)
 		w.mu.Lock()
 		m := w.leader()
-		mend := successor(w, m)
+		repair := startSuccessor(w, m)
 		w.mu.Unlock()
-		defer w.step(mend)
+		defer w.step(repair)
 		time.Sleep(5 * time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if got := m.process.node().Status().Waiting; !strings.Contains(got, "another host") {
-			t.Errorf("waits for %q", got)
+			t.Errorf("Status.Waiting is %q, want it to mention another host", got)
 		}
 	})
 }
 
-// A node that waits answers greetings, but stores no entry: the voters must not come to depend on it.
-func TestSuccessor_CountsForNoMajorityWhileItWaits(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
-		w.step(nothing)
+// A waiting successor responds to discovery probes but stores no entries, so the voters must not come to depend on
+// it.
+func TestSuccessor_DoesNotCountForQuorumWhileWaiting(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		w.step(noop)
 		w.mu.Lock()
 		leader := w.leader()
-		n, moved := leader.process.node(), w.other(leader)
-		mend := w.succeed(moved, vanishes)
+		n, moved := leader.process.node(), w.randomOther(leader)
+		repair := w.moveToNewHost(moved, filesVanish)
 		w.mu.Unlock()
-		defer w.step(mend)
+		defer w.step(repair)
 		time.Sleep(5 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -111,7 +112,7 @@ func TestSuccessor_CountsForNoMajorityWhileItWaits(t *testing.T) {
 				continue
 			}
 			if err := n.RemoveMember(ctx, id); !errors.Is(err, lease.ErrInvalid) {
-				t.Errorf("remove the only follower that takes part: got %v, want a refusal", err)
+				t.Errorf("remove the only active follower: got %v, want a refusal", err)
 			}
 		}
 		if _, err := n.Acquire(ctx, "x", "holder", time.Second); err != nil {
@@ -120,21 +121,21 @@ func TestSuccessor_CountsForNoMajorityWhileItWaits(t *testing.T) {
 	})
 }
 
-// The host that a guest has moved from crashes later. That must not hit the next guest of its name.
-func TestSuccessor_OfAGuestThatComesAgain(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
-		w.enter(w.machines["a"])
-		w.step(nothing)
-		var mend func()
-		w.step(func() { mend = successor(w, w.guest()) })
-		w.step(func() { remove(w, nil) })
+// The host that a guest has moved from crashes later. That must not affect the next guest with the same name.
+func TestSuccessor_OldHostCrashSparesReturningGuest(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		w.addGuest(w.machines["a"])
+		w.step(noop)
+		var repair func()
+		w.step(func() { repair = startSuccessor(w, w.guest()) })
+		w.step(func() { removeGuest(w, nil) })
 		w.mu.Lock()
-		w.guests = 0 // a new name is the old one, too
+		w.nameCounter = 0 // so that even a newly generated name equals the old one
 		w.mu.Unlock()
-		if !w.enter(w.machines["a"]) {
+		if !w.addGuest(w.machines["a"]) {
 			t.Fatal("the first guest is still there")
 		}
 		time.Sleep(300 * time.Millisecond)
-		w.step(mend)
+		w.step(repair)
 	})
 }

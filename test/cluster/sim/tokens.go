@@ -14,57 +14,59 @@ const (
 	day  = 24 * time.Hour
 	year = 365 * day
 
-	// maxTokenGap is more than a run grants, and what the clock gains in 10 s.
+	// maxTokenGap exceeds the number of grants in a run. The clock-based first token advances that much in about 10
+	// s.
 	maxTokenGap = 1 << 20
 )
 
 // wrongClock restarts one node or all of them with a wrong date, which each keeps until its next start.
 func wrongClock(w *world, m *machine) func() {
 	restarted := []*machine{m}
-	if w.toss() { // then a node leads before it has applied its log
-		restarted = w.all()
+	if w.coinFlip() { // then a node leads before it has applied its log
+		restarted = w.allMachines()
 	}
 	for _, m := range restarted {
-		w.stop(m, w.toss())
-		w.misdate(m)
+		w.stop(m, w.coinFlip())
+		w.drawDateError(m)
 	}
 	return func() {
 		for _, m := range restarted {
-			w.goOn(m)
+			w.restartAsync(m)
 		}
 	}
 }
 
-// misdate gives the next process on m a date that is up to ten years off, or one in 1970. w.mu is held.
-func (w *world) misdate(m *machine) {
-	m.dateError = w.between(day, 10*year)
+// drawDateError gives the next process on m a date that is up to ten years off, or one in 1970. w.mu is held.
+func (w *world) drawDateError(m *machine) {
+	m.dateError = w.randomDuration(day, 10*year)
 	switch {
 	case w.chance(0.2):
 		m.dateError = -57 * year
 	case w.chance(0.3):
 		m.dateError = -m.dateError
 	}
-	w.tell("the clock of %s is off by %d days", m.id, m.dateError/day)
+	w.tracef("the clock of %s is off by %d days", m.id, m.dateError/day)
 }
 
-// misdateFounders sometimes lets a new cluster start with wrong dates, in runs that have that fault. w.mu is held.
-func (w *world) misdateFounders() {
-	if slices.Contains(w.o.Faults, "wrong clock") && w.chance(0.3) {
-		for _, m := range w.all() {
-			w.misdate(m)
+// drawFounderDateErrors sometimes starts a new cluster with wrong dates, in runs that have that fault. w.mu is
+// held.
+func (w *world) drawFounderDateErrors() {
+	if slices.Contains(w.opts.Faults, "wrong clock") && w.chance(0.3) {
+		for _, m := range w.allMachines() {
+			w.drawDateError(m)
 		}
 	}
 }
 
-// tokens checks what package oracle cannot see from the history of one name.
+// tokenChecker checks the properties of tokens that package oracle cannot see in the history of one name.
 //
-// An era ends when all disks are lost and no cluster record remains. The next cluster then knows
-// nothing of the last one, so each era has a history of its own. Only the clock connects them.
-type tokens struct {
+// An era ends when all disks are lost and no cluster record remains. The next cluster then knows nothing of the
+// previous one, so each era has its own history. Only the clock connects them.
+type tokenChecker struct {
 	mu       sync.Mutex
 	eras     []era
-	clusters int  // that have chosen their first token
-	began    bool // the present cluster is one of them
+	clusters int  // the number of clusters that have chosen their first token
+	began    bool // the current cluster has chosen its first token
 }
 
 type era struct {
@@ -72,15 +74,15 @@ type era struct {
 	ahead, behind bool // a node with such a clock may have chosen a cluster's first token
 }
 
-// current returns the number of the present era.
-func (t *tokens) current() int {
+// currentEra returns the number of the current era.
+func (t *tokenChecker) currentEra() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.eras) - 1
 }
 
 // clusterLost notes that a new cluster has to form, and whether it begins a new era.
-func (t *tokens) clusterLost(newEra bool) {
+func (t *tokenChecker) clusterLost(newEra bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.began = false; newEra {
@@ -88,7 +90,7 @@ func (t *tokens) clusterLost(newEra bool) {
 	}
 }
 
-func (t *tokens) clusterBegan() {
+func (t *tokenChecker) clusterBegan() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.began = true
@@ -96,7 +98,7 @@ func (t *tokens) clusterBegan() {
 }
 
 // nodeStarts notes the error of a node's clock, which matters only until the cluster has begun.
-func (t *tokens) nodeStarts(dateError time.Duration) {
+func (t *tokenChecker) nodeStarts(dateError time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := &t.eras[len(t.eras)-1]; !t.began {
@@ -104,15 +106,15 @@ func (t *tokens) nodeStarts(dateError time.Duration) {
 	}
 }
 
-func (t *tokens) grant(era int, token uint64) {
+func (t *tokenChecker) noteGrant(era int, token uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.eras[era].granted = append(t.eras[era].granted, token)
 }
 
-// check returns an error if the token counter jumped within a cluster, or if tokens fell between two
-// eras although the clocks that chose the first tokens allowed them to rise.
-func (t *tokens) check() error {
+// check returns an error if the token counter jumped within a cluster, or if tokens decreased between two eras
+// although the clocks that chose the first tokens allowed them to increase.
+func (t *tokenChecker) check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []uint64
@@ -138,8 +140,8 @@ func (t *tokens) check() error {
 	return nil
 }
 
-// inEra returns the name under which the oracles see what p does with a lease.
-func (p *process) inEra(name string) string {
+// nameInEra returns the name under which the oracle sees p's operations on a lease.
+func (p *process) nameInEra(name string) string {
 	if p.era == 0 {
 		return name
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestTokens_Check(t *testing.T) {
+func TestTokenChecker_Check(t *testing.T) {
 	const low, high = 1 << 30, 1 << 40
 	type cluster struct {
 		newEra    bool
@@ -16,18 +16,18 @@ func TestTokens_Check(t *testing.T) {
 		clusters []cluster
 		want     string
 	}{
-		"one range":                        {[]cluster{{true, 0, []uint64{low, low + 5000}}}, ""},
-		"a jump":                           {[]cluster{{true, 0, []uint64{low, high}}}, "jumped"},
-		"a jump to the next cluster":       {[]cluster{{true, 0, []uint64{low}}, {false, 0, []uint64{high}}}, ""},
-		"tokens rise between eras":         {[]cluster{{true, 0, []uint64{low}}, {true, 0, []uint64{high}}}, ""},
-		"a token repeats":                  {[]cluster{{true, 0, []uint64{low}}, {true, 0, []uint64{low}}}, "G2"},
-		"the first clock was ahead":        {[]cluster{{true, year, []uint64{high}}, {true, 0, []uint64{low}}}, ""},
-		"the second clock is behind":       {[]cluster{{true, 0, []uint64{high}}, {true, -year, []uint64{low}}}, ""},
-		"a clock behind excuses no later":  {[]cluster{{true, -year, []uint64{high}}, {true, 0, []uint64{low}}}, "G2"},
-		"a clock ahead excuses no earlier": {[]cluster{{true, 0, []uint64{high}}, {true, year, []uint64{low}}}, "G2"},
+		"one range":                  {[]cluster{{true, 0, []uint64{low, low + 5000}}}, ""},
+		"a jump":                     {[]cluster{{true, 0, []uint64{low, high}}}, "jumped"},
+		"a jump to the next cluster": {[]cluster{{true, 0, []uint64{low}}, {false, 0, []uint64{high}}}, ""},
+		"tokens rise between eras":   {[]cluster{{true, 0, []uint64{low}}, {true, 0, []uint64{high}}}, ""},
+		"a token repeats":            {[]cluster{{true, 0, []uint64{low}}, {true, 0, []uint64{low}}}, "G2"},
+		"the first clock was ahead":  {[]cluster{{true, year, []uint64{high}}, {true, 0, []uint64{low}}}, ""},
+		"the second clock is behind": {[]cluster{{true, 0, []uint64{high}}, {true, -year, []uint64{low}}}, ""},
+		"a clock that was behind does not excuse a later era":  {[]cluster{{true, -year, []uint64{high}}, {true, 0, []uint64{low}}}, "G2"},
+		"a clock that is ahead does not excuse an earlier era": {[]cluster{{true, 0, []uint64{high}}, {true, year, []uint64{low}}}, "G2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var all tokens
+			var all tokenChecker
 			for _, cluster := range c.clusters {
 				all.clusterLost(cluster.newEra)
 				all.nodeStarts(cluster.dateError)
@@ -35,10 +35,10 @@ func TestTokens_Check(t *testing.T) {
 				all.nodeStarts(year) // a restart excuses nothing
 				all.nodeStarts(-year)
 				for _, token := range cluster.granted {
-					all.grant(all.current(), token)
+					all.noteGrant(all.currentEra(), token)
 				}
 			}
-			expect(t, all.check(), c.want)
+			assertErrorContains(t, all.check(), c.want)
 		})
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G6: the time of a wait is up while its grant is being written, behind the expiry of the
-// holder's. The member still sees the holder, and the waiter is granted the name afterwards.
-func TestWait_EndsWhileItIsGranted(t *testing.T) {
-	scripted(t, 1, func(t *testing.T, w *world) {
+// G6: a wait times out while its grant is being written, queued behind the expiry of the previous grant. The member
+// still sees the previous holder, and the waiter is granted the name afterwards.
+func TestAcquireWait_TimesOutWhileGrantIsWritten(t *testing.T) {
+	runScript(t, 1, func(t *testing.T, w *world) {
 		a := w.machines["a"]
 		node := a.process.node()
 		c, err := client.Open(client.Config{Addrs: []string{a.addr}, Dial: a.process.net.Dial, Logger: slog.New(slog.DiscardHandler)})
@@ -25,7 +25,7 @@ func TestWait_EndsWhileItIsGranted(t *testing.T) {
 		if _, err := node.Acquire(t.Context(), "x", "holder", time.Second); err != nil {
 			t.Fatal(err)
 		}
-		a.disk.set(func(write) (time.Duration, error) { return 2 * time.Second, nil })
+		a.disk.setFault(func(writeKind) (time.Duration, error) { return 2 * time.Second, nil })
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		if _, err := c.AcquireWait(ctx, "x", "waiter", time.Second); !errors.Is(err, lease.ErrUnknownOutcome) {

@@ -11,32 +11,33 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// scripted is a run with a record in which script does all the harm.
-func scripted(t *testing.T, nodes int, script func(*testing.T, *world)) {
+// runScript runs a cluster with a registry and no random workload, in which only script injects faults. Afterwards
+// the cluster is repaired, and must make progress.
+func runScript(t *testing.T, nodes int, script func(*testing.T, *world)) {
 	t.Helper()
-	scriptedWith(t, Options{Nodes: nodes}, script)
+	runScriptWith(t, Options{Nodes: nodes}, script)
 }
 
-func scriptedWith(t *testing.T, o Options, script func(*testing.T, *world)) {
+func runScriptWith(t *testing.T, o Options, script func(*testing.T, *world)) {
 	t.Helper()
 	o.Seed, o.Faults = 1, []string{"crash"}
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(o)
-		w.memory, w.o.Workers = clustertest.NewMemory(1), 0
-		defer w.end()
-		if err := w.begin(); err != nil {
+		w.registry, w.opts.Workers = clustertest.NewMemory(1), 0
+		defer w.shutDown()
+		if err := w.startCluster(); err != nil {
 			t.Fatal(err)
 		}
 		script(t, w)
-		w.heal()
-		w.progress()
-		if len(w.wrong) > 0 {
-			t.Errorf("%v\n%s", w.wrong, strings.Join(w.trace, "\n"))
+		w.repairAll()
+		w.checkProgress()
+		if len(w.violations) > 0 {
+			t.Errorf("%v\n%s", w.violations, strings.Join(w.trace, "\n"))
 		}
 	})
 }
 
-// step does something to the cluster, and leaves it time for all that follows.
+// step calls f with w.mu held, and then gives the cluster time to react.
 func (w *world) step(f func()) {
 	w.mu.Lock()
 	f()
@@ -45,25 +46,25 @@ func (w *world) step(f func()) {
 }
 
 // The founder of a cluster of one passes its vote to the guest when it closes.
-func TestRemove_OfTheOnlyVoter(t *testing.T) {
-	scripted(t, 1, func(t *testing.T, w *world) {
+func TestRemoveGuest_WhenItIsTheOnlyVoter(t *testing.T) {
+	runScript(t, 1, func(t *testing.T, w *world) {
 		a := w.machines["a"]
-		w.enter(a)
-		w.step(nothing)
+		w.addGuest(a)
+		w.step(noop)
 		w.step(func() { w.stop(a, false) })
-		w.step(func() { w.goOn(a) })
+		w.step(func() { w.restartAsync(a) })
 		w.step(func() {
 			if w.leader() != w.guest() {
-				t.Error("the guest does not lead")
+				t.Error("the guest is not the leader")
 			}
 			w.stop(w.guest(), true)
-			remove(w, nil)
+			removeGuest(w, nil)
 		})
 	})
 }
 
-// A node with an empty disk may have all that is committed before it is a member itself.
-func TestWhole_CountsNoLostDisk(t *testing.T) {
+// A node with an empty disk may have all committed entries before it is a member itself.
+func TestMembershipComplete_IgnoresServerOfLostDisk(t *testing.T) {
 	w := newWorld(Options{Nodes: 3})
 	for _, c := range []struct {
 		member raftlease.Member
@@ -74,23 +75,23 @@ func TestWhole_CountsNoLostDisk(t *testing.T) {
 		{raftlease.Member{ID: "a", Server: "0615fec9", Voter: true}, true},
 	} {
 		own := raftlease.Status{ID: "a", Owner: "a/1-0615fe", Members: []raftlease.Member{c.member, {ID: "b", Voter: true}, {ID: "c", Voter: true}}}
-		if got := w.whole(own); got != c.whole {
+		if got := w.membershipComplete(own); got != c.whole {
 			t.Errorf("with %+v: %t, want %t", c.member, got, c.whole)
 		}
 	}
 }
 
-// The voters are fewer than the machines for a while after one of them has left.
-func TestWipe_SparesAVoterThatIsNeeded(t *testing.T) {
-	scripted(t, 3, func(t *testing.T, w *world) {
+// After a voter has left, there are fewer voters than machines for a while.
+func TestWipeDisk_SparesVoterNeededForQuorum(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
 		c := w.machines["c"]
-		w.step(nothing)
+		w.step(noop)
 		c.place.SetLeaving(true)
 		w.step(func() { w.stop(c, false) })
 		c.place.SetLeaving(false)
 		w.step(func() {
-			if wipe(w, w.leader()); w.wiped != nil {
-				t.Errorf("the disk of %s is lost, with the voters %v", w.wiped.id, w.memory.Record().Voters)
+			if wipeDisk(w, w.leader()); w.wiped != nil {
+				t.Errorf("the disk of %s is lost, with the voters %v", w.wiped.id, w.registry.Record().Voters)
 			}
 		})
 	})
