@@ -1,7 +1,7 @@
-// Package bubble is imported, for its effect alone, by every package whose tests use
-// testing/synctest.
+// Package bubble works around a crash of the race detector. Every package whose tests use testing/synctest imports
+// it for its side effect.
 //
-// In a bubble of Go 1.26 two threads may run timers at once, and for the race detector
-// both are one: now and then it ends the process (golang/go#78156, mended in Go 1.27).
-// With one processor no two threads run Go code at once.
+// In Go 1.26, two threads may run a bubble's timers concurrently while the race detector treats them as one, which
+// occasionally crashes the process (golang/go#78156, fixed in Go 1.27). This package therefore limits such builds
+// to one processor.
 package bubble

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Under the race detector of Go 1.26 this ends a process with two processors at once.
+// With the race detector of Go 1.26 and two processors, this test crashes the process immediately.
 func TestBubble_ManyTimersAtOneMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var wg sync.WaitGroup

@@ -13,13 +13,13 @@ import (
 )
 
 var (
-	length  = flag.Duration("busy.for", 0, "how long each load lasts; 0 skips the tests")
-	workers = flag.Int("busy.workers", 32, "compute-bound goroutines in each replica")
+	loadDuration = flag.Duration("busy.for", 0, "how long each load lasts; 0 skips the tests")
+	workers      = flag.Int("busy.workers", 32, "compute-bound goroutines in each replica")
 )
 
 // No lease is lost when every replica suddenly computes in many goroutines, with default settings.
 func TestLoad(t *testing.T) {
-	if *length == 0 {
+	if *loadDuration == 0 {
 		t.Skip("takes all cores: run make busy")
 	}
 	for _, c := range []struct {
@@ -34,10 +34,10 @@ func TestLoad(t *testing.T) {
 		{name: "leader killed under a quota", processors: 2, millicores: 500, workers: *workers / 2, kills: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			all := start(t, c.processors)
+			all := startReplicas(t, c.processors)
 			for _, r := range all {
 				if c.millicores > 0 {
-					r.limit(t, c.millicores)
+					r.limitCPU(t, c.millicores)
 				}
 			}
 			for _, r := range all {
@@ -45,17 +45,17 @@ func TestLoad(t *testing.T) {
 			}
 			began := time.Now()
 			if c.kills {
-				<-time.After(*length / 4)
+				<-time.After(*loadDuration / 4)
 				all, _ = killLeader(t, all)
 			}
-			<-time.After(*length - time.Since(began))
+			<-time.After(*loadDuration - time.Since(began))
 			for _, r := range all {
-				s := r.status(t) // fails at a report of a lost lease
+				s := r.status(t) // fails the test if the replica has reported a lost lease
 				t.Logf("%s in term %s, scheduling delay %.4s s", s[0], s[1], s[2])
 				if delay, _ := strconv.ParseFloat(s[2], 64); s[3] != "<nil>" || delay < 0.05 {
 					t.Errorf("status %q, want a live grant and a scheduling delay", s)
 				}
-				if n := strings.Count(r.logged(), "CPU starvation"); n > 1 || n == 0 && c.workers >= 32 {
+				if n := strings.Count(r.logText(), "CPU starvation"); n > 1 || n == 0 && c.workers >= 32 {
 					t.Errorf("%d warnings of CPU starvation", n)
 				}
 			}
@@ -67,7 +67,7 @@ func TestLoad(t *testing.T) {
 func BenchmarkFailover(b *testing.B) {
 	var took []time.Duration
 	for b.Loop() {
-		rest, killed := killLeader(b, start(b, 2))
+		rest, killed := killLeader(b, startReplicas(b, 2))
 		fmt.Fprintln(rest[0].commands, "renew")
 		rest[0].expect(b, "renewed <nil>")
 		took = append(took, time.Since(killed))
@@ -83,7 +83,7 @@ func BenchmarkFailover(b *testing.B) {
 
 // BenchmarkIdle measures a replica that holds one lease, as the mean of three, for a second per iteration.
 func BenchmarkIdle(b *testing.B) {
-	all := start(b, 2)
+	all := startReplicas(b, 2)
 	used := func() (cpu time.Duration, wakeups int64) {
 		for _, r := range all {
 			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", r.cmd.Process.Pid))

@@ -21,11 +21,12 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// asReplica makes the test binary a replica. Its value is the directory, the own address and the founders.
-const asReplica = "RAFTLEASE_TEST_REPLICA"
+// replicaEnv is the environment variable that makes the test binary run as a replica. Its value is the data
+// directory, the replica's address and the founders.
+const replicaEnv = "RAFTLEASE_TEST_REPLICA"
 
 func TestMain(m *testing.M) {
-	if spec := strings.Fields(os.Getenv(asReplica)); len(spec) > 0 {
+	if spec := strings.Fields(os.Getenv(replicaEnv)); len(spec) > 0 {
 		if err := serve(spec[0], spec[1], spec[2:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serve runs a node with default settings and a job of its own, and obeys commands on standard input.
+// serve runs a node with default settings and one job, and executes commands from standard input.
 func serve(dir, listen string, founders []string) error {
 	ctx := context.Background()
 	node, err := raftlease.Open(raftlease.Config{ID: filepath.Base(dir), Dir: dir, Listen: listen, Cluster: raftlease.Founders(founders...)})
@@ -93,21 +94,22 @@ func (r *replica) Write(b []byte) (int, error) {
 	return r.log.Write(b)
 }
 
-func (r *replica) logged() string {
+func (r *replica) logText() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.log.String()
 }
 
-// start starts three replicas with so many processors each, and waits until each holds its lease.
-func start(t testing.TB, processors int) []*replica {
+// startReplicas starts three replicas with the given number of processors each, and waits until each holds its
+// lease.
+func startReplicas(t testing.TB, processors int) []*replica {
 	t.Helper()
 	addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
 	var all []*replica
 	for i, addr := range addrs {
 		r := &replica{cmd: exec.Command(os.Args[0]), lines: make(chan string, 100)}
 		spec := strings.Join(append([]string{filepath.Join(t.TempDir(), fmt.Sprint("r", i)), addr}, addrs...), " ")
-		r.cmd.Env = append(os.Environ(), asReplica+"="+spec, fmt.Sprint("GOMAXPROCS=", processors))
+		r.cmd.Env = append(os.Environ(), replicaEnv+"="+spec, fmt.Sprint("GOMAXPROCS=", processors))
 		r.cmd.Stderr, r.cmd.SysProcAttr = r, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		r.commands, _ = r.cmd.StdinPipe()
 		out, _ := r.cmd.StdoutPipe()
@@ -122,7 +124,7 @@ func start(t testing.TB, processors int) []*replica {
 		}()
 		t.Cleanup(func() {
 			if r.kill(); t.Failed() {
-				t.Log(r.logged())
+				t.Log(r.logText())
 			}
 		})
 		all = append(all, r)
@@ -174,8 +176,8 @@ func killLeader(t testing.TB, all []*replica) ([]*replica, time.Time) {
 	return nil, time.Time{}
 }
 
-// limit puts a replica into a new cgroup with a CPU quota. Only root can.
-func (r *replica) limit(t testing.TB, millicores int) {
+// limitCPU puts a replica into a new cgroup with a CPU quota. It skips the test unless it runs as root.
+func (r *replica) limitCPU(t testing.TB, millicores int) {
 	t.Helper()
 	root, file := "/sys/fs/cgroup/cpu", "cpu.cfs_quota_us"
 	if _, err := os.Stat(root); err != nil {

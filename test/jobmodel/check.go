@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/internal/slotmark"
 )
 
-// history is everything that the record has ever said.
+// history is the combined content of all versions of the job record.
 type history struct {
 	runs   map[uint64]jobrecord.Result // by token
 	skips  []jobrecord.Result
@@ -17,7 +17,8 @@ type history struct {
 	final  *jobrecord.Record
 }
 
-// epoch is a period in which the record had one schedule. Its times after from and up to until need an outcome.
+// epoch is a period in which the job record had one schedule. Each scheduled time in (from, until] needs an
+// outcome.
 type epoch struct {
 	period      time.Duration
 	from, until time.Time
@@ -42,7 +43,7 @@ func (w *world) readHistory(end time.Time) history {
 			w.t.Fatal(err)
 		}
 		if r.Schedule != h.final.Schedule {
-			if n := len(h.epochs); n > 0 { // a replica that takes over starts with its latest time
+			if n := len(h.epochs); n > 0 { // a replica that takes over starts with its latest scheduled time
 				h.epochs[n-1].until = v.clock.Add(-periods[r.Schedule] - time.Second)
 			}
 			from := v.clock
@@ -169,14 +170,14 @@ func (w *world) checkCalls(h history, end time.Time) {
 			w.checkStart(h, c)
 		}
 	}
-	if manual > w.tried {
-		w.t.Errorf("%d manual runs after %d triggers", manual, w.tried)
+	if manual > w.triggerAttempts {
+		w.t.Errorf("%d manual runs after %d triggers", manual, w.triggerAttempts)
 	}
 	results := slices.Collect(maps.Values(h.runs))
-	for _, asked := range w.triggers {
-		served := slices.ContainsFunc(results, func(r jobrecord.Result) bool { return r.Manual && (w.wrongClocks || r.Ended.After(asked)) })
+	for _, requested := range w.triggers {
+		served := slices.ContainsFunc(results, func(r jobrecord.Result) bool { return r.Manual && (w.wrongClocks || r.Ended.After(requested)) })
 		if !served {
-			w.t.Errorf("no run follows the trigger at %v", asked)
+			w.t.Errorf("no run follows the trigger at %v", requested)
 		}
 	}
 }
@@ -222,7 +223,7 @@ func (w *world) checkReports(h history) {
 		Succeeded: counts[jobrecord.Succeeded], Failed: counts[jobrecord.Failed], Interrupted: counts[jobrecord.Interrupted],
 		Crashed: counts[jobrecord.Crashed], Skipped: counts[jobrecord.Skipped],
 	}
-	if w.wrongClocks { // a time can be skipped twice, which the history does not tell apart
+	if w.wrongClocks { // a time can be skipped twice, and the history cannot distinguish the two
 		want.Skipped = max(want.Skipped, h.final.Counts.Skipped)
 	}
 	if h.final.Counts != want || h.final.Current != nil {

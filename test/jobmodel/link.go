@@ -12,19 +12,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// link is a process's connection to the store, its clock and its log. It injects faults, and reports
-// each version of the record that passes through it. Every write follows a read, so none is missed.
+// link is a process's connection to the store, its clock and its log. It injects faults, and reports each version
+// of the job record that passes through it. Every write follows a read, so none is missed.
 type link struct {
 	store jobs.Store
 	world *world
 
 	dead, cut, lossy atomic.Bool
-	diesAfter        atomic.Int64 // calls; 0 for never
+	diesAfter        atomic.Int64 // the number of calls until the process dies; 0 for never
 	calls            atomic.Int64
 	skew             atomic.Int64
 }
 
-// version is one version of the record.
+// version is one version of the job record.
 type version struct {
 	data    []byte
 	stored  bool      // a read has returned it
@@ -40,8 +40,8 @@ type logLine struct {
 
 func (l *link) now() time.Time { return time.Now().Add(time.Duration(l.skew.Load())) }
 
-// do makes a call, unless a fault prevents it.
-func do[T any](l *link, call func() (T, error)) (result T, err error) {
+// callWithFaults makes a call unless a fault prevents it, and may drop its response.
+func callWithFaults[T any](l *link, call func() (T, error)) (result T, err error) {
 	time.Sleep(time.Millisecond)
 	if l.dead.Load() || l.cut.Load() {
 		return result, lease.ErrUnavailable
@@ -59,24 +59,24 @@ func do[T any](l *link, call func() (T, error)) (result T, err error) {
 func (l *link) Guarantee() lease.Guarantee { return l.store.Guarantee() }
 
 func (l *link) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return do(l, func() (lease.Grant, error) { return l.store.Acquire(ctx, name, owner, ttl) })
+	return callWithFaults(l, func() (lease.Grant, error) { return l.store.Acquire(ctx, name, owner, ttl) })
 }
 
 func (l *link) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	return do(l, func() (lease.Grant, error) { return l.store.Renew(ctx, g, ttl) })
+	return callWithFaults(l, func() (lease.Grant, error) { return l.store.Renew(ctx, g, ttl) })
 }
 
 func (l *link) Release(ctx context.Context, g lease.Grant) error {
-	_, err := do(l, func() (any, error) { return nil, l.store.Release(ctx, g) })
+	_, err := callWithFaults(l, func() (any, error) { return nil, l.store.Release(ctx, g) })
 	return err
 }
 
 func (l *link) List(ctx context.Context, prefix string) ([]lease.Record, error) {
-	return do(l, func() ([]lease.Record, error) { return l.store.List(ctx, prefix) })
+	return callWithFaults(l, func() ([]lease.Record, error) { return l.store.List(ctx, prefix) })
 }
 
 func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
-	return do(l, func() (lease.Record, error) {
+	return callWithFaults(l, func() (lease.Record, error) {
 		r, err := l.store.Get(ctx, name)
 		if err == nil && name != jobName && r.DataToken != 0 {
 			l.world.locked(func() { l.world.versions[r.DataToken].stored = true })
@@ -86,7 +86,7 @@ func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 }
 
 func (l *link) Put(ctx context.Context, g lease.Grant, data []byte) error {
-	_, err := do(l, func() (any, error) {
+	_, err := callWithFaults(l, func() (any, error) {
 		if g.Name != jobName {
 			l.world.locked(func() { l.world.versions[g.Token] = &version{data: data, written: time.Now(), clock: l.now()} })
 		}

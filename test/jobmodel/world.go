@@ -32,7 +32,7 @@ var periods = map[string]time.Duration{"@every 7s": 7 * time.Second, "@every 10s
 
 var seeds = flag.Int("jobmodel.seeds", 0, "number of seeds to run, instead of the test's default")
 
-// ForSeeds calls f in a subtest for each of the seeds 1 to n, or as many as -jobmodel.seeds says.
+// ForSeeds calls f in a subtest for each of the seeds 1 to n. The flag -jobmodel.seeds overrides n.
 func ForSeeds(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
 	if *seeds > 0 {
 		n = *seeds
@@ -49,20 +49,20 @@ type world struct {
 	seed        uint64
 	attempts    int
 	wrongClocks bool
-	expression  string // of the replicas that start from now on
+	expression  string // the schedule of replicas that start from now on
 	replicas    [3]*replica
 	work        sync.WaitGroup
 
-	mu       sync.Mutex
-	calls    []*call
-	versions map[uint64]*version // of the record, by the token that wrote each
-	logged   []logLine
-	faults   []interval // in which a scheduled time need not run on time
-	pauses   []interval
-	triggers []time.Time // that were acknowledged
-	tried    int         // triggers, acknowledged or not
-	saved    uint64      // the highest token whose checkpoint was acknowledged
-	calm     bool        // runs no longer overrun
+	mu              sync.Mutex
+	calls           []*call
+	versions        map[uint64]*version // the versions of the job record, by the token that wrote each
+	logged          []logLine
+	faults          []interval // the intervals in which a scheduled time need not run on time
+	pauses          []interval
+	triggers        []time.Time // the request times of acknowledged triggers
+	triggerAttempts int         // the number of triggers, acknowledged or not
+	savedCheckpoint uint64      // the highest token whose checkpoint was acknowledged
+	noOverruns      bool        // runs no longer exceed their timeout
 }
 
 type interval struct {
@@ -98,7 +98,7 @@ func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()
 		expression: "@every 10s", versions: map[uint64]*version{},
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	w.during("start", func() {
+	w.recordFault("start", func() {
 		for i := range w.replicas {
 			w.start(i)
 		}
@@ -107,11 +107,11 @@ func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()
 		time.Sleep(time.Duration(random.Int64N(int64(25 * time.Second))))
 		w.inject(random, disturb)
 	}
-	w.during("repair", func() {
+	w.recordFault("repair", func() {
 		for _, r := range w.replicas {
 			r.skew.Store(0)
 		}
-		w.locked(func() { w.calm = true })
+		w.locked(func() { w.noOverruns = true })
 	})
 	time.Sleep(2 * time.Minute)
 	end := time.Now()
@@ -132,33 +132,33 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 	}
 	switch kind := random.IntN(12); {
 	case kind == 0:
-		w.during("crash", func() { w.kill(i); time.Sleep(d / 4); w.start(i) })
+		w.recordFault("crash", func() { w.kill(i); time.Sleep(d / 4); w.start(i) })
 	case kind == 1: // at any step of the protocol
-		w.during("crash at a call", func() {
+		w.recordFault("crash at a call", func() {
 			w.replicas[i].diesAfter.Store(1 + random.Int64N(16))
 			time.Sleep(longestPeriod)
 			w.kill(i)
 			w.start(i)
 		})
 	case kind == 2:
-		w.during("all replicas down", func() { w.each(w.kill); time.Sleep(d); w.each(w.start) })
+		w.recordFault("all replicas down", func() { w.eachReplica(w.kill); time.Sleep(d); w.eachReplica(w.start) })
 	case kind == 3:
-		w.during("partition", func() { w.cut(d, w.replicas[i]) })
+		w.recordFault("partition", func() { w.cut(d, w.replicas[i]) })
 	case kind == 4:
-		w.during("outage", func() { w.cut(d, w.replicas[:]...) })
+		w.recordFault("outage", func() { w.cut(d, w.replicas[:]...) })
 	case kind == 5:
-		w.during("lost responses", func() {
-			w.each(func(i int) { w.replicas[i].lossy.Store(true) })
+		w.recordFault("lost responses", func() {
+			w.eachReplica(func(i int) { w.replicas[i].lossy.Store(true) })
 			time.Sleep(d)
-			w.each(func(i int) { w.replicas[i].lossy.Store(false) })
+			w.eachReplica(func(i int) { w.replicas[i].lossy.Store(false) })
 		})
 	case kind == 6:
 		w.expression = []string{"@every 7s", "@every 10s", "*/15 * * * * *"}[random.IntN(3)]
-		w.during("rollout of "+w.expression, func() {
-			w.each(func(i int) { w.shutDown(i); w.start(i); time.Sleep(d / 3) })
+		w.recordFault("rollout of "+w.expression, func() {
+			w.eachReplica(func(i int) { w.shutDown(i); w.start(i); time.Sleep(d / 3) })
 		})
 	case kind == 7:
-		w.during("canary", func() {
+		w.recordFault("canary", func() {
 			usual := w.expression
 			w.expression = "@every 7s"
 			w.shutDown(i)
@@ -175,13 +175,13 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 		w.trigger()
 	case w.wrongClocks:
 		skew := []time.Duration{d, -d, time.Hour, -time.Hour}[random.IntN(4)]
-		w.during(fmt.Sprint("clock off by ", skew), func() {
+		w.recordFault(fmt.Sprint("clock off by ", skew), func() {
 			w.replicas[i].skew.Store(int64(skew))
 			time.Sleep(time.Minute + d)
 			w.replicas[i].skew.Store(int64(skew / 3600))
 		})
 	case disturb != nil:
-		w.during("store disrupted", disturb)
+		w.recordFault("store disrupted", disturb)
 	}
 }
 
@@ -191,13 +191,13 @@ func (w *world) locked(f func()) {
 	f()
 }
 
-func (w *world) each(f func(i int)) {
+func (w *world) eachReplica(f func(i int)) {
 	for i := range w.replicas {
 		f(i)
 	}
 }
 
-func (w *world) during(what string, fault func()) {
+func (w *world) recordFault(what string, fault func()) {
 	from := time.Now()
 	fault()
 	w.locked(func() { w.faults = append(w.faults, interval{from, time.Now(), what}) })
@@ -230,7 +230,7 @@ func (w *world) start(i int) {
 	ctx, stop := context.WithCancel(jobrecord.WithClock(context.Background(), r.now))
 	r.stop, w.replicas[i] = stop, r
 	runner := jobs.New(r.asStore(), jobs.Config{Replica: fmt.Sprint("r", i), TTL: ttl, Logger: slog.New(r.link)})
-	runner.Cron(jobName, r.expression, func(ctx context.Context, run *jobs.Run) error { return w.function(ctx, r, run) },
+	runner.Cron(jobName, r.expression, func(ctx context.Context, run *jobs.Run) error { return w.jobFunc(ctx, r, run) },
 		jobs.Options{Attempts: w.attempts, Timeout: 35 * time.Second})
 	w.work.Go(func() {
 		defer close(r.done)
@@ -258,42 +258,42 @@ func (w *world) cut(d time.Duration, replicas ...*replica) {
 	time.Sleep(d)
 }
 
-// operate runs an operator's command until it is acknowledged.
-func (w *world) operate(command func(context.Context, jobs.Store) error) {
+// runOperatorCommand retries an operator's command until it is acknowledged.
+func (w *world) runOperatorCommand(command func(context.Context, jobs.Store) error) {
 	for command(context.Background(), &link{store: w.store, world: w}) != nil {
 		time.Sleep(time.Second)
 	}
 }
 
 func (w *world) pause(d time.Duration, limited bool) {
-	w.during("pause", func() {
+	w.recordFault("pause", func() {
 		limit := time.Duration(0)
 		if limited {
 			limit = d + ttl + time.Second
 		}
-		w.operate(func(ctx context.Context, s jobs.Store) error { return jobs.Pause(ctx, s, jobName, limit) })
+		w.runOperatorCommand(func(ctx context.Context, s jobs.Store) error { return jobs.Pause(ctx, s, jobName, limit) })
 		from := time.Now()
 		time.Sleep(d)
 		w.pauses = append(w.pauses, interval{from: from, until: time.Now()})
 		if limited {
 			time.Sleep(limit - d)
 		} else {
-			w.operate(func(ctx context.Context, s jobs.Store) error { return jobs.Resume(ctx, s, jobName) })
+			w.runOperatorCommand(func(ctx context.Context, s jobs.Store) error { return jobs.Resume(ctx, s, jobName) })
 		}
 	})
 }
 
 func (w *world) trigger() {
-	asked := time.Now()
-	w.operate(func(ctx context.Context, s jobs.Store) error {
-		w.tried++
+	requested := time.Now()
+	w.runOperatorCommand(func(ctx context.Context, s jobs.Store) error {
+		w.triggerAttempts++
 		return jobs.Trigger(ctx, s, jobName)
 	})
-	w.triggers = append(w.triggers, asked)
+	w.triggers = append(w.triggers, requested)
 }
 
-// function is the job. It saves a checkpoint, and then succeeds, fails, panics or overruns.
-func (w *world) function(ctx context.Context, r *replica, run *jobs.Run) error {
+// jobFunc is the job. It saves a checkpoint, and then succeeds, fails, panics or overruns.
+func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 	if r.dead.Load() {
 		return nil
 	}
@@ -303,10 +303,10 @@ func (w *world) function(ctx context.Context, r *replica, run *jobs.Run) error {
 	checkpoint, _ := strconv.ParseUint(string(run.LastCheckpoint()), 10, 64)
 	w.locked(func() {
 		w.calls = append(w.calls, c)
-		if checkpoint < w.saved {
-			w.t.Errorf("the run with token %d starts from checkpoint %d, but %d was saved", c.token, checkpoint, w.saved)
+		if checkpoint < w.savedCheckpoint {
+			w.t.Errorf("the run with token %d starts from checkpoint %d, but %d was saved", c.token, checkpoint, w.savedCheckpoint)
 		}
-		if !w.calm && random.IntN(15) == 0 {
+		if !w.noOverruns && random.IntN(15) == 0 {
 			length *= 25
 		}
 	})
@@ -315,7 +315,7 @@ func (w *world) function(ctx context.Context, r *replica, run *jobs.Run) error {
 	}
 	save := func(ctx context.Context) {
 		if run.Checkpoint(ctx, fmt.Append(nil, c.token)) == nil {
-			w.locked(func() { w.saved = max(w.saved, c.token) })
+			w.locked(func() { w.savedCheckpoint = max(w.savedCheckpoint, c.token) })
 		}
 	}
 	save(ctx)

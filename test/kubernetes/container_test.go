@@ -62,8 +62,8 @@ func (c container) port(port any) int {
 	return int(number)
 }
 
-// get returns the body of a pod's successful response.
-func get(url string, timeout time.Duration) ([]byte, error) {
+// httpGet returns the body of a pod's successful response.
+func httpGet(url string, timeout time.Duration) ([]byte, error) {
 	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get(url)
 	if err != nil {

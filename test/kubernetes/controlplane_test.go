@@ -31,7 +31,7 @@ type object = map[string]any
 
 // controlPlane is the real Kubernetes daemons, and an administrator's client for them.
 type controlPlane struct {
-	program, state, logs string // the example service, and two directories
+	program, state, logs string // the example service's executable, and two directories
 
 	ca        []byte
 	token     string
@@ -86,7 +86,7 @@ func (c *controlPlane) startAPIServer() (err error) {
 
 func (c *controlPlane) killAPIServer() {
 	_ = c.apiServer.Process.Kill()
-	_ = c.apiServer.Wait() // reports the kill
+	_ = c.apiServer.Wait() // its error only reports the kill
 }
 
 // start starts a daemon, which runs until the lab ends.
@@ -103,7 +103,7 @@ func (c *controlPlane) start(program string, args ...string) (*exec.Cmd, error) 
 
 // await waits until a GET of path succeeds.
 func (c *controlPlane) await(path string) error {
-	return poll(patience, func() error { return c.call(http.MethodGet, path, nil, nil) })
+	return poll(waitLimit, func() error { return c.call(http.MethodGet, path, nil, nil) })
 }
 
 // writeCredentials creates one key that serves TLS and signs service account tokens, and the kubeconfig.
@@ -187,8 +187,8 @@ func (c *controlPlane) call(method, path string, in, out any) error {
 	return json.NewDecoder(body).Decode(out)
 }
 
-// patience is how long the lab waits for anything. It is generous, so that a busy host fails no test.
-const patience = 3 * time.Minute
+// waitLimit is how long the lab waits for anything. It is generous, so that a busy host fails no test.
+const waitLimit = 3 * time.Minute
 
 // poll calls check until it returns nil, and returns its last error after the limit.
 func poll(limit time.Duration, check func() error) error {

@@ -17,11 +17,11 @@ import (
 
 // machine is a Kubernetes Node. Tests set its fields, and the workers of its pods follow them.
 type machine struct {
-	name, zone string
-	off        atomic.Bool  // has no power
-	cut        atomic.Bool  // runs without a network
-	rejects    atomic.Bool  // after a reboot, the kubelet rejects the pods that it had
-	outages    atomic.Int32 // power cuts so far
+	name, zone  string
+	off         atomic.Bool  // the machine has no power
+	cut         atomic.Bool  // the machine runs, but has no network
+	rejectsPods atomic.Bool  // after a reboot, the kubelet rejects the pods that it had
+	outages     atomic.Int32 // the number of power cuts so far
 }
 
 func (m *machine) powerOff() {
@@ -93,7 +93,7 @@ type pod struct {
 	}
 }
 
-func (p *pod) ended() bool { return p.Status.Phase == "Failed" || p.Status.Phase == "Succeeded" }
+func (p *pod) terminated() bool { return p.Status.Phase == "Failed" || p.Status.Phase == "Succeeded" }
 
 func (p *pod) ready() bool {
 	return slices.Contains(p.Status.Conditions, struct{ Type, Status string }{"Ready", "True"})
@@ -126,7 +126,7 @@ func (k *kubelet) run(ctx context.Context) {
 		k.mu.Lock()
 		clear(k.pods)
 		for _, p := range list.Items {
-			k.see(ctx, p)
+			k.notePod(ctx, p)
 		}
 		k.mu.Unlock()
 		k.watch(ctx, list.Metadata.ResourceVersion)
@@ -148,15 +148,15 @@ func (k *kubelet) watch(ctx context.Context, version string) {
 			return
 		}
 		k.mu.Lock()
-		if k.see(ctx, event.Object); event.Type == "DELETED" {
+		if k.notePod(ctx, event.Object); event.Type == "DELETED" {
 			delete(k.pods, event.Object.Metadata.UID)
 		}
 		k.mu.Unlock()
 	}
 }
 
-// see records a pod, and starts its worker once it is scheduled. k.mu is held.
-func (k *kubelet) see(ctx context.Context, p *pod) {
+// notePod records a pod, and starts its worker once it is scheduled. k.mu is held.
+func (k *kubelet) notePod(ctx context.Context, p *pod) {
 	uid := p.Metadata.UID
 	k.pods[uid] = p
 	if p.Spec.NodeName != "" && k.workers[uid] == nil {

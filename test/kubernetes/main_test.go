@@ -22,11 +22,11 @@ var enabled = flag.Bool("lab", false, "run the tests on a real Kubernetes contro
 const dirVariable = "RAFTLEASE_LAB_DIR"
 
 var (
-	lab         *controlPlane // nil if the lab does not run
-	unavailable error         // why it does not
+	lab        *controlPlane // nil if the lab is not running
+	skipReason error         // why the lab is not running
 )
 
-// The main thread must stay in the lab's namespaces, so no goroutine of onThread may get it.
+// The main thread must stay in the lab's namespaces, so it must never be used by onThread.
 func init() { runtime.LockOSThread() }
 
 func TestMain(m *testing.M) {
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	var err error
 	if dir := os.Getenv(dirVariable); dir != "" {
 		code, err = runInside(m, dir)
-	} else if unavailable = checkHost(); unavailable != nil {
+	} else if skipReason = checkHost(); skipReason != nil {
 		code = m.Run()
 	} else {
 		code, err = runIsolated()
@@ -81,7 +81,7 @@ func runIsolated() (code int, err error) {
 		return 0, err
 	}
 	program := filepath.Join(dir, "orders")
-	if err := run("", "go", "build", "-o", program, "../../examples/orders"); err != nil {
+	if err := runProgram("", "go", "build", "-o", program, "../../examples/orders"); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}
 	// The scenarios mostly wait, so more of them than CPUs can run at once. A later flag overrides this one.

@@ -24,13 +24,13 @@ const routerIP = "10.77.0.1"
 // network: a connection to it times out and is not refused.
 func setUpRouter() error {
 	return errors.Join(
-		run("link set lo up\naddr add "+routerIP+"/32 dev lo\nroute add blackhole 10.77.0.0/16\n", "ip", "-batch", "-"),
+		runProgram("link set lo up\naddr add "+routerIP+"/32 dev lo\nroute add blackhole 10.77.0.0/16\n", "ip", "-batch", "-"),
 		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
 	)
 }
 
-// run runs a program to its end, and includes its output in the error.
-func run(input, program string, args ...string) error {
+// runProgram runs a program to its end, and includes its output in the error.
+func runProgram(input, program string, args ...string) error {
 	cmd := exec.Command(program, args...)
 	cmd.Stdin = strings.NewReader(input)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -75,10 +75,10 @@ func newSandbox() (*sandbox, error) {
 	router := fmt.Sprintf("link add %[1]s type veth peer name eth0 netns /proc/%[2]d/fd/%[3]d\naddr add %[4]s peer %[5]s dev %[1]s\nlink set %[1]s up\n",
 		s.link, os.Getpid(), s.namespace.Fd(), routerIP, s.ip)
 	pod := fmt.Sprintf("link set lo up\naddr add %s peer %[2]s dev eth0\nlink set eth0 up\nroute add default via %[2]s\n", s.ip, routerIP)
-	if err := run(router, "ip", "-batch", "-"); err != nil {
+	if err := runProgram(router, "ip", "-batch", "-"); err != nil {
 		return nil, err
 	}
-	return s, s.do(func() error { return run(pod, "ip", "-batch", "-") })
+	return s, s.do(func() error { return runProgram(pod, "ip", "-batch", "-") })
 }
 
 // do calls f inside the sandbox.
@@ -91,16 +91,16 @@ func (s *sandbox) do(f func() error) error {
 	})
 }
 
-// connect plugs the sandbox's cable in or out.
-func (s *sandbox) connect(up bool) error {
-	return run("", "ip", "link", "set", s.link, map[bool]string{true: "up", false: "down"}[up])
+// setLinkUp brings the sandbox's link to the router up or down.
+func (s *sandbox) setLinkUp(up bool) error {
+	return runProgram("", "ip", "link", "set", s.link, map[bool]string{true: "up", false: "down"}[up])
 }
 
 func (s *sandbox) close() error {
 	if s.sidecar != nil {
 		s.sidecar.Close()
 	}
-	return errors.Join(s.connect(false), s.namespace.Close())
+	return errors.Join(s.setLinkUp(false), s.namespace.Close())
 }
 
 // startSidecar redirects inbound connections for the node's port to a proxy. Like Istio's sidecar, the
@@ -110,7 +110,7 @@ func (s *sandbox) startSidecar() error {
 		if s.sidecar, err = net.Listen("tcp4", ":15006"); err != nil {
 			return err
 		}
-		return run("table ip mesh {\nchain inbound {\ntype nat hook prerouting priority -100\ntcp dport "+nodePort+" redirect to :15006\n}\n}\n", "nft", "-f", "-")
+		return runProgram("table ip mesh {\nchain inbound {\ntype nat hook prerouting priority -100\ntcp dport "+nodePort+" redirect to :15006\n}\n}\n", "nft", "-f", "-")
 	})
 	if err != nil {
 		return err
@@ -169,8 +169,8 @@ func newAPIRoute() (*apiRoute, error) {
 	return r, nil
 }
 
-// pipe copies one direction of a connection. If the connection is used while the route is down, it
-// stays open and silent for good, as when a load balancer has lost its state.
+// pipe copies one direction of a connection. If the connection is used while the route is down, it stays open and
+// silent forever, as when a load balancer has lost its state.
 func (r *apiRoute) pipe(to io.Writer, from io.Reader) (int64, error) {
 	for buffer := make([]byte, 32<<10); ; {
 		n, err := from.Read(buffer)

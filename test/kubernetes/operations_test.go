@@ -14,7 +14,7 @@ import (
 func (s *site) manifests() string { return "../../deploy/kubernetes/" + s.kind }
 func (s *site) workload() string  { return s.kind + "/orders" }
 
-// apply applies the shipped manifests, which ask for three replicas.
+// apply applies the shipped manifests, which specify three replicas.
 func (s *site) apply() {
 	s.t.Helper()
 	s.kubectl("apply", "-k", s.manifests())
@@ -87,19 +87,19 @@ func (s *site) drain(m *machine) view {
 	return v
 }
 
-// evict lets the kubelet evict a pod.
+// evict makes the kubelet evict a pod.
 func (s *site) evict(p *pod) view {
 	s.t.Helper()
 	s.logf("evict %s", p.Metadata.Name)
 	s.kubelet.evict(p)
-	s.awaitEnd(p)
+	s.awaitTermination(p)
 	return s.settle()
 }
 
-func (s *site) awaitEnd(p *pod) {
+func (s *site) awaitTermination(p *pod) {
 	s.t.Helper()
 	s.await("the end of pod "+p.Metadata.Name, func() error {
-		if now := s.kubelet.get(p.Metadata.UID); now != nil && !now.ended() {
+		if now := s.kubelet.get(p.Metadata.UID); now != nil && !now.terminated() {
 			return errors.New("it is " + now.Status.Phase)
 		}
 		return nil
@@ -122,11 +122,11 @@ func (s *site) powerOn(machines ...*machine) {
 	}
 }
 
-// advised returns the arguments of a kubectl command with this verb that a pod's status recommends, or nil.
-func (s *site) advised(verb string) []string {
+// advisedCommand returns the arguments of a kubectl command with this verb that a pod's status recommends, or nil.
+func (s *site) advisedCommand(verb string) []string {
 	command := regexp.MustCompile("`kubectl (" + verb + " [^`]*)`")
 	for _, p := range s.running() {
-		if st, err := status(p); err == nil {
+		if st, err := fetchStatus(p); err == nil {
 			if match := command.FindStringSubmatch(st.Waiting); match != nil {
 				return strings.Fields(match[1])
 			}
@@ -140,8 +140,8 @@ func (s *site) followAdvice(verb string) {
 	s.t.Helper()
 	var args []string
 	s.await("advice to run kubectl "+verb, func() error {
-		if args = s.advised(verb); args == nil {
-			return errors.New("no status has it")
+		if args = s.advisedCommand(verb); args == nil {
+			return errors.New("no pod's status recommends it")
 		}
 		return nil
 	})

@@ -20,8 +20,8 @@ type logLine struct {
 	Token             uint64
 }
 
-// tenure is the time in which one process considered itself the holder of a lease. If the process was
-// killed, it lasts to the deadline that the process had: a frozen one could act for as long.
+// tenure is the time in which one process considered itself the holder of a lease. If the process was killed, the
+// tenure lasts until its deadline, because a frozen process could act for that long.
 type tenure struct {
 	lease, holder string
 	token         uint64
@@ -32,11 +32,11 @@ type tenure struct {
 type oracle struct {
 	mu      sync.Mutex
 	tenures map[string]*tenure
-	polled  time.Time // the latest work of the poller
-	poller  string    // the process that did it
+	polled  time.Time // when the poller last worked
+	poller  string    // the process in which it did
 }
 
-// record takes in a log line of a process. It reports whether the line only continues a tenure.
+// record processes a log line of a process. It reports whether the line only continues a tenure.
 func (o *oracle) record(process string, l logLine) (continues bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

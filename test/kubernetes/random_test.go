@@ -60,7 +60,7 @@ type walk struct {
 // manyReplicas is the size from which a service is a heavy load for a small host.
 const manyReplicas = 8
 
-// reserve waits until the budget has room for this many replicas, in place of the previous reservation.
+// reserve replaces the walk's reservation with one for this many replicas, waiting for the budget if necessary.
 func (w *walk) reserve(replicas int) {
 	if replicas > w.reserved {
 		w.reserve(0)
@@ -71,7 +71,7 @@ func (w *walk) reserve(replicas int) {
 	w.reserved = replicas
 }
 
-// operation is one kind of step. Unless it may lose the cluster, it must keep it.
+// operation is one kind of step. The cluster must survive it, unless run returns true.
 type operation struct {
 	name string
 	run  func(w *walk) (mayLoseCluster bool)
@@ -93,7 +93,8 @@ var allOperations = []operation{
 
 func (w *walk) step() {
 	op := allOperations[w.rand.IntN(len(allOperations))]
-	// Nothing else makes sense without replicas. Many replicas make everything slow, and a rollout takes minutes.
+	// Prefer scaling if there are no replicas, since nothing else makes sense then, and if there are many, since a
+	// rollout then takes minutes.
 	rolls := op.name == "rollout" || op.name == "rollback"
 	if n := w.rand.IntN(10); w.replicas == 0 || n == 0 || w.replicas >= manyReplicas && (n < 6 || rolls) {
 		op = allOperations[0]
@@ -106,7 +107,7 @@ func (w *walk) step() {
 	w.logf("operation: %s", op.name)
 	mayLoseCluster := op.run(w)
 	if w.view = w.settle(); !mayLoseCluster && before.id != "" && w.view.id != "" {
-		w.sameCluster(before, w.view)
+		w.assertSameCluster(before, w.view)
 	}
 	w.counts[op.name]++
 	w.t.Logf("%s %s, %d to %d replicas: %v", began.Format(clockTime), op.name, replicas, w.replicas, time.Since(began).Round(time.Second))
@@ -150,8 +151,8 @@ func (w *walk) startVoters() {
 	}
 	began, want, advised := time.Now(), w.replicas, false
 	w.await("a healthy service, or advice", func() error {
-		_, err := w.settled(began)
-		if advised = err != nil && w.advised("scale") != nil; advised {
+		_, err := w.checkSettled(began)
+		if advised = err != nil && w.advisedCommand("scale") != nil; advised {
 			return nil
 		}
 		return err
@@ -218,7 +219,7 @@ func (w *walk) loseMachine(partition bool) bool {
 	return majority && w.kind == deployment // a slow host may have evicted the pods meanwhile
 }
 
-// apiOutage cuts the pods off from the API server for longer than a TTL. The poller must go on.
+// apiOutage cuts the pods off from the API server for longer than a TTL. The poller must keep working.
 func (w *walk) apiOutage() bool {
 	w.api.down.Store(true)
 	defer w.api.down.Store(false)

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// sameCluster fails the test if the cluster was lost and formed again, which loses the data kept with leases.
-func (s *site) sameCluster(before, after view) {
+// assertSameCluster fails the test if the cluster was lost and formed again, which loses the data stored with
+// leases.
+func (s *site) assertSameCluster(before, after view) {
 	s.t.Helper()
 	if before.id != after.id {
 		s.t.Errorf("cluster %s was replaced by cluster %s", before.id, after.id)
@@ -54,19 +55,19 @@ func rolloutsKeepVotesApart(s *site) {
 	}
 	s.powerOff(s.machine(v.leader))
 	s.awaitPoller()
-	s.sameCluster(before, s.settle())
+	s.assertSameCluster(before, s.settle())
 }
 
 func sidecar(s *site) {
 	s.mesh.Store(true)
-	s.sameCluster(s.install(), s.rollout())
+	s.assertSameCluster(s.install(), s.rollout())
 }
 
 // A released lease with a TTL of an hour must not delay the next cluster. The oracle checks that tokens
 // rise through every generation, and through the loss of the record.
 func scaleToZeroAndReinstall(s *site) {
 	s.install()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
 	c := s.client()
 	grant, err := c.Acquire(ctx, "report", "lab", time.Hour)
@@ -88,12 +89,12 @@ func scaleToZeroAndReinstall(s *site) {
 func kubeletsRejectPods(s *site) {
 	voters := s.install().voters[:2]
 	for _, p := range voters {
-		s.machine(p).rejects.Store(true)
+		s.machine(p).rejectsPods.Store(true)
 	}
 	s.powerOff(s.machine(voters[0]), s.machine(voters[1]))
 	s.powerOn(s.machines...)
-	s.awaitEnd(voters[0])
-	s.awaitEnd(voters[1])
+	s.awaitTermination(voters[0])
+	s.awaitTermination(voters[1])
 	s.settle()
 }
 
@@ -105,10 +106,10 @@ func renamedServiceAccount(s *site) {
 	s.kubectl("delete", "serviceaccount", "orders")
 	time.Sleep(11 * time.Second) // the API server caches a successful authentication for 10 s
 	s.kubectl("set", "serviceaccount", s.workload(), "renamed")
-	s.sameCluster(before, s.settle())
+	s.assertSameCluster(before, s.settle())
 }
 
-// One of three volumes is no majority. The status must name the command that ends the wait.
+// One of three volumes is not a majority. The status must name the command that ends the wait.
 func statefulSetReturnsTooSmall(s *site) {
 	before := s.install()
 	s.rollout()
@@ -116,7 +117,7 @@ func statefulSetReturnsTooSmall(s *site) {
 	s.resize(1)
 	s.followAdvice("scale")
 	s.settle()
-	s.sameCluster(before, s.scale(1))
+	s.assertSameCluster(before, s.scale(1))
 }
 
 // Two replicas have one voter. Only an operator can know that its machine is really off.
@@ -136,7 +137,7 @@ func nodeStopsInARunningService(s *site) {
 	if victim == before.leader {
 		victim = before.voters[1]
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
 	s.must(s.client().RemoveMember(ctx, victim.Metadata.Name))
 	s.await("a restart", func() error {
@@ -145,14 +146,14 @@ func nodeStopsInARunningService(s *site) {
 		}
 		return nil
 	})
-	s.sameCluster(before, s.settle())
+	s.assertSameCluster(before, s.settle())
 }
 
 func drainEvictAndRollBack(s *site) {
 	before := s.install()
 	s.drain(s.machine(before.leader))
 	s.evict(s.awaitPoller())
-	s.sameCluster(before, s.rollBackBrokenRelease())
+	s.assertSameCluster(before, s.rollBackBrokenRelease())
 }
 
 // Leases fail over without the API server. This test stops the shared one, so it does not run in parallel.
@@ -167,7 +168,7 @@ func TestAPIServerOutage(t *testing.T) {
 		s.awaitPoller()
 	}()
 	s.powerOn(m)
-	s.sameCluster(before, s.settle())
+	s.assertSameCluster(before, s.settle())
 }
 
 // Many replicas keep a small host busy, so this test does not run in parallel either.
@@ -184,7 +185,7 @@ func TestScaleUpAndDown(t *testing.T) {
 	for _, p := range before.voters {
 		s.kubectl("annotate", "pod", p.Metadata.Name, "controller.kubernetes.io/pod-deletion-cost=-1")
 	}
-	s.sameCluster(before, s.scale(3))
+	s.assertSameCluster(before, s.scale(3))
 	for _, p := range s.running() {
 		if n := p.Status.ContainerStatuses[0].RestartCount; n > 0 {
 			t.Errorf("pod %s has restarted %d times", p.Metadata.Name, n)

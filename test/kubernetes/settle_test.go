@@ -15,27 +15,27 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// running returns the pods that have not ended, except those on unreachable machines.
+// running returns the pods that have not terminated, except those on unreachable machines.
 func (s *site) running() []*pod {
 	return slices.DeleteFunc(s.kubelet.list(), func(p *pod) bool {
 		m := s.machine(p)
-		return p.ended() || m != nil && !m.reachable()
+		return p.terminated() || m != nil && !m.reachable()
 	})
 }
 
-// status asks a pod for the status of its node.
-func status(p *pod) (st cluster.Status, err error) {
+// fetchStatus returns the status of a pod's node.
+func fetchStatus(p *pod) (st cluster.Status, err error) {
 	if p.Status.PodIP == "" {
 		return st, fmt.Errorf("pod %s has no address", p.Metadata.Name)
 	}
-	body, err := get("http://"+net.JoinHostPort(p.Status.PodIP, httpPort)+"/status", 5*time.Second)
+	body, err := httpGet("http://"+net.JoinHostPort(p.Status.PodIP, httpPort)+"/status", 5*time.Second)
 	if err == nil {
 		err = json.Unmarshal(body, &st)
 	}
 	return st, err
 }
 
-// view is a settled cluster.
+// view describes a settled cluster.
 type view struct {
 	id     string
 	leader *pod
@@ -47,15 +47,15 @@ func (s *site) settle() (v view) {
 	s.t.Helper()
 	began := time.Now()
 	s.await(fmt.Sprint(s.replicas, " healthy replicas"), func() (err error) {
-		v, err = s.settled(began)
+		v, err = s.checkSettled(began)
 		return err
 	})
 	return v
 }
 
-// settled checks that the rollout is complete, that all pods agree on a leader and on each other's addresses,
+// checkSettled checks that the rollout is complete, that all pods agree on a leader and on each other's addresses,
 // that the votes are spread as well as the pods allow, and that the poller has worked since a given time.
-func (s *site) settled(since time.Time) (v view, err error) {
+func (s *site) checkSettled(since time.Time) (v view, err error) {
 	pods := s.running()
 	for _, p := range pods {
 		if !p.ready() || p.Metadata.DeletionTimestamp != "" {
@@ -63,12 +63,12 @@ func (s *site) settled(since time.Time) (v view, err error) {
 		}
 	}
 	if len(pods) != s.replicas {
-		return v, fmt.Errorf("%d pods run", len(pods))
+		return v, fmt.Errorf("%d pods are running", len(pods))
 	}
 	if s.replicas == 0 {
 		return v, nil
 	}
-	if err := errors.Join(s.polledSince(since), s.rolledOut()); err != nil {
+	if err := errors.Join(s.checkPolledSince(since), s.checkRolledOut()); err != nil {
 		return v, err
 	}
 	for i, p := range pods {
@@ -101,7 +101,7 @@ func (s *site) settled(since time.Time) (v view, err error) {
 
 // viewOf returns the cluster as one pod sees it. Every pod must be a member, and every voter one of the pods.
 func viewOf(p *pod, pods []*pod) (view, error) {
-	st, err := status(p)
+	st, err := fetchStatus(p)
 	if err != nil {
 		return view{}, err
 	}
@@ -121,7 +121,7 @@ func viewOf(p *pod, pods []*pod) (view, error) {
 		st.Members = slices.Delete(st.Members, i, i+1)
 	}
 	if v.leader == nil || slices.ContainsFunc(st.Members, func(m cluster.Member) bool { return m.Voter }) {
-		return v, errors.New("the leader or a voter does not run")
+		return v, errors.New("the leader or a voter is not running")
 	}
 	return v, nil
 }
@@ -134,7 +134,7 @@ func distinct(pods []*pod, key func(*pod) string) int {
 	return len(seen)
 }
 
-func (s *site) rolledOut() error {
+func (s *site) checkRolledOut() error {
 	var w struct {
 		Metadata struct{ Generation int }
 		Status   struct{ ObservedGeneration, Replicas, UpdatedReplicas, ReadyReplicas int }
@@ -148,7 +148,7 @@ func (s *site) rolledOut() error {
 	return nil
 }
 
-func (s *site) polledSince(since time.Time) error {
+func (s *site) checkPolledSince(since time.Time) error {
 	if at, _ := s.oracle.latest(); at.Before(since) {
 		return fmt.Errorf("the poller last worked at %s", at.Format(clockTime))
 	}
@@ -177,10 +177,10 @@ func (s *site) describe() string {
 	for _, p := range s.kubelet.list() {
 		fmt.Fprintf(&text, "%s on %s at %s: %s ready=%v deleted=%q\n",
 			p.Metadata.Name, p.Spec.NodeName, p.Status.PodIP, p.Status.Phase, p.ready(), p.Metadata.DeletionTimestamp)
-		if m := s.machine(p); p.ended() || m == nil || !m.reachable() {
+		if m := s.machine(p); p.terminated() || m == nil || !m.reachable() {
 			continue
 		}
-		st, err := status(p)
+		st, err := fetchStatus(p)
 		fmt.Fprintf(&text, "\t%s of cluster %q, term %d, waiting %q, error %v\n", st.State, st.Cluster, st.Term, st.Waiting, err)
 		for _, m := range st.Members {
 			if m.Voter || len(st.Members) <= 6 {

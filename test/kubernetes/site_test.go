@@ -53,7 +53,7 @@ var siteCount atomic.Int32
 func newSite(t *testing.T, kind string, machines int) *site {
 	t.Helper()
 	if lab == nil {
-		t.Skip(unavailable)
+		t.Skip(skipReason)
 	}
 	s := &site{t: t, name: fmt.Sprint("site", siteCount.Add(1)), kind: kind, secret: secure.New(), oracle: oracle{tenures: map[string]*tenure{}}}
 	file, err := os.Create(filepath.Join(lab.logs, strings.ReplaceAll(t.Name(), "/", "-")+".log"))
@@ -101,8 +101,8 @@ func newSite(t *testing.T, kind string, machines int) *site {
 	return s
 }
 
-// createNamespace creates the namespace, which enforces the restricted Pod Security Standard, with the
-// service's secret. For a StatefulSet it also plays the volume provisioner.
+// createNamespace creates the namespace, which enforces the restricted Pod Security Standard, with the service's
+// secret. For a StatefulSet it also acts as the volume provisioner.
 func (s *site) createNamespace() {
 	s.t.Helper()
 	s.must(lab.call(http.MethodPost, "/api/v1/namespaces", object{"metadata": object{
@@ -169,8 +169,8 @@ func (s *site) must(err error) {
 // await waits until check returns nil. If it never does, the test fails with the state of all pods.
 func (s *site) await(what string, check func() error) {
 	s.t.Helper()
-	if err := poll(patience, check); err != nil {
-		s.t.Fatalf("%s: waited %v for %s: %v\n%s", time.Now().Format(clockTime), patience, what, err, s.describe())
+	if err := poll(waitLimit, check); err != nil {
+		s.t.Fatalf("%s: waited %v for %s: %v\n%s", time.Now().Format(clockTime), waitLimit, what, err, s.describe())
 	}
 }
 
@@ -178,7 +178,7 @@ func (s *site) await(what string, check func() error) {
 func (s *site) kubectl(args ...string) {
 	s.t.Helper()
 	s.logf("kubectl %s", strings.Join(args, " "))
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "kubectl", append([]string{"--namespace", s.name}, args...)...)
 	cmd.Env = []string{"KUBECONFIG=" + lab.file("kubeconfig"), "HOME=" + lab.state}

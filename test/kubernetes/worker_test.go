@@ -27,7 +27,7 @@ type worker struct {
 	process   *process // nil while the container does not run
 	starts    int
 	startAt   time.Time // the earliest time for the next start
-	refreshAt time.Time // of the service account token
+	refreshAt time.Time // when to refresh the service account token
 	unplugged bool
 	finished  bool   // the pod has a final phase
 	reported  string // the latest status that the API server has accepted
@@ -42,7 +42,7 @@ func (w *worker) run(ctx context.Context) {
 			w.crash()
 		}
 		if cut := w.machine.cut.Load(); cut != w.unplugged && w.sandbox != nil {
-			w.site.check(w.sandbox.connect(!cut))
+			w.site.check(w.sandbox.setLinkUp(!cut))
 			w.unplugged, w.reported = cut, ""
 		}
 		if w.process != nil && w.process.exited() {
@@ -66,8 +66,8 @@ func (w *worker) crash() {
 	w.sandbox, w.process, w.unplugged, w.reported = nil, nil, false, ""
 }
 
-// sync takes the next step towards what the API server says about the pod. A step that fails, for example
-// because the API server is down, is repeated by the next call. It reports whether the worker is done.
+// sync takes the next step toward the pod's desired state in the API server. If a step fails, for example because
+// the API server is down, the next call repeats it. It reports whether the worker is done.
 func (w *worker) sync() (done bool) {
 	latest := w.site.kubelet.get(w.pod.Metadata.UID)
 	if latest != nil {
@@ -89,7 +89,7 @@ func (w *worker) sync() (done bool) {
 			w.crash()
 			w.finished = w.report("Failed", terminated, object{"reason": "Evicted"})
 		}
-	case w.sandbox == nil && w.starts > 0 && w.machine.rejects.Load():
+	case w.sandbox == nil && w.starts > 0 && w.machine.rejectsPods.Load():
 		w.finished = w.report("Failed", nil, object{"reason": "NodeAffinity", "message": "Pod was rejected: Predicate NodeAffinity failed"})
 	case w.process == nil && time.Now().After(w.startAt):
 		if err := w.start(); err != nil {
@@ -100,7 +100,7 @@ func (w *worker) sync() (done bool) {
 		w.report("Running", object{"waiting": object{"reason": "CrashLoopBackOff"}}, nil)
 	case w.process != nil && time.Since(w.process.began) > statusDelay:
 		if time.Now().After(w.refreshAt) {
-			_ = w.writeAccount() // the old token stays
+			_ = w.writeAccount() // after an error, the old token remains
 		}
 		w.process.probe(w.pod.Spec.Containers[0], w.sandbox.ip)
 		w.report("Running", object{"running": object{"startedAt": w.process.began.UTC().Format(time.RFC3339)}}, nil)
@@ -148,7 +148,7 @@ type process struct {
 	os     *os.Process
 	done   chan struct{} // closed when it has exited and its log is read
 	began  time.Time
-	killAt time.Time // set with the SIGTERM
+	killAt time.Time // set when SIGTERM is sent
 
 	started, ready               bool
 	startup, liveness, readiness prober
@@ -168,8 +168,8 @@ func (p *process) kill() {
 	<-p.done
 }
 
-// terminate sends SIGTERM on the first call and SIGKILL once the grace period is over. It reports
-// whether there is no process any more.
+// terminate sends SIGTERM on the first call and SIGKILL once the grace period is over. It reports whether the
+// process is gone.
 func (p *process) terminate(grace time.Duration) bool {
 	switch {
 	case p == nil:
@@ -208,7 +208,7 @@ type prober struct {
 	failures int
 }
 
-// run probes if that is due. failed means that the failure threshold is reached. A missing probe passes.
+// run executes the probe if it is due. failed means that the failure threshold is reached. A missing probe passes.
 func (p *prober) run(c container, spec *probe, ip string) (passed, failed bool) {
 	if spec == nil {
 		return true, false
@@ -218,7 +218,7 @@ func (p *prober) run(c container, spec *probe, ip string) (passed, failed bool) 
 	}
 	p.last = time.Now()
 	url := fmt.Sprintf("http://%s:%d%s", ip, c.port(spec.HTTPGet.Port), spec.HTTPGet.Path)
-	if _, err := get(url, time.Duration(spec.TimeoutSeconds)*time.Second); err != nil {
+	if _, err := httpGet(url, time.Duration(spec.TimeoutSeconds)*time.Second); err != nil {
 		p.failures++
 		return false, p.failures >= spec.FailureThreshold
 	}

@@ -14,16 +14,16 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-func listedLate(one *pod) { one.unlisted = 1500 * time.Millisecond }
+func listedLate(one *pod) { one.listingDelay = 1500 * time.Millisecond }
 
 // behindSidecar makes inbound connections come from source, or from the pod's own address.
 func behindSidecar(source string) func(*pod) {
 	return func(one *pod) {
-		n := one.on.Network.(podNetwork)
+		n := one.host.Network.(podNetwork)
 		if n.source = source; source == "" {
 			n.source = one.name
 		}
-		one.on.Network = n
+		one.host.Network = n
 	}
 }
 
@@ -38,13 +38,13 @@ func TestAddress_PublishedLate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				p.add(3, options...)
-				p.voters(3)
+				p.awaitVoters(3)
 				g := p.acquire("job", time.Hour)
-				p.keeps(g)
+				p.assertRenewable(g)
 				p.add(1, options...)
 				p.remove(atOnce, p.pods[0])
-				p.voters(3)
-				p.keeps(g)
+				p.awaitVoters(3)
+				p.assertRenewable(g)
 				time.Sleep(10 * time.Second)
 				for _, one := range p.pods {
 					for _, m := range one.Status().Members {
@@ -58,8 +58,9 @@ func TestAddress_PublishedLate(t *testing.T) {
 	}
 }
 
-// Without a registry there is no list to correct a wrong guess, so a proxy's address must never be adopted.
-func TestAddress_NotThatOfAProxy(t *testing.T) {
+// Without a registry, nothing would correct a wrongly guessed address, so a node must never adopt a proxy's
+// address.
+func TestAddress_IgnoresProxyAddress(t *testing.T) {
 	for _, source := range []string{"127.0.0.6", ""} {
 		t.Run("source "+source, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
@@ -75,27 +76,27 @@ func TestAddress_NotThatOfAProxy(t *testing.T) {
 	}
 }
 
-// redirected is a network in which a function decides where each connection goes.
-type redirected struct {
+// redirectedNetwork is a network in which a function decides where each connection goes.
+type redirectedNetwork struct {
 	transport.Network
-	to func(addr string) string
+	route func(addr string) string
 }
 
-func (r redirected) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return r.Network.Dial(ctx, r.to(addr))
+func (r redirectedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return r.Network.Dial(ctx, r.route(addr))
 }
 
-// G1: a founder's address that leads to several replicas does not give each a cluster.
+// G1: if a founder's address resolves to several replicas, they must not each form a cluster.
 func TestFounders_SharedAddress(t *testing.T) {
 	var turn atomic.Int64
 	for name, route := range map[string]func(one *pod){
 		"DNS with the own address first": func(one *pod) {
-			one.on.Lookup = func(context.Context, string) ([]string, error) { return []string{"10.0.0.1", "10.0.0.2"}, nil }
-			one.on.Network = redirected{one.on.Network, func(addr string) string { return strings.Replace(addr, "orders", one.name, 1) }}
+			one.host.Lookup = func(context.Context, string) ([]string, error) { return []string{"10.0.0.1", "10.0.0.2"}, nil }
+			one.host.Network = redirectedNetwork{one.host.Network, func(addr string) string { return strings.Replace(addr, "orders", one.name, 1) }}
 		},
 		"load balancer": func(one *pod) {
 			first := true
-			one.on.Network = redirected{one.on.Network, func(addr string) string {
+			one.host.Network = redirectedNetwork{one.host.Network, func(addr string) string {
 				if first { // the connection that the node keeps
 					first = false
 					return strings.Replace(addr, "orders", one.name, 1)
@@ -109,7 +110,7 @@ func TestFounders_SharedAddress(t *testing.T) {
 				shared := func(one *pod) { one.cfg.Cluster = raftlease.Founders("orders:7400") }
 				p.add(1, shared, route)
 				second := p.create(shared, route)
-				n, err := raftlease.OpenOn(second.cfg, second.on)
+				n, err := raftlease.OpenOn(second.cfg, second.host)
 				if err == nil {
 					defer n.Close()
 					time.Sleep(10 * time.Second)

@@ -14,19 +14,20 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// A node that waits for missing voters says so in its status, its health and its log, with the registry's advice.
+// A node that waits for missing voters reports that in its status, its health and its log, with the registry's
+// advice.
 func TestWaiting_GivesAdvice(t *testing.T) {
-	for name, lose := range map[string]func(p *platform) (waits, missing *pod){
+	for name, lose := range map[string]func(p *platform) (waiting, missing *pod){
 		"the only voter of two replicas is off": func(p *platform) (*pod, *pod) {
 			p.add(2)
-			voter := p.voters(1)[0]
+			voter := p.awaitVoters(1)[0]
 			time.Sleep(10 * time.Second)
 			p.powerOff(voter)
 			return p.pods[0], voter
 		},
 		"one of three disks comes back": func(p *platform) (*pod, *pod) {
 			p.add(3)
-			voters := p.voters(3)
+			voters := p.awaitVoters(3)
 			time.Sleep(10 * time.Second)
 			p.powerOff(voters...)
 			voters[0].denied = false
@@ -34,7 +35,7 @@ func TestWaiting_GivesAdvice(t *testing.T) {
 		},
 		"a new replica finds none of the voters": func(p *platform) (*pod, *pod) {
 			p.add(3)
-			voters := p.voters(3)
+			voters := p.awaitVoters(3)
 			time.Sleep(10 * time.Second)
 			p.powerOff(voters...)
 			return p.start(), voters[1]
@@ -42,10 +43,10 @@ func TestWaiting_GivesAdvice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
-				waits, missing := lose(p)
+				waiting, missing := lose(p)
 				time.Sleep(15 * time.Second)
-				for where, text := range map[string]string{"status": waits.Status().Waiting, "health": fmt.Sprint(waits.Health()), "log": p.logged()} {
-					if !strings.Contains(text, "bring back "+missing.name+"/") || strings.Contains(text, "bring back "+waits.name+"/") {
+				for where, text := range map[string]string{"status": waiting.Status().Waiting, "health": fmt.Sprint(waiting.Health()), "log": p.logText()} {
+					if !strings.Contains(text, "bring back "+missing.name+"/") || strings.Contains(text, "bring back "+waiting.name+"/") {
 						t.Errorf("%s: %s", where, text)
 					}
 				}
@@ -57,7 +58,7 @@ func TestWaiting_GivesAdvice(t *testing.T) {
 func TestWaiting_NoAdviceAboutRunningVoters(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(3)
-		p.voters(3)
+		p.awaitVoters(3)
 		restored := p.create()
 		p.restore(restored, p.backup())
 		p.run(restored)
@@ -68,24 +69,24 @@ func TestWaiting_NoAdviceAboutRunningVoters(t *testing.T) {
 	})
 }
 
-// filtered is a network on which outbound connections that start with one of some bytes fail.
-type filtered struct {
+// filteredNetwork is a network on which writes fail for outbound connections that start with the blocked byte.
+type filteredNetwork struct {
 	transport.Network
 	blocks *blocklist
 }
 
 type blocklist struct {
-	mu    sync.Mutex
-	first string
+	mu        sync.Mutex
+	firstByte string
 }
 
 func (b *blocklist) set(first string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.first = first
+	b.firstByte = first
 }
 
-func (f filtered) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (f filteredNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := f.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -95,16 +96,16 @@ func (f filtered) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 type filteredConn struct {
 	net.Conn
-	blocks *blocklist
-	first  string
+	blocks    *blocklist
+	firstByte string
 }
 
 func (c *filteredConn) Write(b []byte) (int, error) {
 	c.blocks.mu.Lock()
-	if c.first == "" {
-		c.first = string(b[:1])
+	if c.firstByte == "" {
+		c.firstByte = string(b[:1])
 	}
-	blocked := c.first == c.blocks.first
+	blocked := c.firstByte == c.blocks.firstByte
 	c.blocks.mu.Unlock()
 	if blocked {
 		return 0, errors.New("blocked")
@@ -112,7 +113,8 @@ func (c *filteredConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A member that answers greetings is not up unless both Raft and its lease calls get through.
+// A member that responds to discovery probes is not up unless both its Raft traffic and its lease calls get
+// through.
 func TestHealth_MemberThatCannotServe(t *testing.T) {
 	const raftStream, memberLink = "\x1d", "\x1e"
 	for name, c := range map[string]struct {
@@ -127,7 +129,7 @@ func TestHealth_MemberThatCannotServe(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				var blocks [2]blocklist
 				for i := range blocks {
-					p.add(1, func(one *pod) { one.on.Network = filtered{one.on.Network, &blocks[i]} })
+					p.add(1, func(one *pod) { one.host.Network = filteredNetwork{one.host.Network, &blocks[i]} })
 				}
 				leader, standby, block := p.pods[0], p.pods[1], &blocks[1]
 				if c.atLeader {
@@ -136,7 +138,7 @@ func TestHealth_MemberThatCannotServe(t *testing.T) {
 				seen := func() raftlease.Member { return leader.Status().Members[1] }
 				block.set(c.first)
 				time.Sleep(20 * time.Second)
-				for range 50 { // at every moment between two rounds of greetings
+				for range 50 { // at every moment between two rounds of probes
 					if m := seen(); m.Up() || !strings.Contains(m.Problem, c.want) || standby.Health() == nil {
 						t.Fatalf("the leader reports %+v, and the member's health is %v", m, standby.Health())
 					}

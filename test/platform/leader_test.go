@@ -16,26 +16,26 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// A leader whose process has ended is replaced without a timeout, and a silent one after it.
+// A leader whose process has exited is replaced immediately, and a silent one after a timeout.
 func TestFailover(t *testing.T) {
 	for name, c := range map[string]struct {
 		silent bool
-		most   time.Duration
+		limit  time.Duration
 	}{"crash": {false, 150 * time.Millisecond}, "power cut": {true, 4 * time.Second}} {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				p.add(3)
-				leader := p.voters(3)[0]
+				leader := p.awaitVoters(3)[0]
 				g := p.acquire("job", time.Hour)
 				time.Sleep(time.Second)
 				if p.forget(leader); c.silent {
 					p.silence(leader)
 				} else {
 					p.network.Crash(leader.name)
-					leader.on.Network.(podNetwork).dead.Store(true)
+					leader.host.Network.(podNetwork).dead.Store(true)
 				}
 				began := time.Now()
-				if p.keeps(g); time.Since(began) > c.most {
+				if p.assertRenewable(g); time.Since(began) > c.limit {
 					t.Errorf("renewed after %v", time.Since(began))
 				}
 			})
@@ -43,22 +43,22 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// gated is a network whose outbound connections a test can reset, refuse and slow down.
-type gated struct {
+// gatedNetwork is a network whose outbound connections a test can reset, refuse and slow down.
+type gatedNetwork struct {
 	transport.Network
 	*gate
 }
 
 type gate struct {
-	refused sync.Map     // hosts
-	conns   sync.Map     // to their hosts
-	rate    atomic.Int64 // of large writes, in bytes a second; 0 for no limit
+	refused sync.Map     // the set of hosts to which dials are refused
+	conns   sync.Map     // maps each connection to its destination host
+	rate    atomic.Int64 // the bandwidth for large writes, in bytes per second; 0 for no limit
 	sent    atomic.Int64
 }
 
-func (g *gate) install(one *pod) { one.on.Network = gated{one.on.Network, g} }
+func (g *gate) install(one *pod) { one.host.Network = gatedNetwork{one.host.Network, g} }
 
-func (g gated) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (g gatedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(addr)
 	if _, refused := g.refused.Load(host); refused {
 		return nil, syscall.ECONNREFUSED
@@ -88,7 +88,7 @@ type gatedConn struct {
 func (c gatedConn) Write(b []byte) (written int, err error) {
 	const packet = 4 << 10
 	for part := range slices.Chunk(b, packet) {
-		if rate := c.rate.Load(); rate > 0 && len(b) > packet { // net/http writes small ones under a lock, which stops virtual time
+		if rate := c.rate.Load(); rate > 0 && len(b) > packet { // net/http makes small writes under a lock, and sleeping there would stop virtual time
 			time.Sleep(time.Duration(len(part)) * time.Second / time.Duration(rate))
 		}
 		n, err := c.Conn.Write(part)
@@ -108,7 +108,7 @@ func TestFailover_NeedsAMajority(t *testing.T) {
 			g := &gate{}
 			gates[p.start(g.install)] = g
 		}
-		voters := p.voters(3)
+		voters := p.awaitVoters(3)
 		time.Sleep(time.Second)
 		leader, before := voters[0], voters[0].Status().Term
 		for _, follower := range voters[1:] {
@@ -127,10 +127,11 @@ func TestFailover_NeedsAMajority(t *testing.T) {
 	})
 }
 
-// behind returns three voters, the leader first. The last one is stopped, and has missed puts of 64 KiB.
-func (p *platform) behind(g *gate, puts int) []*pod {
+// startWithLaggingVoter returns three voters, the leader first. The last one is stopped, and has missed the given
+// number of 64 KiB puts.
+func (p *platform) startWithLaggingVoter(g *gate, puts int) []*pod {
 	p.add(3, g.install)
-	voters := p.voters(3)
+	voters := p.awaitVoters(3)
 	voters[2].Close()
 	p.forget(voters[2])
 	for i := range puts {
@@ -145,12 +146,12 @@ func (p *platform) behind(g *gate, puts int) []*pod {
 func TestCatchUp_OverANarrowLink(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		g := &gate{}
-		voters := p.behind(g, 20)
+		voters := p.startWithLaggingVoter(g, 20)
 		g.rate.Store(1e6 / 8)
 		p.run(voters[2])
 		time.Sleep(30 * time.Second)
 		if has, want := voters[2].Status().LastIndex, voters[0].Status().LastIndex; has < want {
-			t.Errorf("after %d kB it has the log up to %d of %d", g.sent.Load()/1000, has, want)
+			t.Errorf("after %d kB the follower has the log up to %d of %d", g.sent.Load()/1000, has, want)
 		}
 	})
 }
@@ -162,7 +163,7 @@ func TestFailover_DuringASnapshot(t *testing.T) {
 	}
 	onPlatform(t, func(t *testing.T, p *platform) {
 		g := &gate{}
-		voters := p.behind(g, 300) // the log is cut after 8 MiB, back to the snapshot before
+		voters := p.startWithLaggingVoter(g, 300) // after 8 MiB the log is trimmed up to the previous snapshot
 		time.Sleep(5 * time.Second)
 		g.rate.Store(10e6 / 8)
 		p.run(voters[2])
@@ -185,13 +186,13 @@ type starvation struct{ delay atomic.Int64 }
 
 func (s *starvation) install(p *platform, one *pod) {
 	delay := func() time.Duration { return time.Duration(s.delay.Load()) }
-	one.on.Yield = func() { time.Sleep(delay()) }
+	one.host.Yield = func() { time.Sleep(delay()) }
 	for i := range 4 {
 		p.network.SetLink(fmt.Sprint("10.0.0.", i), one.name, memnet.Link{Delay: delay})
 	}
 }
 
-func (p *platform) starvable() map[*pod]*starvation {
+func (p *platform) startStarvablePods() map[*pod]*starvation {
 	all := map[*pod]*starvation{}
 	for range 3 {
 		s := &starvation{}
@@ -203,18 +204,18 @@ func (p *platform) starvable() map[*pod]*starvation {
 // A sudden load on every replica causes no election, and one warning on each.
 func TestStarvation_KeepsTheLeader(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		all := p.starvable()
-		leader := p.voters(3)[0]
+		all := p.startStarvablePods()
+		leader := p.awaitVoters(3)[0]
 		g, before := p.acquire("job", time.Hour), leader.Status().Term
 		for _, s := range all {
 			s.delay.Store(int64(700 * time.Millisecond))
 		}
 		time.Sleep(time.Minute)
-		p.keeps(g)
+		p.assertRenewable(g)
 		if s := leader.Status(); s.Term != before || s.Leader != leader.name {
 			t.Errorf("%s leads in term %d, after %s in term %d", s.Leader, s.Term, leader.name, before)
 		}
-		if n := strings.Count(p.logged(), "CPU starvation"); n != 3 {
+		if n := strings.Count(p.logText(), "CPU starvation"); n != 3 {
 			t.Errorf("%d warnings", n)
 		}
 	})
@@ -222,13 +223,13 @@ func TestStarvation_KeepsTheLeader(t *testing.T) {
 
 func TestStarvation_LeadershipMovesToTheIdleVoter(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		all := p.starvable()
-		voters := p.voters(3)
+		all := p.startStarvablePods()
+		voters := p.awaitVoters(3)
 		for _, one := range voters[:2] {
 			all[one].delay.Store(int64(160 * time.Millisecond))
 		}
 		time.Sleep(40 * time.Second)
-		if got := p.voters(3)[0]; got != voters[2] || !strings.Contains(p.logged(), "less loaded voter") {
+		if got := p.awaitVoters(3)[0]; got != voters[2] || !strings.Contains(p.logText(), "less loaded voter") {
 			t.Errorf("%s leads, and %s is idle", got.name, voters[2].name)
 		}
 	})

@@ -29,12 +29,12 @@ import (
 
 // platform runs pods with one registry and one network.
 type platform struct {
-	t       *testing.T
-	dir     string
-	memory  *clustertest.Memory
-	network *memnet.Network
-	pods    []*pod // those that run, the oldest first
-	made    int
+	t           *testing.T
+	dir         string
+	registry    *clustertest.Memory
+	network     *memnet.Network
+	pods        []*pod // the running pods, oldest first
+	podsCreated int
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -44,11 +44,11 @@ type platform struct {
 type pod struct {
 	*raftlease.Node
 	*clustertest.Place
-	name     string
-	cfg      raftlease.Config
-	on       host.Host
-	location cluster.Location
-	unlisted time.Duration // for how long after its start the registry does not list it
+	name         string
+	cfg          raftlease.Config
+	host         host.Host
+	location     cluster.Location
+	listingDelay time.Duration // how long after its start the registry does not list it
 
 	mu     sync.Mutex
 	denied bool // the registry rejects it
@@ -68,10 +68,10 @@ func inYear(t *testing.T, year int, f func(t *testing.T)) {
 }
 
 func newPlatform(t *testing.T, dir string, memory *clustertest.Memory) *platform {
-	p := &platform{t: t, dir: dir, memory: memory, network: memnet.New()}
+	p := &platform{t: t, dir: dir, registry: memory, network: memnet.New()}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(p.logged())
+			t.Log(p.logText())
 		}
 	})
 	return p
@@ -83,7 +83,7 @@ func (p *platform) Write(b []byte) (int, error) {
 	return p.log.Write(b)
 }
 
-func (p *platform) logged() string {
+func (p *platform) logText() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.log.String()
@@ -91,15 +91,15 @@ func (p *platform) logged() string {
 
 // create prepares a pod with the documented configuration.
 func (p *platform) create(options ...func(*pod)) *pod {
-	p.made++
-	name := fmt.Sprint("10.0.0.", p.made)
-	one := &pod{name: name, Place: p.memory.Start(name)}
+	p.podsCreated++
+	name := fmt.Sprint("10.0.0.", p.podsCreated)
+	one := &pod{name: name, Place: p.registry.Start(name)}
 	one.cfg = raftlease.Config{
-		ID: name, Dir: filepath.Join(p.dir, name), Listen: ":7400", Cluster: cluster.Recorded(registry{one}),
+		ID: name, Dir: filepath.Join(p.dir, name), Listen: ":7400", Cluster: cluster.Recorded(podRegistry{one}),
 		Logger: slog.New(slog.NewTextHandler(p, nil)),
 	}
-	one.on = host.Machine(one.cfg.Dir)
-	one.on.Network, one.on.Holder = podNetwork{Network: p.network.Host(name), host: name, dead: new(atomic.Bool)}, virtual{}
+	one.host = host.Machine(one.cfg.Dir)
+	one.host.Network, one.host.Holder = podNetwork{Network: p.network.Host(name), host: name, dead: new(atomic.Bool)}, virtualClock{}
 	for _, option := range options {
 		option(one)
 	}
@@ -109,11 +109,11 @@ func (p *platform) create(options ...func(*pod)) *pod {
 // run opens the node of a pod.
 func (p *platform) run(one *pod) *pod {
 	p.t.Helper()
-	if one.unlisted > 0 {
+	if one.listingDelay > 0 {
 		one.Move("")
-		time.AfterFunc(one.unlisted, func() { one.Move(one.name) })
+		time.AfterFunc(one.listingDelay, func() { one.Move(one.name) })
 	}
-	n, err := raftlease.OpenOn(one.cfg, one.on)
+	n, err := raftlease.OpenOn(one.cfg, one.host)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -135,8 +135,8 @@ func (p *platform) add(n int, options ...func(*pod)) {
 	}
 }
 
-// remove deletes pods at once. Each gets its signal after delay(its index), and the grace period of
-// a Kubernetes pod must be enough for it.
+// remove deletes pods simultaneously. Each receives its SIGTERM after delay(its index), and must close within the
+// grace period of a Kubernetes pod.
 func (p *platform) remove(delay func(int) time.Duration, pods ...*pod) {
 	var ending sync.WaitGroup
 	for i, one := range slices.Clone(pods) {
@@ -158,7 +158,7 @@ func (p *platform) remove(delay func(int) time.Duration, pods ...*pod) {
 
 func atOnce(int) time.Duration { return 0 }
 
-// powerOff stops pods without a word. The registry still has them.
+// powerOff stops pods abruptly, without notifying their peers. The registry still lists them.
 func (p *platform) powerOff(pods ...*pod) {
 	pods = slices.Clone(pods)
 	for _, one := range pods {
@@ -168,12 +168,12 @@ func (p *platform) powerOff(pods ...*pod) {
 		p.network.Crash(one.name)
 	}
 	for _, one := range pods {
-		nodetest.Parts(one.Node).Cancel(lease.ErrClosed) // or it would wait for the registry
+		nodetest.Parts(one.Node).Cancel(lease.ErrClosed) // otherwise Close would wait for the registry
 		one.Close()
 	}
 }
 
-// destroy is powerOff for pods whose disks are lost.
+// destroy is like powerOff, and also loses the pods' disks.
 func (p *platform) destroy(pods ...*pod) {
 	pods = slices.Clone(pods)
 	p.powerOff(pods...)
@@ -186,7 +186,7 @@ func (p *platform) forget(one *pod) {
 	p.pods = slices.DeleteFunc(slices.Clone(p.pods), func(other *pod) bool { return other == one })
 }
 
-// silence drops all packets from and to a pod, also those of pods that come later.
+// silence drops all packets from and to a pod, including those of pods that start later.
 func (p *platform) silence(one *pod) {
 	for i := range 64 {
 		other := fmt.Sprint("10.0.0.", i)
@@ -204,8 +204,8 @@ func (p *platform) await(ok func() error) {
 	}
 }
 
-// voters waits until exactly n running pods vote, and returns them, the leader first.
-func (p *platform) voters(n int) (voters []*pod) {
+// awaitVoters waits until exactly n running pods are voters, and returns them, the leader first.
+func (p *platform) awaitVoters(n int) (voters []*pod) {
 	p.t.Helper()
 	p.await(func() error {
 		s := p.pods[0].Status()
@@ -214,7 +214,7 @@ func (p *platform) voters(n int) (voters []*pod) {
 			switch i := slices.IndexFunc(p.pods, func(one *pod) bool { return one.name == m.ID }); {
 			case !m.Voter:
 			case i < 0:
-				return fmt.Errorf("voter %s does not run", m.ID)
+				return fmt.Errorf("voter %s is not running", m.ID)
 			case m.Leader:
 				voters = slices.Insert(voters, 0, p.pods[i])
 			default:
@@ -249,8 +249,8 @@ func (p *platform) release(g lease.Grant) {
 	}
 }
 
-// keeps checks that every pod can renew g.
-func (p *platform) keeps(g lease.Grant) {
+// assertRenewable checks that every pod can renew g.
+func (p *platform) assertRenewable(g lease.Grant) {
 	p.t.Helper()
 	for _, one := range p.pods {
 		ctx, cancel := context.WithTimeout(p.t.Context(), 10*time.Second)
@@ -261,10 +261,10 @@ func (p *platform) keeps(g lease.Grant) {
 	}
 }
 
-// virtual is a holder's clock in a bubble.
-type virtual struct{}
+// virtualClock is a holder's clock that follows the bubble's virtual time.
+type virtualClock struct{}
 
-func (virtual) Now() clock.Reading {
+func (virtualClock) Now() clock.Reading {
 	now := time.Duration(time.Now().UnixNano())
 	return clock.Reading{Boot: now, Wall: now}
 }
@@ -273,7 +273,7 @@ func (virtual) Now() clock.Reading {
 type podNetwork struct {
 	transport.Network
 	host   string
-	source string       // of all inbound connections, as behind a sidecar proxy; "" for the real one
+	source string       // the source address of all inbound connections, as behind a sidecar proxy; "" for the real one
 	dead   *atomic.Bool // the pod's process opens no more connections
 }
 
@@ -313,8 +313,8 @@ func (c proxiedConn) RemoteAddr() net.Addr {
 	return &net.TCPAddr{IP: net.ParseIP(c.source), Port: 40000}
 }
 
-// registry is the registry as one pod sees it.
-type registry struct{ *pod }
+// podRegistry is the registry as one pod sees it.
+type podRegistry struct{ *pod }
 
 var errDenied = errors.New("401 Unauthorized")
 
@@ -324,7 +324,7 @@ func (one *pod) deny() {
 	one.denied = true
 }
 
-func allowed[T any](one *pod, call func() (T, error)) (none T, err error) {
+func callIfAllowed[T any](one *pod, call func() (T, error)) (none T, err error) {
 	one.mu.Lock()
 	denied := one.denied
 	one.mu.Unlock()
@@ -334,37 +334,37 @@ func allowed[T any](one *pod, call func() (T, error)) (none T, err error) {
 	return call()
 }
 
-func (r registry) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
+func (r podRegistry) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
 	if self.Following {
 		return []string{self.Address}, nil
 	}
-	found, err := allowed(r.pod, func() ([]string, error) { return r.pod.Place.Find(ctx, self) })
+	found, err := callIfAllowed(r.pod, func() ([]string, error) { return r.pod.Place.Find(ctx, self) })
 	return slices.DeleteFunc(found, func(addr string) bool { return addr == ":7400" }), err
 }
 
-func (r registry) Load(ctx context.Context) (cluster.Record, error) {
-	return allowed(r.pod, func() (cluster.Record, error) { return r.pod.Place.Load(ctx) })
+func (r podRegistry) Load(ctx context.Context) (cluster.Record, error) {
+	return callIfAllowed(r.pod, func() (cluster.Record, error) { return r.pod.Place.Load(ctx) })
 }
 
-func (r registry) Swap(ctx context.Context, from, to cluster.Record) error {
-	_, err := allowed(r.pod, func() (any, error) { return nil, r.pod.Place.Swap(ctx, from, to) })
+func (r podRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
+	_, err := callIfAllowed(r.pod, func() (any, error) { return nil, r.pod.Place.Swap(ctx, from, to) })
 	return err
 }
 
-func (r registry) Place(ctx context.Context, self cluster.Replica) (string, error) {
+func (r podRegistry) Place(ctx context.Context, self cluster.Replica) (string, error) {
 	return r.pod.Place.Place(ctx, self)
 }
 
-func (r registry) Gone(ctx context.Context, place string) (bool, error) {
-	return allowed(r.pod, func() (bool, error) { return r.pod.Place.Gone(ctx, place) })
+func (r podRegistry) Gone(ctx context.Context, place string) (bool, error) {
+	return callIfAllowed(r.pod, func() (bool, error) { return r.pod.Place.Gone(ctx, place) })
 }
 
-func (r registry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
-	return allowed(r.pod, func() (bool, error) { return r.pod.Place.Leaving(ctx, self) })
+func (r podRegistry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
+	return callIfAllowed(r.pod, func() (bool, error) { return r.pod.Place.Leaving(ctx, self) })
 }
 
-func (r registry) Locate(context.Context, cluster.Replica) (cluster.Location, error) {
+func (r podRegistry) Locate(context.Context, cluster.Replica) (cluster.Location, error) {
 	return r.location, nil
 }
 
-func (registry) Advise(_ context.Context, place string) string { return "bring back " + place }
+func (podRegistry) Advise(_ context.Context, place string) string { return "bring back " + place }

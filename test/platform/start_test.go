@@ -7,7 +7,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Founders form their cluster when the last one starts, whichever that is, and not at their next attempt.
+// Founders form their cluster as soon as the last one starts, whichever that is, without waiting for their next
+// attempt.
 func TestFounders_FormWithoutAPause(t *testing.T) {
 	for last, name := range []string{"first", "second", "third"} {
 		t.Run("the "+name+" starts last", func(t *testing.T) {
@@ -38,14 +39,14 @@ func TestFounders_FormWithoutAPause(t *testing.T) {
 	}
 }
 
-// The addresses of deleted pods drop packets. A new pod does not wait for them in each of its rounds.
+// The addresses of deleted pods drop packets. A new pod does not wait for them in each round of probes.
 func TestRollout_NewPodsStartPromptly(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(3)
-		p.voters(3)
+		p.awaitVoters(3)
 		for range 5 {
 			began := time.Now()
-			p.add(1, func(one *pod) { one.unlisted = 1500 * time.Millisecond })
+			p.add(1, func(one *pod) { one.listingDelay = 1500 * time.Millisecond })
 			took := time.Since(began)
 			t.Logf("started after %v", took)
 			if took > 2500*time.Millisecond {

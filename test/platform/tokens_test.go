@@ -30,8 +30,8 @@ func (p *platform) restore(into *pod, backup []byte) {
 	}
 }
 
-// rises starts a pod, and checks that it grants a token above last.
-func (p *platform) rises(last *uint64, options ...func(*pod)) {
+// assertTokenRises starts a pod, checks that it grants a token above *last, and updates *last.
+func (p *platform) assertTokenRises(last *uint64, options ...func(*pod)) {
 	p.t.Helper()
 	p.start(options...)
 	g := p.acquire("job", time.Second)
@@ -47,12 +47,12 @@ func firstToken(token uint64) func(*pod) { return func(one *pod) { one.cfg.First
 
 func alone(one *pod) { one.cfg.Cluster = raftlease.Alone() }
 
-// G2: however many clusters follow each other, tokens stay behind the clock. So they rise when the
-// record is lost too, with or without an old backup.
+// G2: however many clusters follow each other, tokens stay behind the clock. So they also increase when the cluster
+// record is lost, with or without an old backup.
 func TestTokens_RiseWhenTheRecordIsLost(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		var last uint64
-		p.rises(&last)
+		p.assertTokenRises(&last)
 		backup := p.backup()
 		for _, restores := range []bool{false, true} {
 			for i := range 6 {
@@ -60,15 +60,15 @@ func TestTokens_RiseWhenTheRecordIsLost(t *testing.T) {
 					p.remove(atOnce, p.pods...)
 				} else {
 					p.destroy(p.pods...)
-					p.start() // and lost again while it waits
+					p.start() // this cluster is lost too, while it waits
 					time.Sleep(time.Second)
 					p.destroy(p.pods...)
 				}
-				p.rises(&last)
+				p.assertTokenRises(&last)
 			}
 			p.destroy(p.pods...)
-			p.memory.SetRecord(cluster.Record{})
-			p.rises(&last, func(one *pod) {
+			p.registry.SetRecord(cluster.Record{})
+			p.assertTokenRises(&last, func(one *pod) {
 				if restores {
 					p.restore(one, backup)
 				}
@@ -77,19 +77,19 @@ func TestTokens_RiseWhenTheRecordIsLost(t *testing.T) {
 	})
 }
 
-// G2: with a record, tokens rise whatever the clock says.
+// G2: with a cluster record, tokens increase regardless of the clock.
 func TestTokens_RiseWhenTheClockFalls(t *testing.T) {
 	var record cluster.Record
 	var last uint64
 	for _, year := range []int{2037, 2027, 2020} {
 		inYear(t, year, func(t *testing.T) {
 			p := newPlatform(t, t.TempDir(), clustertest.NewMemory(1))
-			record.Voters = nil // all gone
-			p.memory.SetRecord(record)
-			p.rises(&last)
+			record.Voters = nil // all voters are gone
+			p.registry.SetRecord(record)
+			p.assertTokenRises(&last)
 			last = p.acquire("another", time.Second).Token
 			p.destroy(p.pods...)
-			record = p.memory.Record()
+			record = p.registry.Record()
 		})
 	}
 }
@@ -97,18 +97,18 @@ func TestTokens_RiseWhenTheClockFalls(t *testing.T) {
 // G2: a record of an earlier release has no token, and its cluster may be months ahead of the clock.
 func TestTokens_AfterAnEarlierRelease(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.memory.SetRecord(cluster.Record{Cluster: "old", Origin: "old", Generation: 9, Change: 5, TTL: 30 * time.Second})
+		p.registry.SetRecord(cluster.Record{Cluster: "old", Origin: "old", Generation: 9, Change: 5, TTL: 30 * time.Second})
 		last := uint64(9 << 40)
-		p.rises(&last)
+		p.assertTokenRises(&last)
 		backup := p.backup()
-		if got := p.memory.Record().Token; got < last+1<<31 {
+		if got := p.registry.Record().Token; got < last+1<<31 {
 			t.Errorf("the record reserves tokens up to %d at %d, which the clock does not protect", got, last)
 		}
 		p.destroy(p.pods...)
-		p.rises(&last)
+		p.assertTokenRises(&last)
 		p.destroy(p.pods...)
-		p.memory.SetRecord(cluster.Record{})
-		p.rises(&last, func(one *pod) { p.restore(one, backup) })
+		p.registry.SetRecord(cluster.Record{})
+		p.assertTokenRises(&last, func(one *pod) { p.restore(one, backup) })
 	})
 }
 
@@ -128,7 +128,7 @@ func TestFirstToken(t *testing.T) {
 			t.Errorf("token %d after a restart with another FirstToken, want %d", last, first+1)
 		}
 
-		// Without a record only the operator knows how far the lost cluster got.
+		// Without a cluster record, only the operator knows the highest token of the lost cluster.
 		backup := p.backup()
 		p.destroy(one)
 		restored := p.start(alone, func(one *pod) { p.restore(one, backup) })
@@ -170,7 +170,7 @@ func TestTokens_DoNotFollowTheClockAtARestart(t *testing.T) {
 }
 
 // slowDisk makes writes take time, so that a restarted node leads before it has applied its log.
-func slowDisk(one *pod) { one.on.Disk = delayedDisk{one.on.Disk} }
+func slowDisk(one *pod) { one.host.Disk = delayedDisk{one.host.Disk} }
 
 type delayedDisk struct{ raftstore.Disk }
 

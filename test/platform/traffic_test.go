@@ -26,11 +26,11 @@ func (t traffic) String() string { return fmt.Sprintf("%.1f messages, %.0f B", t
 // meter counts what each host sends and receives.
 type meter struct {
 	mu     sync.Mutex
-	of     map[string]traffic
+	byHost map[string]traffic
 	dialed []meteredConn
 }
 
-func (m *meter) install(one *pod) { one.on.Network = metered{one.on.Network, m, one.name} }
+func (m *meter) install(one *pod) { one.host.Network = meteredNetwork{one.host.Network, m, one.name} }
 
 // disconnect closes the connections among pods.
 func (m *meter) disconnect(pods []*pod) {
@@ -42,35 +42,35 @@ func (m *meter) disconnect(pods []*pod) {
 		among[one.name] = true
 	}
 	for _, c := range dialed {
-		if among[c.on.host] && among[c.peer()] {
+		if among[c.network.host] && among[c.peer()] {
 			c.Close()
 		}
 	}
 }
 
-// perSecond measures for a while.
+// perSecond measures the traffic for a while, and returns each host's rate.
 func (m *meter) perSecond() map[string]traffic {
 	const seconds = 10
 	m.mu.Lock()
-	clear(m.of)
+	clear(m.byHost)
 	m.mu.Unlock()
 	time.Sleep(seconds * time.Second)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	rates := map[string]traffic{}
-	for host, t := range m.of {
+	for host, t := range m.byHost {
 		rates[host] = traffic{t.messages / seconds, t.bytes / seconds}
 	}
 	return rates
 }
 
-type metered struct {
+type meteredNetwork struct {
 	transport.Network
 	meter *meter
 	host  string
 }
 
-func (n metered) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n meteredNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -81,14 +81,14 @@ func (n metered) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return meteredConn{conn, n}, nil
 }
 
-func (n metered) Listen(addr string) (net.Listener, error) {
+func (n meteredNetwork) Listen(addr string) (net.Listener, error) {
 	l, err := n.Network.Listen(addr)
 	return meteredListener{l, n}, err
 }
 
 type meteredListener struct {
 	net.Listener
-	on metered
+	network meteredNetwork
 }
 
 func (l meteredListener) Accept() (net.Conn, error) {
@@ -96,12 +96,12 @@ func (l meteredListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return meteredConn{conn, l.on}, nil
+	return meteredConn{conn, l.network}, nil
 }
 
 type meteredConn struct {
 	net.Conn
-	on metered
+	network meteredNetwork
 }
 
 func (c meteredConn) peer() string {
@@ -110,10 +110,10 @@ func (c meteredConn) peer() string {
 }
 
 func (c meteredConn) Write(b []byte) (int, error) {
-	m := c.on.meter
+	m := c.network.meter
 	m.mu.Lock()
-	for _, host := range []string{c.on.host, c.peer()} {
-		m.of[host] = traffic{m.of[host].messages + 1, m.of[host].bytes + float64(len(b))}
+	for _, host := range []string{c.network.host, c.peer()} {
+		m.byHost[host] = traffic{m.byHost[host].messages + 1, m.byHost[host].bytes + float64(len(b))}
 	}
 	m.mu.Unlock()
 	return c.Conn.Write(b)
@@ -122,13 +122,13 @@ func (c meteredConn) Write(b []byte) (int, error) {
 // idleTraffic returns what the leader, another voter and the average standby send and receive per second.
 func idleTraffic(t *testing.T, members int) (leader, follower, standby traffic) {
 	inYear(t, 2027, func(t *testing.T) {
-		p, m := newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), &meter{of: map[string]traffic{}}
+		p, m := newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), &meter{byHost: map[string]traffic{}}
 		p.add(3, m.install)
 		p.add(members-3, m.install)
-		voters := p.voters(3)
+		voters := p.awaitVoters(3)
 		standbys := slices.DeleteFunc(slices.Clone(p.pods), func(one *pod) bool { return slices.Contains(voters, one) })
 		time.Sleep(15*time.Second + time.Duration(members)*time.Second/5) // until the hints about new addresses have expired
-		m.disconnect(standbys)                                            // those from their start, which would otherwise be pinged until the idle timeout
+		m.disconnect(standbys)                                            // connections from their start, which would otherwise be pinged until the idle timeout
 		time.Sleep(6 * time.Second)
 		rates := m.perSecond()
 		leader, follower = rates[voters[0].name], rates[voters[1].name]

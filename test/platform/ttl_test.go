@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G3: the next cluster waits for a long lease exactly if that may be live.
+// G3: the next cluster waits for a long lease if and only if that lease may still be live.
 func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 	orderly := func(p *platform) { p.remove(atOnce, p.pods...) }
 	lostLater := func(p *platform) {
@@ -19,9 +19,9 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 		p.destroy(p.pods...)
 	}
 	for name, c := range map[string]struct {
-		released    bool
-		stop        func(*platform)
-		least, most time.Duration
+		released         bool
+		stop             func(*platform)
+		minWait, maxWait time.Duration
 	}{
 		"orderly stop, released": {true, orderly, 0, 10 * time.Second},
 		"orderly stop, held":     {false, orderly, 10 * time.Minute, 11 * time.Minute},
@@ -29,16 +29,16 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 		"lost, held":             {false, lostLater, 10 * time.Minute, 11 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && c.least > 0 {
+			if testing.Short() && c.minWait > 0 {
 				t.Skip("slow")
 			}
 			onPlatform(t, func(t *testing.T, p *platform) {
 				replicas := 1
-				if c.least == 0 {
+				if c.minWait == 0 {
 					replicas = 3
 				}
 				p.add(replicas)
-				p.voters(replicas)
+				p.awaitVoters(replicas)
 				last := p.acquire("job", 10*time.Minute)
 				if c.released {
 					p.release(last)
@@ -49,10 +49,10 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 					p.start(listedLate)
 				}
 				next := p.acquire("job", time.Second)
-				if took := time.Since(began); took < c.least || took > c.most || next.Token <= last.Token {
-					t.Errorf("token %d after %d, granted after %v, want %v to %v", next.Token, last.Token, took, c.least, c.most)
+				if took := time.Since(began); took < c.minWait || took > c.maxWait || next.Token <= last.Token {
+					t.Errorf("token %d after %d, granted after %v, want %v to %v", next.Token, last.Token, took, c.minWait, c.maxWait)
 				}
-				if logged := strings.Contains(p.logged(), "grants nothing until"); logged != (c.least > 0) {
+				if logged := strings.Contains(p.logText(), "grants nothing until"); logged != (c.minWait > 0) {
 					t.Errorf("the wait is logged: %t", logged)
 				}
 			})
@@ -60,7 +60,8 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 	}
 }
 
-// G3: a waiting acquire is granted without another look at the record, so its TTL has to stay there.
+// G3: a waiting acquire is granted without another check of the cluster record, so the record must keep covering
+// its TTL.
 func TestRecordedTTL_CoversWaiters(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(1)
@@ -68,7 +69,7 @@ func TestRecordedTTL_CoversWaiters(t *testing.T) {
 		go p.pods[0].AcquireWait(t.Context(), "job", "waiter", time.Hour)
 		time.Sleep(6 * time.Minute)
 		p.release(held)
-		if got := p.memory.Record().TTL; got != time.Hour {
+		if got := p.registry.Record().TTL; got != time.Hour {
 			t.Errorf("the record has a TTL of %v", got)
 		}
 	})
@@ -78,46 +79,46 @@ func TestRecordedTTL_CoversWaiters(t *testing.T) {
 func TestRecordedTTL_RaisedAgainByAFormerLeader(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(3)
-		voters := p.voters(3)
+		voters := p.awaitVoters(3)
 		p.release(p.acquire("job", time.Hour))
 		for _, next := range []*pod{voters[1], voters[0]} {
 			if _, err := next.Transfer(t.Context(), next.name); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second)
-			if got := p.memory.Record().TTL; got != 30*time.Second {
+			if got := p.registry.Record().TTL; got != 30*time.Second {
 				t.Errorf("the record has a TTL of %v under a new leader", got)
 			}
 		}
 		p.acquire("job", time.Hour)
-		if got := p.memory.Record().TTL; got != time.Hour {
+		if got := p.registry.Record().TTL; got != time.Hour {
 			t.Errorf("the record has a TTL of %v at the grant", got)
 		}
 	})
 }
 
 // G3: a member of an earlier release would not raise the TTL again.
-func TestRecordedTTL_StaysBesideAnOlderMember(t *testing.T) {
+func TestRecordedTTL_NotLoweredWithAnOlderMember(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(1)
-		p.add(1, func(one *pod) { one.on.Behind = 1 })
+		p.add(1, func(one *pod) { one.host.Behind = 1 })
 		p.release(p.acquire("job", time.Hour))
 		time.Sleep(6 * time.Minute)
-		if got := p.memory.Record().TTL; got != time.Hour {
+		if got := p.registry.Record().TTL; got != time.Hour {
 			t.Errorf("the record has a TTL of %v", got)
 		}
 	})
 }
 
-// G3: a disk that comes back after its cluster was recorded as ended grants nothing before the record is raised.
-func TestRetiredDisk_ComesBack(t *testing.T) {
+// G3: a disk that returns after its cluster was recorded as ended grants nothing until the recorded TTL is raised.
+func TestRetiredDisk_GrantsNothingUntilRecordIsRaised(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(1)
 		one := p.pods[0]
 		p.release(p.acquire("job", time.Second))
 		one.SetLeaving(true)
 		one.Close()
-		if got := p.memory.Record().TTL; got != 0 {
+		if got := p.registry.Record().TTL; got != 0 {
 			t.Fatalf("the record has a TTL of %v after the last voter left", got)
 		}
 		p.forget(one)
@@ -131,7 +132,7 @@ func TestRetiredDisk_ComesBack(t *testing.T) {
 		}
 		one.SetLink(clustertest.Link{})
 		g := p.acquire("job", time.Second)
-		if r := p.memory.Record(); r.TTL != 30*time.Second || r.Token <= g.Token {
+		if r := p.registry.Record(); r.TTL != 30*time.Second || r.Token <= g.Token {
 			t.Errorf("record %+v at the grant of token %d", r, g.Token)
 		}
 	})
@@ -143,11 +144,11 @@ func TestRecordedTTL_FencesOtherWriters(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(1)
 		time.Sleep(time.Second)
-		before := p.memory.Record()
+		before := p.registry.Record()
 		before.TTL, before.Term = 2*time.Hour, 0
-		p.memory.SetRecord(before)
+		p.registry.SetRecord(before)
 		p.acquire("job", time.Hour)
-		if r := p.memory.Record(); r.Change == before.Change || r.Term != p.pods[0].Status().Term {
+		if r := p.registry.Record(); r.Change == before.Change || r.Term != p.pods[0].Status().Term {
 			t.Errorf("record %+v after the grant, %+v before", r, before)
 		}
 	})

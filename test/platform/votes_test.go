@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// G5: all voters are among the pods that go, whenever the others get their signals.
+// G5: the cluster survives the deletion of all its voters, whenever the other deleted pods receive their signals.
 func TestScaleDown_KeepsTheCluster(t *testing.T) {
 	for name, c := range map[string]struct {
 		from  int
@@ -26,21 +26,21 @@ func TestScaleDown_KeepsTheCluster(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				p.add(3)
 				p.add(c.from - 3)
-				g, going := p.acquire("job", time.Hour), p.voters(3)
+				g, deleted := p.acquire("job", time.Hour), p.awaitVoters(3)
 				for _, one := range slices.Backward(p.pods) { // the leader prefers the newest
-					if len(going) < c.from-3 && !slices.Contains(going, one) {
-						going = append(going, one)
+					if len(deleted) < c.from-3 && !slices.Contains(deleted, one) {
+						deleted = append(deleted, one)
 					}
 				}
-				p.remove(c.delay, going...)
-				p.keeps(g)
-				p.voters(3)
+				p.remove(c.delay, deleted...)
+				p.assertRenewable(g)
+				p.awaitVoters(3)
 			})
 		})
 	}
 }
 
-func on(machine, zone string) func(*pod) {
+func locatedAt(machine, zone string) func(*pod) {
 	return func(one *pod) { one.location = cluster.Location{Machine: machine, Zone: zone} }
 }
 
@@ -63,25 +63,25 @@ func TestVotes_SpreadOverMachinesAndZones(t *testing.T) {
 				return nil
 			}
 		}
-		p.add(3, on("m1", "east"))
-		p.voters(3)
+		p.add(3, locatedAt("m1", "east"))
+		p.awaitVoters(3)
 		g := p.acquire("job", time.Hour)
 		if got := p.pods[1].Status().CriticalMachine(); got != "m1" {
 			t.Errorf("critical machine %q with all voters on m1", got)
 		}
-		p.add(2, on("m2", "east"))
-		p.add(1, on("m3", "east"))
+		p.add(2, locatedAt("m2", "east"))
+		p.add(1, locatedAt("m3", "east"))
 		p.await(domains(func(m cluster.Member) string { return m.Machine }))
-		p.add(1, on("m4", "west"))
-		p.add(1, on("m5", "north"))
+		p.add(1, locatedAt("m4", "west"))
+		p.add(1, locatedAt("m5", "north"))
 		p.await(domains(func(m cluster.Member) string { return m.Zone }))
 		time.Sleep(10 * time.Second)
-		before := p.memory.Record()
+		before := p.registry.Record()
 		time.Sleep(30 * time.Second)
-		if after := p.memory.Record(); !after.Equal(before) || p.pods[0].Status().CriticalMachine() != "" {
-			t.Errorf("votes are not at rest: %+v, then %+v", before, after)
+		if after := p.registry.Record(); !after.Equal(before) || p.pods[0].Status().CriticalMachine() != "" {
+			t.Errorf("the votes keep moving: %+v, then %+v", before, after)
 		}
-		p.keeps(g)
+		p.assertRenewable(g)
 	})
 }
 
@@ -89,7 +89,7 @@ func TestVotes_SpreadOverMachinesAndZones(t *testing.T) {
 func TestRollout_WithNewCredentials(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(3)
-		voters := p.voters(3)
+		voters := p.awaitVoters(3)
 		g := p.acquire("job", time.Hour)
 		for _, old := range voters {
 			old.deny()
@@ -97,23 +97,23 @@ func TestRollout_WithNewCredentials(t *testing.T) {
 		for _, old := range slices.Backward(voters) { // the leader last
 			p.add(1)
 			p.remove(atOnce, old)
-			p.voters(3)
+			p.awaitVoters(3)
 		}
-		p.keeps(g)
+		p.assertRenewable(g)
 	})
 }
 
-// A database cannot tell that a disk is gone. The old server must not stay a member beside its successor.
+// A database cannot report that a disk is gone. The old server must not remain a member alongside its successor.
 func TestReplacedDisk_IsForgotten(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(3)
-		old := p.voters(3)[2]
+		old := p.awaitVoters(3)[2]
 		p.forget(old)
 		old.Close()
 		p.add(1, func(one *pod) {
 			one.Move(old.name)
 			one.name, one.cfg.ID = old.name, old.name
-			one.on.Network = old.on.Network
+			one.host.Network = old.host.Network
 		})
 		p.await(func() error {
 			if all := p.pods[0].Status().Members; len(all) != 3 || slices.ContainsFunc(all, func(m cluster.Member) bool { return !m.Voter || !m.Up() }) {

@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// warns waits until the status of n has a warning of kind that contains text, or with "" none of that kind.
-func (p *platform) warns(n *pod, kind, text string) {
+// awaitWarning waits until the status of n has a warning of kind that contains text. If text is empty, it waits
+// until there is no warning of that kind.
+func (p *platform) awaitWarning(n *pod, kind, text string) {
 	p.t.Helper()
 	p.await(func() error {
 		all := n.Status().Warnings
@@ -24,7 +25,7 @@ func (p *platform) warns(n *pod, kind, text string) {
 	})
 }
 
-func (p *platform) metricIs(n *pod, kind string, want float64) {
+func (p *platform) assertWarningMetric(n *pod, kind string, want float64) {
 	p.t.Helper()
 	if !slices.ContainsFunc(n.Metrics(), func(m raftlease.Metric) bool { return m.Name == "raftlease_warning" && m.Of == kind && m.Value == want }) {
 		p.t.Errorf("%s has no raftlease_warning{kind=%q} of %v", n.name, kind, want)
@@ -35,34 +36,34 @@ func (p *platform) metricIs(n *pod, kind string, want float64) {
 func TestWarnings_RegistryIsUnreachable(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(4)
-		leader := p.voters(3)[0]
-		p.metricIs(leader, cluster.WarningRegistry, 0)
+		leader := p.awaitVoters(3)[0]
+		p.assertWarningMetric(leader, cluster.WarningRegistry, 0)
 		for _, one := range p.pods {
 			one.deny()
 		}
 		for _, one := range p.pods {
-			p.warns(one, cluster.WarningRegistry, errDenied.Error())
+			p.awaitWarning(one, cluster.WarningRegistry, errDenied.Error())
 		}
-		p.metricIs(leader, cluster.WarningRegistry, 1)
+		p.assertWarningMetric(leader, cluster.WarningRegistry, 1)
 		for _, one := range p.pods {
 			one.mu.Lock()
 			one.denied = false
 			one.mu.Unlock()
 		}
 		for _, one := range p.pods {
-			p.warns(one, cluster.WarningRegistry, "")
+			p.awaitWarning(one, cluster.WarningRegistry, "")
 		}
 	})
 }
 
-// G5: one member's wrong setting does not change who votes, even while that member leads.
+// G5: one member's wrong setting does not change the voters, even while that member leads.
 func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
 	founders := func(one *pod) { one.cfg.Cluster = cluster.Founders("10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400") }
 	registry := func(*pod) {}
 	onlyItself := func(one *pod) { one.cfg.Cluster = cluster.Founders(one.name + ":7400") }
 	for name, c := range map[string]struct {
 		right, wrong func(*pod)
-		says         string
+		wantText     string
 	}{
 		"founders":                        {founders, onlyItself, "founders"},
 		"founders in place of a registry": {registry, onlyItself, "founders"},
@@ -71,7 +72,7 @@ func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				p.add(3, c.right)
-				one := p.voters(3)[2]
+				one := p.awaitVoters(3)[2]
 				p.forget(one)
 				one.Close()
 				c.wrong(one)
@@ -82,29 +83,29 @@ func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
 					t.Fatal(err)
 				}
 				time.Sleep(20 * time.Second)
-				if leader := p.voters(3)[0]; leader != one {
+				if leader := p.awaitVoters(3)[0]; leader != one {
 					t.Errorf("%s leads, want %s", leader.name, one.name)
 				}
 				for _, one := range p.pods {
-					p.warns(one, cluster.WarningSettings, c.says)
-					p.metricIs(one, cluster.WarningSettings, 1)
+					p.awaitWarning(one, cluster.WarningSettings, c.wantText)
+					p.assertWarningMetric(one, cluster.WarningSettings, 1)
 				}
 			})
 		})
 	}
 }
 
-// A standby does not probe the other standbys, and still knows where they are and whether they respond.
+// A standby does not probe the other standbys, but still knows their addresses and whether they respond.
 func TestStandby_LearnsOfOtherStandbysFromTheLeader(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.add(3)
-		p.voters(3)
+		p.awaitVoters(3)
 		p.add(1)
 		watcher := p.pods[3]
 		time.Sleep(10 * time.Second)
-		p.add(1, on("m5", "north"))
+		p.add(1, locatedAt("m5", "north"))
 		other := p.pods[4]
-		sees := func(silent bool) {
+		assertSeen := func(silent bool) {
 			t.Helper()
 			time.Sleep(12 * time.Second)
 			for range 60 { // at every moment between two rounds
@@ -115,8 +116,8 @@ func TestStandby_LearnsOfOtherStandbysFromTheLeader(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 		}
-		sees(false)
+		assertSeen(false)
 		p.powerOff(other)
-		sees(true)
+		assertSeen(true)
 	})
 }

@@ -11,8 +11,8 @@ import (
 
 // wallClock is the machine's holder clock with a wrong time of day.
 type wallClock struct {
-	mu  sync.Mutex
-	off time.Duration
+	mu     sync.Mutex
+	offset time.Duration
 }
 
 // Now implements clock.Holder.
@@ -20,38 +20,38 @@ func (c *wallClock) Now() clock.Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := clock.System().Now()
-	r.Wall += c.off
+	r.Wall += c.offset
 	return r
 }
 
 func (c *wallClock) step(by time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.off += by
+	c.offset += by
 }
 
-// clocked is a store for a process with another clock than the machine's: it
-// anchors each grant once more, on that one.
-type clocked struct {
+// clockedStore is a store for a process whose clock differs from the machine's. It recomputes each grant's deadline
+// on that clock.
+type clockedStore struct {
 	lease.Store
-	on clock.Holder
+	clock clock.Holder
 }
 
 // Acquire implements lease.Store.
-func (s clocked) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	sent := lease.AnchorOn(s.on)
+func (s clockedStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	sent := lease.AnchorOn(s.clock)
 	g, err := s.Store.Acquire(ctx, name, owner, ttl)
-	return anchored(sent, g, err)
+	return reanchor(sent, g, err)
 }
 
 // Renew implements lease.Store.
-func (s clocked) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	sent := lease.AnchorOn(s.on)
+func (s clockedStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	sent := lease.AnchorOn(s.clock)
 	g, err := s.Store.Renew(ctx, g, ttl)
-	return anchored(sent, g, err)
+	return reanchor(sent, g, err)
 }
 
-func anchored(sent lease.Anchor, g lease.Grant, err error) (lease.Grant, error) {
+func reanchor(sent lease.Anchor, g lease.Grant, err error) (lease.Grant, error) {
 	if err != nil {
 		return lease.Grant{}, err
 	}

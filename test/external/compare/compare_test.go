@@ -9,79 +9,79 @@ import (
 	"testing"
 )
 
-var write = flag.Bool("write", false, "write what TestCompare measured into docs/COMPARISON.md")
+var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/COMPARISON.md")
 
-// The same situations on both stores: what docs/COMPARISON.md says must come of
-// each does, and what was measured is printed as its table. The SQL store shows
-// each overlap that it documents, the Raft store none (G1, G3, G4).
+// TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/COMPARISON.md states, and
+// prints the measurements as that document's table. The SQL store shows each overlap that it documents, and the
+// Raft store none (G1, G3, G4).
 func TestCompare(t *testing.T) {
 	var mu sync.Mutex
-	rows := make([][][]string, len(situations))
-	ok := t.Run("situations", func(t *testing.T) {
-		for i, x := range situations {
-			rows[i] = make([][]string, len(x.stores()))
-			for k, on := range x.stores() {
-				t.Run(x.name+"/"+on.store, func(t *testing.T) {
+	rows := make([][][]string, len(scenarios))
+	ok := t.Run("scenarios", func(t *testing.T) {
+		for i, sc := range scenarios {
+			rows[i] = make([][]string, len(sc.scripts()))
+			for k, script := range sc.scripts() {
+				t.Run(sc.name+"/"+script.store, func(t *testing.T) {
 					t.Parallel()
-					o := on.playOn(on.open(t))
-					on.judge(t, o)
+					o := script.runOn(script.open(t))
+					script.check(t, o)
 					mu.Lock()
 					defer mu.Unlock()
-					rows[i][k] = append([]string{x.name, on.store}, o.row()...)
+					rows[i][k] = append([]string{sc.name, script.store}, o.row()...)
 				})
 			}
 		}
 	})
-	text := table(slices.Concat(rows...))
+	text := formatTable(slices.Concat(rows...))
 	t.Log("with a TTL of", ttl, "\n"+text)
-	if *write && ok {
-		doc := document(t)
-		must(t, os.WriteFile(documentPath, []byte(strings.Replace(doc, measured(t, doc), text, 1)), 0o644))
+	if *updateDocument && ok {
+		doc := readDocument(t)
+		must(t, os.WriteFile(documentPath, []byte(strings.Replace(doc, findTable(t, doc), text, 1)), 0o644))
 	}
 }
 
-// onStore is a script with the store that it is for.
-type onStore struct {
+// storeScript is a script with the store on which it runs.
+type storeScript struct {
 	store string
-	open  func(testing.TB) *stage
+	open  func(testing.TB) *testbed
 	script
 }
 
-// stores returns the scripts of x.
-func (x situation) stores() []onStore {
-	all := []onStore{{"PostgreSQL", onPostgres, x.sql}}
-	on := onStore{"Raft", onRaft, x.raft}
-	if x.recorded {
-		on.open = onRecorded
+// scripts returns the scenario's script for each store.
+func (x scenario) scripts() []storeScript {
+	all := []storeScript{{"PostgreSQL", openPostgres, x.sql}}
+	on := storeScript{"Raft", openRaft, x.raft}
+	if x.needsRegistry {
+		on.open = openRaftWithRegistry
 	}
 	return append(all, on)
 }
 
-func (x script) playOn(s *stage) outcome {
+func (x script) runOn(s *testbed) outcome {
 	s.t.Helper()
-	x.play(s)
-	s.settles()
+	x.run(s)
+	s.awaitSettled()
 	return s.outcome()
 }
 
-// judge holds what came of a script against what must.
-func (x script) judge(t testing.TB, o outcome) {
+// check compares the outcome of a script with its expectations.
+func (x script) check(t testing.TB, o outcome) {
 	t.Helper()
 	if got := o.overlap > 0; got != x.overlap {
-		t.Errorf("two holders for %v, want two: %v", o.overlap, x.overlap)
+		t.Errorf("two holders for %v, want an overlap: %v", o.overlap, x.overlap)
 	}
 	if o.overlap > ttl {
 		t.Errorf("two holders for %v, want at most the ttl, %v", o.overlap, ttl)
 	}
-	if got := o.late(); got != x.late {
-		t.Errorf("of the late acts %d were refused and %d done, want %v (G7)", o.refused, o.admitted, x.late)
+	if got := o.staleWrites(); got != x.stale {
+		t.Errorf("%d stale writes were rejected and %d accepted, want %v (G7)", o.rejected, o.accepted, x.stale)
 	}
 	switch {
-	case x.overlap && len(o.faults) == 0:
+	case x.overlap && len(o.violations) == 0:
 		t.Error("the oracle finds no overlap")
 	case !x.overlap:
-		for _, fault := range o.faults {
-			t.Error(fault)
+		for _, violation := range o.violations {
+			t.Error(violation)
 		}
 	}
 	if t.Failed() {

@@ -10,100 +10,98 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// database is the SQL store's side of a stage.
+// database is the SQL store of a testbed.
 type database struct {
 	*servers.Server
 	t  testing.TB
-	db *sql.DB // the test's own
+	db *sql.DB // the test's own connection
 }
 
-// shadowed is where a clock that can be stepped hides the database's own.
-const shadowed = " search_path=clock,pg_catalog,public"
+// fakeClockSearchPath is a DSN option that makes the adjustable clock shadow the database's own.
+const fakeClockSearchPath = " search_path=clock,pg_catalog,public"
 
-// steppable makes the clock of the database one that can be stepped, for all
-// sessions that are shadowed.
-const steppable = `
+// createFakeClock creates an adjustable clock for all sessions that use fakeClockSearchPath.
+const createFakeClock = `
 CREATE SCHEMA clock;
 CREATE TABLE clock.step (by interval NOT NULL);
 INSERT INTO clock.step VALUES ('0');
 CREATE FUNCTION clock.clock_timestamp() RETURNS timestamptz VOLATILE LANGUAGE sql
 AS 'SELECT pg_catalog.clock_timestamp() + by FROM clock.step'`
 
-// postgres starts a PostgreSQL server for one stage.
-func postgres(t testing.TB) *servers.Server {
+// startPostgres starts a PostgreSQL server for one testbed.
+func startPostgres(t testing.TB) *servers.Server {
 	t.Helper()
 	server := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
-	t.Cleanup(func() { closed(t, server.Close) })
+	t.Cleanup(func() { checkClose(t, server.Close) })
 	return server
 }
 
-// onPostgres opens a stage on a PostgreSQL server of its own.
-func onPostgres(t testing.TB) *stage {
+// openPostgres returns a testbed with its own PostgreSQL server.
+func openPostgres(t testing.TB) *testbed {
 	t.Helper()
-	server := postgres(t)
-	s := stageOn(t, server)
-	s.employ(part{DSN: s.address("a", server)}, part{DSN: s.address("b", server)})
+	server := startPostgres(t)
+	s := newPostgresTestbed(t, server)
+	s.startWorkers(childSpec{DSN: s.routeWorker("a", server)}, childSpec{DSN: s.routeWorker("b", server)})
 	return s
 }
 
-// on makes a server that of the stage, with the tables of the workers.
-func (s *stage) on(server *servers.Server, dialect sqlstore.Dialect) {
+// useDatabase makes server the testbed's database, and creates the workers' tables.
+func (s *testbed) useDatabase(server *servers.Server, dialect sqlstore.Dialect) {
 	s.t.Helper()
 	db, err := sql.Open(server.Driver, server.DSN)
 	must(s.t, err)
 	s.t.Cleanup(func() { db.Close() })
 	s.database = &database{server, s.t, db}
 	for _, table := range []string{leaseTable, probeTable} {
-		store, err := sqlstore.Config{Table: table, Timeout: patience}.Open(db, dialect)
+		store, err := sqlstore.Config{Table: table, Timeout: waitLimit}.Open(db, dialect)
 		must(s.t, err)
-		must(s.t, store.Migrate(patient(s.t)))
+		must(s.t, store.Migrate(testContext(s.t)))
 	}
 }
 
-// stageOn prepares a PostgreSQL server, and a stage without workers.
-func stageOn(t testing.TB, server *servers.Server) *stage {
+// newPostgresTestbed prepares a PostgreSQL server, and returns a testbed without workers.
+func newPostgresTestbed(t testing.TB, server *servers.Server) *testbed {
 	t.Helper()
-	s := newStage(t)
-	s.on(server, sqlstore.Postgres)
-	s.do(steppable)
+	s := newTestbed(t)
+	s.useDatabase(server, sqlstore.Postgres)
+	s.exec(createFakeClock)
 	return s
 }
 
-// address makes a server the one that a worker finds, and returns the worker's
-// DSN, which stays.
-func (d *database) address(worker string, is *servers.Server) string {
+// routeWorker points a worker's DSN at server, and returns that DSN, which never changes.
+func (d *database) routeWorker(worker string, server *servers.Server) string {
 	d.t.Helper()
 	link := filepath.Join(d.Dir, worker)
-	must(d.t, os.Symlink(is.Dir, link+".new"))
+	must(d.t, os.Symlink(server.Dir, link+".new"))
 	must(d.t, os.Rename(link+".new", link))
-	return servers.PostgresAt(link) + shadowed
+	return servers.PostgresAt(link) + fakeClockSearchPath
 }
 
-// do runs a statement.
-func (d *database) do(text string) {
+// exec executes a statement.
+func (d *database) exec(text string) {
 	d.t.Helper()
-	_, err := d.db.ExecContext(patient(d.t), text)
+	_, err := d.db.ExecContext(testContext(d.t), text)
 	must(d.t, err)
 }
 
-// replaced crashes the database and puts another in its place. b finds that one at
-// once, and a when its grant is over: until then it looks for the old one.
-func (s *stage) replaced(by *servers.Server, start func()) {
+// replaceDatabase crashes the database and starts a replacement. Worker b reaches the replacement immediately.
+// Worker a keeps trying the old server until its grant has ended.
+func (s *testbed) replaceDatabase(replacement *servers.Server, start func()) {
 	s.t.Helper()
-	lost := s.a.next("lost")
+	lost := s.a.expectNext("lost")
 	must(s.t, s.Crash())
 	start()
-	s.address("b", by)
+	s.routeWorker("b", replacement)
 	lost()
-	s.address("a", by)
+	s.routeWorker("a", replacement)
 }
 
-// backup takes a copy of the database, a server that does not run yet.
+// backup copies the database into a server that is not yet running.
 func (d *database) backup(name string, standby bool) *servers.Server {
 	d.t.Helper()
 	c, err := d.Backup(name, standby)
 	must(d.t, err)
-	d.t.Cleanup(func() { closed(d.t, c.Stop) })
+	d.t.Cleanup(func() { checkClose(d.t, c.Stop) })
 	return c
 }
 
@@ -114,7 +112,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func closed(t testing.TB, end func() error) {
+func checkClose(t testing.TB, end func() error) {
 	if err := end(); err != nil {
 		t.Error(err)
 	}

@@ -14,18 +14,18 @@ import (
 	"time"
 )
 
-// childEnv makes this test binary a worker or a node: its value says which.
+// childEnv is the environment variable that makes this test binary run as a worker or a node. Its value is a
+// childSpec in JSON.
 const childEnv = "RAFTLEASE_TEST_CHILD"
 
-// part says what a child process does. With Peers it is a node, whose record is in the
-// database of DSN if there is one; else a worker: on the database of DSN, or else on the
-// cluster with the members Addrs.
-type part struct {
-	ID    string
-	TTL   time.Duration
-	DSN   string
-	Addrs []string
-	Off   time.Duration // how wrong its wall clock is
+// childSpec describes a child process. If Peers is set, it is a node, and DSN optionally names its registry.
+// Otherwise it is a worker, which uses the database DSN if that is set, or else the cluster at Addrs.
+type childSpec struct {
+	ID          string
+	TTL         time.Duration
+	DSN         string
+	Addrs       []string
+	ClockOffset time.Duration // the error of its wall clock
 
 	Dir, Listen string
 	Peers       map[string]string
@@ -33,73 +33,73 @@ type part struct {
 
 // report is one line that a child writes.
 type report struct {
-	What  string // ready, granted (to its probe), act, or a lease.HoldEventKind
+	What  string // ready, granted (for a probe), act (a write), or a lease.HoldEventKind
 	Token uint64 `json:",omitempty"`
-	// At is when it was, of an act when its worker last found that its grant is
-	// good: in Unix nanoseconds. All processes are on one machine.
+	// At is the time of the event in Unix nanoseconds. For a write, it is when the worker last checked its grant
+	// successfully. All processes are on one machine.
 	At int64
 }
 
-// Situations mostly wait, so more of them are played at a time than there are
-// cores. One at a time gives quieter numbers.
-var abreast = flag.Int("abreast", 4, "number of scenarios that run in parallel")
+// Scenarios mostly wait, so more of them run in parallel than there are cores. Running one at a time gives less
+// noisy numbers.
+var parallelScenarios = flag.Int("abreast", 4, "number of scenarios that run in parallel")
 
 func TestMain(m *testing.M) {
 	if spec := os.Getenv(childEnv); spec != "" {
-		if err := play(spec); err != nil {
+		if err := runChild(spec); err != nil {
 			fmt.Fprintln(os.Stderr, "child process:", err)
 			os.Exit(1)
 		}
 		os.Exit(0)
 	}
 	flag.Parse()
-	if err := flag.Set("test.parallel", strconv.Itoa(*abreast)); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(*parallelScenarios)); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())
 }
 
-// child is what every child process has.
+// child is the state of a child process.
 type child struct {
-	part
-	wires *wires
-	clock *wallClock
+	childSpec
+	network *faultyNetwork
+	clock   *wallClock
 
 	mu      sync.Mutex
 	out     *json.Encoder
-	contend chan struct{} // closed when a worker shall want the lease
+	contend chan struct{} // closed when a worker should start competing for the lease
 }
 
-// play is the whole of a child process. It ends, in good order, when its standard
-// input does; until then each line is a command.
-func play(spec string) error {
-	c := &child{wires: newWires(), out: json.NewEncoder(os.Stdout), contend: make(chan struct{})}
-	if err := json.Unmarshal([]byte(spec), &c.part); err != nil {
+// runChild is the main function of a child process. It executes each line of standard input as a command, and shuts
+// down gracefully when standard input is closed.
+func runChild(spec string) error {
+	c := &child{network: newFaultyNetwork(), out: json.NewEncoder(os.Stdout), contend: make(chan struct{})}
+	if err := json.Unmarshal([]byte(spec), &c.childSpec); err != nil {
 		return err
 	}
-	c.clock = &wallClock{off: c.Off}
+	c.clock = &wallClock{offset: c.ClockOffset}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
 		for in := bufio.NewScanner(os.Stdin); in.Scan(); {
-			c.obey(strings.Fields(in.Text()))
+			c.execute(strings.Fields(in.Text()))
 		}
 	}()
 	if c.Peers != nil {
-		return c.beNode(ctx)
+		return c.runNode(ctx)
 	}
-	return c.work(ctx)
+	return c.runWorker(ctx)
 }
 
-// obey carries out a command: "contend", "cut ADDR…", "mend" or "step DURATION".
-func (c *child) obey(words []string) {
+// execute executes a command: "contend", "cut ADDR…", "heal" or "step DURATION".
+func (c *child) execute(words []string) {
 	switch words[0] {
 	case "contend":
 		close(c.contend)
 	case "cut":
-		c.wires.cut(words[1:]...)
-	case "mend":
-		c.wires.mend()
+		c.network.cut(words[1:]...)
+	case "heal":
+		c.network.heal()
 	case "step":
 		d, err := time.ParseDuration(words[1])
 		if err != nil {
@@ -107,12 +107,12 @@ func (c *child) obey(words []string) {
 		}
 		c.clock.step(d)
 	default:
-		panic("no command " + words[0])
+		panic("unknown command " + words[0])
 	}
 }
 
-func (c *child) tell(what string, token uint64, at time.Time) {
+func (c *child) emit(what string, token uint64, at time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_ = c.out.Encode(report{What: what, Token: token, At: at.UnixNano()}) // nobody is left to tell
+	_ = c.out.Encode(report{What: what, Token: token, At: at.UnixNano()}) // an error means that the test has exited
 }

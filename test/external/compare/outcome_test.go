@@ -8,59 +8,59 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
-// outcome is what came of a situation on one store.
+// outcome is the result of a scenario on one store.
 type outcome struct {
-	overlap time.Duration // in which both workers found their grants good
-	idle    time.Duration // the longest time in which neither did, since it happened
-	mute    time.Duration // the longest time in which the store granted nothing, likewise
+	overlap  time.Duration // how long both workers considered their grants valid
+	noHolder time.Duration // the longest time since the fault in which neither did
+	noGrants time.Duration // the longest time since the fault in which the store granted nothing
 
-	// Acts that came to the resource after one under a younger grant.
-	refused, admitted int
+	// The numbers of stale writes: those that reached the resource after a write under a newer grant.
+	rejected, accepted int
 
-	holds  []oracle.Hold
-	faults []error // of the holds, by the oracle
+	holds      []oracle.Hold
+	violations []error // what the oracle found in the holds
 }
 
-// grant is how the resource tells grants apart that may have the same token.
+// grant identifies a grant. The token alone does not, because a store that lost data may repeat it.
 type grant struct {
-	by    string
-	token uint64
+	worker string
+	token  uint64
 }
 
-// outcome judges what was heard.
-func (s *stage) outcome() outcome {
+// outcome evaluates the workers' reports.
+func (s *testbed) outcome() outcome {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var o outcome
-	age := map[grant]int{} // index in holds
-	for _, x := range s.acts {
-		g, at := grant{x.by, x.token}, x.looked.Sub(s.began)
-		i, known := age[g]
+	holdIndex := map[grant]int{} // index in holds
+	for _, x := range s.writes {
+		g, at := grant{x.worker, x.token}, x.checkedAt.Sub(s.began)
+		i, known := holdIndex[g]
 		if !known {
-			i, age[g] = len(o.holds), len(o.holds)
-			o.holds = append(o.holds, oracle.Hold{Name: job, Owner: x.by, Token: x.token, From: at})
+			i, holdIndex[g] = len(o.holds), len(o.holds)
+			o.holds = append(o.holds, oracle.Hold{Name: jobName, Owner: x.worker, Token: x.token, From: at})
 		}
 		o.holds[i].To = at
 		switch late := i < len(o.holds)-1; {
-		case late && x.admitted:
-			o.admitted++
+		case late && x.accepted:
+			o.accepted++
 		case late:
-			o.refused++
+			o.rejected++
 		}
 	}
-	o.faults = oracle.CheckHolds(o.holds)
-	o.overlap, o.idle = overlap(o.holds), idle(o.holds, s.marked.Sub(s.began))
-	slices.SortFunc(s.granted, time.Time.Compare)
-	for i, at := range s.granted[1:] {
-		if at.After(s.marked) {
-			o.mute = max(o.mute, at.Sub(s.granted[i]))
+	o.violations = oracle.CheckHolds(o.holds)
+	o.overlap, o.noHolder = totalOverlap(o.holds), longestGap(o.holds, s.faultAt.Sub(s.began))
+	slices.SortFunc(s.probeGrants, time.Time.Compare)
+	for i, at := range s.probeGrants[1:] {
+		if at.After(s.faultAt) {
+			o.noGrants = max(o.noGrants, at.Sub(s.probeGrants[i]))
 		}
 	}
 	return o
 }
 
-// overlap returns for how long two holds of different owners were believed.
-func overlap(holds []oracle.Hold) (sum time.Duration) {
+// totalOverlap returns how long holds of different owners overlapped.
+func totalOverlap(holds []oracle.Hold) (sum time.Duration) {
 	for i, h := range holds {
 		for _, k := range holds[:i] {
 			if h.Owner != k.Owner {
@@ -71,8 +71,8 @@ func overlap(holds []oracle.Hold) (sum time.Duration) {
 	return sum
 }
 
-// idle returns the longest time without a hold that ended after from.
-func idle(holds []oracle.Hold, from time.Duration) (longest time.Duration) {
+// longestGap returns the longest interval without a hold, among those that end after from.
+func longestGap(holds []oracle.Hold, from time.Duration) (longest time.Duration) {
 	holds = slices.SortedFunc(slices.Values(holds), func(a, b oracle.Hold) int { return int(a.From - b.From) })
 	until := holds[0].From
 	for _, h := range holds {
@@ -84,34 +84,34 @@ func idle(holds []oracle.Hold, from time.Duration) (longest time.Duration) {
 	return longest
 }
 
-// late says what the token did.
-func (o outcome) late() late {
+// staleWrites returns what the resource did with stale writes.
+func (o outcome) staleWrites() staleWrites {
 	switch {
-	case o.admitted > 0:
-		return passed
-	case o.refused > 0:
-		return refused
+	case o.accepted > 0:
+		return staleAccepted
+	case o.rejected > 0:
+		return staleRejected
 	}
-	return none
+	return noStaleWrites
 }
 
 // row returns the cells of o in the table.
 func (o outcome) row() []string {
-	both, saved := "no", string(o.late())
+	overlap, stale := "no", string(o.staleWrites())
 	if o.overlap > 0 {
-		both = "**yes**, " + seconds(o.overlap)
+		overlap = "**yes**, " + formatSeconds(o.overlap)
 	}
-	switch o.late() {
-	case passed:
-		saved += fmt.Sprintf(" (%d)", o.admitted)
-	case refused:
-		saved += fmt.Sprintf(" (%d)", o.refused)
+	switch o.staleWrites() {
+	case staleAccepted:
+		stale += fmt.Sprintf(" (%d)", o.accepted)
+	case staleRejected:
+		stale += fmt.Sprintf(" (%d)", o.rejected)
 	}
-	return []string{both, saved, seconds(o.idle), seconds(o.mute)}
+	return []string{overlap, stale, formatSeconds(o.noHolder), formatSeconds(o.noGrants)}
 }
 
-// seconds prints what can be measured with probes that come every 25 ms.
-func seconds(d time.Duration) string {
+// formatSeconds formats d, or a dash if d is too short to measure with a probe every 25 ms.
+func formatSeconds(d time.Duration) string {
 	if d < 100*time.Millisecond {
 		return "–"
 	}

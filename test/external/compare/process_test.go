@@ -14,25 +14,25 @@ import (
 
 // process is a child of the test.
 type process struct {
-	part
-	t     testing.TB
-	stage *stage
-	cmd   *exec.Cmd
-	stdin io.WriteCloser
-	done  chan struct{} // closed when it has ended and its output is read
+	childSpec
+	t       testing.TB
+	testbed *testbed
+	cmd     *exec.Cmd
+	stdin   io.WriteCloser
+	done    chan struct{} // closed when it has ended and its output is read
 
 	mu    sync.Mutex
-	count map[string]int // reports, by What
+	count map[string]int // the number of reports, by What
 }
 
-// begin starts a child. Its acts reach the stage's resource.
-func (s *stage) begin(p part) *process {
+// startChild starts a child process. Its writes reach the testbed's resource.
+func (s *testbed) startChild(p childSpec) *process {
 	s.t.Helper()
 	spec, err := json.Marshal(p)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	c := &process{part: p, t: s.t, stage: s, done: make(chan struct{}), count: map[string]int{}}
+	c := &process{childSpec: p, t: s.t, testbed: s, done: make(chan struct{}), count: map[string]int{}}
 	c.cmd = exec.Command(os.Args[0], "-test.run=^$")
 	c.cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
 	c.cmd.Stderr = os.Stderr
@@ -49,55 +49,55 @@ func (s *stage) begin(p part) *process {
 	s.t.Cleanup(func() { c.kill() })
 	go func() {
 		defer close(c.done)
-		c.listen(out)
-		_ = c.cmd.Wait() // how it ended is its killer's business
+		c.readReports(out)
+		_ = c.cmd.Wait() // the exit status does not matter
 	}()
 	return c
 }
 
-func (p *process) listen(r io.Reader) {
+func (p *process) readReports(r io.Reader) {
 	for lines := bufio.NewScanner(r); lines.Scan(); {
 		var r report
 		if json.Unmarshal(lines.Bytes(), &r) != nil {
 			continue
 		}
-		p.stage.heard(p.ID, r)
+		p.testbed.handleReport(p.ID, r)
 		p.mu.Lock()
 		p.count[r.What]++
 		p.mu.Unlock()
 	}
 }
 
-// said returns how often the process has reported that.
-func (p *process) said(what string) int {
+// reportCount returns how often the process has reported what.
+func (p *process) reportCount(what string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.count[what]
 }
 
-// again waits until the process reports that once more.
-func (p *process) again(what string) {
+// awaitNext waits until the process reports what once more.
+func (p *process) awaitNext(what string) {
 	p.t.Helper()
-	p.next(what)()
+	p.expectNext(what)()
 }
 
-// next returns what waits for the next such report from now on.
-func (p *process) next(what string) func() {
-	before := p.said(what)
+// expectNext returns a function that waits for the first report of what after this call.
+func (p *process) expectNext(what string) func() {
+	before := p.reportCount(what)
 	return func() {
 		p.t.Helper()
-		p.stage.eventually(p.ID+" reports "+what, func() bool { return p.said(what) > before })
+		p.testbed.eventually(p.ID+" reports "+what, func() bool { return p.reportCount(what) > before })
 	}
 }
 
-func (p *process) tell(words ...string) {
+func (p *process) send(words ...string) {
 	p.t.Helper()
 	if _, err := io.WriteString(p.stdin, strings.Join(words, " ")+"\n"); err != nil {
-		p.t.Fatalf("tell %s to %v: %v", p.ID, words, err)
+		p.t.Fatalf("send to %s the command %v: %v", p.ID, words, err)
 	}
 }
 
-// kill ends it without a warning.
+// kill sends SIGKILL to the process and waits for it to exit.
 func (p *process) kill() {
 	_ = p.cmd.Process.Signal(syscall.SIGKILL)
 	<-p.done

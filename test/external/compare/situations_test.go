@@ -2,190 +2,187 @@ package compare
 
 import "os"
 
-// situation is something that happens while worker a has the lease, on each of
-// the stores, with what must come of it.
-type situation struct {
+// scenario is a fault that occurs while worker a holds the lease, with a script for each store.
+type scenario struct {
 	name      string
 	sql, raft script
-	// recorded is whether the Raft store has its record in a database.
-	recorded bool
+	// needsRegistry is true if the Raft store keeps its cluster record in a database.
+	needsRegistry bool
 }
 
-// script plays a situation on a stage, and what must come of it.
+// script runs a scenario on a testbed, and states the expected outcome.
 type script struct {
-	play    func(s *stage)
-	overlap bool // both workers find their grants good at once
-	late    late
+	run     func(s *testbed)
+	overlap bool // both workers consider their grants valid at once
+	stale   staleWrites
 }
 
-// late is the table's entry for stale writes: those that reach the resource after a write under a
-// newer grant.
-type late string
+// staleWrites is the table's entry for writes that reach the resource after a write under a newer grant.
+type staleWrites string
 
 const (
-	none    late = "none"
-	refused late = "rejected"
-	passed  late = "**accepted**"
+	noStaleWrites staleWrites = "none"
+	staleRejected staleWrites = "rejected"
+	staleAccepted staleWrites = "**accepted**"
 )
 
-var situations = []situation{
+var scenarios = []scenario{
 	{
 		name: "holder paused past its TTL",
-		sql:  script{play: freeze, late: refused},
-		raft: script{play: freeze, late: refused},
+		sql:  script{run: freezeHolder, stale: staleRejected},
+		raft: script{run: freezeHolder, stale: staleRejected},
 	},
 	{
 		name: "store's clock set forward",
-		sql: script{overlap: true, late: refused, play: func(s *stage) {
-			s.hold()
-			s.do("UPDATE clock.step SET by = '1 hour'")
+		sql: script{overlap: true, stale: staleRejected, run: func(s *testbed) {
+			s.establishHolder()
+			s.exec("UPDATE clock.step SET by = '1 hour'")
 		}},
-		raft: script{late: none, play: func(s *stage) {
-			s.hold()
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
 			for _, n := range []*process{s.n1, s.n2, s.n3} {
-				n.tell("step", "1h")
+				n.send("step", "1h")
 			}
 		}},
 	},
 	{
 		name: "workers' clocks wrong",
-		sql:  script{late: none, play: wrongClocks},
-		raft: script{late: none, play: wrongClocks},
+		sql:  script{stale: noStaleWrites, run: wrongClocks},
+		raft: script{stale: noStaleWrites, run: wrongClocks},
 	},
 	{
 		name: "store restarted",
-		sql: script{late: none, play: func(s *stage) {
-			s.hold()
+		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
 			must(s.t, s.Stop())
 			must(s.t, s.Start())
 		}},
-		raft: script{late: none, play: func(s *stage) {
-			s.hold()
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
 			s.closeAll()
-			s.n1, s.n2, s.n3 = s.node("n1"), s.node("n2"), s.node("n3")
+			s.n1, s.n2, s.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
 		}},
 	},
 	{
 		name: "old backup restored",
-		sql:  script{overlap: true, late: refused, play: restored},
-		raft: script{late: none, play: func(s *stage) {
+		sql:  script{overlap: true, stale: staleRejected, run: restoreOldBackup},
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
 			s.n3.kill()
-			s.backUp("n3")
-			s.n3 = s.node("n3")
-			s.ready(s.n3)
-			s.hold()
+			s.backUpDir("n3")
+			s.n3 = s.startNode("n3")
+			s.awaitReady(s.n3)
+			s.establishHolder()
 			s.n3.kill()
-			s.restore("n3")
-			s.refused(s.node("n3"))
-			must(s.t, os.RemoveAll(s.dirOf("n3"))) // as the refusal says
-			s.n3 = s.node("n3")
-			s.ready(s.n3)
+			s.restoreDir("n3")
+			s.awaitRejection(s.startNode("n3"))
+			must(s.t, os.RemoveAll(s.dirOf("n3"))) // as the node's error advises
+			s.n3 = s.startNode("n3")
+			s.awaitReady(s.n3)
 		}},
 	},
 	{
-		name:     "all disks lost",
-		sql:      script{overlap: true, late: refused, play: restored},
-		recorded: true,
-		raft: script{late: none, play: func(s *stage) {
-			s.hold()
-			s.loseAll()
+		name:          "all disks lost",
+		sql:           script{overlap: true, stale: staleRejected, run: restoreOldBackup},
+		needsRegistry: true,
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
+			s.loseAllDisks()
 		}},
 	},
 	{
 		name: "failover with a lagging replica",
-		sql: script{overlap: true, late: refused, play: func(s *stage) {
+		sql: script{overlap: true, stale: staleRejected, run: func(s *testbed) {
 			standby := s.backup("standby", true)
 			must(s.t, standby.Start())
-			must(s.t, s.Follows(patient(s.t)))
-			must(s.t, standby.StopFollowing(patient(s.t)))
-			s.hold()
-			s.replaced(standby, func() { must(s.t, standby.Promote(patient(s.t))) })
+			must(s.t, s.Follows(testContext(s.t)))
+			must(s.t, standby.StopFollowing(testContext(s.t)))
+			s.establishHolder()
+			s.replaceDatabase(standby, func() { must(s.t, standby.Promote(testContext(s.t))) })
 		}},
-		raft: script{late: none, play: func(s *stage) {
-			s.n3.freeze() // it lacks the last grants
-			s.hold()
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.n3.freeze() // so that it misses the latest grants
+			s.establishHolder()
 			s.n1.kill()
 			s.n3.thaw()
 		}},
 	},
 	{
 		name: "primary or leader killed",
-		sql: script{late: none, play: func(s *stage) {
-			s.hold()
+		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
 			must(s.t, s.Crash())
 			must(s.t, s.Start())
 		}},
-		raft: script{late: none, play: func(s *stage) {
-			s.hold()
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
 			s.n1.kill()
 		}},
 	},
 	{
 		name: "holder partitioned",
-		sql: script{late: none, play: func(s *stage) {
-			s.hold()
-			taken := s.b.next("act")
-			s.a.tell("cut", everywhere)
+		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
+			taken := s.b.expectNext("act")
+			s.a.send("cut", allAddrs)
 			taken()
-			s.a.tell("mend")
+			s.a.send("heal")
 		}},
-		raft: script{late: none, play: func(s *stage) {
-			s.hold()
-			taken := s.b.next("act")
-			s.a.tell("cut", s.peers["n2"], s.peers["n3"])
-			s.n1.tell("cut", s.peers["n2"], s.peers["n3"])
-			s.n2.tell("cut", s.peers["n1"])
-			s.n3.tell("cut", s.peers["n1"])
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
+			taken := s.b.expectNext("act")
+			s.a.send("cut", s.peers["n2"], s.peers["n3"])
+			s.n1.send("cut", s.peers["n2"], s.peers["n3"])
+			s.n2.send("cut", s.peers["n1"])
+			s.n3.send("cut", s.peers["n1"])
 			taken()
 			for _, p := range []*process{s.a, s.n1, s.n2, s.n3} {
-				p.tell("mend")
+				p.send("heal")
 			}
 		}},
 	},
 	{
 		name: "primary or majority down",
-		sql: script{late: none, play: func(s *stage) {
-			s.hold()
-			lost := s.a.next("lost")
+		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
+			lost := s.a.expectNext("lost")
 			must(s.t, s.Crash())
 			lost()
 			must(s.t, s.Start())
 		}},
-		raft: script{late: none, play: func(s *stage) {
-			s.hold()
-			lost := s.a.next("lost")
+		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+			s.establishHolder()
+			lost := s.a.expectNext("lost")
 			s.n1.kill()
 			s.n2.kill()
 			lost()
-			s.n1, s.n2 = s.node("n1"), s.node("n2")
+			s.n1, s.n2 = s.startNode("n1"), s.startNode("n2")
 		}},
 	},
 }
 
-// freeze stops a between a look at its grant and the act that follows, until b has
-// acted.
-func freeze(s *stage) {
-	s.hold()
-	taken := s.b.next("act")
+// freezeHolder stops worker a between a check of its grant and the following write, until worker b has written.
+func freezeHolder(s *testbed) {
+	s.establishHolder()
+	taken := s.b.expectNext("act")
 	s.a.freeze()
 	taken()
-	act := s.a.next("act")
+	act := s.a.expectNext("act")
 	s.a.thaw()
 	act()
 }
 
-// restored crashes the database and starts the backup of it instead.
-func restored(s *stage) {
+// restoreOldBackup crashes the database and starts an earlier backup in its place.
+func restoreOldBackup(s *testbed) {
 	backup := s.backup("backup", false)
-	s.hold()
-	s.replaced(backup, func() { must(s.t, backup.Start()) })
+	s.establishHolder()
+	s.replaceDatabase(backup, func() { must(s.t, backup.Start()) })
 }
 
-// wrongClocks sets the workers' times of day two hours apart, and that of the
-// holder back by another one while it holds.
-func wrongClocks(s *stage) {
-	s.a.tell("step", "-1h")
-	s.b.tell("step", "1h")
-	s.hold()
-	s.a.tell("step", "-1h")
+// wrongClocks sets the workers' wall clocks two hours apart, and then sets the holder's clock back by another hour
+// while it holds the lease.
+func wrongClocks(s *testbed) {
+	s.a.send("step", "-1h")
+	s.b.send("step", "1h")
+	s.establishHolder()
+	s.a.send("step", "-1h")
 }

@@ -12,33 +12,32 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// How long an owner waits for an answer, and how many answers there are in a
-// second, with one owner and with many at once. PostgreSQL waits for its disk here,
-// as the nodes do.
+// BenchmarkStore measures latency and throughput, with one owner and with many concurrent ones. Here PostgreSQL
+// syncs to disk, as the nodes do.
 func BenchmarkStore(b *testing.B) {
 	b.Run("SQL", func(b *testing.B) {
 		server, err := servers.Postgres()
 		must(b, err)
-		b.Cleanup(func() { closed(b, server.Close) })
-		s := stageOn(b, server)
-		speed(b, part{DSN: s.address("bench", server)})
+		b.Cleanup(func() { checkClose(b, server.Close) })
+		s := newPostgresTestbed(b, server)
+		benchmarkStore(b, childSpec{DSN: s.routeWorker("bench", server)})
 	})
 	b.Run("Raft", func(b *testing.B) {
-		_, addrs := clusterOf(b, "")
-		speed(b, part{Addrs: addrs})
+		_, addrs := startCluster(b, "")
+		benchmarkStore(b, childSpec{Addrs: addrs})
 	})
 }
 
-// speed measures the store of a worker.
-func speed(b *testing.B, p part) {
-	c := &child{part: p, wires: newWires(), clock: &wallClock{}}
-	store, _, done, err := c.stores()
+// benchmarkStore measures the store that a worker with spec p would use.
+func benchmarkStore(b *testing.B, p childSpec) {
+	c := &child{childSpec: p, network: newFaultyNetwork(), clock: &wallClock{}}
+	store, _, done, err := c.openStores()
 	must(b, err)
 	defer done()
 	for _, owners := range []int{1, 64} {
 		b.Run(fmt.Sprintf("renew/%d", owners), func(b *testing.B) {
-			parallel(b, owners, func(owner string) func() error {
-				g, err := store.Acquire(patient(b), owner, owner, time.Hour)
+			benchmarkOwners(b, owners, func(owner string) func() error {
+				g, err := store.Acquire(testContext(b), owner, owner, time.Hour)
 				must(b, err)
 				return func() error {
 					_, err := store.Renew(b.Context(), g, time.Hour)
@@ -47,7 +46,7 @@ func speed(b *testing.B, p part) {
 			})
 		})
 		b.Run(fmt.Sprintf("acquire and release/%d", owners), func(b *testing.B) {
-			parallel(b, owners, func(owner string) func() error {
+			benchmarkOwners(b, owners, func(owner string) func() error {
 				return func() error {
 					g, err := store.Acquire(b.Context(), owner, owner, time.Hour)
 					if err != nil {
@@ -60,9 +59,9 @@ func speed(b *testing.B, p part) {
 	}
 }
 
-// parallel lets so many owners call what prepare makes for each, and reports how
-// long a call took.
-func parallel(b *testing.B, owners int, prepare func(owner string) func() error) {
+// benchmarkOwners runs the function that prepare returns for each owner, concurrently, and reports throughput and
+// latency.
+func benchmarkOwners(b *testing.B, owners int, prepare func(owner string) func() error) {
 	b.Helper()
 	calls := make([]func() error, owners)
 	for i := range calls {

@@ -12,100 +12,100 @@ import (
 const (
 	ttl = 3 * time.Second
 
-	// patience bounds the wait for what must happen, on a machine of any speed.
-	patience = time.Minute
+	// waitLimit bounds the wait for a condition that must become true. It is long enough for a slow machine.
+	waitLimit = time.Minute
 
-	// calm is how many acts in a row have to be of one worker at the end.
-	calm = 20
+	// settledWrites is how many consecutive writes must come from one worker before a scenario ends.
+	settledWrites = 20
 )
 
-// stage is where a situation is played: two workers, the store that they use, and
-// the resource that they act on.
-type stage struct {
+// testbed is the environment of a scenario: two workers, the store that they use, and the resource that they write
+// to.
+type testbed struct {
 	t    testing.TB
 	a, b *process
 	*database
 	*raftCluster
 
-	gate   *fence.Gate
-	began  time.Time
-	marked time.Time // when it happened
+	gate    *fence.Gate
+	began   time.Time
+	faultAt time.Time // when the fault was injected
 
-	mu      sync.Mutex
-	acts    []act
-	granted []time.Time // answers to probes
+	mu          sync.Mutex
+	writes      []resourceWrite
+	probeGrants []time.Time // the times of successful probes
 }
 
-// act is what reached the resource.
-type act struct {
-	by       string
-	token    uint64
-	looked   time.Time // when its worker last found that its grant is good
-	admitted bool      // by the gate
+// resourceWrite is a write that reached the resource.
+type resourceWrite struct {
+	worker    string
+	token     uint64
+	checkedAt time.Time // when its worker last checked its grant successfully
+	accepted  bool      // the gate accepted it
 }
 
-func newStage(t testing.TB) *stage {
+func newTestbed(t testing.TB) *testbed {
 	t.Helper()
-	return &stage{t: t, gate: fence.NewGate(fence.NewMemory()), began: time.Now()}
+	return &testbed{t: t, gate: fence.NewGate(fence.NewMemory()), began: time.Now()}
 }
 
-// employ starts the workers, which do not want the lease yet.
-func (s *stage) employ(a, b part) {
+// startWorkers starts the workers, which do not compete for the lease yet.
+func (s *testbed) startWorkers(a, b childSpec) {
 	s.t.Helper()
 	a.ID, b.ID, a.TTL, b.TTL = "a", "b", ttl, ttl
-	s.a, s.b = s.begin(a), s.begin(b)
-	s.ready(s.a, s.b)
+	s.a, s.b = s.startChild(a), s.startChild(b)
+	s.awaitReady(s.a, s.b)
 }
 
-func (s *stage) ready(all ...*process) {
+func (s *testbed) awaitReady(all ...*process) {
 	s.t.Helper()
 	for _, p := range all {
-		s.eventually(p.ID+" is ready", func() bool { return p.said("ready") > 0 })
+		s.eventually(p.ID+" is ready", func() bool { return p.reportCount("ready") > 0 })
 	}
 }
 
-// hold lets a have the lease and b want it. Then it happens, right after a
-// renewal of a.
-func (s *stage) hold() {
+// establishHolder makes worker a hold the lease and worker b compete for it. It returns right after a renewal by a,
+// which is when the caller injects its fault.
+func (s *testbed) establishHolder() {
 	s.t.Helper()
-	s.a.tell("contend")
-	s.a.again("act")
-	s.b.tell("contend")
-	s.b.again("granted")
-	s.a.again("renewed")
-	s.marked = time.Now()
+	s.a.send("contend")
+	s.a.awaitNext("act")
+	s.b.send("contend")
+	s.b.awaitNext("granted")
+	s.a.awaitNext("renewed")
+	s.faultAt = time.Now()
 }
 
-// heard takes a report: an act passes the gate before it is done.
-func (s *stage) heard(by string, r report) {
+// handleReport records a report. It passes each write through the fencing gate.
+func (s *testbed) handleReport(by string, r report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch at := time.Unix(0, r.At); r.What {
 	case "act":
-		err := s.gate.Check(context.Background(), job, r.Token)
-		s.acts = append(s.acts, act{by: by, token: r.Token, looked: at, admitted: err == nil})
+		err := s.gate.Check(context.Background(), jobName, r.Token)
+		s.writes = append(s.writes, resourceWrite{worker: by, token: r.Token, checkedAt: at, accepted: err == nil})
 	case "granted":
-		s.granted = append(s.granted, at)
+		s.probeGrants = append(s.probeGrants, at)
 	}
 }
 
-// settles waits until one worker has the lease, another ttl and a half has passed
-// and the store grants.
-func (s *stage) settles() {
+// awaitSettled waits until 1.5 TTLs have passed since the fault, one worker holds the lease, and the store grants
+// leases.
+func (s *testbed) awaitSettled() {
 	s.t.Helper()
 	from := time.Now()
-	s.eventually("one worker has the lease, and others are granted", func() bool {
-		if time.Since(s.marked) < ttl+ttl/2 {
+	s.eventually("one worker holds the lease, and probes succeed", func() bool {
+		if time.Since(s.faultAt) < ttl+ttl/2 {
 			return false
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(s.acts) < calm || len(s.granted) == 0 || s.granted[len(s.granted)-1].Before(from) {
+		if len(s.writes) < settledWrites || len(s.probeGrants) == 0 || s.probeGrants[len(s.probeGrants)-1].Before(from) {
 			return false
 		}
-		last := s.acts[len(s.acts)-calm:]
+		last := s.writes[len(s.writes)-settledWrites:]
 		for _, x := range last {
-			if x.by != last[0].by || !x.admitted || x.looked.Before(from) {
+			if x.worker != last[0].worker || !x.accepted || x.checkedAt.Before(from) {
 				return false
 			}
 		}
@@ -113,22 +113,22 @@ func (s *stage) settles() {
 	})
 }
 
-func (s *stage) eventually(what string, ok func() bool) {
+func (s *testbed) eventually(what string, ok func() bool) {
 	s.t.Helper()
-	ctx := patient(s.t)
+	ctx := testContext(s.t)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			s.t.Fatalf("waited %v and it did not happen: %s", patience, what)
+			s.t.Fatalf("timed out after %v waiting until: %s", waitLimit, what)
 		}
 	}
 }
 
-func patient(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func testContext(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -9,52 +9,52 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// everywhere cuts the connections to all addresses.
-const everywhere = "*"
+// allAddrs is the address that stands for all addresses in a cut.
+const allAddrs = "*"
 
-// wires is the network of a child process. It is a transport.Network whose
-// outgoing connections can be cut, by address.
-type wires struct {
+// faultyNetwork is the network of a child process. It is a transport.Network whose outgoing connections can be cut,
+// by address.
+type faultyNetwork struct {
 	transport.Network
 
-	mu     sync.Mutex
-	gone   map[string]bool
-	mended chan struct{} // closed and replaced by mend
-	conns  map[*wire]struct{}
+	mu       sync.Mutex
+	cutAddrs map[string]bool
+	healed   chan struct{} // closed and replaced by heal
+	conns    map[*faultyConn]struct{}
 }
 
-// wire is an outgoing connection.
-type wire struct {
+// faultyConn is an outgoing connection.
+type faultyConn struct {
 	net.Conn
-	of *wires
-	to string
+	network *faultyNetwork
+	to      string
 }
 
-func newWires() *wires {
-	return &wires{Network: transport.TCP(), gone: map[string]bool{}, mended: make(chan struct{}), conns: map[*wire]struct{}{}}
+func newFaultyNetwork() *faultyNetwork {
+	return &faultyNetwork{Network: transport.TCP(), cutAddrs: map[string]bool{}, healed: make(chan struct{}), conns: map[*faultyConn]struct{}{}}
 }
 
 // Dial implements transport.Network.
-func (w *wires) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (w *faultyNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return w.connect(ctx, addr, func() (net.Conn, error) { return w.Network.Dial(ctx, addr) })
 }
 
-// dialAny is Dial for the driver of a database.
-func (w *wires) dialAny(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialAny is like Dial, for the database driver.
+func (w *faultyNetwork) dialAny(ctx context.Context, network, addr string) (net.Conn, error) {
 	return w.connect(ctx, addr, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, addr) })
 }
 
-// connect waits while the connection is cut, as if packets were dropped.
-func (w *wires) connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
+// connect calls dial, but first blocks while addr is cut, as if packets were dropped.
+func (w *faultyNetwork) connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
 	for {
 		w.mu.Lock()
-		cut, mended := w.isCut(addr), w.mended
+		cut, healed := w.isCut(addr), w.healed
 		w.mu.Unlock()
 		if !cut {
 			break
 		}
 		select {
-		case <-mended:
+		case <-healed:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -68,28 +68,28 @@ func (w *wires) connect(ctx context.Context, addr string, dial func() (net.Conn,
 	if w.isCut(addr) {
 		return nil, errors.Join(errors.New("cut while connecting"), c.Close())
 	}
-	out := &wire{Conn: c, of: w, to: addr}
+	out := &faultyConn{Conn: c, network: w, to: addr}
 	w.conns[out] = struct{}{}
 	return out, nil
 }
 
-// isCut needs w.mu.
-func (w *wires) isCut(addr string) bool { return w.gone[addr] || w.gone[everywhere] }
+// isCut reports whether addr is cut. w.mu is held.
+func (w *faultyNetwork) isCut(addr string) bool { return w.cutAddrs[addr] || w.cutAddrs[allAddrs] }
 
 // Close implements net.Conn.
-func (c *wire) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.conns, c)
-	c.of.mu.Unlock()
+func (c *faultyConn) Close() error {
+	c.network.mu.Lock()
+	delete(c.network.conns, c)
+	c.network.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// cut ends the connections to these addresses and makes none until mend.
-func (w *wires) cut(addrs ...string) {
+// cut closes the connections to these addresses, and blocks new ones until heal is called.
+func (w *faultyNetwork) cut(addrs ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, addr := range addrs {
-		w.gone[addr] = true
+		w.cutAddrs[addr] = true
 	}
 	for c := range w.conns {
 		if w.isCut(c.to) {
@@ -98,10 +98,10 @@ func (w *wires) cut(addrs ...string) {
 	}
 }
 
-func (w *wires) mend() {
+func (w *faultyNetwork) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	clear(w.gone)
-	close(w.mended)
-	w.mended = make(chan struct{})
+	clear(w.cutAddrs)
+	close(w.healed)
+	w.healed = make(chan struct{})
 }

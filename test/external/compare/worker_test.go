@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	job = "job" // the lease that the workers want
+	jobName = "job" // the lease for which the workers compete
 
-	actEvery   = 10 * time.Millisecond // between a look at the grant and the act
-	askEvery   = 20 * time.Millisecond // while another has the lease
-	probeEvery = 25 * time.Millisecond
-	probeLimit = 500 * time.Millisecond
+	writeInterval = 10 * time.Millisecond // the time between a check of the grant and the write
+	retryInterval = 20 * time.Millisecond // the time between attempts to acquire the lease
+	probeInterval = 25 * time.Millisecond
+	probeTimeout  = 500 * time.Millisecond
 
 	leaseTable, probeTable = "leases", "probes"
 )
 
-// work is a worker process.
-func (c *child) work(ctx context.Context) error {
-	leases, probes, done, err := c.stores()
+// runWorker is the main function of a worker process.
+func (c *child) runWorker(ctx context.Context) error {
+	leases, probes, done, err := c.openStores()
 	if err != nil {
 		return err
 	}
 	defer done()
-	c.tell("ready", 0, time.Now())
+	c.emit("ready", 0, time.Now())
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() { c.probe(ctx, probes) })
@@ -45,30 +45,29 @@ func (c *child) work(ctx context.Context) error {
 	case <-c.contend:
 	case <-ctx.Done():
 	}
-	ask := time.NewTicker(askEvery)
-	defer ask.Stop()
+	retry := time.NewTicker(retryInterval)
+	defer retry.Stop()
 	for ctx.Err() == nil {
-		// A refusal, a fault or a loss: whichever it was, it asks again.
-		_ = lease.Run(ctx, leases, lease.Job{Name: job, Owner: c.ID, TTL: c.TTL, NoWait: true, Events: c.event}, c.act)
+		// Try again after a refusal, an error or a lost lease.
+		_ = lease.Run(ctx, leases, lease.Job{Name: jobName, Owner: c.ID, TTL: c.TTL, NoWait: true, Events: c.onHoldEvent}, c.runJob)
 		select {
-		case <-ask.C:
+		case <-retry.C:
 		case <-ctx.Done():
 		}
 	}
 	return nil
 }
 
-// stores returns the store of the job, and one to try whether anything is
-// granted.
-func (c *child) stores() (leases, probes lease.Store, done func() error, err error) {
+// openStores returns the store of the job, and another one for the availability probes.
+func (c *child) openStores() (leases, probes lease.Store, done func() error, err error) {
 	if c.DSN == "" {
-		cl, err := client.Open(client.Config{Addrs: c.Addrs, AttemptTimeout: time.Second, Dial: c.wires.Dial})
+		cl, err := client.Open(client.Config{Addrs: c.Addrs, AttemptTimeout: time.Second, Dial: c.network.Dial})
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		return clocked{cl, c.clock}, cl, cl.Close, nil
+		return clockedStore{cl, c.clock}, cl, cl.Close, nil
 	}
-	db, dialect, err := c.database()
+	db, dialect, err := c.openDatabase()
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -77,45 +76,45 @@ func (c *child) stores() (leases, probes lease.Store, done func() error, err err
 		return nil, nil, nil, err
 	}
 	p, err := sqlstore.Config{Table: probeTable}.Open(db, dialect)
-	return clocked{l, c.clock}, p, db.Close, err
+	return clockedStore{l, c.clock}, p, db.Close, err
 }
 
-// database opens that of DSN, over wires that can be cut.
-func (c *child) database() (*sql.DB, sqlstore.Dialect, error) {
+// openDatabase opens the database DSN over the child's faulty network.
+func (c *child) openDatabase() (*sql.DB, sqlstore.Dialect, error) {
 	cfg, err := pgx.ParseConfig(c.DSN)
 	if err != nil {
 		return nil, sqlstore.Dialect{}, err
 	}
-	cfg.DialFunc = c.wires.dialAny
+	cfg.DialFunc = c.network.dialAny
 	db := stdlib.OpenDB(*cfg)
 	db.SetMaxOpenConns(16)
 	db.SetMaxIdleConns(16)
 	return db, sqlstore.Postgres, nil
 }
 
-// act is the job. It works between the look at its grant and the act, so that a
-// freeze always comes in between.
-func (c *child) act(ctx context.Context, g lease.Grant) error {
-	work := time.NewTicker(actEvery)
+// runJob is the job. It waits between the check of its grant and the write, so that a freeze always falls between
+// the two.
+func (c *child) runJob(ctx context.Context, g lease.Grant) error {
+	work := time.NewTicker(writeInterval)
 	defer work.Stop()
 	for ctx.Err() == nil && g.Check() == nil {
-		looked := time.Now()
+		checkedAt := time.Now()
 		<-work.C
-		c.tell("act", g.Token, looked)
+		c.emit("act", g.Token, checkedAt)
 	}
 	return nil
 }
 
-func (c *child) event(e lease.HoldEvent) { c.tell(string(e.Kind), e.Grant.Token, time.Now()) }
+func (c *child) onHoldEvent(e lease.HoldEvent) { c.emit(string(e.Kind), e.Grant.Token, time.Now()) }
 
-// probe asks all the time for a lease that nobody else wants.
+// probe repeatedly acquires an uncontended lease, and reports each success.
 func (c *child) probe(ctx context.Context, s lease.Store) {
-	tick := time.NewTicker(probeEvery)
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		try, cancel := context.WithTimeout(ctx, probeLimit)
+		try, cancel := context.WithTimeout(ctx, probeTimeout)
 		if g, err := s.Acquire(try, "probe of "+c.ID, c.ID, c.TTL); err == nil {
-			c.tell("granted", g.Token, time.Now())
+			c.emit("granted", g.Token, time.Now())
 		}
 		cancel()
 		select {
@@ -125,25 +124,25 @@ func (c *child) probe(ctx context.Context, s lease.Store) {
 	}
 }
 
-// beNode is a node process.
-func (c *child) beNode(ctx context.Context) error {
-	on := host.Machine(c.Dir)
-	on.Network, on.Holder = c.wires, c.clock
-	in := raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)
+// runNode is the main function of a node process.
+func (c *child) runNode(ctx context.Context) error {
+	machine := host.Machine(c.Dir)
+	machine.Network, machine.Holder = c.network, c.clock
+	membership := raftlease.Founders(slices.Collect(maps.Values(c.Peers))...)
 	if c.DSN != "" {
 		db, err := sql.Open("pgx", c.DSN)
 		if err != nil {
 			return err
 		}
 		defer db.Close()
-		in = sqlstore.Cluster(db, sqlstore.Postgres, clusterName)
+		membership = sqlstore.Cluster(db, sqlstore.Postgres, clusterName)
 	}
-	n, err := raftlease.OpenOn(raftlease.Config{ID: c.ID, Dir: c.Dir, Listen: c.Listen, Cluster: in}, on)
+	n, err := raftlease.OpenOn(raftlease.Config{ID: c.ID, Dir: c.Dir, Listen: c.Listen, Cluster: membership}, machine)
 	if err != nil {
 		return err
 	}
 	if err := n.Ready(ctx); err == nil {
-		c.tell("ready", 0, time.Now())
+		c.emit("ready", 0, time.Now())
 	} else if ctx.Err() == nil {
 		return errors.Join(err, n.Close())
 	}
