@@ -15,7 +15,7 @@ import (
 // new secret. Connections that were authenticated with a removed secret are closed at once, and
 // reconnect.
 func (n *Node) SetSecret(secret string) error {
-	if err := secure.Replace(n.proof, secret); err != nil {
+	if err := secure.Replace(n.creds, secret); err != nil {
 		return fmt.Errorf("set secret of node %q: %w", n.cfg.ID, err)
 	}
 	n.log.Info("secret replaced")
@@ -35,7 +35,7 @@ func (n *Node) Break(ctx context.Context, name string) (lease.Record, error) {
 // BreakGrant is [Node.Break] for only the grant with this token. It returns [lease.ErrLost] if another
 // grant is live, so it cannot end a grant that the caller has not seen.
 func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease.Record, error) {
-	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Break, Name: name, Token: token})
+	a, _, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.Break, Name: name, Token: token})
 	if err != nil {
 		return lease.Record{}, err
 	}
@@ -50,50 +50,52 @@ func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease
 // it does not release. If the leader changes just as the holder releases, another waiter may be served
 // first.
 func (n *Node) Handover(ctx context.Context, name, to string) (token uint64, err error) {
-	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Handover, Name: name, Owner: to})
+	a, _, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.Handover, Name: name, Owner: to})
 	return a.Token, err
 }
 
-// RemoveMember removes the node with this ID from the cluster. That node stops with [ErrRemoved], and
-// its leases expire after their TTLs. Removing a node that is not a member succeeds.
+// RemoveMember removes the node with this ID from the cluster, and returns when the change is committed. That node
+// stops with [ErrRemoved], and its leases expire after their TTLs. Removing a node that is not a member succeeds, so
+// the call is safe to retry.
 func (n *Node) RemoveMember(ctx context.Context, id string) error {
-	if err := checkMember("id", id); err != nil {
+	if err := checkMemberID("id", id); err != nil {
 		return err
 	}
-	ctx, cancel := n.calls.While(ctx)
+	ctx, cancel := n.dispatcher.UntilClosed(ctx)
 	defer cancel()
-	r, err := n.calls.Replica(ctx)
+	r, err := n.dispatcher.AwaitReplica(ctx)
 	if err == nil {
 		err = n.members.Remove(ctx, r, id)
 	}
-	if err != nil && !(id == n.cfg.ID && errors.Is(n.Err(), ErrRemoved)) { // this node may hear of it before the answer
+	if err != nil && !(id == n.cfg.ID && errors.Is(n.Err(), ErrRemoved)) { // this node may stop before the response arrives
 		return fmt.Errorf("remove member %q: %w", id, err)
 	}
 	return nil
 }
 
-// Transfer moves Raft leadership to the voter whose ID is to, or to an up-to-date voter if to is
-// empty. It returns the ID of the new leader. Leases stay with their holders.
+// Transfer moves Raft leadership to the voter whose ID is to, or to an up-to-date voter if to is empty. It retries
+// until that voter leads or ctx ends, and returns the ID of the new leader. It returns [lease.ErrInvalid] if there is
+// no such voter. Leases stay with their holders.
 func (n *Node) Transfer(ctx context.Context, to string) (leader string, err error) {
 	if to != "" {
-		if err := checkMember("to", to); err != nil {
+		if err := checkMemberID("to", to); err != nil {
 			return "", err
 		}
 	}
-	ctx, cancel := n.calls.While(ctx)
+	ctx, cancel := n.dispatcher.UntilClosed(ctx)
 	defer cancel()
-	r, err := n.calls.Replica(ctx)
+	r, err := n.dispatcher.AwaitReplica(ctx)
 	if err != nil {
 		return "", fmt.Errorf("transfer leadership: %w", err)
 	}
-	leads, err := r.Transfer(ctx, n.members.Find(ctx, to))
+	leaderID, err := r.Transfer(ctx, n.members.Find(ctx, to))
 	if err != nil {
 		return "", fmt.Errorf("transfer leadership to %q: %w", to, err)
 	}
-	return n.members.Server(leads).Node, nil
+	return n.members.Server(leaderID).Node, nil
 }
 
-func checkMember(field, id string) error {
+func checkMemberID(field, id string) error {
 	var f lease.Faults
 	checkID(&f, field, id)
 	return f.Err()

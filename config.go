@@ -164,9 +164,9 @@ const (
 	maxIDLen            = 64
 	maxFirstToken       = 1 << 52
 	defaultVoters       = 3
-	defaultNames        = 100_000
-	defaultData         = 16 << 20
-	leastDiskTimeout    = 100 * time.Millisecond
+	defaultQuotaNames   = 100_000
+	defaultQuotaData    = 16 << 20
+	minDiskTimeout      = 100 * time.Millisecond
 	defaultDiskTimeout  = 4 * time.Second
 	defaultDrainTimeout = 10 * time.Second
 )
@@ -183,12 +183,12 @@ func (c Config) Format(f fmt.State, verb rune) {
 
 func (c Config) withDefaults() Config {
 	if c.ID == "" {
-		c.ID = hostName()
+		c.ID = defaultID()
 	}
-	c.Cluster = c.withPeers()
+	c.Cluster = c.effectiveCluster()
 	c.Limits = c.Limits.WithDefaults()
-	c.Quota.Names = cmp.Or(c.Quota.Names, defaultNames)
-	c.Quota.Data = cmp.Or(c.Quota.Data, defaultData)
+	c.Quota.Names = cmp.Or(c.Quota.Names, defaultQuotaNames)
+	c.Quota.Data = cmp.Or(c.Quota.Data, defaultQuotaData)
 	if c.Voters == 0 {
 		c.Voters = defaultVoters
 	}
@@ -201,11 +201,11 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// hostName returns the name of this host as an id of a node.
-func hostName() string {
+// defaultID returns the host name, converted to a valid node ID.
+func defaultID() string {
 	name, err := os.Hostname()
 	if name = strings.Map(func(r rune) rune {
-		if !inID(r) {
+		if !isIDRune(r) {
 			return '-'
 		}
 		return r

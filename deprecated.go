@@ -33,7 +33,7 @@ func (n *Node) Promote(ctx context.Context, id string) error {
 
 func (n *Node) currentMembers(ctx context.Context) deprecated.Members {
 	return func() ([]Member, error) {
-		ctx, cancel := n.calls.While(ctx)
+		ctx, cancel := n.dispatcher.UntilClosed(ctx)
 		defer cancel()
 		if err := n.catchUp(ctx); err != nil {
 			return nil, err
@@ -46,11 +46,11 @@ func (c Config) hasDeprecatedCluster() bool { return len(c.Peers) > 0 || c.Join 
 
 // ownAddress returns the address under which the other peers know this node.
 func (c Config) ownAddress() string {
-	return cmp.Or(c.Peers[cmp.Or(c.ID, hostName())], c.Advertise, c.Listen)
+	return cmp.Or(c.Peers[cmp.Or(c.ID, defaultID())], c.Advertise, c.Listen)
 }
 
-// withPeers returns the Cluster that Peers stands for, or Cluster itself without Peers.
-func (c Config) withPeers() Cluster {
+// effectiveCluster returns the Cluster that Peers describes, or Config.Cluster if Peers is empty.
+func (c Config) effectiveCluster() Cluster {
 	if len(c.Peers) == 0 {
 		return c.Cluster
 	}

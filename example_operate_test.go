@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// openOne opens a cluster of one node, for the examples.
-func openOne() (node *raftlease.Node, end func()) {
+// openSingleNode opens a cluster of one node, for the examples.
+func openSingleNode() (node *raftlease.Node, end func()) {
 	dir, err := os.MkdirTemp("", "raftlease")
 	if err != nil {
 		log.Fatal(err)
@@ -25,15 +25,15 @@ func openOne() (node *raftlease.Node, end func()) {
 	return node, func() { node.Close(); os.RemoveAll(dir) }
 }
 
-func minute() (context.Context, context.CancelFunc) {
+func minuteContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), time.Minute)
 }
 
 // A service reports the state of its node.
 func ExampleNode_Status() {
-	node, end := openOne()
+	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minute()
+	ctx, cancel := minuteContext()
 	defer cancel()
 
 	if err := node.Ready(ctx); err != nil { // waits for a leader
@@ -63,9 +63,9 @@ func ExampleConfig_Validate() {
 
 // A second owner waits for the lease. The holder releases it when an operator requests a handover.
 func ExampleNode_Handover() {
-	node, end := openOne()
+	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minute()
+	ctx, cancel := minuteContext()
 	defer cancel()
 
 	g, err := node.Acquire(ctx, "poller", node.Owner(), time.Minute)
@@ -80,14 +80,14 @@ func ExampleNode_Handover() {
 		}
 		next <- g
 	}()
-	told, first := make(chan error), g.Token
+	handedOver, first := make(chan error), g.Token
 	go func() { // Handover fails until the second owner is waiting, and then blocks until the release
 		token, err := node.Handover(ctx, "poller", "replica b")
 		for errors.Is(err, lease.ErrInvalid) {
 			token, err = node.Handover(ctx, "poller", "replica b")
 		}
 		fmt.Println("handed over with a larger token:", token > first)
-		told <- err
+		handedOver <- err
 	}()
 	for g.Wanted() == "" { // lease.Run does this for a job, and ends its context
 		if g, err = node.Renew(ctx, g, time.Minute); err != nil {
@@ -98,7 +98,7 @@ func ExampleNode_Handover() {
 	if err := node.Release(ctx, g); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println((<-next).Owner, "has it:", <-told)
+	fmt.Println((<-next).Owner, "has it:", <-handedOver)
 	// Unordered output:
 	// wanted by replica b
 	// handed over with a larger token: true
@@ -107,9 +107,9 @@ func ExampleNode_Handover() {
 
 // An operator ends the grant of a dead holder instead of waiting for its TTL.
 func ExampleNode_Break() {
-	node, end := openOne()
+	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minute()
+	ctx, cancel := minuteContext()
 	defer cancel()
 
 	if _, err := node.Acquire(ctx, "migration", "a machine that burned down", 24*time.Hour); err != nil {
@@ -126,9 +126,9 @@ func ExampleNode_Break() {
 
 // A watch reports the current state, and then each change in order.
 func ExampleNode_Watch() {
-	node, end := openOne()
+	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minute()
+	ctx, cancel := minuteContext()
 	defer cancel()
 
 	g, err := node.Acquire(ctx, "jobs/report", "a", time.Minute)
@@ -156,9 +156,9 @@ func ExampleNode_Watch() {
 
 // List needs a majority. ListStale reads this node's own state, and returns its log index.
 func ExampleNode_ListStale() {
-	node, end := openOne()
+	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minute()
+	ctx, cancel := minuteContext()
 	defer cancel()
 
 	for _, name := range []string{"report", "poller"} {
@@ -182,7 +182,7 @@ func ExampleNode_ListStale() {
 func ExampleNode_Transfer() {
 	nodes, end := openThree()
 	defer end()
-	ctx, cancel := minute()
+	ctx, cancel := minuteContext()
 	defer cancel()
 
 	a := nodes["a"]
@@ -200,7 +200,7 @@ func ExampleNode_Transfer() {
 
 // Close waits for work that has called Hold.
 func ExampleNode_Hold() {
-	node, end := openOne()
+	node, end := openSingleNode()
 	defer end()
 
 	drain, done := node.Hold() // lease.Run does this for a job

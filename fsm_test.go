@@ -30,18 +30,17 @@ func acquireCmd(name, owner string) state.Command {
 	return state.Command{Kind: state.KindAcquire, Name: name, Owner: owner, TTL: ttl}
 }
 
-// newTestFSM fails the test when the machine asks its node to stop, unless broken
-// is given.
-func newTestFSM(t *testing.T, broken func(error)) *fsm {
-	if broken == nil {
-		broken = func(err error) { t.Errorf("the state machine stopped: %v", err) }
+// newTestFSM returns an fsm that calls fail to stop its node. If fail is nil, that fails the test.
+func newTestFSM(t *testing.T, fail func(error)) *fsm {
+	if fail == nil {
+		fail = func(err error) { t.Errorf("the state machine stopped: %v", err) }
 	}
-	return newFSM("x", history.New(), func(context.Context, raftstore.Level) error { return nil }, broken)
+	return newFSM("x", history.New(), func(context.Context, raftstore.Level) error { return nil }, fail)
 }
 
 // G8: an entry that this build cannot read stops the node before anything of it
 // is applied, and nothing is applied after it.
-func TestFSM_StopsAtWhatItCannotRead(t *testing.T) {
+func TestFSM_StopsAtAnUnreadableEntry(t *testing.T) {
 	stopped := make(chan error, 2)
 	f := newTestFSM(t, func(err error) { stopped <- err })
 	f.Apply(entry(1, 1, acquireCmd("a", "x")))
@@ -61,28 +60,28 @@ func TestFSM_StopsAtWhatItCannotRead(t *testing.T) {
 		t.Error("the node was asked to stop twice")
 	}
 	if _, err := f.Snapshot(); err == nil {
-		t.Error("a snapshot was taken behind an entry that was not applied")
+		t.Error("a snapshot was taken after an entry that was not applied")
 	}
 }
 
-// sink is a raft.SnapshotSink in memory.
-type sink struct {
+// memorySink is a raft.SnapshotSink in memory.
+type memorySink struct {
 	bytes.Buffer
 	cancelled bool
-	fails     error
+	writeErr  error
 }
 
-func (s *sink) ID() string    { return "x" }
-func (s *sink) Cancel() error { s.cancelled = true; return nil }
-func (s *sink) Close() error  { return nil }
-func (s *sink) Write(b []byte) (int, error) {
-	if s.fails != nil {
-		return 0, s.fails
+func (s *memorySink) ID() string    { return "x" }
+func (s *memorySink) Cancel() error { s.cancelled = true; return nil }
+func (s *memorySink) Close() error  { return nil }
+func (s *memorySink) Write(b []byte) (int, error) {
+	if s.writeErr != nil {
+		return 0, s.writeErr
 	}
 	return s.Buffer.Write(b)
 }
 
-// G5: a snapshot and what comes after it make the same state as the whole log.
+// G5: a snapshot and the entries after it produce the same state as the whole log.
 func TestFSM_SnapshotAndRestore(t *testing.T) {
 	a, b := newTestFSM(t, nil), newTestFSM(t, nil)
 	a.Apply(entry(1, 1, acquireCmd("a", "x"), acquireCmd("b", "y")))
@@ -91,7 +90,7 @@ func TestFSM_SnapshotAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.Apply(entry(2, 1, acquireCmd("c", "z"))) // must not get into the snapshot
-	var s sink
+	var s memorySink
 	if err := snap.Persist(&s); err != nil {
 		t.Fatal(err)
 	}
@@ -108,20 +107,19 @@ func TestFSM_SnapshotAndRestore(t *testing.T) {
 	}
 }
 
-// Case 25.
-func TestFSM_DamagedSnapshotIsRefusedWhole(t *testing.T) {
+func TestFSM_RejectsADamagedSnapshot(t *testing.T) {
 	a, b := newTestFSM(t, nil), newTestFSM(t, nil)
 	a.Apply(entry(1, 1, acquireCmd("a", "x")))
 	b.Apply(entry(1, 1, acquireCmd("b", "y")))
 	snap, _ := a.Snapshot()
-	var s sink
+	var s memorySink
 	if err := snap.Persist(&s); err != nil {
 		t.Fatal(err)
 	}
 	before := b.state.Snapshot().Hash()
 	for _, cut := range []int{0, 1, s.Len() / 2, s.Len() - 1} {
 		if err := b.Restore(io.NopCloser(bytes.NewReader(s.Bytes()[:cut]))); err == nil {
-			t.Errorf("the first %d of %d bytes were taken for a snapshot", cut, s.Len())
+			t.Errorf("the first %d of %d bytes were accepted as a snapshot", cut, s.Len())
 		}
 	}
 	if b.state.Snapshot().Hash() != before {
@@ -137,17 +135,17 @@ func TestFSM_SnapshotThatCannotBeWrittenIsCancelled(t *testing.T) {
 		t.Fatal(err)
 	}
 	full := errors.New("no space left")
-	s := &sink{fails: full}
+	s := &memorySink{writeErr: full}
 	if err := snap.Persist(s); !errors.Is(err, full) || !s.cancelled {
 		t.Errorf("persist: %v, cancelled %v", err, s.cancelled)
 	}
 }
 
-func TestFSM_Reach(t *testing.T) {
+func TestFSM_WaitForIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFSM(t, nil)
 		reached := make(chan struct{})
-		go func() { f.reach(t.Context(), 7); close(reached) }()
+		go func() { f.waitForIndex(t.Context(), 7); close(reached) }()
 		synctest.Wait()
 		f.Apply(entry(6, 1, state.Command{Kind: state.KindEpoch}))
 		synctest.Wait()
@@ -160,11 +158,11 @@ func TestFSM_Reach(t *testing.T) {
 		<-reached
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		f.reach(ctx, 8) // returns all the same
+		f.waitForIndex(ctx, 8) // returns although the index is never reached
 	})
 }
 
-func TestFSM_EventsTellWhatWasApplied(t *testing.T) {
+func TestFSM_RecordsEventsOfAppliedEntries(t *testing.T) {
 	f := newTestFSM(t, nil)
 	f.Apply(entry(1, 1, acquireCmd("a", "x"), acquireCmd("a", "x"), acquireCmd("a", "y")))
 	f.Apply(entry(2, 1, state.Command{Kind: state.KindPut, Name: "a", Token: 1, Data: []byte("d")}))
@@ -174,7 +172,7 @@ func TestFSM_EventsTellWhatWasApplied(t *testing.T) {
 	l, _ := f.state.Get("a")
 	f.Apply(entry(6, 1, state.Command{Kind: state.KindExpire, Ends: []state.End{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
 	f.Apply(entry(7, 1, state.Command{Kind: state.KindExpire, Ends: []state.End{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
-	changes, index, _ := f.since("", 0, true)
+	changes, index, _ := f.eventsAfter("", 0, true)
 	events := slices.Collect(changes)
 	want := []struct {
 		index uint64
@@ -199,18 +197,18 @@ func TestFSM_EventsTellWhatWasApplied(t *testing.T) {
 	}
 }
 
-// G8: a snapshot leaves its processor to others for most of the time.
-func TestResting(t *testing.T) {
+// G8: writing a snapshot leaves the processor free for most of the time.
+func TestThrottledWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const writes, work = 100, restEvery * 6 / 10
+		const writes, work = 100, workSlice * 6 / 10
 		began := time.Now()
-		w := &resting{Writer: io.Discard, since: began}
+		w := &throttledWriter{Writer: io.Discard, lastSleep: began}
 		for range writes {
 			time.Sleep(work)
 			_, _ = w.Write(nil)
 		}
-		if rested := time.Since(began) - writes*work; rested != writes*restEvery {
-			t.Errorf("rested for %v beside %v of work", rested, writes*work)
+		if slept := time.Since(began) - writes*work; slept != writes*workSlice {
+			t.Errorf("slept for %v during %v of work", slept, writes*work)
 		}
 
 		snap, err := newTestFSM(t, nil).Snapshot()
@@ -225,12 +223,12 @@ func TestResting(t *testing.T) {
 }
 
 type slowSink struct {
-	sink
+	memorySink
 	worked time.Duration
 }
 
 func (s *slowSink) Write(b []byte) (int, error) {
-	time.Sleep(2 * restEvery)
-	s.worked += 2 * restEvery
+	time.Sleep(2 * workSlice)
+	s.worked += 2 * workSlice
 	return len(b), nil
 }

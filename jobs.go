@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// jobs are those of lease.Run in this process: Close asks them to return and waits.
-type jobs struct {
-	owner string          // of this run of the process
-	drain context.Context // ends when jobs shall return
-	end   context.CancelCauseFunc
+// jobTracker counts the jobs that lease.Run is running on this node, so that Close can cancel them and wait.
+type jobTracker struct {
+	owner  string          // unique to this call of Open
+	drain  context.Context // ends when the jobs must return
+	cancel context.CancelCauseFunc
 
-	mu       sync.Mutex
-	running  int
-	returned chan struct{} // closed when the last job has returned; nil while nobody waits
+	mu          sync.Mutex
+	running     int
+	allReturned chan struct{} // closed when the last job has returned; nil if there is no waiter
 }
 
 // Owner returns a default owner name for the embedding service. It consists of the node's ID and a
@@ -32,33 +32,32 @@ func (n *Node) Hold() (drain context.Context, release func()) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.running--
-		if j.running == 0 && j.returned != nil {
-			close(j.returned)
-			j.returned = nil
+		if j.running == 0 && j.allReturned != nil {
+			close(j.allReturned)
+			j.allReturned = nil
 		}
 	})
 }
 
-// finish asks the jobs to return because of why, and reports whether they did before
-// limit or ctx ended.
-func (j *jobs) finish(ctx context.Context, limit time.Duration, why error) bool {
+// cancelAndWait cancels the jobs with cause, and reports whether all returned within limit and before ctx ended.
+func (j *jobTracker) cancelAndWait(ctx context.Context, limit time.Duration, cause error) bool {
 	j.mu.Lock()
-	j.end(why)
+	j.cancel(cause)
 	if j.running == 0 {
 		j.mu.Unlock()
 		return true
 	}
-	if j.returned == nil {
-		j.returned = make(chan struct{})
+	if j.allReturned == nil {
+		j.allReturned = make(chan struct{})
 	}
-	returned := j.returned
+	returned := j.allReturned
 	j.mu.Unlock()
-	late := time.NewTimer(limit)
-	defer late.Stop()
+	timeout := time.NewTimer(limit)
+	defer timeout.Stop()
 	select {
 	case <-returned:
 		return true
-	case <-late.C:
+	case <-timeout.C:
 	case <-ctx.Done():
 	}
 	return false

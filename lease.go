@@ -13,10 +13,10 @@ import (
 var _ lease.FullStore = (*Node)(nil)
 
 func init() {
-	renewal.Register(func(n *Node) renewal.Starter[lease.Grant] { return n.calls.Starter() })
+	renewal.Register(func(n *Node) renewal.Starter[lease.Grant] { return n.dispatcher.RenewalStarter() })
 }
 
-// Guarantee returns [lease.Exclusive].
+// Guarantee implements [lease.Store]. It returns [lease.Exclusive]: a name has at most one holder at a time.
 func (n *Node) Guarantee() lease.Guarantee { return lease.Exclusive }
 
 // Acquire implements [lease.Store]. It returns a grant of name to owner once a majority has stored it,
@@ -35,7 +35,7 @@ func (n *Node) AcquireWait(ctx context.Context, name, owner string, ttl time.Dur
 }
 
 func (n *Node) acquire(ctx context.Context, r granter.Request) (lease.Grant, error) {
-	a, sent, err := n.calls.Do(ctx, r)
+	a, sent, err := n.dispatcher.Do(ctx, r)
 	if err != nil {
 		return lease.Grant{}, err
 	}
@@ -46,7 +46,7 @@ func (n *Node) acquire(ctx context.Context, r granter.Request) (lease.Grant, err
 // member runs a version that cannot read such an entry, it returns a [*lease.FullError] that names the
 // member.
 func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
-	a, sent, err := n.calls.Do(ctx, granter.Request{Verb: granter.AcquireAll, Names: names, Owner: owner, TTL: ttl})
+	a, sent, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.AcquireAll, Names: names, Owner: owner, TTL: ttl})
 	if err != nil {
 		return nil, err
 	}
@@ -61,31 +61,31 @@ func (n *Node) AcquireAll(ctx context.Context, names []string, owner string, ttl
 // has ended. The leader extends the deadline in memory and confirms its leadership with a majority. A
 // renewal writes to disk only if ttl is longer than any earlier TTL of the grant.
 func (n *Node) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	return n.calls.Renew(ctx, g, ttl)
+	return n.dispatcher.Renew(ctx, g, ttl)
 }
 
 // Release implements [lease.Store]. It ends g, so that the next owner need not wait for the TTL.
 func (n *Node) Release(ctx context.Context, g lease.Grant) error {
-	_, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Release, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: []byte(g.Outcome())})
+	_, _, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.Release, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: []byte(g.Outcome())})
 	return err
 }
 
 // Put implements [lease.DataStore]. It stores data with the lease if g is still the live grant, and
 // returns [lease.ErrLost] otherwise. The data outlives the grant. Put copies data.
 func (n *Node) Put(ctx context.Context, g lease.Grant, data []byte) error {
-	err := lease.CheckPut(g, data) // here, because the request has only the exported fields of g
+	err := lease.CheckPut(g, data) // checked here, because the request has only the exported fields of g
 	if err != nil {
 		return err
 	}
-	own := bytes.Clone(data) // an attempt that was given up may still be written
-	_, _, err = n.calls.Do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: own})
+	dataCopy := bytes.Clone(data) // an abandoned attempt may still read the data
+	_, _, err = n.dispatcher.Do(ctx, granter.Request{Verb: granter.Put, Name: g.Name, Owner: g.Owner, Token: g.Token, Data: dataCopy})
 	return err
 }
 
 // Get implements [lease.Inspector]. It is linearizable: the leader responds after confirming its
 // leadership with a majority. It returns [lease.ErrNotFound] if name has neither a grant nor data.
 func (n *Node) Get(ctx context.Context, name string) (lease.Record, error) {
-	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Get, Name: name})
+	a, _, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.Get, Name: name})
 	if err != nil {
 		return lease.Record{}, err
 	}
@@ -98,7 +98,7 @@ func (n *Node) Get(ctx context.Context, name string) (lease.Record, error) {
 func (n *Node) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	var all []lease.Record
 	for r := (granter.Request{Verb: granter.List, Name: prefix}); ; r.After = all[len(all)-1].Name {
-		a, _, err := n.calls.Do(ctx, r)
+		a, _, err := n.dispatcher.Do(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -113,6 +113,6 @@ func (n *Node) List(ctx context.Context, prefix string) ([]lease.Record, error) 
 // current leader. It returns at most 4,096. The first gets the lease next, unless [Node.Handover]
 // names another. Shortly after a leader change, some may be missing.
 func (n *Node) Waiters(ctx context.Context, name string) ([]lease.Waiting, error) {
-	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.Waiters, Name: name})
+	a, _, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.Waiters, Name: name})
 	return a.Waiting, err
 }

@@ -15,14 +15,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// GetStale returns the record of name from this node's own state, and the log index that the node has
-// applied. It contacts no other node, so it works without a majority and may be out of date. The
-// record's Remaining is always zero.
+// GetStale returns the record of name from this node's own state, and the log index that the node has applied. It
+// contacts no other node, so it works without a majority and may be out of date. The record's Remaining is always zero.
+// It returns [lease.ErrNotFound] if name has neither a grant nor data, and blocks only until the node has joined a
+// cluster.
 func (n *Node) GetStale(ctx context.Context, name string) (lease.Record, uint64, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, 0, err
 	}
-	f, err := n.local(ctx)
+	f, err := n.localFSM(ctx)
 	if err != nil {
 		return lease.Record{}, 0, fmt.Errorf("get lease %q: %w", name, err)
 	}
@@ -52,35 +53,34 @@ func (n *Node) ListStale(ctx context.Context, prefix string) ([]lease.Record, ui
 	return rs, view.Index(), nil
 }
 
-// local returns the state of this node, for a read that asks nobody else.
-func (n *Node) local(ctx context.Context) (*fsm, error) {
-	ctx, cancel := n.calls.While(ctx)
+// localFSM waits until the node has joined a cluster, and returns its state machine for a local read.
+func (n *Node) localFSM(ctx context.Context) (*fsm, error) {
+	ctx, cancel := n.dispatcher.UntilClosed(ctx)
 	defer cancel()
-	if _, err := n.calls.Replica(ctx); err != nil {
+	if _, err := n.dispatcher.AwaitReplica(ctx); err != nil {
 		return nil, err
 	}
-	return n.machine, dispatch.Ended(ctx)
+	return n.machine, dispatch.ContextError(ctx)
 }
 
 // localState returns a snapshot of this node's own state.
 func (n *Node) localState(ctx context.Context) (*state.Snapshot, error) {
-	f, err := n.local(ctx)
+	f, err := n.localFSM(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return f.state.Snapshot(), nil
 }
 
-// catchUp waits until this node, which is in a cluster, has applied everything that was
-// acknowledged before the call.
+// catchUp waits until this node has applied everything that was acknowledged before the call.
 func (n *Node) catchUp(ctx context.Context) error {
 	// No name begins with NUL: only the index is wanted.
-	a, _, err := n.calls.Do(ctx, granter.Request{Verb: granter.List, Name: "\x00"})
+	a, _, err := n.dispatcher.Do(ctx, granter.Request{Verb: granter.List, Name: "\x00"})
 	if err != nil {
 		return err
 	}
-	n.machine.reach(ctx, a.Index)
-	return dispatch.Ended(ctx)
+	n.machine.waitForIndex(ctx, a.Index)
+	return dispatch.ContextError(ctx)
 }
 
 // Watch implements [lease.Watcher] from this node's own state. It blocks until ctx ends, the node
@@ -93,17 +93,17 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
 	}
-	ctx, cancel := n.calls.While(ctx)
+	ctx, cancel := n.dispatcher.UntilClosed(ctx)
 	defer cancel()
-	f, err := n.local(ctx)
+	f, err := n.localFSM(ctx)
 	if err == nil && (after == 0 || after > f.state.Index()) {
 		err = n.catchUp(ctx)
 	}
-	if err == nil && after > f.state.Index() { // it is of a cluster that was lost, whose log was longer
+	if err == nil && after > f.state.Index() { // after comes from a lost cluster with a longer log
 		after = 0
 	}
 	for resume := after > 0; err == nil; resume = true {
-		events, index, changed := f.since(prefix, after, resume)
+		events, index, changed := f.eventsAfter(prefix, after, resume)
 		for e := range events {
 			if ctx.Err() != nil {
 				break
@@ -119,16 +119,15 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 		case <-changed:
 		case <-ctx.Done():
 		}
-		err = dispatch.Ended(ctx)
+		err = dispatch.ContextError(ctx)
 	}
 	return fmt.Errorf("watch leases: %w", err)
 }
 
-// since returns what a watcher that has seen everything up to after has to see
-// next, the index it then has seen, and a channel that is closed when there is
-// more. It begins with the present state when resume is false or some of the
-// changes are gone. It holds up no apply, however large the state is.
-func (f *fsm) since(prefix string, after uint64, resume bool) (iter.Seq[lease.Event], uint64, <-chan struct{}) {
+// eventsAfter returns the next events for a watcher that has seen everything up to after, the index that they reach,
+// and a channel that is closed when there are more. If resume is false or some of the events are no longer retained, it
+// returns the current state instead. It does not delay an apply, however large the state is.
+func (f *fsm) eventsAfter(prefix string, after uint64, resume bool) (iter.Seq[lease.Event], uint64, <-chan struct{}) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	events, ok, changed := f.events.Since(after)
@@ -140,8 +139,8 @@ func (f *fsm) since(prefix string, after uint64, resume bool) (iter.Seq[lease.Ev
 }
 
 const (
-	maxHistory     = 4096        // grants in an answer, the latest
-	historyCatchUp = time.Second // for which a history waits for what was acknowledged before
+	maxHistory            = 4096        // History returns at most this many grants, the latest ones
+	historyCatchUpTimeout = time.Second // how long History waits to catch up with the leader
 )
 
 // History returns past and live grants of the lease name, or of all leases if name is empty, oldest
@@ -151,33 +150,33 @@ const (
 // result has at most 4,096 entries. This node responds even without a majority. If the leader is
 // reachable, the result includes everything that was acknowledged before the call.
 func (n *Node) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
-	return n.historyOf(ctx, name, within, func(string) bool { return true })
+	return n.filteredHistory(ctx, name, within, func(string) bool { return true })
 }
 
-// historyOf is History of the leases that may be shown.
-func (n *Node) historyOf(ctx context.Context, name string, within time.Duration, may func(name string) bool) ([]lease.Holding, error) {
+// filteredHistory is History for only the leases that visible accepts.
+func (n *Node) filteredHistory(ctx context.Context, name string, within time.Duration, visible func(name string) bool) ([]lease.Holding, error) {
 	if name != "" {
 		if err := lease.CheckName(name); err != nil {
 			return nil, err
 		}
 	}
-	f, err := n.local(ctx)
+	f, err := n.localFSM(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("history of leases: %w", err)
 	}
-	if !n.replica.OutOfTouch() { // clients take turns, so their waits would add up
-		soon, cancel := context.WithTimeout(ctx, historyCatchUp)
+	if !n.replica.Leaderless() { // history calls of clients run one at a time, so the waits would add up
+		catchUpCtx, cancel := context.WithTimeout(ctx, historyCatchUpTimeout)
 		defer cancel()
-		_ = n.catchUp(soon) // without a leader there is nothing newer
+		_ = n.catchUp(catchUpCtx) // without a leader, the local state is the best available
 	}
 	f.mu.RLock()
-	view, past := f.state.Snapshot(), f.past.Holdings(name)
+	view, past := f.state.Snapshot(), f.history.Holdings(name)
 	f.mu.RUnlock()
 	var after time.Time
 	if within > 0 {
 		after = time.Now().Add(-within)
 	}
 	all := past.With(view, name, after)
-	all = slices.DeleteFunc(all, func(h lease.Holding) bool { return !may(h.Name) })
+	all = slices.DeleteFunc(all, func(h lease.Holding) bool { return !visible(h.Name) })
 	return all[max(len(all)-maxHistory, 0):], nil
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// repairable reports whether err is damage to a data directory whose state other nodes may have.
-func (n *Node) repairable(err error) bool {
+// isRepairable reports whether err is damage to a data directory whose state other nodes may have.
+func (n *Node) isRepairable(err error) bool {
 	_, isDirectory := n.host.Disk.(raftstore.Directory)
 	alone := n.cfg.Cluster.Alone() || slices.Equal(n.cfg.Cluster.Founders(), []string{cmp.Or(n.cfg.Advertise, n.cfg.Listen)})
 	return isDirectory && !alone && errors.Is(err, raftstore.ErrDamaged)
 }
 
-// repair sets the damaged files aside and opens the directory as a new server, which then joins like
-// a replaced disk. It changes nothing and returns damage unless the cluster runs without this node.
+// repair sets the damaged files aside and opens the directory as a new server, which then joins like a node with a
+// replaced disk. Unless the cluster runs without this node, it changes nothing and returns damage.
 func (n *Node) repair(damage error, o raftstore.Options) (*raftstore.Store, error) {
 	err := membership.AwaitSurvivors(n.ctx, membership.Config{
 		Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Calls: n.peers,

@@ -20,15 +20,15 @@ import (
 // that any node acknowledged before the call. It is complete only if the error is nil;
 // [RestoreSnapshot] rejects an incomplete one.
 func (n *Node) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	ctx, cancel := n.calls.While(ctx)
+	ctx, cancel := n.dispatcher.UntilClosed(ctx)
 	defer cancel()
-	f, err := n.local(ctx)
+	f, err := n.localFSM(ctx)
 	if err == nil {
 		err = n.catchUp(ctx)
 	}
 	if err == nil {
 		b := backup.Backup{Saved: time.Now().UTC(), Node: n.cfg.ID, Past: membership.PastOf(n.members.Identity()), State: f.state.Snapshot()}
-		err = b.Write(writerUntil{ctx, w})
+		err = b.Write(contextWriter{ctx, w})
 	}
 	if err != nil {
 		return fmt.Errorf("save snapshot: %w", err)
@@ -36,15 +36,15 @@ func (n *Node) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// writerUntil writes until ctx ends.
-type writerUntil struct {
+// contextWriter is a writer that fails once ctx has ended.
+type contextWriter struct {
 	ctx context.Context
 	w   io.Writer
 }
 
 // Write implements io.Writer.
-func (u writerUntil) Write(p []byte) (int, error) {
-	if err := dispatch.Ended(u.ctx); err != nil {
+func (u contextWriter) Write(p []byte) (int, error) {
+	if err := dispatch.ContextError(u.ctx); err != nil {
 		return 0, err
 	}
 	return u.w.Write(p)
@@ -65,7 +65,7 @@ type SnapshotInfo struct {
 	Others    []Member      // for a directory, the other members that the node knew
 }
 
-func infoOf(b backup.Backup) SnapshotInfo {
+func snapshotInfo(b backup.Backup) SnapshotInfo {
 	i := SnapshotInfo{
 		Saved: b.Saved, Node: b.Node, Cluster: b.Clusters[len(b.Clusters)-1], Index: b.State.Index(),
 		Leases: b.State.Live(), Longest: b.State.Longest(), NextToken: b.State.NextToken(),
@@ -86,7 +86,7 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 	if err != nil {
 		return SnapshotInfo{}, fmt.Errorf("inspect snapshot: %w", err)
 	}
-	return infoOf(b), nil
+	return snapshotInfo(b), nil
 }
 
 // RestoreSnapshot creates a data directory from a backup. dir must be missing or empty. The node that
@@ -132,12 +132,12 @@ func restore(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) 
 	} else {
 		err = raftstore.Mark(ErrDirectory, fmt.Errorf("data directory %s already belongs to a node: move its files away, or choose a missing or empty directory", dir))
 	}
-	return infoOf(b), errors.Join(err, disk.Close())
+	return snapshotInfo(b), errors.Join(err, disk.Close())
 }
 
 // InspectDirectory describes what [Recover] would keep from the data directory of a stopped node.
 func InspectDirectory(dir string) (SnapshotInfo, error) {
-	i, err := survivor(dir, func(*raftstore.Store, backup.Backup) error { return nil })
+	i, err := withStoppedNode(dir, func(*raftstore.Store, backup.Backup) error { return nil })
 	if err != nil {
 		return SnapshotInfo{}, fmt.Errorf("inspect data directory: %w", err)
 	}
@@ -152,7 +152,7 @@ func InspectDirectory(dir string) (SnapshotInfo, error) {
 // No other former member may run unless it can reach this node: a majority of them would continue the
 // old cluster beside the new one. A former member that reaches this node discards its data and joins.
 func Recover(dir string, wait time.Duration) (SnapshotInfo, error) {
-	i, err := survivor(dir, func(disk *raftstore.Store, b backup.Backup) error {
+	i, err := withStoppedNode(dir, func(disk *raftstore.Store, b backup.Backup) error {
 		if err := checkWait(wait, b); err != nil {
 			return err
 		}
@@ -164,8 +164,8 @@ func Recover(dir string, wait time.Duration) (SnapshotInfo, error) {
 	return i, nil
 }
 
-// survivor calls f with the disk in dir and what it has.
-func survivor(dir string, f func(*raftstore.Store, backup.Backup) error) (SnapshotInfo, error) {
+// withStoppedNode opens the data directory of a stopped node, and calls f with its store and a backup of its state.
+func withStoppedNode(dir string, f func(*raftstore.Store, backup.Backup) error) (SnapshotInfo, error) {
 	if raftstore.Directory(dir).Missing() {
 		return SnapshotInfo{}, raftstore.Mark(ErrDirectory, fmt.Errorf("%s is not a raftlease data directory", dir))
 	}
@@ -177,7 +177,7 @@ func survivor(dir string, f func(*raftstore.Store, backup.Backup) error) (Snapsh
 	id := disk.Identity()
 	b, err := backup.Of(disk)
 	if err == nil {
-		i = infoOf(b)
+		i = snapshotInfo(b)
 		for _, s := range id.Servers {
 			i.Others = append(i.Others, Member{ID: s.Node, Address: s.Address, Server: s.Disk})
 		}

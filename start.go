@@ -29,22 +29,22 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// This file wires the components of a Node together, and takes them apart again.
+// This file starts the components of a Node, connects them, and stops them.
 
 const (
-	serverWait = time.Second            // how long calls in flight may take when the node stops
-	enterPause = 200 * time.Millisecond // between attempts to join a cluster
+	serverCloseTimeout = time.Second            // how long calls in flight may take when the node stops
+	joinRetryPause     = 200 * time.Millisecond // between attempts to join a cluster
 )
 
 func open(cfg Config, on host.Host) (*Node, error) {
 	log, lines := logqueue.New(cfg.Logger)
 	n := &Node{
-		cfg: cfg, host: on, log: log.With("node", cfg.ID), lines: lines, history: history.New(),
+		cfg: cfg, host: on, log: log.With("node", cfg.ID), logQueue: lines, history: history.New(),
 		opened: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
-	n.jobs.drain, n.jobs.end = context.WithCancelCause(context.Background())
-	n.calls = dispatch.New(dispatch.Config{Running: n.ctx, Limits: cfg.Limits, Clock: on.Granter, Waiting: func() string { return n.members.Waiting() }})
+	n.jobs.drain, n.jobs.cancel = context.WithCancelCause(context.Background())
+	n.dispatcher = dispatch.New(dispatch.Config{Running: n.ctx, Limits: cfg.Limits, Clock: on.Granter, Waiting: func() string { return n.members.Waiting() }})
 	defer close(n.opened)
 	if err := n.start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open node %q: %w", cfg.ID, err), n.shutdown(lease.ErrClosed))
@@ -52,29 +52,29 @@ func open(cfg Config, on host.Host) (*Node, error) {
 	return n, nil
 }
 
-// start opens everything from the disk up.
+// start starts the components that do not need a cluster, and makes the first attempt to join one.
 func (n *Node) start() error {
 	n.lag = lag.New(n.host.Yield)
 	n.background.Go(func() { n.lag.Run(n.ctx) })
 	storeOptions := raftstore.Options{
 		Node: n.cfg.ID, WriteLimit: n.cfg.DiskTimeout, Extra: n.lag.OwnExtra, Clock: n.host.Holder, Failed: n.fail, Logger: n.log,
-		Slow:     func() { n.onceFormed((*replica.Replica).DiskIsSlow) },
-		Snapshot: func(trailing uint64) { n.onceFormed(func(r *replica.Replica) { r.Snapshot(trailing) }) },
-		Readable: n.readable,
+		Slow:     func() { n.ifJoined((*replica.Replica).TransferFromSlowDisk) },
+		Snapshot: func(trailing uint64) { n.ifJoined(func(r *replica.Replica) { r.Snapshot(trailing) }) },
+		Readable: n.checkSnapshotReadable,
 	}
 	var damage, err error
 	n.store, damage = n.openStore(storeOptions)
-	if damage != nil && !n.repairable(damage) {
+	if damage != nil && !n.isRepairable(damage) {
 		return damage
 	}
 	if raftstore.OpenToAll(n.cfg.Dir) {
 		n.log.Warn("data directory is writable by all users: run chmod 700 on it, or use a subdirectory", "dir", n.cfg.Dir)
 	}
 	n.warnDeprecated()
-	n.proof, err = secure.Choose(true, n.cfg.Secret, secure.OfNode(n.cfg.ID, n.cfg.TLS), func(err error) {
+	n.creds, err = secure.Choose(true, n.cfg.Secret, secure.OfNode(n.cfg.ID, n.cfg.TLS), func(err error) {
 		n.log.Warn("certificate reload failed, keeping the current certificates", "err", err)
 	})
-	n.cfg.Secret = "" // fmt would show it: it calls no method of a field that is not exported
+	n.cfg.Secret = "" // fmt would print it, because it calls no method of an unexported field
 	if bad, is := errors.AsType[*secure.ConfigError](err); is {
 		var f lease.Faults
 		f.Add(bad.Field, bad.Is, bad.Want)
@@ -87,7 +87,7 @@ func (n *Node) start() error {
 	}
 	n.background.Go(func() { n.guard.Run(n.ctx) })
 	n.mux, err = transport.Listen(transport.Config{
-		Network: n.host.Network, Addr: n.cfg.Listen, Credentials: n.proof, Insecure: n.cfg.Insecure, Logger: n.log,
+		Network: n.host.Network, Addr: n.cfg.Listen, Credentials: n.creds, Insecure: n.cfg.Insecure, Logger: n.log,
 	})
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (n *Node) start() error {
 	n.addr = n.mux.Addr().String()
 	n.clients = rpc.NewClients(n.mux.Dial)
 	n.peers = service.NewPeers(n.clients, n.mux.Dial, n.host.Lookup)
-	if damage != nil { // only now can the node ask the others
+	if damage != nil { // the repair must contact the other members
 		n.store, err = n.repair(damage, storeOptions)
 		if err != nil {
 			return err
@@ -105,15 +105,15 @@ func (n *Node) start() error {
 	n.members = membership.New(membership.Config{
 		Store: n.store, Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters,
 		FirstToken: n.cfg.FirstToken, Date: n.host.Date, Calls: n.peers, Lag: n.lag, Logger: n.log,
-		Reads: raftstore.NewestLevel - n.host.Behind, Certified: func() bool { return secure.NodeOf(n.proof) != "" },
+		Reads: raftstore.NewestLevel - n.host.Behind, Certified: func() bool { return secure.NodeOf(n.creds) != "" },
 		Credentials: n.credentials,
 	})
 	n.monitor = monitor.New(monitor.Config{
-		Node: n, Calls: n.calls, Members: n.members, Store: n.store, Lag: n.lag, History: n.history,
-		View: func() (*state.Snapshot, history.Past) { return n.machine.view() },
+		Node: n, Calls: n.dispatcher, Members: n.members, Store: n.store, Lag: n.lag, History: n.history,
+		View: func() (*state.Snapshot, history.Past) { return n.machine.stateAndHistory() },
 	})
 	serve := service.Config(service.Backend{
-		Node: n, Calls: n.calls, Guard: n.guard, Members: n.members, Closing: n.ctx.Done(), State: n.localState, History: n.historyOf,
+		Node: n, Calls: n.dispatcher, Guard: n.guard, Members: n.members, Closing: n.ctx.Done(), State: n.localState, History: n.filteredHistory,
 	})
 	serve.Logger = n.log
 	n.server = rpc.NewServer(serve)
@@ -123,12 +123,12 @@ func (n *Node) start() error {
 		}
 	})
 	n.log.Info("node is listening", "addr", n.addr, "owner", n.Owner(), "log_store", n.cfg.LogStore.String())
-	// Most of what is wrong shows when the others are asked for the first time.
-	entered, err := n.enter()
-	if err != nil || entered {
+	// The first discovery probes reveal most configuration errors, so Open waits for them.
+	joined, err := n.tryJoin()
+	if err != nil || joined {
 		return err
 	}
-	n.background.Go(n.keepEntering)
+	n.background.Go(n.retryJoin)
 	return nil
 }
 
@@ -150,9 +150,9 @@ func (n *Node) openStore(o raftstore.Options) (*raftstore.Store, error) {
 	return raftstore.Open(n.cfg.LogStore.In(dir), o)
 }
 
-// readable returns an error for a snapshot of the leader that this build does not read. If
-// a newer one wrote it, the node stops as at such a log entry: it could never catch up.
-func (n *Node) readable(r io.Reader) error {
+// checkSnapshotReadable returns an error for a snapshot from the leader that this build cannot read. If a newer build
+// wrote it, the node stops as it does at such a log entry, because it could never catch up.
+func (n *Node) checkSnapshotReadable(r io.Reader) error {
 	_, err := state.ReadSnapshot(r)
 	if format := (*state.FormatError)(nil); errors.As(err, &format) && format.Newer {
 		err = raftstore.Mark(ErrVersion, fmt.Errorf("install the leader's snapshot: %w", err))
@@ -161,17 +161,17 @@ func (n *Node) readable(r io.Reader) error {
 	return err
 }
 
-// onceFormed calls f with the node's part in its cluster, if it is in one.
-func (n *Node) onceFormed(f func(*replica.Replica)) {
-	if r := n.calls.Formed(); r != nil {
+// ifJoined calls f with the node's replica if the node has joined a cluster.
+func (n *Node) ifJoined(f func(*replica.Replica)) {
+	if r := n.dispatcher.ReplicaIfJoined(); r != nil {
 		f(r)
 	}
 }
 
-// keepEntering tries to get into a cluster until that is done or the node closes.
-func (n *Node) keepEntering() {
+// retryJoin calls tryJoin until it succeeds or the node closes.
+func (n *Node) retryJoin() {
 	for {
-		pause := time.NewTimer(enterPause)
+		pause := time.NewTimer(joinRetryPause)
 		select {
 		case <-pause.C:
 		case <-n.members.News():
@@ -179,22 +179,22 @@ func (n *Node) keepEntering() {
 			pause.Stop()
 			return
 		}
-		if entered, err := n.enter(); err != nil {
+		if joined, err := n.tryJoin(); err != nil {
 			n.fail(err)
 			return
-		} else if entered {
+		} else if joined {
 			return
 		}
 	}
 }
 
-// enter makes the node a server of its cluster, once it is known which one that is.
-func (n *Node) enter() (entered bool, err error) {
+// tryJoin starts the node's Raft server if it can determine which cluster the node belongs to.
+func (n *Node) tryJoin() (joined bool, err error) {
 	if found, err := n.members.Enter(n.ctx); err != nil || !found {
 		return false, err
 	}
 	id := n.members.Identity()
-	n.stream = transport.NewRaft(n.mux, transport.RaftConfig{
+	n.raftTransport = transport.NewRaft(n.mux, transport.RaftConfig{
 		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
 		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm, Nodes: n.members.Node, Extra: n.lag.Extra,
 	})
@@ -203,20 +203,20 @@ func (n *Node) enter() (entered bool, err error) {
 	})
 	n.machine = newFSM(id.Cluster, n.history, n.members.Use, n.fail)
 	if applied := n.host.Applied; applied != nil {
-		n.machine.applied = func(before, index, term uint64, state [32]byte) { applied(id.Cluster, before, index, term, state) }
+		n.machine.onApplied = func(before, index, term uint64, state [32]byte) { applied(id.Cluster, before, index, term, state) }
 	}
 	r, err := replica.Open(replica.Config{
-		Self: id.Disk, Store: n.store, Transport: n.stream, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
+		Self: id.Disk, Store: n.store, Transport: n.raftTransport, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
 		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server,
-		Found: n.members.Founding(), Covering: n.members.Covering(), SnapshotEvery: n.host.SnapshotEvery,
-		Use: n.members.Use, Operating: n.ctx, Lag: n.lag, Disconnected: n.stream.Disconnected(),
+		Predecessor: n.members.Founding(), TTLBound: n.members.Covering(), SnapshotEvery: n.host.SnapshotEvery,
+		RequireFormatLevel: n.members.Use, Operating: n.ctx, Lag: n.lag, Disconnected: n.raftTransport.Disconnected(),
 	}, id.Founders)
 	if err != nil {
 		return false, err
 	}
 	n.replica = r
 	n.peers.Serve(r, n.members)
-	n.calls.Serve(r)
+	n.dispatcher.Serve(r)
 	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.Disk, "incarnation", id.Incarnation)
 	n.background.Go(func() {
 		if n.Ready(n.ctx) == nil {
@@ -244,10 +244,10 @@ func (n *Node) fail(err error) {
 		return
 	}
 	n.log.Error("stopping after a fatal error", "err", err)
-	// Jobs hear of it before their renewals fail, which would only tell them of a loss.
-	n.jobs.end(fmt.Errorf("node stopped after a fatal error: %w", err))
+	// Cancel the jobs with the real cause before their renewals fail, which would only report a lost lease.
+	n.jobs.cancel(fmt.Errorf("node stopped after a fatal error: %w", err))
 	n.cancel(fmt.Errorf("%w: %w", lease.ErrClosed, err))
-	go func() { // ends with the node; any other Close waits for the same shutdown
+	go func() { // ends with the node; a concurrent Close waits for the same shutdown
 		<-n.opened
 		if err := n.Close(); err != nil {
 			n.log.Error("shutdown failed", "err", err)
@@ -255,8 +255,8 @@ func (n *Node) fail(err error) {
 	}()
 }
 
-// shutdown stops everything from the API down, once. Leadership goes first, so
-// that the others need no election.
+// shutdown stops all components, once. It transfers leadership first, so that the other members need not wait for a
+// timeout.
 func (n *Node) shutdown(cause error) error {
 	if !n.closing.CompareAndSwap(false, true) {
 		<-n.done // not a mutex, which would stop virtual time
@@ -266,7 +266,7 @@ func (n *Node) shutdown(cause error) error {
 	n.background.Wait()
 	var errs []error
 	if n.replica != nil {
-		err := n.replica.Close(n.cfg.DiskTimeout + serverWait)
+		err := n.replica.Close(n.cfg.DiskTimeout + serverCloseTimeout)
 		if errs = append(errs, err); err == nil {
 			n.members.Retire(n.replica)
 		}
@@ -274,14 +274,14 @@ func (n *Node) shutdown(cause error) error {
 	if n.peers != nil {
 		errs = append(errs, n.peers.Close())
 	}
-	if n.stream != nil {
-		errs = append(errs, n.stream.Close())
+	if n.raftTransport != nil {
+		errs = append(errs, n.raftTransport.Close())
 	}
 	if n.mux != nil { // before the server drains, or clients would keep repeating useless handshakes
 		errs = append(errs, n.mux.Close())
 	}
 	if n.server != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), serverWait)
+		ctx, cancel := context.WithTimeout(context.Background(), serverCloseTimeout)
 		errs = append(errs, n.server.Close(ctx))
 		cancel()
 	}
@@ -292,7 +292,7 @@ func (n *Node) shutdown(cause error) error {
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
 	}
-	n.lines.Flush()
+	n.logQueue.Flush()
 	n.closeErr = errors.Join(errs...)
 	close(n.done)
 	return n.closeErr
@@ -302,10 +302,10 @@ func init() {
 	testhook.Of = func(node any) testhook.Parts {
 		n := node.(*Node)
 		p := testhook.Parts{
-			Config: n.cfg, Listen: n.addr, Store: n.store, Members: n.members, Peers: n.peers, Calls: n.calls, Monitor: n.monitor,
-			Running: n.ctx, Cancel: n.cancel, Fail: n.fail, Readable: n.readable, Waits: n.waits,
+			Config: n.cfg, Listen: n.addr, Store: n.store, Members: n.members, Peers: n.peers, Calls: n.dispatcher, Monitor: n.monitor,
+			Running: n.ctx, Cancel: n.cancel, Fail: n.fail, Readable: n.checkSnapshotReadable, Waits: n.remainingGrantDelay,
 		}
-		n.onceFormed(func(r *replica.Replica) { p.Replica, p.State = r, n.machine.state })
+		n.ifJoined(func(r *replica.Replica) { p.Replica, p.State = r, n.machine.state })
 		return p
 	}
 }

@@ -13,33 +13,33 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// Version is the version that a build reports when its build information has none. See BuildVersion.
+// Version is the version that [BuildVersion] reports when the program's build information has none.
 const Version = "0.1.0-dev"
 
-// Status is one node's view of itself and the cluster.
+// Status is one node's view of itself and the cluster; see [Node.Status].
 type Status = cluster.Status
 
-// Member describes one node of the cluster.
+// Member describes one node of the cluster, in a [Status] or a [SnapshotInfo].
 type Member = cluster.Member
 
-// Metric is one measurement of a node.
+// Metric is one measurement of a node; see [Node.Metrics].
 type Metric = cluster.Metric
 
 // Status returns this node's view of itself and the cluster. It contacts no other node.
 func (n *Node) Status() Status {
 	s := Status{ID: n.cfg.ID, Address: n.Addr(), State: monitor.StateForming, Owner: n.Owner(), Version: BuildVersion()}
-	if n.calls.Formed() != nil {
-		n.describe(&s)
+	if n.dispatcher.ReplicaIfJoined() != nil {
+		n.describeCluster(&s)
 	} else {
 		s.Waiting = n.members.Waiting()
 		if s.Cluster = n.members.Cluster(); s.Cluster != "" {
-			s.State, s.Members = monitor.StateWaiting, n.listed("")
+			s.State, s.Members = monitor.StateWaiting, n.memberStatuses("")
 		}
 	}
 	s.Limits = n.limits()
 	n.guard.Describe(&s)
 	s.Warnings = n.members.Warnings()
-	_, s.CertificateExpiry = secure.Validity(n.proof)
+	_, s.CertificateExpiry = secure.Validity(n.creds)
 	if n.ctx.Err() != nil {
 		s.State = monitor.StateStopping
 	}
@@ -52,12 +52,12 @@ func (n *Node) credentials() membership.Credentials {
 	var s Status
 	n.guard.Describe(&s)
 	c := membership.Credentials{Rules: s.Rules, RulesInvalid: s.RulesFault != ""}
-	c.NotBefore, c.NotAfter = secure.Validity(n.proof)
+	c.NotBefore, c.NotAfter = secure.Validity(n.creds)
 	return c
 }
 
-// describe adds what a node in a cluster knows.
-func (n *Node) describe(s *Status) {
+// describeCluster fills in the fields of s that only a member of a cluster knows.
+func (n *Node) describeCluster(s *Status) {
 	raft := n.replica.Stats()
 	s.Cluster, s.State, s.Term = n.members.Cluster(), raft.State, raft.Term
 	s.AppliedIndex, s.CommitIndex, s.LastIndex = raft.Applied, raft.Committed, raft.Last
@@ -65,29 +65,29 @@ func (n *Node) describe(s *Status) {
 	if !raft.LastContact.IsZero() {
 		s.LastContact, s.HasContact = time.Since(raft.LastContact).Truncate(time.Millisecond), true
 	}
-	if left := n.waits(); left > 0 {
+	if left := n.remainingGrantDelay(); left > 0 {
 		s.Waiting = fmt.Sprintf("nothing is granted for another %v, until the leases of the previous cluster have expired", left.Round(time.Second))
 	} else if leader := n.replica.Leader(); leader == "" || leader == n.members.Self() && !n.replica.Serves() {
 		s.Waiting = n.members.Stalled()
 	}
 	leader := n.members.Server(n.replica.Leader())
 	s.Leader, s.LeaderAddress = leader.Node, leader.Address
-	s.Members = n.listed(leader.Disk)
+	s.Members = n.memberStatuses(leader.Disk)
 }
 
-// limits returns what this node bounds, and how much of it there is.
+// limits returns the node's limited resources and their current use.
 func (n *Node) limits() []cluster.Limit {
-	clients, ofOneHost, mostClients := n.mux.Clients()
-	waiting, mostWaiting := n.mux.Waiting()
+	clients, fromOneAddress, maxClients := n.mux.Clients()
+	handshakes, maxHandshakes := n.mux.Waiting()
 	all := []cluster.Limit{
-		{Of: "connections", Used: clients, Most: mostClients},
-		{Of: "connections from one address", Used: ofOneHost, Most: mostClients}, // until another address needs the room
-		{Of: "connections before their handshake", Used: waiting, Most: mostWaiting},
+		{Of: "connections", Used: clients, Most: maxClients},
+		{Of: "connections from one address", Used: fromOneAddress, Most: maxClients}, // until another address needs a connection
+		{Of: "connections before their handshake", Used: handshakes, Most: maxHandshakes},
 	}
 	for _, u := range n.server.Use() {
 		all = append(all, cluster.Limit(u))
 	}
-	if n.calls.Formed() == nil {
+	if n.dispatcher.ReplicaIfJoined() == nil {
 		return all
 	}
 	names, data := n.machine.state.Size()
@@ -100,8 +100,8 @@ func (n *Node) limits() []cluster.Limit {
 	return all
 }
 
-// listed returns the members as the node knows them, with the disk of their leader.
-func (n *Node) listed(leader string) []Member {
+// memberStatuses returns the members as this node knows them. leader is the leader's server ID.
+func (n *Node) memberStatuses(leader string) []Member {
 	var all []Member
 	for _, m := range n.members.Members() {
 		all = append(all, Member{
@@ -144,15 +144,15 @@ func (n *Node) Health() error {
 		return fmt.Errorf("node %q is the leader but is not serving yet", s.ID)
 	case problem != "":
 		return fmt.Errorf("node %q cannot serve its jobs: %s", s.ID, problem)
-	case lag > maxLag:
+	case lag > maxApplyLag:
 		return fmt.Errorf("node %q is %d log entries behind", s.ID, lag)
 	}
 	return nil
 }
 
-// maxLag is how many committed log entries a healthy node may have still to apply. They
-// are applied in milliseconds.
-const maxLag = 1000
+// maxApplyLag is the number of committed entries that a healthy node may still have to apply. Applying that many takes
+// milliseconds.
+const maxApplyLag = 1000
 
 // Metrics returns this node's gauges, and its counters since [Open]. Package integration/prometheus
 // exports them. Only the leader counts lease decisions, so sum those over all nodes.

@@ -22,8 +22,8 @@ func (c Config) Validate() error {
 		f.Add("Dir", c.Dir, "the path of a directory that only this node uses")
 	}
 	checkAddress(&f, "Listen", c.Listen, true)
-	open := c.Secret == "" && c.TLS == nil && !c.Insecure
-	if _, _, err := net.SplitHostPort(c.Listen); err == nil && open && !secure.Loopback(c.Listen) {
+	unauthenticated := c.Secret == "" && c.TLS == nil && !c.Insecure
+	if _, _, err := net.SplitHostPort(c.Listen); err == nil && unauthenticated && !secure.Loopback(c.Listen) {
 		f.Add("Listen", c.Listen, `a loopback address such as 127.0.0.1:7400; for any other, set Secret ("raftlease secret" `+
 			`prints one) or TLS, or Insecure if the whole network is trusted`)
 	}
@@ -49,8 +49,8 @@ func (c Config) Validate() error {
 	if c.Timing != TimingDefault && c.Timing != TimingFast {
 		f.Add("Timing", int(c.Timing), "TimingDefault or TimingFast")
 	}
-	if c.DiskTimeout != 0 && c.DiskTimeout < leastDiskTimeout {
-		f.Add("DiskTimeout", c.DiskTimeout, fmt.Sprintf("at least %v, or 0 for the default", leastDiskTimeout))
+	if c.DiskTimeout != 0 && c.DiskTimeout < minDiskTimeout {
+		f.Add("DiskTimeout", c.DiskTimeout, fmt.Sprintf("at least %v, or 0 for the default", minDiskTimeout))
 	}
 	f.NotNegative("DrainTimeout", c.DrainTimeout)
 	return f.Err()
@@ -92,13 +92,13 @@ func (c Config) checkCluster(f *lease.Faults) {
 	}
 }
 
-// inID reports whether an id may have r.
-func inID(r rune) bool {
+// isIDRune reports whether a node ID may contain r.
+func isIDRune(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)
 }
 
 func checkID(f *lease.Faults, field, id string) {
-	ok := id != "" && len(id) <= maxIDLen && strings.IndexFunc(id, func(r rune) bool { return !inID(r) }) < 0
+	ok := id != "" && len(id) <= maxIDLen && strings.IndexFunc(id, func(r rune) bool { return !isIDRune(r) }) < 0
 	if !ok {
 		f.Add(field, id, fmt.Sprintf("1 to %d letters, digits, dots, underscores or hyphens", maxIDLen))
 	}

@@ -30,11 +30,11 @@ import (
 	"github.com/raftlease/raftlease/internal/nodeconfig"
 )
 
-// Load returns defaults with every field replaced whose variable is set. A blank variable counts as
-// unset. As for the command, Listen is 127.0.0.1:7400 if neither gives it.
+// Load returns defaults, with each field replaced if its variable is set. A blank variable counts as unset. As in the
+// command, Listen is 127.0.0.1:7400 if neither sets it.
 //
-// The result is validated, and ready for [raftlease.Open]. An error matches lease.ErrInvalid, names the
-// variables at fault, and shows no secret.
+// The result is validated, and ready for [raftlease.Open]. An error matches lease.ErrInvalid, names the variables at
+// fault, and shows no secret.
 func Load(defaults raftlease.Config) (raftlease.Config, error) {
 	return Loader{}.Load(defaults)
 }
@@ -67,7 +67,7 @@ func (l Loader) Load(defaults raftlease.Config) (raftlease.Config, error) {
 	cfg.Listen = cmp.Or(cfg.Listen, nodeconfig.DefaultListen)
 	err = errors.Join(err, l.setCluster(cfg, node.Cluster), l.setLogStore(cfg, node.LogStore), l.setCredentials(cfg, &credentials))
 	if err == nil { // otherwise the fields that could not be set would be reported again
-		err = inVariables(cfg.Validate(), settings, credentials.SecretFile != "")
+		err = withVariableNames(cfg.Validate(), settings, credentials.SecretFile != "")
 	}
 	if err != nil {
 		return raftlease.Config{}, loadError{err}
@@ -113,8 +113,8 @@ func (l Loader) read(settings []nodeconfig.Setting) error {
 	return errors.Join(errs...)
 }
 
-// rejectDeprecated reports the variables that the command keeps for its first release. Ignoring one could
-// put the node into another cluster than the operator meant.
+// rejectDeprecated reports the variables that the command keeps for compatibility with its first release. Ignoring one
+// could make the node join a different cluster than the operator intended.
 func (l Loader) rejectDeprecated() error {
 	var errs []error
 	for _, variable := range []string{"RAFTLEASE_PEERS", "RAFTLEASE_JOIN", "RAFTLEASE_ADVERTISE"} {
@@ -135,7 +135,7 @@ func (l Loader) setCluster(cfg *raftlease.Config, text string) (err error) {
 		}
 		return l.Database(database, name)
 	})
-	return named("RAFTLEASE_CLUSTER", err)
+	return attributeTo("RAFTLEASE_CLUSTER", err)
 }
 
 func (l Loader) setLogStore(cfg *raftlease.Config, name string) (err error) {
@@ -146,7 +146,7 @@ func (l Loader) setLogStore(cfg *raftlease.Config, name string) (err error) {
 	if err != nil && strings.EqualFold(name, "boltdb") {
 		err = errors.New("this program does not support boltdb, because it does not set envconfig.Loader.BoltDB")
 	}
-	return named("RAFTLEASE_LOG_STORE", err)
+	return attributeTo("RAFTLEASE_LOG_STORE", err)
 }
 
 // setCredentials lets credentials of either kind in the environment replace both kinds in cfg, because a

@@ -22,8 +22,8 @@ func (e loadError) Error() string {
 // Unwrap returns the cause and lease.ErrInvalid.
 func (e loadError) Unwrap() []error { return []error{e.cause, lease.ErrInvalid} }
 
-// named attributes err to a variable.
-func named(variable string, err error) error {
+// attributeTo adds the name of a variable to err. It returns nil for nil.
+func attributeTo(variable string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -33,14 +33,14 @@ func named(variable string, err error) error {
 	return fmt.Errorf("%s: %w", variable, err)
 }
 
-// fieldsAsVariables rewrites the advice of Config.Validate for someone who sets variables.
+// fieldsAsVariables rewrites the advice of Config.Validate in terms of variables.
 var fieldsAsVariables = strings.NewReplacer(
 	"set Secret ", "set "+nodeconfig.SecretVariable+" ", "or Insecure ", "or RAFTLEASE_INSECURE ",
 	"kube.Cluster in", "kube:NAME in", "Founders with", "founders:host:port,… with", "or Alone ", "or alone ",
 )
 
-// inVariables replaces the fields in an error of Config.Validate by the variables that set them.
-func inVariables(err error, settings []nodeconfig.Setting, secretInFile bool) error {
+// withVariableNames replaces the fields in an error of Config.Validate by the variables that set them.
+func withVariableNames(err error, settings []nodeconfig.Setting, secretInFile bool) error {
 	invalid, ok := errors.AsType[*lease.InvalidError](err)
 	if !ok {
 		return err

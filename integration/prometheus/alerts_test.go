@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-const monitoring = "../../deploy/monitoring/"
+const monitoringDir = "../../deploy/monitoring/"
 
 func TestAlerts_PassTheirRuleTests(t *testing.T) {
 	if testing.Short() {
@@ -26,7 +26,7 @@ func TestAlerts_PassTheirRuleTests(t *testing.T) {
 		}
 		t.Skip("promtool is missing")
 	}
-	if out, err := exec.Command(promtool, "test", "rules", monitoring+"alerts_test.yaml", monitoring+"jobs_test.yaml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(promtool, "test", "rules", monitoringDir+"alerts_test.yaml", monitoringDir+"jobs_test.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
@@ -37,11 +37,11 @@ func TestAlerts_EachRuleHasATest(t *testing.T) {
 }
 
 func checkEachRuleHasATest(t *testing.T, file string) {
-	rules, err := os.ReadFile(monitoring + file + ".yaml")
+	rules, err := os.ReadFile(monitoringDir + file + ".yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests, err := os.ReadFile(monitoring + file + "_test.yaml")
+	tests, err := os.ReadFile(monitoringDir + file + "_test.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

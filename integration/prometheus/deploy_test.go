@@ -20,8 +20,7 @@ var (
 	matcher = regexp.MustCompile(`(\w+)="([^"]*)"`)
 )
 
-// Every series that the dashboard and the alerts name is there, with the labels by which
-// they choose.
+// Every series that the dashboard and the alerts use exists, with the labels that they select by.
 func TestDeploy_NamesSeriesThatExist(t *testing.T) {
 	r, jobs := upstream.NewRegistry(), prometheus.NewJobs()
 	r.MustRegister(prometheus.New(openNode(t)), jobs)
@@ -55,7 +54,7 @@ func TestDeploy_NamesSeriesThatExist(t *testing.T) {
 		return false
 	}
 	if exists("raftlease_write_seconds_bucket", `le="0.3"`) {
-		t.Error("a label that no series has is found")
+		t.Error("exists finds a label that no series has")
 	}
 	for _, file := range []string{"alerts.yaml", "dashboard.json"} {
 		source, err := os.ReadFile("../../deploy/monitoring/" + file)

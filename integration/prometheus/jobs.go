@@ -13,20 +13,20 @@ import (
 // losses, failures and renewal latency. Connect each job to it with [Jobs.Events]. It is safe for
 // concurrent use.
 type Jobs struct {
-	held     *prometheus.GaugeVec
-	events   *prometheus.CounterVec
-	lost     *prometheus.CounterVec
-	failed   *prometheus.CounterVec
-	left     *prometheus.HistogramVec
-	renewal  *prometheus.HistogramVec
-	together []prometheus.Collector
+	held              *prometheus.GaugeVec
+	events            *prometheus.CounterVec
+	lost              *prometheus.CounterVec
+	failed            *prometheus.CounterVec
+	jeopardyRemaining *prometheus.HistogramVec
+	renewal           *prometheus.HistogramVec
+	collectors        []prometheus.Collector
 
 	mu   sync.Mutex
-	live map[held]bool
+	live map[grantKey]bool
 }
 
-// held is a grant that a job has.
-type held struct {
+// grantKey identifies a grant that a job holds.
+type grantKey struct {
 	job, lease string
 	token      uint64
 }
@@ -34,7 +34,7 @@ type held struct {
 // NewJobs returns a Jobs collector with no series yet. Register one per registry.
 func NewJobs() *Jobs {
 	j := &Jobs{
-		live: map[held]bool{},
+		live: map[grantKey]bool{},
 		held: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "raftlease_job_held", Help: "Leases of the job that this process holds.",
 		}, []string{"name"}),
@@ -47,7 +47,7 @@ func NewJobs() *Jobs {
 		failed: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "raftlease_job_failures_total", Help: "Calls of the job's function that failed, including those that were retried.",
 		}, []string{"name"}),
-		left: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		jeopardyRemaining: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "raftlease_job_jeopardy_left_seconds", Help: "Time that remained on the lease when a renewal failed.",
 			Buckets: []float64{.5, 1, 2, 4, 8, 16, 32, 64},
 		}, []string{"name"}),
@@ -56,7 +56,7 @@ func NewJobs() *Jobs {
 			Buckets: []float64{.001, .005, .025, .1, .5, 1, 2, 4, 8, 16},
 		}, []string{"name"}),
 	}
-	j.together = []prometheus.Collector{j.held, j.events, j.lost, j.failed, j.left, j.renewal}
+	j.collectors = []prometheus.Collector{j.held, j.events, j.lost, j.failed, j.jeopardyRemaining, j.renewal}
 	return j
 }
 
@@ -78,31 +78,32 @@ func (j *Jobs) Events(job string) func(lease.HoldEvent) {
 		j.events.WithLabelValues(job, string(e.Kind)).Inc()
 		switch e.Kind {
 		case lease.HoldAcquired:
-			j.holds(job, e.Grant, true)
-		case lease.HoldRenewed: // the grant counts from when it was asked for
+			j.setHeld(job, e.Grant, true)
+		case lease.HoldRenewed: // the TTL counts from the renewal's send time
 			j.renewal.WithLabelValues(job).Observe((lease.Shorter(e.Grant.TTL) - e.Remaining).Seconds())
 		case lease.HoldJeopardy:
-			j.left.WithLabelValues(job).Observe(e.Remaining.Seconds())
+			j.jeopardyRemaining.WithLabelValues(job).Observe(e.Remaining.Seconds())
 		case lease.HoldFailed:
 			j.failed.WithLabelValues(job).Inc()
 		case lease.HoldLost:
-			j.holds(job, e.Grant, false)
+			j.setHeld(job, e.Grant, false)
 			reason := lease.ReasonGone
 			if lost := (*lease.LostError)(nil); errors.As(e.Err, &lost) {
 				reason = lost.Reason
 			}
 			j.lost.WithLabelValues(job, string(reason)).Inc()
 		case lease.HoldReleased, lease.HoldExpiring:
-			j.holds(job, e.Grant, false)
+			j.setHeld(job, e.Grant, false)
 		}
 	}
 }
 
-// holds notes that a grant begins or ends. A grant that is lost may be reported as expiring as well.
-func (j *Jobs) holds(job string, g lease.Grant, begins bool) {
+// setHeld records that a grant begins or ends. It ignores a repetition, because a lost grant may also be reported as
+// expiring.
+func (j *Jobs) setHeld(job string, g lease.Grant, begins bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	grant := held{job, g.Name, g.Token}
+	grant := grantKey{job, g.Name, g.Token}
 	if begins == j.live[grant] {
 		return
 	}
@@ -117,14 +118,14 @@ func (j *Jobs) holds(job string, g lease.Grant, begins bool) {
 
 // Describe implements [prometheus.Collector].
 func (j *Jobs) Describe(to chan<- *prometheus.Desc) {
-	for _, c := range j.together {
+	for _, c := range j.collectors {
 		c.Describe(to)
 	}
 }
 
 // Collect implements [prometheus.Collector].
 func (j *Jobs) Collect(to chan<- prometheus.Metric) {
-	for _, c := range j.together {
+	for _, c := range j.collectors {
 		c.Collect(to)
 	}
 }

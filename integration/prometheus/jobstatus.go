@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// listTimeout is half of Prometheus's default scrape timeout, so that a store that does not respond
-// does not cost the registry's other metrics.
+// listTimeout is half of Prometheus's default scrape timeout, so that an unresponsive store does not fail the scrape of
+// the registry's other metrics.
 const listTimeout = 5 * time.Second
 
 var (
@@ -37,23 +37,23 @@ var (
 // restarts, and include jobs that no replica runs any more. Every process reports the same values, so
 // aggregate them with max, not sum.
 func NewJobStatus(store jobs.Store, prefix string) prometheus.Collector {
-	return jobStatus{store, prefix}
+	return jobStatusCollector{store, prefix}
 }
 
-type jobStatus struct {
+type jobStatusCollector struct {
 	store  jobs.Store
 	prefix string
 }
 
 // Describe implements prometheus.Collector.
-func (jobStatus) Describe(to chan<- *prometheus.Desc) {
+func (jobStatusCollector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{statusUp, jobState, lastSuccess, nextRun, paused, pausedSince, runs} {
 		to <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (c jobStatus) Collect(to chan<- prometheus.Metric) {
+func (c jobStatusCollector) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
 	defer cancel()
 	all, err := jobs.List(ctx, c.store, c.prefix)

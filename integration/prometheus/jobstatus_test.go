@@ -42,7 +42,7 @@ func scrape(t *testing.T, c upstream.Collector) map[string]float64 {
 }
 
 func TestJobStatus_OutlivesTheRunner(t *testing.T) {
-	rules, err := os.ReadFile(monitoring + "jobs.yaml")
+	rules, err := os.ReadFile(monitoringDir + "jobs.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

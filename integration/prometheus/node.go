@@ -11,36 +11,36 @@ type Source interface{ Metrics() []cluster.Metric }
 
 // New returns a collector that reads the metrics of n at each scrape. The metrics have no label
 // that identifies the node, so a registry can hold only one such collector.
-func New(n Source) prometheus.Collector { return node{n} }
+func New(n Source) prometheus.Collector { return nodeCollector{n} }
 
-type node struct{ Source }
+type nodeCollector struct{ Source }
 
 // Describe implements prometheus.Collector.
-func (n node) Describe(to chan<- *prometheus.Desc) {
-	told := map[string]bool{} // values of one label share a description
+func (n nodeCollector) Describe(to chan<- *prometheus.Desc) {
+	described := map[string]bool{} // values of one label share a description
 	for _, m := range n.Metrics() {
-		if !told[m.Name] {
-			told[m.Name] = true
+		if !described[m.Name] {
+			described[m.Name] = true
 			to <- description(m)
 		}
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (n node) Collect(to chan<- prometheus.Metric) {
+func (n nodeCollector) Collect(to chan<- prometheus.Metric) {
 	for _, m := range n.Metrics() {
-		var of []string
+		var labelValues []string
 		if m.Label != "" {
-			of = []string{m.Of}
+			labelValues = []string{m.Of}
 		}
 		kind := prometheus.GaugeValue
 		if m.Counter {
 			kind = prometheus.CounterValue
 		}
 		if d := m.Distribution; d != nil {
-			to <- prometheus.MustNewConstHistogram(description(m), d.Count, d.Sum, d.UpTo, of...)
+			to <- prometheus.MustNewConstHistogram(description(m), d.Count, d.Sum, d.UpTo, labelValues...)
 		} else {
-			to <- prometheus.MustNewConstMetric(description(m), kind, m.Value, of...)
+			to <- prometheus.MustNewConstMetric(description(m), kind, m.Value, labelValues...)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// openNode opens a node and lets it do everything that it counts.
+// openNode opens a node, and runs one of each operation that it counts.
 func openNode(t testing.TB) *raftlease.Node {
 	t.Helper()
 	n, err := raftlease.Open(raftlease.Config{ID: "one", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
@@ -73,14 +73,14 @@ raftlease_leader 1
 		t.Error(err)
 	}
 	for _, name := range []string{"raftlease_renewal_seconds", "raftlease_renewal_left_ratio", "raftlease_write_seconds", "raftlease_confirm_seconds"} {
-		if !observed(t, r, name) {
+		if !hasSamples(t, r, name) {
 			t.Errorf("%s has counted nothing", name)
 		}
 	}
 }
 
-// observed reports whether a histogram has a value.
-func observed(t testing.TB, r *upstream.Registry, name string) bool {
+// hasSamples reports whether a histogram has a value.
+func hasSamples(t testing.TB, r *upstream.Registry, name string) bool {
 	t.Helper()
 	families, err := r.Gather()
 	if err != nil {
@@ -94,7 +94,7 @@ func observed(t testing.TB, r *upstream.Registry, name string) bool {
 	return false
 }
 
-// A lease that is lost while the job runs is not counted off twice.
+// A lease that is lost while the job runs decrements the gauge only once.
 func TestJobs(t *testing.T) {
 	jobs, store, ctx := prometheus.NewJobs(), memstore.New(), t.Context()
 	job := lease.Job{Name: "x", Events: jobs.Events("orders")}
@@ -127,7 +127,7 @@ raftlease_job_losses_total{name="orders",reason="taken"} 0
 	}
 }
 
-// What docs/operations/monitoring.md has a service do with its node.
+// This is the code that docs/operations/monitoring.md recommends for a service.
 func TestService(t *testing.T) {
 	node, registry, mux := openNode(t), upstream.NewRegistry(), http.NewServeMux()
 	registry.MustRegister(prometheus.New(node)) // github.com/raftlease/raftlease/integration/prometheus
@@ -145,6 +145,6 @@ func TestService(t *testing.T) {
 	page := httptest.NewRecorder()
 	mux.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "http://localhost/leases/", nil))
 	if page.Code != http.StatusOK {
-		t.Errorf("the status page answers %d, want 200", page.Code)
+		t.Errorf("the status page returns %d, want 200", page.Code)
 	}
 }

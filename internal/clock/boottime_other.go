@@ -4,9 +4,8 @@ package clock
 
 import "time"
 
-var started = time.Now()
+var processStart = time.Now()
 
-// boottime is Go's monotonic clock. On systems other than Linux it may stop
-// during a suspend; the wall clock then counts it, unless that is set back at
-// the same time.
-func boottime() time.Duration { return time.Since(started) }
+// boottime reads Go's monotonic clock, which may stop during a suspend on systems other than Linux. The wall clock then
+// measures the suspend, unless it is also moved backward.
+func boottime() time.Duration { return time.Since(processStart) }

@@ -20,8 +20,8 @@ func TestReading_Since(t *testing.T) {
 	}{
 		{"both run", time.Second, time.Second, time.Second},
 		{"neither runs", 0, 0, 0},
-		{"the boot clock says more", 3 * time.Second, time.Second, 3 * time.Second},
-		{"the wall clock says more", time.Second, 3 * time.Second, 3 * time.Second},
+		{"the boot clock advanced more", 3 * time.Second, time.Second, 3 * time.Second},
+		{"the wall clock advanced more", time.Second, 3 * time.Second, 3 * time.Second},
 		{"G4 suspended, and the wall clock was set back", time.Hour, -time.Hour, time.Hour},
 		{"G4 the wall clock was set forward", time.Second, time.Hour, time.Hour},
 		{"G4 the wall clock was set back", time.Second, -time.Hour, time.Second},
@@ -51,7 +51,7 @@ func TestReading_SinceIsNeverLessThanEitherClock(t *testing.T) {
 	})
 }
 
-func TestSystem_NeverRunsBack(t *testing.T) {
+func TestSystem_NeverRunsBackward(t *testing.T) {
 	before := System().Now()
 	for range 1000 {
 		now := System().Now()
@@ -79,9 +79,8 @@ func TestSystem_CountsRealTime(t *testing.T) {
 	}
 }
 
-// Holders on the system's clock work in virtual time: its wall part is virtual
-// there, and the larger one counts.
-func TestSystem_InABubble(t *testing.T) {
+// The system clock works in virtual time: its wall part is virtual there, and the larger of the two parts counts.
+func TestSystem_InVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := System().Now()
 		time.Sleep(time.Hour)
@@ -106,7 +105,7 @@ func TestMonotonic(t *testing.T) {
 	}
 }
 
-func TestMonotonic_InABubble(t *testing.T) {
+func TestMonotonic_InVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := Monotonic()
 		time.Sleep(time.Hour)

@@ -2,12 +2,11 @@ package clock
 
 import "time"
 
-// Granter is a clock for granters: it may run slow, never fast. It returns the time
-// since some fixed moment of this process. Safe for concurrent use.
+// Granter is the leader's clock: it may run slow, but never fast. It returns the time since a fixed moment in this
+// process, and is safe for concurrent use.
 type Granter func() time.Duration
 
-// Monotonic returns a Granter on Go's monotonic clock, virtual inside a
-// testing/synctest bubble.
+// Monotonic returns a Granter that reads Go's monotonic clock. In a testing/synctest bubble it reads virtual time.
 func Monotonic() Granter {
 	start := time.Now()
 	return func() time.Duration { return time.Since(start) }

@@ -14,22 +14,19 @@ package clock
 
 import "time"
 
-// Reading is one look at a holder's clocks. Readings of different clocks, or of
-// different boots, must not be compared. No reading leaves a process: only
-// durations travel.
+// Reading is the value of a holder's clocks at one moment. Readings of different clocks, or of different boots, must
+// not be compared. Processes exchange only durations, never readings.
 type Reading struct {
-	Boot time.Duration // since some moment before the process started, counting suspend where the system can
+	Boot time.Duration // since a moment before the process started; includes suspends if the system can
 	Wall time.Duration // since the Unix epoch
 }
 
-// Since returns the time from earlier to r, by whichever of the two clocks says
-// more. Never negative.
+// Since returns the time from earlier to r on whichever of the two clocks has advanced more. It is never negative.
 func (r Reading) Since(earlier Reading) time.Duration {
 	return max(r.Boot-earlier.Boot, r.Wall-earlier.Wall, 0)
 }
 
-// Holder is a clock for holders: it may run fast, never slow. Implementations
-// are safe for concurrent use.
+// Holder is a holder's clock: it may run fast, but never slow. Implementations are safe for concurrent use.
 type Holder interface{ Now() Reading }
 
 // System returns the machine's holder clock. In a testing/synctest bubble its

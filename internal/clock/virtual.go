@@ -2,9 +2,9 @@ package clock
 
 import "time"
 
-// Virtual reports whether the caller may be in a testing/synctest bubble, whose timers and channels
-// nobody outside it may touch. Time in a bubble has no monotonic reading and begins in the year 2000.
-// Either sign is enough, so a machine whose date was never set counts as virtual, too.
+// Virtual reports whether the caller may be in a testing/synctest bubble, whose timers and channels must not be used
+// from outside. Time in a bubble has no monotonic reading and begins in the year 2000. Either sign is enough, so a
+// machine whose date was never set counts as virtual too.
 func Virtual() bool {
 	now := time.Now()
 	return now == now.Round(0) || now.Year() < 2025 // == compares the monotonic reading, which Round strips

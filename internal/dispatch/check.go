@@ -5,8 +5,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// check rejects a request whose arguments are invalid.
-func check(r granter.Request, limits lease.Limits) error {
+// validateRequest rejects a request whose arguments are invalid.
+func validateRequest(r granter.Request, limits lease.Limits) error {
 	g := lease.Grant{Name: r.Name, Owner: r.Owner, Token: r.Token}
 	switch r.Verb {
 	case granter.Acquire:

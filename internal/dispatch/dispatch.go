@@ -28,60 +28,60 @@ type Config struct {
 
 // Dispatcher passes requests to the node's replica. It is safe for concurrent use.
 type Dispatcher struct {
-	cfg    Config
-	writer uint64        // identifies this process in its puts
-	puts   atomic.Uint64 // numbers them
+	cfg      Config
+	writerID uint64        // identifies this process in its puts
+	lastPut  atomic.Uint64 // sequence number of its latest put
 
 	renewals renewal.Schedule // of this process's jobs
-	timeouts async.Timeouts   // of the renewals of clients
+	timeouts async.Timeouts   // of the clients' renewals
 
-	formed  chan struct{}
-	replica *replica.Replica // set before formed is closed
+	joined  chan struct{}
+	replica *replica.Replica // set before joined is closed
 }
 
 // New returns a Dispatcher whose requests wait until Serve is called.
 func New(cfg Config) *Dispatcher {
-	return &Dispatcher{cfg: cfg, writer: rand.Uint64(), formed: make(chan struct{})}
+	return &Dispatcher{cfg: cfg, writerID: rand.Uint64(), joined: make(chan struct{})}
 }
 
 // Serve passes all waiting and future requests to r. The node calls it once, when it joins a cluster.
 func (d *Dispatcher) Serve(r *replica.Replica) {
 	d.replica = r
-	close(d.formed)
+	close(d.joined)
 }
 
-// Formed returns the node's replica, or nil before Serve.
-func (d *Dispatcher) Formed() *replica.Replica {
+// ReplicaIfJoined returns the node's replica, or nil before Serve.
+func (d *Dispatcher) ReplicaIfJoined() *replica.Replica {
 	select {
-	case <-d.formed:
+	case <-d.joined:
 		return d.replica
 	default:
 		return nil
 	}
 }
 
-// Replica waits for the node's replica. If ctx ends first, it returns lease.ErrUnavailable.
-func (d *Dispatcher) Replica(ctx context.Context) (*replica.Replica, error) {
+// AwaitReplica waits for the node's replica. If ctx ends first, it returns lease.ErrUnavailable.
+func (d *Dispatcher) AwaitReplica(ctx context.Context) (*replica.Replica, error) {
 	select {
-	case <-d.formed:
+	case <-d.joined:
 	case <-ctx.Done():
-		if d.Formed() == nil {
+		if d.ReplicaIfJoined() == nil {
 			return nil, fmt.Errorf("%w: %s: %w", lease.ErrUnavailable, d.cfg.Waiting(), context.Cause(ctx))
 		}
 	}
 	return d.replica, nil
 }
 
-// While returns a context that also ends when the node closes.
-func (d *Dispatcher) While(ctx context.Context) (context.Context, context.CancelFunc) {
+// UntilClosed returns a context that also ends when the node closes.
+func (d *Dispatcher) UntilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(d.cfg.Running, func() { cancel(context.Cause(d.cfg.Running)) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// Ended returns nil while ctx, a result of While, is live. Afterwards it returns the error for a
-// call that has had no effect: lease.ErrClosed or lease.ErrUnavailable.
-func Ended(ctx context.Context) error {
+// ContextError returns nil while ctx, a result of UntilClosed, is live. Afterwards it returns the error for a call that
+// has had no effect: lease.ErrClosed or lease.ErrUnavailable.
+func ContextError(ctx context.Context) error {
 	switch cause := context.Cause(ctx); {
 	case cause == nil || errors.Is(cause, lease.ErrClosed):
 		return cause
@@ -90,15 +90,15 @@ func Ended(ctx context.Context) error {
 	}
 }
 
-// attempts names each operation in errors.
-var attempts = map[granter.Verb]string{
+// operationNames names each operation in errors.
+var operationNames = map[granter.Verb]string{
 	granter.Acquire: "acquire lease", granter.Renew: "renew lease", granter.Release: "release lease", granter.Put: "put data of lease",
 	granter.Get: "get lease", granter.List: "list leases with prefix", granter.Break: "break lease", granter.Handover: "hand over lease",
 	granter.Waiters: "list waiters for lease", granter.AcquireAll: "acquire leases",
 }
 
-// Do executes r for this process and waits for the result. The anchor is the send time of the
-// attempt that was answered (rule 6).
+// Do executes r for this process and waits for the result. The lease.Anchor is the send time of the attempt that
+// produced the result, where the holder's lease time starts (rule 6).
 func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Answer, lease.Anchor, error) {
 	res, err := async.Wait(ctx, func(t *async.Task, done func(replica.Result, error)) { d.Start(t, r, replica.Local, done) })
 	if res.Parked > 0 {
@@ -112,55 +112,55 @@ func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Answer,
 // Start validates r and executes it at the leader, following the rules of package async. Errors
 // name the operation.
 func (d *Dispatcher) Start(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
-	if err := check(r, d.cfg.Limits); err != nil {
+	if err := validateRequest(r, d.cfg.Limits); err != nil {
 		done(replica.Result{}, err)
 		return
 	}
 	if r.Verb == granter.Put && r.Order == (granter.Order{}) {
-		r.Order = granter.Order{Writer: d.writer, Number: d.puts.Add(1)}
+		r.Order = granter.Order{Writer: d.writerID, Number: d.lastPut.Add(1)}
 	}
-	verb, name, names := r.Verb, r.Name, r.Names // all of r would move to the heap
-	named := func(res replica.Result, err error) {
+	verb, name, names := r.Verb, r.Name, r.Names // capturing r would move it to the heap
+	finish := func(res replica.Result, err error) {
 		if err != nil {
-			res, err = replica.Result{}, d.failed(verb, name, names, err)
+			res, err = replica.Result{}, d.wrapError(verb, name, names, err)
 		}
 		done(res, err)
 	}
 	select {
-	case <-d.formed:
-		d.replica.Start(t, r, caller, named)
+	case <-d.joined:
+		d.replica.Start(t, r, caller, finish)
 	default:
-		d.startWhenFormed(t, r, caller, named)
+		d.startWhenJoined(t, r, caller, finish)
 	}
 }
 
-// startWhenFormed is replica.Start for a node that is in no cluster yet.
-func (d *Dispatcher) startWhenFormed(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
+// startWhenJoined is replica.Start for a node that has not joined a cluster yet.
+func (d *Dispatcher) startWhenJoined(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {
 	arrived := d.cfg.Clock()
 	t.Go(func(ctx context.Context) {
-		ctx, cancel := d.While(ctx)
+		ctx, cancel := d.UntilClosed(ctx)
 		defer cancel()
-		if _, err := d.Replica(ctx); err != nil {
+		if _, err := d.AwaitReplica(ctx); err != nil {
 			done(replica.Result{}, err)
 			return
 		}
 		delay := d.cfg.Clock() - arrived
 		d.replica.Start(t, r, caller, func(res replica.Result, err error) {
 			if caller == replica.Remote && r.Verb == granter.Acquire {
-				res.Parked += delay // a client counts from its request, and this was no lease time
+				res.Parked += delay // a client counts from its request, but the TTL had not started yet
 			}
 			done(res, err)
 		})
 	})
 }
 
-// failed adds the operation and the lease to err.
-func (d *Dispatcher) failed(verb granter.Verb, name string, names []string, err error) error {
+// wrapError adds the operation and the lease name to err.
+func (d *Dispatcher) wrapError(verb granter.Verb, name string, names []string, err error) error {
 	if closed := context.Cause(d.cfg.Running); errors.Is(err, lease.ErrUnavailable) && errors.Is(err, closed) {
 		err = closed
 	}
 	if verb == granter.AcquireAll {
-		return fmt.Errorf("%s %q: %w", attempts[verb], names, err)
+		return fmt.Errorf("%s %q: %w", operationNames[verb], names, err)
 	}
-	return fmt.Errorf("%s %q: %w", attempts[verb], name, err)
+	return fmt.Errorf("%s %q: %w", operationNames[verb], name, err)
 }

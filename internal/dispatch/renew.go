@@ -16,8 +16,8 @@ func (d *Dispatcher) Renew(ctx context.Context, g lease.Grant, ttl time.Duration
 	return async.Wait(ctx, func(t *async.Task, done func(lease.Grant, error)) { d.startRenew(t, g, ttl, 0, done) })
 }
 
-// Starter returns the way in which jobs renew their grants without blocking.
-func (d *Dispatcher) Starter() renewal.Starter[lease.Grant] {
+// RenewalStarter returns the interface through which jobs renew their grants without blocking.
+func (d *Dispatcher) RenewalStarter() renewal.Starter[lease.Grant] {
 	return renewal.Starter[lease.Grant]{Start: d.startRenew, Schedule: &d.renewals}
 }
 
@@ -26,8 +26,8 @@ func (d *Dispatcher) LimitRenewal(t *async.Task, timeout time.Duration) async.Ti
 	return d.timeouts.Start(t, timeout)
 }
 
-// startRenew is a renewal.StartFunc. It needs no timeout, because the replica repeats an attempt when the
-// leader changes. The new deadline counts from before the attempt that was answered (rule 6).
+// startRenew is a renewal.StartFunc. It needs no timeout, because the replica retries when the leader changes. The new
+// deadline counts from the send time of the successful attempt (rule 6).
 func (d *Dispatcher) startRenew(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
 	name, owner, token := g.Name, g.Owner, g.Token
 	r := granter.Request{Verb: granter.Renew, Name: name, Owner: owner, Token: token, TTL: ttl}

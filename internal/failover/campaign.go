@@ -10,23 +10,23 @@ import (
 // A voter that refuses a pre-vote is asked again, because it may be about to lose the leader too (rule 23).
 // The pause doubles from the first to the last value.
 const (
-	firstAskPause = 2 * time.Millisecond
-	lastAskPause  = 250 * time.Millisecond
+	minPreVotePause = 2 * time.Millisecond
+	maxPreVotePause = 250 * time.Millisecond
 )
 
-// turnPause separates the campaigns of the voters, which lose their leader at the same moment. It is
+// campaignStagger separates the campaigns of the voters, which lose their leader at the same moment. It is
 // longer than an election on a LAN.
-const turnPause = 15 * time.Millisecond
+const campaignStagger = 15 * time.Millisecond
 
-// preVoteAnswer is a voter's latest response to a pre-vote request. A failed request is a refusal.
-type preVoteAnswer struct {
+// preVoteResponse is a voter's latest response to a pre-vote request. A failed request is a refusal.
+type preVoteResponse struct {
 	voter   string
 	granted bool
 	term    uint64
 }
 
-// campaign starts an election whenever this voter has lost its leader and a majority agrees.
-func (d *Detector) campaign(ctx context.Context) {
+// campaignLoop starts an election whenever this voter has lost its leader and a majority agrees.
+func (d *Detector) campaignLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		change, raftChange := d.change(), d.cfg.Raft.Change()
 		v := d.cfg.Raft.View()
@@ -34,7 +34,7 @@ func (d *Detector) campaign(ctx context.Context) {
 		wants, deferral := d.wantsElection(v), time.Until(d.deferredUntil)
 		d.mu.Unlock()
 		if wants {
-			sleep(ctx, d.untilTurn(v))
+			sleep(ctx, d.campaignDelay(v))
 			d.runPreVote(ctx, v)
 			continue
 		}
@@ -51,13 +51,13 @@ func (d *Detector) campaign(ctx context.Context) {
 	}
 }
 
-// untilTurn returns how long this voter lets those with lower IDs go first.
-func (d *Detector) untilTurn(v View) (wait time.Duration) {
+// campaignDelay returns how long this voter lets those with lower IDs go first.
+func (d *Detector) campaignDelay(v View) (wait time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range v.Voters {
 		if id < d.cfg.Self && id != d.leader {
-			wait += turnPause
+			wait += campaignStagger
 		}
 	}
 	return wait
@@ -72,38 +72,38 @@ func (d *Detector) wantsElection(v View) bool {
 
 // runPreVote asks all voters until a majority agrees, and then starts the election. It gives up when
 // the reason for it has passed, or when the term or the voters change.
-func (d *Detector) runPreVote(ctx context.Context, began View) {
+func (d *Detector) runPreVote(ctx context.Context, initial View) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan preVoteAnswer)
-	askAll := sync.OnceFunc(func() {
-		for _, id := range d.otherVoters(began) {
-			d.work.Go(func() { d.askVoter(ctx, id, began.Term+1, answers) })
+	responses := make(chan preVoteResponse)
+	requestAll := sync.OnceFunc(func() {
+		for _, id := range d.otherVoters(initial) {
+			d.goroutines.Go(func() { d.requestPreVote(ctx, id, initial.Term+1, responses) })
 		}
 	})
-	latest := map[string]preVoteAnswer{}
+	latest := map[string]preVoteResponse{}
 	for {
 		change, raftChange := d.change(), d.cfg.Raft.Change()
 		v := d.cfg.Raft.View()
 		d.mu.Lock()
-		if v.Term != began.Term || !slices.Equal(v.Voters, began.Voters) || !d.wantsElection(v) {
+		if v.Term != initial.Term || !slices.Equal(v.Voters, initial.Voters) || !d.wantsElection(v) {
 			d.mu.Unlock()
 			return
 		}
 		if d.hasMajority(v, func(id string) bool { return latest[id].granted }) {
-			reason := d.reason()
-			stored := d.beginVote(d.cfg.Self) // under the lock, or PreVote could grant another candidate now
+			reason := d.electionReason()
+			endVote := d.beginVoteLocked(d.cfg.Self) // under the lock, or PreVote could grant another candidate now
 			d.mu.Unlock()
 			cancel()
 			d.cfg.Logger.Debug("starting an election", "reason", reason, "after_term", v.Term)
 			d.cfg.Raft.Campaign(v.Term, highestTerm(latest))
-			stored(true)
+			endVote(true)
 			return
 		}
 		d.mu.Unlock()
-		askAll()
+		requestAll()
 		select {
-		case a := <-answers:
+		case a := <-responses:
 			latest[a.voter] = a
 		case <-change:
 		case <-raftChange:
@@ -113,46 +113,46 @@ func (d *Detector) runPreVote(ctx context.Context, began View) {
 	}
 }
 
-// askVoter asks one voter for its pre-vote until ctx ends. It keeps asking after a grant, so that a
+// requestPreVote asks one voter for its pre-vote until ctx ends. It keeps asking after a grant, so that a
 // voter that hears the leader again withdraws it.
-func (d *Detector) askVoter(ctx context.Context, id string, term uint64, answers chan<- preVoteAnswer) {
-	for pause := firstAskPause; ; pause = min(2*pause, lastAskPause) {
-		d.countAsking(id, 1)
+func (d *Detector) requestPreVote(ctx context.Context, id string, term uint64, responses chan<- preVoteResponse) {
+	for pause := minPreVotePause; ; pause = min(2*pause, maxPreVotePause) {
+		d.addPreVotesInFlight(id, 1)
 		granted, peerTerm, err := d.cfg.Peers.PreVote(id, term)
 		if err != nil {
 			// The network may have failed for all servers. When it returns, the leader should be heard first.
-			granted, peerTerm, pause = false, 0, lastAskPause
+			granted, peerTerm, pause = false, 0, maxPreVotePause
 		}
 		if peerTerm > term {
 			term = peerTerm + 1
 		}
 		select {
-		case answers <- preVoteAnswer{id, granted, peerTerm}:
+		case responses <- preVoteResponse{id, granted, peerTerm}:
 		case <-ctx.Done():
 		}
-		d.countAsking(id, -1)
+		d.addPreVotesInFlight(id, -1)
 		if !sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-func (d *Detector) countAsking(id string, delta int) {
+func (d *Detector) addPreVotesInFlight(id string, delta int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.peer(id).asking += delta
+	d.peer(id).preVotesInFlight += delta
 }
 
 // highestTerm returns the highest term that a voter has reported. It may have voted in that term.
-func highestTerm(answers map[string]preVoteAnswer) (term uint64) {
-	for _, a := range answers {
+func highestTerm(responses map[string]preVoteResponse) (term uint64) {
+	for _, a := range responses {
 		term = max(term, a.term)
 	}
 	return term
 }
 
-// reason says why the leader counts as lost. d.mu is held.
-func (d *Detector) reason() string {
+// electionReason says why the leader counts as lost. d.mu is held.
+func (d *Detector) electionReason() string {
 	switch {
 	case d.leader == "":
 		return "no leader is known"

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// connectPause is the time between two rounds of keepConnected.
-	connectPause = 5 * time.Second
-	// refreshPause is how long connections that have not ended are left alone. It is shorter than the
+	// connectInterval is the time between two rounds of keepConnected.
+	connectInterval = 5 * time.Second
+	// refreshInterval is how long connections that have not ended are left alone. It is shorter than the
 	// transport's idle timeout.
-	refreshPause = 30 * time.Second
-	// maxDistance limits the round trip time for which deadlines allow.
-	maxDistance = time.Second
+	refreshInterval = 30 * time.Second
+	// maxRoundTrip limits the round trip time for which deadlines allow.
+	maxRoundTrip = time.Second
 )
 
 // keepConnected keeps open the connections that an election and a new leader need. Opening them after
@@ -27,9 +27,9 @@ func (d *Detector) keepConnected(ctx context.Context) {
 		change := d.cfg.Raft.Change()
 		d.connectAll(ctx)
 		select {
-		case <-time.After(clock.UntilTick(connectPause)):
+		case <-time.After(clock.UntilTick(connectInterval)):
 		case <-change:
-			sleep(ctx, d.interval) // changes come in bursts
+			sleep(ctx, d.heartbeatInterval) // changes come in bursts
 		case <-ctx.Done():
 			return
 		}
@@ -41,16 +41,16 @@ func (d *Detector) connectAll(ctx context.Context) {
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.peers, func(id string, p *peer) bool {
-		return id != d.leader && !slices.Contains(v.Members, id) && p.probingIn == 0 && p.asking == 0 && p.beatingIn == 0
+	maps.DeleteFunc(d.peers, func(id string, p *peerState) bool {
+		return id != d.leader && !slices.Contains(v.Members, id) && p.probeTerm == 0 && p.preVotesInFlight == 0 && p.heartbeatTerm == 0
 	})
 	for _, id := range v.Members {
 		votes := id != d.cfg.Self && slices.Contains(v.Voters, id) && slices.Contains(v.Voters, d.cfg.Self)
 		switch {
-		case votes && time.Since(d.peer(id).connected) >= refreshPause:
-			d.work.Go(func() { d.connect(ctx, id) })
+		case votes && time.Since(d.peer(id).connectedAt) >= refreshInterval:
+			d.goroutines.Go(func() { d.connect(ctx, id) })
 		case id == d.leader && !d.silent:
-			d.work.Go(func() { d.ping(ctx, id) })
+			d.goroutines.Go(func() { d.ping(ctx, id) })
 		}
 	}
 }
@@ -62,7 +62,7 @@ func (d *Detector) connect(ctx context.Context, id string) {
 		return
 	}
 	second := make(chan error, 1)
-	d.work.Go(func() { second <- d.cfg.Peers.Send(id, 0) })
+	d.goroutines.Go(func() { second <- d.cfg.Peers.Send(id, 0) })
 	if errors.Join(d.cfg.Peers.Send(id, 0), <-second) == nil {
 		d.setConnected(id, time.Now())
 	}
@@ -71,29 +71,29 @@ func (d *Detector) connect(ctx context.Context, id string) {
 func (d *Detector) setConnected(id string, at time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.peer(id).connected = at
+	d.peer(id).connectedAt = at
 }
 
 // ping reports whether a peer responds. If the leader does not, it is probed.
 func (d *Detector) ping(ctx context.Context, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, connectPause)
+	ctx, cancel := context.WithTimeout(ctx, connectInterval)
 	defer cancel()
-	if d.measureDistance(ctx, id) {
+	if d.measureRoundTrip(ctx, id) {
 		return true
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if id == d.leader {
-		d.doubt(id, d.term)
+		d.requestProbe(id, d.term)
 	}
 	return false
 }
 
-// measureDistance pings a peer and reports whether it responded. The first ping may include the time
+// measureRoundTrip pings a peer and reports whether it responded. The first ping may include the time
 // to connect, so an unknown peer gets two.
-func (d *Detector) measureDistance(ctx context.Context, id string) bool {
+func (d *Detector) measureRoundTrip(ctx context.Context, id string) bool {
 	d.mu.Lock()
-	known := d.peer(id).distance > 0
+	known := d.peer(id).minRoundTrip > 0
 	d.mu.Unlock()
 	if !known && d.cfg.Peers.Ping(ctx, id) != nil {
 		return false
@@ -106,8 +106,8 @@ func (d *Detector) measureDistance(ctx context.Context, id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.peer(id)
-	if p.distance == 0 || took < p.distance {
-		p.distance = took
+	if p.minRoundTrip == 0 || took < p.minRoundTrip {
+		p.minRoundTrip = took
 	}
 	return true
 }
@@ -119,5 +119,5 @@ func (d *Detector) roundTrips(id string, n int) time.Duration {
 	if p == nil {
 		return 0
 	}
-	return time.Duration(n) * min(p.distance, maxDistance)
+	return time.Duration(n) * min(p.minRoundTrip, maxRoundTrip)
 }

@@ -44,7 +44,7 @@ func (d *Detector) awaitReconnect(id string) (term uint64, leads bool) {
 	if id != d.leader || d.silent {
 		return 0, false
 	}
-	d.setDeadline(d.heard.Add(d.cfg.Timeout + d.roundTrips(id, 1+reconnectTrips)))
+	d.setDeadline(d.lastHeard.Add(d.cfg.Timeout + d.roundTrips(id, 1+reconnectTrips)))
 	return d.term, true
 }
 

@@ -73,57 +73,57 @@ type Config struct {
 // Detector is the failure detector of one server. It is safe for concurrent use, and only
 // [Detector.Run] blocks.
 type Detector struct {
-	cfg      Config
-	interval time.Duration // between two heartbeats
-	work     sync.WaitGroup
-	doubts   chan doubt
+	cfg               Config
+	heartbeatInterval time.Duration // between two heartbeats
+	goroutines        sync.WaitGroup
+	probeRequests     chan probeRequest
 
-	// unanswered is when the first call since the last response was sent, relative to created. It is 0
+	// oldestPendingCall is when the first call since the last response was sent, relative to created. It is 0
 	// if there has been no such call.
-	unanswered atomic.Int64
-	created    time.Time
+	oldestPendingCall atomic.Int64
+	created           time.Time
 
 	mu      sync.Mutex
 	changed chan struct{} // closed when the result of wantsElection may have changed
-	peers   map[string]*peer
+	peers   map[string]*peerState
 
-	leader   string    // the server that this one follows; "" after a vote
-	term     uint64    // in which it leads
-	heard    time.Time // when a leader was last heard
-	deadline time.Time // when the leader, or the candidate that this server voted for, counts as silent
-	timer    *time.Timer
-	due      time.Time // when timer fires
+	leader    string    // the server that this one follows; "" after a vote
+	term      uint64    // in which it leads
+	lastHeard time.Time // when a leader was last heard
+	deadline  time.Time // when the leader, or the candidate that this server voted for, counts as silent
+	timer     *time.Timer
+	timerDue  time.Time // when timer fires
 
-	silent  bool // the deadline has passed
-	refused bool // the leader has refused the latest connection
-	crashed bool // it has refused connections for refusalGrace
-	voting  int  // votes that Raft is storing
+	silent       bool // the deadline has passed
+	refused      bool // the leader has refused the latest connection
+	crashed      bool // it has refused connections for refusalGrace
+	pendingVotes int  // votes that Raft is storing
 
 	deferredUntil time.Time // this server does not campaign before, because it has granted a pre-vote
-	steppedDown   time.Time // when this server last gave up leadership for lack of a majority
+	steppedDownAt time.Time // when this server last gave up leadership for lack of a majority
 }
 
-// peer is what a Detector knows about another server. Detector.mu guards it.
-type peer struct {
-	responded time.Time     // when it last responded to this server as its leader
-	distance  time.Duration // the shortest round trip ever measured; 0 if there is none
-	connected time.Time     // when the connections to it were last refreshed; zero if one has ended since
-	tiedUntil time.Time     // until when this server wins the tie of tiedIn
-	asking    int           // pre-vote requests in flight
+// peerState is what a Detector knows about another server. Detector.mu guards it.
+type peerState struct {
+	lastResponse     time.Time     // when it last responded to this server as its leader
+	minRoundTrip     time.Duration // the shortest round trip ever measured; 0 if there is none
+	connectedAt      time.Time     // when the connections to it were last refreshed; zero if one has ended since
+	tiedUntil        time.Time     // until when this server wins the tie of tiedIn
+	preVotesInFlight int           // pre-vote requests in flight
 
 	// Each of these is a term, or 0 for none.
-	beatingIn     uint64 // of the heartbeat that is in flight
-	probingIn     uint64 // of the probe that is running
-	unreachableIn uint64 // of the probe that is failing
-	tiedIn        uint64 // for which its pre-vote request has last crossed one of this server
-	deferredIn    uint64 // for which this server last deferred to it
+	heartbeatTerm   uint64 // of the heartbeat that is in flight
+	probeTerm       uint64 // of the probe that is running
+	unreachableTerm uint64 // of the probe that is failing
+	tieTerm         uint64 // for which its pre-vote request has last crossed one of this server
+	deferredTerm    uint64 // for which this server last deferred to it
 }
 
 // New returns a Detector that knows no leader. It therefore asks for pre-votes as soon as it runs.
 func New(cfg Config) *Detector {
 	d := &Detector{
-		cfg: cfg, interval: cfg.Timeout/3 + 1, doubts: make(chan doubt, maxDoubts), created: time.Now(),
-		changed: make(chan struct{}), peers: map[string]*peer{}, timer: time.NewTimer(cfg.Timeout), silent: true,
+		cfg: cfg, heartbeatInterval: cfg.Timeout/3 + 1, probeRequests: make(chan probeRequest, maxProbeRequests), created: time.Now(),
+		changed: make(chan struct{}), peers: map[string]*peerState{}, timer: time.NewTimer(cfg.Timeout), silent: true,
 	}
 	d.timer.Stop()
 	return d
@@ -131,17 +131,17 @@ func New(cfg Config) *Detector {
 
 // Run detects failures until ctx ends. It returns when its requests to peers have ended too.
 func (d *Detector) Run(ctx context.Context) {
-	for _, task := range []func(context.Context){d.watchSilence, d.watchCrashes, d.startProbes, d.keepConnected, d.campaign, d.lead} {
-		d.work.Go(func() { task(ctx) })
+	for _, task := range []func(context.Context){d.watchSilence, d.watchCrashes, d.startProbes, d.keepConnected, d.campaignLoop, d.leaderLoop} {
+		d.goroutines.Go(func() { task(ctx) })
 	}
-	d.work.Wait()
+	d.goroutines.Wait()
 }
 
 // peer returns the state of the server id. d.mu is held.
-func (d *Detector) peer(id string) *peer {
+func (d *Detector) peer(id string) *peerState {
 	p := d.peers[id]
 	if p == nil {
-		p = &peer{}
+		p = &peerState{}
 		d.peers[id] = p
 	}
 	return p
@@ -149,7 +149,7 @@ func (d *Detector) peer(id string) *peer {
 
 // lostLeader reports whether this server has no working leader and expects none. d.mu is held.
 func (d *Detector) lostLeader() bool {
-	return d.voting == 0 && (d.silent || d.crashed || d.leaderUnreachable())
+	return d.pendingVotes == 0 && (d.silent || d.crashed || d.leaderUnreachable())
 }
 
 // change returns a channel that is closed by the next broadcast.

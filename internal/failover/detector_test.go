@@ -17,9 +17,9 @@ import (
 
 const timeout = time.Second
 
-// server is the Raft and the Peers of the detector "b", among the voters a, b and c. Its elections never
+// fakeServer is the Raft and the Peers of the detector "b", among the voters a, b and c. Its elections never
 // succeed. The tests set its fields between calls of synctest.Wait.
-type server struct {
+type fakeServer struct {
 	*Detector
 
 	mu        sync.Mutex
@@ -36,14 +36,14 @@ type server struct {
 	changed    chan struct{}
 }
 
-func run(t *testing.T, leads bool, f func(t *testing.T, s *server)) {
+func runDetector(t *testing.T, leads bool, f func(t *testing.T, s *fakeServer)) {
 	synctest.Test(t, func(t *testing.T) {
 		voters := []string{"a", "b", "c"}
-		s := &server{view: View{Term: 5, Leads: leads, Voters: voters, Members: voters, Log: Position{5, 10}, Committed: 10}, changed: make(chan struct{})}
+		s := &fakeServer{view: View{Term: 5, Leads: leads, Voters: voters, Members: voters, Log: Position{5, 10}, Committed: 10}, changed: make(chan struct{})}
 		meter := lag.New(func() { time.Sleep(get(s, &s.delay)) })
 		s.Detector = New(Config{Self: "b", Timeout: timeout, Raft: s, Peers: s, Lag: meter, Logger: hclog.NewNullLogger()})
 		if !leads {
-			s.Heard("a", 5)
+			s.RecordLeaderMessage("a", 5)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -54,30 +54,30 @@ func run(t *testing.T, leads bool, f func(t *testing.T, s *server)) {
 	})
 }
 
-func get[T any](s *server, field *T) T {
+func get[T any](s *fakeServer, field *T) T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return *field
 }
 
-func set[T any](s *server, field *T, value T) {
+func set[T any](s *fakeServer, field *T, value T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	*field = value
 }
 
-func (s *server) View() View              { return get(s, &s.view) }
-func (s *server) Change() <-chan struct{} { return get(s, &s.changed) }
-func (s *server) ForgetLeader(uint64)     {}
+func (s *fakeServer) View() View              { return get(s, &s.view) }
+func (s *fakeServer) Change() <-chan struct{} { return get(s, &s.changed) }
+func (s *fakeServer) ForgetLeader(uint64)     {}
 
-func (s *server) Campaign(uint64, uint64) {
+func (s *fakeServer) Campaign(uint64, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view.Term++
 	s.campaigns = append(s.campaigns, time.Now())
 }
 
-func (s *server) StepDown(uint64) {
+func (s *fakeServer) StepDown(uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view.Leads = false
@@ -86,33 +86,35 @@ func (s *server) StepDown(uint64) {
 	s.changed = make(chan struct{})
 }
 
-func (s *server) Heartbeat(id string, term uint64) (uint64, error) {
+func (s *fakeServer) Heartbeat(id string, term uint64) (uint64, error) {
 	s.mu.Lock()
 	s.heartbeats++
 	s.mu.Unlock()
 	if get(s, &s.silent) {
 		return 0, errors.New("timeout")
 	}
-	s.Responded(id)
+	s.RecordResponse(id)
 	return term, nil
 }
 
-func (s *server) PreVote(string, uint64) (bool, uint64, error) {
+func (s *fakeServer) PreVote(string, uint64) (bool, uint64, error) {
 	time.Sleep(get(s, &s.roundTrip))
 	return get(s, &s.grants), 5, nil
 }
 
-func (s *server) Send(_ string, padding int) error {
+func (s *fakeServer) Send(_ string, padding int) error {
 	if padding > 0 && get(s, &s.dropLarge) {
 		return errors.New("timeout")
 	}
 	return nil
 }
 
-func (s *server) Ping(context.Context, string) error { return nil }
+func (s *fakeServer) Ping(context.Context, string) error { return nil }
 
-// ask is a pre-vote request for term 6 from a candidate with the same log.
-func (s *server) ask(candidate string) bool { return s.Detector.PreVote(candidate, 6, Position{5, 10}) }
+// receivePreVote is a pre-vote request for term 6 from a candidate with the same log.
+func (s *fakeServer) receivePreVote(candidate string) bool {
+	return s.Detector.PreVote(candidate, 6, Position{5, 10})
+}
 
 func sleepPast(d time.Duration) {
 	time.Sleep(d + time.Millisecond)
@@ -120,25 +122,25 @@ func sleepPast(d time.Duration) {
 }
 
 func TestDetector_CampaignsAfterTheTimeoutAndAgainAfterASplitVote(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		began := time.Now()
 		set(s, &s.grants, true)
-		sleepPast(timeout*3/2 + turnPause)
+		sleepPast(timeout*3/2 + campaignStagger)
 		// The second time, it does not know that a has failed and lets it go first.
-		if got, want := get(s, &s.campaigns), []time.Time{began.Add(timeout), began.Add(timeout*3/2 + turnPause)}; !slices.EqualFunc(got, want, time.Time.Equal) {
+		if got, want := get(s, &s.campaigns), []time.Time{began.Add(timeout), began.Add(timeout*3/2 + campaignStagger)}; !slices.EqualFunc(got, want, time.Time.Equal) {
 			t.Errorf("campaigned at %v, want %v", got, want)
 		}
 	})
 }
 
 func TestDetector_NeedsAMajority(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		sleepPast(time.Minute)
 		if got := get(s, &s.campaigns); len(got) > 0 {
 			t.Fatalf("campaigned at %v without a pre-vote", got)
 		}
 		set(s, &s.grants, true)
-		sleepPast(lastAskPause)
+		sleepPast(maxPreVotePause)
 		if len(get(s, &s.campaigns)) != 1 {
 			t.Error("a voter that has refused is not asked again")
 		}
@@ -146,7 +148,7 @@ func TestDetector_NeedsAMajority(t *testing.T) {
 }
 
 func TestDetector_AllowsForTheSchedulingDelayWhileItLasts(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		set(s, &s.delay, 500*time.Millisecond)
 		sleepPast(3 * timeout)
 		if s.Silent() {
@@ -175,7 +177,7 @@ func TestDetector_PreVote(t *testing.T) {
 		"with a newer log":            {timeout, "c", Position{6, 2}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, false, func(t *testing.T, s *server) {
+			runDetector(t, false, func(t *testing.T, s *fakeServer) {
 				sleepPast(c.silence)
 				if got := s.Detector.PreVote(c.candidate, 6, c.log); got != c.want {
 					t.Errorf("granted: %t, want %t", got, c.want)
@@ -186,16 +188,16 @@ func TestDetector_PreVote(t *testing.T) {
 }
 
 func TestDetector_LowerIDWinsCrossingRequests(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		set(s, &s.roundTrip, 600*time.Millisecond)
 		set(s, &s.grants, true)
 		sleepPast(timeout)
 		for range 2 {
-			if s.ask("c") {
+			if s.receivePreVote("c") {
 				t.Error("b grants c although its own request is in flight")
 			}
 		}
-		if !s.ask("a") {
+		if !s.receivePreVote("a") {
 			t.Error("b refuses a")
 		}
 		sleepPast(600 * time.Millisecond)
@@ -206,13 +208,13 @@ func TestDetector_LowerIDWinsCrossingRequests(t *testing.T) {
 }
 
 func TestDetector_IsNotBlockedByACandidateThatCannotWin(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		sleepPast(timeout)
-		s.ask("c")
+		s.receivePreVote("c")
 		set(s, &s.grants, true)
 		for range 5 {
 			sleepPast(100 * time.Millisecond)
-			s.ask("c")
+			s.receivePreVote("c")
 		}
 		if len(get(s, &s.campaigns)) != 1 {
 			t.Error("b keeps deferring to c")
@@ -221,25 +223,25 @@ func TestDetector_IsNotBlockedByACandidateThatCannotWin(t *testing.T) {
 }
 
 func TestDetector_WaitsForASlowVote(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		set(s, &s.grants, true)
-		stored := s.Voting("c")
+		stored := s.BeginVote("c")
 		sleepPast(3 * timeout)
-		granted := s.ask("a")
+		granted := s.receivePreVote("a")
 		stored(true)
 		sleepPast(timeout / 4)
-		if granted || s.ask("a") || len(get(s, &s.campaigns)) > 0 {
+		if granted || s.receivePreVote("a") || len(get(s, &s.campaigns)) > 0 {
 			t.Error("an election that is making progress is restarted")
 		}
 	})
 }
 
 func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
-	run(t, false, func(t *testing.T, s *server) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		hear := func(length time.Duration) {
-			for range length / s.interval {
-				s.Heard("a", 5)
-				time.Sleep(s.interval)
+			for range length / s.heartbeatInterval {
+				s.RecordLeaderMessage("a", 5)
+				time.Sleep(s.heartbeatInterval)
 			}
 		}
 		set(s, &s.dropLarge, true)
@@ -247,27 +249,27 @@ func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
 		if s.UnreachableLeader() != "" {
 			t.Fatal("an idle follower has sent a large probe")
 		}
-		s.Calling()
+		s.RecordCallSent()
 		hear(4 * timeout)
-		if s.UnreachableLeader() != "a" || !s.ask("c") {
+		if s.UnreachableLeader() != "a" || !s.receivePreVote("c") {
 			t.Fatal("the follower still trusts its leader")
 		}
 		set(s, &s.dropLarge, false)
 		hear(timeout)
-		if s.UnreachableLeader() != "" || s.ask("c") {
+		if s.UnreachableLeader() != "" || s.receivePreVote("c") {
 			t.Error("the suspicion outlasts its cause")
 		}
 	})
 }
 
 func TestDetector_LeaderStepsDownWithoutAMajority(t *testing.T) {
-	run(t, true, func(t *testing.T, s *server) {
+	runDetector(t, true, func(t *testing.T, s *fakeServer) {
 		sleepPast(time.Minute)
 		if n := get(s, &s.heartbeats); n != 60*3*2 || get(s, &s.stepDowns) > 0 {
 			t.Fatalf("%d heartbeats in a minute, want 3 per second and follower", n)
 		}
 		set(s, &s.silent, true)
-		sleepPast(contactTimeouts*timeout + s.interval)
+		sleepPast(contactTimeouts*timeout + s.heartbeatInterval)
 		if get(s, &s.stepDowns) != 1 {
 			t.Error("an isolated leader keeps leading")
 		}
@@ -275,7 +277,7 @@ func TestDetector_LeaderStepsDownWithoutAMajority(t *testing.T) {
 }
 
 func TestDetector_LeaderThatCannotCommitStepsDownAndHoldsOff(t *testing.T) {
-	run(t, true, func(t *testing.T, s *server) {
+	runDetector(t, true, func(t *testing.T, s *fakeServer) {
 		set(s, &s.dropLarge, true)
 		set(s, &s.grants, true)
 		set(s, &s.view.Log.Index, 11)
@@ -284,7 +286,7 @@ func TestDetector_LeaderThatCannotCommitStepsDownAndHoldsOff(t *testing.T) {
 			t.Fatalf("stepped down %d times and campaigned at %v, want once and never", get(s, &s.stepDowns), get(s, &s.campaigns))
 		}
 		set(s, &s.dropLarge, false)
-		sleepPast(s.interval + turnPause)
+		sleepPast(s.heartbeatInterval + campaignStagger)
 		if len(get(s, &s.campaigns)) != 1 {
 			t.Error("it holds off although its probes pass again")
 		}

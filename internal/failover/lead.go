@@ -12,8 +12,8 @@ import (
 // load delays its own measurement.
 const contactTimeouts = 2
 
-// lead sends heartbeats in every term in which this server leads.
-func (d *Detector) lead(ctx context.Context) {
+// leaderLoop sends heartbeats in every term in which this server leads.
+func (d *Detector) leaderLoop(ctx context.Context) {
 	var ended uint64 // the latest term that leadTerm has given up
 	for ctx.Err() == nil {
 		change := d.cfg.Raft.Change()
@@ -44,7 +44,7 @@ func (d *Detector) leadTerm(ctx context.Context, term uint64) {
 			return
 		}
 		if commits.stalledFor(v) >= d.cfg.Timeout || d.callsStalled() {
-			d.doubtVoters(v)
+			d.probeVoters(v)
 		}
 		for _, id := range v.Members {
 			if id != d.cfg.Self {
@@ -58,7 +58,7 @@ func (d *Detector) leadTerm(ctx context.Context, term uint64) {
 // that the other periodic work of the process shares.
 func (d *Detector) untilHeartbeat() time.Duration {
 	since := clock.SinceTick(time.Now(), time.Second)
-	return min(d.interval-since%d.interval, time.Second-since)
+	return min(d.heartbeatInterval-since%d.heartbeatInterval, time.Second-since)
 }
 
 // keepsMajority reports whether a majority responds to heartbeats and passes its probes.
@@ -67,11 +67,11 @@ func (d *Detector) keepsMajority(v View, elected time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	keeps := d.hasMajority(v, func(id string) bool {
-		silence := min(time.Since(elected), time.Since(d.peer(id).responded))
+		silence := min(time.Since(elected), time.Since(d.peer(id).lastResponse))
 		return silence < limit+d.roundTrips(id, reconnectTrips) && !d.unreachable(id, v.Term)
 	})
 	if !keeps {
-		d.steppedDown = time.Now()
+		d.steppedDownAt = time.Now()
 	}
 	return keeps
 }
@@ -81,28 +81,28 @@ func (d *Detector) startHeartbeat(id string, term uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.peer(id)
-	if p.beatingIn == term {
+	if p.heartbeatTerm == term {
 		return
 	}
-	p.beatingIn = term
-	d.work.Go(func() {
+	p.heartbeatTerm = term
+	d.goroutines.Go(func() {
 		peerTerm, err := d.cfg.Peers.Heartbeat(id, term)
 		if err == nil && peerTerm > term {
 			d.cfg.Raft.StepDown(term)
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if p.beatingIn == term {
-			p.beatingIn = 0
+		if p.heartbeatTerm == term {
+			p.heartbeatTerm = 0
 		}
 	})
 }
 
-// Responded records that a member has responded to a heartbeat or an append of this server.
-func (d *Detector) Responded(id string) {
+// RecordResponse records that a member has responded to a heartbeat or an append of this server.
+func (d *Detector) RecordResponse(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.peer(id).responded = time.Now()
+	d.peer(id).lastResponse = time.Now()
 }
 
 // LastResponse returns when a member last responded to this server as its leader, or the zero time.
@@ -110,7 +110,7 @@ func (d *Detector) LastResponse(id string) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if p := d.peers[id]; p != nil {
-		return p.responded
+		return p.lastResponse
 	}
 	return time.Time{}
 }

@@ -20,10 +20,10 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// A leader that asks for votes has stepped down or restarted.
-	leaderless := d.lostLeader() || d.voting == 0 && (d.refused || candidate == d.leader && term > d.term)
+	leaderless := d.lostLeader() || d.pendingVotes == 0 && (d.refused || candidate == d.leader && term > d.term)
 	if v.Leads || !leaderless {
 		if term > v.Term && slices.Contains(v.Voters, candidate) {
-			d.verifyComplaint(v)
+			d.probeSuspectedPaths(v)
 		}
 		return false
 	}
@@ -32,11 +32,11 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 	switch {
 	case order < 0:
 		return false
-	case order == 0 && p.asking > 0 && d.cfg.Self < candidate && d.winsTie(candidate, term):
+	case order == 0 && p.preVotesInFlight > 0 && d.cfg.Self < candidate && d.winsTie(candidate, term):
 		return false
-	case p.deferredIn != term:
-		p.deferredIn = term
-		d.deferredUntil = time.Now().Add(d.interval + d.roundTrips(candidate, 1))
+	case p.deferredTerm != term:
+		p.deferredTerm = term
+		d.deferredUntil = time.Now().Add(d.heartbeatInterval + d.roundTrips(candidate, 1))
 		d.broadcast()
 	}
 	return true
@@ -45,18 +45,18 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 // winsTie reports whether this server still takes precedence over a candidate in term. d.mu is held.
 func (d *Detector) winsTie(candidate string, term uint64) bool {
 	p := d.peer(candidate)
-	if p.tiedIn != term {
-		p.tiedIn, p.tiedUntil = term, time.Now().Add(d.interval+d.roundTrips(candidate, 2))
+	if p.tieTerm != term {
+		p.tieTerm, p.tiedUntil = term, time.Now().Add(d.heartbeatInterval+d.roundTrips(candidate, 2))
 	}
 	return time.Now().Before(p.tiedUntil)
 }
 
-// verifyComplaint tests the paths that another voter may have lost. d.mu is held.
-func (d *Detector) verifyComplaint(v View) {
+// probeSuspectedPaths tests the paths that another voter may have lost. d.mu is held.
+func (d *Detector) probeSuspectedPaths(v View) {
 	switch {
 	case v.Leads:
-		d.doubtVoters(v)
+		d.probeVoters(v)
 	case d.leader != "":
-		d.doubt(d.leader, d.term)
+		d.requestProbe(d.leader, d.term)
 	}
 }

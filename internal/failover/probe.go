@@ -17,49 +17,49 @@ const (
 	// holdOffTimeouts is the number of timeouts for which failed probes keep a former leader from
 	// campaigning. Votes are small messages, so it could otherwise win again at once.
 	holdOffTimeouts = 10
-	// maxDoubts is the capacity of the queue of doubts. A doubt that is dropped will come again.
-	maxDoubts = 16
+	// maxProbeRequests is the capacity of the queue of doubts. A doubt that is dropped will come again.
+	maxProbeRequests = 16
 )
 
-// doubt asks for a probe of a peer. Its result counts only in that term.
-type doubt struct {
+// probeRequest asks for a probe of a peer. Its result counts only in that term.
+type probeRequest struct {
 	id   string
 	term uint64
 }
 
-// Calling records that a call which needs other servers has been sent: a lease call to the leader, or
+// RecordCallSent records that a call which needs other servers has been sent: a lease call to the leader, or
 // a quorum check. Calls that may wait for a lease must not be recorded.
-func (d *Detector) Calling() {
-	if d.unanswered.Load() == 0 {
-		d.unanswered.Store(int64(time.Since(d.created)) + 1)
+func (d *Detector) RecordCallSent() {
+	if d.oldestPendingCall.Load() == 0 {
+		d.oldestPendingCall.Store(int64(time.Since(d.created)) + 1)
 	}
 }
 
-// Answered records that such a call has received its response.
-func (d *Detector) Answered() {
-	if d.unanswered.Load() != 0 {
-		d.unanswered.Store(0)
+// RecordCallResponse records that such a call has received its response.
+func (d *Detector) RecordCallResponse() {
+	if d.oldestPendingCall.Load() != 0 {
+		d.oldestPendingCall.Store(0)
 	}
 }
 
 // callsStalled reports, once, that calls have had no response for the timeout.
 func (d *Detector) callsStalled() bool {
-	since := d.unanswered.Load()
-	return since != 0 && time.Since(d.created)-time.Duration(since) >= d.cfg.Timeout && d.unanswered.CompareAndSwap(since, 0)
+	since := d.oldestPendingCall.Load()
+	return since != 0 && time.Since(d.created)-time.Duration(since) >= d.cfg.Timeout && d.oldestPendingCall.CompareAndSwap(since, 0)
 }
 
-// doubt starts a probe of a peer, unless one is running.
-func (d *Detector) doubt(id string, term uint64) {
+// requestProbe starts a probe of a peer, unless one is running.
+func (d *Detector) requestProbe(id string, term uint64) {
 	select {
-	case d.doubts <- doubt{id, term}:
+	case d.probeRequests <- probeRequest{id, term}:
 	default:
 	}
 }
 
-// doubtVoters probes all other voters.
-func (d *Detector) doubtVoters(v View) {
+// probeVoters probes all other voters.
+func (d *Detector) probeVoters(v View) {
 	for _, id := range d.otherVoters(v) {
-		d.doubt(id, v.Term)
+		d.requestProbe(id, v.Term)
 	}
 }
 
@@ -67,12 +67,12 @@ func (d *Detector) doubtVoters(v View) {
 func (d *Detector) startProbes(ctx context.Context) {
 	for {
 		select {
-		case next := <-d.doubts:
+		case next := <-d.probeRequests:
 			d.mu.Lock()
 			p := d.peer(next.id)
-			if p.probingIn < next.term {
-				p.probingIn = next.term
-				d.work.Go(func() { d.probe(ctx, next.id, next.term) })
+			if p.probeTerm < next.term {
+				p.probeTerm = next.term
+				d.goroutines.Go(func() { d.probe(ctx, next.id, next.term) })
 			}
 			d.mu.Unlock()
 		case <-ctx.Done():
@@ -87,9 +87,9 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 	defer cancel()
 	defer d.endProbe(id, term)
 	passed := make(chan struct{})
-	d.work.Go(func() {
+	d.goroutines.Go(func() {
 		for d.cfg.Peers.Send(id, probePadding) != nil || d.cfg.Peers.Ping(ctx, id) != nil {
-			if !sleep(ctx, d.interval) {
+			if !sleep(ctx, d.heartbeatInterval) {
 				return
 			}
 		}
@@ -104,7 +104,7 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 			d.setUnreachable(id, term, false)
 			sleep(ctx, d.cfg.Timeout) // limits the rate of probes
 			return
-		case <-time.After(d.interval):
+		case <-time.After(d.heartbeatInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -119,7 +119,7 @@ func (d *Detector) probeMatters(id string, term uint64) bool {
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	holdsOff := time.Since(d.steppedDown) < holdOffTimeouts*d.cfg.Timeout
+	holdsOff := time.Since(d.steppedDownAt) < holdOffTimeouts*d.cfg.Timeout
 	return v.Term <= term && (id == d.leader || slices.Contains(v.Voters, id) && (v.Leads || holdsOff))
 }
 
@@ -127,12 +127,12 @@ func (d *Detector) setUnreachable(id string, term uint64, unreachable bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.peer(id)
-	if p.probingIn != term || unreachable == (p.unreachableIn == term) {
+	if p.probeTerm != term || unreachable == (p.unreachableTerm == term) {
 		return
 	}
-	p.unreachableIn = 0
+	p.unreachableTerm = 0
 	if unreachable {
-		p.unreachableIn = term
+		p.unreachableTerm = term
 	}
 	d.broadcast()
 }
@@ -141,15 +141,15 @@ func (d *Detector) endProbe(id string, term uint64) {
 	d.setUnreachable(id, term, false)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p := d.peer(id); p.probingIn == term {
-		p.probingIn = 0
+	if p := d.peer(id); p.probeTerm == term {
+		p.probeTerm = 0
 	}
 }
 
 // unreachable reports whether a peer is failing its probe in term. d.mu is held.
 func (d *Detector) unreachable(id string, term uint64) bool {
 	p := d.peers[id]
-	return p != nil && term > 0 && p.unreachableIn == term
+	return p != nil && term > 0 && p.unreachableTerm == term
 }
 
 // leaderUnreachable reports whether the leader is failing its probe. d.mu is held.

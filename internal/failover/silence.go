@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Heard records a message from the leader of term. The caller drops messages of earlier terms.
-func (d *Detector) Heard(leader string, term uint64) {
+// RecordLeaderMessage records a message from the leader of term. The caller drops messages of earlier terms.
+func (d *Detector) RecordLeaderMessage(leader string, term uint64) {
 	d.mu.Lock()
-	d.heard = time.Now()
-	d.trust(leader, term, d.cfg.Timeout+d.roundTrips(leader, 1))
+	d.lastHeard = time.Now()
+	d.resetSuspicion(leader, term, d.cfg.Timeout+d.roundTrips(leader, 1))
 	d.mu.Unlock()
 	if d.callsStalled() {
-		d.doubt(leader, term)
+		d.requestProbe(leader, term)
 	}
 }
 
@@ -20,38 +20,38 @@ func (d *Detector) Heard(leader string, term uint64) {
 func (d *Detector) LastHeard() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.heard
+	return d.lastHeard
 }
 
-// Voting records that Raft has begun to handle a vote request. The caller reports the outcome to the
+// BeginVote records that Raft has begun to handle a vote request. The caller reports the outcome to the
 // function that is returned. A granted vote gives the candidate half the timeout to win.
 //
 // That period starts when the vote is stored, so slow disks do not restart an election that is
 // making progress.
-func (d *Detector) Voting(candidate string) (done func(granted bool)) {
+func (d *Detector) BeginVote(candidate string) (done func(granted bool)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.beginVote(candidate)
+	return d.beginVoteLocked(candidate)
 }
 
-// beginVote is Voting with d.mu held.
-func (d *Detector) beginVote(candidate string) (done func(granted bool)) {
-	d.voting++
+// beginVoteLocked is Voting with d.mu held.
+func (d *Detector) beginVoteLocked(candidate string) (done func(granted bool)) {
+	d.pendingVotes++
 	term := d.term
 	return func(granted bool) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.voting--
+		d.pendingVotes--
 		if granted && d.term == term { // otherwise the winner has been heard already
-			d.trust("", term, d.cfg.Timeout/2+d.roundTrips(candidate, 1))
+			d.resetSuspicion("", term, d.cfg.Timeout/2+d.roundTrips(candidate, 1))
 		}
 		d.broadcast()
 	}
 }
 
-// trust ends every suspicion except that of a failed probe, and sets a new deadline for the next message
+// resetSuspicion ends every suspicion except that of a failed probe, and sets a new deadline for the next message
 // of a leader. d.mu is held.
-func (d *Detector) trust(leader string, term uint64, patience time.Duration) {
+func (d *Detector) resetSuspicion(leader string, term uint64, timeout time.Duration) {
 	newLeader := leader != d.leader || term != d.term
 	if d.silent || d.crashed || newLeader {
 		d.broadcast()
@@ -61,12 +61,12 @@ func (d *Detector) trust(leader string, term uint64, patience time.Duration) {
 	if newLeader {
 		d.deferredUntil = time.Time{} // the election that it waited for is over
 	}
-	d.setDeadline(time.Now().Add(patience))
+	d.setDeadline(time.Now().Add(timeout))
 }
 
 // setDeadline moves the deadline. d.mu is held.
 func (d *Detector) setDeadline(at time.Time) {
-	d.deadline, d.due = at, at
+	d.deadline, d.timerDue = at, at
 	d.timer.Reset(time.Until(at))
 }
 
@@ -91,15 +91,15 @@ func (d *Detector) watchSilence(ctx context.Context) {
 // would make a server that has recovered hold up the next election (rule 22).
 func (d *Detector) checkSilence() (term uint64, silent bool) {
 	d.mu.Lock()
-	timerDelay := time.Since(d.due)
+	timerDelay := time.Since(d.timerDue)
 	d.mu.Unlock()
 	allowance := d.cfg.Lag.Allowance(timerDelay)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if left := time.Until(d.deadline) + allowance; left > 0 {
-		left = min(left, d.interval)
-		d.due = time.Now().Add(left)
+		left = min(left, d.heartbeatInterval)
+		d.timerDue = time.Now().Add(left)
 		d.timer.Reset(left)
 		return 0, false
 	}

@@ -22,29 +22,29 @@ import (
 )
 
 const (
-	probePause = time.Second      // between two measurements of the scheduling delay
-	peakTime   = 15 * time.Second // a delay is remembered for one to two such periods, as load comes in bursts
-	peerTime   = 15 * time.Second // after which a round trip is forgotten
-	maxSamples = 16               // per peer
+	probeInterval  = time.Second      // between two measurements of the scheduling delay
+	peakPeriod     = 15 * time.Second // a delay is remembered for one to two such periods, as load comes in bursts
+	sampleLifetime = 15 * time.Second // after which a round trip is forgotten
+	maxSamples     = 16               // per peer
 
-	// A timeout has to allow for this many scheduling delays, or for this many of a peer's samples.
+	// A timeout must allow for this many scheduling delays, or for this many round trips to a peer.
 	delaysPerTimeout  = 8
 	samplesPerTimeout = 3
 
-	slack    = 500 * time.Millisecond // for which every timeout allows without an extension
-	maxExtra = 10 * time.Second
+	toleratedDelay = 500 * time.Millisecond // the delay that every timeout tolerates without an extension
+	maxExtra       = 10 * time.Second
 )
 
 // Meter holds the measurements of one node. It is safe for concurrent use. A nil Meter extends nothing.
 type Meter struct {
 	yield func()
 
-	mu      sync.Mutex
-	probing time.Time        // when the current probe was due
-	last    time.Duration    // the latest delay
-	peaks   [2]time.Duration // of this period and the one before
-	period  time.Time        // when this period began
-	peers   map[string]samples
+	mu          sync.Mutex
+	probeDue    time.Time        // when the current probe was due
+	lastDelay   time.Duration    // the latest delay
+	peaks       [2]time.Duration // the highest lasting delay of this period and of the previous one
+	periodStart time.Time        // when this period began
+	peers       map[string]samples
 }
 
 // samples are a peer's latest round trips, the oldest first.
@@ -55,29 +55,31 @@ type sample struct {
 	ended time.Time
 }
 
-// New returns a Meter. yield waits for a turn behind all runnable goroutines; nil means runtime.Gosched.
+// New returns a Meter. yield must return after all other runnable goroutines have had a turn; nil means
+// runtime.Gosched.
 func New(yield func()) *Meter {
 	if yield == nil {
 		yield = runtime.Gosched
 	}
-	return &Meter{yield: yield, period: time.Now(), peers: map[string]samples{}}
+	return &Meter{yield: yield, periodStart: time.Now(), peers: map[string]samples{}}
 }
 
-// Run measures the scheduling delay once per second, until ctx ends. A measurement counts while it is
-// overdue, because under a sudden load the first one takes long.
+// Run measures the scheduling delay once per second, until ctx ends. An overdue measurement counts before it has
+// finished, because the first one under a sudden load takes long.
 func (m *Meter) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		// Of the timers that expire together, only the last one's goroutine runs ahead of those that wait.
-		pause := clock.UntilTick(probePause) + 50*time.Microsecond
+		// Expire just after the tick's other timers: only the last one's goroutine runs ahead of the waiting
+		// goroutines.
+		pause := clock.UntilTick(probeInterval) + 50*time.Microsecond
 		m.mu.Lock()
-		m.probing = time.Now().Add(pause)
+		m.probeDue = time.Now().Add(pause)
 		m.mu.Unlock()
 		select {
 		case <-time.After(pause):
 			m.yield()
 		case <-ctx.Done():
 		}
-		m.measured()
+		m.finishProbe()
 	}
 }
 
@@ -92,18 +94,19 @@ func (m *Meter) Allowance(seen time.Duration) time.Duration {
 	return min(delaysPerTimeout*max(seen, time.Since(began)), maxExtra)
 }
 
-// measured ends a probe. One long delay is a pause of the process, so only two in a row make a peak.
-func (m *Meter) measured() {
+// finishProbe records the probe's delay. A single long delay is a pause of the process, so only two consecutive ones
+// make a peak.
+func (m *Meter) finishProbe() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
-	if now.Sub(m.period) >= peakTime {
-		m.peaks, m.period = [2]time.Duration{0, m.peaks[0]}, now
+	if now.Sub(m.periodStart) >= peakPeriod {
+		m.peaks, m.periodStart = [2]time.Duration{0, m.peaks[0]}, now
 	}
-	delay := max(0, now.Sub(m.probing))
-	m.peaks[0], m.last, m.probing = max(m.peaks[0], min(delay, m.last)), delay, time.Time{}
+	delay := max(0, now.Sub(m.probeDue))
+	m.peaks[0], m.lastDelay, m.probeDue = max(m.peaks[0], min(delay, m.lastDelay)), delay, time.Time{}
 	for id, all := range m.peers {
-		m.peers[id] = slices.DeleteFunc(all, func(s sample) bool { return now.Sub(s.ended) > peerTime })
+		m.peers[id] = slices.DeleteFunc(all, func(s sample) bool { return now.Sub(s.ended) > sampleLifetime })
 	}
 	maps.DeleteFunc(m.peers, func(_ string, all samples) bool { return len(all) == 0 })
 }
@@ -159,9 +162,9 @@ func (m *Meter) extra(withPeers bool) time.Duration {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delay := max(m.peaks[0], m.peaks[1], m.last)
-	if !m.probing.IsZero() {
-		delay = max(delay, time.Since(m.probing))
+	delay := max(m.peaks[0], m.peaks[1], m.lastDelay)
+	if !m.probeDue.IsZero() {
+		delay = max(delay, time.Since(m.probeDue))
 	}
 	need := delaysPerTimeout * min(delay, maxExtra)
 	if withPeers {
@@ -169,5 +172,5 @@ func (m *Meter) extra(withPeers bool) time.Duration {
 			need = max(need, samplesPerTimeout*s.secondLongest())
 		}
 	}
-	return min(max(0, need-slack), maxExtra)
+	return min(max(0, need-toleratedDelay), maxExtra)
 }

@@ -12,8 +12,8 @@ import (
 
 const ms = time.Millisecond
 
-// running calls f with a meter whose probes take delay.
-func running(t *testing.T, f func(m *Meter, delay *atomic.Int64)) {
+// withMeter calls f with a running meter whose probes take delay.
+func withMeter(t *testing.T, f func(m *Meter, delay *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		var delay atomic.Int64
 		m := New(func() { time.Sleep(time.Duration(delay.Load())) })
@@ -24,12 +24,12 @@ func running(t *testing.T, f func(m *Meter, delay *atomic.Int64)) {
 }
 
 func TestMeter_SuddenLoad(t *testing.T) {
-	running(t, func(m *Meter, delay *atomic.Int64) {
+	withMeter(t, func(m *Meter, delay *atomic.Int64) {
 		if m.Extra() != 0 {
 			t.Errorf("an idle process adds %v", m.Extra())
 		}
 		delay.Store(int64(800 * ms))
-		time.Sleep(clock.UntilTick(probePause) + 201*ms)
+		time.Sleep(clock.UntilTick(probeInterval) + 201*ms)
 		if got := m.Extra(); got < time.Second {
 			t.Errorf("adds %v before the first probe has returned", got)
 		}
@@ -53,7 +53,7 @@ func TestMeter_SuddenLoad(t *testing.T) {
 }
 
 func TestMeter_OnePauseIsForgotten(t *testing.T) {
-	running(t, func(m *Meter, delay *atomic.Int64) {
+	withMeter(t, func(m *Meter, delay *atomic.Int64) {
 		delay.Store(int64(5 * time.Second))
 		time.Sleep(time.Second)
 		delay.Store(0)
@@ -65,7 +65,7 @@ func TestMeter_OnePauseIsForgotten(t *testing.T) {
 }
 
 func TestMeter_SlowPeer(t *testing.T) {
-	running(t, func(m *Meter, _ *atomic.Int64) {
+	withMeter(t, func(m *Meter, _ *atomic.Int64) {
 		if m.Observe("slow", time.Second); m.Extra() != 0 {
 			t.Errorf("one slow sample adds %v", m.Extra())
 		}

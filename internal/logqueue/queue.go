@@ -20,20 +20,20 @@ type Logger interface {
 }
 
 const (
-	maxLines  = 1024        // that may wait for a logger
-	linesWait = time.Second // that the last lines have when the node stops
+	maxLines     = 1024        // capacity of the queue
+	flushTimeout = time.Second // how long Flush waits for the logger
 )
 
 // Queue passes lines to a logger in order, on a goroutine that runs only while lines are waiting.
 // A logger may block, as standard error does on a full pipe or a stopped terminal. raft logs from
 // its main loop, and a leader whose main loop blocks keeps leading but commits nothing.
 type Queue struct {
-	to Logger
+	logger Logger
 
-	mu    sync.Mutex
-	lines []func()
-	full  bool          // lines are left out until half of those that wait are passed on
-	done  chan struct{} // closed when all are passed on; nil while the goroutine does not exist
+	mu       sync.Mutex
+	lines    []func()
+	dropping bool          // lines are dropped until the queue is half empty
+	done     chan struct{} // closed when the queue is empty; nil while no goroutine drains it
 }
 
 // New returns a logger for raft that writes to l through a Queue. A nil l means slog.Default().
@@ -41,7 +41,7 @@ func New(l Logger) (hclog.Logger, *Queue) {
 	if l == nil {
 		l = slog.Default()
 	}
-	q := &Queue{to: l}
+	q := &Queue{logger: l}
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off})
 	h.RegisterSink(q)
 	return h, q
@@ -52,20 +52,20 @@ func (q *Queue) Accept(name string, level hclog.Level, msg string, args ...any) 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.full && len(q.lines) > maxLines/2:
+	case q.dropping && len(q.lines) > maxLines/2:
 		return
 	case len(q.lines) == maxLines-1:
 		name, level, msg, args = "", hclog.Warn, "log lines dropped: the logger is too slow", nil
 	}
-	q.full = len(q.lines) == maxLines-1
-	q.lines = append(q.lines, func() { q.log(name, level, msg, args...) })
+	q.dropping = len(q.lines) == maxLines-1
+	q.lines = append(q.lines, func() { q.write(name, level, msg, args...) })
 	if q.done == nil {
 		q.done = make(chan struct{})
-		go q.pass()
+		go q.drain()
 	}
 }
 
-func (q *Queue) pass() {
+func (q *Queue) drain() {
 	for {
 		q.mu.Lock()
 		if len(q.lines) == 0 {
@@ -81,9 +81,9 @@ func (q *Queue) pass() {
 	}
 }
 
-// log passes on the lines without a level of their own too: the logger decides which ones it wants.
-func (q *Queue) log(name string, level hclog.Level, msg string, args ...any) {
-	if h, ok := q.to.(hclog.Logger); ok {
+// write passes one line to the logger, whatever its level. The logger does the filtering.
+func (q *Queue) write(name string, level hclog.Level, msg string, args ...any) {
+	if h, ok := q.logger.(hclog.Logger); ok {
 		if name != "" {
 			h = h.Named(name)
 		}
@@ -98,13 +98,13 @@ func (q *Queue) log(name string, level hclog.Level, msg string, args ...any) {
 	}
 	switch level {
 	case hclog.Error:
-		q.to.Error(msg, args...)
+		q.logger.Error(msg, args...)
 	case hclog.Warn:
-		q.to.Warn(msg, args...)
+		q.logger.Warn(msg, args...)
 	case hclog.Info:
-		q.to.Info(msg, args...)
+		q.logger.Info(msg, args...)
 	default:
-		q.to.Debug(msg, args...)
+		q.logger.Debug(msg, args...)
 	}
 }
 
@@ -116,10 +116,10 @@ func (q *Queue) Flush() {
 	if done == nil {
 		return
 	}
-	late := time.NewTimer(linesWait)
-	defer late.Stop()
+	timeout := time.NewTimer(flushTimeout)
+	defer timeout.Stop()
 	select {
 	case <-done:
-	case <-late.C:
+	case <-timeout.C:
 	}
 }

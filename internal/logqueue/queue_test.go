@@ -13,17 +13,17 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// A logger that is slower than what comes takes some of it, and hears once where lines are missing.
+// A logger that cannot keep up receives some of the lines, and one warning for each gap.
 func TestQueue_SlowLogger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &strings.Builder{}
-		h, q := New(slog.New(slog.NewTextHandler(slowly{log}, nil)))
+		h, q := New(slog.New(slog.NewTextHandler(slowWriter{log}, nil)))
 		const all = 8 * maxLines
 		for range all {
 			h.Info("something")
 			time.Sleep(time.Millisecond)
 		}
-		time.Sleep(time.Hour) // all lines have gone through
+		time.Sleep(time.Hour) // until the queue is empty
 		q.Flush()
 		missing := 0
 		got := slices.Collect(strings.Lines(log.String()))
@@ -33,15 +33,15 @@ func TestQueue_SlowLogger(t *testing.T) {
 			}
 		}
 		if len(got) < all/2 || missing == 0 || missing > all/maxLines {
-			t.Errorf("%d of %d lines came, of which %d say that some are missing", len(got), all, missing)
+			t.Errorf("%d of %d lines arrived, of which %d warn of dropped lines", len(got), all, missing)
 		}
 	})
 }
 
-// slowly takes 2 ms for each line.
-type slowly struct{ lines *strings.Builder }
+// slowWriter takes 2 ms for each line.
+type slowWriter struct{ lines *strings.Builder }
 
-func (s slowly) Write(line []byte) (int, error) {
+func (s slowWriter) Write(line []byte) (int, error) {
 	time.Sleep(2 * time.Millisecond)
 	return s.lines.Write(line)
 }

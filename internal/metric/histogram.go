@@ -1,4 +1,4 @@
-// Package metric counts, for monitoring. No decision rests on it.
+// Package metric provides the histogram that a node uses for monitoring. No decision depends on it.
 package metric
 
 import (
@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Histogram counts values by size. Safe for concurrent use.
+// Histogram counts values in buckets. It is safe for concurrent use.
 type Histogram struct {
 	bounds []float64
-	counts []atomic.Uint64 // by bound, and one for what is above all
+	counts []atomic.Uint64 // one per bound, and a last one for larger values
 	sum    atomic.Uint64   // bits of a float64
 }
 
-// NewHistogram returns a histogram of values up to each of the bounds, which rise.
+// NewHistogram returns a histogram with these upper bounds, which must be in increasing order.
 func NewHistogram(bounds ...float64) *Histogram {
 	return &Histogram{bounds: bounds, counts: make([]atomic.Uint64, len(bounds)+1)}
 }
 
-// Times returns a histogram of seconds, from half a millisecond to 16 seconds.
+// NewDurationHistogram returns a histogram of seconds, with bounds from half a millisecond to 16 seconds.
 func Times() *Histogram {
 	var bounds []float64
 	for s := 0.0005; s < 20; s *= 2 {
@@ -40,11 +40,10 @@ func (h *Histogram) Observe(v float64) {
 	}
 }
 
-// Since counts the time since began, in seconds.
+// ObserveSince counts the time since began, in seconds.
 func (h *Histogram) Since(began time.Time) { h.Observe(time.Since(began).Seconds()) }
 
-// Snapshot returns how many values were at most each bound, how many there were, and
-// their sum.
+// Snapshot returns the cumulative count for each bound, the total count, and the sum of the values.
 func (h *Histogram) Snapshot() (upTo map[float64]uint64, count uint64, sum float64) {
 	upTo = make(map[float64]uint64, len(h.bounds))
 	for i := range h.counts {

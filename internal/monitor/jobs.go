@@ -11,7 +11,7 @@ import (
 
 // Jobs implements web.Node. It reads this node's own state, so it works without a leader.
 func (o *Monitor) Jobs() []jobrecord.Status {
-	if o.cfg.Calls.Formed() == nil {
+	if o.cfg.Calls.ReplicaIfJoined() == nil {
 		return nil
 	}
 	view, _ := o.cfg.View()
@@ -22,7 +22,7 @@ func (o *Monitor) Jobs() []jobrecord.Status {
 			break
 		}
 	}
-	if !hasJobs { // spares a cluster with many leases the copy
+	if !hasJobs { // avoids copying the leases of a cluster without jobs
 		return nil
 	}
 	var leases []lease.Record

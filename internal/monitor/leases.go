@@ -11,67 +11,67 @@ import (
 )
 
 const (
-	pictureLimit = time.Second             // timeout of a request for the leader's view
-	pictureTime  = 1500 * time.Millisecond // how long a view is reused
+	viewTimeout = time.Second             // timeout of a request for the leader's view
+	viewMaxAge  = 1500 * time.Millisecond // how long a view is reused
 )
 
-// Look implements web.Node. Only one request to the leader is in flight, so that the views arrive
+// QueryLeader implements web.Node. Only one request to the leader is in flight, so that the views arrive
 // in order. Without names, a recent view is reused.
 func (o *Monitor) Look(ctx context.Context, names []string) (map[string]time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, pictureLimit)
+	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	o.mu.Lock()
-	lately := time.Since(o.asked) < pictureTime
+	isRecent := time.Since(o.viewRequestedAt) < viewMaxAge
 	o.mu.Unlock()
-	if len(names) == 0 && lately {
+	if len(names) == 0 && isRecent {
 		return nil, nil
 	}
 	select {
-	case o.turn <- struct{}{}:
-		defer func() { <-o.turn }()
+	case o.viewRequestSlot <- struct{}{}:
+		defer func() { <-o.viewRequestSlot }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	r, err := o.cfg.Calls.Replica(ctx)
+	r, err := o.cfg.Calls.AwaitReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
 	o.mu.Lock()
-	term, number := o.term, o.number
-	o.asked = time.Now()
+	term, number := o.viewTerm, o.viewNumber
+	o.viewRequestedAt = time.Now()
 	o.mu.Unlock()
-	p, err := r.Picture(ctx, term, number, names)
+	p, err := r.LeaderView(ctx, term, number, names)
 	if err != nil {
 		return nil, err
 	}
 	if r.Leader() == o.cfg.Members.Self() {
 		p.Missing = o.cfg.Members.Missing()
 	}
-	o.take(p)
-	left := make(map[string]time.Duration, len(names))
+	o.storeView(p)
+	remaining := make(map[string]time.Duration, len(names))
 	for _, s := range p.Leases {
 		if s.Token != 0 {
-			left[s.Name] = s.Remaining
+			remaining[s.Name] = s.Remaining
 		}
 	}
-	return left, nil
+	return remaining, nil
 }
 
-// Present implements web.Node. While the node is in no cluster there are no leases.
+// Present implements web.Node. It reports no leases before the node has joined a cluster.
 func (o *Monitor) Present() history.Present {
-	if o.cfg.Calls.Formed() == nil {
+	if o.cfg.Calls.ReplicaIfJoined() == nil {
 		return history.Present{Past: o.cfg.History.Past(), Leases: func(func(history.Lease) bool) {}}
 	}
 	view, past := o.cfg.View()
 	o.mu.Lock()
-	standings := maps.Clone(o.standings)
+	statuses := maps.Clone(o.statuses)
 	o.mu.Unlock()
 	return history.Present{Past: past, Index: view.Index(), Leases: func(yield func(history.Lease) bool) {
 		for l := range view.All("") {
 			if l.Token == 0 {
-				continue // it only keeps data
+				continue // the name has data but no grant
 			}
-			s := standings[l.Name]
+			s := statuses[l.Name]
 			since, _ := past.Live.Of(l.Token)
 			if !yield(history.Lease{
 				Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Since: since,
@@ -83,47 +83,47 @@ func (o *Monitor) Present() history.Present {
 	}}
 }
 
-// take stores the leader's view, and records what has changed since the last one.
-func (o *Monitor) take(p granter.Picture) {
+// storeView stores the leader's view, and records what has changed since the last one.
+func (o *Monitor) storeView(p granter.Picture) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.term, o.number, o.misses, o.missed = p.Term, p.Number, p.Missing, time.Now()
-	var news []history.Event
-	told := make(map[string]bool, len(p.Leases))
+	o.viewTerm, o.viewNumber, o.reportedMissing, o.reportedAt = p.Term, p.Number, p.Missing, time.Now()
+	var events []history.Event
+	reported := make(map[string]bool, len(p.Leases))
 	for _, s := range p.Leases {
-		told[s.Name] = true
-		news = append(news, o.stands(s)...)
+		reported[s.Name] = true
+		events = append(events, o.updateStatus(s)...)
 	}
 	if p.Whole {
-		for _, name := range slices.Sorted(maps.Keys(o.standings)) {
-			if !told[name] {
-				news = append(news, o.stands(granter.Standing{Name: name})...)
+		for _, name := range slices.Sorted(maps.Keys(o.statuses)) {
+			if !reported[name] {
+				events = append(events, o.updateStatus(granter.Standing{Name: name})...)
 			}
 		}
 	}
-	o.cfg.History.Add(news...)
+	o.cfg.History.Add(events...)
 }
 
-// stands stores the status of one lease, and returns its changes as events. o.mu is held.
-func (o *Monitor) stands(s granter.Standing) (news []history.Event) {
-	old := o.standings[s.Name]
+// updateStatus stores the status of one lease, and returns its changes as events. o.mu is held.
+func (o *Monitor) updateStatus(s granter.Standing) (events []history.Event) {
+	old := o.statuses[s.Name]
 	if !slices.Equal(old.Line, s.Line) {
-		news = append(news, history.Event{Kind: history.Waits, Name: s.Name, Line: s.Line})
+		events = append(events, history.Event{Kind: history.Waits, Name: s.Name, Line: s.Line})
 	}
 	if old.WantedBy != s.WantedBy {
-		news = append(news, history.Event{Kind: history.Wanted, Name: s.Name, Owner: s.WantedBy})
+		events = append(events, history.Event{Kind: history.Wanted, Name: s.Name, Owner: s.WantedBy})
 	}
 	if old.Silent != s.Silent || s.Silent && old.Token != s.Token {
 		kind := history.Heard
 		if s.Silent {
 			kind = history.Silent
 		}
-		news = append(news, history.Event{Kind: kind, Name: s.Name, TTL: s.Remaining})
+		events = append(events, history.Event{Kind: kind, Name: s.Name, TTL: s.Remaining})
 	}
 	if len(s.Line) == 0 && s.WantedBy == "" && !s.Silent {
-		delete(o.standings, s.Name)
+		delete(o.statuses, s.Name)
 	} else {
-		o.standings[s.Name] = s
+		o.statuses[s.Name] = s
 	}
-	return news
+	return events
 }

@@ -39,7 +39,7 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		gauge("raftlease_applied_index", "Latest log entry that this node has applied.", float64(s.AppliedIndex)),
 		gauge("raftlease_log_bytes", "Size of the Raft log.", float64(log)),
 		gauge("raftlease_snapshot_bytes", "Size of the newest snapshot.", float64(snapshot)),
-		spread("raftlease_write_seconds", "Duration of a disk write, including the flush and the wait for earlier writes.", writes),
+		histogram("raftlease_write_seconds", "Duration of a disk write, including the flush and the wait for earlier writes.", writes),
 	}
 	for _, kind := range []string{cluster.WarningSettings, cluster.WarningRegistry, cluster.WarningCertificate, cluster.WarningRules} {
 		warning := gauge("raftlease_warning", "1 while this node reports a warning of this kind: settings, registry, certificate or rules.", 0)
@@ -59,7 +59,7 @@ func (o *Monitor) Metrics() []cluster.Metric {
 			labelled(gauge("raftlease_limit_most", "Maximum of a limited resource.", float64(l.Most)), "of", l.Of),
 		)
 	}
-	r := o.cfg.Calls.Formed()
+	r := o.cfg.Calls.ReplicaIfJoined()
 	if r == nil {
 		return all
 	}
@@ -79,10 +79,10 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		labelled(counter(ended, endedHelp, float64(m.Released.Load())), "reason", "released"),
 		labelled(counter(ended, endedHelp, float64(m.Expired.Load())), "reason", "expired"),
 		labelled(counter(ended, endedHelp, float64(m.Broken.Load())), "reason", "broken"),
-		spread("raftlease_renewal_seconds", "Duration of a renewal at the leader.", m.Renewal),
-		spread("raftlease_renewal_left_ratio", "Fraction of the TTL that remained at a renewal; 0.67 is typical.", m.Left),
-		spread("raftlease_confirm_seconds", "Duration of a quorum check, in which a majority confirms the leader.", m.Confirmation),
-		spread("raftlease_expiry_lag_seconds", "Time from the end of an expired grant until its name was free.", m.Late),
+		histogram("raftlease_renewal_seconds", "Duration of a renewal at the leader.", m.Renewal),
+		histogram("raftlease_renewal_left_ratio", "Fraction of the TTL that remained at a renewal; 0.67 is typical.", m.Left),
+		histogram("raftlease_confirm_seconds", "Duration of a quorum check, in which a majority confirms the leader.", m.Confirmation),
+		histogram("raftlease_expiry_lag_seconds", "Time from the end of an expired grant until its name was free.", m.Late),
 	)
 }
 
@@ -99,7 +99,7 @@ func labelled(m cluster.Metric, label, of string) cluster.Metric {
 	return m
 }
 
-func spread(name, help string, h *metric.Histogram) cluster.Metric {
+func histogram(name, help string, h *metric.Histogram) cluster.Metric {
 	upTo, count, sum := h.Snapshot()
 	return cluster.Metric{Name: name, Help: help, Distribution: &cluster.Distribution{Count: count, Sum: sum, UpTo: upTo}}
 }

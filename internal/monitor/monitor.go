@@ -1,5 +1,5 @@
-// Package monitor collects what a node shows to people: the events and leases of the status page,
-// and the metrics. No decision about a lease rests on it.
+// Package monitor collects the events and leases of a node's status page, and its metrics. No decision about a lease
+// depends on it.
 package monitor
 
 import (
@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	checkInterval = time.Second     // between two checks of the members
-	missingLeast  = 2 * time.Second // of silence before a member counts as missing; at a start it has yet to respond
-	missingTime   = 3 * time.Second // how long the leader's list of missing members stays valid
+	checkInterval       = time.Second     // between two checks of the members
+	missingThreshold    = 2 * time.Second // of silence before a member counts as missing; allows for a start
+	missingReportMaxAge = 3 * time.Second // how long the leader's list of missing members stays valid
 )
 
 // Values of cluster.Status.State besides those of raft.
 const (
 	StateForming  = "forming" // the node knows of no cluster yet
-	StateWaiting  = "waiting" // for a majority of the cluster that it belongs to
+	StateWaiting  = "waiting" // the node waits for a majority of its cluster
 	StateStopping = "stopping"
 )
 
@@ -61,53 +61,53 @@ type Config struct {
 // Monitor observes one node, and implements web.Node. It is safe for concurrent use.
 type Monitor struct {
 	Node
-	cfg  Config
-	turn chan struct{} // held during a request for the leader's view
+	cfg             Config
+	viewRequestSlot chan struct{} // held during a request for the leader's view
 
-	mu        sync.Mutex
-	term      uint64 // of the latest leader view, as is number
-	number    uint64
-	asked     time.Time                   // when that view was requested
-	standings map[string]granter.Standing // leases with waiters, a handover or a silent holder, by name
-	misses    []string                    // server IDs that do not respond to the leader
-	missed    time.Time                   // when the leader reported them
-	lost      map[string]time.Time        // since when each missing server has been silent
+	mu              sync.Mutex
+	viewTerm        uint64 // term and number identify the latest leader view
+	viewNumber      uint64
+	viewRequestedAt time.Time                   // when that view was requested
+	statuses        map[string]granter.Standing // leases with waiters, a handover or a silent holder, by name
+	reportedMissing []string                    // server IDs that do not respond to the leader
+	reportedAt      time.Time                   // when the leader reported them
+	missingSince    map[string]time.Time        // since when each missing server has been silent
 }
 
 // New returns a Monitor. It records changes of leader and members only while Run runs.
 func New(cfg Config) *Monitor {
-	return &Monitor{Node: cfg.Node, cfg: cfg, turn: make(chan struct{}, 1), standings: map[string]granter.Standing{}, lost: map[string]time.Time{}}
+	return &Monitor{Node: cfg.Node, cfg: cfg, viewRequestSlot: make(chan struct{}, 1), statuses: map[string]granter.Standing{}, missingSince: map[string]time.Time{}}
 }
 
 // Run records changes of leader and missing members until ctx ends.
 func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
-	var leader, last string
-	gone := time.Now()
-	led := map[string]time.Time{} // until when each former leader was heard, by server ID
+	var leader, lastLeader string
+	leaderLostAt := time.Now()
+	ledUntil := map[string]time.Time{} // until when each former leader was heard, by server ID
 	for ctx.Err() == nil {
 		change := r.Change()
 		if id := r.Leader(); id != leader {
-			e := history.Event{Kind: history.Leader, Was: o.cfg.Members.Server(last).Node, Term: r.Stats().Term}
+			e := history.Event{Kind: history.Leader, Was: o.cfg.Members.Server(lastLeader).Node, Term: r.Stats().Term}
 			if id == "" {
-				gone = time.Now()
-				if heard := r.Stats().LastContact; last != o.cfg.Members.Self() && !heard.IsZero() {
-					gone = heard
+				leaderLostAt = time.Now()
+				if heard := r.Stats().LastContact; lastLeader != o.cfg.Members.Self() && !heard.IsZero() {
+					leaderLostAt = heard
 				}
-				e.At = gone
+				e.At = leaderLostAt
 			} else {
 				e.Node = o.cfg.Members.Server(id).Node
-				if leader == "" && last != "" {
-					e.Gap = time.Since(gone)
+				if leader == "" && lastLeader != "" {
+					e.Gap = time.Since(leaderLostAt)
 				}
-				last = id
+				lastLeader = id
 			}
 			if leader != "" {
-				led[leader] = cmp.Or(e.At, time.Now())
+				ledUntil[leader] = cmp.Or(e.At, time.Now())
 			}
 			leader = id
 			o.cfg.History.Add(e)
 		}
-		o.checkMembers(led)
+		o.checkMembers(ledUntil)
 		select {
 		case <-change:
 		case <-time.After(clock.UntilTick(checkInterval)):
@@ -116,36 +116,36 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 	}
 }
 
-// checkMembers records which members are missing, and which have returned. Followers probe each other
-// only every few seconds, so the end of its leadership dates the loss of a leader more exactly.
-func (o *Monitor) checkMembers(led map[string]time.Time) {
+// checkMembers records which members are missing, and which have returned. Followers probe each other only every few
+// seconds, so for a former leader, ledUntil gives a more exact time of its loss.
+func (o *Monitor) checkMembers(ledUntil map[string]time.Time) {
 	members, now := o.cfg.Members.Members(), time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	there := map[string]bool{}
+	isMember := map[string]bool{}
 	for _, m := range members {
-		there[m.Disk] = true
+		isMember[m.Disk] = true
 		silent := o.cfg.Members.Silent(m.Disk)
-		if silent == 0 && now.Sub(o.missed) < missingTime && slices.Contains(o.misses, m.Disk) && m.Disk != o.cfg.Members.Self() {
-			silent = missingLeast + now.Sub(o.missed)
+		if silent == 0 && now.Sub(o.reportedAt) < missingReportMaxAge && slices.Contains(o.reportedMissing, m.Disk) && m.Disk != o.cfg.Members.Self() {
+			silent = missingThreshold + now.Sub(o.reportedAt)
 		}
-		_, lost := o.lost[m.Disk]
+		_, lost := o.missingSince[m.Disk]
 		switch {
-		case silent >= missingLeast && !lost:
+		case silent >= missingThreshold && !lost:
 			since := now.Add(-silent)
-			if led[m.Disk].After(since) {
-				since = led[m.Disk]
+			if ledUntil[m.Disk].After(since) {
+				since = ledUntil[m.Disk]
 			}
-			o.lost[m.Disk] = since
+			o.missingSince[m.Disk] = since
 			o.cfg.History.Add(history.Event{Kind: history.Lost, At: since, Node: m.Node})
 		case silent == 0 && lost:
-			delete(o.lost, m.Disk)
+			delete(o.missingSince, m.Disk)
 			o.cfg.History.Add(history.Event{Kind: history.Back, Node: m.Node})
 		}
 	}
-	removed := func(disk string, _ time.Time) bool { return !there[disk] }
-	maps.DeleteFunc(o.lost, removed)
-	maps.DeleteFunc(led, removed)
+	removed := func(serverID string, _ time.Time) bool { return !isMember[serverID] }
+	maps.DeleteFunc(o.missingSince, removed)
+	maps.DeleteFunc(ledUntil, removed)
 }
 
 // Status implements web.Node. It marks members as silent exactly when the events do.
@@ -154,7 +154,7 @@ func (o *Monitor) Status() cluster.Status {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i, m := range s.Members {
-		if since, lost := o.lost[m.Server]; lost {
+		if since, lost := o.missingSince[m.Server]; lost {
 			s.Members[i].Silent = max(time.Since(since), time.Millisecond)
 		} else if s.State != StateWaiting {
 			s.Members[i].Silent = 0

@@ -27,7 +27,7 @@ type Credentials struct {
 	TLSName, TLSCert, TLSKey, TLSCA string
 }
 
-// A Namer returns what errors call a setting: its flag or its variable.
+// A Namer returns the name by which errors refer to a setting: its flag or its variable.
 type Namer func(setting string) string
 
 // Settings returns the settings that are stored in c.
@@ -35,7 +35,7 @@ func (c *Credentials) Settings() []Setting {
 	return []Setting{
 		{"secret-file", &c.SecretFile, Path, "file with the secret, reloaded when it changes; or set " + SecretVariable},
 		{"insecure", &c.Insecure, input.Bool, "allow unauthenticated, unencrypted connections beyond loopback"},
-		{"tls-name", &c.TLSName, plain, "use certificates instead of a secret: the DNS `name` in every node's certificate"},
+		{"tls-name", &c.TLSName, plainValue, "use certificates instead of a secret: the DNS `name` in every node's certificate"},
 		{"tls-cert", &c.TLSCert, Path, "PEM file with this process's certificate"},
 		{"tls-key", &c.TLSKey, Path, "PEM file with its private key"},
 		{"tls-ca", &c.TLSCA, Path, "PEM file of trusted CA certificates"},
@@ -88,9 +88,9 @@ func (c *Credentials) readSecretFile(name Namer) (string, error) {
 // secretsIn returns the secrets in a file or variable, separated by single spaces.
 func secretsIn(text string) string { return strings.Join(input.List(text), " ") }
 
-// WatchSecret calls set whenever the file holds another secret than current, until ctx ends. It reports a
-// failure to read or to set once, and keeps trying. It returns at once if there is no file, or if the file
-// is a pipe, which can be read only once.
+// WatchSecret calls set whenever the file holds a secret other than current, until ctx ends. It reports each failure to
+// read or to set once, and keeps trying. It returns at once if there is no file, or if the file is a pipe, which can be
+// read only once.
 func (c *Credentials) WatchSecret(ctx context.Context, name Namer, current string, set func(string) error, report func(error)) {
 	if s, err := os.Stat(c.SecretFile); c.SecretFile == "" || err == nil && !s.Mode().IsRegular() {
 		return

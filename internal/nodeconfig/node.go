@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// DefaultListen is the address of a node without the setting listen.
+// DefaultListen is the default of the setting "listen".
 const DefaultListen = "127.0.0.1:7400"
 
 // Node holds the settings of a node, except for its credentials.
@@ -23,27 +23,27 @@ type Node struct {
 func (n *Node) Settings() []Setting {
 	c := &n.Config
 	return []Setting{
-		{"id", &c.ID, plain, "name of the node in output and certificates (default: the host name)"},
+		{"id", &c.ID, plainValue, "name of the node in output and certificates (default: the host name)"},
 		{"dir", &c.Dir, Path, "data directory; each node needs its own"},
-		{"listen", &c.Listen, plain, "host:port for Raft and clients"},
-		{"cluster", &n.Cluster, plain, "cluster to form or join, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`"},
+		{"listen", &c.Listen, plainValue, "host:port for Raft and clients"},
+		{"cluster", &n.Cluster, plainValue, "cluster to form or join, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`"},
 		{"voters", &c.Voters, input.Integer, "number of voters with kube:NAME or DATABASE#NAME; must be odd (default 3)"},
 		{"first-token", &c.FirstToken, input.Integer, "lowest fencing token of a new cluster; no effect on one that has started (default: derived from the clock)"},
 		{"max-names", &c.Quota.Names, input.Integer, "maximum number of names with a lease or data; the same on all nodes (default 100000)"},
 		{"max-data", &c.Quota.Data, input.Size, "maximum size of the data of all names, in bytes; the same on all nodes (default 16777216)"},
-		{"log-store", &n.LogStore, plain, "where this node keeps the Raft log, `journal|boltdb`; the directory is converted at start"},
+		{"log-store", &n.LogStore, plainValue, "where this node keeps the Raft log, `journal|boltdb`; the directory is converted at start"},
 		{"rules", &c.Rules, Path, "`file` of access rules (default: every client may use every lease)"},
 	}
 }
 
-// wantCluster lists the forms of the setting cluster. It has no default, because a node cannot know by
-// itself whether a cluster already exists.
+// wantCluster lists the forms of the setting "cluster". It has no default, because a node cannot know by itself whether
+// a cluster already exists.
 const wantCluster = `founders:host:port,… (the addresses of all voters), kube:NAME (in Kubernetes), ` +
 	`DATABASE#NAME (a cluster record in a database, such as postgres://app@db/app#orders) ` +
 	`or alone (a single process); use the same value on all nodes`
 
-// ParseCluster returns the cluster that text names. It leaves the form DATABASE#NAME to inDatabase. Its
-// own errors do not show a text that may contain a password.
+// ParseCluster returns the cluster that text names. It passes the form DATABASE#NAME to inDatabase. Its own errors omit
+// text if it may contain a password.
 func ParseCluster(text string, inDatabase func(database, name string) (raftlease.Cluster, error)) (raftlease.Cluster, error) {
 	kind, value, _ := strings.Cut(text, ":")
 	kind, value = strings.ToLower(strings.TrimSpace(kind)), input.Value(value)
@@ -64,7 +64,7 @@ func ParseCluster(text string, inDatabase func(database, name string) (raftlease
 	return raftlease.Cluster{}, f.Err()
 }
 
-// ParseLogStore returns the journal or the one of others that has this name.
+// ParseLogStore returns the log store with this name: the journal, or one of others.
 func ParseLogStore(name string, others ...raftlease.LogStore) (raftlease.LogStore, error) {
 	for _, s := range append([]raftlease.LogStore{{}}, others...) {
 		if strings.EqualFold(name, s.String()) {
@@ -76,7 +76,8 @@ func ParseLogStore(name string, others ...raftlease.LogStore) (raftlease.LogStor
 	return raftlease.LogStore{}, f.Err()
 }
 
-// SettingOf returns the name that the setting for a field of raftlease.Config has, if there is one.
+// SettingOf returns the name of the setting that corresponds to a field of raftlease.Config. It does not check that the
+// setting exists.
 func SettingOf(field string) string {
 	name := strings.ToLower(field)
 	if name == "firsttoken" {

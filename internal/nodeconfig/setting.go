@@ -61,7 +61,7 @@ func (s Setting) Set(text string) error {
 	return nil
 }
 
-func plain(text string) (string, error) { return input.Value(text), nil }
+func plainValue(text string) (string, error) { return input.Value(text), nil }
 
 // Path expands ~ and ~user, which no shell does in --dir=~/data or in a unit file.
 //
@@ -82,7 +82,7 @@ func Path(text string) (string, error) {
 		}
 		return home + path[len(first):], nil
 	default:
-		if u, err := user.Lookup(name); err == nil { // otherwise a shell keeps it, too
+		if u, err := user.Lookup(name); err == nil { // like a shell, keep an unknown ~user
 			return u.HomeDir + path[len(first):], nil
 		}
 	}

@@ -10,57 +10,57 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestReplica_AppendsWhenTheyAreDue(t *testing.T) {
+func TestTransport_NonVotersWaitForTheCommit(t *testing.T) {
 	change := func(ids ...string) []byte {
 		return raft.EncodeConfiguration(raft.Configuration{Servers: members(ids...)})
 	}
 	for _, c := range []struct {
-		name   string
-		to     string
-		entry  raft.Log // the first that is not committed yet
-		behind bool     // it is committed
-		now    bool
+		name      string
+		to        string
+		entry     raft.Log // the first uncommitted entry
+		committed bool     // send the last committed index instead
+		atOnce    bool
 	}{
-		{name: "a voter gets everything", to: "a", now: true},
-		{name: "one without a vote waits for the commit", to: "n1"},
-		{name: "and not for what is committed", to: "n1", behind: true, now: true},
-		{name: "so does one that is no member", to: "stranger"},
-		{name: "one that gets a vote is needed for that", to: "n1", now: true,
+		{name: "a voter gets everything", to: "a", atOnce: true},
+		{name: "a non-voter waits for the commit", to: "n1"},
+		{name: "a non-voter gets committed entries", to: "n1", committed: true, atOnce: true},
+		{name: "a non-member waits for the commit", to: "unknown"},
+		{name: "a non-voter gets its own promotion", to: "n1", atOnce: true,
 			entry: raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{server("a"), server("n1")}})}},
-		{name: "one that loses its vote waits, though raft has not used the change yet", to: "a",
+		{name: "a demoted voter waits, although raft has not adopted the change yet", to: "a",
 			entry: raft.Log{Type: raft.LogConfiguration, Data: change("n1")}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := leads(t)
+				trans := startLeader(t)
 				e := c.entry
-				e.Term, e.Index = r.raft.CurrentTerm(), r.raft.CommitIndex()+1
-				if c.behind {
+				e.Term, e.Index = trans.raft.CurrentTerm(), trans.raft.CommitIndex()+1
+				if c.committed {
 					e.Index--
 				}
 				due := make(chan error, 1)
 				began := time.Now()
 				go func() {
-					due <- r.untilDue(c.to, &raft.AppendEntriesRequest{Term: e.Term, Entries: []*raft.Log{&e}})
+					due <- trans.waitUntilSendable(c.to, &raft.AppendEntriesRequest{Term: e.Term, Entries: []*raft.Log{&e}})
 				}()
 				time.Sleep(time.Second)
 				select {
 				case err := <-due:
-					if err != nil || !c.now {
+					if err != nil || !c.atOnce {
 						t.Errorf("sent before it was committed: %v", err)
 					}
 				default:
-					if c.now {
+					if c.atOnce {
 						t.Error("held back")
 					}
-					if err := r.raft.Apply(nil, 0).Error(); err != nil {
+					if err := trans.raft.Apply(nil, 0).Error(); err != nil {
 						t.Fatal(err)
 					}
-					if err := <-due; err != nil || time.Since(began) > time.Second+2*commitLook {
+					if err := <-due; err != nil || time.Since(began) > time.Second+2*commitPollInterval {
 						t.Errorf("sent %v after it was committed: %v", time.Since(began)-time.Second, err)
 					}
 				}
-				if err := r.raft.Shutdown().Error(); err != nil {
+				if err := trans.raft.Shutdown().Error(); err != nil {
 					t.Error(err)
 				}
 			})
@@ -68,22 +68,21 @@ func TestReplica_AppendsWhenTheyAreDue(t *testing.T) {
 	}
 }
 
-// An append that waits keeps nobody from closing, and is not sent by a leader that was
-// deposed: its entry may be replaced.
-func TestReplica_AppendsNothingInALaterTerm(t *testing.T) {
+// A waiting append does not block the shutdown. A deposed leader does not send it, because its entry may be replaced.
+func TestTransport_DropsAWaitingAppendAfterItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := leads(t)
-		term, next := r.raft.CurrentTerm(), r.raft.CommitIndex()+1
+		trans := startLeader(t)
+		term, next := trans.raft.CurrentTerm(), trans.raft.CommitIndex()+1
 		req := &raft.AppendEntriesRequest{Term: term - 1, Entries: []*raft.Log{{Index: next - 1, Term: term - 1}}}
-		if err := r.untilDue("n1", req); !errors.Is(err, raft.ErrLeadershipLost) {
+		if err := trans.waitUntilSendable("n1", req); !errors.Is(err, raft.ErrLeadershipLost) {
 			t.Errorf("entries of an earlier term: %v, want %v", err, raft.ErrLeadershipLost)
 		}
 		due := make(chan error, 1)
 		go func() {
-			due <- r.untilDue("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: next, Term: term}}})
+			due <- trans.waitUntilSendable("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: next, Term: term}}})
 		}()
 		time.Sleep(time.Second)
-		if err := r.raft.Shutdown().Error(); err != nil {
+		if err := trans.raft.Shutdown().Error(); err != nil {
 			t.Error(err)
 		}
 		if err := <-due; !errors.Is(err, raft.ErrLeadershipLost) {
@@ -99,23 +98,23 @@ func (snapshotPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.Ins
 	return nil
 }
 
-func TestReplica_SendsNothingBeforeAnAdditionHasCommitted(t *testing.T) {
+func TestTransport_SendsNothingBeforeAnAdditionCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := leads(t)
-		defer func() { _ = r.raft.Shutdown().Error() }()
-		r.Transport = snapshotPeer{}
-		trans, term := r, r.raft.CurrentTerm()
+		trans := startLeader(t)
+		defer func() { _ = trans.raft.Shutdown().Error() }()
+		trans.Transport = snapshotPeer{}
+		term := trans.raft.CurrentTerm()
 		for what, send := range map[string]func() error{
 			"committed entries": func() error {
-				return r.untilDue("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 1, Term: 1}}})
+				return trans.waitUntilSendable("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 1, Term: 1}}})
 			},
 			"a snapshot": func() error {
 				return trans.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{Term: term}, nil, nil)
 			},
 		} {
 			began := time.Now()
-			r.adding.Store(new("n1"))
-			time.AfterFunc(time.Second, func() { r.adding.Store(nil) })
+			trans.pendingAddition.Store(new("n1"))
+			time.AfterFunc(time.Second, func() { trans.pendingAddition.Store(nil) })
 			if err := send(); err != nil || time.Since(began) < time.Second {
 				t.Errorf("sent %s after %v: %v", what, time.Since(began), err)
 			}

@@ -18,8 +18,8 @@ func Bootstrap(conf *raft.Config, disk *raftstore.Store, trans raft.Transport, f
 	if err != nil || len(snaps) > 0 {
 		return err
 	}
-	// A crash in the middle of a bootstrap leaves a term without a log, which
-	// raft takes for state. This disk has not voted: raft has never run on it.
+	// A crash in the middle of a bootstrap leaves a term without a log, which raft takes for existing state. Resetting
+	// the term is safe: raft has never run on this store, so it has not voted.
 	if has, err := disk.HasState(); err != nil {
 		return err
 	} else if has {

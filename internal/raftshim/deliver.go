@@ -7,15 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft compares what a leader sends with the log alone. Beside a snapshot that is not enough: the log may be
-// shorter, or have entries behind it that were never committed. The rules here are those of the paper (figures 2
-// and 13). They rest on this: all up to a snapshot is committed, so every leader that raft follows has the same.
+// raft checks a leader's message against its log only. That is not enough on a server with a snapshot: the log may end
+// before the snapshot does, or continue with entries that were never committed. This file applies the rules of the Raft
+// paper (figures 2 and 13). They hold because all entries up to a snapshot are committed, so every leader that raft
+// follows has the same ones.
 
-// deliver gives raft one message at a time, so that the log is as it was looked at.
-func (t *raftTransport) deliver() {
+// deliverLoop passes one message at a time to raft, so that the log cannot change between the checks in deliverOne and
+// raft's handling of the message.
+func (t *raftTransport) deliverLoop() {
 	for {
 		select {
-		case rpc := <-t.next:
+		case rpc := <-t.toDeliver:
 			if !t.deliverOne(rpc) {
 				return
 			}
@@ -25,55 +27,56 @@ func (t *raftTransport) deliver() {
 	}
 }
 
-// deliverOne passes a message to raft and its response to the sender. It reports whether raft can go on.
+// deliverOne passes a message to raft and its response to the sender. It reports whether raft can continue.
 func (t *raftTransport) deliverOne(rpc raft.RPC) bool {
-	switch q := rpc.Command.(type) {
+	switch req := rpc.Command.(type) {
 	case localCommand:
-		q.run()
+		req.run()
 		return true
 	case *raft.RequestVoteRequest:
-		return t.deliverVote(rpc, *q)
+		return t.deliverVote(rpc, *req)
 	case *raft.AppendEntriesRequest:
-		rpc.Command = behind(t.snapshotIndex(), *q)
+		rpc.Command = trimToSnapshot(t.snapshotIndex(), *req)
 	case *raft.InstallSnapshotRequest:
-		if t.has(q.LastLogIndex, q.LastLogTerm) {
-			t.work.Go(func() { t.skip(rpc) })
+		if t.hasEntry(req.LastLogIndex, req.LastLogTerm) {
+			t.goroutines.Go(func() { t.discardSnapshot(rpc) })
 			return true
 		}
 	}
-	a, ok := t.exchange(rpc)
+	response, ok := t.callRaft(rpc)
 	if !ok {
 		return false
 	}
-	rpc.RespChan <- a
-	// The log stands on that snapshot, and the machine does not. A start restores it.
-	if a.Error != nil && rpc.Reader != nil && t.snapshotIndex() > t.raft.AppliedIndex() {
-		if t.cfg.Running.Err() == nil { // else Close has ended the restore
-			t.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", a.Error))
+	rpc.RespChan <- response
+	// The store has the snapshot, but the state machine could not restore it, and would skip the entries that the
+	// snapshot covers. A restart restores it.
+	if response.Error != nil && rpc.Reader != nil && t.snapshotIndex() > t.raft.AppliedIndex() {
+		if t.cfg.Running.Err() == nil { // otherwise the shutdown has interrupted the restore
+			t.cfg.Failed(fmt.Errorf("the leader's snapshot was stored but could not be restored: %w: restart this node", response.Error))
 		}
 		return false
 	}
 	return true
 }
 
-// exchange passes a message to raft and waits for its response. It reports false if raft has stopped.
-// Only deliver's goroutine calls it.
-func (t *raftTransport) exchange(rpc raft.RPC) (raft.RPCResponse, bool) {
-	rpc.RespChan = t.responses
+// callRaft passes a message to raft and waits for its response. It reports false if raft has stopped. Only
+// deliverLoop's goroutine calls it.
+func (t *raftTransport) callRaft(rpc raft.RPC) (raft.RPCResponse, bool) {
+	rpc.RespChan = t.fromRaft
 	select {
-	case t.received <- rpc:
+	case t.toRaft <- rpc:
 	case <-t.ctx.Done():
 		return raft.RPCResponse{}, false
 	}
 	select {
-	case a := <-t.responses:
+	case a := <-t.fromRaft:
 		return a, true
 	case <-t.ctx.Done():
 		return raft.RPCResponse{}, false
 	}
 }
 
-// snapshotIndex returns that of the newest snapshot, 0 for none.
+// snapshotIndex returns the last index of the newest snapshot, or 0 if there is none.
 func (t *raftTransport) snapshotIndex() uint64 {
 	if newest, _ := t.cfg.Store.Snapshots.List(); len(newest) > 0 {
 		return newest[0].Index
@@ -81,31 +84,32 @@ func (t *raftTransport) snapshotIndex() uint64 {
 	return 0
 }
 
-// behind returns an append as raft has to see it beside a snapshot at index.
+// trimToSnapshot adjusts an append for a server whose newest snapshot ends at index.
 //
-// It commits nothing beyond its own entries: raft would commit up to the end of the log, which may be
-// another leader's (G1). And it has neither entries nor a previous one up to index: raft would refuse those, and
-// get the same snapshot again without end (upstream issue 697).
-func behind(index uint64, q raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	count := uint64(len(q.Entries))
-	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+count)
-	if q.PrevLogEntry <= index {
-		q.Entries = q.Entries[min(index-q.PrevLogEntry, count):]
-		q.PrevLogEntry, q.PrevLogTerm = 0, 0
+// The result commits nothing beyond its own entries, because raft would commit up to the end of its log, which may come
+// from another leader (G1). It also refers to no entry up to index, not even as the previous entry: raft would reject
+// such an append, and the leader would send the same snapshot forever (upstream issue 697).
+func trimToSnapshot(index uint64, req raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	count := uint64(len(req.Entries))
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+count)
+	if req.PrevLogEntry <= index {
+		req.Entries = req.Entries[min(index-req.PrevLogEntry, count):]
+		req.PrevLogEntry, req.PrevLogTerm = 0, 0
 	}
-	return &q
+	return &req
 }
 
-// has reports whether this server has the committed entry at index, which is of term, and all before it.
-func (t *raftTransport) has(index, term uint64) bool {
+// hasEntry reports whether this server has the committed entry with this index and term, and all entries before it.
+func (t *raftTransport) hasEntry(index, term uint64) bool {
 	var e raft.Log
 	return t.cfg.Store.Logs.GetLog(index, &e) == nil && e.Term == term || index <= t.snapshotIndex()
 }
 
-// skip answers a snapshot that this server has, which is true in any term. Its sender has missed an answer, or has
-// given up on it long ago. raft would go back to it: to its members, although the log may have later ones (G1), and
-// to its index, and panic over entries that the log has no more.
-func (t *raftTransport) skip(snapshot raft.RPC) {
+// discardSnapshot acknowledges a snapshot whose entries this server already has, which is correct in any term. The
+// sender has missed a response, or abandoned this request long ago. raft would roll back to the snapshot: it would take
+// its configuration although the log may have a later one (G1), and take its index and then panic over entries that the
+// log no longer has.
+func (t *raftTransport) discardSnapshot(snapshot raft.RPC) {
 	_, err := io.Copy(io.Discard, snapshot.Reader)
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 	snapshot.Respond(&raft.InstallSnapshotResponse{RPCHeader: header, Term: t.raft.CurrentTerm(), Success: err == nil}, err)

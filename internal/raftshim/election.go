@@ -9,21 +9,21 @@ import (
 	"github.com/raftlease/raftlease/internal/failover"
 )
 
-// raft's timers never fire, and it has no call to start an election or to step down. This file does both
-// with messages that it makes up: TimeoutNow, and a heartbeat that names no leader. The heartbeat has no
-// entries and no commit index, so it can only raise the term, end a leadership or clear the known leader.
-// Raft permits each of these at any time (rule 21).
+// raft's timers never fire, and it has no call to start an election or to step down. This file does both with synthetic
+// messages: TimeoutNow, and a heartbeat that names no leader. The heartbeat has no entries and no commit index, so it
+// can only raise the term, end a leadership or clear the known leader. Raft permits each of these at any time (rule
+// 21).
 
 // voteRetryPause is the time before a vote request that has failed is sent again.
 const voteRetryPause = 100 * time.Millisecond
 
-// anonymous is the header of a message that names no sender.
-var anonymous = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
+// anonymousHeader is the header of a message that names no sender.
+var anonymousHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 
-// localCommand runs on deliver's goroutine, in order with the incoming messages.
+// localCommand runs on deliverLoop's goroutine, in order with the incoming messages.
 type localCommand struct {
-	run      func()
-	election bool // it starts an election
+	run            func()
+	startsElection bool // the command starts an election
 }
 
 // localRaft implements failover.Raft.
@@ -54,7 +54,7 @@ func (l localRaft) Change() <-chan struct{} { return l.t.cfg.Host.Change() }
 
 func (l localRaft) Campaign(term, above uint64) {
 	done := make(chan struct{})
-	l.t.submit(localCommand{election: true, run: func() {
+	l.t.submitCommand(localCommand{startsElection: true, run: func() {
 		defer close(done)
 		l.t.campaign(term, above)
 	}})
@@ -66,7 +66,7 @@ func (l localRaft) Campaign(term, above uint64) {
 
 func (l localRaft) ForgetLeader(term uint64) {
 	t := l.t
-	l.t.submit(localCommand{run: func() {
+	l.t.submitCommand(localCommand{run: func() {
 		_, leader := t.raft.LeaderWithID()
 		if leader != "" && string(leader) != t.cfg.Self && t.detector.Silent() {
 			l.t.becomeFollower(term)
@@ -75,24 +75,24 @@ func (l localRaft) ForgetLeader(term uint64) {
 }
 
 func (l localRaft) StepDown(term uint64) {
-	l.t.submit(localCommand{run: func() {
+	l.t.submitCommand(localCommand{run: func() {
 		if l.t.leadsIn(term) {
 			l.t.becomeFollower(term)
 		}
 	}})
 }
 
-// submit queues a command behind the messages that have arrived.
-func (t *raftTransport) submit(command localCommand) {
+// submitCommand queues a command behind the messages that have arrived.
+func (t *raftTransport) submitCommand(command localCommand) {
 	select {
-	case t.local <- command:
+	case t.localCommands <- command:
 	case <-t.ctx.Done():
 	}
 }
 
 // becomeFollower makes raft a follower in term that knows no leader. raft ignores an earlier term.
 func (t *raftTransport) becomeFollower(term uint64) {
-	t.exchange(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: anonymous, Term: term}})
+	t.callRaft(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: anonymousHeader, Term: term}})
 }
 
 // campaign starts an election in a term above both arguments, and waits until raft has stored its vote.
@@ -101,60 +101,59 @@ func (t *raftTransport) campaign(term, above uint64) {
 	if state == raft.Leader || t.raft.CurrentTerm() != term {
 		return
 	}
-	if state == raft.Candidate { // which ignores TimeoutNow, and leaves that state only for a higher term
+	if state == raft.Candidate { // a candidate ignores TimeoutNow, and steps down only for a higher term
 		above = max(above, term+1)
 	}
 	if above > term {
 		t.becomeFollower(above)
 	}
-	t.exchange(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: anonymous}})
-	t.becomeFollower(0) // has no effect, and is answered after the vote is stored
+	t.callRaft(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: anonymousHeader}})
+	t.becomeFollower(0) // has no effect, but raft responds only after it has stored its vote
 }
 
-// acceptTransfer turns a TimeoutNow into a command that starts the election. The message names no term,
-// so one that is late or repeated is recognized by its sender not being the leader.
-func (t *raftTransport) acceptTransfer(rpc raft.RPC, q *raft.TimeoutNowRequest) raft.RPC {
+// acceptTransfer turns a TimeoutNow into a command that starts the election. The message names no term, so the command
+// ignores a late or repeated one by checking that its sender is still the leader.
+func (t *raftTransport) acceptTransfer(rpc raft.RPC, req *raft.TimeoutNowRequest) raft.RPC {
 	return raft.RPC{Command: localCommand{run: func() {
-		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: anonymous}, nil)
-		if _, leader := t.raft.LeaderWithID(); string(leader) != string(q.ID) {
+		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: anonymousHeader}, nil)
+		if _, leader := t.raft.LeaderWithID(); string(leader) != string(req.ID) {
 			return
 		}
-		stored := t.detector.Voting(t.cfg.Self)
+		endVote := t.detector.BeginVote(t.cfg.Self)
 		t.campaign(t.raft.CurrentTerm(), 0)
-		stored(true)
+		endVote(true)
 	}}}
 }
 
-// answerPreVote responds with the failure detector's decision, and with this server's own term.
-func (t *raftTransport) answerPreVote(rpc raft.RPC, q *raft.RequestPreVoteRequest) {
-	granted := t.detector.PreVote(string(q.ID), q.Term, failover.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
-	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: anonymous, Term: t.raft.CurrentTerm(), Granted: granted}, nil)
+// respondToPreVote responds with the failure detector's decision, and with this server's own term.
+func (t *raftTransport) respondToPreVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) {
+	granted := t.detector.PreVote(string(req.ID), req.Term, failover.Position{Term: req.LastLogTerm, Index: req.LastLogIndex})
+	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: anonymousHeader, Term: t.raft.CurrentTerm(), Granted: granted}, nil)
 }
 
-// deliverVote passes a vote request to raft, and reports whether raft can go on.
+// deliverVote passes a vote request to raft, and reports whether raft can continue.
 //
-// raft refuses a candidate that has no vote in its own latest configuration. That configuration may
-// never have been committed, and two servers could refuse each other forever. In Raft a vote depends on
-// term and log alone (Ongaro's dissertation, 4.2.2), so the request reaches raft without the candidate's
-// ID. raft remembers its vote by the address.
-func (t *raftTransport) deliverVote(rpc raft.RPC, q raft.RequestVoteRequest) bool {
-	stored := t.detector.Voting(string(q.ID))
-	q.ID = nil
-	a, ok := t.exchange(raft.RPC{Command: &q})
-	vote, _ := a.Response.(*raft.RequestVoteResponse)
-	stored(vote != nil && vote.Granted)
+// raft rejects a candidate that has no vote in its own latest configuration. That configuration may never have been
+// committed, and two servers could reject each other forever. In Raft a vote depends on term and log alone (Ongaro's
+// dissertation, 4.2.2), so the request reaches raft without the candidate's ID. raft remembers its vote by the address.
+func (t *raftTransport) deliverVote(rpc raft.RPC, req raft.RequestVoteRequest) bool {
+	endVote := t.detector.BeginVote(string(req.ID))
+	req.ID = nil
+	response, ok := t.callRaft(raft.RPC{Command: &req})
+	vote, _ := response.Response.(*raft.RequestVoteResponse)
+	endVote(vote != nil && vote.Granted)
 	if ok {
-		rpc.RespChan <- a
+		rpc.RespChan <- response
 	}
 	return ok
 }
 
-// RequestVote implements raft.Transport. raft asks once, so a request that fails is repeated here until
+// RequestVote implements raft.Transport. raft requests each vote only once, so a failed request is retried here until
 // the election is decided.
-func (t *raftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+func (t *raftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestVoteRequest, res *raft.RequestVoteResponse) error {
 	<-t.started
 	for {
-		err := t.Transport.RequestVote(id, at, q, a)
+		err := t.Transport.RequestVote(id, at, req, res)
 		if err == nil {
 			return nil
 		}
@@ -163,7 +162,7 @@ func (t *raftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *
 		case <-t.cfg.Running.Done():
 			return err
 		}
-		if _, leader := t.raft.LeaderWithID(); leader != "" || t.raft.CurrentTerm() != q.Term || t.raft.State() != raft.Candidate {
+		if _, leader := t.raft.LeaderWithID(); leader != "" || t.raft.CurrentTerm() != req.Term || t.raft.State() != raft.Candidate {
 			return err
 		}
 	}

@@ -24,9 +24,9 @@ import (
 
 var followerRuns = flag.Uint64("follower.runs", 300, "number of random histories that a follower receives")
 
-// A follower receives anything that leaders can send, also late and twice, while it takes snapshots
+// A follower receives anything that leaders can send, including late and duplicate messages, while it takes snapshots
 // and crashes. It applies only committed entries, and ends with the last leader's state and members.
-func TestReplica_RandomHistories(t *testing.T) {
+func TestFollower_RandomHistories(t *testing.T) {
 	runs := *followerRuns
 	if testing.Short() {
 		runs = min(runs, 20)
@@ -52,7 +52,7 @@ func runHistory(seed uint64) error {
 			return fmt.Errorf("step %d: %w", step, err)
 		}
 		synctest.Wait()
-		if committed, _ := h.upTo(h.commit); !bytes.HasPrefix(committed, f.fsm.read()) {
+		if committed, _ := h.stateAt(h.commit); !bytes.HasPrefix(committed, f.fsm.read()) {
 			return fmt.Errorf("step %d: the follower has applied\n%s\nbut the committed entries are\n%s", step, f.fsm.read(), committed)
 		}
 	}
@@ -62,13 +62,13 @@ func runHistory(seed uint64) error {
 	if err := f.catchUp(h); err != nil {
 		return err
 	}
-	if err := f.matches(h); err != nil {
+	if err := f.checkMatches(h); err != nil {
 		return err
 	}
 	if err := f.restart(); err != nil {
 		return err
 	}
-	return f.matches(h)
+	return f.checkMatches(h)
 }
 
 // randomFollower is the server "a". It never starts an election.
@@ -76,7 +76,7 @@ type randomFollower struct {
 	rng       *rand.Rand
 	disk      *memoryDisk
 	transport *raftTransport // nil while it is stopped
-	leader    *scripted
+	leader    *scriptedLeader
 	fsm       *concatFSM
 	snapshots sync.WaitGroup
 }
@@ -86,12 +86,12 @@ func (f *randomFollower) stop() {
 		f.transport = nil
 		f.snapshots.Wait()
 		_ = r.raft.Shutdown().Error()
-		r.end()
+		r.stopAndWait()
 		_ = r.cfg.Store.Close()
 	}
 }
 
-// restart starts the follower from its disk, or from what a crash has left of it.
+// restart starts the follower from its disk, or from the disk's contents at the time of a crash.
 func (f *randomFollower) restart() error {
 	f.stop()
 	if f.disk.crashed != nil {
@@ -101,7 +101,7 @@ func (f *randomFollower) restart() error {
 	if err != nil {
 		return err
 	}
-	f.leader, f.fsm = &scripted{sent: make(chan raft.RPC)}, &concatFSM{pause: time.Duration(f.rng.IntN(20)) * time.Millisecond}
+	f.leader, f.fsm = &scriptedLeader{incoming: make(chan raft.RPC)}, &concatFSM{pause: time.Duration(f.rng.IntN(20)) * time.Millisecond}
 	_, f.leader.InmemTransport = raft.NewInmemTransport("a")
 	r := newRaftTransport(Config{
 		Self: "a", Store: store, Transport: f.leader, Logger: hclog.NewNullLogger(), SilenceTimeout: time.Hour,
@@ -126,7 +126,7 @@ func (f *randomFollower) deliver(m leaderMessage) bool { return f.leader.send(m(
 func (f *randomFollower) step(h *leaderHistory) error {
 	rng, node := f.rng, f.transport.raft
 	send := func(m leaderMessage) {
-		if h.sent = append(h.sent, m); rng.IntN(4) > 0 { // else it is delayed or lost
+		if h.sent = append(h.sent, m); rng.IntN(4) > 0 { // otherwise the message is delayed or lost
 			f.deliver(m)
 		}
 	}
@@ -138,7 +138,7 @@ func (f *randomFollower) step(h *leaderHistory) error {
 			h.add(raft.LogCommand)
 		}
 	case n < 32:
-		if _, members := h.upTo(h.last()); members.Index <= h.commit && h.log()[h.commit].Term == h.term {
+		if _, members := h.stateAt(h.last()); members.Index <= h.commit && h.log()[h.commit].Term == h.term {
 			h.add(raft.LogConfiguration)
 		}
 	case n < 42:
@@ -183,11 +183,11 @@ func (f *randomFollower) catchUp(h *leaderHistory) error {
 	return nil
 }
 
-// matches sends the commit index, and compares the follower's state and members with the leader's.
-func (f *randomFollower) matches(h *leaderHistory) error {
+// checkMatches sends the commit index, and compares the follower's state and members with the leader's.
+func (f *randomFollower) checkMatches(h *leaderHistory) error {
 	f.deliver(h.appendEntries(h.commit, 0))
 	synctest.Wait()
-	state, members := h.upTo(h.commit)
+	state, members := h.stateAt(h.commit)
 	got, want := f.transport.servers(), raft.DecodeConfiguration(members.Data).Servers
 	if !bytes.Equal(f.fsm.read(), state) || !slices.Equal(got, want) {
 		return fmt.Errorf("the follower ends with %v and\n%s\nwant %v and\n%s", got, f.fsm.read(), want, state)
@@ -200,7 +200,7 @@ func (f *randomFollower) matches(h *leaderHistory) error {
 type leaderHistory struct {
 	rng          *rand.Rand
 	term, commit uint64
-	logs         [][]*raft.Log // of all leaders, the current one last; entry i is at position i
+	logs         [][]*raft.Log // the logs of all leaders, the current one last; entry i is at position i
 	sent         []leaderMessage
 }
 
@@ -217,8 +217,8 @@ func newLeaderHistory(rng *rand.Rand) *leaderHistory {
 func (h *leaderHistory) log() []*raft.Log { return h.logs[len(h.logs)-1] }
 func (h *leaderHistory) last() uint64     { return uint64(len(h.log()) - 1) }
 
-// upTo returns the state and the latest configuration entry at an index of the current leader's log.
-func (h *leaderHistory) upTo(index uint64) (state []byte, members *raft.Log) {
+// stateAt returns the state and the latest configuration entry at an index of the current leader's log.
+func (h *leaderHistory) stateAt(index uint64) (state []byte, members *raft.Log) {
 	for _, e := range h.log()[1 : index+1] {
 		if e.Type == raft.LogConfiguration {
 			members = e
@@ -254,16 +254,16 @@ func (h *leaderHistory) elect() {
 
 func (h *leaderHistory) appendEntries(prev, count uint64) leaderMessage {
 	q := raft.AppendEntriesRequest{
-		RPCHeader: fromB, Term: h.term, PrevLogEntry: prev, PrevLogTerm: h.log()[prev].Term, LeaderCommitIndex: h.commit,
+		RPCHeader: leaderHeader, Term: h.term, PrevLogEntry: prev, PrevLogTerm: h.log()[prev].Term, LeaderCommitIndex: h.commit,
 		Entries: h.log()[prev+1 : min(prev+count, h.last())+1],
 	}
 	return func() raft.RPC { return raft.RPC{Command: new(q)} }
 }
 
 func (h *leaderHistory) installSnapshot(index uint64) leaderMessage {
-	state, members := h.upTo(index)
+	state, members := h.stateAt(index)
 	q := raft.InstallSnapshotRequest{
-		RPCHeader: fromB, SnapshotVersion: 1, Term: h.term, LastLogIndex: index, LastLogTerm: h.log()[index].Term,
+		RPCHeader: leaderHeader, SnapshotVersion: 1, Term: h.term, LastLogIndex: index, LastLogTerm: h.log()[index].Term,
 		Configuration: members.Data, ConfigurationIndex: members.Index, Size: int64(len(state)),
 	}
 	return func() raft.RPC { return raft.RPC{Command: new(q), Reader: bytes.NewReader(state)} }
@@ -271,7 +271,7 @@ func (h *leaderHistory) installSnapshot(index uint64) leaderMessage {
 
 // concatFSM is a state machine whose state is the concatenation of all applied entries.
 type concatFSM struct {
-	pause time.Duration // that persisting a snapshot takes
+	pause time.Duration // how long it takes to persist a snapshot
 
 	mu    sync.Mutex
 	state []byte

@@ -13,11 +13,11 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-type noFSM struct{}
+type noopFSM struct{}
 
-func (noFSM) Apply(*raft.Log) any                 { return nil }
-func (noFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
-func (noFSM) Restore(io.ReadCloser) error         { return nil }
+func (noopFSM) Apply(*raft.Log) any                 { return nil }
+func (noopFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
+func (noopFSM) Restore(io.ReadCloser) error         { return nil }
 
 // stubHost is a Host that never knows a leader.
 type stubHost struct{ Host }
@@ -38,7 +38,7 @@ func voters(ids ...string) (c raft.Configuration) {
 	return c
 }
 
-// members makes servers, those whose id begins with n without a vote.
+// members returns servers with these IDs. An ID that begins with n is a non-voter.
 func members(ids ...string) []raft.Server {
 	var ss []raft.Server
 	for _, id := range ids {
@@ -59,25 +59,26 @@ func raftConfig() *raft.Config {
 	return c
 }
 
-// leads returns the replica "a", the only voter, which leads "n1".
-func leads(t *testing.T) *raftTransport {
+// startLeader returns the transport of the server "a", which is the only voter and leads the non-voter "n1". Its raft
+// runs on another transport, so that the test alone calls this one.
+func startLeader(t *testing.T) *raftTransport {
 	t.Helper()
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger = "a", hclog.NewNullLogger()
-	_, trans := raft.NewInmemTransport("a")
+	_, inmem := raft.NewInmemTransport("a")
 	store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-	if err := raft.BootstrapCluster(c, store, store, snaps, trans, raft.Configuration{Servers: members("a", "n1")}); err != nil {
+	if err := raft.BootstrapCluster(c, store, store, snaps, inmem, raft.Configuration{Servers: members("a", "n1")}); err != nil {
 		t.Fatal(err)
 	}
-	r := newRaftTransport(Config{Host: stubHost{}, Running: t.Context()})
-	close(r.started)
+	trans := newRaftTransport(Config{Host: stubHost{}, Running: t.Context()})
+	close(trans.started)
 	var err error
-	if r.raft, err = raft.NewRaft(c, noFSM{}, store, store, snaps, trans); err != nil {
+	if trans.raft, err = raft.NewRaft(c, noopFSM{}, store, store, snaps, inmem); err != nil {
 		t.Fatal(err)
 	}
-	<-r.raft.LeaderCh()
-	if err := r.raft.Barrier(0).Error(); err != nil {
+	<-trans.raft.LeaderCh()
+	if err := trans.raft.Barrier(0).Error(); err != nil {
 		t.Fatal(err)
 	}
-	return r
+	return trans
 }

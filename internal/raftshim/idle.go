@@ -9,33 +9,32 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// maxHold is how long an idle append is held at most. It then goes out on a tick, and repairs a commit
-// index that the follower has lost unnoticed.
-const maxHold = 10 * time.Second
+// maxIdleHold is the longest time that an idle append is held. It is then sent on a tick of package clock, and repairs
+// a commit index that the follower has lost unnoticed.
+const maxIdleHold = 10 * time.Second
 
-// holdIdleAppend holds back an append that tells f nothing new, and reports whether to skip it.
+// holdIdleAppend holds back an append that carries nothing new for f, and reports whether to skip it.
 //
-// raft repeats the commit index to every server once per commit timeout, and sets no timer while it
-// waits here. When a new entry is stored, raft must be free to send it at once, so the held append is
-// skipped and reported as successful.
+// raft repeats the commit index to every server once per commit timeout, and sets no timer while it waits here. When a
+// new entry is stored, raft must be free to send it at once, so the held append is skipped and reported as successful.
 //
-// That synthetic success is safe because the append has no entries (rule 20). raft advances a follower's
-// match index, and so the commit index, only by the entries of a successful append. Its only other uses
-// of the response are VerifyLeader and the leader lease, and neither is in use.
-func (t *raftTransport) holdIdleAppend(f *peer, req *raft.AppendEntriesRequest) (skip bool, err error) {
+// That synthetic success is safe because the append has no entries (rule 20). raft advances a follower's match index,
+// and so the commit index, only by the entries of a successful append. Its only other uses of the response are
+// VerifyLeader and the leader lease, and neither is in use.
+func (t *raftTransport) holdIdleAppend(f *followerState, req *raft.AppendEntriesRequest) (skip bool, err error) {
 	t.mu.Lock()
-	if len(req.Entries) > 0 || t.stored > req.PrevLogEntry || f.settled == 0 || f.settled != req.PrevLogEntry {
+	if len(req.Entries) > 0 || t.lastStoredIndex > req.PrevLogEntry || f.settledIndex == 0 || f.settledIndex != req.PrevLogEntry {
 		t.mu.Unlock()
 		return false, nil
 	}
 	released := make(chan bool, 1)
-	f.held = released
+	f.idleRelease = released
 	t.mu.Unlock()
 	if change := t.cfg.Host.Change(); t.leadsIn(req.Term) {
 		select {
 		case skip = <-released:
 		case <-change:
-		case <-time.After(maxHold - time.Second + clock.UntilTick(time.Second)):
+		case <-time.After(maxIdleHold - time.Second + clock.UntilTick(time.Second)):
 		case <-t.cfg.Running.Done():
 		}
 	}
@@ -45,29 +44,29 @@ func (t *raftTransport) holdIdleAppend(f *peer, req *raft.AppendEntriesRequest) 
 	return skip, nil
 }
 
-// release ends the hold of f's idle append, if there is one. t.mu is held.
-func (f *peer) release(skip bool) {
-	if f.held != nil {
-		f.held <- skip
-		f.held = nil
+// releaseIdleAppend ends the hold of f's idle append, if there is one. raftTransport.mu is held.
+func (f *followerState) releaseIdleAppend(skip bool) {
+	if f.idleRelease != nil {
+		f.idleRelease <- skip
+		f.idleRelease = nil
 	}
 }
 
-// wakeAll releases every held append. stored is the index of a new last entry, which makes them
-// obsolete, or 0 to send them.
-func (t *raftTransport) wakeAll(stored uint64) {
+// releaseIdleAppends releases every held append. If stored is 0, they are sent. Otherwise it is the index of a new last
+// entry, which makes them obsolete, and they are skipped.
+func (t *raftTransport) releaseIdleAppends(stored uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.stored = cmp.Or(stored, t.stored)
-	for _, f := range t.peers {
-		f.release(stored > 0)
+	t.lastStoredIndex = cmp.Or(stored, t.lastStoredIndex)
+	for _, f := range t.followers {
+		f.releaseIdleAppend(stored > 0)
 	}
 }
 
 // resendCommitIndex makes raft send the commit index to f again. A server loses it when it restarts.
-func (t *raftTransport) resendCommitIndex(f *peer) {
+func (t *raftTransport) resendCommitIndex(f *followerState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f.settled = 0
-	f.release(false)
+	f.settledIndex = 0
+	f.releaseIdleAppend(false)
 }

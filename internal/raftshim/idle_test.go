@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// settledPeer calls f with the transport of a leader whose follower has acknowledged the commit index 10.
-// send sends it an append with so many entries behind that index, and reports whether raft saw a success.
-func settledPeer(t *testing.T, f func(trans *raftTransport, far *notingPeer, send func(entries int) bool)) {
+// withIdleFollower calls f with the transport of a leader whose follower has acknowledged the commit index 10. send
+// sends an append with that many entries after index 10, and reports whether raft saw a success.
+func withIdleFollower(t *testing.T, f func(trans *raftTransport, remote *recordingPeer, send func(entries int) bool)) {
 	synctest.Test(t, func(t *testing.T) {
-		r, far := leads(t), &notingPeer{}
-		defer func() { _ = r.raft.Shutdown().Error() }()
-		r.Transport = far
-		trans, term := r, r.raft.CurrentTerm()
+		trans, remote := startLeader(t), &recordingPeer{}
+		defer func() { _ = trans.raft.Shutdown().Error() }()
+		trans.Transport = remote
+		term := trans.raft.CurrentTerm()
 		send := func(entries int) bool {
 			req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10, LeaderCommitIndex: 10}
 			for i := range uint64(entries) {
@@ -26,18 +26,18 @@ func settledPeer(t *testing.T, f func(trans *raftTransport, far *notingPeer, sen
 			return trans.AppendEntries("a", "a", req, &res) == nil && res.Success
 		}
 		send(0)
-		far.sent = nil
-		f(trans, far, send)
+		remote.sent = nil
+		f(trans, remote, send)
 	})
 }
 
 // G5, rule 20: raft counts the entries of a successful append as stored, so the follower must have seen them.
 func TestTransport_SkipsOnlyAppendsWithoutEntries(t *testing.T) {
 	for entries, want := range [][]string{nil, {"10+1"}} {
-		settledPeer(t, func(trans *raftTransport, far *notingPeer, send func(int) bool) {
-			time.AfterFunc(time.Second, func() { trans.wakeAll(12) })
-			if !send(entries) || !slices.Equal(far.sent, want) {
-				t.Errorf("%d entries: sent %v, want a success after %v", entries, far.sent, want)
+		withIdleFollower(t, func(trans *raftTransport, remote *recordingPeer, send func(int) bool) {
+			time.AfterFunc(time.Second, func() { trans.releaseIdleAppends(12) })
+			if !send(entries) || !slices.Equal(remote.sent, want) {
+				t.Errorf("%d entries: sent %v, want a success after %v", entries, remote.sent, want)
 			}
 			time.Sleep(time.Second)
 		})
@@ -45,20 +45,20 @@ func TestTransport_SkipsOnlyAppendsWithoutEntries(t *testing.T) {
 }
 
 func TestTransport_RepeatsTheCommitIndexRarely(t *testing.T) {
-	settledPeer(t, func(_ *raftTransport, far *notingPeer, send func(int) bool) {
+	withIdleFollower(t, func(_ *raftTransport, remote *recordingPeer, send func(int) bool) {
 		began := time.Now()
-		if !send(0) || len(far.sent) != 1 || time.Since(began) < maxHold-time.Second || time.Since(began) > maxHold {
-			t.Errorf("sent %v after %v, want one append after about %v", far.sent, time.Since(began), maxHold)
+		if !send(0) || len(remote.sent) != 1 || time.Since(began) < maxIdleHold-time.Second || time.Since(began) > maxIdleHold {
+			t.Errorf("sent %v after %v, want one append after about %v", remote.sent, time.Since(began), maxIdleHold)
 		}
 	})
 }
 
 func TestTransport_ResendsTheCommitIndexToARestartedFollower(t *testing.T) {
-	settledPeer(t, func(trans *raftTransport, far *notingPeer, send func(int) bool) {
+	withIdleFollower(t, func(trans *raftTransport, remote *recordingPeer, send func(int) bool) {
 		began := time.Now()
-		time.AfterFunc(time.Second, func() { trans.resendCommitIndex(trans.peer("a", trans.raft.CurrentTerm())) })
-		if !send(0) || len(far.sent) != 1 || time.Since(began) != time.Second {
-			t.Errorf("sent %v after %v, want one append after 1s", far.sent, time.Since(began))
+		time.AfterFunc(time.Second, func() { trans.resendCommitIndex(trans.follower("a", trans.raft.CurrentTerm())) })
+		if !send(0) || len(remote.sent) != 1 || time.Since(began) != time.Second {
+			t.Errorf("sent %v after %v, want one append after 1s", remote.sent, time.Since(began))
 		}
 	})
 }

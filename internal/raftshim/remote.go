@@ -8,29 +8,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// remoteRafts implements failover.Peers with ordinary Raft messages, which every release understands.
-type remoteRafts struct{ t *raftTransport }
+// remotePeers implements failover.Peers with ordinary Raft messages, which every release understands.
+type remotePeers struct{ t *raftTransport }
 
-func (p remoteRafts) Heartbeat(id string, term uint64) (peerTerm uint64, err error) {
+func (p remotePeers) Heartbeat(id string, term uint64) (peerTerm uint64, err error) {
 	if !p.t.leadsIn(term) {
-		return 0, raft.ErrLeadershipLost // a heartbeat of a former leader would put off the next election
+		return 0, raft.ErrLeadershipLost // a former leader's heartbeat would delay the next election
 	}
-	f := p.t.peer(raft.ServerID(id), term)
+	f := p.t.follower(raft.ServerID(id), term)
 	var res raft.AppendEntriesResponse
-	err = p.t.send(f.id, raft.ServerAddress(id), &raft.AppendEntriesRequest{RPCHeader: p.t.header(), Term: term}, &res)
-	// LastLog is set only if the follower did not know this leader yet (see answerHeartbeat).
+	err = p.t.sendAppend(f.id, raft.ServerAddress(id), &raft.AppendEntriesRequest{RPCHeader: p.t.header(), Term: term}, &res)
+	// LastLog is set only if the follower did not know this leader yet (see respondToHeartbeat).
 	if err != nil || res.LastLog > 0 {
 		p.t.resendCommitIndex(f)
 	}
 	return res.Term, err
 }
 
-func (p remoteRafts) PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error) {
-	q := &raft.RequestPreVoteRequest{RPCHeader: p.t.header(), Term: term}
-	q.LastLogTerm, q.LastLogIndex = p.t.cfg.Store.Last()
+func (p remotePeers) PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error) {
+	req := &raft.RequestPreVoteRequest{RPCHeader: p.t.header(), Term: term}
+	req.LastLogTerm, req.LastLogIndex = p.t.cfg.Store.Last()
 	var res raft.RequestPreVoteResponse
 	sent := time.Now()
-	if err := p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), q, &res); err != nil {
+	if err := p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), req, &res); err != nil {
 		return false, 0, err
 	}
 	p.t.cfg.Lag.Observe(id, time.Since(sent))
@@ -38,13 +38,13 @@ func (p remoteRafts) PreVote(id string, term uint64) (granted bool, peerTerm uin
 }
 
 // Send uses a pre-vote request for term 0, which every server refuses.
-func (p remoteRafts) Send(id string, padding int) error {
-	q := &raft.RequestPreVoteRequest{RPCHeader: p.t.header()}
-	q.Addr = append(q.Addr, make([]byte, padding)...)
-	return p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), q, &raft.RequestPreVoteResponse{})
+func (p remotePeers) Send(id string, padding int) error {
+	req := &raft.RequestPreVoteRequest{RPCHeader: p.t.header()}
+	req.Addr = append(req.Addr, make([]byte, padding)...)
+	return p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), req, &raft.RequestPreVoteResponse{})
 }
 
-func (p remoteRafts) Ping(ctx context.Context, id string) error {
+func (p remotePeers) Ping(ctx context.Context, id string) error {
 	sent := time.Now()
 	err := p.t.cfg.Host.Ping(ctx, id)
 	if err == nil {
@@ -57,9 +57,9 @@ func (p remoteRafts) Ping(ctx context.Context, id string) error {
 // request fails.
 func (t *raftTransport) sendTimeoutNow(id string) (failed *atomic.Bool) {
 	failed = new(atomic.Bool)
-	t.work.Go(func() {
-		q := &raft.TimeoutNowRequest{RPCHeader: t.header()}
-		if err := t.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), q, &raft.TimeoutNowResponse{}); err != nil {
+	t.goroutines.Go(func() {
+		req := &raft.TimeoutNowRequest{RPCHeader: t.header()}
+		if err := t.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), req, &raft.TimeoutNowResponse{}); err != nil {
 			t.cfg.Logger.Debug("send TimeoutNow", "err", err)
 			failed.Store(true)
 		}

@@ -63,10 +63,10 @@ type Server struct{ t *raftTransport }
 // conf. The caller must call [Server.Shutdown].
 func Start(cfg Config, conf *raft.Config, fsm raft.FSM) (*Server, error) {
 	t := newRaftTransport(cfg)
-	if err := t.startRaft(*conf, fsm, sendingLog{cfg.Store.Logs, t}); err != nil {
+	if err := t.startRaft(*conf, fsm, earlySendLog{cfg.Store.Logs, t}); err != nil {
 		return nil, err
 	}
-	t.work.Go(func() { t.detector.Run(t.ctx) }) // outlives cfg.Running: a closing leader may still have to step down
+	t.goroutines.Go(func() { t.detector.Run(t.ctx) }) // outlives cfg.Running: a closing leader may still have to step down
 	return &Server{t}, nil
 }
 
@@ -86,7 +86,7 @@ func (s *Server) Shutdown() error {
 	stopped := s.t.raft.Shutdown()
 	s.t.Close() // raft would otherwise wait for responses, such as the one to a snapshot
 	err := stopped.Error()
-	s.t.end()
+	s.t.stopAndWait()
 	return err
 }
 
@@ -120,8 +120,8 @@ func (s *Server) Role() raft.RaftState {
 // AddNonvoter is like raft's method, but returns only when the future is resolved. The new server receives neither
 // entries nor a snapshot until then. Calls must not overlap.
 func (s *Server) AddNonvoter(id string, prevIndex uint64, timeout time.Duration) raft.IndexFuture {
-	s.t.adding.Store(&id)
-	defer s.t.adding.Store(nil)
+	s.t.pendingAddition.Store(&id)
+	defer s.t.pendingAddition.Store(nil)
 	added := s.t.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), prevIndex, timeout)
 	_ = added.Error() // the caller reads the outcome again
 	return added
@@ -130,7 +130,7 @@ func (s *Server) AddNonvoter(id string, prevIndex uint64, timeout time.Duration)
 // LastAppendDuration returns how long the latest append with entries to the server id took, which includes that
 // server's disk write. ok is false if there has been no such append.
 func (s *Server) LastAppendDuration(id string) (took time.Duration, ok bool) {
-	stored, _ := s.t.appends.Load(id)
+	stored, _ := s.t.appendDurations.Load(id)
 	took, ok = stored.(time.Duration)
 	return took, ok
 }
@@ -146,7 +146,7 @@ func (s *Server) EndProposal() { s.t.proposals.leave() }
 // term has ended on this server, and otherwise [ErrTransferNotStarted] or [ErrTransferUnconfirmed]. Once the target
 // is chosen, the transfer continues even if ctx ends.
 func (s *Server) TransferLeadership(ctx context.Context, term uint64, voters []string) error {
-	return s.t.yield(ctx, term, voters)
+	return s.t.transferLeadership(ctx, term, voters)
 }
 
 func (t *raftTransport) leadsIn(term uint64) bool {

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// No lease is granted while a transfer waits for its target, so these limits add up to less than the
-// bound of a failover (G9).
+// No lease is granted while a transfer waits for its target, so these timeouts add up to less than the bound on a
+// failover (G9).
 const (
-	followLimit   = 500 * time.Millisecond  // for the target to respond, and again for it to catch up
-	transferLimit = 1500 * time.Millisecond // for its election
-	transferPoll  = 2 * time.Millisecond
+	catchUpTimeout        = 500 * time.Millisecond  // for the target to respond, and again for it to catch up
+	targetElectionTimeout = 1500 * time.Millisecond // for the target's election
+	transferPollInterval  = 2 * time.Millisecond
 )
 
 // Errors of [Server.TransferLeadership].
@@ -24,21 +24,21 @@ var (
 	ErrTransferUnconfirmed = errors.New("leadership transfer not confirmed")
 )
 
-// yield hands leadership to the first of the voters that is replicating. Once the target is chosen, the
-// transfer continues even if ctx ends. A second one at the same time would split the vote.
-func (t *raftTransport) yield(ctx context.Context, term uint64, voters []string) error {
-	if !t.yielding.CompareAndSwap(false, true) {
+// transferLeadership implements Server.TransferLeadership. It allows one transfer at a time, because a second one would
+// split the vote.
+func (t *raftTransport) transferLeadership(ctx context.Context, term uint64, voters []string) error {
+	if !t.transferring.CompareAndSwap(false, true) {
 		return ErrTransferNotStarted
 	}
-	to := t.firstToFollow(ctx, term, voters)
+	to := t.firstReplicating(ctx, term, voters)
 	if to == "" {
-		t.yielding.Store(false)
+		t.transferring.Store(false)
 		return ErrTransferNotStarted
 	}
 	steppedDown := make(chan bool, 1)
-	t.work.Go(func() {
+	t.goroutines.Go(func() {
 		done := t.transferTo(to, term)
-		t.yielding.Store(false)
+		t.transferring.Store(false)
 		steppedDown <- done
 	})
 	select {
@@ -51,55 +51,55 @@ func (t *raftTransport) yield(ctx context.Context, term uint64, voters []string)
 	return ErrTransferUnconfirmed
 }
 
-// transferTo makes the voter to start an election, and reports whether term has ended here.
+// transferTo asks the voter to for an election, and reports whether term has ended on this server.
 //
-// raft's own transfer ends at its election timeout, which never comes, so these are the steps of
-// section 3.10 of Ongaro's dissertation: stop proposing, let the target catch up, and send TimeoutNow.
+// raft's own transfer ends at its election timeout, which never comes. This function therefore follows section 3.10 of
+// Ongaro's dissertation itself: stop proposing, let the target catch up, and send TimeoutNow.
 func (t *raftTransport) transferTo(to string, term uint64) bool {
 	reopen := t.proposals.close()
 	defer reopen()
 	ended := func() bool { return !t.leadsIn(term) }
-	caughtUp := poll(t.cfg.Running, followLimit+t.cfg.Lag.Extra(), func() bool {
-		matched, _ := t.progress(to, term)
+	caughtUp := pollUntil(t.cfg.Running, catchUpTimeout+t.cfg.Lag.Extra(), func() bool {
+		matched, _ := t.replicationProgress(to, term)
 		return ended() || t.proposals.idle() && matched >= t.raft.LastIndex()
 	})
-	// Proposals that are still in flight point to the leader's own disk. The target has received them
-	// regardless (see sendEarly), and otherwise it merely loses the election.
+	// If proposals are still in flight, the leader's own disk is probably the slow one. The target has then received
+	// them regardless (see sendEarly). If it has not, it merely loses the election.
 	if ended() || !caughtUp && t.proposals.idle() {
 		return ended()
 	}
 	failed := t.sendTimeoutNow(to)
-	if poll(t.cfg.Running, transferLimit+2*t.cfg.Lag.Extra(), func() bool { return ended() || failed.Load() }) {
+	if pollUntil(t.cfg.Running, targetElectionTimeout+2*t.cfg.Lag.Extra(), func() bool { return ended() || failed.Load() }) {
 		return ended()
 	}
 	if t.cfg.Running.Err() == nil {
-		t.cfg.Logger.Warn("leadership transfer timed out", "to", t.cfg.Host.NodeName(to), "waited", transferLimit)
+		t.cfg.Logger.Warn("leadership transfer timed out", "to", t.cfg.Host.NodeName(to), "waited", targetElectionTimeout)
 	}
 	return false
 }
 
-// firstToFollow returns the server that is the first to accept an append at the end of the log, or ""
-// if none does soon. A server that responds to other requests may have to store a snapshot first.
-func (t *raftTransport) firstToFollow(ctx context.Context, term uint64, servers []string) (first string) {
+// firstReplicating returns the first of servers that accepts an append at the end of the log, or "" if none does in
+// time. A ping would not do: a server that responds to it may have to install a snapshot first.
+func (t *raftTransport) firstReplicating(ctx context.Context, term uint64, servers []string) (first string) {
 	began := time.Now()
-	poll(ctx, followLimit+t.cfg.Lag.Extra(), func() bool {
+	pollUntil(ctx, catchUpTimeout+t.cfg.Lag.Extra(), func() bool {
 		for _, id := range servers {
-			if _, at := t.progress(id, term); at.After(began) {
+			if _, at := t.replicationProgress(id, term); at.After(began) {
 				first = id
 				return true
 			}
 		}
-		t.wakeAll(0)
+		t.releaseIdleAppends(0)
 		return false
 	})
 	return first
 }
 
-// poll reports whether done became true within limit, and before ctx ended.
-func poll(ctx context.Context, limit time.Duration, done func() bool) bool {
+// pollUntil reports whether done became true within limit, and before ctx ended.
+func pollUntil(ctx context.Context, limit time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	ticker := time.NewTicker(transferPoll)
+	ticker := time.NewTicker(transferPollInterval)
 	defer ticker.Stop()
 	for !done() {
 		select {

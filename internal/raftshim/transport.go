@@ -11,74 +11,74 @@ import (
 	"github.com/raftlease/raftlease/internal/failover"
 )
 
-// Transport carries raft's messages.
+// Transport carries raft's messages between servers.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// raftTransport is the transport under raft. It decides when appends are sent (append.go), adjusts
-// incoming messages (deliver.go), and connects raft to the failure detector (election.go).
+// raftTransport wraps the Transport that raft uses, and holds the state of all workarounds. It decides when appends are
+// sent (append.go), adjusts incoming messages (deliver.go), and connects raft to the failure detector (election.go).
 type raftTransport struct {
 	Transport
 	cfg      Config
 	raft     *raft.Raft
 	detector *failover.Detector
 
-	local     chan localCommand     // to receive, from the failure detector
-	next      chan raft.RPC         // from receive to deliver
-	received  chan raft.RPC         // from there to raft
-	responses chan raft.RPCResponse // from raft to deliver
-	started   chan struct{}         // closed when t.raft is set
-	ctx       context.Context       // ends when raft has stopped
-	stop      context.CancelFunc
-	work      sync.WaitGroup
+	localCommands chan localCommand     // from the failure detector to receiveLoop
+	toDeliver     chan raft.RPC         // from receiveLoop to deliverLoop
+	toRaft        chan raft.RPC         // from deliverLoop to raft
+	fromRaft      chan raft.RPCResponse // from raft to deliverLoop
+	started       chan struct{}         // closed when t.raft is set
+	ctx           context.Context       // ends when raft has stopped
+	cancel        context.CancelFunc
+	goroutines    sync.WaitGroup
 
-	proposals proposalGate
-	yielding  atomic.Bool            // leadership is being handed over
-	adding    atomic.Pointer[string] // the server whose addition is not committed yet; nil for none
-	appends   sync.Map               // by id, how long a member last took to store entries
+	proposals       proposalGate
+	transferring    atomic.Bool            // a leadership transfer is in progress
+	pendingAddition atomic.Pointer[string] // ID of the server whose addition is not committed yet, or nil
+	appendDurations sync.Map               // by server ID, the duration of the latest append with entries
 
-	mu     sync.Mutex
-	peers  map[raft.ServerID]*peer
-	stored uint64 // the index of the last entry that raft has begun to store
+	mu              sync.Mutex
+	followers       map[raft.ServerID]*followerState
+	lastStoredIndex uint64 // the index of the last entry that raft has begun to store
 }
 
 func newRaftTransport(cfg Config) *raftTransport {
 	t := &raftTransport{
-		Transport: cfg.Transport, cfg: cfg, local: make(chan localCommand), next: make(chan raft.RPC), received: make(chan raft.RPC),
-		responses: make(chan raft.RPCResponse, 1), started: make(chan struct{}), peers: map[raft.ServerID]*peer{},
+		Transport: cfg.Transport, cfg: cfg, localCommands: make(chan localCommand), toDeliver: make(chan raft.RPC), toRaft: make(chan raft.RPC),
+		fromRaft: make(chan raft.RPCResponse, 1), started: make(chan struct{}), followers: map[raft.ServerID]*followerState{},
 	}
 	t.detector = failover.New(failover.Config{
-		Self: cfg.Self, Timeout: cfg.SilenceTimeout, Raft: localRaft{t}, Peers: remoteRafts{t},
+		Self: cfg.Self, Timeout: cfg.SilenceTimeout, Raft: localRaft{t}, Peers: remotePeers{t},
 		Disconnected: cfg.Disconnected, Lag: cfg.Lag, Logger: cfg.Logger,
 	})
-	t.ctx, t.stop = context.WithCancel(context.Background())
+	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
 
-// start lets messages through, once t.raft is set.
+// start begins to pass messages in both directions. t.raft must be set.
 func (t *raftTransport) start() {
 	close(t.started)
-	t.work.Go(t.receive)
-	t.work.Go(t.deliver)
+	t.goroutines.Go(t.receiveLoop)
+	t.goroutines.Go(t.deliverLoop)
 }
 
-// end ends what start has started, once raft has stopped. Idempotent.
-func (t *raftTransport) end() {
-	t.stop()
-	t.work.Wait()
+// stopAndWait ends the goroutines of t, after raft has stopped. It is idempotent.
+func (t *raftTransport) stopAndWait() {
+	t.cancel()
+	t.goroutines.Wait()
 }
 
 // Consumer implements raft.Transport.
-func (t *raftTransport) Consumer() <-chan raft.RPC { return t.received }
+func (t *raftTransport) Consumer() <-chan raft.RPC { return t.toRaft }
 
-// receive queues messages for raft. It responds to heartbeats and pre-vote requests itself, because
-// raft responds to nothing while it writes to disk.
-func (t *raftTransport) receive() {
-	var waiting []raft.RPC // at most one per connection, since each sender waits for its response
-	var term uint64        // the highest in which a leader has been heard
+// receiveLoop queues messages for raft. It responds to heartbeats and pre-vote requests itself, because raft responds
+// to nothing while it writes to disk.
+func (t *raftTransport) receiveLoop() {
+	var queue []raft.RPC   // at most one per connection, since each sender waits for its response
+	var highestTerm uint64 // the highest term in which a leader has been heard
 	var snapshot io.Closer // aborts the transfer of the latest snapshot
 	// raft does nothing else while it waits for the rest of a snapshot, so an election aborts the transfer.
 	abortSnapshot := func() {
@@ -87,66 +87,66 @@ func (t *raftTransport) receive() {
 			snapshot = nil
 		}
 	}
-	hear := func(leader []byte, in uint64) {
-		if in > term {
+	recordLeader := func(leader []byte, leaderTerm uint64) {
+		if leaderTerm > highestTerm {
 			abortSnapshot()
-			term = in
+			highestTerm = leaderTerm
 		}
-		if in == term && in >= t.raft.CurrentTerm() {
-			t.detector.Heard(string(leader), in)
+		if leaderTerm == highestTerm && leaderTerm >= t.raft.CurrentTerm() {
+			t.detector.RecordLeaderMessage(string(leader), leaderTerm)
 		}
 	}
 	for {
 		var next raft.RPC
-		var pass chan raft.RPC // nil while nothing waits
-		if len(waiting) > 0 {
-			next, pass = waiting[0], t.next
+		var toDeliver chan raft.RPC // nil while the queue is empty
+		if len(queue) > 0 {
+			next, toDeliver = queue[0], t.toDeliver
 		}
 		select {
 		case rpc := <-t.Transport.Consumer():
-			switch q := rpc.Command.(type) {
+			switch req := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
-				hear(q.ID, q.Term)
-				if t.answerHeartbeat(rpc, q) {
+				recordLeader(req.ID, req.Term)
+				if t.respondToHeartbeat(rpc, req) {
 					continue
 				}
 			case *raft.InstallSnapshotRequest:
-				hear(q.ID, q.Term)
-				abortSnapshot() // its sender has given up on it
+				recordLeader(req.ID, req.Term)
+				abortSnapshot() // the leader has abandoned the previous snapshot
 				snapshot, _ = rpc.Reader.(io.Closer)
 			case *raft.RequestPreVoteRequest:
-				t.answerPreVote(rpc, q)
+				t.respondToPreVote(rpc, req)
 				continue
 			case *raft.RequestVoteRequest:
-				if q.Term > term {
+				if req.Term > highestTerm {
 					abortSnapshot()
 				}
 			case *raft.TimeoutNowRequest:
-				rpc = t.acceptTransfer(rpc, q)
+				rpc = t.acceptTransfer(rpc, req)
 			}
-			waiting = append(waiting, rpc)
-		case command := <-t.local:
-			if command.election {
+			queue = append(queue, rpc)
+		case command := <-t.localCommands:
+			if command.startsElection {
 				abortSnapshot()
 			}
-			waiting = append(waiting, raft.RPC{Command: command})
-		case pass <- next:
-			waiting = waiting[1:]
-		case <-t.ctx.Done(): // the transport is closed, and answers its callers
+			queue = append(queue, raft.RPC{Command: command})
+		case toDeliver <- next:
+			queue = queue[1:]
+		case <-t.ctx.Done(): // the closed transport fails the queued requests itself
 			return
 		}
 	}
 }
 
-// answerHeartbeat responds to q if it is a heartbeat of the leader that raft follows, and reports whether
-// it did. The response only says that this server is up: no commit, vote or quorum check relies on it.
-func (t *raftTransport) answerHeartbeat(rpc raft.RPC, q *raft.AppendEntriesRequest) bool {
-	if len(q.Entries) > 0 || q.PrevLogEntry > 0 || q.LeaderCommitIndex > 0 {
+// respondToHeartbeat responds to req if it is a heartbeat of the leader that raft follows, and reports whether it did.
+// The response only says that this server is up: no commit, vote or quorum check relies on it.
+func (t *raftTransport) respondToHeartbeat(rpc raft.RPC, req *raft.AppendEntriesRequest) bool {
+	if len(req.Entries) > 0 || req.PrevLogEntry > 0 || req.LeaderCommitIndex > 0 {
 		return false
 	}
-	if _, leader := t.raft.LeaderWithID(); string(leader) != string(q.ID) || t.raft.CurrentTerm() != q.Term {
+	if _, leader := t.raft.LeaderWithID(); string(leader) != string(req.ID) || t.raft.CurrentTerm() != req.Term {
 		return false
 	}
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: anonymous, Term: q.Term, Success: true}, nil)
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: anonymousHeader, Term: req.Term, Success: true}, nil)
 	return true
 }

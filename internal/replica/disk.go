@@ -9,34 +9,34 @@ import (
 )
 
 const (
-	yieldPause  = time.Minute            // least time between two leaderships that are given up for a slow disk
-	quickAppend = 250 * time.Millisecond // longest time in which a quick disk stores entries
+	slowDiskTransferPause = time.Minute            // minimum time between two transfers because of a slow disk
+	maxFastAppend         = 250 * time.Millisecond // a voter whose last append took longer has a slow disk too
 )
 
-// DiskIsSlow hands leadership over, if this server leads and a voter has a quicker disk:
-// every short lease would expire before its grant arrives (upstream issue 503).
-func (r *Replica) DiskIsSlow() {
-	quick := slices.DeleteFunc(r.Members().others(r.cfg.Self), func(id string) bool {
+// TransferFromSlowDisk transfers leadership if this server leads and another voter has a fast disk. On a leader with a
+// slow disk, every short lease would expire before its grant arrives (upstream issue 503).
+func (r *Replica) TransferFromSlowDisk() {
+	fastVoters := slices.DeleteFunc(r.Members().otherVoters(r.cfg.Self), func(id string) bool {
 		took, ok := r.shim.LastAppendDuration(id)
-		return !ok || took > quickAppend
+		return !ok || took > maxFastAppend
 	})
-	if r.raft.State() != raft.Leader || len(quick) == 0 {
+	if r.raft.State() != raft.Leader || len(fastVoters) == 0 {
 		return
 	}
 	r.mu.Lock()
-	soon := !r.yielded.IsZero() && time.Since(r.yielded) < yieldPause
-	if !soon {
-		r.yielded = time.Now()
+	tooSoon := !r.lastSlowDiskTransfer.IsZero() && time.Since(r.lastSlowDiskTransfer) < slowDiskTransferPause
+	if !tooSoon {
+		r.lastSlowDiskTransfer = time.Now()
 	}
 	r.mu.Unlock()
-	if !soon {
+	if !tooSoon {
 		r.log.Warn("disk is slow, transferring leadership")
-		r.handOver(quick)
+		r.transferOrWarn(fastVoters)
 	}
 }
 
-// Snapshot takes one that leaves so many entries in the log. It bounds the log by
-// its size, where raft counts entries.
+// Snapshot takes a snapshot and keeps trailing entries in the log. The store calls it to limit the log by size, which
+// raft can only do by the number of entries.
 func (r *Replica) Snapshot(trailing uint64) {
 	conf := r.raft.ReloadableConfig()
 	conf.TrailingLogs = trailing

@@ -13,46 +13,46 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// leader is who leads, as far as this server knows. Guarded by Replica.mu.
-type leader struct {
-	id   string          // empty when nobody is known to lead
-	last string          // who led before that
-	ctx  context.Context // ends when that changes
-	end  context.CancelFunc
+// leaderState is this server's knowledge of the leader. Replica.mu guards it.
+type leaderState struct {
+	id     string          // empty if no leader is known
+	last   string          // the latest leader that was known
+	ctx    context.Context // ends when id changes
+	cancel context.CancelFunc
 
-	outOfTouch bool        // no leader has been known for the time outOfTouch
-	late       *time.Timer // calls loseTouch
+	leaderless      bool        // no leader has been known for leaderlessTimeout
+	leaderlessTimer *time.Timer // calls markLeaderless
 }
 
-// lately returns who leads or led last: a server whose own disk is slow loses sight of a leader that
-// still leads.
-func (l leader) lately() string { return cmp.Or(l.id, l.last) }
+// currentOrLast returns the leader, or else the last known one. A server with a slow disk can lose contact with a
+// leader that still leads.
+func (l leaderState) currentOrLast() string { return cmp.Or(l.id, l.last) }
 
-// outOfTouch is more than an election takes.
-const outOfTouch = 3 * time.Second
+// leaderlessTimeout is longer than an election takes.
+const leaderlessTimeout = 3 * time.Second
 
-// OutOfTouch reports whether this server has known no leader for longer than an election takes.
-func (r *Replica) OutOfTouch() bool {
+// Leaderless reports whether this server has known no leader for longer than an election takes.
+func (r *Replica) Leaderless() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.leader.outOfTouch
+	return r.leader.leaderless
 }
 
-// loseTouch ends the operations of those who can ask another server.
-func (r *Replica) loseTouch() {
+// markLeaderless cancels the operations of clients if there is still no leader, so that they can try another member.
+func (r *Replica) markLeaderless() {
 	r.mu.Lock()
-	r.leader.outOfTouch = r.leader.id == ""
+	r.leader.leaderless = r.leader.id == ""
 	r.cancelAndUnlock(context.Canceled, func(o *operation) *async.Task {
-		if r.leader.outOfTouch && o.caller == Remote {
+		if r.leader.leaderless && o.caller == Remote {
 			return o.task
 		}
 		return nil
 	})
 }
 
-// followLeader keeps r.leader. raft drops observations that nobody takes, so each
-// one only says that it is time to look.
-func (r *Replica) followLeader() {
+// trackLeader keeps r.leader up to date. raft drops observations while the channel is full, so an observation is only a
+// signal to read the leader again.
+func (r *Replica) trackLeader() {
 	observations := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
@@ -74,61 +74,60 @@ func (r *Replica) followLeader() {
 	}
 }
 
-// setLeader notes who leads and reports whether that is news. If so, it cancels the attempts under way.
+// setLeader records the leader and reports whether it has changed. If so, it cancels the attempts in flight.
 func (r *Replica) setLeader(id string) bool {
 	r.mu.Lock()
 	if id == r.leader.id {
 		r.mu.Unlock()
 		return false
 	}
-	r.leader.end()
+	r.leader.cancel()
 	r.leader.id = id
-	r.leader.late.Stop()
+	r.leader.leaderlessTimer.Stop()
 	if id == "" {
-		r.leader.late.Reset(outOfTouch + r.cfg.Lag.Extra())
+		r.leader.leaderlessTimer.Reset(leaderlessTimeout + r.cfg.Lag.Extra())
 	} else {
-		r.leader.last, r.leader.outOfTouch = id, false
+		r.leader.last, r.leader.leaderless = id, false
 	}
-	r.leader.ctx, r.leader.end = context.WithCancel(r.ctx)
+	r.leader.ctx, r.leader.cancel = context.WithCancel(r.ctx)
 	r.broadcast()
 	r.cancelAndUnlock(context.Canceled, func(o *operation) *async.Task { return o.attempt })
 	return true
 }
 
-// Leader returns the id of the server that leads, empty when none is known to.
+// Leader returns the leader's server ID, or "" if no leader is known.
 func (r *Replica) Leader() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.leader.id
 }
 
-// Serves reports whether this server leads and answers as leader.
-func (r *Replica) Serves() bool { return r.serving() != nil }
+// Serves reports whether this server is the leader and executes lease requests.
+func (r *Replica) Serves() bool { return r.servingGranter() != nil }
 
-// Served returns for how long this server has led and answered as leader; 0 when it does
-// not.
+// ServingDuration returns how long this server has been serving as the leader, or 0 if it is not serving.
 func (r *Replica) Served() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.led.IsZero() || !r.Serves() {
+	if r.servingSince.IsZero() || !r.Serves() {
 		return 0
 	}
-	return time.Since(r.led)
+	return time.Since(r.servingSince)
 }
 
-// Metrics returns what this server has counted while it led.
+// Metrics returns the metrics of all terms in which this server has led.
 func (r *Replica) Metrics() *granter.Metrics { return r.metrics }
 
-// Contact returns when a member last answered this server as its leader, which asks
-// several times in a second; zero for never.
+// LastResponse returns when a member last responded to this server as its leader, or the zero time. A leader sends
+// several heartbeats per second.
 func (r *Replica) Contact(id string) time.Time { return r.detector.LastResponse(id) }
 
 // UnreachableLeader returns the ID of the leader if its heartbeats arrive but calls to it fail, and ""
 // otherwise.
 func (r *Replica) UnreachableLeader() string { return r.detector.UnreachableLeader() }
 
-// Ready waits until this server has a vote, or standby says that it needs none, and
-// operations can be carried out, as far as it knows.
+// Ready waits until this server is a member, knows a leader, and has a vote unless standby reports that it needs none.
+// If it is the leader itself, it must also be serving.
 func (r *Replica) Ready(ctx context.Context, standby func() bool) error {
 	for {
 		change := r.Change()
@@ -136,13 +135,13 @@ func (r *Replica) Ready(ctx context.Context, standby func() bool) error {
 		if id := r.Leader(); member && (voter || standby()) && id != "" && (id != r.cfg.Self || r.Serves()) {
 			return nil
 		}
-		again := time.NewTimer(lastPause)
+		retry := time.NewTimer(maxRetryPause)
 		select {
 		case <-change:
-		case <-again.C:
+		case <-retry.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s: %w", lease.ErrUnavailable, r.trouble(), context.Cause(ctx))
+			return fmt.Errorf("%w: %s: %w", lease.ErrUnavailable, r.unavailableReason(), context.Cause(ctx))
 		}
-		again.Stop()
+		retry.Stop()
 	}
 }

@@ -2,10 +2,9 @@ package replica
 
 import "github.com/hashicorp/go-hclog"
 
-// RaftLogger returns log for the parts of raft, all of whose lines are Debug there. raft
-// calls Error whatever another member does not answer, many times a second. The node tells
-// by itself who leads, who is silent, of a snapshot, and of its own disk, which is the
-// source of every other error that raft logs.
+// RaftLogger returns a logger for hashicorp/raft that writes every line to log at Debug level. raft logs an error for
+// each failed request to another member, many times per second. The node logs leader changes, silent members and
+// snapshots itself, and also failures of its disk, which cause all other errors that raft logs.
 func RaftLogger(log hclog.Logger) hclog.Logger { return raftLogger{log} }
 
 type raftLogger struct{ hclog.Logger }

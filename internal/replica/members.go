@@ -13,17 +13,17 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// changeTimeout bounds the time until a change of the members is in raft's queue.
+// changeTimeout limits the wait for room in raft's queue for a configuration change.
 const changeTimeout = 5 * time.Second
 
 // Members are the servers of one configuration.
 type Members struct {
-	Index   uint64 // of its log entry; 0 when that is not known
+	Index   uint64 // log index of the configuration, or 0 if it is unknown
 	servers []raft.Server
 }
 
-// Stored returns the latest configuration on a disk on which raft does not run, and
-// the founders where there is none yet.
+// StoredMembers returns the latest configuration in a store on which raft is not running. If the store has none, it
+// returns the founders.
 func Stored(disk *raftstore.Store, founders []string) Members {
 	first, _ := disk.Logs.FirstIndex()
 	last, _ := disk.Logs.LastIndex()
@@ -38,12 +38,12 @@ func Stored(disk *raftstore.Store, founders []string) Members {
 	}
 	var m Members
 	for _, id := range founders {
-		m.servers = append(m.servers, server(id))
+		m.servers = append(m.servers, raftServer(id))
 	}
 	return m
 }
 
-// All returns the ids of all members.
+// All returns the IDs of all members.
 func (m Members) All() []string {
 	ids := make([]string, len(m.servers))
 	for i, s := range m.servers {
@@ -58,7 +58,7 @@ func (m Members) Has(id string) (member, voter bool) {
 	return i >= 0, i >= 0 && m.servers[i].Suffrage == raft.Voter
 }
 
-// Voters returns how many have a vote.
+// Voters returns the number of voters.
 func (m Members) Voters() int {
 	n := 0
 	for _, s := range m.servers {
@@ -69,7 +69,7 @@ func (m Members) Voters() int {
 	return n
 }
 
-// VoterIDs returns the ids of those that have a vote, in order.
+// VoterIDs returns the IDs of the voters, sorted.
 func (m Members) VoterIDs() []string {
 	var ids []string
 	for _, s := range m.servers {
@@ -81,8 +81,8 @@ func (m Members) VoterIDs() []string {
 	return ids
 }
 
-// others returns the ids of the voters but for this one.
-func (m Members) others(self string) []string {
+// otherVoters returns the IDs of all voters except self.
+func (m Members) otherVoters(self string) []string {
 	return slices.DeleteFunc(m.VoterIDs(), func(id string) bool { return id == self })
 }
 
@@ -95,17 +95,18 @@ func (r *Replica) Members() Members {
 	return Members{servers: f.Configuration().Servers}
 }
 
-// latestIn returns a function that gives the servers of Members to the leader of term, one call at a time.
-// It asks raft, which allocates, only if they may have changed (rule 14).
+// cachedServers returns a function with which the leader of term reads the latest configuration (rule 14). The function
+// is not safe for concurrent use. Reading from raft allocates, so it does that only if the configuration may have
+// changed.
 //
-// While a server leads, only Replica.change alters its configuration, and raft does so before it reports
-// the outcome, or else after it has stepped down. A server that still leads in term has led all the time.
-// So the copy is the latest if no change was under way before it was read, and none has begun since.
-func (r *Replica) latestIn(term uint64) func() []raft.Server {
+// While a server leads, only Replica.changeConfiguration alters its configuration, and raft adopts the change before it
+// reports the outcome, or else after it has stepped down. A server that still leads in term has led without
+// interruption. The copy is therefore current if no change was in flight when it was read, and none has begun since.
+func (r *Replica) cachedServers(term uint64) func() []raft.Server {
 	var servers []raft.Server
 	var seen uint64
 	return func() []raft.Server {
-		if n := r.changes.Load(); servers == nil || n != seen || n%2 == 1 || !r.shim.LeadsIn(term) {
+		if n := r.configChanges.Load(); servers == nil || n != seen || n%2 == 1 || !r.shim.LeadsIn(term) {
 			servers, seen = r.Members().servers, n
 		}
 		return servers
@@ -127,74 +128,75 @@ func (r *Replica) Committed() (Members, error) {
 	return m, nil
 }
 
-// Settled returns the present configuration when it is committed and no change of it is
-// under way, also none whose caller has gone: else a leader could decide on something
-// that is about to be different.
+// Settled returns the committed configuration, and reports whether it is the latest one and no change is in flight,
+// including a change whose caller has stopped waiting. Otherwise a leader could base a decision on a configuration that
+// is about to change.
 func (r *Replica) Settled() (Members, bool) {
 	committed, err := r.Committed()
-	return committed, err == nil && r.changes.Load()%2 == 0 && slices.Equal(committed.servers, r.Members().servers)
+	return committed, err == nil && r.configChanges.Load()%2 == 0 && slices.Equal(committed.servers, r.Members().servers)
 }
 
-// observed is the machine under raft. raft tells only its state machine which
-// configuration is committed, and at which index.
-type observed struct {
+// configObserver wraps the state machine to record the committed configuration and its index, which raft reports only
+// to the state machine.
+type configObserver struct {
 	Machine
 	r *Replica
 }
 
 // StoreConfiguration implements raft.ConfigurationStore.
-func (o observed) StoreConfiguration(index uint64, c raft.Configuration) {
+func (o configObserver) StoreConfiguration(index uint64, c raft.Configuration) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
 	o.r.committed = Members{index, c.Servers}
 	o.r.broadcast()
 }
 
-// The changes of the members. Each is carried out by the leader only, and only if
-// basis is still the latest configuration; so of two changes at once one has to be
-// decided again. Errors are those of Peers. All may be repeated after any outcome.
+// The following methods change the configuration. Only the leader executes a change, and only if basis is still the
+// latest configuration, so one of two concurrent changes fails and must be decided again. The errors are those of
+// Peers. Every change may be retried after any outcome.
 
-// Add makes a server a member without a vote.
+// Add adds the server id as a non-voter.
 func (r *Replica) Add(ctx context.Context, id string, basis Members) error {
-	return r.change(ctx, func() raft.IndexFuture {
+	return r.changeConfiguration(ctx, func() raft.IndexFuture {
 		return r.shim.AddNonvoter(id, basis.Index, changeTimeout)
 	})
 }
 
-// Promote gives a member its vote.
+// Promote makes a member a voter.
 func (r *Replica) Promote(ctx context.Context, id string, basis Members) error {
-	return r.change(ctx, func() raft.IndexFuture {
+	return r.changeConfiguration(ctx, func() raft.IndexFuture {
 		return r.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), basis.Index, changeTimeout)
 	})
 }
 
-// Demote takes a vote away; the server stays a member.
+// Demote makes a voter a non-voter.
 func (r *Replica) Demote(ctx context.Context, id string, basis Members) error {
-	return r.change(ctx, func() raft.IndexFuture {
+	return r.changeConfiguration(ctx, func() raft.IndexFuture {
 		return r.raft.DemoteVoter(raft.ServerID(id), basis.Index, changeTimeout)
 	})
 }
 
-// Remove takes a member out of the cluster.
+// Remove removes a member from the cluster.
 func (r *Replica) Remove(ctx context.Context, id string, basis Members) error {
-	return r.change(ctx, func() raft.IndexFuture {
+	return r.changeConfiguration(ctx, func() raft.IndexFuture {
 		return r.raft.RemoveServer(raft.ServerID(id), basis.Index, changeTimeout)
 	})
 }
 
-// change waits for a change until ctx ends. Every change has to pass here, see latestIn.
-func (r *Replica) change(ctx context.Context, propose func() raft.IndexFuture) error {
+// changeConfiguration proposes a change, and waits for its outcome until ctx ends. Every change must go through it; see
+// cachedServers.
+func (r *Replica) changeConfiguration(ctx context.Context, propose func() raft.IndexFuture) error {
 	if !r.Serves() || !r.shim.BeginProposal() {
 		return granter.ErrNotLeader
 	}
-	if n := r.changes.Load(); n%2 == 1 || !r.changes.CompareAndSwap(n, n+1) {
+	if n := r.configChanges.Load(); n%2 == 1 || !r.configChanges.CompareAndSwap(n, n+1) {
 		r.shim.EndProposal()
 		return granter.ErrNotLeader
 	}
 	done := make(chan error, 1)
 	r.wg.Go(func() {
-		err := propose().Error() // comes also when this server leads no more
-		r.changes.Add(1)
+		err := propose().Error() // also returns when this server stops leading
+		r.configChanges.Add(1)
 		r.shim.EndProposal()
 		done <- err
 	})

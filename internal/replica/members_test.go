@@ -11,15 +11,15 @@ import (
 	"github.com/raftlease/raftlease/internal/granter"
 )
 
-// Rule 14: a confirm round never counts in a configuration that is no longer the latest.
-func TestReplica_LatestIn(t *testing.T) {
+// Rule 14: a quorum check never counts the voters of an outdated configuration.
+func TestReplica_CachedServersStayCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := leads(t)
+		r := startLeader(t)
 		g := granter.New(granter.Config{Term: r.raft.CurrentTerm(), Clock: clock.Monotonic()})
 		defer g.Close()
-		r.leading.Store(g)
-		latest := r.latestIn(g.Term())
-		has := func(when string, want ...string) {
+		r.activeGranter.Store(g)
+		latest := r.cachedServers(g.Term())
+		check := func(when string, want ...string) {
 			if got := (Members{servers: latest()}).All(); !slices.Equal(got, want) {
 				t.Errorf("%s: got %v, want %v", when, got, want)
 			}
@@ -29,22 +29,23 @@ func TestReplica_LatestIn(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		has("at first", "a", "n1")
+		check("at first", "a", "n1")
 		must(r.Add(t.Context(), "n2", Members{}))
-		has("after a change", "a", "n1", "n2")
+		check("after a change", "a", "n1", "n2")
 
-		must(r.change(t.Context(), func() raft.IndexFuture {
-			has("before raft knows of a change", "a", "n1", "n2")
+		must(r.changeConfiguration(t.Context(), func() raft.IndexFuture {
+			check("before raft knows of a change", "a", "n1", "n2")
 			f := r.raft.RemoveServer("n1", 0, 0)
 			synctest.Wait()
-			has("before its outcome is taken", "a", "n2")
+			check("before the outcome is read", "a", "n2")
 			return f
 		}))
-		has("after that", "a", "n2")
+		check("after that", "a", "n2")
 
-		// Not through Replica.change, like that of a later leader. The new voter is silent, so this server steps down.
+		// This change bypasses Replica.changeConfiguration, as that of a later leader would. The new voter does not
+		// respond, so this server steps down.
 		r.raft.AddVoter("b", "b", 0, 0)
 		<-r.raft.LeaderCh()
-		has("after the term", "a", "n2", "b")
+		check("after the term", "a", "n2", "b")
 	})
 }

@@ -12,26 +12,26 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Result is the answer to an operation.
+// Result is the result of an operation.
 type Result struct {
 	granter.Answer
-	// Sent is the anchor of the attempt that was answered: what comes before it is no lease time
-	// (rule 6). Zero for a Remote caller, who has its own.
+	// Sent is the send time of the attempt that produced the result. The holder's lease time starts there (rule 6). It
+	// is zero for a Remote caller, which records its own.
 	Sent lease.Anchor
 }
 
-// Caller says for whom an operation is carried out.
+// Caller identifies the origin of an operation.
 type Caller bool
 
 const (
 	// Local is this process.
 	Local Caller = false
-	// Remote is a client. It can ask another server, so its operation ends when no leader has been known
-	// for some time.
+	// Remote is a client. It can try another member, so its operation ends when no leader has been known for
+	// leaderlessTimeout.
 	Remote Caller = true
 )
 
-// operation is a request on its way to the leader: one attempt after the other, with a pause between them.
+// operation is a request that is sent to the leader, in attempts with pauses between them, until it has a result.
 type operation struct {
 	r      *Replica
 	task   *async.Task
@@ -39,137 +39,138 @@ type operation struct {
 	caller Caller
 	done   func(Result, error)
 
-	sent      lease.Anchor
-	started   time.Duration   // when a Remote operation started, on Config.Granter
-	delay     time.Duration   // from then to the start of its latest attempt
-	change    <-chan struct{} // Replica.changed when the attempt began
-	pause     time.Duration   // before the next attempt
-	failedAt  time.Time       // when an attempt last failed; zero if none has
-	forwarded bool            // the latest attempt went to another server
-	unknown   bool            // an attempt may have been carried out
-	late      *time.Timer     // cancels a Remote operation that began after leader.outOfTouch was set
+	sent            lease.Anchor
+	started         time.Duration   // when a Remote operation started, on Config.Granter
+	attemptDelay    time.Duration   // from started to the start of the latest attempt
+	change          <-chan struct{} // Replica.changed when the attempt began
+	retryPause      time.Duration   // before the next attempt
+	failedAt        time.Time       // when an attempt last failed; zero if none has
+	forwarded       bool            // the latest attempt went to another server
+	outcomeUnknown  bool            // an attempt may have taken effect
+	leaderlessTimer *time.Timer     // cancels a Remote operation that began while there was no leader
 
 	// Guarded by Replica.mu.
-	entry   *list.Element // in Replica.operations
-	place   *list.Element // in Replica.waiters; nil while it is not queued
-	attempt *async.Task   // the latest, which is cancelled when another server leads
+	operationsEntry *list.Element // in Replica.operations
+	waitersEntry    *list.Element // in Replica.waiters; nil while it is not queued
+	attempt         *async.Task   // the latest attempt; cancelled when the leader changes
 }
 
-// Start carries out req, and repeats it until there is an answer, t is cancelled or Config.Operating ends.
-// It keeps the rules of package async. Refusals are errors of package lease.
+// Start executes req at the leader, and retries until there is a result, t is cancelled or Config.Operating ends. It
+// follows the rules of package async. A refusal is an error of package lease.
 func (r *Replica) Start(t *async.Task, req granter.Request, caller Caller, done func(Result, error)) {
-	o := &operation{r: r, task: t, req: req, caller: caller, done: done, pause: firstPause}
+	o := &operation{r: r, task: t, req: req, caller: caller, done: done, retryPause: minRetryPause}
 	if caller == Remote && req.Verb == granter.Acquire {
 		o.started = r.cfg.Granter()
 	}
 	r.mu.Lock()
-	o.entry = r.operations.PushBack(o)
-	if caller == Remote && r.leader.outOfTouch {
-		o.late = time.AfterFunc(outOfTouch, func() { t.Cancel(context.DeadlineExceeded) })
+	o.operationsEntry = r.operations.PushBack(o)
+	if caller == Remote && r.leader.leaderless {
+		o.leaderlessTimer = time.AfterFunc(leaderlessTimeout, func() { t.Cancel(context.DeadlineExceeded) })
 	}
 	r.mu.Unlock()
-	if r.cfg.Operating.Err() != nil { // else endOperations finds it
+	if r.cfg.Operating.Err() != nil { // if it ends later, cancelOperationsOnClose finds o
 		t.Cancel(context.Cause(r.cfg.Operating))
 	}
 	if req.Wait {
-		o.queue()
+		o.enqueue()
 		return
 	}
-	o.try()
+	o.startAttempt()
 }
 
-// try makes an attempt.
-func (o *operation) try() {
+// startAttempt sends the request to the current or last leader.
+func (o *operation) startAttempt() {
 	r, attempt := o.r, o.task.Child()
 	if attempt.Err() != nil {
-		o.giveUp()
+		o.finishCancelled()
 		return
 	}
 	r.mu.Lock()
-	id := r.leader.lately()
+	id := r.leader.currentOrLast()
 	o.attempt, o.change = attempt, r.changed
 	r.mu.Unlock()
 	switch {
 	case o.caller == Local:
 		o.sent = lease.AnchorOn(r.cfg.Holder)
 	case o.req.Verb == granter.Acquire && (o.req.Wait || !o.failedAt.IsZero()):
-		o.delay = r.cfg.Granter() - o.started
+		o.attemptDelay = r.cfg.Granter() - o.started
 	}
 	o.forwarded = id != r.cfg.Self
 	if o.forwarded && !o.req.Wait {
-		r.detector.Calling()
+		r.detector.RecordCallSent()
 	}
-	r.startAt(attempt, id, o.req, o.tried)
+	r.startAt(attempt, id, o.req, o.handleAttempt)
 }
 
-// tried takes the outcome of an attempt.
-func (o *operation) tried(a granter.Answer, err error) {
+// handleAttempt retries or finishes the operation, depending on the outcome of an attempt.
+func (o *operation) handleAttempt(a granter.Answer, err error) {
 	switch verb := o.req.Verb; {
 	case errors.Is(err, granter.ErrNotLeader):
-		o.repeat()
-	case errors.Is(err, lease.ErrUnknownOutcome) && verb != granter.Break: // a new holder is not to be broken too
-		o.unknown = true
-		o.repeat()
-	case err != nil && o.unknown && (verb == granter.Put || verb == granter.Handover || !verb.Reads() && errors.Is(err, lease.ErrUnavailable)):
-		// An earlier attempt may have written, handed over what was released since, or found room (G6).
+		o.retry()
+	case errors.Is(err, lease.ErrUnknownOutcome) && verb != granter.Break: // a retry could break a new grant
+		o.outcomeUnknown = true
+		o.retry()
+	case err != nil && o.outcomeUnknown && (verb == granter.Put || verb == granter.Handover || !verb.Reads() && errors.Is(err, lease.ErrUnavailable)):
+		// The refusal may be the effect of an earlier attempt, or may not apply to it: that attempt may have written
+		// the data, handed over a lease that was released since, or fitted within the quota (G6).
 		o.finish(Result{}, fmt.Errorf("%w: an earlier attempt may have taken effect, and the last one was refused: %v", lease.ErrUnknownOutcome, err))
 	default:
-		// A client counts from the moment it sent its request, and the leader reports the queue time of the
-		// last attempt only. The time before that attempt is no lease time either: the attempt starts or
-		// restarts the TTL. It is measured on a clock that never runs fast, so the client still stops first (G4).
-		a.Parked += o.delay
+		// A client counts from the moment it sent its request, but the leader reports only the queue time of the last
+		// attempt. The time before that attempt is not lease time either, because the attempt starts or restarts the
+		// TTL. It is measured on a clock that never runs fast, so the client still stops first (G4).
+		a.Parked += o.attemptDelay
 		if o.forwarded {
-			o.r.detector.Answered()
+			o.r.detector.RecordCallResponse()
 		}
 		o.finish(Result{a, o.sent}, err)
 	}
 }
 
-// repeat makes another attempt, in a while. An acquire that waits needs a pause of its own, and a
-// goroutine for that, only when it keeps failing although admit finds that a leader serves.
-func (o *operation) repeat() {
-	keepsFailing := time.Since(o.failedAt) < 4*lastPause
+// retry schedules another attempt. A blocking acquire normally just returns to the queue of admitWaiters. It needs its
+// own pause, and a goroutine for that, only if it keeps failing although a leader serves.
+func (o *operation) retry() {
+	keepsFailing := time.Since(o.failedAt) < 4*maxRetryPause
 	o.failedAt = time.Now()
 	switch {
 	case o.task.Err() != nil:
-		o.giveUp()
+		o.finishCancelled()
 	case o.req.Wait && !keepsFailing:
-		o.queue()
+		o.enqueue()
 	default:
 		o.task.Go(func(ctx context.Context) {
-			o.pause = pause(ctx, o.change, o.pause)
+			o.retryPause = waitToRetry(ctx, o.change, o.retryPause)
 			if o.req.Wait {
-				o.queue()
+				o.enqueue()
 			} else {
-				o.try()
+				o.startAttempt()
 			}
 		})
 	}
 }
 
-// giveUp ends an operation that was cancelled.
-func (o *operation) giveUp() {
+// finishCancelled finishes an operation whose task was cancelled.
+func (o *operation) finishCancelled() {
 	kind := lease.ErrUnavailable
-	if o.unknown && !o.req.Verb.Reads() {
+	if o.outcomeUnknown && !o.req.Verb.Reads() {
 		kind = lease.ErrUnknownOutcome
 	}
-	o.finish(Result{}, fmt.Errorf("%w: %s: %w", kind, o.r.trouble(), o.task.Err()))
+	o.finish(Result{}, fmt.Errorf("%w: %s: %w", kind, o.r.unavailableReason(), o.task.Err()))
 }
 
 func (o *operation) finish(result Result, err error) {
-	if o.late != nil {
-		o.late.Stop()
+	if o.leaderlessTimer != nil {
+		o.leaderlessTimer.Stop()
 	}
 	o.r.mu.Lock()
-	o.r.operations.Remove(o.entry)
+	o.r.operations.Remove(o.operationsEntry)
 	o.r.mu.Unlock()
 	o.done(result, err)
 }
 
-// cancelAndUnlock cancels the task that pick returns for each operation, if any, the oldest first. It is
-// called with r.mu held and returns without it.
+// cancelAndUnlock cancels the task that pick returns for each operation, if any, the oldest first. It is called with
+// r.mu held and returns without it.
 //
-// Acquires that wait come last: the leader refuses a handover whose waiter leaves before it.
+// Blocking acquires are cancelled last, because the leader refuses a handover whose waiter leaves first.
 func (r *Replica) cancelAndUnlock(cause error, pick func(*operation) *async.Task) {
 	var tasks, waiters []*async.Task
 	for e := r.operations.Front(); e != nil; e = e.Next() {
@@ -188,8 +189,8 @@ func (r *Replica) cancelAndUnlock(cause error, pick func(*operation) *async.Task
 	}
 }
 
-// endOperations cancels all operations when Config.Operating ends.
-func (r *Replica) endOperations() {
+// cancelOperationsOnClose cancels all operations when Config.Operating ends.
+func (r *Replica) cancelOperationsOnClose() {
 	<-r.cfg.Operating.Done()
 	r.mu.Lock()
 	r.cancelAndUnlock(context.Cause(r.cfg.Operating), func(o *operation) *async.Task { return o.task })

@@ -18,12 +18,12 @@ func (r *Replica) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(r.cfg.Self)
 	c.CommitTimeout = r.cfg.Timeouts.Commit
-	c.SnapshotThreshold = math.MaxUint64 // the store says when, see Snapshot
+	c.SnapshotThreshold = math.MaxUint64 // the store triggers snapshots; see Snapshot
 	if every := r.cfg.SnapshotEvery; every > 0 {
 		c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = every, every/2, time.Duration(min(every, 40))*25*time.Millisecond
 	}
 	c.NoLegacyTelemetry = true
-	c.ShutdownOnRemove = false // membership sees to that, on every removed server
+	c.ShutdownOnRemove = false // package membership stops every removed server
 	c.Logger = RaftLogger(r.log.Named("raft"))
 	return c
 }

@@ -18,11 +18,11 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-type noFSM struct{}
+type noopFSM struct{}
 
-func (noFSM) Apply(*raft.Log) any                 { return nil }
-func (noFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
-func (noFSM) Restore(io.ReadCloser) error         { return nil }
+func (noopFSM) Apply(*raft.Log) any                 { return nil }
+func (noopFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
+func (noopFSM) Restore(io.ReadCloser) error         { return nil }
 
 // unreachablePeers is a Peers to which no connection can be opened.
 type unreachablePeers struct{ Peers }
@@ -31,8 +31,9 @@ func (unreachablePeers) Confirm(context.Context, string) (uint64, error) {
 	return 0, granter.ErrNotLeader
 }
 
-// leads returns the replica "a", which is the only voter and the Raft leader of the non-voter "n1". It runs no granter.
-func leads(t *testing.T) *Replica {
+// startLeader returns the replica "a", which is the only voter and the Raft leader of the non-voter "n1". It runs no
+// granter.
+func startLeader(t *testing.T) *Replica {
 	t.Helper()
 	store, err := raftstore.Open(raftstore.Directory(t.TempDir()), raftstore.Options{Node: "a"})
 	if err != nil {
@@ -45,16 +46,16 @@ func leads(t *testing.T) *Replica {
 		Server:   func(string) raftstore.Server { return raftstore.Server{} },
 	}}
 	r.ctx, r.cancel = context.WithCancel(t.Context())
-	r.leader.ctx, r.leader.end = context.WithCancel(r.ctx)
-	r.leader.late = time.NewTimer(outOfTouch)
+	r.leader.ctx, r.leader.cancel = context.WithCancel(r.ctx)
+	r.leader.leaderlessTimer = time.NewTimer(leaderlessTimeout)
 	conf := r.raftConfig()
 	if err := raftshim.Bootstrap(conf, store, trans, raft.Configuration{Servers: members("a", "n1")}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.startRaft(conf, noFSM{}); err != nil {
+	if err := r.startRaft(conf, noopFSM{}); err != nil {
 		t.Fatal(err)
 	}
-	r.wg.Go(r.followLeader)
+	r.wg.Go(r.trackLeader)
 	t.Cleanup(func() {
 		r.cancel()
 		r.wg.Wait()

@@ -13,88 +13,86 @@ import (
 )
 
 const (
-	confirmLimit  = time.Second           // of one confirm round
-	epochTimeout  = time.Second           // to get the Epoch entry into raft's queue
-	takeOverPause = 50 * time.Millisecond // between two tries to take over
+	quorumCheckTimeout = time.Second           // limits one quorum check
+	epochTimeout       = time.Second           // limits the wait for room in raft's queue for the Epoch entry
+	granterRetryPause  = 50 * time.Millisecond // between two attempts to start a granter
 )
 
-// serveTerms keeps a granter for as long as raft leads, a new one for every term.
-// raft's channel tells only its latest edge, so that a leadership lost and won
-// again may look like nothing; what counts is the term (case 27).
+// serveTerms runs a granter while raft leads, a new one for every term. raft's LeaderCh keeps only its latest value, so
+// it can hide that leadership was lost and won again. The loop therefore compares terms.
 func (r *Replica) serveTerms() {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
 	var g *granter.Granter
 	for {
-		var over <-chan struct{}
+		var granterDone <-chan struct{}
 		if g != nil {
-			over = g.Done()
+			granterDone = g.Done()
 		}
 		select {
 		case <-r.raft.LeaderCh():
-		case <-over:
+		case <-granterDone:
 		case <-retry.C:
 		case <-r.ctx.Done():
-			r.retire(g)
+			r.stopGranter(g)
 			return
 		}
 		leads := r.raft.State() == raft.Leader
 		if g != nil && !g.Over() && leads && r.raft.CurrentTerm() == g.Term() {
 			continue
 		}
-		r.retire(g)
+		r.stopGranter(g)
 		g = nil
 		if !leads {
 			continue
 		}
 		var err error
-		if g, err = r.takeOver(); err != nil {
+		if g, err = r.startGranter(); err != nil {
 			r.log.Debug("start serving as leader", "err", err)
-			retry.Reset(takeOverPause)
+			retry.Reset(granterRetryPause)
 		}
 	}
 }
 
-// takeOver proposes Epoch and, once that is applied, makes a granter for the term
-// it tells. Nothing is served before: the state may lack what an earlier leader
-// acknowledged (rule 3).
-func (r *Replica) takeOver() (*granter.Granter, error) {
-	term, err := r.epoch()
+// startGranter proposes an Epoch entry and, once that is applied, starts a granter for the entry's term. Nothing is
+// served earlier, because the state may still lack entries that a former leader acknowledged (rule 3).
+func (r *Replica) startGranter() (*granter.Granter, error) {
+	term, err := r.applyEpoch()
 	if err != nil {
 		return nil, fmt.Errorf("propose epoch: %w", err)
 	}
 	g := granter.New(granter.Config{
 		Term:    term,
 		Clock:   r.cfg.Granter,
-		Confirm: r.confirmer(term),
+		Confirm: r.newQuorumCheck(term),
 		Log:     raftLog{r.shim},
 		Quota:   r.cfg.Quota,
-		Ended:   r.cfg.Machine.Ended,
+		Ended:   r.cfg.Machine.EndReason,
 		Metrics: r.metrics,
 		Logger:  r.log.Named("granter"),
 	})
-	r.cfg.Machine.Follow(g)
-	r.ceiling.Store(&ceiling{term: term, ttl: r.cfg.Machine.Longest(), pending: map[time.Duration]int{}})
+	r.cfg.Machine.AttachGranter(g)
+	r.ceiling.Store(&ttlCeiling{term: term, ttl: r.cfg.Machine.LongestTTL(), pending: map[time.Duration]int{}})
 	r.setServing(g)
 	r.log.Info("serving as leader", "term", term)
 	return g, nil
 }
 
-// epoch has an Epoch entry applied and returns its term. The first one of a cluster that
-// follows another one comes when all grants of that one are over, and says at which token
-// this one begins (G1, G2).
-func (r *Replica) epoch() (term uint64, err error) {
+// applyEpoch proposes an Epoch entry, waits until it is applied, and returns its term. A cluster that replaces another
+// proposes its first Epoch only when all grants of the old cluster have expired, and sets its first token with that
+// entry (G1, G2).
+func (r *Replica) applyEpoch() (term uint64, err error) {
 	c := state.Command{Kind: state.KindEpoch}
-	if left := r.Waits(); left > 0 {
+	if left := r.RemainingGrantDelay(); left > 0 {
 		return 0, fmt.Errorf("leases of the previous cluster may be valid for another %v", left)
 	}
-	if !r.begun() { // after a restart, the first Epoch may be in the log and not applied yet
+	if !r.hasEpoch() { // after a restart, the first Epoch may be in the log and not applied yet
 		if err := r.raft.Barrier(epochTimeout).Error(); err != nil {
 			return 0, err
 		}
 	}
-	if !r.begun() && r.cfg.Found.Token != nil {
-		if c.Token, err = r.cfg.Found.Token(r.ctx, r.raft.CurrentTerm(), r.cfg.Machine.NextToken()); err != nil {
+	if !r.hasEpoch() && r.cfg.Predecessor.Token != nil {
+		if c.Token, err = r.cfg.Predecessor.Token(r.ctx, r.raft.CurrentTerm(), r.cfg.Machine.NextToken()); err != nil {
 			return 0, err
 		}
 	}
@@ -109,20 +107,20 @@ func (r *Replica) epoch() (term uint64, err error) {
 	return results[0].Term, nil
 }
 
-// Waits returns for how long this server may not serve as leader yet, because grants of the
-// cluster before may still be believed.
-func (r *Replica) Waits() time.Duration {
-	if r.begun() {
+// RemainingGrantDelay returns how much longer this server must not serve as the leader, because holders may still rely
+// on grants of the previous cluster.
+func (r *Replica) RemainingGrantDelay() time.Duration {
+	if r.hasEpoch() {
 		return 0
 	}
-	return max(0, r.began+r.cfg.Found.Wait-r.cfg.Granter())
+	return max(0, r.openedAt+r.cfg.Predecessor.Wait-r.cfg.Granter())
 }
 
-// begun reports whether an Epoch of this cluster was applied.
-func (r *Replica) begun() bool { return r.cfg.Machine.Index() > r.cfg.Found.Index }
+// hasEpoch reports whether an Epoch entry of this cluster has been applied.
+func (r *Replica) hasEpoch() bool { return r.cfg.Machine.Index() > r.cfg.Predecessor.Index }
 
-// retire ends g and waits for what it started.
-func (r *Replica) retire(g *granter.Granter) {
+// stopGranter stops g, which may be nil, and waits for its goroutines.
+func (r *Replica) stopGranter(g *granter.Granter) {
 	if g == nil {
 		return
 	}
@@ -134,24 +132,24 @@ func (r *Replica) retire(g *granter.Granter) {
 func (r *Replica) setServing(g *granter.Granter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leading.Store(g)
-	if r.led = time.Now(); g == nil {
-		r.led = time.Time{}
+	r.activeGranter.Store(g)
+	if r.servingSince = time.Now(); g == nil {
+		r.servingSince = time.Time{}
 	}
 	r.broadcast()
 }
 
-// serving returns the granter while this server leads, else nil.
-func (r *Replica) serving() *granter.Granter {
-	if g := r.leading.Load(); g != nil && !g.Over() {
+// servingGranter returns the granter while this server serves as the leader, and otherwise nil.
+func (r *Replica) servingGranter() *granter.Granter {
+	if g := r.activeGranter.Load(); g != nil && !g.Over() {
 		return g
 	}
 	return nil
 }
 
-// Use returns how much there is of what a leader bounds; false when this server does not serve.
+// Usage returns the use of the resources that a leader limits. leads is false if this server is not serving.
 func (r *Replica) Use() (use granter.Use, leads bool) {
-	if g := r.serving(); g != nil {
+	if g := r.servingGranter(); g != nil {
 		return g.Use(), true
 	}
 	return granter.Use{}, false
@@ -162,11 +160,11 @@ type raftLog struct{ shim *raftshim.Server }
 
 var errTransferring = errors.New("leadership transfer in progress")
 
-// appendTimeout is the longest time until an entry is in raft's queue.
+// appendTimeout limits the wait for room in raft's queue.
 const appendTimeout = 2 * time.Second
 
-// Append implements granter.Log. Of raft's errors only these two say that
-// nothing was appended.
+// Append implements granter.Log. Of raft's errors, only ErrNotLeader and ErrEnqueueTimeout guarantee that the entry was
+// not appended.
 func (l raftLog) Append(entry []byte) (wait func() ([]state.Result, error)) {
 	if !l.shim.BeginProposal() {
 		return func() ([]state.Result, error) { return nil, errors.Join(granter.ErrNotAppended, errTransferring) }

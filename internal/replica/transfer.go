@@ -13,15 +13,14 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Transfer hands leadership to the voter to, or with "" to any other one, and
-// returns who leads then. It names the term that is to end, so that a request
-// which is repeated or comes late moves nothing a second time.
-func (r *Replica) Transfer(ctx context.Context, to string) (leads string, err error) {
+// Transfer moves leadership to the voter to, or to any other voter if to is empty, and returns the new leader. Each
+// request names the term that is to end, so a repeated or late request does not move leadership again.
+func (r *Replica) Transfer(ctx context.Context, to string) (newLeader string, err error) {
 	from, term := "", uint64(0)
-	gaveUp := r.AtLeader(ctx, func(ctx context.Context, id string) (bool, error) {
+	ctxErr := r.AtLeader(ctx, func(ctx context.Context, id string) (bool, error) {
 		switch {
 		case id == to, to == "" && from != "" && id != from:
-			leads, err = id, nil
+			newLeader, err = id, nil
 			return true, nil
 		case from == "" || id != from || r.raft.CurrentTerm() > term:
 			from, term = id, r.raft.CurrentTerm()
@@ -33,33 +32,32 @@ func (r *Replica) Transfer(ctx context.Context, to string) (leads string, err er
 		}
 		return errors.Is(err, lease.ErrInvalid), err
 	})
-	if gaveUp != nil {
-		return "", fmt.Errorf("%w; the transfer target may be down or lagging", gaveUp)
+	if ctxErr != nil {
+		return "", fmt.Errorf("%w; the transfer target may be down or lagging", ctxErr)
 	}
-	return leads, err
+	return newLeader, err
 }
 
-// Yield hands over the leadership of term, to the voter to or with "" to the first
-// one that follows. It returns nil once this server leads no more in that term. Errors are
-// those of Peers.
+// Yield transfers this server's leadership of term to the voter to or, if to is empty, to the first voter that is
+// replicating. It returns nil once this server no longer leads in that term. The errors are those of Peers.
 func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
 		return nil
 	}
-	voters := r.Members().others(r.cfg.Self)
+	voters := r.Members().otherVoters(r.cfg.Self)
 	switch {
 	case to == "" && len(voters) == 0:
-		return invalid("to", to, "another voter, but the cluster has only one")
+		return invalidArgument("to", to, "another voter, but the cluster has only one")
 	case to != "" && !slices.Contains(voters, to):
-		return invalid("to", to, "a voter")
+		return invalidArgument("to", to, "a voter")
 	case to != "":
 		voters = []string{to}
 	}
-	return r.yield(ctx, term, voters)
+	return r.transferToAny(ctx, term, voters)
 }
 
-// yield hands leadership to the first of the voters that is replicating. Errors are those of Peers.
-func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error {
+// transferToAny transfers leadership to the first of voters that is replicating. The errors are those of Peers.
+func (r *Replica) transferToAny(ctx context.Context, term uint64, voters []string) error {
 	switch err := r.shim.TransferLeadership(ctx, term, voters); {
 	case err == nil:
 		return nil
@@ -70,16 +68,16 @@ func (r *Replica) yield(ctx context.Context, term uint64, voters []string) error
 	}
 }
 
-func invalid(field, value, allowed string) error {
+func invalidArgument(field, value, allowed string) error {
 	var f lease.Faults
 	f.Add(field, value, allowed)
 	return f.Err()
 }
 
-// handOver gives leadership to the first of these voters that answers, if this server
-// leads.
-func (r *Replica) handOver(voters []string) {
-	if err := r.yield(context.Background(), r.raft.CurrentTerm(), voters); r.raft.State() == raft.Leader {
+// transferOrWarn is transferToAny for the current term. It logs a warning if this server is still the leader
+// afterwards.
+func (r *Replica) transferOrWarn(voters []string) {
+	if err := r.transferToAny(context.Background(), r.raft.CurrentTerm(), voters); r.raft.State() == raft.Leader {
 		r.log.Warn("cannot transfer leadership", "err", err)
 	}
 }

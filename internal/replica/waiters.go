@@ -8,58 +8,58 @@ import (
 	"github.com/raftlease/raftlease/internal/granter"
 )
 
-// admitBatch is how many acquires that wait are sent to the leader at a time.
+// admitBatch is the number of blocking acquires that are sent to the leader at a time.
 const admitBatch = 64
 
-// queue puts an acquire that waits in line for admit, which makes its next attempt.
-func (o *operation) queue() {
+// enqueue queues a blocking acquire for admitWaiters, which starts its next attempt.
+func (o *operation) enqueue() {
 	r := o.r
 	r.mu.Lock()
-	if o.task.Enter(async.CancelFunc(o.unqueue)) != nil {
+	if o.task.Enter(async.CancelFunc(o.cancelQueued)) != nil {
 		r.mu.Unlock()
-		o.giveUp()
+		o.finishCancelled()
 		return
 	}
-	o.place = r.waiters.PushBack(o)
+	o.waitersEntry = r.waiters.PushBack(o)
 	r.waiterFailed = r.waiterFailed || !o.failedAt.IsZero()
 	r.mu.Unlock()
 	select {
-	case r.queued <- struct{}{}:
+	case r.waiterQueued <- struct{}{}:
 	default:
 	}
 }
 
-// unqueue gives o up, unless it was admitted.
-func (o *operation) unqueue(error) {
+// cancelQueued finishes o as cancelled, unless admitWaiters has already taken it.
+func (o *operation) cancelQueued(error) {
 	o.r.mu.Lock()
-	queued := o.place != nil
+	queued := o.waitersEntry != nil
 	if queued {
-		o.r.waiters.Remove(o.place)
-		o.place = nil
+		o.r.waiters.Remove(o.waitersEntry)
+		o.waitersEntry = nil
 	}
 	o.r.mu.Unlock()
 	if queued {
-		o.giveUp()
+		o.finishCancelled()
 	}
 }
 
-// admit sends the acquires that wait to the leader, in order, and sleeps after each batch. So renewals,
-// confirm rounds and raft wait behind one batch at most, however many acquires wait and however busy the host is.
+// admitWaiters sends the queued acquires to the leader in order, and sleeps after each batch. Renewals, quorum checks
+// and raft therefore wait behind one batch at most, however many acquires are queued and however busy the host is.
 //
-// After a failure it finds out when a leader serves, once for all. Thousands that asked for themselves
-// after a change of leader would keep it, and its voters, from anything else, up to the next election.
-func (r *Replica) admit() {
+// After a failure, it waits for a serving leader once, on behalf of all waiters. If thousands of them retried on their
+// own after a leader change, they would overload the leader and its voters until the next election.
+func (r *Replica) admitWaiters() {
 	for sent := 0; r.ctx.Err() == nil; {
 		switch o, failed := r.nextWaiter(); {
 		case failed:
 			r.awaitLeader()
 		case o == nil:
 			select {
-			case <-r.queued:
+			case <-r.waiterQueued:
 			case <-r.ctx.Done():
 			}
 		default:
-			o.try()
+			o.startAttempt()
 			if sent++; sent%admitBatch == 0 {
 				time.Sleep(time.Millisecond)
 			}
@@ -74,22 +74,22 @@ func (r *Replica) nextWaiter() (o *operation, failed bool) {
 	failed, r.waiterFailed = r.waiterFailed, false
 	if r.waiters.Len() > 0 && !failed {
 		o = r.waiters.Remove(r.waiters.Front()).(*operation)
-		o.place = nil
+		o.waitersEntry = nil
 	}
 	return o, failed
 }
 
 // awaitLeader waits until a leader serves, or r closes.
 func (r *Replica) awaitLeader() {
-	pause(r.ctx, r.Change(), firstPause)                         // also when a leader serves and attempts fail all the same
+	waitToRetry(r.ctx, r.Change(), minRetryPause)                // in case a leader serves but the attempts still fail
 	nothing := granter.Request{Verb: granter.List, Name: "\x00"} // no name begins with NUL
-	_ = r.repeat(r.ctx, leader.lately, func(ctx context.Context, id string) bool {
-		ctx, cancel := context.WithTimeout(ctx, confirmLimit+2*r.cfg.Lag.Extra())
+	_ = r.retryUntilDone(r.ctx, leaderState.currentOrLast, func(ctx context.Context, id string) bool {
+		ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout+2*r.cfg.Lag.Extra())
 		defer cancel()
-		r.detector.Calling()
+		r.detector.RecordCallSent()
 		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { r.startAt(t, id, nothing, done) })
 		if err == nil {
-			r.detector.Answered()
+			r.detector.RecordCallResponse()
 		}
 		return err == nil
 	})

@@ -15,27 +15,27 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// admitting is a follower that admits waiters until the test ends.
-func admitting(t *testing.T, peers Peers) *Replica {
-	r := follower(nil)
-	r.cfg.Peers, r.ctx, r.queued, r.leader.late = peers, t.Context(), make(chan struct{}, 1), time.NewTimer(outOfTouch)
-	r.leader.ctx, r.leader.end = context.WithCancel(r.ctx)
-	r.wg.Go(r.admit)
+// startAdmitting returns a follower that runs admitWaiters until the test ends.
+func startAdmitting(t *testing.T, peers Peers) *Replica {
+	r := newFollower(nil)
+	r.cfg.Peers, r.ctx, r.waiterQueued, r.leader.leaderlessTimer = peers, t.Context(), make(chan struct{}, 1), time.NewTimer(leaderlessTimeout)
+	r.leader.ctx, r.leader.cancel = context.WithCancel(r.ctx)
+	r.wg.Go(r.admitWaiters)
 	t.Cleanup(r.wg.Wait)
 	return r
 }
 
-// answering is a leader that answers at once.
-type answering struct {
+// instantLeader is a leader that responds at once.
+type instantLeader struct {
 	Peers
-	with func(granter.Request) error
+	respond func(granter.Request) error
 }
 
-func (l answering) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Answer, error)) {
-	done(granter.Answer{}, l.with(r))
+func (l instantLeader) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Answer, error)) {
+	done(granter.Answer{}, l.respond(r))
 }
 
-var waiter = granter.Request{Verb: granter.Acquire, Name: "x", Owner: "next", Wait: true}
+var blockingAcquire = granter.Request{Verb: granter.Acquire, Name: "x", Owner: "next", Wait: true}
 
 // G6: a waiter that moves to the next leader has not left, so a handover to it is not refused.
 func TestReplica_AHandoverMovesWithItsWaiter(t *testing.T) {
@@ -46,23 +46,24 @@ func TestReplica_AHandoverMovesWithItsWaiter(t *testing.T) {
 		g := granter.New(granter.Config{Term: 1, Clock: clock.Monotonic()})
 		defer g.Close()
 		g.TakeOver(m)
-		r := admitting(t, answering{with: func(granter.Request) error { return nil }})
+		r := startAdmitting(t, instantLeader{respond: func(granter.Request) error { return nil }})
 		r.setServing(g)
 		r.setLeader("a")
-		go r.do(t.Context(), waiter)
+		go r.do(t.Context(), blockingAcquire)
 		synctest.Wait()
 		time.AfterFunc(time.Second, func() { r.setLeader("b") })
-		if _, err := r.do(t.Context(), granter.Request{Verb: granter.Handover, Name: "x", Owner: waiter.Owner}); err != nil {
-			t.Errorf("got %v, want the answer of the next leader", err)
+		if _, err := r.do(t.Context(), granter.Request{Verb: granter.Handover, Name: "x", Owner: blockingAcquire.Owner}); err != nil {
+			t.Errorf("got %v, want the response of the next leader", err)
 		}
 	})
 }
 
-// A leader may serve and still fail one waiter each time: it cannot record a long ttl while its database is away.
+// A leader may serve and still fail every attempt of one waiter: it cannot record a long TTL while the registry is
+// unavailable.
 func TestReplica_AWaiterThatKeepsFailingSlowsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int64
-		r := admitting(t, answering{with: func(r granter.Request) error {
+		r := startAdmitting(t, instantLeader{respond: func(r granter.Request) error {
 			if !r.Wait {
 				return nil
 			}
@@ -71,25 +72,25 @@ func TestReplica_AWaiterThatKeepsFailingSlowsDown(t *testing.T) {
 		}})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := r.do(ctx, waiter); !errors.Is(err, lease.ErrUnavailable) || attempts.Load() > 100 {
+		if _, err := r.do(ctx, blockingAcquire); !errors.Is(err, lease.ErrUnavailable) || attempts.Load() > 100 {
 			t.Errorf("%v after %d attempts in 10 s, want at most 100", err, attempts.Load())
 		}
 	})
 }
 
-// A follower knows a new leader a moment before that serves, and is not told when it does.
+// A follower learns of a new leader a moment before that leader serves, and gets no notice when it does.
 func TestReplica_WaitersReturnSoonAfterALongElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const election = 2 * time.Second
 		serves := time.Now().Add(election + time.Millisecond)
-		r := admitting(t, answering{with: func(granter.Request) error {
+		r := startAdmitting(t, instantLeader{respond: func(granter.Request) error {
 			if time.Now().Before(serves) {
 				return granter.ErrNotLeader
 			}
 			return nil
 		}})
 		time.AfterFunc(election, func() { r.setLeader("c") })
-		if _, err := r.do(t.Context(), waiter); err != nil || time.Since(serves) > 5*firstPause {
+		if _, err := r.do(t.Context(), blockingAcquire); err != nil || time.Since(serves) > 5*minRetryPause {
 			t.Errorf("%v, %v after the leader began to serve", err, time.Since(serves))
 		}
 	})

@@ -10,48 +10,48 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// digestTime is how old a digest may be. Thousands of clients may wait for another one.
-const digestTime = time.Second / 2
+// digestMaxAge is how long a digest is cached. Thousands of clients may be polling it.
+const digestMaxAge = time.Second / 2
 
-// digest stands for the addresses of the members: it differs when they do. Safe for concurrent use.
-type digest struct {
+// membersDigest is a hash of the members' addresses, which changes when they do. It is safe for concurrent use.
+type membersDigest struct {
 	members func() []cluster.Member
 	closing <-chan struct{}
-	latest  atomic.Pointer[dated]
+	latest  atomic.Pointer[cachedDigest]
 }
 
-type dated struct {
+type cachedDigest struct {
 	text string
 	at   time.Time
 }
 
-// await returns the digest when it is no longer known, or when ctx or the node ends.
-func (d *digest) await(ctx context.Context, known string) string {
-	look := time.NewTicker(digestTime)
-	defer look.Stop()
-	for d.text() == known {
+// awaitChange returns the digest once it differs from known. It returns known if ctx ends or the node closes first.
+func (d *membersDigest) awaitChange(ctx context.Context, known string) string {
+	ticker := time.NewTicker(digestMaxAge)
+	defer ticker.Stop()
+	for d.current() == known {
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return known
 		case <-d.closing:
 			return known
 		}
 	}
-	return d.text()
+	return d.current()
 }
 
-// text returns the digest. Several callers may make it anew at once, to no harm.
-func (d *digest) text() string {
+// current returns the digest. Concurrent callers may each recompute it, which is harmless.
+func (d *membersDigest) current() string {
 	now := time.Now()
-	if l := d.latest.Load(); l != nil && now.Sub(l.at) < digestTime {
+	if l := d.latest.Load(); l != nil && now.Sub(l.at) < digestMaxAge {
 		return l.text
 	}
 	h := fnv.New64a()
 	for _, m := range d.members() {
 		fmt.Fprintln(h, m.Address)
 	}
-	l := &dated{fmt.Sprintf("%x", h.Sum64()), now}
+	l := &cachedDigest{fmt.Sprintf("%x", h.Sum64()), now}
 	d.latest.Store(l)
 	return l.text
 }

@@ -16,13 +16,13 @@ import (
 
 var update = flag.Bool("update", false, "add new fields to testdata")
 
-// numbers lists all that decides the bytes of m.
-func numbers(m protoreflect.MessageDescriptor) (lines []string) {
+// wireLayout lists everything that determines the encoding of m.
+func wireLayout(m protoreflect.MessageDescriptor) (lines []string) {
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		kind := f.Kind().String()
 		if f.Message() != nil {
-			kind, lines = string(f.Message().Name()), append(lines, numbers(f.Message())...)
+			kind, lines = string(f.Message().Name()), append(lines, wireLayout(f.Message())...)
 		}
 		for j := 0; f.Enum() != nil && j < f.Enum().Values().Len(); j++ {
 			v := f.Enum().Values().Get(j)
@@ -33,13 +33,13 @@ func numbers(m protoreflect.MessageDescriptor) (lines []string) {
 	return lines
 }
 
-// What members of earlier versions send keeps its numbers and types. Fields may be added.
+// The fields that members of earlier versions send keep their numbers and types. Fields may be added.
 func TestPeers_GoldenFields(t *testing.T) {
 	got := []string{fmt.Sprintln("verbs", granter.Acquire, granter.Renew, granter.Release, granter.Put, granter.Get,
 		granter.List, granter.Break, granter.Handover, granter.Waiters, granter.AcquireAll)}
 	messages := pb.File_raftlease_v1_peer_proto.Messages()
 	for i := range messages.Len() {
-		got = append(got, numbers(messages.Get(i))...)
+		got = append(got, wireLayout(messages.Get(i))...)
 	}
 	const path = "testdata/peer-v1.txt"
 	want, err := os.ReadFile(path)

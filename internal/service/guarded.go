@@ -13,40 +13,40 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// guarded is a Backend behind its access rules. Every lease request of a client passes through it.
-type guarded struct{ Backend }
+// guardedBackend applies the access rules to a Backend. Every lease request of a client passes through it.
+type guardedBackend struct{ Backend }
 
 // start authorizes r and executes it at the leader, following the rules of package async.
-func (s *guarded) start(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+func (s *guardedBackend) start(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
 	if r.Verb == granter.List {
 		s.startList(t, r, done)
 		return
 	}
 	if r.Verb == granter.Acquire && r.Wait {
-		done = s.Guard.WhileAllowed(t, r.Name, done) // before the check, so that any later change of the rules finds it
+		done = s.Guard.WhileAllowed(t, r.Name, done) // before the check, so that no change of the rules is missed
 	}
 	if err := s.Guard.CheckRequest(t.Context(), r); err != nil {
 		done(granter.Answer{}, err)
 		return
 	}
-	s.pass(t, r, done)
+	s.startAuthorized(t, r, done)
 }
 
 // startList responds with a page of the leases that the caller may read.
-func (s *guarded) startList(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+func (s *guardedBackend) startList(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
 	t.Go(func(ctx context.Context) {
 		done(s.Guard.Page(ctx, r, func(r granter.Request) (granter.Answer, error) {
-			return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { s.pass(t, r, done) })
+			return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { s.startAuthorized(t, r, done) })
 		}))
 	})
 }
 
-// pass executes a request that has been authorized.
-func (s *guarded) pass(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+// startAuthorized executes a request that has been authorized.
+func (s *guardedBackend) startAuthorized(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
 	s.Calls.Start(t, r, replica.Remote, func(res replica.Result, err error) { done(res.Answer, err) })
 }
 
-func (s *guarded) getStale(ctx context.Context, name string) (lease.Record, uint64, error) {
+func (s *guardedBackend) getStale(ctx context.Context, name string) (lease.Record, uint64, error) {
 	if err := s.Guard.Check(ctx, access.Read, name); err != nil {
 		return lease.Record{}, 0, err
 	}
@@ -54,7 +54,7 @@ func (s *guarded) getStale(ctx context.Context, name string) (lease.Record, uint
 }
 
 // pageStale returns a page of this node's own state.
-func (s *guarded) pageStale(ctx context.Context, prefix, after string) (granter.Answer, error) {
+func (s *guardedBackend) pageStale(ctx context.Context, prefix, after string) (granter.Answer, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return granter.Answer{}, err
 	}
@@ -63,11 +63,13 @@ func (s *guarded) pageStale(ctx context.Context, prefix, after string) (granter.
 		return granter.Answer{}, fmt.Errorf("list leases: %w", err)
 	}
 	list := granter.Request{Verb: granter.List, Name: prefix, After: after}
-	return s.Guard.Page(ctx, list, func(r granter.Request) (granter.Answer, error) { return granter.Page(view, r), dispatch.Ended(ctx) })
+	return s.Guard.Page(ctx, list, func(r granter.Request) (granter.Answer, error) {
+		return granter.Page(view, r), dispatch.ContextError(ctx)
+	})
 }
 
-// history leaves out the leases that the caller may not read.
-func (s *guarded) history(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
+// history omits the leases that the caller may not read.
+func (s *guardedBackend) history(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
 	if name != "" {
 		if err := s.Guard.Check(ctx, access.Read, name); err != nil {
 			return nil, err
@@ -76,8 +78,8 @@ func (s *guarded) history(ctx context.Context, name string, within time.Duration
 	return s.History(ctx, name, within, func(name string) bool { return s.Guard.Allows(ctx, access.Read, name) })
 }
 
-// watch leaves out the leases that the caller may not read.
-func (s *guarded) watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+// watch omits the leases that the caller may not read.
+func (s *guardedBackend) watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	return s.Node.Watch(ctx, prefix, after, func(e lease.Event) error {
 		if e.Kind != lease.EventSynced && !s.Guard.Allows(ctx, access.Read, e.Record.Name) {
 			return nil

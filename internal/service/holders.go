@@ -18,92 +18,93 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// The calls of holders come over links and over HTTP. They are written once, for links.
+// Acquire, Renew and Release arrive over links and over HTTP. They are implemented for links, and the HTTP handlers
+// wait for that implementation.
 
-func (s leases) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
-	return overHTTP[*pb.AcquireResponse](ctx, s, req)
+func (s leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	return startAndWait[*pb.AcquireResponse](ctx, s, req)
 }
 
-func (s leases) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
-	return overHTTP[*pb.RenewResponse](ctx, s, req)
+func (s leaseService) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
+	return startAndWait[*pb.RenewResponse](ctx, s, req)
 }
 
-func (s leases) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
-	return overHTTP[*pb.ReleaseResponse](ctx, s, req)
+func (s leaseService) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
+	return startAndWait[*pb.ReleaseResponse](ctx, s, req)
 }
 
-func overHTTP[Response proto.Message](ctx context.Context, s leases, req proto.Message) (Response, error) {
+func startAndWait[Response proto.Message](ctx context.Context, s leaseService, req proto.Message) (Response, error) {
 	res, err := async.Wait(ctx, func(t *async.Task, done func(proto.Message, error)) { s.start(t, rpc.Timeout(ctx), req, done) })
 	return res.(Response), err
 }
 
-// start is rpc.ServerConfig.Start.
-func (s leases) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
+// start implements rpc.ServerConfig.Start.
+func (s leaseService) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
 	switch req := request.(type) {
 	case *pb.AcquireRequest:
 		r := granter.Request{Verb: granter.Acquire, Name: req.Name, Owner: req.Owner, TTL: req.Ttl.AsDuration(), Wait: req.Wait}
-		start := s.within
+		start := s.startWithTimeout
 		if r.Wait {
-			start = s.wait
+			start = s.startBlockingAcquire
 		}
 		start(t, timeout, r, func(a granter.Answer, err error) {
-			done(&pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.Parked)}, failed(err))
+			done(&pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.Parked)}, toRPCError(err))
 		})
 	case *pb.RenewRequest:
 		s.startRenew(t, timeout, req, done)
 	case *pb.ReleaseRequest:
 		r := granter.Request{Verb: granter.Release, Name: req.Name, Owner: req.Owner, Token: req.Token, Data: []byte(req.Outcome)}
-		s.within(t, timeout, r, func(_ granter.Answer, err error) { done(&pb.ReleaseResponse{}, failed(err)) })
+		s.startWithTimeout(t, timeout, r, func(_ granter.Answer, err error) { done(&pb.ReleaseResponse{}, toRPCError(err)) })
 	default:
 		panic(fmt.Sprintf("service: a link carries no %T", request))
 	}
 }
 
-// renewed is the response to nearly every renewal. It is shared, so nobody may modify it.
-var renewed = &pb.RenewResponse{}
+// plainRenewResponse is the response to nearly every renewal. It is shared, and must not be modified.
+var plainRenewResponse = &pb.RenewResponse{}
 
-// startRenew is within for a renewal, which shares its timer with those that arrive with it.
-func (s leases) startRenew(t *async.Task, timeout time.Duration, req *pb.RenewRequest, done func(proto.Message, error)) {
-	late := s.n.Calls.LimitRenewal(t, cmp.Or(timeout, callLimit))
-	s.n.start(t, renewal(req), func(a granter.Answer, err error) {
-		late.Stop()
-		res := renewed
+// startRenew is startWithTimeout for a renewal. Renewals that arrive together share a timer.
+func (s leaseService) startRenew(t *async.Task, timeout time.Duration, req *pb.RenewRequest, done func(proto.Message, error)) {
+	timer := s.backend.Calls.LimitRenewal(t, cmp.Or(timeout, defaultCallTimeout))
+	s.backend.start(t, renewalRequest(req), func(a granter.Answer, err error) {
+		timer.Stop()
+		res := plainRenewResponse
 		if a.WantedBy != "" {
 			res = &pb.RenewResponse{WantedBy: a.WantedBy}
 		}
-		done(res, failed(err))
+		done(res, toRPCError(err))
 	})
 }
 
-// within starts r, and cancels t after timeout; 0 stands for callLimit.
-func (s leases) within(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
-	late := time.AfterFunc(cmp.Or(timeout, callLimit), func() { t.Cancel(context.DeadlineExceeded) })
-	s.n.start(t, r, func(a granter.Answer, err error) {
-		late.Stop()
+// startWithTimeout starts r, and cancels t after timeout. A timeout of 0 means defaultCallTimeout.
+func (s leaseService) startWithTimeout(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
+	timer := time.AfterFunc(cmp.Or(timeout, defaultCallTimeout), func() { t.Cancel(context.DeadlineExceeded) })
+	s.backend.start(t, r, func(a granter.Answer, err error) {
+		timer.Stop()
 		done(a, err)
 	})
 }
 
-// lastLook is the time left of a wait in which to see who has the lease.
-const lastLook = 500 * time.Millisecond
+// maxHolderLookup is the most time that a blocking acquire reserves at its end to look up the holder.
+const maxHolderLookup = 500 * time.Millisecond
 
-// wait waits in line for as long as timeout allows, 0 for ever. When that was not long enough it says who
-// has the lease. That does not say that the wait had no effect: its grant may be on its way into the log.
-func (s leases) wait(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
+// startBlockingAcquire waits in the queue for as long as timeout allows, or without limit if it is 0. If the time runs
+// out, the error names the holder. That does not mean that the acquire had no effect: its grant may be about to commit.
+func (s leaseService) startBlockingAcquire(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
 	if timeout == 0 {
-		s.n.start(t, r, done)
+		s.backend.start(t, r, done)
 		return
 	}
-	look := min(timeout/4+1, lastLook)
-	until, name, owner := time.Now().Add(timeout-look), r.Name, r.Owner
-	s.within(t.Child(), max(timeout-look, 1), r, func(a granter.Answer, err error) {
-		if err == nil || time.Now().Before(until) || t.Err() != nil {
+	lookupTime := min(timeout/4+1, maxHolderLookup)
+	queueDeadline, name, owner := time.Now().Add(timeout-lookupTime), r.Name, r.Owner
+	s.startWithTimeout(t.Child(), max(timeout-lookupTime, 1), r, func(a granter.Answer, err error) {
+		if err == nil || time.Now().Before(queueDeadline) || t.Err() != nil {
 			done(a, err)
 			return
 		}
-		s.within(t, look, granter.Request{Verb: granter.Get, Name: name}, func(now granter.Answer, noAnswer error) {
-			if noAnswer == nil && now.Records[0].Held() && now.Records[0].Owner != owner {
-				l := now.Records[0]
+		s.startWithTimeout(t, lookupTime, granter.Request{Verb: granter.Get, Name: name}, func(current granter.Answer, lookupErr error) {
+			if lookupErr == nil && current.Records[0].Held() && current.Records[0].Owner != owner {
+				l := current.Records[0]
 				err = &lease.HeldError{Name: l.Name, Owner: l.Owner, Token: l.Token, Remaining: l.Remaining}
 			}
 			done(granter.Answer{}, err)
@@ -111,34 +112,35 @@ func (s leases) wait(t *async.Task, timeout time.Duration, r granter.Request, do
 	})
 }
 
-func renewal(req *pb.RenewRequest) granter.Request {
+func renewalRequest(req *pb.RenewRequest) granter.Request {
 	return granter.Request{Verb: granter.Renew, Name: req.GetName(), Owner: req.GetOwner(), Token: req.GetToken(), TTL: req.GetTtl().AsDuration()}
 }
 
-// batchStep is how many renewals of a batch begin at a time. Those of other holders come in between (G8).
-const batchStep = 64
+// renewBatch is the number of renewals that RenewMany starts at a time, so that it does not delay those of other
+// holders (G8).
+const renewBatch = 64
 
-// RenewMany starts renewals without waiting for earlier ones, so that they share confirm rounds. It is for
-// clients without a link.
-func (s leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
+// RenewMany starts renewals without waiting for earlier ones, so that they share quorum checks. It is for clients
+// without a link.
+func (s leaseService) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
 	if n := len(req.Renewals); n > wire.MaxRenewals {
 		var f lease.Faults
 		f.Add("renewals", n, fmt.Sprintf("at most %d in one message", wire.MaxRenewals))
-		return nil, failed(f.Err())
+		return nil, toRPCError(f.Err())
 	}
-	ctx, cancel := limited(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	res := &pb.RenewManyResponse{Results: make([]*pb.RenewResult, len(req.Renewals))}
 	tasks := make([]*async.Task, len(req.Renewals))
-	var open sync.WaitGroup
-	open.Add(len(tasks))
+	var pending sync.WaitGroup
+	pending.Add(len(tasks))
 	for i, r := range req.Renewals {
-		if i > 0 && i%batchStep == 0 {
+		if i > 0 && i%renewBatch == 0 {
 			time.Sleep(time.Millisecond)
 		}
 		tasks[i] = async.New(ctx)
-		s.n.start(tasks[i], renewal(r), func(a granter.Answer, err error) {
-			defer open.Done()
+		s.backend.start(tasks[i], renewalRequest(r), func(a granter.Answer, err error) {
+			defer pending.Done()
 			res.Results[i] = &pb.RenewResult{Renewed: &pb.RenewResponse{WantedBy: a.WantedBy}}
 			if err != nil {
 				res.Results[i] = &pb.RenewResult{Error: wire.Detail(err)}
@@ -150,6 +152,6 @@ func (s leases) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.Re
 			t.Cancel(context.Cause(ctx))
 		}
 	})()
-	open.Wait()
+	pending.Wait()
 	return res, nil
 }

@@ -22,26 +22,25 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Peers carries what a node asks the other members, and answers what they ask.
-// Greetings go to an address, everything else over the link to a server. Safe for
-// concurrent use.
+// Peers sends this node's requests to the other members, and handles theirs. Discovery probes go to an address over
+// HTTP, and all other requests go to a server ID over a link. It is safe for concurrent use.
 type Peers struct {
 	clients *rpc.Clients
 	dial    rpc.Dialer
 	lookup  Lookup
 	link    atomic.Pointer[transport.Link]
-	here    atomic.Pointer[answers]
-	promise atomic.Pointer[promise] // the last that was sent or received
+	handler atomic.Pointer[peerHandler]
+	promise atomic.Pointer[encodedPromise] // the latest one that was sent or received
 }
 
-// promise is an answer to confirmCall. It stays the same for a whole term, so it is encoded once.
-type promise struct {
-	term   uint64
-	answer []byte
+// encodedPromise is a response to confirmCall. It stays the same for a whole term, so it is encoded once.
+type encodedPromise struct {
+	term    uint64
+	encoded []byte
 }
 
-// answers is what this node answers others with.
-type answers struct {
+// peerHandler executes the requests of other members.
+type peerHandler struct {
 	replica *replica.Replica
 	members *membership.Membership
 }
@@ -54,19 +53,22 @@ var (
 // Lookup returns the IP addresses of a host name.
 type Lookup = func(ctx context.Context, host string) ([]string, error)
 
-// NewPeers returns the peers of a node that is in no cluster yet. dial is that of clients. lookup may be nil.
+// NewPeers returns the Peers of a node that has not joined a cluster yet. dial must be the dialer of clients. lookup
+// may be nil.
 func NewPeers(clients *rpc.Clients, dial rpc.Dialer, lookup Lookup) *Peers {
 	return &Peers{clients: clients, dial: dial, lookup: lookup}
 }
 
-// Open connects the node with the members of its cluster. cfg.Handle and cfg.AtOnce are set here.
+// Open connects the node to the members of its cluster. It overrides cfg.Handle and cfg.AtOnce.
 func (p *Peers) Open(mux *transport.Mux, cfg transport.LinkConfig) {
-	cfg.Handle, cfg.AtOnce = p.handle, p.confirm
+	cfg.Handle, cfg.AtOnce = p.handle, p.respondToConfirm
 	p.link.Store(transport.NewLink(mux, cfg))
 }
 
-// Serve answers the others from now on. Before, nothing is done for them.
-func (p *Peers) Serve(r *replica.Replica, m *membership.Membership) { p.here.Store(&answers{r, m}) }
+// Serve starts to execute the requests of other members. Until then they fail as not executed.
+func (p *Peers) Serve(r *replica.Replica, m *membership.Membership) {
+	p.handler.Store(&peerHandler{r, m})
+}
 
 // Close ends all calls and waits for their handlers.
 func (p *Peers) Close() error {
@@ -76,48 +78,48 @@ func (p *Peers) Close() error {
 	return nil
 }
 
-// Confirm implements replica.Peers. The link's handshake made sure that server
-// answers, and nobody else at its address.
+// Confirm implements replica.Peers. The link's handshake guarantees that the response comes from server, and not from
+// another process at its address.
 func (p *Peers) Confirm(ctx context.Context, server string) (promised uint64, err error) {
 	return async.Wait(ctx, func(t *async.Task, done func(uint64, error)) { p.Confirmer(done)(t, server) })
 }
 
 // Confirmer implements replica.Peers.
 func (p *Peers) Confirmer(done func(promised uint64, err error)) func(*async.Task, string) {
-	answered := func(response []byte, err error) {
-		if last := p.promise.Load(); err == nil && last != nil && bytes.Equal(response, last.answer) {
+	onResponse := func(response []byte, err error) {
+		if last := p.promise.Load(); err == nil && last != nil && bytes.Equal(response, last.encoded) {
 			done(last.term, nil)
 			return
 		}
-		a, err := outcome(response, err)
+		a, err := decodeResponse(response, err)
 		if err == nil {
-			p.promised(a.Promised)
+			p.cachePromise(a.Promised)
 		}
 		done(a.GetPromised(), err)
 	}
-	return func(t *async.Task, server string) { p.send(t, server, confirmCall, answered) }
+	return func(t *async.Task, server string) { p.send(t, server, confirmCall, onResponse) }
 }
 
-// promised returns the answer that promises term.
-func (p *Peers) promised(term uint64) []byte {
+// cachePromise returns the encoded response that reports term, and caches it.
+func (p *Peers) cachePromise(term uint64) []byte {
 	last := p.promise.Load()
 	if last == nil || last.term != term {
-		last = &promise{term, response(&pb.PeerAnswer{Promised: term}, nil)}
+		last = &encodedPromise{term, encodeResponse(&pb.PeerAnswer{Promised: term}, nil)}
 		p.promise.Store(last)
 	}
-	return last.answer
+	return last.encoded
 }
 
-// confirmCall is the question of every round. A message without text can always be written.
+// confirmCall is the request of every quorum check. Marshal cannot fail on a message without strings.
 var confirmCall, _ = proto.Marshal(&pb.PeerCall{Call: &pb.PeerCall_Confirm{Confirm: &pb.Confirm{}}})
 
-// confirm answers confirmCall, which needs no goroutine, and returns nil for other requests.
-func (p *Peers) confirm(request []byte) []byte {
-	here := p.here.Load()
-	if here == nil || !bytes.Equal(request, confirmCall) {
+// respondToConfirm responds to confirmCall, which needs no goroutine. It returns nil for other requests.
+func (p *Peers) respondToConfirm(request []byte) []byte {
+	handler := p.handler.Load()
+	if handler == nil || !bytes.Equal(request, confirmCall) {
 		return nil
 	}
-	return p.promised(here.replica.Promised())
+	return p.cachePromise(handler.replica.Promised())
 }
 
 // Yield implements replica.Peers.
@@ -134,12 +136,12 @@ func (p *Peers) Remove(ctx context.Context, server, node string) error {
 
 // Start implements replica.Peers.
 func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func(granter.Answer, error)) {
-	answered := func(response []byte, err error) {
-		if err == nil && bytes.Equal(response, emptyAnswer) {
+	onResponse := func(response []byte, err error) {
+		if err == nil && bytes.Equal(response, emptyResponse) {
 			done(granter.Answer{}, nil)
 			return
 		}
-		a, err := outcome(response, err)
+		a, err := decodeResponse(response, err)
 		if err != nil {
 			done(granter.Answer{}, err)
 			return
@@ -150,10 +152,10 @@ func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func
 		}, nil)
 	}
 	if r.Verb == granter.Renew {
-		p.send(t, server, encodeRenewal(&r), answered)
+		p.send(t, server, encodeRenewal(&r), onResponse)
 		return
 	}
-	p.start(t, server, operationCall(&r), answered)
+	p.start(t, server, operationCall(&r), onResponse)
 }
 
 // operationCall returns the message that forwards r.
@@ -172,14 +174,14 @@ func operationRequest(o *pb.Operation) granter.Request {
 	}
 }
 
-// call asks a server one thing, and waits for the outcome.
+// call sends c to a server, and waits for the outcome.
 func (p *Peers) call(ctx context.Context, server string, c *pb.PeerCall) (*pb.PeerAnswer, error) {
 	return async.Wait(ctx, func(t *async.Task, done func(*pb.PeerAnswer, error)) {
-		p.start(t, server, c, func(response []byte, err error) { done(outcome(response, err)) })
+		p.start(t, server, c, func(response []byte, err error) { done(decodeResponse(response, err)) })
 	})
 }
 
-// start sends c to a server, see transport.Link.Start.
+// start sends c to a server; see transport.Link.Start.
 func (p *Peers) start(t *async.Task, server string, c *pb.PeerCall, done func([]byte, error)) {
 	request, err := proto.Marshal(c)
 	if err != nil {
@@ -189,7 +191,7 @@ func (p *Peers) start(t *async.Task, server string, c *pb.PeerCall, done func([]
 	p.send(t, server, request, done)
 }
 
-// send is start with the question in bytes.
+// send is start for an encoded request.
 func (p *Peers) send(t *async.Task, server string, request []byte, done func([]byte, error)) {
 	if l := p.link.Load(); l != nil {
 		l.Start(t, server, request, done)
@@ -198,9 +200,9 @@ func (p *Peers) send(t *async.Task, server string, request []byte, done func([]b
 	done(nil, link.NotSentError{Err: errors.New("this node has not joined a cluster yet")})
 }
 
-// outcome reads what has come of a call. The error is a refusal, granter.ErrNotLeader or
+// decodeResponse decodes the result of a call. The error is a refusal, granter.ErrNotExecuted or
 // lease.ErrUnknownOutcome.
-func outcome(response []byte, err error) (*pb.PeerAnswer, error) {
+func decodeResponse(response []byte, err error) (*pb.PeerAnswer, error) {
 	switch {
 	case transport.NotSent(err):
 		return nil, fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
@@ -220,33 +222,33 @@ func outcome(response []byte, err error) (*pb.PeerAnswer, error) {
 	return nil, lease.ErrUnknownOutcome
 }
 
-// handle answers another member.
-func (p *Peers) handle(t *async.Task, _ string, request []byte, answer func([]byte)) {
-	here := p.here.Load()
-	if r, ok := decodeRenewal(request); ok && here != nil {
-		here.replica.StartHere(t, r, func(a granter.Answer, err error) { answer(renewalResponse(a.WantedBy, err)) })
+// handle executes a request of another member.
+func (p *Peers) handle(t *async.Task, _ string, request []byte, respond func([]byte)) {
+	handler := p.handler.Load()
+	if r, ok := decodeRenewal(request); ok && handler != nil {
+		handler.replica.StartIfLeader(t, r, func(a granter.Answer, err error) { respond(renewalResponse(a.WantedBy, err)) })
 		return
 	}
 	c := &pb.PeerCall{}
-	if err := proto.Unmarshal(request, c); here == nil || err != nil {
-		answer(response(nil, granter.ErrNotLeader))
+	if err := proto.Unmarshal(request, c); handler == nil || err != nil {
+		respond(encodeResponse(nil, granter.ErrNotLeader))
 		return
 	}
 	o := c.GetOperation()
 	if o == nil {
-		t.Go(func(ctx context.Context) { answer(response(here.answer(ctx, c))) })
+		t.Go(func(ctx context.Context) { respond(encodeResponse(handler.execute(ctx, c))) })
 		return
 	}
-	here.replica.StartHere(t, operationRequest(o), func(a granter.Answer, err error) {
-		answer(response(&pb.PeerAnswer{
+	handler.replica.StartIfLeader(t, operationRequest(o), func(a granter.Answer, err error) {
+		respond(encodeResponse(&pb.PeerAnswer{
 			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
 			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
 		}, err))
 	})
 }
 
-// response is what another member is answered.
-func response(a *pb.PeerAnswer, err error) []byte {
+// encodeResponse encodes the result of another member's request.
+func encodeResponse(a *pb.PeerAnswer, err error) []byte {
 	switch {
 	case err == nil:
 		a.Outcome = pb.Outcome_OUTCOME_DONE
@@ -264,7 +266,8 @@ func response(a *pb.PeerAnswer, err error) []byte {
 	return b
 }
 
-func (a *answers) answer(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnswer, error) {
+// execute runs a request that is not a lease operation.
+func (a *peerHandler) execute(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnswer, error) {
 	switch c := c.Call.(type) {
 	case *pb.PeerCall_Confirm:
 		return &pb.PeerAnswer{Promised: a.replica.Promised()}, nil
@@ -273,9 +276,9 @@ func (a *answers) answer(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnswer, e
 	case *pb.PeerCall_Yield:
 		return &pb.PeerAnswer{}, a.replica.Yield(ctx, c.Yield.Term, c.Yield.To)
 	case *pb.PeerCall_Picture:
-		return a.picture(c.Picture)
+		return a.leaderView(c.Picture)
 	case *pb.PeerCall_Record:
 		return a.record(ctx, c.Record)
 	}
-	return nil, granter.ErrNotLeader // a question of a later version
+	return nil, granter.ErrNotLeader // a request of a later version
 }

@@ -26,8 +26,8 @@ func (p *Peers) Record(ctx context.Context, server string, swap *membership.Swap
 	return record, err
 }
 
-// record is the member's side of Record.
-func (a *answers) record(ctx context.Context, call *pb.ClusterRecord) (*pb.PeerAnswer, error) {
+// record is the receiver's side of Peers.Record.
+func (a *peerHandler) record(ctx context.Context, call *pb.ClusterRecord) (*pb.PeerAnswer, error) {
 	var swap *membership.Swap
 	if len(call.GetTo()) > 0 {
 		swap = &membership.Swap{}

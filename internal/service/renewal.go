@@ -23,15 +23,15 @@ const (
 	fieldTTL   = 6
 )
 
-// emptyAnswer is the response to an operation that succeeded and has no result.
-var emptyAnswer = response(&pb.PeerAnswer{}, nil)
+// emptyResponse is the response to an operation that succeeded and has no result.
+var emptyResponse = encodeResponse(&pb.PeerAnswer{}, nil)
 
 // renewalResponse returns the response to a forwarded renewal. The caller must not modify it.
 func renewalResponse(wantedBy string, err error) []byte {
 	if err == nil && wantedBy == "" {
-		return emptyAnswer
+		return emptyResponse
 	}
-	return response(&pb.PeerAnswer{WantedBy: wantedBy}, err)
+	return encodeResponse(&pb.PeerAnswer{WantedBy: wantedBy}, err)
 }
 
 // encodeRenewal returns the PeerCall for a renewal that has passed lease.CheckRenew.

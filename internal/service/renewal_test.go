@@ -24,8 +24,8 @@ func drawRenewal(t *rapid.T) granter.Request {
 	}
 }
 
-// damaged returns b with a few bytes replaced, inserted or removed.
-func damaged(t *rapid.T, b []byte) []byte {
+// corrupt returns b with a few bytes replaced, inserted or removed.
+func corrupt(t *rapid.T, b []byte) []byte {
 	b = slices.Clone(b)
 	for range rapid.IntRange(1, 3).Draw(t, "edits") {
 		from := rapid.IntRange(0, len(b)).Draw(t, "from")
@@ -48,12 +48,12 @@ func TestRenewal_EncodesLikeProto(t *testing.T) {
 	})
 }
 
-// Whatever decodeRenewal accepts means the same to package proto.
+// Every message that decodeRenewal accepts has the same meaning to package proto.
 func TestRenewal_DecodesLikeProto(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := drawRenewal(t)
 		for range 50 {
-			b := damaged(t, encodeRenewal(&r))
+			b := corrupt(t, encodeRenewal(&r))
 			got, ok := decodeRenewal(b)
 			if !ok {
 				continue
@@ -69,9 +69,9 @@ func TestRenewal_DecodesLikeProto(t *testing.T) {
 
 func TestRenewal_LeavesOtherCallsToProto(t *testing.T) {
 	for name, change := range map[string]func(*granter.Request){
-		"another verb":  func(r *granter.Request) { r.Verb = granter.Acquire },
-		"a field among": func(r *granter.Request) { r.After = "a" },
-		"a field after": func(r *granter.Request) { r.Data = []byte("a") },
+		"another verb":                 func(r *granter.Request) { r.Verb = granter.Acquire },
+		"an extra field in the middle": func(r *granter.Request) { r.After = "a" },
+		"an extra field at the end":    func(r *granter.Request) { r.Data = []byte("a") },
 	} {
 		r := granter.Request{Verb: granter.Renew, Name: "job", Owner: "a", Token: 1, TTL: time.Second}
 		change(&r)
@@ -87,16 +87,16 @@ func TestRenewal_LeavesOtherCallsToProto(t *testing.T) {
 
 func TestRenewal_ResponseKeepsHandoverAndError(t *testing.T) {
 	for _, wantedBy := range []string{"", "b"} {
-		a, err := outcome(renewalResponse(wantedBy, nil), nil)
+		a, err := decodeResponse(renewalResponse(wantedBy, nil), nil)
 		if err != nil || a.WantedBy != wantedBy {
 			t.Errorf("got %v, %v, want a renewal that is wanted by %q", a, err, wantedBy)
 		}
 	}
-	if _, err := outcome(renewalResponse("", &lease.LostError{Name: "job"}), nil); !errors.Is(err, lease.ErrLost) {
+	if _, err := decodeResponse(renewalResponse("", &lease.LostError{Name: "job"}), nil); !errors.Is(err, lease.ErrLost) {
 		t.Errorf("got %v, want ErrLost", err)
 	}
 	for _, want := range []error{lease.ErrUnknownOutcome, granter.ErrNotLeader} {
-		if _, err := outcome(renewalResponse("", want), nil); !errors.Is(err, want) {
+		if _, err := decodeResponse(renewalResponse("", want), nil); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}

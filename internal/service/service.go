@@ -49,52 +49,51 @@ type Backend struct {
 
 // Config returns the services of a node.
 func Config(b Backend) rpc.ServerConfig {
-	n := &guarded{b}
-	members := &digest{members: func() []cluster.Member { return b.Node.Status().Members }, closing: b.Closing}
-	return rpc.ServerConfig{Lease: leases{n}, Start: leases{n}.start, Cluster: operators{n, members}, Peer: greeter{b.Members}, ClusterID: b.Members.Origin}
+	n := &guardedBackend{b}
+	members := &membersDigest{members: func() []cluster.Member { return b.Node.Status().Members }, closing: b.Closing}
+	return rpc.ServerConfig{Lease: leaseService{n}, Start: leaseService{n}.start, Cluster: clusterService{n, members}, Peer: peerService{b.Members}, ClusterID: b.Members.Origin}
 }
 
-// callLimit bounds calls that came without a deadline, so that a client that
-// forgot one does not keep a call for ever.
-const callLimit = 30 * time.Second
+// defaultCallTimeout limits a call without a deadline, so that a client that forgot one cannot keep it open forever.
+const defaultCallTimeout = 30 * time.Second
 
-func limited(ctx context.Context) (context.Context, context.CancelFunc) {
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, callLimit)
+	return context.WithTimeout(ctx, defaultCallTimeout)
 }
 
-// failed turns an error into what a client gets.
-func failed(err error) error {
+// toRPCError converts an error into the form that a client receives. It returns nil for nil.
+func toRPCError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return rpc.Error(wire.Detail(err), err.Error())
 }
 
-// leases lets clients use a node as a lease store.
-type leases struct{ n *guarded }
+// leaseService implements LeaseService, through which clients use a node as a lease store.
+type leaseService struct{ backend *guardedBackend }
 
-// do carries out r within callLimit.
-func (s leases) do(ctx context.Context, r granter.Request) (granter.Answer, error) {
-	ctx, cancel := limited(ctx)
+// do executes r, within defaultCallTimeout unless ctx has a deadline.
+func (s leaseService) do(ctx context.Context, r granter.Request) (granter.Answer, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	a, err := await(ctx, s.n, r)
-	return a, failed(err)
+	a, err := execute(ctx, s.backend, r)
+	return a, toRPCError(err)
 }
 
-// await carries out r at n, and waits for the answer or for ctx.
-func await(ctx context.Context, n *guarded, r granter.Request) (granter.Answer, error) {
+// execute executes r, and waits for the result or until ctx ends.
+func execute(ctx context.Context, n *guardedBackend, r granter.Request) (granter.Answer, error) {
 	return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { n.start(t, r, done) })
 }
 
-func (s leases) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
+func (s leaseService) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
 	a, err := s.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: req.Names, Owner: req.Owner, TTL: req.Ttl.AsDuration()})
 	return &pb.AcquireAllResponse{Tokens: a.Tokens, Ttl: durationpb.New(a.TTL)}, err
 }
 
-func (s leases) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, error) {
+func (s leaseService) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, error) {
 	_, err := s.do(ctx, granter.Request{
 		Verb: granter.Put, Name: req.Name, Owner: req.Owner, Token: req.Token, Data: req.Data,
 		Order: granter.Order{Writer: req.Writer, Number: req.Number},
@@ -102,10 +101,10 @@ func (s leases) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, e
 	return &pb.PutResponse{}, err
 }
 
-func (s leases) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, error) {
+func (s leaseService) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, error) {
 	if req.Stale {
-		r, index, err := s.n.getStale(ctx, req.Name)
-		return &pb.GetResponse{Lease: wire.Lease(r), AppliedIndex: index}, failed(err)
+		r, index, err := s.backend.getStale(ctx, req.Name)
+		return &pb.GetResponse{Lease: wire.Lease(r), AppliedIndex: index}, toRPCError(err)
 	}
 	a, err := s.do(ctx, granter.Request{Verb: granter.Get, Name: req.Name})
 	if err != nil {
@@ -114,38 +113,38 @@ func (s leases) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetResponse, e
 	return &pb.GetResponse{Lease: wire.Lease(a.Records[0]), AppliedIndex: a.Index}, nil
 }
 
-func (s leases) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
+func (s leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
 	var a granter.Answer
 	var err error
 	if req.Stale {
-		a, err = s.n.pageStale(ctx, req.Prefix, req.After)
-		err = failed(err)
+		a, err = s.backend.pageStale(ctx, req.Prefix, req.After)
+		err = toRPCError(err)
 	} else {
 		a, err = s.do(ctx, granter.Request{Verb: granter.List, Name: req.Prefix, After: req.After})
 	}
 	return &pb.ListResponse{Leases: wire.Leases(a.Records), More: a.More, AppliedIndex: a.Index}, err
 }
 
-func (s leases) Waiters(ctx context.Context, req *pb.WaitersRequest) (*pb.WaitersResponse, error) {
+func (s leaseService) Waiters(ctx context.Context, req *pb.WaitersRequest) (*pb.WaitersResponse, error) {
 	a, err := s.do(ctx, granter.Request{Verb: granter.Waiters, Name: req.Name})
 	return &pb.WaitersResponse{Waiting: wire.WaitingMessages(a.Waiting)}, err
 }
 
-func (s leases) History(ctx context.Context, req *pb.HistoryRequest) (*pb.HistoryResponse, error) {
-	ctx, cancel := limited(ctx)
+func (s leaseService) History(ctx context.Context, req *pb.HistoryRequest) (*pb.HistoryResponse, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	hs, err := s.n.history(ctx, req.Name, req.Within.AsDuration())
-	return &pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, failed(err)
+	hs, err := s.backend.history(ctx, req.Name, req.Within.AsDuration())
+	return &pb.HistoryResponse{Holdings: wire.HoldingMessages(hs)}, toRPCError(err)
 }
 
-func (s leases) Watch(ctx context.Context, req *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
-	after, id := req.After, s.n.Node.Status().Cluster
+func (s leaseService) Watch(ctx context.Context, req *pb.WatchRequest, to *connect.ServerStream[pb.WatchResponse]) error {
+	after, id := req.After, s.backend.Node.Status().Cluster
 	if req.ClusterId != "" && req.ClusterId != id {
 		after = 0
 	}
-	return failed(s.n.watch(ctx, req.Prefix, after, func(e lease.Event) error {
-		if id == "" { // it has come into its cluster meanwhile
-			id = s.n.Node.Status().Cluster
+	return toRPCError(s.backend.watch(ctx, req.Prefix, after, func(e lease.Event) error {
+		if id == "" { // the node has joined its cluster since the call began
+			id = s.backend.Node.Status().Cluster
 		}
 		m := wire.WatchResponse(e)
 		m.ClusterId = id
@@ -153,22 +152,22 @@ func (s leases) Watch(ctx context.Context, req *pb.WatchRequest, to *connect.Ser
 	}))
 }
 
-// operators lets people look at the cluster and change it.
-type operators struct {
-	n       *guarded
-	members *digest
+// clusterService implements ClusterService, through which operators inspect and change the cluster.
+type clusterService struct {
+	backend *guardedBackend
+	digest  *membersDigest
 }
 
-func (s operators) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
-	st := s.n.Node.Status()
+func (s clusterService) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
+	st := s.backend.Node.Status()
 	if st.RulesFault != "" && !rpc.Caller(ctx).Operates() {
-		st.RulesFault = "the access rules file is invalid; only operators can see the details" // it names leases
+		st.RulesFault = "the access rules file is invalid; only operators can see the details" // the details name leases
 	}
 	res := &pb.StatusResponse{
 		Id: st.ID, ClusterId: st.Cluster, Address: st.Address, State: st.State, LeaderId: st.Leader,
 		LeaderAddress: st.LeaderAddress, Term: st.Term, AppliedIndex: st.AppliedIndex, CommitIndex: st.CommitIndex,
 		LastIndex: st.LastIndex, Leases: uint64(st.Leases), NextToken: st.NextToken, Version: st.Version, Owner: st.Owner,
-		Waiting: st.Waiting, Rules: st.Rules, RulesFault: st.RulesFault, Warnings: warnings(st.Warnings),
+		Waiting: st.Waiting, Rules: st.Rules, RulesFault: st.RulesFault, Warnings: warningsToProto(st.Warnings),
 	}
 	if !st.CertificateExpiry.IsZero() {
 		res.CertificateExpiry = timestamppb.New(st.CertificateExpiry)
@@ -189,64 +188,63 @@ func (s operators) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusR
 	return res, nil
 }
 
-// Follow implements ClusterService. A client that keeps a call open hears at once when members
-// are replaced, and who they are when this one ends, however fast that goes.
-func (s operators) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.FollowResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+// Follow is a long poll for changes of the members. A client that keeps a call open learns of replaced members at once,
+// and gets the current members when this node stops, however quickly the nodes are replaced.
+func (s clusterService) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.FollowResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, defaultCallTimeout)
 	defer cancel()
-	members := s.members.await(ctx, req.Members)
+	members := s.digest.awaitChange(ctx, req.Members)
 	status, err := s.Status(ctx, nil)
 	return &pb.FollowResponse{Members: members, Status: status}, err
 }
 
-func (s operators) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
-	ctx, cancel := limited(ctx)
+func (s clusterService) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	return &pb.RemoveMemberResponse{}, failed(s.n.Node.RemoveMember(ctx, req.Id))
+	return &pb.RemoveMemberResponse{}, toRPCError(s.backend.Node.RemoveMember(ctx, req.Id))
 }
 
-func (s operators) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.TransferResponse, error) {
-	ctx, cancel := limited(ctx)
+func (s clusterService) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.TransferResponse, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	leader, err := s.n.Node.Transfer(ctx, req.To)
-	return &pb.TransferResponse{LeaderId: leader}, failed(err)
+	leader, err := s.backend.Node.Transfer(ctx, req.To)
+	return &pb.TransferResponse{LeaderId: leader}, toRPCError(err)
 }
 
-func (s operators) Break(ctx context.Context, req *pb.BreakRequest) (*pb.BreakResponse, error) {
-	ctx, cancel := limited(ctx)
+func (s clusterService) Break(ctx context.Context, req *pb.BreakRequest) (*pb.BreakResponse, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	a, err := await(ctx, s.n, granter.Request{Verb: granter.Break, Name: req.Name, Token: req.Token})
+	a, err := execute(ctx, s.backend, granter.Request{Verb: granter.Break, Name: req.Name, Token: req.Token})
 	if err != nil {
-		return nil, failed(err)
+		return nil, toRPCError(err)
 	}
 	return &pb.BreakResponse{Owner: a.Records[0].Owner, Token: a.Records[0].Token}, nil
 }
 
-// Handover takes as long as the holder takes to finish: only the client's
-// deadline bounds it.
-func (s operators) Handover(ctx context.Context, req *pb.HandoverRequest) (*pb.HandoverResponse, error) {
-	a, err := await(ctx, s.n, granter.Request{Verb: granter.Handover, Name: req.Name, Owner: req.To})
-	return &pb.HandoverResponse{Token: a.Token}, failed(err)
+// Handover blocks until the holder releases the lease. Only the client's deadline limits it.
+func (s clusterService) Handover(ctx context.Context, req *pb.HandoverRequest) (*pb.HandoverResponse, error) {
+	a, err := execute(ctx, s.backend, granter.Request{Verb: granter.Handover, Name: req.Name, Owner: req.To})
+	return &pb.HandoverResponse{Token: a.Token}, toRPCError(err)
 }
 
-// Snapshot takes as long as the client takes to read.
-func (s operators) Snapshot(ctx context.Context, _ *pb.SnapshotRequest, to *connect.ServerStream[pb.SnapshotResponse]) error {
-	return failed(s.n.Node.SaveSnapshot(ctx, parts{to}))
+// Snapshot streams a backup. It has no timeout, because the client sets the pace.
+func (s clusterService) Snapshot(ctx context.Context, _ *pb.SnapshotRequest, to *connect.ServerStream[pb.SnapshotResponse]) error {
+	return toRPCError(s.backend.Node.SaveSnapshot(ctx, snapshotWriter{to}))
 }
 
-// parts sends what is written to it.
-type parts struct {
-	to *connect.ServerStream[pb.SnapshotResponse]
+// snapshotWriter sends each write as one message.
+type snapshotWriter struct {
+	stream *connect.ServerStream[pb.SnapshotResponse]
 }
 
 // Write implements io.Writer.
-func (p parts) Write(b []byte) (int, error) {
-	return len(b), p.to.Send(&pb.SnapshotResponse{Data: b})
+func (p snapshotWriter) Write(b []byte) (int, error) {
+	return len(b), p.stream.Send(&pb.SnapshotResponse{Data: b})
 }
 
-// greeter answers whoever wants to know who is here.
-type greeter struct{ m *membership.Membership }
+// peerService implements PeerService, which responds to discovery probes.
+type peerService struct{ members *membership.Membership }
 
-func (g greeter) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.HelloResponse, error) {
-	return hello(ctx, g.m, req), nil
+func (g peerService) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.HelloResponse, error) {
+	return respondToProbe(ctx, g.members, req), nil
 }

@@ -21,40 +21,40 @@ const surveyConns = 12
 // Survey implements membership.Calls.
 func (p *Peers) Survey(ctx context.Context, address string) []membership.Server {
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var probes sync.WaitGroup
 	var servers []membership.Server
-	ask := func(address string) {
-		asked.Go(func() {
+	probe := func(address string) {
+		probes.Go(func() {
 			clients := rpc.NewClients(p.dial)
 			defer clients.Close()
 			if a, err := clients.Peer(address).Hello(ctx, &pb.HelloRequest{}); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				servers = append(servers, fromServer(a.From))
+				servers = append(servers, serverFromProto(a.From))
 			}
 		})
 	}
 	for range surveyConns {
-		ask(address)
+		probe(address)
 	}
 	if host, port, err := net.SplitHostPort(address); err == nil && p.lookup != nil && net.ParseIP(host) == nil {
 		ips, _ := p.lookup(ctx, host)
 		for _, ip := range ips[:min(len(ips), surveyConns)] {
-			ask(net.JoinHostPort(ip, port))
+			probe(net.JoinHostPort(ip, port))
 		}
 	}
-	asked.Wait()
+	probes.Wait()
 	return servers
 }
 
 // Hello implements membership.Calls.
 func (p *Peers) Hello(ctx context.Context, address string, probe membership.Probe) (membership.Greeting, error) {
-	a, err := p.clients.Peer(address).Hello(ctx, &pb.HelloRequest{From: server(probe.From), ClusterId: probe.Cluster, MembersDigest: probe.Digest})
+	a, err := p.clients.Peer(address).Hello(ctx, &pb.HelloRequest{From: serverToProto(probe.From), ClusterId: probe.Cluster, MembersDigest: probe.Digest})
 	if err != nil {
 		return membership.Greeting{}, err
 	}
 	g := membership.Greeting{
-		From: fromServer(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Follows: a.Follows, Joins: a.Joins,
+		From: serverFromProto(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Follows: a.Follows, Joins: a.Joins,
 		Leads: a.Leads, Term: a.Term, Process: a.Process, Callers: a.Callers, Caller: a.Caller, Standby: a.Standby, Led: a.Led,
 		Uses: membership.Level(a.Uses), SameMembers: a.SameMembers,
 	}
@@ -68,18 +68,18 @@ func (p *Peers) Hello(ctx context.Context, address string, probe membership.Prob
 		g.Outages = append(g.Outages, membership.Outage{Disk: o.Disk, Silent: time.Duration(o.Silent), Problem: o.Problem})
 	}
 	for _, s := range a.Members {
-		g.Members = append(g.Members, membership.Member{Server: fromServer(s), Voter: s.GetVoter()})
+		g.Members = append(g.Members, membership.Member{Server: serverFromProto(s), Voter: s.GetVoter()})
 	}
 	return g, nil
 }
 
-// hello is the other side of Hello.
-func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
-	g := m.Greet(membership.Probe{From: fromServer(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})
+// respondToProbe is the receiver's side of Hello.
+func respondToProbe(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
+	g := m.Greet(membership.Probe{From: serverFromProto(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})
 	res := &pb.HelloResponse{
-		From: server(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Follows: g.Follows, Joins: g.Joins,
+		From: serverToProto(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Follows: g.Follows, Joins: g.Joins,
 		Leads: g.Leads, Term: g.Term, Process: g.Process, Callers: g.Callers, Caller: g.Caller, Standby: g.Standby, Led: g.Led,
-		Uses: uint32(g.Uses), SameMembers: g.SameMembers, Warnings: warnings(g.Warnings),
+		Uses: uint32(g.Uses), SameMembers: g.SameMembers, Warnings: warningsToProto(g.Warnings),
 		Settings: &pb.Settings{Voters: uint32(g.Settings.Voters), Rules: g.Settings.Rules},
 	}
 	for _, o := range g.Outages {
@@ -89,27 +89,27 @@ func hello(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) 
 		res.Caller, _, _ = net.SplitHostPort(call.Peer().Addr)
 	}
 	for _, s := range g.Members {
-		one := server(s.Server)
+		one := serverToProto(s.Server)
 		one.Voter = s.Voter
 		res.Members = append(res.Members, one)
 	}
 	return res
 }
 
-func warnings(all []cluster.Warning) (messages []*pb.Warning) {
+func warningsToProto(all []cluster.Warning) (messages []*pb.Warning) {
 	for _, w := range all {
 		messages = append(messages, &pb.Warning{Kind: w.Kind, Node: w.Node, Text: w.Text})
 	}
 	return messages
 }
 
-func server(s membership.Server) *pb.Server {
+func serverToProto(s membership.Server) *pb.Server {
 	return &pb.Server{Disk: s.Disk, Id: s.Node, Address: s.Address, Incarnation: s.Incarnation, Committed: s.Committed,
 		Place: s.Place, Leaving: s.Leaving, LastTerm: s.LastTerm, LastIndex: s.LastIndex, Reads: uint32(s.Reads),
 		Machine: s.Machine, Zone: s.Zone, Problem: s.Problem, Delay: int64(s.Delay)}
 }
 
-func fromServer(s *pb.Server) membership.Server {
+func serverFromProto(s *pb.Server) membership.Server {
 	return membership.Server{
 		Disk: s.GetDisk(), Node: s.GetId(), Address: s.GetAddress(), Incarnation: s.GetIncarnation(), Committed: s.GetCommitted(),
 		Place: s.GetPlace(), Leaving: s.GetLeaving(), LastTerm: s.GetLastTerm(), LastIndex: s.GetLastIndex(), Reads: membership.Level(s.GetReads()),

@@ -8,8 +8,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Picture implements replica.Peers.
-func (p *Peers) Picture(ctx context.Context, server string, term, after uint64, names []string) (granter.Picture, error) {
+// LeaderView implements replica.Peers.
+func (p *Peers) LeaderView(ctx context.Context, server string, term, after uint64, names []string) (granter.Picture, error) {
 	a, err := p.call(ctx, server, &pb.PeerCall{Call: &pb.PeerCall_Picture{Picture: &pb.Picture{Term: term, After: after, Names: names}}})
 	if err != nil {
 		return granter.Picture{}, err
@@ -23,9 +23,9 @@ func (p *Peers) Picture(ctx context.Context, server string, term, after uint64, 
 	return got, nil
 }
 
-// picture answers another member that asks for one.
-func (a *answers) picture(c *pb.Picture) (*pb.PeerAnswer, error) {
-	p, err := a.replica.PictureHere(c.Term, c.After, c.Names)
+// leaderView is the receiver's side of Peers.LeaderView.
+func (a *peerHandler) leaderView(c *pb.Picture) (*pb.PeerAnswer, error) {
+	p, err := a.replica.LeaderViewIfLeader(c.Term, c.After, c.Names)
 	if err != nil {
 		return nil, err
 	}

@@ -13,56 +13,56 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 )
 
-// electorate is a made-up cluster whose servers answer a round.
-type electorate struct {
-	servers  []raft.Server
-	promised map[string]uint64 // by id; who is missing does not answer
-	asked    map[string]int
-	mu       sync.Mutex
-	last     round
-	hangs    string // the id of one that says nothing
+// fakeCluster is a set of servers that respond to quorum checks.
+type fakeCluster struct {
+	servers    []raft.Server
+	promised   map[string]uint64 // by ID; a missing server returns an error
+	requests   map[string]int
+	mu         sync.Mutex
+	check      quorumCheck
+	hungServer string // the ID of a server that never responds
 }
 
-func (e *electorate) confirm(t *testing.T, self string, term uint64) error {
+func (e *fakeCluster) confirm(t *testing.T, self string, term uint64) error {
 	t.Helper()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	e.asked = map[string]int{}
-	e.last = round{
-		quickest: e.last.quickest, until: e.last.until,
-		self:     self,
-		servers:  func() []raft.Server { return e.servers },
-		promised: func() uint64 { return e.promised[self] },
-		start:    wg.Go,
-		patience: time.NewTimer(0), promises: make(chan uint64, 1),
-		asker: func(done func(uint64, error)) func(*async.Task, string) {
+	e.requests = map[string]int{}
+	e.check = quorumCheck{
+		fastest: e.check.fastest, fastestUntil: e.check.fastestUntil,
+		self:         self,
+		servers:      func() []raft.Server { return e.servers },
+		ownPromise:   func() uint64 { return e.promised[self] },
+		spawn:        wg.Go,
+		fastestTimer: time.NewTimer(0), fastestResult: make(chan uint64, 1),
+		newRequester: func(done func(uint64, error)) func(*async.Task, string) {
 			return func(t *async.Task, id string) {
-				t.Go(func(ctx context.Context) { done(e.answer(ctx, id)) })
+				t.Go(func(ctx context.Context) { done(e.respond(ctx, id)) })
 			}
 		},
 	}
-	return e.last.confirm(context.Background(), term)
+	return e.check.confirm(context.Background(), term)
 }
 
-func (e *electorate) answer(ctx context.Context, id string) (uint64, error) {
-	if id == e.hangs {
+func (e *fakeCluster) respond(ctx context.Context, id string) (uint64, error) {
+	if id == e.hungServer {
 		<-ctx.Done()
 		return 0, ctx.Err()
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.asked[id]++
+	e.requests[id]++
 	if e.promised[id] == 0 {
-		return 0, errors.New("no answer")
+		return 0, errors.New("no response")
 	}
 	return e.promised[id], nil
 }
 
-// members makes servers, those whose id begins with n without a vote.
+// members returns servers with these IDs. An ID that begins with n is a non-voter.
 func members(ids ...string) []raft.Server {
 	var ss []raft.Server
 	for _, id := range ids {
-		s := server(id)
+		s := raftServer(id)
 		if id[0] == 'n' {
 			s.Suffrage = raft.Nonvoter
 		}
@@ -71,7 +71,7 @@ func members(ids ...string) []raft.Server {
 	return ss
 }
 
-func TestRound_Confirm(t *testing.T) {
+func TestQuorumCheck_Confirm(t *testing.T) {
 	const term = 7
 	all := func(ids ...string) map[string]uint64 {
 		m := map[string]uint64{}
@@ -94,9 +94,9 @@ func TestRound_Confirm(t *testing.T) {
 		{name: "one of three", self: "a", servers: members("a", "b", "c"), promised: all("a")},
 		{name: "two of four", self: "a", servers: members("a", "b", "c", "d"), promised: all("a", "b")},
 		{name: "three of five", self: "a", servers: members("a", "b", "c", "d", "e"), promised: all("a", "d", "e"), ok: true},
-		{name: "rule 14: those without a vote are not counted", self: "a",
+		{name: "rule 14: non-voters are not counted", self: "a",
 			servers: members("a", "b", "c", "n1", "n2"), promised: all("a", "n1", "n2")},
-		{name: "rule 14: nor do they raise what is needed", self: "a",
+		{name: "rule 14: non-voters do not enlarge the majority", self: "a",
 			servers: members("a", "n1", "n2"), promised: all("a"), ok: true},
 		{name: "rule 14: a leader without a vote does not count itself", self: "n1",
 			servers: members("a", "b", "n1"), promised: all("a", "n1")},
@@ -106,11 +106,11 @@ func TestRound_Confirm(t *testing.T) {
 			promised: map[string]uint64{"a": term, "b": 8, "c": 8}},
 		{name: "one promised a later term", self: "a", servers: members("a", "b", "c"),
 			promised: map[string]uint64{"a": term, "b": 8, "c": term}, ok: true},
-		{name: "nobody is a member", self: "a", servers: nil, promised: all("a")},
+		{name: "empty configuration", self: "a", servers: nil, promised: all("a")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := &electorate{servers: c.servers, promised: c.promised}
+				e := &fakeCluster{servers: c.servers, promised: c.promised}
 				err := e.confirm(t, c.self, term)
 				if (err == nil) != c.ok {
 					t.Errorf("confirmed: %v (%v), want %v", err == nil, err, c.ok)
@@ -118,7 +118,7 @@ func TestRound_Confirm(t *testing.T) {
 				if err != nil && !errors.Is(err, errNoMajority) {
 					t.Errorf("error %v, want %v", err, errNoMajority)
 				}
-				for id := range e.asked {
+				for id := range e.requests {
 					if id[0] == 'n' || id == c.self {
 						t.Errorf("asked %s", id)
 					}
@@ -128,11 +128,11 @@ func TestRound_Confirm(t *testing.T) {
 	}
 }
 
-func TestRound_AsksAgainWhoDidNotAnswer(t *testing.T) {
+func TestQuorumCheck_RetriesAFailedVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &electorate{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3}}
+		e := &fakeCluster{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3}}
 		go func() {
-			time.Sleep(confirmLimit / 2)
+			time.Sleep(quorumCheckTimeout / 2)
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			e.promised["b"] = 3
@@ -143,59 +143,59 @@ func TestRound_AsksAgainWhoDidNotAnswer(t *testing.T) {
 	})
 }
 
-func TestRound_RoundEndsWithItsContext(t *testing.T) {
+func TestQuorumCheck_TimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		e := &electorate{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3}}
+		e := &fakeCluster{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3}}
 		if err := e.confirm(t, "a", 3); !errors.Is(err, errNoMajority) {
 			t.Errorf("error %v", err)
 		}
-		if got := time.Since(start); got != confirmLimit {
-			t.Errorf("ended after %v, want %v", got, confirmLimit)
+		if got := time.Since(start); got != quorumCheckTimeout {
+			t.Errorf("ended after %v, want %v", got, quorumCheckTimeout)
 		}
-		if e.asked["b"] < 2 {
-			t.Errorf("asked b %d times", e.asked["b"])
+		if e.requests["b"] < 2 {
+			t.Errorf("asked b %d times", e.requests["b"])
 		}
 	})
 }
 
-// G3: the voter that was the quickest is asked alone only where its word makes a majority.
-func TestRound_AsksTheQuickestFirst(t *testing.T) {
+// G3: only the fastest voter is contacted if, and only if, its confirmation completes a majority.
+func TestQuorumCheck_AsksTheFastestVoterFirst(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*electorate)
+		change func(*fakeCluster)
 		ok     bool
 		asked  int
 	}{
-		"nothing has changed":         {func(*electorate) {}, true, 1},
-		"a while later":               {func(*electorate) { time.Sleep(quickestTime) }, true, 2},
-		"it hangs":                    {func(e *electorate) { e.hangs, e.promised["c"] = "b", 3 }, true, 1},
-		"it promised a later term":    {func(e *electorate) { e.promised["b"] = 4 }, false, 2},
-		"the leader did":              {func(e *electorate) { e.promised["a"] = 4 }, false, 2},
-		"rule 14: it has no vote":     {func(e *electorate) { e.servers[1].Suffrage = raft.Nonvoter }, false, 1},
-		"rule 14: there are now more": {func(e *electorate) { e.servers = members("a", "b", "c", "d") }, false, 3},
+		"nothing has changed":              {func(*fakeCluster) {}, true, 1},
+		"its validity has ended":           {func(*fakeCluster) { time.Sleep(fastestVoterValidity) }, true, 2},
+		"it hangs":                         {func(e *fakeCluster) { e.hungServer, e.promised["c"] = "b", 3 }, true, 1},
+		"it promised a later term":         {func(e *fakeCluster) { e.promised["b"] = 4 }, false, 2},
+		"the leader promised a later term": {func(e *fakeCluster) { e.promised["a"] = 4 }, false, 2},
+		"rule 14: it has no vote":          {func(e *fakeCluster) { e.servers[1].Suffrage = raft.Nonvoter }, false, 1},
+		"rule 14: a voter was added":       {func(e *fakeCluster) { e.servers = members("a", "b", "c", "d") }, false, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := &electorate{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3, "b": 3}}
+				e := &fakeCluster{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3, "b": 3}}
 				if err := e.confirm(t, "a", 3); err != nil {
 					t.Fatal(err)
 				}
 				c.change(e)
 				began := time.Now()
 				err := e.confirm(t, "a", 3)
-				if (err == nil) != c.ok || len(e.asked) != c.asked || c.ok && time.Since(began) > aloneLimit {
-					t.Errorf("got %v after %v from %v, want confirmed %v and %d asked", err, time.Since(began), e.asked, c.ok, c.asked)
+				if (err == nil) != c.ok || len(e.requests) != c.asked || c.ok && time.Since(began) > fastestVoterTimeout {
+					t.Errorf("got %v after %v from %v, want confirmed %v and %d asked", err, time.Since(began), e.requests, c.ok, c.asked)
 				}
 			})
 		})
 	}
 }
 
-func TestRound_AllocatesNothingAlsoAfterACancelledQuestion(t *testing.T) {
+func TestQuorumCheck_DoesNotAllocateAfterACancelledRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, silent := leads(t), true
-		q := round{until: time.Now().Add(time.Hour), patience: time.NewTimer(0), promises: make(chan uint64, 1)}
-		q.asker = func(done func(uint64, error)) func(*async.Task, string) {
+		r, silent := startLeader(t), true
+		q := quorumCheck{fastestUntil: time.Now().Add(time.Hour), fastestTimer: time.NewTimer(0), fastestResult: make(chan uint64, 1)}
+		q.newRequester = func(done func(uint64, error)) func(*async.Task, string) {
 			return func(t *async.Task, _ string) {
 				if silent {
 					_ = t.Enter(async.CancelFunc(func(cause error) { done(0, cause) }))
@@ -204,13 +204,13 @@ func TestRound_AllocatesNothingAlsoAfterACancelledQuestion(t *testing.T) {
 				done(1, t.Err())
 			}
 		}
-		if q.askQuickest(t.Context(), 1) {
+		if q.askFastest(t.Context(), 1) {
 			t.Error("a silent voter has confirmed")
 		}
 		silent = false
-		latest := r.latestIn(r.raft.CurrentTerm())
+		latest := r.cachedServers(r.raft.CurrentTerm())
 		if got := testing.AllocsPerRun(1000, func() {
-			if latest(); !q.askQuickest(t.Context(), 1) {
+			if latest(); !q.askFastest(t.Context(), 1) {
 				t.Fatal("not confirmed")
 			}
 		}); got > 0 {

@@ -1,0 +1,105 @@
+package replica
+
+import (
+	"context"
+
+	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/raftstore"
+)
+
+// StartIfLeader executes req if this server serves as the leader, and otherwise fails with granter.ErrNotExecuted. It
+// follows the rules of package async.
+func (r *Replica) StartIfLeader(t *async.Task, req granter.Request, done func(granter.Answer, error)) {
+	r.startAt(t, r.cfg.Self, req, done)
+}
+
+// startAt makes one attempt to execute req on the server id.
+func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done func(granter.Answer, error)) {
+	var g *granter.Granter
+	if id == r.cfg.Self {
+		g = r.servingGranter()
+	}
+	switch {
+	case id == "", id == r.cfg.Self && g == nil:
+		done(granter.Answer{}, granter.ErrNotLeader)
+	case g != nil && r.cfg.TTLBound.Cover != nil && req.TTL > r.cfg.TTLBound.Above:
+		r.raiseBoundAndSend(t, g, req, done)
+	default:
+		r.checkFormatAndSend(t, id, g, req, done)
+	}
+}
+
+// raiseBoundAndSend passes req to g once the cluster record allows its TTL.
+func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
+	c := r.ceiling.Load()
+	if c.term != g.Term() {
+		done(granter.Answer{}, granter.ErrNotLeader)
+		return
+	}
+	finish := func(a granter.Answer, err error) {
+		c.unregister(req.TTL, err)
+		done(a, err)
+	}
+	if !c.register(req.TTL) { // the usual case: a renewal does not wait for the registry
+		r.checkFormatAndSend(t, r.cfg.Self, g, req, finish)
+		return
+	}
+	t.Go(func(ctx context.Context) {
+		if err := r.cfg.TTLBound.Cover(ctx, c.term, req.TTL); err != nil {
+			finish(granter.Answer{}, err)
+			return
+		}
+		c.raise(req.TTL)
+		r.checkFormatAndSend(t, r.cfg.Self, g, req, finish)
+	})
+}
+
+// checkFormatAndSend is send, but for an AcquireAll it first checks that all members can read the entry.
+func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
+	if req.Verb != granter.AcquireAll {
+		r.send(t, id, g, req, done)
+		return
+	}
+	reqCopy := req // only this copy moves to the heap
+	t.Go(func(ctx context.Context) {
+		if err := r.cfg.RequireFormatLevel(ctx, raftstore.LevelTogether); err != nil {
+			done(granter.Answer{}, err)
+			return
+		}
+		r.send(t, id, g, reqCopy, done)
+	})
+}
+
+// send passes req to g, or to the server id if g is nil.
+func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
+	if g != nil {
+		g.Start(t, req, done)
+		return
+	}
+	r.cfg.Peers.Start(t, id, req, done)
+}
+
+// NextToken returns the token that the next grant takes.
+func (r *Replica) NextToken() uint64 { return r.cfg.Machine.NextToken() }
+
+// LeaderView fetches the leader's view of the leases; see Granter.LeaderView. It does not retry.
+func (r *Replica) LeaderView(ctx context.Context, term, after uint64, names []string) (granter.Picture, error) {
+	switch id := r.Leader(); id {
+	case "":
+		return granter.Picture{}, granter.ErrNotLeader
+	case r.cfg.Self:
+		return r.LeaderViewIfLeader(term, after, names)
+	default:
+		return r.cfg.Peers.LeaderView(ctx, id, term, after, names)
+	}
+}
+
+// LeaderViewIfLeader is LeaderView if this server serves as the leader, and otherwise returns granter.ErrNotExecuted.
+func (r *Replica) LeaderViewIfLeader(term, after uint64, names []string) (granter.Picture, error) {
+	g := r.servingGranter()
+	if g == nil {
+		return granter.Picture{}, granter.ErrNotLeader
+	}
+	return g.Picture(term, after, names), nil
+}
