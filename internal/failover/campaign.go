@@ -8,7 +8,7 @@ import (
 )
 
 // A voter that refuses a pre-vote is asked again, because it may be about to lose the leader too (rule 23).
-// The pause doubles from the first to the last value.
+// The pause doubles from the minimum to the maximum.
 const (
 	minPreVotePause = 2 * time.Millisecond
 	maxPreVotePause = 250 * time.Millisecond

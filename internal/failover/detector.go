@@ -48,7 +48,7 @@ type Peers interface {
 	Heartbeat(id string, term uint64) (peerTerm uint64, err error)
 	// PreVote asks whether the peer would vote for this server in term.
 	PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error)
-	// Send exchanges a message without effect, padded by so many bytes, on a Raft connection.
+	// Send exchanges a message without effect, with padding extra bytes, on a Raft connection.
 	Send(id string, padding int) error
 	// Ping exchanges a message on the connection that carries lease calls and quorum checks.
 	Ping(ctx context.Context, id string) error
@@ -74,7 +74,7 @@ type Config struct {
 // [Detector.Run] blocks.
 type Detector struct {
 	cfg               Config
-	heartbeatInterval time.Duration // between two heartbeats
+	heartbeatInterval time.Duration
 	goroutines        sync.WaitGroup
 	probeRequests     chan probeRequest
 
@@ -108,7 +108,7 @@ type peerState struct {
 	lastResponse     time.Time     // when it last responded to this server as its leader
 	minRoundTrip     time.Duration // the shortest round trip ever measured; 0 if there is none
 	connectedAt      time.Time     // when the connections to it were last refreshed; zero if one has ended since
-	tiedUntil        time.Time     // until when this server wins the tie of tiedIn
+	tiedUntil        time.Time     // until when this server wins the tie of tieTerm
 	preVotesInFlight int           // pre-vote requests in flight
 
 	// Each of these is a term, or 0 for none.

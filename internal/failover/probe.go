@@ -17,7 +17,7 @@ const (
 	// holdOffTimeouts is the number of timeouts for which failed probes keep a former leader from
 	// campaigning. Votes are small messages, so it could otherwise win again at once.
 	holdOffTimeouts = 10
-	// maxProbeRequests is the capacity of the queue of doubts. A doubt that is dropped will come again.
+	// maxProbeRequests is the capacity of the queue of probe requests. A dropped request will be repeated.
 	maxProbeRequests = 16
 )
 
@@ -63,7 +63,7 @@ func (d *Detector) probeVoters(v View) {
 	}
 }
 
-// startProbes runs one probe for each peer that is in doubt.
+// startProbes runs the requested probes, at most one per peer.
 func (d *Detector) startProbes(ctx context.Context) {
 	for {
 		select {

@@ -34,7 +34,7 @@ func (d *Detector) BeginVote(candidate string) (done func(granted bool)) {
 	return d.beginVoteLocked(candidate)
 }
 
-// beginVoteLocked is Voting with d.mu held.
+// beginVoteLocked is BeginVote with d.mu held.
 func (d *Detector) beginVoteLocked(candidate string) (done func(granted bool)) {
 	d.pendingVotes++
 	term := d.term
