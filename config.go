@@ -204,13 +204,14 @@ func (c Config) withDefaults() Config {
 // defaultID returns the host name, converted to a valid node ID.
 func defaultID() string {
 	name, err := os.Hostname()
-	if name = strings.Map(func(r rune) rune {
+	if err != nil || name == "" {
+		return "node"
+	}
+	name = strings.Map(func(r rune) rune {
 		if !isIDRune(r) {
 			return '-'
 		}
 		return r
-	}, name); err != nil || name == "" {
-		return "node"
-	}
+	}, name)
 	return name[:min(len(name), maxIDLen)]
 }

@@ -90,7 +90,8 @@ func ExampleNode_Handover() {
 		handedOver <- err
 	}()
 	for g.Wanted() == "" { // lease.Run does this for a job, and ends its context
-		if g, err = node.Renew(ctx, g, time.Minute); err != nil {
+		g, err = node.Renew(ctx, g, time.Minute)
+		if err != nil {
 			log.Fatal(err)
 		}
 	}

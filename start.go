@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/raftlease/raftlease/internal/access"
 	"github.com/raftlease/raftlease/internal/dispatch"
-	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/history"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/lag"
@@ -22,18 +20,10 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 	"github.com/raftlease/raftlease/internal/service"
 	"github.com/raftlease/raftlease/internal/state"
-	"github.com/raftlease/raftlease/internal/testhook"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/rpc"
 	"github.com/raftlease/raftlease/transport/secure"
-)
-
-// This file starts the components of a Node, connects them, and stops them.
-
-const (
-	serverCloseTimeout = time.Second            // how long calls in flight may take when the node stops
-	joinRetryPause     = 200 * time.Millisecond // between attempts to join a cluster
 )
 
 func open(cfg Config, on host.Host) (*Node, error) {
@@ -82,7 +72,8 @@ func (n *Node) start() error {
 	} else if err != nil {
 		return err
 	}
-	if n.guard, err = access.NewGuard(n.cfg.Rules, n.log); err != nil {
+	n.guard, err = access.NewGuard(n.cfg.Rules, n.log)
+	if err != nil {
 		return err
 	}
 	n.background.Go(func() { n.guard.Run(n.ctx) })
@@ -159,153 +150,4 @@ func (n *Node) checkSnapshotReadable(r io.Reader) error {
 		n.fail(err)
 	}
 	return err
-}
-
-// ifJoined calls f with the node's replica if the node has joined a cluster.
-func (n *Node) ifJoined(f func(*replica.Replica)) {
-	if r := n.dispatcher.ReplicaIfJoined(); r != nil {
-		f(r)
-	}
-}
-
-// retryJoin calls tryJoin until it succeeds or the node closes.
-func (n *Node) retryJoin() {
-	for {
-		pause := time.NewTimer(joinRetryPause)
-		select {
-		case <-pause.C:
-		case <-n.members.News():
-		case <-n.ctx.Done():
-			pause.Stop()
-			return
-		}
-		if joined, err := n.tryJoin(); err != nil {
-			n.fail(err)
-			return
-		} else if joined {
-			return
-		}
-	}
-}
-
-// tryJoin starts the node's Raft server if it can determine which cluster the node belongs to.
-func (n *Node) tryJoin() (joined bool, err error) {
-	if found, err := n.members.Enter(n.ctx); err != nil || !found {
-		return false, err
-	}
-	id := n.members.Identity()
-	n.raftTransport = transport.NewRaft(n.mux, transport.RaftConfig{
-		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
-		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm, Nodes: n.members.Node, Extra: n.lag.Extra,
-	})
-	n.peers.Open(n.mux, transport.LinkConfig{
-		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Nodes: n.members.Node, Extra: n.lag.Extra, Logger: n.log.Named("link"),
-	})
-	n.machine = newFSM(id.Cluster, n.history, n.members.Use, n.fail)
-	if applied := n.host.Applied; applied != nil {
-		n.machine.onApplied = func(before, index, term uint64, state [32]byte) { applied(id.Cluster, before, index, term, state) }
-	}
-	r, err := replica.Open(replica.Config{
-		Self: id.Disk, Store: n.store, Transport: n.raftTransport, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
-		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server,
-		Predecessor: n.members.Founding(), TTLBound: n.members.Covering(), SnapshotEvery: n.host.SnapshotEvery,
-		RequireFormatLevel: n.members.Use, Operating: n.ctx, Lag: n.lag, Disconnected: n.raftTransport.Disconnected(),
-	}, id.Founders)
-	if err != nil {
-		return false, err
-	}
-	n.replica = r
-	n.peers.Serve(r, n.members)
-	n.dispatcher.Serve(r)
-	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.Disk, "incarnation", id.Incarnation)
-	n.background.Go(func() {
-		if n.Ready(n.ctx) == nil {
-			n.started.Store(true)
-		}
-	})
-	n.background.Go(func() { n.monitor.Run(n.ctx, r) })
-	n.background.Go(func() {
-		if err := n.members.Keep(n.ctx, r); err != nil {
-			n.fail(err)
-		}
-	})
-	return true, nil
-}
-
-// fail stops the node because of err. It does not wait.
-func (n *Node) fail(err error) {
-	n.mu.Lock()
-	first := n.failure == nil && n.ctx.Err() == nil
-	if first {
-		n.failure = err
-	}
-	n.mu.Unlock()
-	if !first {
-		return
-	}
-	n.log.Error("stopping after a fatal error", "err", err)
-	// Cancel the jobs with the real cause before their renewals fail, which would only report a lost lease.
-	n.jobs.cancel(fmt.Errorf("node stopped after a fatal error: %w", err))
-	n.cancel(fmt.Errorf("%w: %w", lease.ErrClosed, err))
-	go func() { // ends with the node; a concurrent Close waits for the same shutdown
-		<-n.opened
-		if err := n.Close(); err != nil {
-			n.log.Error("shutdown failed", "err", err)
-		}
-	}()
-}
-
-// shutdown stops all components, once. It transfers leadership first, so that the other members need not wait for a
-// timeout.
-func (n *Node) shutdown(cause error) error {
-	if !n.closing.CompareAndSwap(false, true) {
-		<-n.done // not a mutex, which would stop virtual time
-		return n.closeErr
-	}
-	n.cancel(cause)
-	n.background.Wait()
-	var errs []error
-	if n.replica != nil {
-		err := n.replica.Close(n.cfg.DiskTimeout + serverCloseTimeout)
-		if errs = append(errs, err); err == nil {
-			n.members.Retire(n.replica)
-		}
-	}
-	if n.peers != nil {
-		errs = append(errs, n.peers.Close())
-	}
-	if n.raftTransport != nil {
-		errs = append(errs, n.raftTransport.Close())
-	}
-	if n.mux != nil { // before the server drains, or clients would keep repeating useless handshakes
-		errs = append(errs, n.mux.Close())
-	}
-	if n.server != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), serverCloseTimeout)
-		errs = append(errs, n.server.Close(ctx))
-		cancel()
-	}
-	n.serving.Wait()
-	if n.clients != nil {
-		n.clients.Close()
-	}
-	if n.store != nil {
-		errs = append(errs, n.store.Close())
-	}
-	n.logQueue.Flush()
-	n.closeErr = errors.Join(errs...)
-	close(n.done)
-	return n.closeErr
-}
-
-func init() {
-	testhook.Of = func(node any) testhook.Parts {
-		n := node.(*Node)
-		p := testhook.Parts{
-			Config: n.cfg, Listen: n.addr, Store: n.store, Members: n.members, Peers: n.peers, Calls: n.dispatcher, Monitor: n.monitor,
-			Running: n.ctx, Cancel: n.cancel, Fail: n.fail, Readable: n.checkSnapshotReadable, Waits: n.remainingGrantDelay,
-		}
-		n.ifJoined(func(r *replica.Replica) { p.Replica, p.State = r, n.machine.state })
-		return p
-	}
 }

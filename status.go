@@ -32,7 +32,8 @@ func (n *Node) Status() Status {
 		n.describeCluster(&s)
 	} else {
 		s.Waiting = n.members.Waiting()
-		if s.Cluster = n.members.Cluster(); s.Cluster != "" {
+		s.Cluster = n.members.Cluster()
+		if s.Cluster != "" {
 			s.State, s.Members = monitor.StateWaiting, n.memberStatuses("")
 		}
 	}

@@ -109,6 +109,13 @@ func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Answer,
 	return res.Answer, res.Sent, err
 }
 
+// ReadIndex returns a log index that includes everything that was acknowledged before the call. The leader confirms
+// its leadership with a quorum check before it responds.
+func (d *Dispatcher) ReadIndex(ctx context.Context) (uint64, error) {
+	a, _, err := d.Do(ctx, replica.ReadIndexRequest())
+	return a.Index, err
+}
+
 // Start validates r and executes it at the leader, following the rules of package async. Errors
 // name the operation.
 func (d *Dispatcher) Start(t *async.Task, r granter.Request, caller replica.Caller, done func(replica.Result, error)) {

@@ -66,10 +66,12 @@ func TestMeter_OnePauseIsForgotten(t *testing.T) {
 
 func TestMeter_SlowPeer(t *testing.T) {
 	withMeter(t, func(m *Meter, _ *atomic.Int64) {
-		if m.Observe("slow", time.Second); m.Extra() != 0 {
+		m.Observe("slow", time.Second)
+		if m.Extra() != 0 {
 			t.Errorf("one slow sample adds %v", m.Extra())
 		}
-		if m.Observe("slow", time.Second); m.Extra() != 0 {
+		m.Observe("slow", time.Second)
+		if m.Extra() != 0 {
 			t.Errorf("two requests that one outage held back add %v", m.Extra())
 		}
 		time.Sleep(time.Second)

@@ -132,7 +132,8 @@ func TestTransport_ContinuesAfterASnapshot(t *testing.T) {
 			if !leader.sendAppend(2, 1, 1, end)() || !leader.sendSnapshot(3, snapshot)() {
 				t.Fatal("the entries of term 2 or the snapshot were refused")
 			}
-			switch leader.commit = snapshot + 2; {
+			leader.commit = snapshot + 2
+			switch {
 			case leader.sendAppend(2, snapshot, 3, snapshot+2)():
 				t.Error("the follower accepted an append of a former leader")
 			case leader.sendAppend(3, snapshot+1, 3, snapshot+2)():
@@ -176,7 +177,8 @@ func TestTransport_IgnoresARedundantSnapshot(t *testing.T) {
 			if !script(leader) {
 				t.Error("the follower rejected a message")
 			}
-			if leader.commit = fourthVoterIndex + 1; !leader.sendAppend(3, fourthVoterIndex-1, 3, fourthVoterIndex+1)() || trans.raft.AppliedIndex() != fourthVoterIndex+1 {
+			leader.commit = fourthVoterIndex + 1
+			if !leader.sendAppend(3, fourthVoterIndex-1, 3, fourthVoterIndex+1)() || trans.raft.AppliedIndex() != fourthVoterIndex+1 {
 				t.Errorf("applied up to %d, want %d", trans.raft.AppliedIndex(), fourthVoterIndex+1)
 			}
 			if got := trans.servers(); !slices.Equal(got, voters("a", "b", "c", "d").Servers) {
@@ -203,7 +205,8 @@ func TestTransport_StopsWhenASnapshotIsNotRestored(t *testing.T) {
 			}
 			leader.commit = 21
 			leader.sendAppend(3, 20, 3, 21) // raft would panic
-			if synctest.Wait(); (len(leader.failures) == 0) != closes {
+			synctest.Wait()
+			if (len(leader.failures) == 0) != closes {
 				t.Fatalf("closing: %t; got %d failures", closes, len(leader.failures))
 			}
 			if !closes && !strings.Contains((<-leader.failures).Error(), io.ErrUnexpectedEOF.Error()) {
@@ -223,7 +226,8 @@ func TestTransport_RedundantSnapshotDoesNotBlockAppends(t *testing.T) {
 		leader.send(raft.RPC{Reader: state, Command: &raft.InstallSnapshotRequest{RPCHeader: leaderHeader, Term: 3, LastLogIndex: 20, LastLogTerm: 3}})
 		accepted := false
 		go func() { accepted = leader.sendAppend(3, 20, 3, 21)() }()
-		if synctest.Wait(); !accepted {
+		synctest.Wait()
+		if !accepted {
 			t.Error("an append waits for the snapshot")
 		}
 	})

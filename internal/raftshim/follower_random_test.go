@@ -7,8 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -126,7 +124,8 @@ func (f *randomFollower) deliver(m leaderMessage) bool { return f.leader.send(m(
 func (f *randomFollower) step(h *leaderHistory) error {
 	rng, node := f.rng, f.transport.raft
 	send := func(m leaderMessage) {
-		if h.sent = append(h.sent, m); rng.IntN(4) > 0 { // otherwise the message is delayed or lost
+		h.sent = append(h.sent, m)
+		if rng.IntN(4) > 0 { // otherwise the message is delayed or lost
 			f.deliver(m)
 		}
 	}
@@ -311,81 +310,3 @@ func (f *concatFSM) Persist(sink raft.SnapshotSink) error {
 
 func (*concatFSM) StoreConfiguration(uint64, raft.Configuration) {}
 func (*concatFSM) Release()                                      {}
-
-// memoryDisk is a raftstore.Disk and its Volume. Writes take time, so that the follower's own
-// snapshots overlap with the messages that it receives.
-type memoryDisk struct {
-	mu      sync.Mutex
-	records raftstore.Records
-	files   map[string][]byte
-	crashIn int         // operations until the crash
-	crashed *memoryDisk // the contents at the time of the crash
-}
-
-func (d *memoryDisk) crashAfter(operations int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.crashIn = operations
-}
-
-func (d *memoryDisk) cancelCrash() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.crashIn, d.crashed = 0, nil
-}
-
-// do runs one operation.
-func (d *memoryDisk) do(operation func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.crashIn--; d.crashIn == 0 {
-		d.crashed = &memoryDisk{records: maps.Clone(d.records), files: maps.Clone(d.files)}
-	}
-	operation()
-}
-
-func (d *memoryDisk) Open(fresh raftstore.Records) (raftstore.Volume, raftstore.Records, error) {
-	if d.records == nil {
-		d.records, d.files = fresh, map[string][]byte{}
-	}
-	return d, maps.Clone(d.records), nil
-}
-
-func (d *memoryDisk) Write(changes raftstore.Records) error {
-	time.Sleep(time.Millisecond)
-	d.do(func() {
-		maps.Copy(d.records, changes)
-		maps.DeleteFunc(d.records, func(_ string, v []byte) bool { return v == nil })
-	})
-	return nil
-}
-
-func (d *memoryDisk) Append(file string, data []byte) error {
-	time.Sleep(time.Millisecond)
-	d.do(func() { d.files[file] = slices.Concat(d.files[file], data) })
-	return nil
-}
-
-func (d *memoryDisk) Remove(file string) error {
-	d.do(func() { delete(d.files, file) })
-	return nil
-}
-
-func (d *memoryDisk) Files() (names []string, _ error) {
-	d.do(func() { names = slices.Collect(maps.Keys(d.files)) })
-	return names, nil
-}
-
-func (d *memoryDisk) Read(file string) (io.ReadCloser, error) {
-	var data []byte
-	var ok bool
-	if d.do(func() { data, ok = d.files[file] }); !ok {
-		return nil, fs.ErrNotExist
-	}
-	return io.NopCloser(bytes.NewReader(data)), nil
-}
-
-func (*memoryDisk) String() string { return "memory" }
-func (*memoryDisk) Lock() string   { return "lock" }
-func (*memoryDisk) Check() error   { return nil }
-func (*memoryDisk) Close() error   { return nil }

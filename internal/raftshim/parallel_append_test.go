@@ -61,7 +61,8 @@ func TestTransport_SendsEarly(t *testing.T) {
 				entries := []*raft.Log{{Index: 11, Term: term, Type: c.kind}, {Index: 12, Term: term}}
 				trans.recordAccepted(trans.follower(c.to, term-c.termsAgo), &raft.AppendEntriesRequest{Term: term - c.termsAgo, PrevLogEntry: c.accepted})
 				trans.sendEarly(entries[:1])
-				if synctest.Wait(); (len(remote.sent) > 0) != c.early {
+				synctest.Wait()
+				if (len(remote.sent) > 0) != c.early {
 					t.Errorf("sent %v before raft did", remote.sent)
 				}
 				var res raft.AppendEntriesResponse
@@ -84,7 +85,8 @@ func TestTransport_SendsNothingEarlyAfterAFailure(t *testing.T) {
 		trans.recordAccepted(f, empty)
 		_ = trans.sendUnlessSentEarly(f, empty, &raft.AppendEntriesResponse{})
 		trans.sendEarly([]*raft.Log{{Index: 11, Term: term}})
-		if synctest.Wait(); len(remote.sent) != 1 {
+		synctest.Wait()
+		if len(remote.sent) != 1 {
 			t.Errorf("sent %v, want only the append that failed", remote.sent)
 		}
 	})
@@ -117,7 +119,8 @@ func TestTransport_OneAppendAtATime(t *testing.T) {
 				trans.goroutines.Go(sends[i])
 				synctest.Wait()
 			}
-			if trans.goroutines.Wait(); time.Since(began) != 2*time.Second {
+			trans.goroutines.Wait()
+			if time.Since(began) != 2*time.Second {
 				t.Errorf("order %v: both took %v, want one after the other", order, time.Since(began))
 			}
 		})

@@ -74,7 +74,8 @@ func Start(cfg Config, conf *raft.Config, fsm raft.FSM) (*Server, error) {
 func (t *raftTransport) startRaft(conf raft.Config, fsm raft.FSM, logs raft.LogStore) (err error) {
 	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = never, never, never
 	conf.MaxAppendEntries = maxAppendEntries
-	if t.raft, err = raft.NewRaft(&conf, fsm, logs, t.cfg.Store.Stable, t.cfg.Store.Snapshots, t); err != nil {
+	t.raft, err = raft.NewRaft(&conf, fsm, logs, t.cfg.Store.Stable, t.cfg.Store.Snapshots, t)
+	if err != nil {
 		return err
 	}
 	t.start()

@@ -20,6 +20,10 @@ type Result struct {
 	Sent lease.Anchor
 }
 
+// ReadIndexRequest returns a request that serves as a read barrier: the leader runs a quorum check, and responds with
+// its log index and no records. On the wire it is a list of a prefix that no name has, which every release understands.
+func ReadIndexRequest() granter.Request { return granter.Request{Verb: granter.List, Name: "\x00"} }
+
 // Caller identifies the origin of an operation.
 type Caller bool
 

@@ -210,7 +210,8 @@ func TestQuorumCheck_DoesNotAllocateAfterACancelledRequest(t *testing.T) {
 		silent = false
 		latest := r.cachedServers(r.raft.CurrentTerm())
 		if got := testing.AllocsPerRun(1000, func() {
-			if latest(); !q.askFastest(t.Context(), 1) {
+			latest()
+			if !q.askFastest(t.Context(), 1) {
 				t.Fatal("not confirmed")
 			}
 		}); got > 0 {

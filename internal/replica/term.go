@@ -47,7 +47,8 @@ func (r *Replica) serveTerms() {
 			continue
 		}
 		var err error
-		if g, err = r.startGranter(); err != nil {
+		g, err = r.startGranter()
+		if err != nil {
 			r.log.Debug("start serving as leader", "err", err)
 			retry.Reset(granterRetryPause)
 		}
@@ -82,7 +83,6 @@ func (r *Replica) startGranter() (*granter.Granter, error) {
 // proposes its first Epoch only when all grants of the old cluster have expired, and sets its first token with that
 // entry (G1, G2).
 func (r *Replica) applyEpoch() (term uint64, err error) {
-	c := state.Command{Kind: state.KindEpoch}
 	if left := r.RemainingGrantDelay(); left > 0 {
 		return 0, fmt.Errorf("leases of the previous cluster may be valid for another %v", left)
 	}
@@ -91,12 +91,14 @@ func (r *Replica) applyEpoch() (term uint64, err error) {
 			return 0, err
 		}
 	}
+	var firstToken uint64
 	if !r.hasEpoch() && r.cfg.Predecessor.Token != nil {
-		if c.Token, err = r.cfg.Predecessor.Token(r.ctx, r.raft.CurrentTerm(), r.cfg.Machine.NextToken()); err != nil {
+		firstToken, err = r.cfg.Predecessor.Token(r.ctx, r.raft.CurrentTerm(), r.cfg.Machine.NextToken())
+		if err != nil {
 			return 0, err
 		}
 	}
-	f := r.raft.Apply(state.EncodeEntry(state.Entry{Commands: []state.Command{c}}), epochTimeout)
+	f := r.raft.Apply(state.EncodeEntry(state.Entry{Commands: []state.Command{state.NewEpoch(firstToken)}}), epochTimeout)
 	if err := f.Error(); err != nil {
 		return 0, err
 	}
@@ -133,8 +135,9 @@ func (r *Replica) setServing(g *granter.Granter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.activeGranter.Store(g)
-	if r.servingSince = time.Now(); g == nil {
-		r.servingSince = time.Time{}
+	r.servingSince = time.Time{}
+	if g != nil {
+		r.servingSince = time.Now()
 	}
 	r.broadcast()
 }

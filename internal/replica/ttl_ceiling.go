@@ -43,7 +43,8 @@ func (c *ttlCeiling) unregister(ttl time.Duration, outcome error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pending[ttl]--; c.pending[ttl] == 0 {
+	c.pending[ttl]--
+	if c.pending[ttl] == 0 {
 		delete(c.pending, ttl)
 	}
 }

@@ -60,7 +60,8 @@ func (r *Replica) admitWaiters() {
 			}
 		default:
 			o.startAttempt()
-			if sent++; sent%admitBatch == 0 {
+			sent++
+			if sent%admitBatch == 0 {
 				time.Sleep(time.Millisecond)
 			}
 		}
@@ -81,13 +82,12 @@ func (r *Replica) nextWaiter() (o *operation, failed bool) {
 
 // awaitLeader waits until a leader serves, or r closes.
 func (r *Replica) awaitLeader() {
-	waitToRetry(r.ctx, r.Change(), minRetryPause)                // in case a leader serves but the attempts still fail
-	nothing := granter.Request{Verb: granter.List, Name: "\x00"} // no name begins with NUL
+	waitToRetry(r.ctx, r.Change(), minRetryPause) // in case a leader serves but the attempts still fail
 	_ = r.retryUntilDone(r.ctx, leaderState.currentOrLast, func(ctx context.Context, id string) bool {
 		ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout+2*r.cfg.Lag.Extra())
 		defer cancel()
 		r.detector.RecordCallSent()
-		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { r.startAt(t, id, nothing, done) })
+		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { r.startAt(t, id, ReadIndexRequest(), done) })
 		if err == nil {
 			r.detector.RecordCallResponse()
 		}

@@ -39,12 +39,6 @@ type encodedPromise struct {
 	encoded []byte
 }
 
-// peerHandler executes the requests of other members.
-type peerHandler struct {
-	replica *replica.Replica
-	members *membership.Membership
-}
-
 var (
 	_ replica.Peers    = (*Peers)(nil)
 	_ membership.Calls = (*Peers)(nil)
@@ -112,15 +106,6 @@ func (p *Peers) cachePromise(term uint64) []byte {
 
 // confirmCall is the request of every quorum check. Marshal cannot fail on a message without strings.
 var confirmCall, _ = proto.Marshal(&pb.PeerCall{Call: &pb.PeerCall_Confirm{Confirm: &pb.Confirm{}}})
-
-// respondToConfirm responds to confirmCall, which needs no goroutine. It returns nil for other requests.
-func (p *Peers) respondToConfirm(request []byte) []byte {
-	handler := p.handler.Load()
-	if handler == nil || !bytes.Equal(request, confirmCall) {
-		return nil
-	}
-	return p.cachePromise(handler.replica.Promised())
-}
 
 // Yield implements replica.Peers.
 func (p *Peers) Yield(ctx context.Context, server string, term uint64, to string) error {
@@ -220,65 +205,4 @@ func decodeResponse(response []byte, err error) (*pb.PeerAnswer, error) {
 		return nil, granter.ErrNotLeader
 	}
 	return nil, lease.ErrUnknownOutcome
-}
-
-// handle executes a request of another member.
-func (p *Peers) handle(t *async.Task, _ string, request []byte, respond func([]byte)) {
-	handler := p.handler.Load()
-	if r, ok := decodeRenewal(request); ok && handler != nil {
-		handler.replica.StartIfLeader(t, r, func(a granter.Answer, err error) { respond(renewalResponse(a.WantedBy, err)) })
-		return
-	}
-	c := &pb.PeerCall{}
-	if err := proto.Unmarshal(request, c); handler == nil || err != nil {
-		respond(encodeResponse(nil, granter.ErrNotLeader))
-		return
-	}
-	o := c.GetOperation()
-	if o == nil {
-		t.Go(func(ctx context.Context) { respond(encodeResponse(handler.execute(ctx, c))) })
-		return
-	}
-	handler.replica.StartIfLeader(t, operationRequest(o), func(a granter.Answer, err error) {
-		respond(encodeResponse(&pb.PeerAnswer{
-			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
-			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
-		}, err))
-	})
-}
-
-// encodeResponse encodes the result of another member's request.
-func encodeResponse(a *pb.PeerAnswer, err error) []byte {
-	switch {
-	case err == nil:
-		a.Outcome = pb.Outcome_OUTCOME_DONE
-	case errors.Is(err, granter.ErrNotLeader):
-		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_NOT_LEADER}
-	case errors.Is(err, lease.ErrUnknownOutcome):
-		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_UNKNOWN}
-	default:
-		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_DONE, Error: wire.Detail(err)}
-	}
-	b, err := proto.Marshal(a)
-	if err != nil { // text that is not UTF-8, which no valid record has
-		b, _ = proto.Marshal(&pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_UNKNOWN})
-	}
-	return b
-}
-
-// execute runs a request that is not a lease operation.
-func (a *peerHandler) execute(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnswer, error) {
-	switch c := c.Call.(type) {
-	case *pb.PeerCall_Confirm:
-		return &pb.PeerAnswer{Promised: a.replica.Promised()}, nil
-	case *pb.PeerCall_Remove:
-		return &pb.PeerAnswer{}, a.members.RemoveHere(ctx, c.Remove.Id)
-	case *pb.PeerCall_Yield:
-		return &pb.PeerAnswer{}, a.replica.Yield(ctx, c.Yield.Term, c.Yield.To)
-	case *pb.PeerCall_Picture:
-		return a.leaderView(c.Picture)
-	case *pb.PeerCall_Record:
-		return a.record(ctx, c.Record)
-	}
-	return nil, granter.ErrNotLeader // a request of a later version
 }

@@ -73,6 +73,13 @@ func (p *Peers) Hello(ctx context.Context, address string, probe membership.Prob
 	return g, nil
 }
 
+// peerService implements PeerService, which responds to discovery probes.
+type peerService struct{ members *membership.Membership }
+
+func (g peerService) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.HelloResponse, error) {
+	return respondToProbe(ctx, g.members, req), nil
+}
+
 // respondToProbe is the receiver's side of Hello.
 func respondToProbe(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
 	g := m.Greet(membership.Probe{From: serverFromProto(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})

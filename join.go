@@ -1,0 +1,83 @@
+package raftlease
+
+import (
+	"time"
+
+	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/transport"
+)
+
+// joinRetryPause is the time between two attempts to join a cluster.
+const joinRetryPause = 200 * time.Millisecond
+
+// ifJoined calls f with the node's replica if the node has joined a cluster.
+func (n *Node) ifJoined(f func(*replica.Replica)) {
+	if r := n.dispatcher.ReplicaIfJoined(); r != nil {
+		f(r)
+	}
+}
+
+// retryJoin calls tryJoin until it succeeds or the node closes.
+func (n *Node) retryJoin() {
+	for {
+		pause := time.NewTimer(joinRetryPause)
+		select {
+		case <-pause.C:
+		case <-n.members.News():
+		case <-n.ctx.Done():
+			pause.Stop()
+			return
+		}
+		if joined, err := n.tryJoin(); err != nil {
+			n.fail(err)
+			return
+		} else if joined {
+			return
+		}
+	}
+}
+
+// tryJoin starts the node's Raft server if it can determine which cluster the node belongs to.
+func (n *Node) tryJoin() (joined bool, err error) {
+	if found, err := n.members.Enter(n.ctx); err != nil || !found {
+		return false, err
+	}
+	id := n.members.Identity()
+	n.raftTransport = transport.NewRaft(n.mux, transport.RaftConfig{
+		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
+		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm, Nodes: n.members.Node, Extra: n.lag.Extra,
+	})
+	n.peers.Open(n.mux, transport.LinkConfig{
+		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Nodes: n.members.Node, Extra: n.lag.Extra, Logger: n.log.Named("link"),
+	})
+	n.machine = newFSM(id.Cluster, n.history, n.members.Use, n.fail)
+	if applied := n.host.Applied; applied != nil {
+		n.machine.onApplied = func(before, index, term uint64, state [32]byte) { applied(id.Cluster, before, index, term, state) }
+	}
+	r, err := replica.Open(replica.Config{
+		Self: id.Disk, Store: n.store, Transport: n.raftTransport, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
+		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server,
+		Predecessor: n.members.Founding(), TTLBound: n.members.Covering(), SnapshotEvery: n.host.SnapshotEvery,
+		RequireFormatLevel: n.members.Use, Operating: n.ctx, Lag: n.lag, Disconnected: n.raftTransport.Disconnected(),
+	}, id.Founders)
+	if err != nil {
+		return false, err
+	}
+	n.replica = r
+	n.peers.Serve(r, n.members)
+	n.dispatcher.Serve(r)
+	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.Disk, "incarnation", id.Incarnation)
+	n.background.Go(func() {
+		if n.Ready(n.ctx) == nil {
+			n.started.Store(true)
+		}
+	})
+	n.background.Go(func() { n.monitor.Run(n.ctx, r) })
+	n.background.Go(func() {
+		if err := n.members.Keep(n.ctx, r); err != nil {
+			n.fail(err)
+		}
+	})
+	return true, nil
+}

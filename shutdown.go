@@ -1,0 +1,80 @@
+package raftlease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// serverCloseTimeout is how long calls in flight may take when the node stops.
+const serverCloseTimeout = time.Second
+
+// fail stops the node because of err. It does not wait.
+func (n *Node) fail(err error) {
+	n.mu.Lock()
+	first := n.failure == nil && n.ctx.Err() == nil
+	if first {
+		n.failure = err
+	}
+	n.mu.Unlock()
+	if !first {
+		return
+	}
+	n.log.Error("stopping after a fatal error", "err", err)
+	// Cancel the jobs with the real cause before their renewals fail, which would only report a lost lease.
+	n.jobs.cancel(fmt.Errorf("node stopped after a fatal error: %w", err))
+	n.cancel(fmt.Errorf("%w: %w", lease.ErrClosed, err))
+	go func() { // ends with the node; a concurrent Close waits for the same shutdown
+		<-n.opened
+		if err := n.Close(); err != nil {
+			n.log.Error("shutdown failed", "err", err)
+		}
+	}()
+}
+
+// shutdown stops all components, once. It transfers leadership first, so that the other members need not wait for a
+// timeout.
+func (n *Node) shutdown(cause error) error {
+	if !n.closing.CompareAndSwap(false, true) {
+		<-n.done // not a mutex, which would stop virtual time
+		return n.closeErr
+	}
+	n.cancel(cause)
+	n.background.Wait()
+	var errs []error
+	if n.replica != nil {
+		err := n.replica.Close(n.cfg.DiskTimeout + serverCloseTimeout)
+		errs = append(errs, err)
+		if err == nil {
+			n.members.Retire(n.replica)
+		}
+	}
+	if n.peers != nil {
+		errs = append(errs, n.peers.Close())
+	}
+	if n.raftTransport != nil {
+		errs = append(errs, n.raftTransport.Close())
+	}
+	if n.mux != nil { // before the server drains, or clients would keep repeating useless handshakes
+		errs = append(errs, n.mux.Close())
+	}
+	if n.server != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), serverCloseTimeout)
+		errs = append(errs, n.server.Close(ctx))
+		cancel()
+	}
+	n.serving.Wait()
+	if n.clients != nil {
+		n.clients.Close()
+	}
+	if n.store != nil {
+		errs = append(errs, n.store.Close())
+	}
+	n.logQueue.Flush()
+	n.closeErr = errors.Join(errs...)
+	close(n.done)
+	return n.closeErr
+}

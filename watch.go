@@ -1,0 +1,68 @@
+package raftlease
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/dispatch"
+	"github.com/raftlease/raftlease/internal/watch"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Watch implements [lease.Watcher] from this node's own state. It blocks until ctx ends, the node
+// closes or fn returns an error. fn runs on the caller's goroutine and may call the node.
+//
+// With after 0, the initial state includes everything that any node acknowledged before the call.
+// Later events may lag behind the leader, but never go backward. A watch that resumes at an index that
+// this node has applied contacts no other node.
+func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+	if err := lease.CheckPrefix(prefix); err != nil {
+		return err
+	}
+	ctx, cancel := n.dispatcher.UntilClosed(ctx)
+	defer cancel()
+	f, err := n.localFSM(ctx)
+	if err == nil && (after == 0 || after > f.state.Index()) {
+		err = n.catchUp(ctx)
+	}
+	if err == nil && after > f.state.Index() { // after comes from a lost cluster with a longer log
+		after = 0
+	}
+	for resume := after > 0; err == nil; resume = true {
+		events, index, changed := f.eventsAfter(prefix, after, resume)
+		for e := range events {
+			if ctx.Err() != nil {
+				break
+			}
+			if e.Kind == lease.EventSynced || strings.HasPrefix(e.Record.Name, prefix) {
+				if err := fn(e); err != nil {
+					return err
+				}
+			}
+		}
+		after = max(after, index)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		err = dispatch.ContextError(ctx)
+	}
+	return fmt.Errorf("watch leases: %w", err)
+}
+
+// eventsAfter returns the next events for a watcher that has seen everything up to after, the index that they reach,
+// and a channel that is closed when there are more. If resume is false or some of the events are no longer retained, it
+// returns the current state instead. It does not delay an apply, however large the state is.
+func (f *fsm) eventsAfter(prefix string, after uint64, resume bool) (iter.Seq[lease.Event], uint64, <-chan struct{}) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	events, ok, changed := f.events.Since(after)
+	if resume && ok {
+		return slices.Values(events), f.state.Index(), changed
+	}
+	view := f.state.Snapshot()
+	return watch.State(view, prefix), view.Index(), changed
+}
