@@ -201,7 +201,8 @@ func TestLocate(t *testing.T) {
 	s := apitest.New(t)
 	for _, want := range []cluster.Location{{Machine: "m1", Zone: "eu-1a"}, {Machine: "m2"}} {
 		s.Put("pods", runningPod("a", func(metadata, spec, _ object) {
-			if spec["nodeName"] = want.Machine; want.Zone != "" {
+			spec["nodeName"] = want.Machine
+			if want.Zone != "" {
 				metadata["labels"].(object)["topology.kubernetes.io/zone"] = want.Zone
 			}
 		}))

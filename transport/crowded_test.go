@@ -42,7 +42,8 @@ func TestMux_LogsEvictions(t *testing.T) {
 			defer m.http.Close()
 			for port, host := range []byte{1, 1, 2, 3} {
 				c := &scriptedConn{addr: net.TCPAddr{IP: net.IPv4(192, 0, 2, host), Port: port}, input: strings.NewReader(input)}
-				if m.trackHandshake(c); input != "" {
+				m.trackHandshake(c)
+				if input != "" {
 					go m.route(c)
 				}
 				synctest.Wait()

@@ -95,7 +95,8 @@ func readHello(r io.Reader) (h hello, err error) {
 		return h, fmt.Errorf("%w %d", errVersion, v[0])
 	}
 	for _, s := range []*string{&h.cluster, &h.from, &h.to} {
-		if *s, err = readField(r); err != nil {
+		*s, err = readField(r)
+		if err != nil {
 			return h, err
 		}
 	}

@@ -52,6 +52,13 @@ func join(t testing.TB, m *Mux, id string, address func(string) (string, bool)) 
 	return r
 }
 
+// handshakeCount returns the number of handshakes in progress.
+func (m *Mux) handshakeCount() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.handshakes)
+}
+
 // SetMaxCalls sets the limit on calls in flight on a connection.
 func (l *Link) SetMaxCalls(n int) { l.connConfig.MaxCalls = n }
 

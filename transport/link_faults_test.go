@@ -47,7 +47,11 @@ func (o *outcomes) add(p outcomes) {
 func runWithFaults(t *testing.T, seed uint64) (o outcomes) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	var mu sync.Mutex // guards r within the network, handled and o
-	below := func(n int64) int64 { mu.Lock(); defer mu.Unlock(); return r.Int64N(n) }
+	below := func(n int64) int64 {
+		mu.Lock()
+		defer mu.Unlock()
+		return r.Int64N(n)
+	}
 	chance := func(percent int64) bool { return below(100) < percent }
 	upTo := func(d time.Duration) time.Duration { return time.Duration(below(int64(d))) }
 	handled := map[uint64]int{}

@@ -103,7 +103,8 @@ func TestLink_RespondsOutOfOrder(t *testing.T) {
 		}
 		time.Sleep(time.Hour) // a call may take any time
 		close(release)
-		if <-slow.done; string(slow.response) != "a slow" || slow.err != nil {
+		<-slow.done
+		if string(slow.response) != "a slow" || slow.err != nil {
 			t.Errorf("got %q and %v, want the response of the slow call", slow.response, slow.err)
 		}
 		if got, err := a.Call(t.Context(), "b", nil); string(got) != "a " || err != nil {
@@ -124,7 +125,8 @@ func TestLink_SharesAConnection(t *testing.T) {
 		startMember(t, n, "b", echo)
 		a := transport.NewLink(m, transport.LinkConfig{Cluster: "c1", ID: "a",
 			Address: func(id string) (string, bool) { return id + ":1", true }})
-		if synctest.Wait(); dials.Load() != 0 {
+		synctest.Wait()
+		if dials.Load() != 0 {
 			t.Error("the link dialed before its first call")
 		}
 		calls := make([]*pendingCall, 1000)
@@ -132,7 +134,8 @@ func TestLink_SharesAConnection(t *testing.T) {
 			calls[i] = startCall(t.Context(), a, "x")
 		}
 		for _, c := range calls {
-			if <-c.done; c.err != nil {
+			<-c.done
+			if c.err != nil {
 				t.Fatal(c.err)
 			}
 		}
@@ -172,10 +175,12 @@ func TestLink_CancelEndsTheHandler(t *testing.T) {
 		c, other := startCall(ctx, a, "hang"), startCall(t.Context(), a, "hang")
 		synctest.Wait()
 		cancel(cause)
-		if <-c.done; !errors.Is(c.err, cause) || transport.NotSent(c.err) {
+		<-c.done
+		if !errors.Is(c.err, cause) || transport.NotSent(c.err) {
 			t.Errorf("got %v with NotSent %v, want the cause, and an unknown outcome", c.err, transport.NotSent(c.err))
 		}
-		if synctest.Wait(); ended.Load() != 1 || c.took != 0 {
+		synctest.Wait()
+		if ended.Load() != 1 || c.took != 0 {
 			t.Errorf("got %d handlers ended after %v, want the cancelled one at once", ended.Load(), c.took)
 		}
 		select {
@@ -206,7 +211,8 @@ func TestLink_NotSent(t *testing.T) {
 		check("a host that is down", err, "refused")
 		_, err = a.Call(t.Context(), "a", nil)
 		var refused *transport.HandshakeError
-		if check("itself", err, `"a" itself`); !errors.As(err, &refused) || refused.Refusal != transport.RefusedSelf {
+		check("itself", err, `"a" itself`)
+		if !errors.As(err, &refused) || refused.Refusal != transport.RefusedSelf {
 			t.Errorf("got %v, want a HandshakeError", err)
 		}
 		_, err = a.Call(t.Context(), "b", make([]byte, 5<<20))
@@ -261,12 +267,14 @@ func TestLink_CancelsQueuedCall(t *testing.T) {
 		before, withdrawn, after := startCall(t.Context(), a, "1"), startCall(ctx, a, "withdrawn"), startCall(t.Context(), a, "2")
 		synctest.Wait()
 		cancel()
-		if <-withdrawn.done; !transport.NotSent(withdrawn.err) {
+		<-withdrawn.done
+		if !transport.NotSent(withdrawn.err) {
 			t.Errorf("got %v, want an error that says not sent", withdrawn.err)
 		}
 		n.SetLink("a", "b", memnet.Link{})
 		for _, c := range append(calls, before, after) {
-			if <-c.done; c.err != nil {
+			<-c.done
+			if c.err != nil {
 				t.Error(c.err)
 			}
 		}
@@ -335,7 +343,8 @@ func TestLink_CancelledCallsCountTowardLimit(t *testing.T) {
 			t.Errorf("got %v, want not sent and why", err)
 		}
 		close(release)
-		if <-stays.done; stays.err != nil {
+		<-stays.done
+		if stays.err != nil {
 			t.Error(stays.err)
 		}
 		synctest.Wait()
@@ -445,11 +454,13 @@ func TestLink_Close(t *testing.T) {
 			synctest.Wait()
 			late := startCall(t.Context(), a, "")
 			for _, c := range []*pendingCall{first, second} {
-				if <-c.done; string(c.response) != "stopping" || c.err != nil {
+				<-c.done
+				if string(c.response) != "stopping" || c.err != nil {
 					t.Errorf("got %q and %v, want the handler's response", c.response, c.err)
 				}
 			}
-			if <-late.done; !transport.NotSent(late.err) {
+			<-late.done
+			if !transport.NotSent(late.err) {
 				t.Errorf("got %v, want an error that says not sent", late.err)
 			}
 			_, err := a.Call(t.Context(), "b", nil)
@@ -465,7 +476,8 @@ func TestLink_Close(t *testing.T) {
 			c := startCall(t.Context(), a, "hang")
 			synctest.Wait()
 			a.Close()
-			if <-c.done; !errors.Is(c.err, net.ErrClosed) || transport.NotSent(c.err) {
+			<-c.done
+			if !errors.Is(c.err, net.ErrClosed) || transport.NotSent(c.err) {
 				t.Errorf("got %v, want closed with an unknown outcome", c.err)
 			}
 		})
@@ -477,7 +489,8 @@ func TestLink_Close(t *testing.T) {
 			synctest.Wait()
 			n.SetLink("b", "a", memnet.Link{Cut: true})
 			start := time.Now()
-			if b.Close(); time.Since(start) > time.Second {
+			b.Close()
+			if time.Since(start) > time.Second {
 				t.Errorf("Close took %v, want 1 s at most", time.Since(start))
 			}
 		})
@@ -489,7 +502,8 @@ func TestLink_Close(t *testing.T) {
 			c := startCall(t.Context(), a, "")
 			synctest.Wait()
 			a.Close()
-			if <-c.done; !transport.NotSent(c.err) || c.took != 0 {
+			<-c.done
+			if !transport.NotSent(c.err) || c.took != 0 {
 				t.Errorf("got %v after %v, want not sent at once", c.err, c.took)
 			}
 		})

@@ -157,7 +157,8 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		again, err := decodeMessage(append([]byte{b[0]}, encode(t, q)...))
-		if err = errors.Join(err, validateMessage(again)); err != nil || termOf(again) != termOf(q) {
+		err = errors.Join(err, validateMessage(again))
+		if err != nil || termOf(again) != termOf(q) {
 			t.Errorf("%+v is read as %+v, %v", q, again, err)
 		}
 	})

@@ -139,7 +139,8 @@ func (m *Mux) acceptLoop() {
 	for batchLeft := 0; ; batchLeft-- {
 		conn, err := m.ln.Accept()
 		if err == nil {
-			if m.accepted.Add(conn, hostOf(conn)); batchLeft <= 0 {
+			m.accepted.Add(conn, hostOf(conn))
+			if batchLeft <= 0 {
 				began := time.Now()
 				m.newConnQueue.Wait()
 				batchLeft = int(min(time.Since(began)/acceptEvery, acceptBatch))

@@ -111,7 +111,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 			c := connect(t, m)
 			mustWrite(t, c, begin)
 			io.Copy(io.Discard, c) // returns when the Mux has closed the connection
-			eventually(t, "end of the handshake", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 0 })
+			eventually(t, "end of the handshake", func() bool { return m.handshakeCount() == 0 })
 		})
 	}
 	// A connection that has identified its protocol has no deadline.
@@ -154,7 +154,7 @@ func TestMux_MaxUnknown(t *testing.T) {
 	m := listen(t, Config{MaxUnknown: 2, HelloTimeout: testTimeout})
 	join(t, m, "b", nil)
 	unknown := func(n int) func() bool {
-		return func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == n }
+		return func() bool { return m.handshakeCount() == n }
 	}
 	established := connect(t, m)
 	mustWrite(t, established, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
@@ -235,7 +235,7 @@ func TestMux_Close(t *testing.T) {
 	}
 	NewRaft(m, RaftConfig{Cluster: "c1", ID: "b"})
 	silent := connect(t, m)
-	eventually(t, "silent connection", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
+	eventually(t, "silent connection", func() bool { return m.handshakeCount() == 1 })
 	stream := connect(t, m)
 	mustWrite(t, stream, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
 	mustReadReply(t, stream)

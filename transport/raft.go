@@ -173,7 +173,8 @@ func (r *Raft) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.T
 func (r *Raft) retryOnStaleConn(request func() error) (err error) {
 	cfg := r.streams.cfg
 	for began, retriesLeft := time.Now(), cfg.MaxPool; ; retriesLeft-- {
-		if err = request(); err == nil || retriesLeft == 0 || time.Since(began) >= cfg.Timeout+cfg.Extra() {
+		err = request()
+		if err == nil || retriesLeft == 0 || time.Since(began) >= cfg.Timeout+cfg.Extra() {
 			return err
 		}
 	}

@@ -113,7 +113,7 @@ func TestMux_ClosesStalledTLSHandshake(t *testing.T) {
 	m := listen(t, Config{Credentials: s, MaxUnknown: 2, HelloTimeout: testTimeout})
 	oldest := connect(t, m)
 	mustWrite(t, oldest, []byte{tlsMagic, 3, 1})
-	eventually(t, "first handshake", func() bool { m.mu.Lock(); defer m.mu.Unlock(); return len(m.handshakes) == 1 })
+	eventually(t, "first handshake", func() bool { return m.handshakeCount() == 1 })
 	for range 2 {
 		mustWrite(t, connect(t, m), []byte{tlsMagic, 3, 1})
 	}

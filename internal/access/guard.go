@@ -137,7 +137,8 @@ const maxPrefixes = 256
 func (g *Guard) Page(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Answer, error)) (granter.Answer, error) {
 	if caller := rpc.Caller(ctx); g.file != nil && caller.Role <= secure.Client {
 		// Otherwise clients could make the node read all leases and receive none.
-		if list.Names = g.file.Rules().Readable(caller.Name); len(list.Names) == 0 {
+		list.Names = g.file.Rules().Readable(caller.Name)
+		if len(list.Names) == 0 {
 			list.Names = []string{"\x00"} // no name begins with it
 		} else if len(list.Names) > maxPrefixes {
 			list.Names = nil

@@ -142,7 +142,8 @@ func splitWords(line string) (words []string, err error) {
 				return nil, fmt.Errorf("%.80q ends with a semicolon: want spaces between names, and one rule per line", word)
 			}
 		}
-		if line = strings.TrimLeftFunc(rest, input.IsSpace); line == rest && rest != "" { // as in "billing/eu"*
+		line = strings.TrimLeftFunc(rest, input.IsSpace)
+		if line == rest && rest != "" { // as in "billing/eu"*
 			return nil, fmt.Errorf("unexpected %.80q after a closing quote: quote the whole name", rest)
 		}
 		words = append(words, word)

@@ -38,10 +38,12 @@ func (q *AcceptQueue) Add(conn net.Conn, host string) {
 		conn.Close()
 		return
 	}
-	if q.byHost[host] = append(q.byHost[host], conn); len(q.byHost[host]) == 1 {
+	q.byHost[host] = append(q.byHost[host], conn)
+	if len(q.byHost[host]) == 1 {
 		q.hosts = append(q.hosts, host)
 	}
-	if q.waiting++; q.waiting > q.max {
+	q.waiting++
+	if q.waiting > q.max {
 		largest := slices.MaxFunc(q.hosts, func(a, b string) int { return len(q.byHost[a]) - len(q.byHost[b]) })
 		q.take(slices.Index(q.hosts, largest), false).Close()
 	}

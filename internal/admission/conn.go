@@ -62,7 +62,8 @@ func (c *Conn) ChargeCall(pipelined bool) {
 		return
 	}
 	c.freeCalls.Add(1)
-	if c.freeBytes.Store(0); pipelined {
+	c.freeBytes.Store(0)
+	if pipelined {
 		c.Wait()
 	}
 }
@@ -76,7 +77,8 @@ func (c *Conn) IsQueued() bool { return c.queued.Load() }
 func (c *Conn) wait(steps int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.steps += steps; c.steps >= turnSteps || time.Since(c.turnStart) > turnTime {
+	c.steps += steps
+	if c.steps >= turnSteps || time.Since(c.turnStart) > turnTime {
 		c.queued.Store(true)
 		defer c.queued.Store(false)
 		c.queue.Load().Wait()

@@ -51,10 +51,12 @@ func (s *Conns) remove(c *Conn) {
 		return
 	}
 	s.open--
-	if c.removed = true; c.hasSlot {
+	c.removed = true
+	if c.hasSlot {
 		s.slots[c.host]--
 	}
-	if s.byHost[c.host] = slices.DeleteFunc(s.byHost[c.host], func(o *Conn) bool { return o == c }); len(s.byHost[c.host]) == 0 {
+	s.byHost[c.host] = slices.DeleteFunc(s.byHost[c.host], func(o *Conn) bool { return o == c })
+	if len(s.byHost[c.host]) == 0 {
 		delete(s.byHost, c.host)
 		delete(s.slots, c.host)
 	}

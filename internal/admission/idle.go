@@ -39,7 +39,8 @@ func NewIdleQueue() *IdleQueue {
 		return nil
 	}
 	q := &IdleQueue{r: r, w: w, head: make(chan struct{}, 1)}
-	if q.poller, err = r.SyscallConn(); err != nil || r.SetDeadline(time.Time{}) != nil {
+	q.poller, err = r.SyscallConn()
+	if err != nil || r.SetDeadline(time.Time{}) != nil {
 		q.Close()
 		return nil
 	}

@@ -28,7 +28,8 @@ func TestIdleQueue_YieldsToNetworkInput(t *testing.T) {
 	var passed atomic.Int32
 	for range 2000 {
 		all.Go(func() {
-			if q.Wait(); passed.Add(1) == 100 {
+			q.Wait()
+			if passed.Add(1) == 100 {
 				w.Close()
 			}
 		})
@@ -79,7 +80,8 @@ func TestConn_ReadsWhileTheQueueIsBlocked(t *testing.T) {
 					reads.Add(1)
 				}
 			}()
-			if synctest.Wait(); reads.Load() != v.want {
+			synctest.Wait()
+			if reads.Load() != v.want {
 				t.Errorf("%+v: got %d reads", v, reads.Load())
 			}
 			<-q.head
@@ -147,7 +149,8 @@ func TestIdleQueue_FloodDoesNotCauseBypass(t *testing.T) {
 		for i := range 100 {
 			work.left += 30 * time.Millisecond
 			q.passes = 0
-			if q.Wait(); q.bypassing() {
+			q.Wait()
+			if q.bypassing() {
 				t.Fatalf("the queue is bypassed after %d calls", i)
 			}
 		}
@@ -178,11 +181,13 @@ func TestConn_IsQueued(t *testing.T) {
 		q.head <- struct{}{}
 		c := newPacedConn(q, q)
 		go c.Wait()
-		if synctest.Wait(); !c.IsQueued() {
+		synctest.Wait()
+		if !c.IsQueued() {
 			t.Error("IsQueued is false while the connection is queued")
 		}
 		<-q.head
-		if synctest.Wait(); c.IsQueued() {
+		synctest.Wait()
+		if c.IsQueued() {
 			t.Error("IsQueued is true after its turn")
 		}
 	})
@@ -201,7 +206,8 @@ func TestConn_CallsUseUpTheCredit(t *testing.T) {
 			c := newPacedConn(q, q)
 			c.Prefer()
 			for call, want := range []int{500, 499} {
-				if c.ChargeCall(pipelined); !pipelined {
+				c.ChargeCall(pipelined)
+				if !pipelined {
 					_, _ = c.Read(make([]byte, 1))
 				}
 				if q.passes != want {

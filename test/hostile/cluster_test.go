@@ -52,7 +52,8 @@ func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 		c.startNode(n, p, flags...)
 	}
 	var err error
-	if c.cl, err = p.open(c.addrs...); err != nil {
+	c.cl, err = p.open(c.addrs...)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.cl.Close() })
@@ -87,7 +88,8 @@ func (c *cluster) startNode(n *node, p credentials, flags ...string) {
 		_ = n.cmd.Wait() // the log shows any failure
 	}()
 	c.t.Cleanup(func() {
-		if n.kill(); c.t.Failed() && c.nodes[n.id] == n {
+		n.kill()
+		if c.t.Failed() && c.nodes[n.id] == n {
 			c.t.Logf("log of node %s:\n%s", n.id, tail(n.log.String()))
 		}
 	})

@@ -42,7 +42,8 @@ func TestMain(m *testing.M) {
 	if testing.Short() { // every test here needs the command, which is slow to build
 		return
 	}
-	if program = *prebuilt; program != "" {
+	program = *prebuilt
+	if program != "" {
 		os.Exit(m.Run())
 	}
 	dir, err := os.MkdirTemp("", "hostile")

@@ -47,7 +47,8 @@ func (c *cluster) renewOn(t testing.TB, to *node, n, depth int) {
 				return err
 			}
 			res.Body.Close()
-			if read++; read%depth == 0 {
+			read++
+			if read%depth == 0 {
 				_, err = io.WriteString(conn, renewals)
 			}
 			if res.StatusCode != http.StatusOK {

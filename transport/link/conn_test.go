@@ -73,7 +73,8 @@ func TestConn_RespondNeverBlocks(t *testing.T) {
 			began := time.Now()
 			for id, size := range []int{1, maxQueued, maxQueued, 1} {
 				caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, uint64(id)))
-				if (<-responders)(make([]byte, size)); time.Since(began) > 0 {
+				(<-responders)(make([]byte, size))
+				if time.Since(began) > 0 {
 					t.Fatalf("response %d waited for %v", id, time.Since(began))
 				}
 			}

@@ -89,7 +89,8 @@ func TestNetwork_LimitsTheBandwidthOfEachConnection(t *testing.T) {
 		start, one := time.Now(), strings.Repeat("x", segmentSize)
 		arrives := func(c net.Conn, s string, want time.Duration) {
 			t.Helper()
-			if read(t, c, s); time.Since(start) != want {
+			read(t, c, s)
+			if time.Since(start) != want {
 				t.Errorf("%d bytes arrived after %v, want %v", len(s), time.Since(start), want)
 			}
 		}

@@ -43,7 +43,10 @@ func beginAttempt(ctx context.Context) (context.Context, *attempt) {
 	}}), a
 }
 
-func (a *attempt) tlsRequired() bool { c := a.conn.Load(); return c != nil && c.tlsRequired.Load() }
+func (a *attempt) tlsRequired() bool {
+	c := a.conn.Load()
+	return c != nil && c.tlsRequired.Load()
+}
 
 // markNotSent marks err as not sent if the call ended before it had a usable connection. That includes a failed
 // dial, and a context that ended during the dial. A connection that is established later is not used, because

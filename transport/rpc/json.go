@@ -88,7 +88,8 @@ func withinDepthLimit(text []byte) bool {
 			quoted = !quoted
 		case quoted:
 		case c == '{' || c == '[':
-			if level++; level > maxJSONDepth {
+			level++
+			if level > maxJSONDepth {
 				return false
 			}
 		case c == '}' || c == ']':

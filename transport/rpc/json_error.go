@@ -91,7 +91,8 @@ func rewriteError(status int, body []byte, forConnect bool) (int, []byte) {
 	case d.Code == pb.ErrorCode_ERROR_CODE_HELD:
 		status = http.StatusConflict // as for a lost lease; Connect would send 400
 	}
-	if e.Error = ErrorJSON(d, e.Message); !forConnect {
+	e.Error = ErrorJSON(d, e.Message)
+	if !forConnect {
 		e.Details = nil
 	}
 	text, err := json.Marshal(e)

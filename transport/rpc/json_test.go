@@ -96,7 +96,8 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 		case float64:
 			kind = "integer"
 		case string:
-			if kind = "string"; s.Enum != nil && !slices.Contains(s.Enum, v) {
+			kind = "string"
+			if s.Enum != nil && !slices.Contains(s.Enum, v) {
 				t.Errorf("%s is %q, documented are %q", where, v, s.Enum)
 			}
 		case []any:

@@ -88,8 +88,9 @@ func encodeResponse(m proto.Message, err error) []byte {
 	}
 	b := make([]byte, 0, 32)
 	if err == nil {
-		response, failure := proto.MarshalOptions{}.MarshalAppend(append(b, linkSucceeded), m)
-		if err = failure; err == nil {
+		var response []byte
+		response, err = proto.MarshalOptions{}.MarshalAppend(append(b, linkSucceeded), m)
+		if err == nil {
 			return response
 		}
 	}

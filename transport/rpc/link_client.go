@@ -169,7 +169,8 @@ func (l *linkClient) countResponses(next connect.UnaryFunc) connect.UnaryFunc {
 		if now.Sub(l.windowStart) > busyWindow {
 			l.windowStart, l.httpResponses = now, 0
 		}
-		if l.httpResponses++; l.httpResponses >= busyCalls {
+		l.httpResponses++
+		if l.httpResponses >= busyCalls {
 			l.busyAt = now
 		}
 		return res, err

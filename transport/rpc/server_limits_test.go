@@ -90,7 +90,8 @@ func TestServer_TooManyHeaderFields(t *testing.T) {
 			[]http.Header{r.Header, r.Trailer}[i%2].Set(fmt.Sprint("x", i), "")
 		}
 		w := httptest.NewRecorder()
-		if s.http.Handler.ServeHTTP(w, r); w.Code != want {
+		s.http.Handler.ServeHTTP(w, r)
+		if w.Code != want {
 			t.Errorf("%d fields: got %d %s, want %d", fields, w.Code, w.Body, want)
 		}
 	}
@@ -160,7 +161,8 @@ func TestServer_PacingDoesNotTimeOutLink(t *testing.T) {
 		conn.waits.Store(true)
 		began := time.Now()
 		time.AfterFunc(time.Minute, func() { conn.waits.Store(false) })
-		if s.serveLink(hijackable{conn: member}, r); time.Since(began) < time.Minute {
+		s.serveLink(hijackable{conn: member}, r)
+		if time.Since(began) < time.Minute {
 			t.Errorf("the link ended after %v, while it was not read", time.Since(began))
 		}
 	})

@@ -90,7 +90,8 @@ func handshakeOver(t testing.TB, from, to Credentials, dialled, accepted net.Con
 	var m handshakeResult
 	var both sync.WaitGroup
 	both.Go(func() {
-		if m.node, m.nodeErr = to.Accept(accepted); m.nodeErr != nil {
+		m.node, m.nodeErr = to.Accept(accepted)
+		if m.nodeErr != nil {
 			accepted.Close()
 		}
 	})

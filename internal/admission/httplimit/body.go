@@ -59,7 +59,8 @@ func (l *Limiter) ReadBody(w http.ResponseWriter, r *http.Request) error {
 		defer func() { _ = conn.SetWriteDeadline(time.Now().Add(noDeadline)) }()
 	}
 	message := l.incomplete.Begin(func() {
-		if _ = conn.SetReadDeadline(time.Unix(1, 0)); expects {
+		_ = conn.SetReadDeadline(time.Unix(1, 0))
+		if expects {
 			_ = conn.SetWriteDeadline(time.Unix(1, 0))
 		}
 	})

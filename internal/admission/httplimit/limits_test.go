@@ -66,7 +66,8 @@ func zeroWindowCalls(path string, calls int, complete bool) []byte {
 	headers := "\x83\x86\x04" + string(rune(len(path))) + path + "\x01\x01x" + "\x0f\x10\x11application/proto"  // POST, http, :path, :authority, content-type
 	stream := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(4, 0, 0, "\x00\x04\x00\x00\x00\x00")...) // SETTINGS: a window of 0
 	for i := range calls {
-		if stream = append(stream, frame(1, 4, 2*i+1, headers)...); complete {
+		stream = append(stream, frame(1, 4, 2*i+1, headers)...)
+		if complete {
 			stream = append(stream, frame(0, 1, 2*i+1, "")...)
 		}
 	}

@@ -48,7 +48,8 @@ func (w *timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // Write implements http.ResponseWriter.
 func (w *timedWriter) Write(b []byte) (int, error) {
 	_ = w.control.SetWriteDeadline(time.Now().Add(w.limiter.cfg.Timeout)) // a writer without deadlines cannot stall
-	if w.buffered += len(b); w.buffered < smallResponse {
+	w.buffered += len(b)
+	if w.buffered < smallResponse {
 		return w.ResponseWriter.Write(b)
 	}
 	unread := w.limiter.unread.Begin(func() { _ = w.control.SetWriteDeadline(time.Unix(1, 0)) })
@@ -85,7 +86,8 @@ func limitSmallResponses(next http.Handler) http.Handler {
 			return
 		}
 		w.Header()["Content-Length"] = nil
-		if next.ServeHTTP(withoutLength{w}, r); rand.N(sampleEvery) != 0 {
+		next.ServeHTTP(withoutLength{w}, r)
+		if rand.N(sampleEvery) != 0 {
 			return
 		}
 		response := unread.Begin(func() { conn.Close() })

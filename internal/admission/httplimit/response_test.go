@@ -38,7 +38,8 @@ func (w *blockedStream) SetWriteDeadline(time.Time) error { return nil }
 func (w *blockedStream) Flush()                           { <-w.conn.closed }
 
 func (w *blockedStream) Write(b []byte) (int, error) {
-	if w.written += len(b); w.written > smallResponse {
+	w.written += len(b)
+	if w.written > smallResponse {
 		w.Flush()
 	}
 	return len(b), nil

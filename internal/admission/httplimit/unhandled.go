@@ -99,7 +99,8 @@ func (c *requestCountingConn) Read(b []byte) (int, error) {
 func (c *requestCountingConn) scan(b []byte) (n int) {
 	switch {
 	case c.preface < len(h2Preface):
-		if c.preface++; b[0] != h2Preface[c.preface-1] {
+		c.preface++
+		if b[0] != h2Preface[c.preface-1] {
 			c.preface = -1
 		}
 		return 1
@@ -108,7 +109,8 @@ func (c *requestCountingConn) scan(b []byte) (n int) {
 		c.payload -= n
 	default:
 		n = copy(c.head[c.filled:], b)
-		if c.filled += n; c.filled == h2FrameHead {
+		c.filled += n
+		if c.filled == h2FrameHead {
 			c.filled, c.payload = 0, int(c.head[0])<<16|int(c.head[1])<<8|int(c.head[2])
 		}
 	}
