@@ -4,30 +4,7 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/raftlease/raftlease/internal/admission"
-	"github.com/raftlease/raftlease/transport/secure"
 )
-
-// peekedConn is a connection whose first byte has already been read.
-type peekedConn struct {
-	*admission.Conn
-	first []byte
-	peer  secure.Peer
-}
-
-// Peer returns the authenticated peer.
-func (c *peekedConn) Peer() secure.Peer { return c.peer }
-
-// Read implements net.Conn.
-func (c *peekedConn) Read(b []byte) (int, error) {
-	if len(c.first) > 0 && len(b) > 0 {
-		n := copy(b, c.first)
-		c.first = c.first[n:]
-		return n, nil
-	}
-	return c.Conn.Read(b)
-}
 
 // outboundConn is a Raft connection that this node opened. Raft pools such connections, and may keep the one for
 // votes for months. A vote must not fail because the peer has closed an idle connection, so a connection that has

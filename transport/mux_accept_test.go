@@ -3,6 +3,7 @@ package transport
 import (
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,4 +56,37 @@ func TestMux_LogsEvictions(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A temporary Accept error, such as a lack of file descriptors, does not close the node's port.
+func TestMux_SurvivesAcceptError(t *testing.T) {
+	checkNoLeaks(t)
+	m := listen(t, Config{Addr: "127.0.0.1:0", Network: &flakyNetwork{}})
+	join(t, m, "b", nil)
+	c := connect(t, m)
+	mustWrite(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
+	if refusal, _ := mustReadReply(t, c); refusal != accepted {
+		t.Errorf("got refusal %d, want none", refusal)
+	}
+}
+
+// flakyNetwork is a network whose first Accept fails.
+type flakyNetwork struct{ tcp }
+
+func (flakyNetwork) Listen(addr string) (net.Listener, error) {
+	ln, err := TCP().Listen(addr)
+	return &flakyListener{Listener: ln}, err
+}
+
+type flakyListener struct {
+	net.Listener
+	failed bool
+}
+
+func (l *flakyListener) Accept() (net.Conn, error) {
+	if !l.failed {
+		l.failed = true
+		return nil, syscall.EMFILE
+	}
+	return l.Listener.Accept()
 }
