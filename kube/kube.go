@@ -36,8 +36,6 @@ import (
 	"net/url"
 	"os"
 	"regexp"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -148,28 +146,6 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	}
 }
 
-// Place implements cluster.Registry. A place is the identity of the volume that holds the data directory:
-// pod/NAME/UID/VOLUME for a volume that is deleted with its pod, and persistentvolumeclaim/NAME/UID for one that
-// outlives it.
-func (r *registry) Place(ctx context.Context, self cluster.Replica) (string, error) {
-	p, d, err := r.ownPodAndVolume(ctx, self.Dir)
-	if err != nil {
-		return "", err
-	}
-	if err := r.validatePod(ctx, p, d); err != nil {
-		return "", err
-	}
-	if d.deletedWithPod() {
-		return formatPlace(pods.kind, p.Metadata, d.volume.Name, d.subPath), nil
-	}
-	var claim objectHeader
-	found, err := r.api.get(ctx, claims, d.volume.Claim.Name, &claim)
-	if err == nil && !found {
-		err = fmt.Errorf("PersistentVolumeClaim %q not found", d.volume.Claim.Name)
-	}
-	return formatPlace(claims.kind, claim.Metadata, d.subPath), err
-}
-
 // Locate implements cluster.Locator. Reading a Node would need a ClusterRole, so the zone is the label
 // that Kubernetes copies from the Node to the pod, where it does.
 func (r *registry) Locate(ctx context.Context, _ cluster.Replica) (cluster.Location, error) {
@@ -178,98 +154,4 @@ func (r *registry) Locate(ctx context.Context, _ cluster.Replica) (cluster.Locat
 		return cluster.Location{}, err
 	}
 	return cluster.Location{Machine: p.Spec.NodeName, Zone: p.Metadata.Labels["topology.kubernetes.io/zone"]}, nil
-}
-
-// parsePlace splits a result of Place. It returns empty strings if a part is missing.
-func parsePlace(place string) (kind, name, uid string) {
-	parts := strings.SplitN(place, "/", 4)
-	if len(parts) < 3 || parts[1] == "" || parts[2] == "" {
-		return "", "", ""
-	}
-	return parts[0], parts[1], parts[2]
-}
-
-func formatPlace(kind string, m metadata, inside ...string) string {
-	return strings.TrimSuffix(strings.Join(append([]string{strings.ToLower(kind), m.Name, m.UID}, inside...), "/"), "/")
-}
-
-// ownPodAndVolume returns the pod of this process, and the volume that contains dir.
-func (r *registry) ownPodAndVolume(ctx context.Context, dir string) (*pod, dataVolume, error) {
-	if err := r.checkConfig(); err != nil {
-		return nil, dataVolume{}, err
-	}
-	p, err := r.ownPod(ctx)
-	if err != nil {
-		return nil, dataVolume{}, err
-	}
-	d, err := p.findDataVolume(dir)
-	return p, d, err
-}
-
-// validatePod returns an error that lists everything that the pod lacks, and how to fix it.
-func (r *registry) validatePod(ctx context.Context, p *pod, d dataVolume) error {
-	var problems []error
-	if got := p.Metadata.Labels[clusterLabel]; got != r.name {
-		problems = append(problems, fmt.Errorf("pod %s has no label %s: %s, so the other replicas cannot find it: add the label to metadata.labels of the pod template",
-			p.Metadata.Name, clusterLabel, r.name))
-	}
-	if grace := p.Spec.TerminationGracePeriodSeconds; grace != nil && *grace == 0 {
-		problems = append(problems, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can hand over its vote: "+
-			"remove the field, or set it to the seconds that its jobs need to stop plus 25", p.Metadata.Name))
-	}
-	return errors.Join(append(problems, r.checkPermissions(ctx, p, d))...)
-}
-
-// Gone implements cluster.Registry.
-func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
-	kind, name, uid := parsePlace(place)
-	switch kind {
-	case strings.ToLower(pods.kind):
-		var p pod
-		found, err := r.api.get(ctx, pods, name, &p)
-		return err == nil && (!found || p.Metadata.UID != uid || p.terminated() || p.rejected() && r.rejections.graceExpired(uid)), err
-	case strings.ToLower(claims.kind):
-		var claim objectHeader
-		found, err := r.api.get(ctx, claims, name, &claim)
-		return err == nil && (!found || claim.Metadata.UID != uid), err
-	}
-	return false, fmt.Errorf("invalid place %q, want pod/NAME/UID or persistentvolumeclaim/NAME/UID", place)
-}
-
-// Leaving implements cluster.Registry.
-func (r *registry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
-	p, d, err := r.ownPodAndVolume(ctx, self.Dir)
-	switch {
-	case err != nil || p.Metadata.DeletionTimestamp == "":
-		return false, err // only the container stops, and it will restart
-	case d.deletedWithPod():
-		return true, nil
-	}
-	return r.removedByScaleDown(ctx, p)
-}
-
-// removedByScaleDown reports whether the StatefulSet of p no longer includes p's ordinal. A StatefulSet with zero
-// replicas counts as paused, because it will return with all its volumes.
-func (r *registry) removedByScaleDown(ctx context.Context, p *pod) (bool, error) {
-	owner := p.statefulSet()
-	if owner == "" {
-		return false, nil
-	}
-	var set statefulSet
-	found, err := r.api.get(ctx, statefulSets, owner, &set)
-	if err != nil || !found || set.Spec.Replicas == nil || *set.Spec.Replicas == 0 {
-		return false, err
-	}
-	ordinal, err := strconv.Atoi(strings.TrimPrefix(p.Metadata.Name, owner+"-"))
-	return err == nil && (ordinal < set.Spec.Ordinals.Start || ordinal >= set.Spec.Ordinals.Start+*set.Spec.Replicas), err
-}
-
-// statefulSet has the fields of a StatefulSet that say which pods it runs.
-type statefulSet struct {
-	Spec struct {
-		Replicas *int `json:"replicas"`
-		Ordinals struct {
-			Start int `json:"start"`
-		} `json:"ordinals"`
-	} `json:"spec"`
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -144,4 +145,30 @@ func TestSwap_ConcurrentWithLostResponses(t *testing.T) {
 			t.Errorf("repeated: the record changed from %+v to %+v", winner, got)
 		}
 	}
+}
+
+func TestSwap_ReusesCachedVersion(t *testing.T) {
+	s := apitest.New(t)
+	all := threeRegistries(t, s)
+	swap := func(r cluster.Registry, from, to string, want error, wantRequests int32) {
+		t.Helper()
+		var requests atomic.Int32
+		s.InjectFaults(func(*http.Request) apitest.Fault {
+			requests.Add(1)
+			return apitest.Fault{}
+		})
+		err := r.Swap(bg, recordOf(from), recordOf(to))
+		if !errors.Is(err, want) || requests.Load() != wantRequests {
+			t.Errorf("from %s to %s: error %v after %d requests, want %v after %d", from, to, err, requests.Load(), want, wantRequests)
+		}
+	}
+	s.Put("configmaps", configMapWith(func(object) {}))
+	if err := all[0].Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
+		t.Fatal(err)
+	}
+	swap(all[0], "a", "b", nil, 1)
+	swap(all[1], "b", "c", nil, 2)
+	swap(all[0], "b", "d", cluster.ErrChanged, 2)
+	s.Delete("configmaps", "raftlease-orders")
+	swap(all[0], "c", "d", cluster.ErrChanged, 2)
 }

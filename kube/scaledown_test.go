@@ -3,14 +3,12 @@ package kube
 import (
 	"context"
 	"errors"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
 // apiFaults describes the latency and outages of the API server, for all pods.
@@ -120,30 +118,4 @@ func TestDeployment_ScaleDownWithAPIFaults(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestSwap_ReusesCachedVersion(t *testing.T) {
-	s := apitest.New(t)
-	all := threeRegistries(t, s)
-	swap := func(r cluster.Registry, from, to string, want error, wantRequests int32) {
-		t.Helper()
-		var requests atomic.Int32
-		s.InjectFaults(func(*http.Request) apitest.Fault {
-			requests.Add(1)
-			return apitest.Fault{}
-		})
-		err := r.Swap(bg, recordOf(from), recordOf(to))
-		if !errors.Is(err, want) || requests.Load() != wantRequests {
-			t.Errorf("from %s to %s: error %v after %d requests, want %v after %d", from, to, err, requests.Load(), want, wantRequests)
-		}
-	}
-	s.Put("configmaps", configMapWith(func(object) {}))
-	if err := all[0].Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
-		t.Fatal(err)
-	}
-	swap(all[0], "a", "b", nil, 1)
-	swap(all[1], "b", "c", nil, 2)
-	swap(all[0], "b", "d", cluster.ErrChanged, 2)
-	s.Delete("configmaps", "raftlease-orders")
-	swap(all[0], "c", "d", cluster.ErrChanged, 2)
 }

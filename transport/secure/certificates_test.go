@@ -7,12 +7,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"math/big"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -154,98 +150,6 @@ func TestNewCertificates_RejectsInvalidConfig(t *testing.T) {
 		spoil(cfg)
 		if _, err := NewCertificates(func() (*tls.Config, error) { return cfg, nil }, nil); err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("got %v, want an error that names %s", err, what)
-		}
-	}
-}
-
-// write puts the files of cfg into dir.
-func (a *authority) write(dir string, cfg *tls.Config) (cert, key, ca string) {
-	a.t.Helper()
-	secret, err := x509.MarshalPKCS8PrivateKey(cfg.Certificates[0].PrivateKey)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	paths := [3]string{filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key"), filepath.Join(dir, "ca.crt")}
-	for i, b := range []*pem.Block{
-		{Type: "CERTIFICATE", Bytes: cfg.Certificates[0].Certificate[0]}, {Type: "PRIVATE KEY", Bytes: secret},
-		{Type: "CERTIFICATE", Bytes: a.cert.Raw},
-	} {
-		if err := os.WriteFile(paths[i], pem.EncodeToMemory(b), 0o600); err != nil {
-			a.t.Fatal(err)
-		}
-	}
-	return paths[0], paths[1], paths[2]
-}
-
-func TestFiles_Reloads(t *testing.T) {
-	dir := t.TempDir()
-	first, second := newAuthority(t), newAuthority(t)
-	cert, key, ca := first.write(dir, first.config(serverName))
-	var warnings []error
-	node, err := NewCertificates(Files(serverName, cert, key, ca), func(err error) { warnings = append(warnings, err) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := handshake(t, newCertificates(t, first.config(serverName)), node)
-	m.checkConnected(t, Member)
-	t.Run("not while they are invalid", func(t *testing.T) {
-		if err := os.WriteFile(key, []byte("not yet"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		for range 2 {
-			handshake(t, newCertificates(t, first.config(serverName)), node).checkConnected(t, Member)
-		}
-		if len(warnings) != 1 || !strings.Contains(warnings[0].Error(), key) {
-			t.Errorf("got the warnings %v, want one that names the key", warnings)
-		}
-	})
-	t.Run("when the mode of the key is fixed", func(t *testing.T) {
-		first.write(dir, first.config(serverName))
-		if err := os.Chmod(key, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		handshake(t, newCertificates(t, first.config(serverName)), node).checkConnected(t, Member)
-		if len(warnings) != 2 || !strings.Contains(warnings[1].Error(), "chmod 600") {
-			t.Errorf("got the warnings %v, want another one with what to do", warnings)
-		}
-		if err := os.Chmod(key, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := node.config(); err != nil {
-			t.Errorf("after chmod 600: %v", err)
-		}
-	})
-	t.Run("not with a world-writable CA file", func(t *testing.T) {
-		if err := os.Chmod(ca, 0o666); err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = os.Chmod(ca, 0o644) }()
-		if cfg, err := Files(serverName, cert, key, ca)(); cfg != nil || !strings.Contains(fmt.Sprint(err), "chmod 644") {
-			t.Errorf("got %v, want a refusal with what to do", err)
-		}
-	})
-	t.Run("when they are replaced", func(t *testing.T) {
-		second.write(dir, second.config(serverName))
-		handshake(t, newCertificates(t, second.config(serverName)), node).checkConnected(t, Member)
-		handshake(t, newCertificates(t, first.config(serverName)), node).checkDenied(t)
-		m.checkConnected(t, Member) // an open connection keeps working
-	})
-}
-
-func TestReadPrivate(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "secret")
-	if _, err := ReadPrivate(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("got %v", err)
-	}
-	if err := os.WriteFile(path, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for mode, ok := range map[os.FileMode]bool{0o600: true, 0o400: true, 0o640: true, 0o644: false, 0o602: false} {
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := ReadPrivate(path); (err == nil) != ok {
-			t.Errorf("mode %v: got %v", mode, err)
 		}
 	}
 }

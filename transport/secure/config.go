@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 )
 
 // ConfigError reports an invalid setting. It never contains a secret, so it is safe to log.
@@ -58,4 +59,16 @@ func Replace(c Credentials, secret string) error {
 		return s.Set(secret)
 	}
 	return ErrNoSecret
+}
+
+// Loopback reports whether addr (host:port) is reachable only from this machine. It resolves no names:
+// any name other than localhost counts as public, because its address can change. It is plumbing for
+// configuration checks.
+func Loopback(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return false
+	}
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
 }

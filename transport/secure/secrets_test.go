@@ -315,3 +315,12 @@ func TestConn_CloseDoesNotBlock(t *testing.T) {
 		}
 	})
 }
+
+func TestSecrets_AcceptsFormattingVariants(t *testing.T) {
+	a, b := fixedSecret(1), fixedSecret(2)
+	for _, text := range []string{
+		`"` + a + `"` + "\r\n", "\ufeff" + a, b + "," + a, "'" + b + " " + a + "'", "# orders\r\n" + b + "\r\n" + a + " # old\r\n",
+	} {
+		handshake(t, callerCredentials(t, a), nodeCredentials(t, text)).checkConnected(t, Member)
+	}
+}
