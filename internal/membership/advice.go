@@ -15,46 +15,46 @@ import (
 const electionTime = 3 * time.Second
 
 // explainOutage keeps Stalled and the log up to date while a member knows no leader.
-func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, answers map[string]Greeting) {
-	if r.Leader() != "" || m.withoutLeader() < electionTime {
+func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, responses map[string]Greeting) {
+	if r.Leader() != "" || m.timeWithoutLeader() < electionTime {
 		return
 	}
 	voters := m.voters()
-	if absent := m.absent(voters, answers); 2*len(absent) >= len(voters) && len(absent) > 0 {
-		m.waitFor(m.noMajority(ctx, absent))
+	if absent := m.unresponsive(voters, responses); 2*len(absent) >= len(voters) && len(absent) > 0 {
+		m.waitFor(m.explainNoMajority(ctx, absent))
 	} else {
 		m.waitFor("")
 	}
 }
 
-// absent returns those of servers that did not answer, never this one.
-func (m *Membership) absent(servers []Member, answers map[string]Greeting) []Member {
-	return slices.DeleteFunc(slices.Clone(servers), func(s Member) bool { return m.answered(s.Disk, answers) })
+// unresponsive returns those of servers that did not answer, never this one.
+func (m *Membership) unresponsive(servers []Member, responses map[string]Greeting) []Member {
+	return slices.DeleteFunc(slices.Clone(servers), func(s Member) bool { return m.responded(s.Disk, responses) })
 }
 
-func (m *Membership) answered(disk string, answers map[string]Greeting) bool {
-	for _, g := range answers {
-		if g.From.Disk == disk {
+func (m *Membership) responded(serverID string, responses map[string]Greeting) bool {
+	for _, g := range responses {
+		if g.From.Disk == serverID {
 			return true
 		}
 	}
-	return disk == m.Self()
+	return serverID == m.Self()
 }
 
-// noMajority says which voters a server waits for, and how an operator can end the wait.
-func (m *Membership) noMajority(ctx context.Context, absent []Member) string {
+// explainNoMajority says which voters a server waits for, and how an operator can end the wait.
+func (m *Membership) explainNoMajority(ctx context.Context, absent []Member) string {
 	var places []string
 	for _, s := range absent {
 		places = append(places, s.Place)
 	}
-	return "no majority of the voters is reachable, waiting for " + names(absent) + ": " + m.advice(ctx, places)
+	return "no majority of the voters is reachable, waiting for " + describeMembers(absent) + ": " + m.advice(ctx, places)
 }
 
 // advice says what to do about the voters at places, which do not answer. It is called by Enter
 // or Keep only.
 func (m *Membership) advice(ctx context.Context, places []string) string {
 	m.mu.Lock()
-	denied := len(m.denied) > 0
+	denied := len(m.authFailures) > 0
 	m.mu.Unlock()
 	if denied { // they run; waitFor appends the reason
 		return "check the credentials"
@@ -63,8 +63,8 @@ func (m *Membership) advice(ctx context.Context, places []string) string {
 	const start = "start them, or restore the network path to them"
 	switch registry := m.cfg.Cluster.Registry().(type) {
 	case cluster.Adviser:
-		if m.mayAsk(&m.advised) {
-			if advice, complete := advise(ctx, registry, places); complete || m.lastAdvice == "" {
+		if m.mayAsk(&m.adviceThrottle) {
+			if advice, complete := collectAdvice(ctx, registry, places); complete || m.lastAdvice == "" {
 				m.lastAdvice = advice
 			}
 		}
@@ -79,8 +79,8 @@ func (m *Membership) advice(ctx context.Context, places []string) string {
 	return start
 }
 
-func advise(ctx context.Context, adviser cluster.Adviser, places []string) (advice string, complete bool) {
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+func collectAdvice(ctx context.Context, adviser cluster.Adviser, places []string) (advice string, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var all []string
 	for _, place := range places {
@@ -95,5 +95,5 @@ func advise(ctx context.Context, adviser cluster.Adviser, places []string) (advi
 func (m *Membership) Stalled() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.waiting
+	return m.reason
 }

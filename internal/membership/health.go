@@ -12,29 +12,29 @@ const contactLimit = 2 * time.Second
 
 // Silent returns for how long nothing was heard of a server, at least; 0 while it answers.
 // An established leader knows that at once, other nodes after the next round of greetings.
-func (m *Membership) Silent(disk string) time.Duration {
-	r, self := m.part(), m.Self()
+func (m *Membership) Silent(serverID string) time.Duration {
+	r, self := m.currentReplica(), m.Self()
 	var contact time.Time
 	if r != nil {
-		contact = r.Contact(disk)
-		if disk != self && disk == r.Leader() {
+		contact = r.Contact(serverID)
+		if serverID != self && serverID == r.Leader() {
 			contact = r.Stats().LastContact
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	heard, due := m.heard[disk], m.asked
+	heard, due := m.lastHeard[serverID], m.lastFullRound
 	if contact.After(heard) {
 		heard = contact
 	}
 	if r != nil && r.Served() >= contactLimit {
-		due = time.Now().Add(-m.stretch(contactLimit))
+		due = time.Now().Add(-m.extendTimeout(contactLimit))
 	}
-	if disk == self || !heard.Before(due) {
+	if serverID == self || !heard.Before(due) {
 		return 0
 	}
-	if heard.Before(m.began) {
-		heard = m.began
+	if heard.Before(m.startedAt) {
+		heard = m.startedAt
 	}
 	return time.Since(heard)
 }
@@ -53,17 +53,17 @@ func (m *Membership) Missing() []string {
 // Problem returns why a server that answers greetings cannot serve its jobs; "" if nothing is known.
 // Greetings prove little: they use another connection than Raft and lease calls, and they try
 // every address that the server may have.
-func (m *Membership) Problem(disk string) string {
-	r, s := m.part(), m.Server(disk)
-	if s.Problem == "" && disk != m.Self() && r != nil && r.Served() >= contactLimit && time.Since(r.Contact(disk)) > m.stretch(contactLimit) {
+func (m *Membership) Problem(serverID string) string {
+	r, s := m.currentReplica(), m.Server(serverID)
+	if s.Problem == "" && serverID != m.Self() && r != nil && r.Served() >= contactLimit && time.Since(r.Contact(serverID)) > m.extendTimeout(contactLimit) {
 		return fmt.Sprintf("the leader cannot replicate to it at %q", s.Address)
 	}
 	return s.Problem
 }
 
-// noteLink tracks for how long the failure detector has been unable to reach the leader. Raft
+// checkLeaderReachable tracks for how long the failure detector has been unable to reach the leader. Raft
 // replication runs in the other direction, so a follower can be up to date and still be useless.
-func (m *Membership) noteLink(r *replica.Replica) {
+func (m *Membership) checkLeaderReachable(r *replica.Replica) {
 	var problem error
 	if leader := r.UnreachableLeader(); leader != "" {
 		s := m.Server(leader)
@@ -71,13 +71,13 @@ func (m *Membership) noteLink(r *replica.Replica) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.unlinked.note(problem)
+	m.leaderUnreachable.observe(problem)
 }
 
 // ownProblem returns what noteLink has found, once it has lasted. m.mu is held.
 func (m *Membership) ownProblem() string {
-	if m.unlinked.length() < m.stretch(greetPause) {
+	if m.leaderUnreachable.duration() < m.extendTimeout(probeInterval) {
 		return ""
 	}
-	return m.unlinked.why.Error()
+	return m.leaderUnreachable.err.Error()
 }

@@ -11,32 +11,32 @@ import (
 )
 
 const (
-	// passTime is for how long a server that will come back tries to pass its vote on, while the voters
+	// voteHandoverTimeout is for how long a server that will come back tries to pass its vote on, while the voters
 	// stay the same. Several that stop at once have their turns one after the other.
-	passTime = 5 * time.Second
-	// maxChanges is how many changes of the members prolong the wait of a leaving voter.
-	maxChanges = 32
-	// fatePause is the time between two requests for the fate of a disk.
-	fatePause = time.Second
+	voteHandoverTimeout = 5 * time.Second
+	// maxLeaveExtensions is how many changes of the members prolong the wait of a leaving voter.
+	maxLeaveExtensions = 32
+	// fateRetryInterval is the time between two requests for the fate of a disk.
+	fateRetryInterval = time.Second
 )
 
 var errStalled = errors.New("the members have stopped changing")
 
-// fate is what the registry says about the disk of a process that is stopping.
-type fate int
+// volumeFate is what the registry says about the disk of a process that is stopping.
+type volumeFate int
 
 const (
-	fateUnknown fate = iota // the registry has not answered
+	fateUnknown volumeFate = iota // the registry has not answered
 	fateReturns
 	fateLost
 )
 
-// leaveWait returns how long a stopping voter waits for the next change of the members. A disk of
+// leaveTimeout returns how long a stopping voter waits for the next change of the members. A disk of
 // unknown fate counts as lost: waiting in vain costs seconds, and stopping too early can cost the
 // cluster. With the default drain timeout the result is 25 s, which fits a pod's grace period.
-func leaveWait(f fate, drainTimeout time.Duration) time.Duration {
+func leaveTimeout(f volumeFate, drainTimeout time.Duration) time.Duration {
 	if f == fateReturns {
-		return min(drainTimeout, passTime)
+		return min(drainTimeout, voteHandoverTimeout)
 	}
 	return drainTimeout * 5 / 2
 }
@@ -56,32 +56,32 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout
 	defer asking.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stalled := time.AfterFunc(leaveWait(fateUnknown, drainTimeout), func() { cancel(errStalled) })
+	stalled := time.AfterFunc(leaveTimeout(fateUnknown, drainTimeout), func() { cancel(errStalled) })
 	defer stalled.Stop()
 	// A standby says at once that it stops, or it could get a vote while it waits for its jobs.
 	_, voter := r.Members().Has(m.Self())
 	leaving := !voter
 	m.setLeaving(leaving, false)
-	fates := make(chan fate)
-	asking.Go(func() { m.askFate(ctx, fates) })
+	fates := make(chan volumeFate)
+	asking.Go(func() { m.pollFate(ctx, fates) })
 
 	known := fateUnknown
-	look := time.NewTicker(lookPause)
+	look := time.NewTicker(busyInterval)
 	defer look.Stop()
 	for seen, changes, replied := r.Members(), 0, false; ; {
 		change := r.Change()
 		now := r.Members()
 		// The changes are counted because a crash loop elsewhere could keep them coming.
-		if changes < maxChanges && (!slices.Equal(now.VoterIDs(), seen.VoterIDs()) || known == fateLost && !slices.Equal(now.All(), seen.All())) {
+		if changes < maxLeaveExtensions && (!slices.Equal(now.VoterIDs(), seen.VoterIDs()) || known == fateLost && !slices.Equal(now.All(), seen.All())) {
 			seen, changes = now, changes+1
-			stalled.Reset(leaveWait(known, drainTimeout))
+			stalled.Reset(leaveTimeout(known, drainTimeout))
 		}
 		_, votes := now.Has(m.Self())
 		if replied && (!votes || len(now.All()) == 1) {
 			return
 		}
 		if leader, found := m.Address(r.Leader()); replied && leaving && found && r.Leader() != m.Self() {
-			m.greet(ctx, []string{leader}) // tells it to look
+			m.probe(ctx, []string{leader}) // tells it to look
 		}
 		select {
 		case f := <-fates:
@@ -89,13 +89,13 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout
 				continue
 			}
 			known, replied = f, true
-			leaving = leaving || known == fateLost || m.replaceable(ctx, r)
+			leaving = leaving || known == fateLost || m.hasReplacement(ctx, r)
 			if !leaving && known == fateReturns {
 				return
 			}
 			m.setLeaving(leaving, known == fateLost)
 			if known != fateUnknown {
-				stalled.Reset(leaveWait(known, drainTimeout))
+				stalled.Reset(leaveTimeout(known, drainTimeout))
 			}
 		case <-look.C:
 		case <-change:
@@ -108,19 +108,19 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout
 	}
 }
 
-// askFate asks the registry until it answers or ctx ends, and sends the result of each request to
+// pollFate asks the registry until it answers or ctx ends, and sends the result of each request to
 // fates. Requests overlap, so that neither a slow registry nor a request whose packets were lost
 // delays the answer.
-func (m *Membership) askFate(ctx context.Context, fates chan<- fate) {
+func (m *Membership) pollFate(ctx context.Context, fates chan<- volumeFate) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	unanswered, answered := context.WithCancel(ctx)
 	defer answered()
-	again := time.NewTicker(fatePause)
+	again := time.NewTicker(fateRetryInterval)
 	defer again.Stop()
 	for {
 		requests.Go(func() {
-			f := m.fate(unanswered)
+			f := m.requestFate(unanswered)
 			if f != fateUnknown {
 				answered()
 			} else if unanswered.Err() != nil {
@@ -139,14 +139,14 @@ func (m *Membership) askFate(ctx context.Context, fates chan<- fate) {
 	}
 }
 
-// fate asks the registry once.
-func (m *Membership) fate(ctx context.Context) fate {
+// requestFate asks the registry once.
+func (m *Membership) requestFate(ctx context.Context) volumeFate {
 	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
 	defer cancel()
-	lost, err := m.cfg.Cluster.Registry().Leaving(ctx, m.self())
+	lost, err := m.cfg.Cluster.Registry().Leaving(ctx, m.describeForRegistry())
 	switch {
 	case err != nil:
-		m.try("ask the registry whether this node will return", err)
+		m.logRetryable("ask the registry whether this node will return", err)
 		return fateUnknown
 	case lost:
 		return fateLost
@@ -157,27 +157,27 @@ func (m *Membership) fate(ctx context.Context) fate {
 func (m *Membership) setLeaving(leaving, final bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.leaving, m.final = leaving, final
-	m.hurry()
+	m.leaving, m.leavingForGood = leaving, final
+	m.wakeIfDue()
 }
 
-// replaceable reports whether a server is there that can have this one's vote, and a leader is or was a moment ago.
+// hasReplacement reports whether a server is there that can have this one's vote, and a leader is or was a moment ago.
 // It asks the stand-bys: they may have come or gone since the last round of greetings.
-func (m *Membership) replaceable(ctx context.Context, r *replica.Replica) bool {
-	if r.Leader() == "" && m.withoutLeader() >= passTime {
+func (m *Membership) hasReplacement(ctx context.Context, r *replica.Replica) bool {
+	if r.Leader() == "" && m.timeWithoutLeader() >= voteHandoverTimeout {
 		return false
 	}
-	var disks, addresses []string
+	var serverIDs, addresses []string
 	for _, s := range m.Members() {
 		if !s.Voter && s.Disk != m.Self() {
-			disks, addresses = append(disks, s.Disk), append(addresses, s.Address)
+			serverIDs, addresses = append(serverIDs, s.Disk), append(addresses, s.Address)
 		}
 	}
 	if slices.Contains(addresses, "") { // one has just joined
-		addresses = m.addresses()
+		addresses = m.probeTargets()
 	}
-	for _, g := range m.greet(ctx, addresses) {
-		if slices.Contains(disks, g.From.Disk) && !g.From.Leaving {
+	for _, g := range m.probe(ctx, addresses) {
+		if slices.Contains(serverIDs, g.From.Disk) && !g.From.Leaving {
 			return true
 		}
 	}

@@ -52,62 +52,62 @@ type Member struct {
 // Membership is what a node knows of the members and does about its own place
 // among them. Safe for concurrent use.
 type Membership struct {
-	cfg     Config
-	log     hclog.Logger
-	book    book
-	process uint64 // of this one, see Greeting
-	began   time.Time
-	// deciding is held while the voters are changed, with their record. Not a lock: others
+	cfg       Config
+	log       hclog.Logger
+	ids       identityStore
+	processID uint64 // of this one, see Greeting
+	startedAt time.Time
+	// changing is held while the voters are changed, with their record. Not a lock: others
 	// may take long to answer.
-	deciding   chan struct{}
-	due        chan struct{}    // capacity 1: see hurry
-	news       chan struct{}    // capacity 1: see News
-	locating   chan whereabouts // gets the answer that Enter or Keep waits for; nil when none is due
-	forming    string           // the cluster that Enter was about to form, for the next call
-	vacant     time.Time        // since when Enter has found the record without a cluster that goes on, at every look
-	outclassed trouble          // while this leader is starved and a voter is not; used by Keep only
-	lastAdvice string           // from the registry; used by Enter and Keep only
+	changing       chan struct{}
+	wake           chan struct{}     // capacity 1: see hurry
+	news           chan struct{}     // capacity 1: see News
+	pendingLookup  chan lookupResult // gets the answer that Enter or Keep waits for; nil when none is due
+	pendingCluster string            // the cluster that Enter was about to form, for the next call
+	vacantSince    time.Time         // since when Enter has found the record without a cluster that goes on, at every look
+	overloaded     condition         // while this leader is starved and a voter is not; used by Keep only
+	lastAdvice     string            // from the registry; used by Enter and Keep only
 
-	mu             sync.Mutex
-	verified       bool                     // address is configured, or a listed one that leads to this process
-	location       *cluster.Location        // nil until the registry has reported it
-	first          uint64                   // the token with which this process starts the cluster
-	failure        error                    // ends Keep
-	advised        time.Time                // when the registry was asked for advice
-	final          bool                     // the registry says that this disk does not come back
-	unlinked       trouble                  // while this follower cannot reach its leader
-	problems       map[string]string        // by disk, the Problem that a server last reported
-	address        string                   // at which the others reach this node; "" while that is not known
-	at             string                   // see place
-	found          []string                 // addresses from the registry
-	unfound        error                    // why it did not tell them
-	recorded       uint64                   // above the changes of the record at which this process saw it name this cluster
-	nextChange     uint64                   // above the changes of all records that this process has loaded as leader
-	lastRecord     cluster.Record           // as this process last wrote or confirmed it; zero after an error
-	loaded         time.Time                // when the registry was asked for the record, by a node without a leader
-	located        time.Time                // when it was asked for addresses
-	reached        map[string]string        // by disk, the founder's address at which it answered last
-	doubtful       map[string]bool          // addresses that were silent or leaving in the last round, and have not greeted since
-	leaving        bool                     // this server asks to be without a vote
-	heard          map[string]time.Time     // by disk, when a server last said something
-	asked          time.Time                // when the last round of greetings began
-	replica        *replica.Replica         // nil until this node is in a cluster
-	waiting        string                   // what keeps the node out of a cluster
-	changeDue      bool                     // since the last round of greetings, a server without a vote came or a member was removed
-	led            time.Time                // when somebody led the cluster last, or this process began
-	unkept         trouble                  // while this server leads and cannot write the record
-	unequal        trouble                  // while another member has other settings
-	expiring       trouble                  // while the certificate is about to expire, or has
-	warned         map[string]heardWarnings // by disk, the warnings in a server's last response
-	summarized     bool                     // the last leader that responded reports on the standbys
-	clusters       map[string]bool          // whose leader answered the last greetings
-	leaderless     bool                     // see Leaderless; by the last greetings
-	complete       bool                     // this server leads, and there is nothing to change
-	standby        bool                     // a leader said that this server needs no vote
-	committed      map[string]uint64        // by disk, the highest that a server told of itself
-	used           levels                   // by cluster, as the last greetings told
-	denied         map[string]string        // by address, why a node there does not talk to this one
-	callers, hints map[string]time.Time     // by address: who of this cluster greeted from there, or is said to have
+	mu                    sync.Mutex
+	addressVerified       bool                    // address is configured, or a listed one that leads to this process
+	location              *cluster.Location       // nil until the registry has reported it
+	startToken            uint64                  // the token with which this process starts the cluster
+	fatalErr              error                   // ends Keep
+	adviceThrottle        time.Time               // when the registry was asked for advice
+	leavingForGood        bool                    // the registry says that this disk does not come back
+	leaderUnreachable     condition               // while this follower cannot reach its leader
+	problems              map[string]string       // by disk, the Problem that a server last reported
+	address               string                  // at which the others reach this node; "" while that is not known
+	place                 string                  // see place
+	listed                []string                // addresses from the registry
+	lookupErr             error                   // why it did not tell them
+	minOwnChange          uint64                  // above the changes of the record at which this process saw it name this cluster
+	nextChange            uint64                  // above the changes of all records that this process has loaded as leader
+	lastRecord            cluster.Record          // as this process last wrote or confirmed it; zero after an error
+	loadThrottle          time.Time               // when the registry was asked for the record, by a node without a leader
+	lookupThrottle        time.Time               // when it was asked for addresses
+	founderAddresses      map[string]string       // by disk, the founder's address at which it answered last
+	doubtful              map[string]bool         // addresses that were silent or leaving in the last round, and have not greeted since
+	leaving               bool                    // this server asks to be without a vote
+	lastHeard             map[string]time.Time    // by disk, when a server last said something
+	lastFullRound         time.Time               // when the last round of greetings began
+	replica               *replica.Replica        // nil until this node is in a cluster
+	reason                string                  // what keeps the node out of a cluster
+	changeDue             bool                    // since the last round of greetings, a server without a vote came or a member was removed
+	leaderSeenAt          time.Time               // when somebody led the cluster last, or this process began
+	recordWriteFailure    condition               // while this server leads and cannot write the record
+	foundersMismatch      condition               // while another member has other settings
+	certificateExpiry     condition               // while the certificate is about to expire, or has
+	warnings              map[string]peerWarnings // by disk, the warnings in a server's last response
+	leaderReportsStandbys bool                    // the last leader that responded reports on the standbys
+	ledClusters           map[string]bool         // whose leader answered the last greetings
+	leaderless            bool                    // see Leaderless; by the last greetings
+	converged             bool                    // this server leads, and there is nothing to change
+	standby               bool                    // a leader said that this server needs no vote
+	committed             map[string]uint64       // by disk, the highest that a server told of itself
+	levelsInUse           formatLevels            // by cluster, as the last greetings told
+	authFailures          map[string]string       // by address, why a node there does not talk to this one
+	callers, hints        map[string]time.Time    // by address: who of this cluster greeted from there, or is said to have
 }
 
 // New returns the membership of the node whose disk cfg.Store is.
@@ -122,38 +122,38 @@ func New(cfg Config) *Membership {
 		cfg.Voters = 1
 	}
 	m := &Membership{
-		cfg: cfg, log: cfg.Logger, book: book{store: cfg.Store, id: cfg.Store.Identity(), writing: make(chan struct{}, 1)},
-		process: rand.Uint64(), began: time.Now(), led: time.Now(), deciding: make(chan struct{}, 1), due: make(chan struct{}, 1),
-		heard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
-		denied: map[string]string{}, problems: map[string]string{}, warned: map[string]heardWarnings{},
-		news: make(chan struct{}, 1), unfound: errors.New("the registry has not answered yet"),
+		cfg: cfg, log: cfg.Logger, ids: identityStore{store: cfg.Store, id: cfg.Store.Identity(), writing: make(chan struct{}, 1)},
+		processID: rand.Uint64(), startedAt: time.Now(), leaderSeenAt: time.Now(), changing: make(chan struct{}, 1), wake: make(chan struct{}, 1),
+		lastHeard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
+		authFailures: map[string]string{}, problems: map[string]string{}, warnings: map[string]peerWarnings{},
+		news: make(chan struct{}, 1), lookupErr: errors.New("the registry has not answered yet"),
 	}
-	if !wildcard(cfg.Listen) {
-		m.address, m.verified = cfg.Listen, true
+	if !isWildcard(cfg.Listen) {
+		m.address, m.addressVerified = cfg.Listen, true
 	}
 	return m
 }
 
 // Cluster returns the id of the cluster that this disk belongs to, empty for none.
-func (m *Membership) Cluster() string { return m.book.identity().Cluster }
+func (m *Membership) Cluster() string { return m.ids.identity().Cluster }
 
 // Origin returns the id by which clients know the cluster. A cluster that follows one which
 // was lost keeps it: nothing that the last one granted is believed any more when it grants.
 func (m *Membership) Origin() string {
-	id := m.book.identity()
+	id := m.ids.identity()
 	return cmp.Or(id.Origin, lineage(id)[0])
 }
 
 // Identity returns what this disk is.
-func (m *Membership) Identity() raftstore.Identity { return m.book.identity() }
+func (m *Membership) Identity() raftstore.Identity { return m.ids.identity() }
 
-// me is what this server tells of itself. Until it takes part, its address may not be
+// describe is what this server tells of itself. Until it takes part, its address may not be
 // the right one, and its directory may be a copy: nobody must be sent here for the real
 // one. An address of incarnation 0 is learned by nobody.
-func (m *Membership) me() Server {
-	id := m.book.identity()
+func (m *Membership) describe() Server {
+	id := m.ids.identity()
 	m.mu.Lock()
-	s := Server{Disk: id.Disk, Node: id.Node, Address: m.address, Incarnation: id.Incarnation, Place: cmp.Or(m.at, id.Place), Leaving: m.leaving, Reads: m.cfg.Reads}
+	s := Server{Disk: id.Disk, Node: id.Node, Address: m.address, Incarnation: id.Incarnation, Place: cmp.Or(m.place, id.Place), Leaving: m.leaving, Reads: m.cfg.Reads}
 	if s.Problem = m.ownProblem(); m.location != nil {
 		s.Machine, s.Zone = m.location.Machine, m.location.Zone
 	}
@@ -170,7 +170,7 @@ func (m *Membership) me() Server {
 }
 
 // Self returns the disk of this server.
-func (m *Membership) Self() string { return m.book.identity().Disk }
+func (m *Membership) Self() string { return m.ids.identity().Disk }
 
 // Standby reports whether this server needs no vote, as a leader has said. Its own
 // configuration may be newer than the leader's, or older.
@@ -182,43 +182,43 @@ func (m *Membership) Standby() bool {
 
 // Server returns what is known of the server with this disk. One that nobody has
 // heard of yet is named by its disk.
-func (m *Membership) Server(disk string) Server {
-	if disk == m.Self() {
-		return m.me()
+func (m *Membership) Server(serverID string) Server {
+	if serverID == m.Self() {
+		return m.describe()
 	}
-	s, ok := m.book.identity().Servers[disk]
+	s, ok := m.ids.identity().Servers[serverID]
 	if !ok {
-		return Server{Disk: disk, Node: disk}
+		return Server{Disk: serverID, Node: serverID}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s.Committed, s.Problem = m.committed[disk], m.problems[disk]
+	s.Committed, s.Problem = m.committed[serverID], m.problems[serverID]
 	return s
 }
 
 // Node returns the id of the node that has this disk, "" when that is not known.
-func (m *Membership) Node(disk string) string { return m.book.identity().Servers[disk].Node }
+func (m *Membership) Node(serverID string) string { return m.ids.identity().Servers[serverID].Node }
 
 func (m *Membership) certified() bool { return m.cfg.Certified != nil && m.cfg.Certified() }
 
 // Address returns where the server with this disk is reached.
-func (m *Membership) Address(disk string) (string, bool) {
-	s := m.Server(disk)
+func (m *Membership) Address(serverID string) (string, bool) {
+	s := m.Server(serverID)
 	return s.Address, s.Address != ""
 }
 
 // Members returns the servers of the latest configuration that this node knows.
 func (m *Membership) Members() []Member {
 	var now replica.Members
-	if r := m.part(); r != nil {
+	if r := m.currentReplica(); r != nil {
 		now = r.Members()
 	} else {
-		now = replica.Stored(m.cfg.Store, m.book.identity().Founders)
+		now = replica.Stored(m.cfg.Store, m.ids.identity().Founders)
 	}
 	var all []Member
-	for _, disk := range now.All() {
-		_, voter := now.Has(disk)
-		all = append(all, Member{m.Server(disk), voter})
+	for _, serverID := range now.All() {
+		_, voter := now.Has(serverID)
+		all = append(all, Member{m.Server(serverID), voter})
 	}
 	return all
 }
@@ -235,7 +235,7 @@ func (m *Membership) Find(ctx context.Context, node string) string {
 	named := func(s Member) bool { return s.Node == node }
 	members := m.Members()
 	if node != "" && !slices.ContainsFunc(members, named) {
-		for _, g := range m.greet(ctx, m.addresses()) {
+		for _, g := range m.probe(ctx, m.probeTargets()) {
 			if g.Cluster == m.Cluster() {
 				members = append(members, g.Members...)
 			}
@@ -247,21 +247,21 @@ func (m *Membership) Find(ctx context.Context, node string) string {
 	return node
 }
 
-func (m *Membership) hasLeader() {
+func (m *Membership) recordLeaderSeen() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.led = time.Now()
+	m.leaderSeenAt = time.Now()
 }
 
-// withoutLeader returns for how long nobody has led the cluster, as far as this node knows.
-func (m *Membership) withoutLeader() time.Duration {
+// timeWithoutLeader returns for how long nobody has led the cluster, as far as this node knows.
+func (m *Membership) timeWithoutLeader() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Since(m.led)
+	return time.Since(m.leaderSeenAt)
 }
 
-// part returns the node's part in raft, nil before there is one.
-func (m *Membership) part() *replica.Replica {
+// currentReplica returns the node's part in raft, nil before there is one.
+func (m *Membership) currentReplica() *replica.Replica {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.replica
@@ -271,30 +271,30 @@ func (m *Membership) part() *replica.Replica {
 func (m *Membership) Waiting() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting == "" {
+	if m.reason == "" {
 		return "the node is not in a cluster yet"
 	}
-	return m.waiting
+	return m.reason
 }
 
 // waitFor remembers what keeps the node out of a cluster, and logs it once.
 func (m *Membership) waitFor(what string) {
 	m.mu.Lock()
-	for _, addr := range slices.Sorted(maps.Keys(m.denied)) {
+	for _, addr := range slices.Sorted(maps.Keys(m.authFailures)) {
 		if what != "" {
-			what += fmt.Sprintf("; authentication with the node at %s failed: %s", addr, m.denied[addr])
+			what += fmt.Sprintf("; authentication with the node at %s failed: %s", addr, m.authFailures[addr])
 		}
 	}
-	news := m.waiting != what && what != ""
-	m.waiting = what
+	news := m.reason != what && what != ""
+	m.reason = what
 	m.mu.Unlock()
 	if news {
 		m.log.Info("waiting for the cluster", "why", what)
 	}
 }
 
-// try logs what did not work and will be tried again.
-func (m *Membership) try(what string, err error) {
+// logRetryable logs what did not work and will be tried again.
+func (m *Membership) logRetryable(what string, err error) {
 	if err != nil {
 		m.log.Debug(what, "err", err)
 	}

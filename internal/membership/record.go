@@ -15,25 +15,25 @@ import (
 )
 
 const (
-	// leastTTL is the lowest TTL in the record of a running cluster. No grant of up to this
+	// minRecordedTTL is the lowest TTL in the record of a running cluster. No grant of up to this
 	// length waits for the record.
-	leastTTL = 30 * time.Second
-	// lowerPause is how often the leader looks whether the recorded TTL can fall. Until then a
+	minRecordedTTL = 30 * time.Second
+	// lowerTTLInterval is how often the leader looks whether the recorded TTL can fall. Until then a
 	// job with a long TTL can run again without the registry.
-	lowerPause = 5 * time.Minute
-	// askPause is the time between two questions of one kind to the registry, by a node
+	lowerTTLInterval = 5 * time.Minute
+	// registryInterval is the time between two questions of one kind to the registry, by a node
 	// that waits for an answer.
-	askPause = 2 * time.Second
-	// mendTime is more than a leader needs to write a record again that was deleted or set back.
-	mendTime = greetPause + 3*greetTimeout
-	// enrolTimeout is for everything that a new server has to ask, once the registry answers.
-	enrolTimeout = 15 * time.Second
+	registryInterval = 2 * time.Second
+	// recordRepairTime is more than a leader needs to write a record again that was deleted or set back.
+	recordRepairTime = probeInterval + 3*probeTimeout
+	// registryTimeout is for everything that a new server has to ask, once the registry answers.
+	registryTimeout = 15 * time.Second
 )
 
-// write makes sets the voters in the record, by the leader of term. It takes no change
+// writeVoters makes sets the voters in the record, by the leader of term. It takes no change
 // back that a later leader has written, and no record of a later generation or of another
 // service. Errors are those of checkRecord, and others that pass.
-func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) error {
+func (m *Membership) writeVoters(ctx context.Context, term uint64, sets ...[]Member) error {
 	if m.cfg.Cluster.Registry() == nil {
 		return nil
 	}
@@ -47,34 +47,34 @@ func (m *Membership) write(ctx context.Context, term uint64, sets ...[]Member) e
 		swap := func(ctx context.Context, to cluster.Record) error {
 			return m.cfg.Cluster.Registry().Swap(ctx, last, to)
 		}
-		err := m.replace(ctx, last, swap, term, sets)
+		err := m.writeOver(ctx, last, swap, term, sets)
 		if err == nil {
 			return nil
 		}
-		m.try("update the cluster record without reading it", err)
+		m.logRetryable("update the cluster record without reading it", err)
 	}
-	record, swap, err := m.load(ctx)
+	record, swap, err := m.loadOrRelay(ctx)
 	if err != nil {
 		return err
 	}
-	return m.replace(ctx, record, swap, term, sets)
+	return m.writeOver(ctx, record, swap, term, sets)
 }
 
-// replace is write for a record that was loaded or written earlier.
-func (m *Membership) replace(ctx context.Context, record cluster.Record, swap swapFunc, term uint64, sets [][]Member) error {
-	if err := m.checkRecord(record); err != nil {
+// writeOver is write for a record that was loaded or written earlier.
+func (m *Membership) writeOver(ctx context.Context, record cluster.Record, swap swapFunc, term uint64, sets [][]Member) error {
+	if err := m.check(record); err != nil {
 		return err
 	}
-	id := m.book.identity()
+	id := m.ids.identity()
 	m.mu.Lock()
 	if record.Cluster == id.Cluster {
-		m.recorded = max(m.recorded, record.Change+1)
+		m.minOwnChange = max(m.minOwnChange, record.Change+1)
 	}
-	m.nextChange = max(m.nextChange, m.recorded, record.Change+1) // also above a foreign record that is deleted and restored
-	change, token, r := m.nextChange, m.first, m.replica
+	m.nextChange = max(m.nextChange, m.minOwnChange, record.Change+1) // also above a foreign record that is deleted and restored
+	change, token, r := m.nextChange, m.startToken, m.replica
 	m.mu.Unlock()
 	switch {
-	case m.isForeign(record) && !m.isSetBack(record):
+	case m.isForeign(record) && !m.isRolledBack(record):
 		return fmt.Errorf("the record names cluster %s, but this node is in cluster %s: "+
 			"correct the Cluster setting (--cluster) if the record is another service's, or delete the record if its cluster no longer exists",
 			record.Cluster, id.Cluster)
@@ -83,11 +83,11 @@ func (m *Membership) replace(ctx context.Context, record cluster.Record, swap sw
 	}
 	ttl := record.TTL
 	if r != nil {
-		token, ttl = max(token, r.NextToken()), m.ceiling(r, term, ttl)
+		token, ttl = max(token, r.NextToken()), m.ttlToRecord(r, term, ttl)
 	}
 	next := cluster.Record{
-		Cluster: id.Cluster, Origin: m.Origin(), Generation: max(id.Generation, generation(token)), Term: term,
-		TTL: max(ttl, leastTTL), Token: m.reserve(record.Token, token),
+		Cluster: id.Cluster, Origin: m.Origin(), Generation: max(id.Generation, generationOf(token)), Term: term,
+		TTL: max(ttl, minRecordedTTL), Token: m.reserveTokens(record.Token, token),
 	}
 	for _, set := range sets {
 		var voters []cluster.Voter
@@ -106,28 +106,28 @@ func (m *Membership) replace(ctx context.Context, record cluster.Record, swap sw
 			return err
 		}
 		m.mu.Lock()
-		m.recorded = change + 1
+		m.minOwnChange = change + 1
 		m.mu.Unlock()
 	}
 	m.mu.Lock()
 	m.lastRecord = next
 	m.mu.Unlock()
-	return m.book.update(func(id *raftstore.Identity) bool { // 0 for one that had no record
+	return m.ids.update(func(id *raftstore.Identity) bool { // 0 for one that had no record
 		news := id.Generation < next.Generation
 		id.Generation = max(id.Generation, next.Generation)
 		return news
 	})
 }
 
-// ceiling returns the TTL for a record that was loaded with the TTL recorded.
+// ttlToRecord returns the TTL for a record that was loaded with the TTL recorded.
 //
 // The TTL may fall to the ceiling of the leader of term, which must be read after the load. A longer
 // grant passes Cover first. If that wrote after the load, the swap fails; if it wrote before, the
 // ceiling includes the grant, or the record has the term of the later leader and is left alone.
 // Members of earlier releases keep their ceiling from term to term and would skip Cover.
-func (m *Membership) ceiling(r *replica.Replica, term uint64, recorded time.Duration) time.Duration {
+func (m *Membership) ttlToRecord(r *replica.Replica, term uint64, recorded time.Duration) time.Duration {
 	ceiling, leads := r.Ceiling(term)
-	if leads && m.allRead(raftstore.LevelRecord) {
+	if leads && m.allSupport(raftstore.LevelRecord) {
 		return ceiling
 	}
 	return max(ceiling, recorded)
@@ -138,13 +138,13 @@ func (m *Membership) Covering() replica.Covering {
 	if m.cfg.Cluster.Registry() == nil {
 		return replica.Covering{}
 	}
-	return replica.Covering{Above: leastTTL, Cover: m.cover}
+	return replica.Covering{Above: minRecordedTTL, Cover: m.raiseRecordedTTL}
 }
 
-// cover raises the recorded TTL to ttl. It writes even if the TTL is long enough, so that no write
+// raiseRecordedTTL raises the recorded TTL to ttl. It writes even if the TTL is long enough, so that no write
 // in flight can lower it afterwards. The error is granter.ErrNotLeader: nothing was granted.
-func (m *Membership) cover(ctx context.Context, term uint64, ttl time.Duration) error {
-	record, swap, err := m.load(ctx)
+func (m *Membership) raiseRecordedTTL(ctx context.Context, term uint64, ttl time.Duration) error {
+	record, swap, err := m.loadOrRelay(ctx)
 	if err == nil && record.Cluster != m.Cluster() {
 		err = fmt.Errorf("the cluster record names cluster %q, but this node is in cluster %s", record.Cluster, m.Cluster())
 	}
@@ -153,7 +153,7 @@ func (m *Membership) cover(ctx context.Context, term uint64, ttl time.Duration) 
 		err = swap(ctx, record)
 	}
 	if err != nil {
-		m.try("raise the TTL in the cluster record", err)
+		m.logRetryable("raise the TTL in the cluster record", err)
 		return fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
 	}
 	return nil

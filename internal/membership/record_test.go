@@ -9,10 +9,10 @@ import (
 
 // G1: two servers whose places nobody could ask for are not at one place, with another disk
 // in it. A voter that was taken for lost could be replaced by a second cluster.
-func TestGone_NotWithoutAPlace(t *testing.T) {
+func TestIsGone_FalseWithoutPlace(t *testing.T) {
 	m := &Membership{cfg: Config{Cluster: cluster.Recorded(clustertest.NewMemory(1).Start("a"))}}
-	answers := map[string]Greeting{"b:7400": {From: Server{Disk: "another"}}}
-	if m.gone(t.Context(), cluster.Voter{Server: "voter"}, answers) {
+	responses := map[string]Greeting{"b:7400": {From: Server{Disk: "another"}}}
+	if m.isGone(t.Context(), cluster.Voter{Server: "voter"}, responses) {
 		t.Error("a voter without a known place counts as lost")
 	}
 }

@@ -16,10 +16,10 @@ const maxRelays = 3
 // swapFunc replaces the record that load returned, see cluster.Registry.Swap.
 type swapFunc func(ctx context.Context, to cluster.Record) error
 
-// load reads the record for the leader. If the registry rejects this node, it goes through the
+// loadOrRelay reads the record for the leader. If the registry rejects this node, it goes through the
 // newest members instead. After a change of credentials only the new replicas can write the
 // record, and none of them gets a vote, let alone the leadership, before it is written.
-func (m *Membership) load(ctx context.Context) (cluster.Record, swapFunc, error) {
+func (m *Membership) loadOrRelay(ctx context.Context) (cluster.Record, swapFunc, error) {
 	registry := m.cfg.Cluster.Registry()
 	record, err := registry.Load(ctx)
 	if err == nil {
@@ -37,7 +37,7 @@ func (m *Membership) load(ctx context.Context) (cluster.Record, swapFunc, error)
 				return err
 			}, nil
 		}
-		m.try("read the cluster record through a member", relayErr)
+		m.logRetryable("read the cluster record through a member", relayErr)
 	}
 	return cluster.Record{}, nil, err
 }

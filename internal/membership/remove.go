@@ -32,17 +32,17 @@ func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string
 // RemoveHere is Remove for the one who leads. Errors are those of replica.Peers. It
 // takes out one server after the other: a node may have had several disks.
 func (m *Membership) RemoveHere(ctx context.Context, node string) error {
-	r := m.part()
+	r := m.currentReplica()
 	if r == nil || !r.Serves() {
 		return granter.ErrNotLeader
 	}
 	select {
-	case m.deciding <- struct{}{}:
-		defer func() { <-m.deciding }()
+	case m.changing <- struct{}{}:
+		defer func() { <-m.changing }()
 	case <-ctx.Done():
 		return granter.ErrNotLeader
 	}
-	basis, settled := mandateOf(r)
+	basis, settled := currentLeaderConfig(r)
 	if !settled {
 		return granter.ErrNotLeader
 	}
@@ -50,7 +50,7 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 	if !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Node == node || s.Disk == node || s.Node == s.Disk }) {
 		return nil
 	}
-	answers := m.greet(ctx, m.addresses())
+	responses := m.probe(ctx, m.probeTargets())
 	if ctx.Err() != nil { // as after a leader change; the missing answers say nothing about the members
 		return granter.ErrNotLeader
 	}
@@ -59,24 +59,24 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 			continue
 		}
 		if s.Voter && len(m.voters()) == 1 {
-			return invalid("id", node, "a node other than the last voter: stop that node instead")
+			return invalidError("id", node, "a node other than the last voter: stop that node instead")
 		}
-		for _, g := range answers {
+		for _, g := range responses {
 			if g.From.Disk == s.Disk && g.Joins { // it has still to learn that it is a member, and would join again
 				return granter.ErrNotLeader
 			}
 		}
-		out := votes.Step{Disk: s.Disk, To: votes.Outside}
-		err := m.majority(m.after(out), answers)
+		out := votes.Step{ID: s.Disk, To: votes.Removed}
+		err := m.checkMajority(m.votersAfter(out), responses)
 		if err == nil {
-			err = m.change(ctx, r, out, basis)
+			err = m.applyStep(ctx, r, out, basis)
 		}
 		if err != nil {
 			return err
 		}
 		m.mu.Lock()
 		m.changeDue = true // a stand-by may take its vote
-		m.hurry()
+		m.wakeIfDue()
 		m.mu.Unlock()
 		return lease.ErrUnknownOutcome // this one is out: look again
 	}

@@ -20,17 +20,17 @@ const retireTimeout = 3 * time.Second
 // and a process that starts with it raises the record again before it takes part (see reopen).
 func (m *Membership) Retire(r *replica.Replica) {
 	m.mu.Lock()
-	final := m.final
+	final := m.leavingForGood
 	m.mu.Unlock()
-	if !final || !m.allRead(raftstore.LevelRecord) {
+	if !final || !m.allSupport(raftstore.LevelRecord) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), retireTimeout)
 	defer cancel()
-	m.try("record the end of the cluster", m.retire(ctx, r))
+	m.logRetryable("record the end of the cluster", m.recordRetirement(ctx, r))
 }
 
-func (m *Membership) retire(ctx context.Context, r *replica.Replica) error {
+func (m *Membership) recordRetirement(ctx context.Context, r *replica.Replica) error {
 	longest, next, current := r.Remains()
 	registry := m.cfg.Cluster.Registry()
 	record, err := registry.Load(ctx)
@@ -40,8 +40,8 @@ func (m *Membership) retire(ctx context.Context, r *replica.Replica) error {
 	if err != nil || !current || record.Cluster != m.Cluster() || !sole || len(m.voters()) != 1 {
 		return err
 	}
-	err = m.book.update(func(id *raftstore.Identity) bool {
-		id.Retired = max(record.TTL, leastTTL)
+	err = m.ids.update(func(id *raftstore.Identity) bool {
+		id.Retired = max(record.TTL, minRecordedTTL)
 		return true
 	})
 	if err != nil {
@@ -52,28 +52,28 @@ func (m *Membership) retire(ctx context.Context, r *replica.Replica) error {
 	return registry.Swap(ctx, record, last)
 }
 
-// reopen undoes Retire for a disk that came back. It reports whether the server may take part.
-func (m *Membership) reopen(ctx context.Context) (bool, error) {
-	id, registry := m.book.identity(), m.cfg.Cluster.Registry()
+// undoRetirement undoes Retire for a disk that came back. It reports whether the server may take part.
+func (m *Membership) undoRetirement(ctx context.Context) (bool, error) {
+	id, registry := m.ids.identity(), m.cfg.Cluster.Registry()
 	if id.Retired == 0 || registry == nil {
 		return true, nil
 	}
-	if !m.mayAsk(&m.loaded) {
+	if !m.mayAsk(&m.loadThrottle) {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, enrolTimeout)
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	record, err := registry.Load(ctx)
 	if err == nil && record.Cluster == id.Cluster {
 		open := record
-		open.TTL, open.Token, open.Change = max(record.TTL, id.Retired), m.reserve(0, tokenBound(record)), record.Change+1
+		open.TTL, open.Token, open.Change = max(record.TTL, id.Retired), m.reserveTokens(0, tokenBound(record)), record.Change+1
 		err = registry.Swap(ctx, record, open)
 	}
 	if err != nil {
 		m.waitFor(fmt.Sprintf("the cluster record marks this cluster as stopped and cannot be updated: %v", err))
 		return false, nil
 	}
-	return true, m.book.update(func(id *raftstore.Identity) bool {
+	return true, m.ids.update(func(id *raftstore.Identity) bool {
 		id.Retired = 0
 		return true
 	})

@@ -27,7 +27,7 @@ func (m *Membership) settings() Settings {
 // ownConfig returns the fields of this node's own greeting that policyOf and difference read.
 func (m *Membership) ownConfig() Greeting {
 	settings := m.settings()
-	return Greeting{From: m.me(), Addresses: m.cfg.Cluster.Founders(), Settings: &settings}
+	return Greeting{From: m.describe(), Addresses: m.cfg.Cluster.Founders(), Settings: &settings}
 }
 
 // policyOf returns how the sender of g would choose the voters.
@@ -41,14 +41,14 @@ func policyOf(g Greeting) votes.Policy {
 	return votes.Policy{Registry: g.From.Place != ""}
 }
 
-// policy returns how this leader has to choose the voters, or false if it must not change them.
-func (m *Membership) policy(answers map[string]Greeting) (votes.Policy, bool) {
+// votePolicy returns how this leader has to choose the voters, or false if it must not change them.
+func (m *Membership) votePolicy(responses map[string]Greeting) (votes.Policy, bool) {
 	own, voters := policyOf(m.ownConfig()), m.voters()
 	if m.cfg.Cluster.Alone() {
 		own.Voters = 1
 	}
 	byDisk := map[string]Greeting{}
-	for _, g := range answers {
+	for _, g := range responses {
 		byDisk[g.From.Disk] = g
 	}
 	var others []votes.Policy
@@ -60,13 +60,13 @@ func (m *Membership) policy(answers map[string]Greeting) (votes.Policy, bool) {
 	return votes.Agreed(own, others, len(voters))
 }
 
-// otherSettings says which member is configured differently from this node. During a rolling change
+// findMismatch says which member is configured differently from this node. During a rolling change
 // that is so for a time.
-func (m *Membership) otherSettings(answers map[string]Greeting) error {
+func (m *Membership) findMismatch(responses map[string]Greeting) error {
 	own := m.ownConfig()
-	for _, addr := range slices.Sorted(maps.Keys(answers)) {
-		if g := answers[addr]; g.Cluster == m.Cluster() {
-			if err := difference(own, g); err != nil {
+	for _, addr := range slices.Sorted(maps.Keys(responses)) {
+		if g := responses[addr]; g.Cluster == m.Cluster() {
+			if err := compareSettings(own, g); err != nil {
 				return err
 			}
 		}
@@ -74,8 +74,8 @@ func (m *Membership) otherSettings(answers map[string]Greeting) error {
 	return nil
 }
 
-// difference describes the first setting in which two nodes differ.
-func difference(a, b Greeting) error {
+// compareSettings describes the first setting in which two nodes differ.
+func compareSettings(a, b Greeting) error {
 	differ := func(what string, ofA, ofB any) error {
 		return fmt.Errorf("node %q has %s %v, but node %q has %v", b.From.Node, what, ofB, a.From.Node, ofA)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDifference(t *testing.T) {
+func TestCompareSettings(t *testing.T) {
 	own := Greeting{From: Server{Node: "a"}, Settings: &Settings{Voters: 3, Rules: "1f"}}
 	for _, c := range []struct {
 		other Greeting
@@ -18,7 +18,7 @@ func TestDifference(t *testing.T) {
 		{Greeting{Settings: &Settings{Voters: 3}}, `node "b" has the access rules none, but node "a" has 1f`},
 	} {
 		c.other.From.Node = "b"
-		if got := fmt.Sprint(difference(own, c.other)); got != c.want {
+		if got := fmt.Sprint(compareSettings(own, c.other)); got != c.want {
 			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}

@@ -20,9 +20,9 @@ type Outage struct {
 	Problem string
 }
 
-// digestOf returns a hash of what is stored about members, which is never 0. It leaves out what
+// digestMembers returns a hash of what is stored about members, which is never 0. It leaves out what
 // changes while the members stay the same, such as their log positions.
-func digestOf(members []Member) uint64 {
+func digestMembers(members []Member) uint64 {
 	h := fnv.New64a()
 	var b []byte
 	for _, s := range members {
@@ -56,15 +56,15 @@ func otherStandbys(members []Member, self string) []Member {
 	})
 }
 
-// skipped returns the members that the next round does not greet. There are none under a leader of
+// skippedStandbys returns the members that the next round does not greet. There are none under a leader of
 // a version that does not report on them. Nor are there any once an election should be over: a standby
 // may then be a voter that this server does not know of, or know that the cluster is lost.
-func (m *Membership) skipped() []Member {
-	r := m.part()
+func (m *Membership) skippedStandbys() []Member {
+	r := m.currentReplica()
 	m.mu.Lock()
-	summarized := m.summarized
+	summarized := m.leaderReportsStandbys
 	m.mu.Unlock()
-	if r == nil || !summarized || r.Leader() == "" && m.withoutLeader() >= electionTime {
+	if r == nil || !summarized || r.Leader() == "" && m.timeWithoutLeader() >= electionTime {
 		return nil
 	}
 	return otherStandbys(m.Members(), m.Self())
@@ -85,12 +85,12 @@ func (m *Membership) outages(members []Member) (all []Outage) {
 
 // learnFromLeader takes what the leader says about skipped for their own responses. Without a
 // response from the leader, each of them stays silent or responsive as it was.
-func (m *Membership) learnFromLeader(skipped []Member, answers map[string]Greeting) {
+func (m *Membership) learnFromLeader(skipped []Member, responses map[string]Greeting) {
 	if len(skipped) == 0 {
 		return
 	}
 	var leader Greeting
-	for _, g := range answers {
+	for _, g := range responses {
 		if g.Leads && g.Cluster == m.Cluster() && g.Settings != nil && g.Term >= leader.Term {
 			leader = g
 		}
@@ -100,13 +100,13 @@ func (m *Membership) learnFromLeader(skipped []Member, answers map[string]Greeti
 		outages[o.Disk] = o
 	}
 	for _, s := range skipped {
-		unasked[s.Disk] = !m.answered(s.Disk, answers)
+		unasked[s.Disk] = !m.responded(s.Disk, responses)
 	}
 	if !leader.SameMembers {
-		var reports []report
+		var reports []serverReport
 		for _, s := range leader.Members {
 			if unasked[s.Disk] {
-				reports = append(reports, report{Server: s.Server, own: true})
+				reports = append(reports, serverReport{Server: s.Server, firstHand: true})
 			}
 		}
 		m.learn(reports...)
@@ -117,9 +117,9 @@ func (m *Membership) learnFromLeader(skipped []Member, answers map[string]Greeti
 		switch {
 		case !unasked[s.Disk]:
 		case leader.Leads:
-			m.heard[s.Disk], m.problems[s.Disk] = time.Now().Add(-outages[s.Disk].Silent), outages[s.Disk].Problem
-		case !m.heard[s.Disk].Before(m.asked):
-			m.heard[s.Disk] = time.Now()
+			m.lastHeard[s.Disk], m.problems[s.Disk] = time.Now().Add(-outages[s.Disk].Silent), outages[s.Disk].Problem
+		case !m.lastHeard[s.Disk].Before(m.lastFullRound):
+			m.lastHeard[s.Disk] = time.Now()
 		}
 	}
 }

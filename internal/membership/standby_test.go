@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDigestOf_CoversWhatIsStored(t *testing.T) {
+func TestDigestMembers_CoversStoredFields(t *testing.T) {
 	base := Member{Server: Server{Disk: "d", Node: "n", Address: "a:1", Incarnation: 1}}
 	for name, c := range map[string]struct {
 		change  func(*Member)
@@ -25,15 +25,15 @@ func TestDigestOf_CoversWhatIsStored(t *testing.T) {
 	} {
 		changed := base
 		c.change(&changed)
-		if got := digestOf([]Member{changed}) != digestOf([]Member{base}); got != c.differs {
+		if got := digestMembers([]Member{changed}) != digestMembers([]Member{base}); got != c.differs {
 			t.Errorf("%s: the digest differs: %v, want %v", name, got, c.differs)
 		}
 	}
 }
 
 func TestOtherStandbys(t *testing.T) {
-	at := func(disk, address string, voter bool) Member {
-		return Member{Server{Disk: disk, Address: address}, voter}
+	at := func(serverID, address string, voter bool) Member {
+		return Member{Server{Disk: serverID, Address: address}, voter}
 	}
 	members := []Member{at("voter", "a", true), at("one", "b", false), at("two", "c", false), at("replaced", "a", false), at("new", "", false)}
 	for self, want := range map[string][]string{"voter": nil, "no member": nil, "one": {"two", "new"}} {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	survivorsWait  = 10 * time.Second // covers the election after the damaged node has stopped leading
-	survivorsPause = time.Second
+	survivorsWait     = 10 * time.Second // covers the election after the damaged node has stopped leading
+	survivorsInterval = time.Second
 )
 
 // AwaitSurvivors returns nil once a majority of the cluster's voters, with their leader, runs without
@@ -34,7 +34,7 @@ func AwaitSurvivors(ctx context.Context, cfg Config, node string) error {
 			return err
 		}
 		select {
-		case <-time.After(survivorsPause):
+		case <-time.After(survivorsInterval):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -54,9 +54,9 @@ func checkSurvivors(ctx context.Context, cfg Config, node string) error {
 			}
 		}
 	}
-	answers := probeAnonymously(ctx, cfg.Calls, addresses)
-	for _, g := range answers {
-		if g.Leads && (want == "" || g.Cluster == want) && majorityAnswered(g, answers) {
+	responses := probeAnonymously(ctx, cfg.Calls, addresses)
+	for _, g := range responses {
+		if g.Leads && (want == "" || g.Cluster == want) && majorityAnswered(g, responses) {
 			return nil
 		}
 	}
@@ -85,9 +85,9 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 	// that is the same at every start keeps a crash loop from adding entries.
 	standIn := sha256.Sum256([]byte(node))
 	self := cluster.Replica{Node: node, Server: hex.EncodeToString(standIn[:8]), Dir: cfg.Dir, Address: cfg.Listen}
-	if wildcard(self.Address) {
+	if isWildcard(self.Address) {
 		_, port, _ := net.SplitHostPort(self.Address)
-		self.Address = net.JoinHostPort(ownHost(), port)
+		self.Address = net.JoinHostPort(defaultRouteHost(), port)
 	}
 	addresses, err = registry.Find(ctx, self)
 	if err != nil && len(addresses) == 0 {
@@ -97,8 +97,8 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 }
 
 // probeAnonymously returns the answers from these addresses. The probes name no sender, so they change nothing.
-func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (answers []Greeting) {
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (responses []Greeting) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var probes sync.WaitGroup
@@ -108,24 +108,24 @@ func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (ans
 			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				answers = append(answers, g)
+				responses = append(responses, g)
 			}
 		})
 	}
 	probes.Wait()
-	return answers
+	return responses
 }
 
 // majorityAnswered reports whether most of the leader's voters are among the answers. A leader
 // alone proves nothing: it notices only after a while that it has lost its majority.
-func majorityAnswered(leader Greeting, answers []Greeting) bool {
+func majorityAnswered(leader Greeting, responses []Greeting) bool {
 	voters, answered := 0, 0
 	for _, s := range leader.Members {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(answers, func(g Greeting) bool { return g.From.Disk == s.Disk && g.Cluster == leader.Cluster }) {
+		if slices.ContainsFunc(responses, func(g Greeting) bool { return g.From.Disk == s.Disk && g.Cluster == leader.Cluster }) {
 			answered++
 		}
 	}

@@ -13,8 +13,8 @@ import (
 const (
 	// expiryNotice is how long before its expiry a certificate causes a warning, at most.
 	expiryNotice = 14 * 24 * time.Hour
-	// warningTime is how long another member's warnings are reported after its last response.
-	warningTime = 3 * greetPause
+	// warningRetention is how long another member's warnings are reported after its last response.
+	warningRetention = 3 * probeInterval
 )
 
 // Credentials is the state of a node's certificate and access rules.
@@ -24,8 +24,8 @@ type Credentials struct {
 	RulesInvalid        bool      // the file has changed, and cannot be loaded
 }
 
-// heardWarnings are the warnings in another member's response.
-type heardWarnings struct {
+// peerWarnings are the warnings in another member's response.
+type peerWarnings struct {
 	warnings []cluster.Warning
 	at       time.Time
 }
@@ -46,18 +46,18 @@ func checkExpiry(c Credentials, now time.Time) error {
 // ownWarnings returns what this node finds wrong. Conditions that pass by themselves count only once
 // they have lasted, as in the log.
 func (m *Membership) ownWarnings() (all []cluster.Warning) {
-	node, credentials := m.book.identity().Node, m.cfg.Credentials()
+	node, credentials := m.ids.identity().Node, m.cfg.Credentials()
 	add := func(kind, format string, args ...any) {
 		all = append(all, cluster.Warning{Kind: kind, Node: node, Text: fmt.Sprintf(format, args...)})
 	}
 	m.mu.Lock()
-	unkept, unequal := m.unkept, m.unequal
+	unkept, unequal := m.recordWriteFailure, m.foundersMismatch
 	m.mu.Unlock()
-	if unkept.length() >= silence {
-		add(cluster.WarningRegistry, "%s cannot write the cluster record, so votes cannot move and replacing replicas is dangerous (%v)", node, unkept.why)
+	if unkept.duration() >= silenceLimit {
+		add(cluster.WarningRegistry, "%s cannot write the cluster record, so votes cannot move and replacing replicas is dangerous (%v)", node, unkept.err)
 	}
-	if unequal.length() >= silence {
-		add(cluster.WarningSettings, "%v: give all nodes the same setting", unequal.why)
+	if unequal.duration() >= silenceLimit {
+		add(cluster.WarningSettings, "%v: give all nodes the same setting", unequal.err)
 	}
 	if err := checkExpiry(credentials, time.Now()); err != nil {
 		add(cluster.WarningCertificate, "the certificate of %s or of its CA %v: renew it", node, err)
@@ -74,8 +74,8 @@ func (m *Membership) Warnings() []cluster.Warning {
 	own := m.ownWarnings()
 	var others []cluster.Warning
 	m.mu.Lock()
-	for _, heard := range m.warned {
-		if time.Since(heard.at) < warningTime {
+	for _, heard := range m.warnings {
+		if time.Since(heard.at) < warningRetention {
 			others = append(others, heard.warnings...)
 		}
 	}

@@ -15,7 +15,7 @@ func (p Policy) Steps(members []Member) []Step {
 	if len(p.Founders) > 0 {
 		return ByAddress(members, p.Founders)
 	}
-	return ByNumber(members, Number(members, p.Voters))
+	return ByNumber(members, TargetVoters(members, p.Voters))
 }
 
 // Agreed returns the policy that a leader has to follow, so that one member's mistake cannot overrule

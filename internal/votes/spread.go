@@ -2,22 +2,22 @@ package votes
 
 import "slices"
 
-// sameMachine is the weight of sharing a machine. It exceeds that of sharing a zone with all voters.
-const sameMachine = 1 << 10
+// machineWeight is the weight of sharing a machine. It exceeds that of sharing a zone with all voters.
+const machineWeight = 1 << 10
 
 // crowding weighs the failure domains that s shares with the other voters that stay.
 func crowding(s Member, members []Member) (weight int) {
 	for _, v := range members {
-		if v.Voter && !v.Leaving && v.Disk != s.Disk {
-			weight += shared(s, v)
+		if v.Voter && !v.Leaving && v.ID != s.ID {
+			weight += sharedDomains(s, v)
 		}
 	}
 	return weight
 }
 
-func shared(a, b Member) (weight int) {
+func sharedDomains(a, b Member) (weight int) {
 	if a.Machine != "" && a.Machine == b.Machine {
-		weight += sameMachine
+		weight += machineWeight
 	}
 	if a.Zone != "" && a.Zone == b.Zone {
 		weight++
@@ -25,14 +25,14 @@ func shared(a, b Member) (weight int) {
 	return weight
 }
 
-// spreads reports whether the voters would share fewer failure domains with s in place of one of them.
+// improvesSpread reports whether the voters would share fewer failure domains with s in place of one of them.
 // ByNumber then promotes s and demotes the most crowded voter. The total crowding falls with each such
 // exchange, so they come to an end. None starts while a voter is missing or leaving.
-func spreads(s Member, members []Member) bool {
-	if s.Machine == "" || slices.ContainsFunc(members, func(v Member) bool { return v.Voter && (!v.Here || v.Leaving) }) {
+func improvesSpread(s Member, members []Member) bool {
+	if s.Machine == "" || slices.ContainsFunc(members, func(v Member) bool { return v.Voter && (!v.CaughtUp || v.Leaving) }) {
 		return false
 	}
 	return slices.ContainsFunc(members, func(v Member) bool {
-		return v.Voter && crowding(s, members)-shared(s, v) < crowding(v, members)
+		return v.Voter && crowding(s, members)-sharedDomains(s, v) < crowding(v, members)
 	})
 }

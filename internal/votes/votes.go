@@ -11,14 +11,14 @@ import "slices"
 
 // Member is what the leader knows of a member when it decides who votes.
 type Member struct {
-	Disk    string
-	Voter   bool
-	Here    bool   // it answers, and has the log
-	Late    bool   // it answers, and lacks much of the log or has not started raft
-	Silent  bool   // nothing was heard of it for long
-	Leaving bool   // it is about to stop for good
-	Lost    bool   // no process will ever have this disk again
-	Seat    string // the founder's address at which it is; "" for none
+	ID             string
+	Voter          bool
+	CaughtUp       bool   // it answers, and has the log
+	Lagging        bool   // it answers, and lacks much of the log or has not started raft
+	Silent         bool   // nothing was heard of it for long
+	Leaving        bool   // it is about to stop for good
+	Lost           bool   // no process will ever have this disk again
+	FounderAddress string // the founder's address at which it is; "" for none
 
 	Machine, Zone string // its failure domains; "" for unknown
 }
@@ -27,15 +27,15 @@ type Member struct {
 type Role string
 
 const (
-	Outside Role = "removed"
+	Removed Role = "removed"
 	Standby Role = "standby"
 	Voter   Role = "voter"
 )
 
 // Step is one change of the members.
 type Step struct {
-	Disk string
-	To   Role
+	ID string
+	To Role
 }
 
 // ByAddress gives a vote to one disk at each founder's address. An address changes its disk
@@ -43,28 +43,28 @@ type Step struct {
 // when at all of them somebody votes and is there: else a second cluster could form from
 // the others.
 func ByAddress(members []Member, founders []string) (steps []Step) {
-	votes, there := map[string]bool{}, map[string]bool{}
+	hasVoter, caughtUp := map[string]bool{}, map[string]bool{}
 	for _, s := range members {
-		if s.Voter && s.Seat != "" {
-			votes[s.Seat], there[s.Seat] = true, there[s.Seat] || s.Here
+		if s.Voter && s.FounderAddress != "" {
+			hasVoter[s.FounderAddress], caughtUp[s.FounderAddress] = true, caughtUp[s.FounderAddress] || s.CaughtUp
 		}
 	}
-	waiting := make([]Step, 0, len(founders))
+	promotions := make([]Step, 0, len(founders))
 	for _, s := range members {
-		full := len(votes) == len(founders)
+		full := len(hasVoter) == len(founders)
 		switch {
 		case s.Lost && (!s.Voter || full):
-			steps = append(steps, Step{s.Disk, Outside})
-		case !s.Voter && s.Here && s.Seat != "" && !votes[s.Seat]:
-			waiting = append(waiting, Step{s.Disk, Voter})
-		case s.Voter && s.Seat == "" && full && !slices.ContainsFunc(founders, func(a string) bool { return !there[a] }):
-			steps = append(steps, Step{s.Disk, Standby})
+			steps = append(steps, Step{s.ID, Removed})
+		case !s.Voter && s.CaughtUp && s.FounderAddress != "" && !hasVoter[s.FounderAddress]:
+			promotions = append(promotions, Step{s.ID, Voter})
+		case s.Voter && s.FounderAddress == "" && full && !slices.ContainsFunc(founders, func(a string) bool { return !caughtUp[a] }):
+			steps = append(steps, Step{s.ID, Standby})
 		}
 	}
-	if missing := len(founders) - len(votes); len(waiting) >= min(missing, 1+count(members)%2) {
-		steps = append(steps, waiting...)
+	if missing := len(founders) - len(hasVoter); len(promotions) >= min(missing, 1+countVoters(members)%2) {
+		steps = append(steps, promotions...)
 	}
-	if len(steps) > 1 && steps[0].Disk == members[0].Disk {
+	if len(steps) > 1 && steps[0].ID == members[0].ID {
 		// The leader gives up its own vote last: two could hand over to each other for ever.
 		steps = append(steps[1:], steps[0])
 	}
@@ -87,46 +87,46 @@ func ByNumber(members []Member, wanted int) (steps []Step) {
 			return crowding(b, members) - crowding(a, members)
 		})
 		for _, s := range picked {
-			steps = append(steps, Step{s.Disk, to})
+			steps = append(steps, Step{s.ID, to})
 		}
 	}
-	isReady := func(s Member) bool { return !s.Voter && s.Here && !s.Leaving }
-	ready, have := 0, count(members)
+	isReady := func(s Member) bool { return !s.Voter && s.CaughtUp && !s.Leaving }
+	ready, have := 0, countVoters(members)
 	for _, s := range members {
 		if isReady(s) {
 			ready++
 		}
 	}
 	leaves := func(s Member) bool { return s.Voter && s.Leaving }
-	pick(Outside, true, func(s Member) bool { return s.Voter && s.Lost })
+	pick(Removed, true, func(s Member) bool { return s.Voter && s.Lost })
 	// A successor that stopped as it got its vote must not replace a voter that still runs.
-	pick(Standby, have > wanted, func(s Member) bool { return s.Voter && !s.Here && !s.Late })
+	pick(Standby, have > wanted, func(s Member) bool { return s.Voter && !s.CaughtUp && !s.Lagging })
 	pick(Voter, have <= wanted && slices.ContainsFunc(members, leaves), isReady)
 	pick(Standby, ready == 0 || have > wanted, leaves)
 	pick(Standby, ready > 0, func(s Member) bool { return s.Voter && s.Silent })
 	pick(Voter, have < wanted && ready > have%2, isReady) // an even number survives no more than one fewer
 	pick(Standby, have > wanted, func(s Member) bool { return s.Voter })
 	// Leaving voters have little time, and a lost standby does no harm.
-	pick(Outside, true, func(s Member) bool { return !s.Voter && s.Lost })
-	pick(Voter, have == wanted, func(s Member) bool { return isReady(s) && spreads(s, members) })
+	pick(Removed, true, func(s Member) bool { return !s.Voter && s.Lost })
+	pick(Voter, have == wanted, func(s Member) bool { return isReady(s) && improvesSpread(s, members) })
 	return steps
 }
 
-// Number returns how many voters there should be: the largest odd number that is not above
+// TargetVoters returns how many voters there should be: the largest odd number that is not above
 // most and the servers that stay. A silent stand-by does not count: it cannot take a vote.
-func Number(members []Member, most int) int {
-	stay := 0
+func TargetVoters(members []Member, limit int) int {
+	staying := 0
 	for _, s := range members {
 		if !s.Leaving && !s.Lost && (s.Voter || !s.Silent) {
-			stay++
+			staying++
 		}
 	}
-	n := min(most, stay)
+	n := min(limit, staying)
 	return max(1, n-1+n%2)
 }
 
-// count returns how many have a vote.
-func count(members []Member) (voters int) {
+// countVoters returns how many have a vote.
+func countVoters(members []Member) (voters int) {
 	for _, s := range members {
 		if s.Voter {
 			voters++

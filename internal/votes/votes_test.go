@@ -10,9 +10,9 @@ import (
 // loses its vote only when somebody votes at each.
 func TestByAddress(t *testing.T) {
 	at := func(seat string, voter, here, lost bool) Member {
-		return Member{Disk: seat + fmt.Sprint(here), Seat: seat, Voter: voter, Here: here, Lost: lost}
+		return Member{ID: seat + fmt.Sprint(here), FounderAddress: seat, Voter: voter, CaughtUp: here, Lost: lost}
 	}
-	guest := Member{Disk: "guest", Voter: true, Here: true}
+	guest := Member{ID: "guest", Voter: true, CaughtUp: true}
 	for _, c := range []struct {
 		what    string
 		members []Member
@@ -20,7 +20,7 @@ func TestByAddress(t *testing.T) {
 	}{
 		{"all is well", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, false)}, nil},
 		{"an empty disk at an address", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, true), at("c", false, true, false)},
-			[]Step{{"cfalse", Outside}}},
+			[]Step{{"cfalse", Removed}}},
 		{"it gets the vote", []Member{at("a", true, true, false), at("b", true, true, false), at("c", false, true, false)}, []Step{{"ctrue", Voter}}},
 		{"an empty disk while another address has no vote", []Member{at("a", true, true, false), at("b", true, false, true), at("b", false, true, false)}, nil},
 		{"one of two new addresses", []Member{at("a", true, true, false), at("b", false, true, false)}, nil},
@@ -28,7 +28,7 @@ func TestByAddress(t *testing.T) {
 		{"a guest, and an address without a vote", []Member{at("a", true, true, false), at("b", true, true, false), guest}, nil},
 		{"a guest, and somebody is away", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, false), guest}, nil},
 		{"a guest, and all are there", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, true, false), guest}, []Step{{"guest", Standby}}},
-		{"two guests, of whom one leads", []Member{guest, {Disk: "second", Voter: true, Here: true}, at("a", true, true, false), at("b", true, true, false), at("c", true, true, false)},
+		{"two guests, of whom one leads", []Member{guest, {ID: "second", Voter: true, CaughtUp: true}, at("a", true, true, false), at("b", true, true, false), at("c", true, true, false)},
 			[]Step{{"second", Standby}, {"guest", Standby}}},
 	} {
 		if got := ByAddress(c.members, []string{"a", "b", "c"}); !slices.Equal(got, c.want) {

@@ -46,13 +46,13 @@ func choice(members []seen, voters int) int {
 	for i, m := range members {
 		if m != (seen{false, lost}) {
 			all = append(all, votes.Member{
-				Disk: string(rune('0' + i)), Voter: m.voter,
-				Here: m.is <= leaving, Leaving: m.is == leaving, Silent: m.is == silent, Lost: m.is == lost,
+				ID: string(rune('0' + i)), Voter: m.voter,
+				CaughtUp: m.is <= leaving, Leaving: m.is == leaving, Silent: m.is == silent, Lost: m.is == lost,
 			})
 		}
 	}
-	for _, s := range votes.ByNumber(all, votes.Number(all, voters)) {
-		if i := int(s.Disk[0] - '0'); spare(changed(members, i)) >= 0 {
+	for _, s := range votes.ByNumber(all, votes.TargetVoters(all, voters)) {
+		if i := int(s.ID[0] - '0'); spare(changed(members, i)) >= 0 {
 			return i
 		}
 	}
@@ -65,7 +65,7 @@ func wanted(members []seen, voters int) int {
 	for _, m := range members {
 		all = append(all, votes.Member{Voter: m.voter, Leaving: m.is == leaving, Silent: m.is == silent, Lost: m.is == lost})
 	}
-	return votes.Number(all, voters)
+	return votes.TargetVoters(all, voters)
 }
 
 // changed returns the members after the vote of one was changed.

@@ -10,19 +10,19 @@ import (
 // Server is one disk and where its process is reached.
 type Server = raftstore.Server
 
-// book is what this server knows of itself and of others. It is kept on disk, for
+// identityStore is what this server knows of itself and of others. It is kept on disk, for
 // a start at which nobody else answers. Safe for concurrent use.
-type book struct {
+type identityStore struct {
 	store   *raftstore.Store
 	writing chan struct{} // capacity 1: not a lock, because a disk may take long
 
-	mu      sync.Mutex
-	id      raftstore.Identity
-	entered bool // this disk takes part; nothing is written before, since it may be a copy
+	mu     sync.Mutex
+	id     raftstore.Identity
+	active bool // this disk takes part; nothing is written before, since it may be a copy
 }
 
 // identity returns what is known. Its map must not be changed.
-func (b *book) identity() raftstore.Identity {
+func (b *identityStore) identity() raftstore.Identity {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.id
@@ -30,7 +30,7 @@ func (b *book) identity() raftstore.Identity {
 
 // update changes the identity, first on disk. change says whether there is
 // anything to change.
-func (b *book) update(change func(*raftstore.Identity) bool) error {
+func (b *identityStore) update(change func(*raftstore.Identity) bool) error {
 	b.writing <- struct{}{}
 	defer func() { <-b.writing }()
 	id := b.identity()
@@ -39,7 +39,7 @@ func (b *book) update(change func(*raftstore.Identity) bool) error {
 		return nil
 	}
 	b.mu.Lock()
-	entered := b.entered
+	entered := b.active
 	b.mu.Unlock()
 	if entered {
 		if err := b.store.SetIdentity(id); err != nil {
@@ -52,29 +52,29 @@ func (b *book) update(change func(*raftstore.Identity) bool) error {
 	return nil
 }
 
-// enter stores what this disk is from now on, with the addresses that were learned
+// activate stores what this disk is from now on, with the addresses that were learned
 // meanwhile.
-func (b *book) enter(id raftstore.Identity) error {
+func (b *identityStore) activate(id raftstore.Identity) error {
 	b.mu.Lock()
-	b.entered = true
+	b.active = true
 	b.mu.Unlock()
 	return b.update(func(now *raftstore.Identity) bool {
 		learned := now.Servers
 		*now = id
 		now.Servers = maps.Clone(id.Servers)
-		for disk, s := range learned {
-			if (report{Server: s}).supersedes(now.Servers[disk]) {
-				now.Servers[disk] = s
+		for serverID, s := range learned {
+			if (serverReport{Server: s}).supersedes(now.Servers[serverID]) {
+				now.Servers[serverID] = s
 			}
 		}
 		return true
 	})
 }
 
-// giveUp makes this disk an empty one, of another server, at the next start.
-func (b *book) giveUp() error {
+// markForReset makes this disk an empty one, of another server, at the next start.
+func (b *identityStore) markForReset() error {
 	b.mu.Lock()
-	b.entered = true
+	b.active = true
 	b.mu.Unlock()
 	return b.update(func(id *raftstore.Identity) bool {
 		id.GivenUp = true
@@ -82,14 +82,14 @@ func (b *book) giveUp() error {
 	})
 }
 
-// report is what a server says about itself (own), or what another one passes on.
-type report struct {
+// serverReport is what a server says about itself (own), or what another one passes on.
+type serverReport struct {
 	Server
-	own bool
+	firstHand bool
 }
 
 // learn stores the reports that supersede what is known.
-func (b *book) learn(reports ...report) error {
+func (b *identityStore) learn(reports ...serverReport) error {
 	return b.update(func(id *raftstore.Identity) (news bool) {
 		for _, s := range reports {
 			if s.Disk == "" || s.Disk == id.Disk || !s.supersedes(id.Servers[s.Disk]) {
@@ -107,11 +107,11 @@ func (b *book) learn(reports ...report) error {
 // supersedes reports whether s is newer than known. A later process always is. A process finds its
 // address and its location some time after it starts, so its own word replaces what is known of it.
 // A report that was passed on may be stale and can only fill gaps.
-func (s report) supersedes(known Server) bool {
+func (s serverReport) supersedes(known Server) bool {
 	switch {
 	case s.Incarnation == 0 || s.Incarnation != known.Incarnation:
 		return s.Incarnation > known.Incarnation
-	case s.own:
+	case s.firstHand:
 		return s.Address != known.Address || s.Place != known.Place || s.Machine != known.Machine || s.Zone != known.Zone || s.Reads != known.Reads
 	}
 	return s.Reads > known.Reads || known.Address == "" && s.Address != "" // a build of level 0 passes on no levels

@@ -10,29 +10,29 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// form looks for the cluster of the founders, once. It is formed by the one at the first
+// resolveFromFounders looks for the cluster of the founders, once. It is formed by the one at the first
 // address, when all of them are in none and have the same list. The others find their own
 // disks in what it reports. Every other server joins.
 //
 // So two clusters can never form: each would need an empty disk at every address, and
 // one that can elect a leader has its voters at most of them (spec/membership). The
 // founders are asked twice: only then was there a moment at which all were empty.
-func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+func (m *Membership) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	list := m.cfg.Cluster.Founders()
-	answers := m.round(ctx)
-	if err := m.checkCopy(ctx, answers); err != nil {
+	responses := m.probeAll(ctx)
+	if err := m.checkCopy(ctx, responses); err != nil {
 		return id, false, err
 	}
-	forgetLost(answers)
-	me := m.me()
-	known, disks := map[string]Server{}, []string{id.Disk}
+	dropReplacedClusters(responses)
+	me := m.describe()
+	known, serverIDs := map[string]Server{}, []string{id.Disk}
 	clusters, last, silent := map[string]int{}, Greeting{}, 0
 	var missing []string
 	for _, addr := range list {
 		if addr == me.Address {
 			continue
 		}
-		g, ok := answers[addr]
+		g, ok := responses[addr]
 		switch {
 		case !ok:
 			missing = append(missing, addr)
@@ -44,8 +44,8 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 		case g.Cluster != "":
 			// Who is no founder believes a majority: one address may lead to another cluster.
 			clusters[g.Cluster]++
-			if slices.Contains(g.Founders, id.Disk) || 2*clusters[g.Cluster] > len(list) || listed(g, me) {
-				return adopt(id, g), true, nil
+			if slices.Contains(g.Founders, id.Disk) || 2*clusters[g.Cluster] > len(list) || hasMemberAt(g, me) {
+				return asJoiner(id, g), true, nil
 			}
 			last = g
 			missing = append(missing, fmt.Sprintf("more founders besides the node at %s to be in cluster %s", addr, g.Cluster))
@@ -59,10 +59,10 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 			missing = append(missing, fmt.Sprintf("a different node at %s or at %s, which both reach node %q", twin.Address, addr, s.Node))
 		}
 		s.Address = addr
-		known[s.Disk], disks = s, append(disks, s.Disk)
+		known[s.Disk], serverIDs = s, append(serverIDs, s.Disk)
 	}
-	if len(clusters) == 1 && silent == 0 && grown(last.Addresses, list) {
-		return adopt(id, last), true, nil // none of them knows another cluster
+	if len(clusters) == 1 && silent == 0 && sharesMajority(last.Addresses, list) {
+		return asJoiner(id, last), true, nil // none of them knows another cluster
 	}
 	if len(missing) == 0 && me.Address != list[0] {
 		missing = []string{list[0] + " to bootstrap it"}
@@ -71,11 +71,11 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 		m.waitFor("the cluster forms when all its founders are up, waiting for " + strings.Join(missing, ", "))
 		return id, false, nil
 	}
-	formed := founded(id, disks...)
+	formed := asFounder(id, serverIDs...)
 	formed.Servers = known
-	if again := m.forming == formed.Cluster; !again && len(list) > 1 {
-		m.forming = formed.Cluster
-		m.announce()
+	if again := m.pendingCluster == formed.Cluster; !again && len(list) > 1 {
+		m.pendingCluster = formed.Cluster
+		m.wakeUp()
 		return id, false, nil
 	}
 	return formed, true, nil
@@ -85,7 +85,7 @@ func (m *Membership) form(ctx context.Context, id raftstore.Identity) (raftstore
 // need not wait for their next attempt.
 func (m *Membership) News() <-chan struct{} { return m.news }
 
-func (m *Membership) announce() {
+func (m *Membership) wakeUp() {
 	select {
 	case m.news <- struct{}{}:
 	default:
@@ -97,18 +97,18 @@ func (m *Membership) announce() {
 // are no news, or two waiting founders would wake each other without a pause.
 func (m *Membership) noticeFounder(probe Probe) {
 	m.mu.Lock()
-	_, reached := m.reached[probe.From.Disk]
+	_, reached := m.founderAddresses[probe.From.Disk]
 	m.mu.Unlock()
 	if len(m.cfg.Cluster.Founders()) > 0 && probe.From.Disk != "" && probe.From.Disk != m.Self() && (!reached || probe.Cluster != "") {
-		m.announce()
+		m.wakeUp()
 	}
 }
 
-// checkShared refuses a founder's address that leads to several nodes, such as the name of a
+// checkSharedAddress refuses a founder's address that leads to several nodes, such as the name of a
 // service. Each of those nodes could find itself there and form a cluster of its own.
-func (m *Membership) checkShared(ctx context.Context) error {
+func (m *Membership) checkSharedAddress(ctx context.Context) error {
 	for _, addr := range m.cfg.Cluster.Founders() {
-		ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		servers := m.cfg.Calls.Survey(ctx, addr)
 		cancel()
 		if i := slices.IndexFunc(servers, func(s Server) bool { return s.Disk != servers[0].Disk }); i >= 0 {
@@ -119,43 +119,43 @@ func (m *Membership) checkShared(ctx context.Context) error {
 	return nil
 }
 
-// checkFounders gives a disk up that came to join, when nobody at a founder's address has ever
+// checkFoundersLost gives a disk up that came to join, when nobody at a founder's address has ever
 // been a member: the disks of the cluster were lost, and the founders form another one.
-func (m *Membership) checkFounders(answers map[string]Greeting) error {
-	list, me := m.cfg.Cluster.Founders(), m.me()
-	if m.book.identity().Member || len(list) == 0 {
+func (m *Membership) checkFoundersLost(responses map[string]Greeting) error {
+	list, me := m.cfg.Cluster.Founders(), m.describe()
+	if m.ids.identity().Member || len(list) == 0 {
 		return nil
 	}
 	for _, addr := range list {
-		if g, ok := answers[addr]; addr != me.Address && (!ok || g.Cluster != "" && !g.Joins) {
+		if g, ok := responses[addr]; addr != me.Address && (!ok || g.Cluster != "" && !g.Joins) {
 			return nil
 		}
 	}
-	return m.giveUp(errors.New("the cluster that it was joining is lost: no node at a founder's address is a member"))
+	return m.markForReset(errors.New("the cluster that it was joining is lost: no node at a founder's address is a member"))
 }
 
-// founded returns id as that of a founder of the cluster that these disks form.
-func founded(id raftstore.Identity, disks ...string) raftstore.Identity {
-	id.Founders = slices.Sorted(slices.Values(disks))
+// asFounder returns id as that of a founder of the cluster that these disks form.
+func asFounder(id raftstore.Identity, serverIDs ...string) raftstore.Identity {
+	id.Founders = slices.Sorted(slices.Values(serverIDs))
 	id.Cluster, id.Member = clusterID(id.Founders), true
 	return id
 }
 
-// grown reports whether a list of founders may have become this one: more than half of it
+// sharesMajority reports whether a list of founders may have become this one: more than half of it
 // is still there. Another service that has a node at one of the addresses has another list.
-func grown(before, now []string) bool {
+func sharesMajority(before, now []string) bool {
 	kept := slices.DeleteFunc(slices.Clone(before), func(addr string) bool { return !slices.Contains(now, addr) })
 	return 2*len(kept) > len(before)
 }
 
-// listed reports whether the cluster of g has a member at this node's address: the disk
+// hasMemberAt reports whether the cluster of g has a member at this node's address: the disk
 // that was here before.
-func listed(g Greeting, me Server) bool {
+func hasMemberAt(g Greeting, me Server) bool {
 	return slices.ContainsFunc(g.Members, func(s Member) bool { return s.Address == me.Address && me.Address != "" })
 }
 
-// adopt returns id as that of a server in the cluster of g.
-func adopt(id raftstore.Identity, g Greeting) raftstore.Identity {
+// asJoiner returns id as that of a server in the cluster of g.
+func asJoiner(id raftstore.Identity, g Greeting) raftstore.Identity {
 	id.Cluster, id.Follows, id.Servers = g.Cluster, g.Follows, map[string]Server{g.From.Disk: g.From}
 	for _, s := range g.Members {
 		if s.Disk != id.Disk && s.Address != "" {

@@ -14,10 +14,10 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// town are others, by the addresses at which they answer greetings.
-type town map[string]Greeting
+// fakePeers are others, by the addresses at which they answer greetings.
+type fakePeers map[string]Greeting
 
-func (t town) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
+func (t fakePeers) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
 	g, ok := t[address]
 	if !ok {
 		return g, net.ErrClosed
@@ -25,16 +25,16 @@ func (t town) Hello(_ context.Context, address string, _ Probe) (Greeting, error
 	return g, nil
 }
 
-func (town) Remove(context.Context, string, string) error { return errors.ErrUnsupported }
+func (fakePeers) Remove(context.Context, string, string) error { return errors.ErrUnsupported }
 
-func (town) Record(context.Context, string, *Swap) (cluster.Record, error) {
+func (fakePeers) Record(context.Context, string, *Swap) (cluster.Record, error) {
 	return cluster.Record{}, errors.ErrUnsupported
 }
 
-func (town) Survey(context.Context, string) []Server { return nil }
+func (fakePeers) Survey(context.Context, string) []Server { return nil }
 
-// newcomer returns the membership of a node at a:7400 with an empty disk.
-func newcomer(t *testing.T, in cluster.Cluster, others town) *Membership {
+// newTestMembership returns the membership of a node at a:7400 with an empty disk.
+func newTestMembership(t *testing.T, in cluster.Cluster, others fakePeers) *Membership {
 	t.Helper()
 	store, err := raftstore.Open(raftstore.Directory(t.TempDir()), raftstore.Options{Node: "a"})
 	if err != nil {
@@ -46,13 +46,13 @@ func newcomer(t *testing.T, in cluster.Cluster, others town) *Membership {
 
 // G1: while the founders are asked one by one, one that was empty may join a cluster, and
 // another one lose its disk. So they have to be the same, and empty, twice.
-func TestEnter_FoundersAreAskedTwice(t *testing.T) {
+func TestResolveCluster_ProbesFoundersTwice(t *testing.T) {
 	list := cluster.Founders("a:7400", "b:7400", "c:7400")
-	empty := func(disk string) Greeting {
-		return Greeting{From: Server{Disk: disk}, Addresses: list.Founders(), Process: 1}
+	empty := func(serverID string) Greeting {
+		return Greeting{From: Server{Disk: serverID}, Addresses: list.Founders(), Process: 1}
 	}
-	others := town{"b:7400": empty("b1"), "c:7400": empty("c1")}
-	m := newcomer(t, list, others)
+	others := fakePeers{"b:7400": empty("b1"), "c:7400": empty("c1")}
+	m := newTestMembership(t, list, others)
 	enter := func(want bool) {
 		t.Helper()
 		if formed, err := m.Enter(t.Context()); err != nil || formed != want {
@@ -70,8 +70,8 @@ func TestEnter_FoundersAreAskedTwice(t *testing.T) {
 
 // G5: a leader that was deposed, and does not know it, may not know either that this disk is
 // a member. Only one of the present term is believed.
-func TestCheckMember_ADeposedLeaderIsNotBelieved(t *testing.T) {
-	m := newcomer(t, cluster.Alone(), nil)
+func TestCheckRemoved_IgnoresDeposedLeader(t *testing.T) {
+	m := newTestMembership(t, cluster.Alone(), nil)
 	if _, err := m.Enter(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -79,23 +79,23 @@ func TestCheckMember_ADeposedLeaderIsNotBelieved(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := Greeting{From: Server{Node: "b"}, Cluster: m.Cluster(), Leads: true, Term: 4}
-	if err := m.checkMember(map[string]Greeting{"b:7400": said}); err != nil || m.Identity().GivenUp {
+	if err := m.checkRemoved(map[string]Greeting{"b:7400": said}); err != nil || m.Identity().GivenUp {
 		t.Errorf("a deposed leader does not list this disk: %v", err)
 	}
 	said.Term = 5
-	if err := m.checkMember(map[string]Greeting{"b:7400": said}); !errors.Is(err, ErrRemoved) || !m.Identity().GivenUp {
+	if err := m.checkRemoved(map[string]Greeting{"b:7400": said}); !errors.Is(err, ErrRemoved) || !m.Identity().GivenUp {
 		t.Errorf("the leader does not list this disk: %v, want %v", err, ErrRemoved)
 	}
 }
 
 // G1: the record of a later leader stays, whatever an earlier one still wants to write.
-func TestWrite_NotOverALaterLeader(t *testing.T) {
+func TestWriteVoters_KeepsRecordOfLaterLeader(t *testing.T) {
 	memory := clustertest.NewMemory(1)
-	m := newcomer(t, cluster.Recorded(memory.Start("a")), nil)
-	m.book.id.Cluster, m.book.id.Generation = "x", 1
+	m := newTestMembership(t, cluster.Recorded(memory.Start("a")), nil)
+	m.ids.id.Cluster, m.ids.id.Generation = "x", 1
 	later := cluster.Record{Cluster: "x", Generation: 1, Term: 7, Voters: [][]cluster.Voter{{{Server: "b"}}}}
 	memory.SetRecord(later)
-	if err := m.write(t.Context(), 6, []Member{{Server: Server{Disk: "a"}}}); err == nil || !memory.Record().Equal(later) {
+	if err := m.writeVoters(t.Context(), 6, []Member{{Server: Server{Disk: "a"}}}); err == nil || !memory.Record().Equal(later) {
 		t.Errorf("the leader of term 6 writes over that of term 7: %v, %+v", err, memory.Record())
 	}
 }

@@ -18,26 +18,26 @@ import (
 // once. It remembers it on disk. done is false while that depends on others, see
 // Waiting; an error is one that trying again does not cure.
 func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
-	id := m.book.identity()
+	id := m.ids.identity()
 	found, founds := true, id.Cluster == "" || id.Restored
 	switch {
 	case id.Restored:
-		id, found, err = m.succeed(ctx, id)
+		id, found, err = m.resolveAfterRestore(ctx, id)
 	case id.Cluster != "":
-		found, err = m.comeBack(ctx)
-		id = m.book.identity()
+		found, err = m.checkRejoin(ctx)
+		id = m.ids.identity()
 	case m.cfg.Join != "":
-		id, found, err = m.join(ctx, id)
+		id, found, err = m.resolveFromJoinAddress(ctx, id)
 	case m.cfg.Cluster.Alone():
-		id = founded(id, id.Disk)
+		id = asFounder(id, id.Disk)
 	case m.cfg.Cluster.Registry() != nil:
-		id, found, err = m.enrol(ctx, id)
+		id, found, err = m.resolveFromRegistry(ctx, id)
 	default:
-		if id, found, err = m.form(ctx, id); found {
-			err = m.checkShared(ctx)
+		if id, found, err = m.resolveFromFounders(ctx, id); found {
+			err = m.checkSharedAddress(ctx)
 		}
 	}
-	id.Uses = max(id.Uses, m.usedBy(id.Cluster))
+	id.Uses = max(id.Uses, m.levelUsedBy(id.Cluster))
 	if err = cmp.Or(err, m.checkLevel(id)); err != nil || !found {
 		return false, err
 	}
@@ -49,54 +49,54 @@ func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 	if founds && id.Wait > 0 {
 		m.log.Warn("starting a new cluster, which grants nothing until the leases of the previous one have expired", "wait", id.Wait)
 	}
-	id.Place = m.me().Place
-	return true, m.book.enter(id)
+	id.Place = m.describe().Place
+	return true, m.ids.activate(id)
 }
 
-// comeBack looks whether this disk may take part again. So it waits for a majority of
+// checkRejoin looks whether this disk may take part again. So it waits for a majority of
 // the voters, without which nothing can be done anyway: together they know whether
 // the disk is what it was.
-func (m *Membership) comeBack(ctx context.Context) (found bool, err error) {
-	id := m.book.identity()
-	answers := m.round(ctx)
-	if err := cmp.Or(m.checkAlone(answers), m.checkFollowed(answers)); err != nil {
+func (m *Membership) checkRejoin(ctx context.Context) (found bool, err error) {
+	id := m.ids.identity()
+	responses := m.probeAll(ctx)
+	if err := cmp.Or(m.checkSingleNodeConflict(responses), m.checkReplaced(responses)); err != nil {
 		return false, err
 	}
-	maps.DeleteFunc(answers, func(_ string, g Greeting) bool { return g.Cluster != id.Cluster })
-	if err := m.checkCopy(ctx, answers); err != nil {
+	maps.DeleteFunc(responses, func(_ string, g Greeting) bool { return g.Cluster != id.Cluster })
+	if err := m.checkCopy(ctx, responses); err != nil {
 		return false, err
 	}
 	voters, term := m.voters(), uint64(0) // as this disk remembers them
-	for _, g := range answers {
+	for _, g := range responses {
 		if g.Term > term {
 			term = g.Term
 			voters = slices.DeleteFunc(slices.Clone(g.Members), func(s Member) bool { return !s.Voter })
 		}
 	}
-	if err := m.checkMember(answers); err != nil {
+	if err := m.checkRemoved(responses); err != nil {
 		return false, err
 	}
 	votes := slices.ContainsFunc(voters, func(s Member) bool { return s.Disk == id.Disk })
-	missing := m.absent(voters, answers)
+	missing := m.unresponsive(voters, responses)
 	if !votes || 2*len(missing) < len(voters) {
-		if err := m.checkService(ctx); err != nil {
+		if err := m.checkBeforeRejoin(ctx); err != nil {
 			return false, err
 		}
-		return m.reopen(ctx)
+		return m.undoRetirement(ctx)
 	}
-	m.waitFor(m.noMajority(ctx, missing))
-	return false, m.checkOver(ctx, answers)
+	m.waitFor(m.explainNoMajority(ctx, missing))
+	return false, m.checkClusterLost(ctx, responses)
 }
 
-// checkAlone refuses a disk that was a cluster of its own and is meant for another one
+// checkSingleNodeConflict refuses a disk that was a cluster of its own and is meant for another one
 // now: both have granted the same leases.
-func (m *Membership) checkAlone(answers map[string]Greeting) error {
-	id := m.book.identity()
+func (m *Membership) checkSingleNodeConflict(responses map[string]Greeting) error {
+	id := m.ids.identity()
 	if len(m.Members()) != 1 || !slices.Equal(id.Founders, []string{id.Disk}) {
 		return nil
 	}
 	for _, addr := range m.cfg.Cluster.Founders() {
-		if g := answers[addr]; g.Cluster != "" && g.Cluster != id.Cluster && !slices.Contains(id.Follows, g.Cluster) {
+		if g := responses[addr]; g.Cluster != "" && g.Cluster != id.Cluster && !slices.Contains(id.Follows, g.Cluster) {
 			return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("founder %q at %q is in cluster %q, but this data directory holds a separate single-node cluster: "+
 				"start this node with an empty directory to join the founder's cluster", g.From.Node, addr, g.Cluster))
 		}
@@ -109,12 +109,12 @@ func (m *Membership) checkAlone(answers map[string]Greeting) error {
 // acknowledged: with it two servers could lead, or a grant could be lost. Nor may two
 // processes begin as one server, with copies of a directory that was in no cluster yet.
 // It also refuses the directory of another node than the certificate names: members would not talk to it.
-func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting) error {
-	id := m.book.identity()
+func (m *Membership) checkCopy(ctx context.Context, responses map[string]Greeting) error {
+	id := m.ids.identity()
 	_, last := m.cfg.Store.Last()
-	for addr, g := range answers {
+	for addr, g := range responses {
 		if g.From.Disk == id.Disk {
-			return runsTwice(addr)
+			return duplicateServerError(addr)
 		}
 		for _, s := range g.Members {
 			if s.Disk != id.Disk {
@@ -124,8 +124,8 @@ func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting)
 				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory is an outdated copy of the directory of node %q, "+
 					"according to node %q: start this node with an empty directory", id.Node, g.From.Node))
 			}
-			if g, runs := m.greet(ctx, []string{s.Address})[s.Address]; runs && g.From.Disk == id.Disk {
-				return runsTwice(s.Address)
+			if g, runs := m.probe(ctx, []string{s.Address})[s.Address]; runs && g.From.Disk == id.Disk {
+				return duplicateServerError(s.Address)
 			}
 			if known := s.Node != s.Disk; known && s.Node != id.Node && m.certified() {
 				return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory belongs to node %q, according to node %q, "+
@@ -136,24 +136,24 @@ func (m *Membership) checkCopy(ctx context.Context, answers map[string]Greeting)
 	return nil
 }
 
-// checkSuccessor ends this server when a later process runs on its disk, or one that began
+// checkDuplicate ends this server when a later process runs on its disk, or one that began
 // when this one did: both on copies of one directory, neither of which could see the other.
-func (m *Membership) checkSuccessor(answers map[string]Greeting) error {
-	me := m.me()
-	for addr, g := range answers {
+func (m *Membership) checkDuplicate(responses map[string]Greeting) error {
+	me := m.describe()
+	for addr, g := range responses {
 		if g.From.Disk == me.Disk && g.From.Incarnation >= me.Incarnation {
-			return runsTwice(addr)
+			return duplicateServerError(addr)
 		}
 		for _, s := range g.Members {
 			if g.Cluster == m.Cluster() && s.Disk == me.Disk && s.Incarnation > me.Incarnation {
-				return runsTwice(s.Address)
+				return duplicateServerError(s.Address)
 			}
 		}
 	}
 	return nil
 }
 
-func runsTwice(addr string) error {
+func duplicateServerError(addr string) error {
 	return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("the node at %q uses this data directory or a copy of it: "+
 		"give each node its own directory, which must be empty at the first start", addr))
 }
@@ -166,31 +166,31 @@ var (
 	ErrFounders = errors.New("founders differ")
 )
 
-// checkMember gives the disk up when a leader of its cluster does not list it. That is
+// checkRemoved gives the disk up when a leader of its cluster does not list it. That is
 // always safe: to everybody else it is a disk that was lost. Only who leads knows who is
 // a member: this server's own log may tell of a membership that never came about, or of
 // a removal before it joined again.
-func (m *Membership) checkMember(answers map[string]Greeting) error {
-	id := m.book.identity()
-	for _, g := range answers {
+func (m *Membership) checkRemoved(responses map[string]Greeting) error {
+	id := m.ids.identity()
+	for _, g := range responses {
 		if !id.Member || !g.Leads || g.Cluster != id.Cluster || g.Term < m.cfg.Store.Stable.Promised() ||
 			slices.ContainsFunc(g.Members, func(s Member) bool { return s.Disk == id.Disk }) {
 			continue
 		}
-		return m.giveUp(fmt.Errorf("the leader, node %q, does not list it as a member", g.From.Node))
+		return m.markForReset(fmt.Errorf("the leader, node %q, does not list it as a member", g.From.Node))
 	}
 	return nil
 }
 
-// giveUp makes this disk an empty one at the next start.
-func (m *Membership) giveUp(why error) error {
-	if err := m.book.giveUp(); err != nil {
+// markForReset makes this disk an empty one at the next start.
+func (m *Membership) markForReset(why error) error {
+	if err := m.ids.markForReset(); err != nil {
 		return err
 	}
-	return fmt.Errorf("node %q %w: %w", m.book.identity().Node, ErrRemoved, why)
+	return fmt.Errorf("node %q %w: %w", m.ids.identity().Node, ErrRemoved, why)
 }
 
-func names(servers []Member) string {
+func describeMembers(servers []Member) string {
 	var names []string
 	for _, s := range servers {
 		names = append(names, s.Node+" at "+s.Address)

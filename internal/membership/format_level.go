@@ -13,8 +13,8 @@ import (
 // Level counts the additions to the formats that members share.
 type Level = raftstore.Level
 
-// levels are those that clusters use, by their ids.
-type levels map[string]Level
+// formatLevels are those that clusters use, by their ids.
+type formatLevels map[string]Level
 
 // Use returns nil if this server may write or send something of level: when the cluster uses
 // that level already, or every member reads it, and then it is in use from now on. Else the
@@ -24,24 +24,24 @@ type levels map[string]Level
 // A member that is down counts as it was last heard of. One that this server has never heard
 // of does not count: its address is not known either, so this server sends it nothing.
 func (m *Membership) Use(ctx context.Context, level Level) error {
-	if level <= m.book.identity().Uses {
+	if level <= m.ids.identity().Uses {
 		return nil
 	}
 	members := m.Members()
 	if !slices.ContainsFunc(members, func(s Member) bool { return s.Disk == m.Self() }) {
 		members = nil // the log of a server that joins names no members yet, or former ones
-		for _, s := range m.book.identity().Servers {
+		for _, s := range m.ids.identity().Servers {
 			members = append(members, Member{Server: s})
 		}
 	}
 	older := slices.DeleteFunc(members, func(s Member) bool { return s.Reads >= level || s.Address == "" })
 	if len(older) > 0 {
 		return &lease.FullError{Fault: lease.Fault{
-			Field: "members whose version is too old for this call", Value: names(older), Allowed: "none: upgrade or remove them",
+			Field: "members whose version is too old for this call", Value: describeMembers(older), Allowed: "none: upgrade or remove them",
 		}}
 	}
 	raised := make(chan error, 1)
-	go func() { raised <- m.raise(level) }() // ends within the time that the disk has for a write
+	go func() { raised <- m.raiseFormatLevel(level) }() // ends within the time that the disk has for a write
 	var err error
 	select {
 	case err = <-raised:
@@ -54,14 +54,14 @@ func (m *Membership) Use(ctx context.Context, level Level) error {
 	return nil
 }
 
-// allRead reports whether every member is known to read level.
-func (m *Membership) allRead(level Level) bool {
+// allSupport reports whether every member is known to read level.
+func (m *Membership) allSupport(level Level) bool {
 	return !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Reads < level })
 }
 
-// raise notes on disk that the cluster uses level.
-func (m *Membership) raise(level Level) error {
-	return m.book.update(func(id *raftstore.Identity) bool {
+// raiseFormatLevel notes on disk that the cluster uses level.
+func (m *Membership) raiseFormatLevel(level Level) error {
+	return m.ids.update(func(id *raftstore.Identity) bool {
 		if level <= id.Uses {
 			return false
 		}
@@ -71,11 +71,11 @@ func (m *Membership) raise(level Level) error {
 	})
 }
 
-// usedBy returns the highest level that servers of cluster told in the last round of greetings.
-func (m *Membership) usedBy(cluster string) Level {
+// levelUsedBy returns the highest level that servers of cluster told in the last round of greetings.
+func (m *Membership) levelUsedBy(cluster string) Level {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.used[cluster]
+	return m.levelsInUse[cluster]
 }
 
 // checkLevel keeps a build out of a cluster that uses what the build cannot read. It would

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-func TestUse(t *testing.T) {
+func TestRequireFormatLevel(t *testing.T) {
 	b := func(incarnation uint64, reads Level) Server {
 		return Server{Disk: "b1", Node: "b", Address: "b:7400", Incarnation: incarnation, Reads: reads}
 	}
@@ -23,12 +23,12 @@ func TestUse(t *testing.T) {
 		"a level in use stays":                            {1, []Server{b(1, 0)}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newcomer(t, cluster.Founders("a:7400", "b:7400"), nil)
+			m := newTestMembership(t, cluster.Founders("a:7400", "b:7400"), nil)
 			m.cfg.Reads = 1
-			m.book.id = founded(m.book.id, m.Self(), "b1")
-			m.book.id.Uses = c.uses
+			m.ids.id = asFounder(m.ids.id, m.Self(), "b1")
+			m.ids.id.Uses = c.uses
 			for _, s := range c.heard {
-				m.learn(report{Server: s})
+				m.learn(serverReport{Server: s})
 			}
 			if err := m.Use(t.Context(), 1); (err == nil) != c.want {
 				t.Errorf("got %v, want allowed: %t", err, c.want)
@@ -37,10 +37,10 @@ func TestUse(t *testing.T) {
 	}
 }
 
-func TestUse_EndsWithItsContextWhileTheDiskHangs(t *testing.T) {
-	m := newcomer(t, cluster.Alone(), nil)
-	m.book.writing <- struct{}{}
-	defer func() { <-m.book.writing }()
+func TestRequireFormatLevel_HonorsContextWhileDiskHangs(t *testing.T) {
+	m := newTestMembership(t, cluster.Alone(), nil)
+	m.ids.writing <- struct{}{}
+	defer func() { <-m.ids.writing }()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := m.Use(ctx, 1); !errors.Is(err, context.Canceled) {

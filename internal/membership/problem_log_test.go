@@ -13,12 +13,12 @@ import (
 
 // A silence that lasts is told again every hour. A process that was stopped itself does not
 // take the others for silent.
-func TestSilences(t *testing.T) {
+func TestProblemLog_RemindsHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		s, heard := newSilences(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true})), time.Now()
+		s, heard := newProblemLog(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true})), time.Now()
 		look := func() {
-			s.look("disk", time.Since(heard), "member is not responding", "member is responding again", "id", "a")
+			s.observe("disk", time.Since(heard), "member is not responding", "member is responding again", "id", "a")
 		}
 		for range 3 * 60 * 12 {
 			look()
@@ -42,21 +42,21 @@ func TestSilences(t *testing.T) {
 }
 
 // G1: silence costs nobody a vote. A server that has none is forgotten after an hour.
-func TestMembership_StaysAway(t *testing.T) {
+func TestIsAbandoned_OnlyStandbysAfterAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		m := &Membership{began: began, heard: map[string]time.Time{"b": began}}
+		m := &Membership{startedAt: began, lastHeard: map[string]time.Time{"b": began}}
 		looks := func(want bool) {
 			t.Helper()
-			m.asked = time.Now()
-			if got := m.staysAway(Member{Server: Server{Disk: "b"}}); got != want {
+			m.lastFullRound = time.Now()
+			if got := m.isAbandoned(Member{Server: Server{Disk: "b"}}); got != want {
 				t.Errorf("after %v it stays away: %v, want %v", time.Since(began), got, want)
 			}
-			if m.staysAway(Member{Server: Server{Disk: "b"}, Voter: true}) {
+			if m.isAbandoned(Member{Server: Server{Disk: "b"}, Voter: true}) {
 				t.Errorf("after %v of silence a voter is forgotten", time.Since(began))
 			}
 		}
-		time.Sleep(absence - time.Second)
+		time.Sleep(absenceLimit - time.Second)
 		looks(false)
 		time.Sleep(time.Second)
 		looks(true)

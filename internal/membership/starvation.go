@@ -10,45 +10,47 @@ import (
 )
 
 const (
-	// starved is the scheduling delay from which a node warns, and a leader looks for a successor.
-	starved = 150 * time.Millisecond
-	// lighter is by which factor a successor's delay has to be lower.
-	lighter = 4
+	// starvationDelay is the scheduling delay from which a node warns, and a leader looks for a successor.
+	starvationDelay = 150 * time.Millisecond
+	// loadFactor is by which factor a successor's delay has to be lower.
+	loadFactor = 4
 )
 
 var errStarved = errors.New("starved")
 
-// stretch returns timeout with what a slow process or peer needs in addition.
-func (m *Membership) stretch(timeout time.Duration) time.Duration { return timeout + m.cfg.Lag.Extra() }
+// extendTimeout returns timeout with what a slow process or peer needs in addition.
+func (m *Membership) extendTimeout(timeout time.Duration) time.Duration {
+	return timeout + m.cfg.Lag.Extra()
+}
 
 // shedLeadership hands leadership from a starved leader to a voter that is clearly less loaded: every
 // renewal in the cluster waits for the leader's scheduler. It does so only after that has held for
 // several rounds, because a load that starts everywhere is not reported everywhere at once.
-func (m *Membership) shedLeadership(ctx context.Context, r *replica.Replica, answers map[string]Greeting) {
+func (m *Membership) shedLeadership(ctx context.Context, r *replica.Replica, responses map[string]Greeting) {
 	own, best := m.cfg.Lag.Delay(), Server{}
-	for _, g := range answers {
+	for _, g := range responses {
 		s := g.From
 		_, voter := r.Members().Has(s.Disk)
 		reports := s.Reads >= raftstore.LevelRecord // older builds report no delay
-		if voter && reports && !s.Leaving && s.Delay*lighter < own && (best.Disk == "" || s.Delay < best.Delay) {
+		if voter && reports && !s.Leaving && s.Delay*loadFactor < own && (best.Disk == "" || s.Delay < best.Delay) {
 			best = s
 		}
 	}
-	if own < starved || best.Disk == "" || !r.Serves() {
-		m.outclassed.note(nil)
+	if own < starvationDelay || best.Disk == "" || !r.Serves() {
+		m.overloaded.observe(nil)
 		return
 	}
-	if m.outclassed.note(errStarved); m.outclassed.length() >= 2*greetPause {
-		m.outclassed.note(nil)
+	if m.overloaded.observe(errStarved); m.overloaded.duration() >= 2*probeInterval {
+		m.overloaded.observe(nil)
 		m.log.Info("transferring leadership to a less loaded voter", "to", best.Node, "scheduling_delay", own.Round(time.Millisecond))
-		m.try("transfer leadership", r.Yield(ctx, r.Stats().Term, best.Disk))
+		m.logRetryable("transfer leadership", r.Yield(ctx, r.Stats().Term, best.Disk))
 	}
 }
 
 // warnOfStarvation logs, at most once an hour, that the service leaves this node too little CPU.
-func (s *silences) warnOfStarvation(delay time.Duration) {
-	if delay >= starved && (s.starved.IsZero() || time.Since(s.starved) >= remindAfter) {
-		s.starved = time.Now()
+func (s *problemLog) warnOfStarvation(delay time.Duration) {
+	if delay >= starvationDelay && (s.starvationLoggedAt.IsZero() || time.Since(s.starvationLoggedAt) >= reminderInterval) {
+		s.starvationLoggedAt = time.Now()
 		s.log.Warn("CPU starvation: the scheduling delay is high, so timeouts are extended and leases may be lost; "+
 			"run fewer compute-bound goroutines, raise the CPU limit or use a longer TTL", "scheduling_delay", delay.Round(time.Millisecond))
 	}

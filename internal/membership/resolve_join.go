@@ -7,16 +7,16 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// join asks the member at Config.Join for its cluster, once. It never forms a cluster, so it cannot
+// resolveFromJoinAddress asks the member at Config.Join for its cluster, once. It never forms a cluster, so it cannot
 // cause a second one. A cluster with a record is refused: this node might lead it one day without
 // keeping the record up to date.
-func (m *Membership) join(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+func (m *Membership) resolveFromJoinAddress(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	addr := m.cfg.Join
-	answers := m.greet(ctx, []string{addr})
-	if err := m.checkCopy(ctx, answers); err != nil {
+	responses := m.probe(ctx, []string{addr})
+	if err := m.checkCopy(ctx, responses); err != nil {
 		return id, false, err
 	}
-	switch g, answered := answers[addr]; {
+	switch g, answered := responses[addr]; {
 	case !answered:
 		m.waitFor(fmt.Sprintf("no other node answers at the join address %s", addr))
 	case g.Cluster == "" || g.Joins:
@@ -25,7 +25,7 @@ func (m *Membership) join(ctx context.Context, id raftstore.Identity) (raftstore
 		return id, false, fmt.Errorf("%w: node %q at the join address %s belongs to a cluster that uses a registry: "+
 			"give this node the same Cluster (--cluster) instead of Join", ErrFounders, g.From.Node, addr)
 	default:
-		return adopt(id, g), true, nil
+		return asJoiner(id, g), true, nil
 	}
 	return id, false, nil
 }

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	greetTimeout = time.Second           // of a round of greetings
-	briefWait    = 50 * time.Millisecond // for an answer that a round can do without
-	callerTime   = 10 * time.Second      // for which an address is greeted in turn
-	maxCallers   = 64                    // addresses that are: anybody can name some
+	probeTimeout    = time.Second           // of a round of greetings
+	stragglerWait   = 50 * time.Millisecond // for an answer that a round can do without
+	callerRetention = 10 * time.Second      // for which an address is greeted in turn
+	maxCallers      = 64                    // addresses that are: anybody can name some
 	// A round greets so many addresses at once, and then one in each greetGap: a hundred connections
 	// at once would hold up renewals (G8).
-	greetAtOnce = 16
-	greetGap    = time.Millisecond
+	probeBurst = 16
+	probeGap   = time.Millisecond
 )
 
 // Calls are what a node asks others about membership.
@@ -74,15 +74,15 @@ type Greeting struct {
 // address counts. A later process of a member is asked for that at once, before it has its
 // answer: if its disk is set back to an older copy one day, the others have to know (G5).
 func (m *Membership) Greet(probe Probe) Greeting {
-	id, from, cluster, members, settings := m.book.identity(), probe.From, probe.Cluster, m.Members(), m.settings()
+	id, from, cluster, members, settings := m.ids.identity(), probe.From, probe.Cluster, m.Members(), m.settings()
 	g := Greeting{
-		From: m.me(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: members,
-		Joins: id.Cluster != "" && !id.Member, Process: m.process, Uses: id.Uses, Settings: &settings, Warnings: m.ownWarnings(),
+		From: m.describe(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: members,
+		Joins: id.Cluster != "" && !id.Member, Process: m.processID, Uses: id.Uses, Settings: &settings, Warnings: m.ownWarnings(),
 	}
-	if r := m.part(); r != nil {
+	if r := m.currentReplica(); r != nil {
 		g.Leads, g.Led, g.Term = r.Serves(), r.Leader() != "", r.Stats().Term
 		member, _ := r.Members().Has(from.Disk)
-		g.Standby = g.Leads && member && m.isComplete()
+		g.Standby = g.Leads && member && m.isConverged()
 	}
 	if id.Cluster == "" {
 		m.noticeFounder(probe)
@@ -90,16 +90,16 @@ func (m *Membership) Greet(probe Probe) Greeting {
 	if cluster == "" { // a later process of a member may be elsewhere
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		g.Caller = m.reached[from.Disk]
+		g.Caller = m.founderAddresses[from.Disk]
 		return g
 	}
 	if cluster != id.Cluster {
 		return g
 	}
 	if from.Address != "" && from.Incarnation > id.Servers[from.Disk].Incarnation {
-		m.ask(from.Address)
+		m.probeBack(from.Address)
 	}
-	if probe.Digest == digestOf(members) {
+	if probe.Digest == digestMembers(members) {
 		g.Members, g.SameMembers = nil, true
 	}
 	i := slices.IndexFunc(members, func(s Member) bool { return s.Disk == from.Disk })
@@ -108,38 +108,38 @@ func (m *Membership) Greet(probe Probe) Greeting {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	g.Callers = recent(m.callers)
+	g.Callers = recentAddresses(m.callers)
 	if i < 0 || members[i].Address != from.Address {
-		note(m.callers, from.Address)
+		rememberAddress(m.callers, from.Address)
 	} else {
 		delete(m.callers, from.Address) // or all standbys would greet a new one
 	}
 	if !from.Leaving {
 		delete(m.doubtful, from.Address)
 	}
-	m.changeDue = m.changeDue || from.Leaving || i < 0 || !members[i].Voter && !m.complete
+	m.changeDue = m.changeDue || from.Leaving || i < 0 || !members[i].Voter && !m.converged
 	if g.Leads {
-		m.hurry()
+		m.wakeIfDue()
 	}
 	return g
 }
 
-// ask learns which server of this cluster is at address. It does not name the cluster, or
+// probeBack learns which server of this cluster is at address. It does not name the cluster, or
 // it would be asked in turn.
-func (m *Membership) ask(address string) {
-	ctx, cancel := context.WithTimeout(context.Background(), m.stretch(greetTimeout)/2)
+func (m *Membership) probeBack(address string) {
+	ctx, cancel := context.WithTimeout(context.Background(), m.extendTimeout(probeTimeout)/2)
 	defer cancel()
 	if g, err := m.cfg.Calls.Hello(ctx, address, Probe{}); err == nil && g.Cluster == m.Cluster() {
-		m.hear(g.From.Disk)
-		m.learn(ownWord(g, address))
+		m.recordResponse(g.From.Disk)
+		m.learn(selfReport(g, address))
 	}
 }
 
-// hear notes that a server has responded.
-func (m *Membership) hear(disk string) {
+// recordResponse notes that a server has responded.
+func (m *Membership) recordResponse(serverID string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.heard[disk] = time.Now()
+	m.lastHeard[serverID] = time.Now()
 }
 
 // Leaderless reports whether other members or founders are there and none of them serves as leader or follows one.
@@ -149,20 +149,20 @@ func (m *Membership) Leaderless() bool {
 	return m.leaderless
 }
 
-func (m *Membership) isComplete() bool {
+func (m *Membership) isConverged() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.complete
+	return m.converged
 }
 
 // learn takes over what members say of themselves, and what others say of them.
-func (m *Membership) learn(servers ...report) {
+func (m *Membership) learn(servers ...serverReport) {
 	members := map[string]bool{}
 	for _, s := range m.Members() {
 		members[s.Disk] = true
 	}
 	if len(members) > 0 { // else this server has still to join
-		servers = slices.DeleteFunc(servers, func(s report) bool { return !members[s.Disk] })
+		servers = slices.DeleteFunc(servers, func(s serverReport) bool { return !members[s.Disk] })
 	}
 	for i, s := range servers {
 		if known := m.Node(s.Disk); known != "" && known != s.Node && m.certified() {
@@ -172,27 +172,27 @@ func (m *Membership) learn(servers ...report) {
 	m.mu.Lock()
 	for _, s := range servers {
 		m.committed[s.Disk] = max(m.committed[s.Disk], s.Committed)
-		if s.own {
+		if s.firstHand {
 			m.problems[s.Disk] = s.Problem
 		}
 	}
 	m.mu.Unlock()
-	m.try("store member addresses", m.book.learn(servers...))
+	m.logRetryable("store member addresses", m.ids.learn(servers...))
 }
 
-// ownWord returns what the sender of g, which answered at addr, says about itself.
-func ownWord(g Greeting, addr string) report {
+// selfReport returns what the sender of g, which answered at addr, says about itself.
+func selfReport(g Greeting, addr string) serverReport {
 	g.From.Address = cmp.Or(g.From.Address, addr)
-	return report{Server: g.From, own: true}
+	return serverReport{Server: g.From, firstHand: true}
 }
 
-// isDenied notes why the node at addr does not talk to this one, if it does not.
-func (m *Membership) isDenied(addr string, err error) {
+// recordAuthResult notes why the node at addr does not talk to this one, if it does not.
+func (m *Membership) recordAuthResult(addr string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if why, ok := errors.AsType[*secure.DeniedError](err); ok {
-		m.denied[addr] = why.Reason
+		m.authFailures[addr] = why.Reason
 	} else {
-		delete(m.denied, addr)
+		delete(m.authFailures, addr)
 	}
 }

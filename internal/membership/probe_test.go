@@ -11,14 +11,14 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// timedTown counts greetings by when they are sent.
-type timedTown struct {
-	town
+// timedPeers counts greetings by when they are sent.
+type timedPeers struct {
+	fakePeers
 	mu sync.Mutex
 	at map[time.Time]int
 }
 
-func (t *timedTown) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
+func (t *timedPeers) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.at[time.Now()]++
@@ -26,8 +26,8 @@ func (t *timedTown) Hello(_ context.Context, address string, _ Probe) (Greeting,
 }
 
 // G8: anybody can name addresses. They are not all greeted at once, yet a round reaches as many as there may be.
-func TestGreet_SpreadsALongRound(t *testing.T) {
-	m, others := newcomer(t, cluster.Founders("a:7400"), nil), &timedTown{at: map[time.Time]int{}}
+func TestProbe_PacesLongRound(t *testing.T) {
+	m, others := newTestMembership(t, cluster.Founders("a:7400"), nil), &timedPeers{at: map[time.Time]int{}}
 	m.cfg.Calls = others
 	synctest.Test(t, func(t *testing.T) {
 		addresses := make([]string, maxServers+2*maxCallers)
@@ -35,11 +35,11 @@ func TestGreet_SpreadsALongRound(t *testing.T) {
 			addresses[i] = fmt.Sprintf("host%d:7400", i)
 		}
 		began := time.Now()
-		answers := m.greet(t.Context(), addresses)
-		if took := time.Since(began); len(answers) != len(addresses) || took > greetTimeout/2 {
-			t.Errorf("%d of %d answers after %v", len(answers), len(addresses), took)
+		responses := m.probe(t.Context(), addresses)
+		if took := time.Since(began); len(responses) != len(addresses) || took > probeTimeout/2 {
+			t.Errorf("%d of %d answers after %v", len(responses), len(addresses), took)
 		}
-		if others.at[began] != greetAtOnce || len(others.at) != 1+len(addresses)-greetAtOnce {
+		if others.at[began] != probeBurst || len(others.at) != 1+len(addresses)-probeBurst {
 			t.Errorf("%d greetings at once, and %d later times", others.at[began], len(others.at)-1)
 		}
 	})
