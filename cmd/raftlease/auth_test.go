@@ -3,14 +3,12 @@ package main
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
@@ -101,42 +99,5 @@ func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 	}
 	if res, err := http.Get("http://" + page + "/"); err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
 		t.Errorf("GET the status page from localhost: %v, %v", res, err)
-	}
-}
-
-// Visitors of the status page are not authenticated, so with access rules only localhost may see it.
-func TestLocalhostOnly_RejectsOtherHosts(t *testing.T) {
-	h := localhostOnly(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
-	for _, c := range []struct {
-		from, host string
-		code       int
-	}{
-		{"127.0.0.1:5", "127.0.0.1:7480", http.StatusNoContent},
-		{"127.0.0.1:5", "localhost", http.StatusNoContent},
-		{"[::1]:5", "[::1]:7480", http.StatusNoContent},
-		{"10.0.0.7:5", "127.0.0.1:7480", http.StatusForbidden},
-		{"", "localhost", http.StatusForbidden},
-		{"127.0.0.1:5", "web.example:7480", http.StatusForbidden}, // DNS rebinding
-		{"127.0.0.1:5", "web.example", http.StatusForbidden},
-	} {
-		r := httptest.NewRequest("GET", "/", nil)
-		r.RemoteAddr, r.Host = c.from, c.host
-		response := httptest.NewRecorder()
-		if h.ServeHTTP(response, r); response.Code != c.code {
-			t.Errorf("from %q to %q: got %d, want %d", c.from, c.host, response.Code, c.code)
-		}
-	}
-}
-
-func TestStatus_DifferentRules(t *testing.T) {
-	member := func(id, rules string) memberReport {
-		return memberReport{client.Member{ID: id}, memberResponse{Status: &client.Status{Rules: rules}}}
-	}
-	if got := describeRuleProblems([]memberReport{member("a", "1f"), member("b", "1f"), {Member: client.Member{ID: "c"}}}); got != "" {
-		t.Errorf("the same rules: %s", got)
-	}
-	want := "warning: the members have different access rules; use the same file on all of them (c: none; a, b: 1f)\n"
-	if got := describeRuleProblems([]memberReport{member("a", "1f"), member("b", "1f"), member("c", "")}); got != want {
-		t.Errorf("got %s", got)
 	}
 }

@@ -135,3 +135,17 @@ func normalizeSlot(text string) (string, error) {
 	}
 	return strings.ReplaceAll(strings.Replace(input.Value(text), " ", "T", 1), " ", ""), nil
 }
+
+// checkExclusiveFlags rejects a command line that sets more than one of the named flags.
+func checkExclusiveFlags(cmd *cobra.Command, names ...string) error {
+	var set []string
+	for _, name := range names {
+		if cmd.Flags().Changed(name) {
+			set = append(set, "--"+name)
+		}
+	}
+	if len(set) > 1 {
+		return usageError{fmt.Errorf("%s cannot be used together", strings.Join(set, " and "))}
+	}
+	return nil
+}

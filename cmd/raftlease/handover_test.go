@@ -22,3 +22,11 @@ func TestHandover_ExplainsAFreeLease(t *testing.T) {
 	runCLI(t, env, "cluster", "break", "nightly", "--yes").want(t, exitFailed, `lease "nightly" is free`)
 	runCLI(t, env, "handover", "unknown", "--to", "b").want(t, exitFailed, "not found", "raftlease ls")
 }
+
+func TestCommand_HandoverThatTimesOut(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
+	mustAcquire(t, env, "job", "x")
+	addWaiter(t, env, "job", "y")
+	runCLI(t, env, "handover", "job", "--to", "y", "--wait", "2s").want(t, exitUnknown, "no release was reported within 2s")
+}

@@ -204,3 +204,15 @@ func TestCommand_Node(t *testing.T) {
 		t.Errorf("node after SIGTERM: %v\n%s", err, logs.String())
 	}
 }
+
+// waitUntil polls done until it returns true.
+func waitUntil(t testing.TB, done func() bool) {
+	t.Helper()
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(hangTimeout); !done(); <-tick.C {
+		if time.Now().After(end) {
+			t.Fatalf("not within %v", hangTimeout)
+		}
+	}
+}

@@ -27,20 +27,6 @@ const (
 	abandonDelay  = time.Second      // from a signal to the exit of a run that is still waiting
 )
 
-// runOptions are the flags of the run command.
-type runOptions struct {
-	job          lease.Job
-	grace        time.Duration
-	maxRunTime   time.Duration
-	onLost       string
-	once         slotFlag
-	cron         cronOptions
-	shards       int // the number of shards, each with its own program; 0 runs a single program
-	conflictCode int // the exit code when another owner holds the lease
-
-	responseTimeout time.Duration // for the store's first response; 0 means no limit
-}
-
 func (c *cli) runCommand() *cobra.Command {
 	o := runOptions{job: lease.Job{Require: lease.Exclusive, Logger: slog.New(slog.DiscardHandler)}} // see showHoldEvent
 	cmd := &cobra.Command{
@@ -151,64 +137,6 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	flags.StringVar(&o.onLost, "on-lost", "", "program and arguments, separated by spaces, to run after the lease is lost and CMD has ended")
 	flags.IntVar(&o.conflictCode, "conflict-exit-code", exitHeld, "exit code when another owner holds the lease; 0 also suppresses the message")
 	return cmd
-}
-
-// parseArgs takes the lease name from args, checks which flags are combined, and returns the program's argv.
-func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) (argv []string, err error) {
-	if err := o.cron.parse(cmd); err != nil {
-		return nil, err
-	}
-	if cmd.Flags().Changed("shards") || cmd.Flags().Changed("count") {
-		return args, o.checkShards(cmd, args)
-	}
-	if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-		return nil, usageError{errors.New("expected one lease name, then --, then the program: raftlease run NAME -- CMD [ARG…]")}
-	}
-	if o.job.UntilSuccess && !o.once.given() {
-		return nil, usageError{errors.New("--until-success requires --once, such as --once 24h")}
-	}
-	o.job.Name = args[0]
-	return args[1:], cmp.Or(checkExclusiveFlags(cmd, "wait", "no-wait"), checkExclusiveFlags(cmd, "slots", "once"))
-}
-
-// validate checks the options and looks up the programs, before any lease is acquired. It also sets the margin.
-func (o *runOptions) validate(argv []string) error {
-	var f lease.Faults
-	f.Name(o.job.Name)
-	f.TTL(o.job.TTL, anyTTL)
-	f.NotNegative("wait", o.job.MaxWait)
-	if o.job.Slots < 0 || o.job.Slots > lease.MaxSlots {
-		f.Add("slots", o.job.Slots, fmt.Sprintf("0 to %d", lease.MaxSlots))
-	}
-	f.NotNegative("at-least", o.job.AtLeast)
-	f.NotNegative("max", o.maxRunTime)
-	f.NotNegative("grace", o.grace)
-	if o.conflictCode < 0 || o.conflictCode > 255 {
-		f.Add("conflict-exit-code", o.conflictCode, "0 to 255")
-	}
-	if o.job.Owner != "" {
-		f.Owner(o.job.Owner)
-	}
-	if err := f.Err(); err != nil {
-		return err
-	}
-	// The margin is the time in which the program is stopped.
-	o.job.Margin = min(max(o.grace*3/2, o.job.TTL/10), o.job.TTL/3)
-	if o.cron.given {
-		if err := o.checkCron(); err != nil {
-			return err
-		}
-	}
-	programs := argv[:1:1]
-	if onLost := strings.Fields(o.onLost); len(onLost) > 0 {
-		programs = append(programs, onLost[0])
-	}
-	for _, command := range programs {
-		if _, err := exec.LookPath(command); err != nil && !errors.Is(err, exec.ErrDot) {
-			return startError(err)
-		}
-	}
-	return nil
 }
 
 // startError adds the exit code that a shell would use to the error of a program that could not be started.

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,112 +11,6 @@ import (
 
 	"github.com/raftlease/raftlease/test/loopback"
 )
-
-// cliProcess is a raftlease command that runs as a separate process.
-type cliProcess struct {
-	t      testing.TB
-	cmd    *exec.Cmd
-	lines  chan string // the lines of stdout
-	stderr strings.Builder
-}
-
-// startCLI starts a raftlease command line as a process.
-func startCLI(t testing.TB, args ...string) *cliProcess {
-	t.Helper()
-	r := &cliProcess{t: t, cmd: newProcess(t, args...), lines: make(chan string, 100)}
-	out, err := r.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.cmd.Stderr = &r.stderr
-	if err := r.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { // runs until every process has closed stdout
-		defer close(r.lines)
-		for s := bufio.NewScanner(out); s.Scan(); {
-			r.lines <- s.Text()
-		}
-	}()
-	return r
-}
-
-// readLine waits for the next line of stdout. It returns "" when stdout is closed.
-func (r *cliProcess) readLine() string {
-	r.t.Helper()
-	select {
-	case l := <-r.lines:
-		return l
-	case <-time.After(hangTimeout):
-		r.t.Fatal("no line on stdout")
-		return ""
-	}
-}
-
-// wantLine checks the next line of stdout.
-func (r *cliProcess) wantLine(want string) {
-	r.t.Helper()
-	if got := r.readLine(); got != want {
-		r.t.Errorf("stdout has %q, want %q", got, want)
-	}
-}
-
-// readPID reads a PID from the next line of stdout. That process is killed when the test ends.
-func (r *cliProcess) readPID() int {
-	r.t.Helper()
-	pid, err := strconv.Atoi(r.readLine())
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() {
-		if isAlive(pid) {
-			_ = syscall.Kill(pid, syscall.SIGKILL)
-		}
-	})
-	return pid
-}
-
-func (r *cliProcess) signal(s syscall.Signal) {
-	r.t.Helper()
-	if err := r.cmd.Process.Signal(s); err != nil {
-		r.t.Fatal(err)
-	}
-}
-
-// wantExit waits for the process to exit, and checks its exit code and stderr. A negative code stands for the
-// signal that terminated it.
-func (r *cliProcess) wantExit(code int, stderr ...string) {
-	r.t.Helper()
-	for l := range r.lines {
-		r.t.Logf("stdout: %s", l)
-	}
-	_ = r.cmd.Wait() // the exit code is checked below
-	got := r.cmd.ProcessState.ExitCode()
-	if s := r.cmd.ProcessState.Sys().(syscall.WaitStatus); s.Signaled() {
-		got = -int(s.Signal())
-	}
-	result{code: got, err: r.stderr.String()}.want(r.t, code, stderr...)
-}
-
-// isAlive reports whether a process is running. A zombie is not.
-func isAlive(pid int) bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return false
-	}
-	_, state, _ := strings.Cut(string(stat), ") ")
-	return !strings.HasPrefix(state, "Z")
-}
-
-// waitForDeath waits until the process has exited.
-func waitForDeath(t testing.TB, what string, pid int) {
-	t.Helper()
-	for end := time.Now().Add(hangTimeout); isAlive(pid); <-time.After(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s still runs", what)
-		}
-	}
-}
 
 // stubbornScript starts a child process and prints its PID. Neither of them exits on SIGTERM.
 const stubbornScript = `trap 'echo term' TERM; (trap '' TERM; exec sleep 1000) & echo $!; while :; do sleep 0.02; done`
@@ -339,26 +230,4 @@ func TestRun_HandsOver(t *testing.T) {
 	b.wantExit(128+9, `handed over to "c/`)
 	c.wantLine("begins")
 	c.wantExit(0)
-}
-
-func TestWatch_PrintsOneLinePerEvent(t *testing.T) {
-	t.Parallel()
-	addr := openSingleNode(t)
-	env := map[string]string{"RAFTLEASE_ADDR": addr}
-	r := startCLI(t, "watch", "--addr", addr, "-o", "json")
-	kind := func(want string) {
-		t.Helper()
-		if got := (result{out: r.readLine()}).json(t)["kind"]; got != want {
-			t.Errorf("event %v, want %s", got, want)
-		}
-	}
-	kind("synced")
-	token := mustAcquire(t, env, "job", "x")
-	kind("granted")
-	runCLI(t, env, "put", "job", "--owner", "x", "--token", token, "--data", "two\nlines").want(t, exitOK)
-	kind("data")
-	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
-	kind("released")
-	r.signal(syscall.SIGINT)
-	r.wantExit(exitOK)
 }

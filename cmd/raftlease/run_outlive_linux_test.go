@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,29 +15,6 @@ setsid sh -c 'echo $$; exec sleep 1000' &
 sleep 0.1
 (setsid sh -c '(echo $(exec sh -c "echo \$PPID"); exec sleep 1000) &' &)
 exec sleep 1000`
-
-// childOf returns the PID of a child of the process parent. The child of a run command is its keeper.
-func childOf(t testing.TB, parent int) int {
-	t.Helper()
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range entries {
-		stat, err := os.ReadFile("/proc/" + e.Name() + "/stat")
-		var pid, ppid int
-		var state string
-		if _, after, ok := strings.Cut(string(stat), ") "); err == nil && ok {
-			fmt.Sscan(after, &state, &ppid)
-			fmt.Sscan(e.Name(), &pid)
-		}
-		if pid > 0 && ppid == parent {
-			return pid
-		}
-	}
-	t.Fatalf("process %d has no child", parent)
-	return 0
-}
 
 // Whatever happens to the command's processes, all of the program has exited when another owner gets the lease.
 func TestRun_NothingOutlivesTheLease(t *testing.T) {

@@ -10,18 +10,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/lease"
 )
-
-// statusTimeout is how long one member may take to report its status.
-const statusTimeout = 3 * time.Second
 
 func (c *cli) statusCommand() *cobra.Command {
 	var allLimits bool
@@ -71,138 +65,6 @@ Its field silent is how many milliseconds the member has been unreachable.`,
 	}
 	cmd.Flags().BoolVar(&allLimits, "limits", false, "list all limits and their usage")
 	return cmd
-}
-
-// survey holds the members' responses to a status request, by address.
-type survey struct {
-	status map[string]client.Status
-	errs   map[string]error
-}
-
-// surveyMembers requests the status from addrs, and from every member that the responses list.
-func surveyMembers(ctx context.Context, backend *client.Client, addrs []string) survey {
-	s := survey{status: map[string]client.Status{}, errs: map[string]error{}}
-	for len(addrs) > 0 {
-		s.query(ctx, backend, addrs)
-		addrs = nil
-		for _, st := range s.status {
-			for _, m := range st.Members {
-				_, answered := s.statusOf(st.Cluster, m)
-				if !answered && s.errs[m.Address] == nil && !slices.Contains(addrs, m.Address) {
-					addrs = append(addrs, m.Address)
-				}
-			}
-		}
-	}
-	return s
-}
-
-// statusOf returns the status of the node at the address of m, a member of the given cluster. The node may have
-// responded at another address, such as the local end of a port forward.
-func (s survey) statusOf(clusterID string, m client.Member) (client.Status, bool) {
-	for _, st := range s.status {
-		if st.ID == m.ID && st.Address == m.Address && st.Cluster == clusterID {
-			return st, true
-		}
-	}
-	st, ok := s.status[m.Address]
-	return st, ok
-}
-
-func (s *survey) query(ctx context.Context, backend *client.Client, addrs []string) {
-	ctx, cancel := context.WithTimeoutCause(ctx, statusTimeout, fmt.Errorf("timed out after %v", statusTimeout))
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, addr := range addrs {
-		wg.Go(func() {
-			st, err := backend.Status(ctx, addr)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				s.errs[addr] = err
-			} else {
-				s.status[addr] = st
-			}
-		})
-	}
-	wg.Wait()
-}
-
-// best returns the leader's status, or else that of the most up-to-date member, with the warnings of all
-// members.
-func (s survey) best() client.Status {
-	rank := func(st client.Status) int {
-		switch st.Leader {
-		case "":
-			return 0
-		case st.ID:
-			return 2
-		}
-		return 1
-	}
-	var all []client.Status
-	for _, addr := range slices.Sorted(maps.Keys(s.status)) {
-		all = append(all, s.status[addr])
-	}
-	best := slices.MaxFunc(all, func(a, b client.Status) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Term, b.Term), cmp.Compare(a.AppliedIndex, b.AppliedIndex))
-	})
-	best.Members = slices.SortedFunc(slices.Values(best.Members), func(a, b client.Member) int {
-		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Server, b.Server))
-	})
-	best.Warnings = slices.Clone(best.Warnings)
-	for _, st := range all {
-		for _, w := range st.Warnings {
-			known := slices.ContainsFunc(best.Warnings, func(k cluster.Warning) bool {
-				return k.Kind == w.Kind && (k.Node == w.Node || w.Kind == cluster.WarningSettings)
-			})
-			if !known && st.Cluster == best.Cluster {
-				best.Warnings = append(best.Warnings, w)
-			}
-		}
-	}
-	return best
-}
-
-// memberReport is a member together with its own status.
-type memberReport struct {
-	client.Member
-	memberResponse
-}
-
-// memberResponse is a member's own status, or the reason why it is missing.
-type memberResponse struct {
-	Status *client.Status `json:"status,omitempty"`
-	Error  string         `json:"error,omitempty"`
-}
-
-// MarshalJSON implements json.Marshaler.
-func (s memberReport) MarshalJSON() ([]byte, error) { return mergeJSON(s.Member, s.memberResponse) }
-
-// members returns the members that best lists, and any other nodes that responded.
-func (s survey) members(best client.Status) []memberReport {
-	var all []memberReport
-	listed := map[string]bool{}
-	for _, m := range best.Members {
-		listed[m.ID] = true
-		report := memberReport{Member: m}
-		if st, ok := s.statusOf(best.Cluster, m); ok && st.ID == m.ID {
-			report.Status = &st
-		} else if ok {
-			report.Error = fmt.Sprintf("a different node, %q, responds at its address", st.ID)
-		} else {
-			report.Error = shortError(s.errs[m.Address])
-		}
-		all = append(all, report)
-	}
-	for _, addr := range slices.Sorted(maps.Keys(s.status)) {
-		if st := s.status[addr]; !listed[st.ID] {
-			listed[st.ID] = true
-			all = append(all, memberReport{client.Member{ID: st.ID, Address: st.Address}, memberResponse{Status: &st}})
-		}
-	}
-	return all
 }
 
 // writeLimits lists the limits of which a member has used 80% or more. With all, it adds a table

@@ -1,35 +1,33 @@
 package main
 
 import (
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Through "kubectl port-forward", a member responds at another address than its own.
-func TestSurvey_MemberAtAForwardedAddress(t *testing.T) {
-	members := []client.Member{{ID: "a", Address: "10.0.0.1:7400"}, {ID: "b", Address: "10.0.0.2:7400"}}
-	s := survey{status: map[string]client.Status{
-		"127.0.0.1:7400": {ID: "a", Address: "10.0.0.1:7400", Cluster: "ours", Leader: "a", Members: members},
-		"127.0.0.1:7401": {ID: "b", Address: "10.0.0.2:7400", Cluster: "another"},
-	}}
-	got := s.members(s.best())
-	if len(got) != 2 || got[0].Status == nil || got[1].Status != nil {
-		t.Errorf("got %+v, want a status of a only", got)
+func TestWriteLimits(t *testing.T) {
+	status := &client.Status{Limits: []cluster.Limit{{Of: "names", Used: 80, Most: 100}, {Of: "watches", Used: 79, Most: 100}}}
+	members := []memberReport{{Member: client.Member{ID: "a"}}, {client.Member{ID: "b"}, memberResponse{Status: status}}}
+	var near, all strings.Builder
+	writeLimits(&near, members, false)
+	writeLimits(&all, members, true)
+	if near.String() != "b is near a limit: 80 of 100 names\n" || !strings.Contains(all.String(), "b\twatches\t79\t100\n") {
+		t.Errorf("by default:\n%swith --limits:\n%s", &near, &all)
 	}
 }
 
-func TestSurvey_CollectsWarnings(t *testing.T) {
-	warning := func(kind, node string) cluster.Warning { return cluster.Warning{Kind: kind, Node: node} }
-	leaders := []cluster.Warning{warning("settings", "a"), warning("certificate", "b")}
-	s := survey{status: map[string]client.Status{
-		"a:1": {ID: "a", Leader: "a", Warnings: leaders},
-		"b:1": {ID: "b", Leader: "a", Warnings: []cluster.Warning{warning("settings", "b"), warning("certificate", "b"), warning("rules", "b")}},
-		"c:1": {ID: "c", Cluster: "another", Warnings: []cluster.Warning{warning("registry", "c")}},
-	}}
-	if got, want := s.best().Warnings, append(leaders, warning("rules", "b")); !slices.Equal(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
+func TestStatus_DifferentRules(t *testing.T) {
+	member := func(id, rules string) memberReport {
+		return memberReport{client.Member{ID: id}, memberResponse{Status: &client.Status{Rules: rules}}}
+	}
+	if got := describeRuleProblems([]memberReport{member("a", "1f"), member("b", "1f"), {Member: client.Member{ID: "c"}}}); got != "" {
+		t.Errorf("the same rules: %s", got)
+	}
+	want := "warning: the members have different access rules; use the same file on all of them (c: none; a, b: 1f)\n"
+	if got := describeRuleProblems([]memberReport{member("a", "1f"), member("b", "1f"), member("c", "")}); got != want {
+		t.Errorf("got %s", got)
 	}
 }

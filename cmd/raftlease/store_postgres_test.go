@@ -81,15 +81,3 @@ func (c *countingStore) Acquire(ctx context.Context, name, owner string, ttl tim
 	defer c.acquires.Add(1)
 	return c.tableStore.Acquire(ctx, name, owner, ttl)
 }
-
-// waitUntil polls done until it returns true.
-func waitUntil(t testing.TB, done func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(hangTimeout); !done(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v", hangTimeout)
-		}
-	}
-}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"strings"
 	"testing"
 )
 
@@ -36,44 +35,4 @@ func TestCommand_Typos(t *testing.T) {
 	runCLI(t, env, "release", "y", "--owner", "a", "--token", token).want(t, exitLost)
 	runCLI(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitOK)
 	runCLI(t, env, "release", "x", "--owner", "a", "--token", token).want(t, exitLost)
-}
-
-// Removing a mistyped ID must not report success.
-func TestClusterRemove_RejectsUnknownMember(t *testing.T) {
-	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
-	runCLI(t, env, "cluster", "remove", "b").want(t, exitFailed, `"b" is not a member`, "cluster status")
-	runCLI(t, env, "cluster", "remove", "a").want(t, exitUsage, "other than the last voter")
-}
-
-func TestCommand_Completion(t *testing.T) {
-	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
-	runCLI(t, env, "acquire", "reports/nightly", "--owner", "host-1", "--ttl", "1h").want(t, exitOK)
-	runCLI(t, env, "acquire", "orders/shard/07", "--owner", "host-1", "--ttl", "1h").want(t, exitOK)
-	addWaiter(t, env, "reports/nightly", "host-2")
-	for want, args := range map[string][]string{
-		"reports/nightly": {"get", "rep"},
-		"host-1":          {"release", "reports/nightly", "--owner", ""},
-		"host-2":          {"run", "reports/nightly", "--owner", ""},
-		"host-2\n:":       {"handover", "reports/nightly", "--to", ""},
-		"orders\n":        {"run", "--shards", "or"},
-		"a\n":             {"cluster", "transfer", ""},
-		"json":            {"ls", "--output", ""},
-		"debug":           {"node", "--log-level", ""},
-	} {
-		if got := runCLI(t, env, append([]string{"__complete"}, args...)...).want(t, exitOK).out; !strings.Contains(got, want) {
-			t.Errorf("%v completes to %q, want %q", args, got, want)
-		}
-	}
-}
-
-func TestCommand_GetRaw(t *testing.T) {
-	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
-	runCLI(t, env, "put", "x", "--owner", "a", "--token", mustAcquire(t, env, "x", "a"), "--data", "row\t7\n\x00").want(t, exitOK)
-	if got := runCLI(t, env, "get", "x", "--raw").want(t, exitOK).out; got != "row\t7\n\x00" {
-		t.Errorf("got %q", got)
-	}
-	runCLI(t, env, "list").want(t, exitOK)
-	runCLI(t, env, "status").want(t, exitOK)
 }

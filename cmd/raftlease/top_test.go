@@ -58,3 +58,17 @@ func TestTopFrame_FitsScreen(t *testing.T) {
 		t.Errorf("%d lines on a screen of 3", len(lines))
 	}
 }
+
+func TestTopFrame_KeepsTokensWholeAt80Columns(t *testing.T) {
+	const owner = "payments-7d9f8b6c5d-x2k4q/4711/ABCDEFGH/IJKLMNOP"
+	p := topFrame{members: survey{status: map[string]client.Status{"x": {ID: "a", Leader: "a"}}}}
+	p.leases = []lease.Record{{Name: "billing/invoices/europe-west/shard/12", Owner: owner, Token: lease.MaxToken}}
+	p.waiters = map[string][]lease.Waiting{p.leases[0].Name: {{Owner: owner}}}
+	p.ended = []lease.Holding{{Name: p.leases[0].Name, Owner: owner, Token: lease.MaxToken, End: "released", Outcome: lease.OutcomeFailed}}
+	screen := p.render(80, 24)
+	for want, n := range map[string]int{fmt.Sprint(lease.MaxToken): 2, "rd/12": 2, "/4711…": 3, "failed": 1} {
+		if strings.Count(screen, want) != n {
+			t.Errorf("want %q %d times:\n%s", want, n, screen)
+		}
+	}
+}
