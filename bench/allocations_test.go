@@ -18,7 +18,8 @@ func TestAllocations(t *testing.T) {
 			for try := 0; try < 20 && lowest > limit; try++ {
 				lowest = min(lowest, count())
 			}
-			if t.Logf("%s, %s: %v allocations", path, what, lowest); lowest > limit {
+			t.Logf("%s, %s: %v allocations", path, what, lowest)
+			if lowest > limit {
 				t.Errorf("want at most %v", limit)
 			}
 		}

@@ -54,7 +54,10 @@ func BenchmarkNode_HandOver(b *testing.B) {
 		b.ReportMetric(float64(leader.Status().CommitIndex-commits)/float64(b.N), "commits/op")
 		b.StopTimer()
 		cancel()
-		go func() { waiters.Wait(); close(granted) }()
+		go func() {
+			waiters.Wait()
+			close(granted)
+		}()
 		// Waiters may be granted the lease before they notice the cancellation.
 		for held := true; held; g, held = <-granted {
 			if err := leader.Release(nodetest.Context(b), g); err != nil {

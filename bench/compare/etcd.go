@@ -106,7 +106,8 @@ func startEtcd(ctx context.Context, dir string) (in instance, leader *embed.Etcd
 		c.ListenPeerUrls, c.AdvertisePeerUrls = peers, peers
 		c.ListenClientUrls, c.AdvertiseClientUrls = clients, clients
 		c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
-		if all[i], err = embed.StartEtcd(c); err != nil {
+		all[i], err = embed.StartEtcd(c)
+		if err != nil {
 			return in, nil, err
 		}
 	}

@@ -40,7 +40,8 @@ func startNATS(ctx context.Context, dir string) (in instance, err error) {
 	leads := func(s *server.Server) bool {
 		return s.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, "KV_"+bucket)
 	}
-	if l, err = waitForLeader(ctx, all, leads); err != nil {
+	l, err = waitForLeader(ctx, all, leads)
+	if err != nil {
 		return in, err
 	}
 	kv, err := openBucket(ctx, all[l])
@@ -71,7 +72,8 @@ func startNATSServers(dir string) ([]*server.Server, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all[i].Start(); !all[i].ReadyForConnections(stepTimeout) {
+		all[i].Start()
+		if !all[i].ReadyForConnections(stepTimeout) {
 			return nil, fmt.Errorf("server %s does not accept connections", name)
 		}
 	}

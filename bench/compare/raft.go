@@ -21,7 +21,8 @@ func startRaft(ctx context.Context, dir string) (in instance, err error) {
 	var founders raft.Configuration
 	for i, addr := range addrs {
 		founders.Servers = append(founders.Servers, raft.Server{ID: raft.ServerID(addr), Address: raft.ServerAddress(addr)})
-		if all[i], err = startRaftMember(dir, addr); err != nil {
+		all[i], err = startRaftMember(dir, addr)
+		if err != nil {
 			return in, err
 		}
 	}

@@ -46,7 +46,8 @@ func (t turn) spawn(ctx context.Context, stderr io.Writer) (o turnResult, err er
 	if err != nil {
 		return o, err
 	}
-	if t.Dir, err = os.MkdirTemp("", "raftlease-compare"); err != nil {
+	t.Dir, err = os.MkdirTemp("", "raftlease-compare")
+	if err != nil {
 		return o, err
 	}
 	defer os.RemoveAll(t.Dir)

@@ -67,7 +67,8 @@ func (h *histogram) latency() Latency {
 // atRank returns the midpoint of the bucket that contains the duration with the given rank, counted from 1.
 func (h *histogram) atRank(rank int64) Milliseconds {
 	for i := 0; ; i++ {
-		if rank -= h[i].Load(); rank <= 0 {
+		rank -= h[i].Load()
+		if rank <= 0 {
 			shift := max(i/steps-1, 0)
 			return InMilliseconds(time.Duration(i-shift*steps)<<shift + 1<<shift/2)
 		}

@@ -50,7 +50,8 @@ func (c Config) Validate(workers int) error {
 	if c.Names < workers {
 		f.Add("names", c.Names, "at least one for each worker")
 	}
-	if f.Prefix(c.Prefix); c.Prefix == "" {
+	f.Prefix(c.Prefix)
+	if c.Prefix == "" {
 		f.Add("prefix", c.Prefix, "a prefix that no other lease has")
 	}
 	if c.Duration <= 0 {
@@ -99,7 +100,8 @@ func Run(ctx context.Context, c Config, holders []Holder) (Result, error) {
 	for left := len(holders); left > 0; {
 		select {
 		case err := <-ended:
-			if left--; err != nil && first == nil {
+			left--
+			if err != nil && first == nil {
 				first = err
 				stop(err)
 			}

@@ -15,7 +15,8 @@ type lateStore struct {
 }
 
 func (s *lateStore) Acquire(_ context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	if s.calls++; s.calls == 1 {
+	s.calls++
+	if s.calls == 1 {
 		ttl = 0
 	}
 	return lease.NewAnchor().Grant(name, owner, 1, ttl, 0), nil

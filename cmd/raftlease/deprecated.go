@@ -53,7 +53,8 @@ func (p *peersFlag) Set(text string) error {
 	set := peersFlag{}
 	for part := range strings.SplitSeq(text, ",") {
 		id, addr, ok := strings.Cut(part, "=")
-		if id = strings.TrimSpace(id); !ok {
+		id = strings.TrimSpace(id)
+		if !ok {
 			return fmt.Errorf("%q is not id=host:port", part)
 		}
 		if _, twice := set[id]; twice {

@@ -30,7 +30,8 @@ func TestDeprecated_ClusterAddAndPromote(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if res.Body.Close(); res.StatusCode != c.want {
+		res.Body.Close()
+		if res.StatusCode != c.want {
 			t.Errorf("%s %s: status %d, want %d", c.route, c.body, res.StatusCode, c.want)
 		}
 	}

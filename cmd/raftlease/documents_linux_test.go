@@ -47,7 +47,8 @@ func TestDocuments_CommandsWork(t *testing.T) {
 				blocks = append(blocks, m[1:])
 			}
 		}
-		if found += len(blocks); len(blocks) == 0 {
+		found += len(blocks)
+		if len(blocks) == 0 {
 			continue
 		}
 		t.Run(filepath.Base(path), func(t *testing.T) {

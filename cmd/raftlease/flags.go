@@ -109,7 +109,10 @@ func normalizeArgs(cmd *cobra.Command, args []string) (err error) {
 	for i, arg := range args {
 		if i >= len(names) || names[i] != "FILE" && names[i] != "DIR" {
 			args[i] = input.Value(arg)
-		} else if args[i], err = nodeconfig.Path(arg); err != nil {
+			continue
+		}
+		args[i], err = nodeconfig.Path(arg)
+		if err != nil {
 			return fmt.Errorf("%s is %q, %w", names[i], arg, err)
 		}
 	}
@@ -117,7 +120,8 @@ func normalizeArgs(cmd *cobra.Command, args []string) (err error) {
 }
 
 func normalizeKeyword(text string) string {
-	if text = strings.ToLower(input.Value(text)); text == "warning" {
+	text = strings.ToLower(input.Value(text))
+	if text == "warning" {
 		return "warn"
 	}
 	return text

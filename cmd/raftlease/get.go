@@ -39,7 +39,8 @@ A lease that is free and has no data is not found (exit code 1).`,
 			var err error
 			if stale {
 				var member *client.Client
-				if member, err = requireCluster(backend); err == nil {
+				member, err = requireCluster(backend)
+				if err == nil {
 					r, index, err = member.GetStale(ctx, args[0])
 				}
 			} else {

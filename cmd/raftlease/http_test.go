@@ -24,7 +24,8 @@ func TestLocalhostOnly_RejectsOtherHosts(t *testing.T) {
 		r := httptest.NewRequest("GET", "/", nil)
 		r.RemoteAddr, r.Host = c.from, c.host
 		response := httptest.NewRecorder()
-		if h.ServeHTTP(response, r); response.Code != c.code {
+		h.ServeHTTP(response, r)
+		if response.Code != c.code {
 			t.Errorf("from %q to %q: got %d, want %d", c.from, c.host, response.Code, c.code)
 		}
 	}

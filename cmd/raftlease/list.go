@@ -32,7 +32,8 @@ of date.`,
 			var err error
 			if stale {
 				var member *client.Client
-				if member, err = requireCluster(backend); err == nil {
+				member, err = requireCluster(backend)
+				if err == nil {
 					records, index, err = member.ListStale(ctx, prefix)
 				}
 			} else {

@@ -19,7 +19,8 @@ func returnMemory(ctx context.Context) {
 			return
 		case <-tick:
 		}
-		if metrics.Read(samples); detector.shouldCollect(samples[0].Value.Uint64(), samples[1].Value.Uint64()) {
+		metrics.Read(samples)
+		if detector.shouldCollect(samples[0].Value.Uint64(), samples[1].Value.Uint64()) {
 			debug.FreeOSMemory()
 		}
 	}

@@ -195,7 +195,8 @@ func (p *program) stop(g lease.Grant, job *supervise.Job, exited <-chan int) int
 			return code
 		case <-kill.C:
 			p.signalJob(job, syscall.SIGKILL)
-			if killed = !p.guarded; killed { // a guard has not acted on the signal yet, so its timer stays armed
+			if !p.guarded { // a guard has not acted on the signal yet, so its timer stays armed
+				killed = true
 				job.KillIn(0)
 			}
 		case <-ticker.C:

@@ -38,7 +38,8 @@ func TestRun_NothingOutlivesTheLease(t *testing.T) {
 			var all []int
 			for range 3 {
 				pid := r.readPID()
-				if all = append(all, pid); !isAlive(pid) {
+				all = append(all, pid)
+				if !isAlive(pid) {
 					t.Fatalf("process %d exited prematurely", pid)
 				}
 			}

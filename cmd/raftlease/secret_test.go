@@ -114,7 +114,10 @@ func TestCommand_ReloadsSecretFile(t *testing.T) {
 	c := &cli{credentials: credentials{currentSecret: "old"}, streams: streams{err: &stderr}}
 	c.SecretFile = file
 	got := make(chan string)
-	stop := c.followSecretFile(t.Context(), func(s string) error { got <- s; return nil })
+	stop := c.followSecretFile(t.Context(), func(s string) error {
+		got <- s
+		return nil
+	})
 	defer stop()
 	if err := os.WriteFile(file, []byte("new old\n"), 0o600); err != nil {
 		t.Fatal(err)

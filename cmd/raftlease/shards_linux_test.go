@@ -126,7 +126,8 @@ func TestRunShards_RestartsExitedProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, runs := time.Now(), 0
 		_ = runWithRestarts(t.Context(), func() error {
-			if runs++; runs == 4 {
+			runs++
+			if runs == 4 {
 				time.Sleep(time.Hour)
 			}
 			return nil

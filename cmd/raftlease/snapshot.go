@@ -144,7 +144,8 @@ Do not use it if a majority can still be started, because that loses nothing.
 					return localError{errors.New("recovery canceled, nothing was changed; to confirm, answer y or pass --yes")}
 				}
 			}
-			if info, err = raftlease.Recover(args[0], wait); err != nil {
+			info, err = raftlease.Recover(args[0], wait)
+			if err != nil {
 				return offlineError(err)
 			}
 			return c.showNewCluster(info, args[0])

@@ -61,7 +61,8 @@ func (c *cli) save(ctx context.Context, path string) (info raftlease.SnapshotInf
 	case err == nil && !target.Mode().IsRegular():
 		return saveStream(ctx, download, func(backup []byte) error { return os.WriteFile(path, backup, 0o600) })
 	}
-	if path, err = followLinks(path); err != nil {
+	path, err = followLinks(path)
+	if err != nil {
 		return info, localError{err}
 	}
 	return saveFile(path, download)
@@ -122,7 +123,8 @@ func saveStream(ctx context.Context, download func(io.Writer) error, deliver fun
 	if err := download(&backup); err != nil {
 		return info, err
 	}
-	if info, err = raftlease.InspectSnapshot(bytes.NewReader(backup.Bytes())); err != nil {
+	info, err = raftlease.InspectSnapshot(bytes.NewReader(backup.Bytes()))
+	if err != nil {
 		return info, localError{err}
 	}
 	// Opening or writing a pipe cannot be interrupted. After a signal, the goroutine ends with the process.
@@ -157,7 +159,8 @@ func saveFile(path string, download func(io.Writer) error) (info raftlease.Snaps
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return info, localError{err}
 	}
-	if info, err = raftlease.InspectSnapshot(f); err == nil {
+	info, err = raftlease.InspectSnapshot(f)
+	if err == nil {
 		err = errors.Join(f.Close(), os.Rename(f.Name(), path))
 	}
 	if err != nil {

@@ -58,7 +58,8 @@ func TestSnapshotSave_Destinations(t *testing.T) {
 			content, _ := os.ReadFile("pipe")
 			read <- content
 		}()
-		if runCLI(t, env, "snapshot", "save", "pipe").want(t, exitOK); !t.Failed() {
+		runCLI(t, env, "snapshot", "save", "pipe").want(t, exitOK)
+		if !t.Failed() {
 			wantBackup(t, string(<-read))
 		}
 	})

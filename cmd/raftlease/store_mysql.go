@@ -82,7 +82,8 @@ func mysqlTLS(c *mysql.Config, ssl map[string]string) error {
 		if err != nil {
 			return fmt.Errorf("ssl-ca: %w", err)
 		}
-		if implied, config.RootCAs = "VERIFY_CA", x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(text) {
+		implied, config.RootCAs = "VERIFY_CA", x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(text) {
 			return fmt.Errorf("ssl-ca: %s contains no PEM certificate", file)
 		}
 	}

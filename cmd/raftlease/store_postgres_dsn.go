@@ -65,7 +65,8 @@ func parseWithHostaddr(text string) (*pgx.ConnConfig, error) {
 	config, parseErr := parsePostgres(text)
 	if parseErr != nil { // a list of ports may belong to hostaddr
 		var err error
-		if config, err = parsePostgres(withParameter(text, "port", "")); err != nil {
+		config, err = parsePostgres(withParameter(text, "port", ""))
+		if err != nil {
 			return nil, parseErr
 		}
 	}
@@ -83,7 +84,8 @@ func parseWithHostaddr(text string) (*pgx.ConnConfig, error) {
 		return nil, err
 	}
 	// pgx sets up TLS only for hosts that are not socket directories, so it needs the final names.
-	if config, err = parsePostgres(withParameter(text, "host", strings.Join(names, ","))); err != nil {
+	config, err = parsePostgres(withParameter(text, "host", strings.Join(names, ",")))
+	if err != nil {
 		return nil, err
 	}
 	delete(config.RuntimeParams, "hostaddr")

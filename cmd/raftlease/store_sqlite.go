@@ -60,12 +60,14 @@ func sqliteDSN(text string) (string, error) {
 // sqlitePath returns the file that a path, a //path or a file: URI names.
 func sqlitePath(path string) (_ string, err error) {
 	if uri, ok := strings.CutPrefix(path, "file:"); ok {
-		if path, err = url.PathUnescape(uri); err != nil {
+		path, err = url.PathUnescape(uri)
+		if err != nil {
 			return "", fmt.Errorf("in a file: URI write %% as %%25: %w", err)
 		}
 	}
 	if rest, ok := strings.CutPrefix(path, "//"); ok {
-		if path = rest; strings.HasPrefix(path, "localhost/") {
+		path = rest
+		if strings.HasPrefix(path, "localhost/") {
 			path = strings.TrimPrefix(path, "localhost")
 		}
 	}

@@ -23,7 +23,11 @@ func addWaiter(t testing.TB, env map[string]string, name, owner string) {
 		defer close(left)
 		_, _ = c.AcquireWait(ctx, name, owner, time.Minute)
 	}()
-	t.Cleanup(func() { cancel(); <-left; c.Close() })
+	t.Cleanup(func() {
+		cancel()
+		<-left
+		c.Close()
+	})
 	for !slices.Contains(strings.Fields(runCLI(t, env, "waiters", name).want(t, exitOK).out), owner) {
 		if ctx.Err() != nil {
 			t.Fatalf("%s does not wait for %s", owner, name)

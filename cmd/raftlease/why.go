@@ -68,17 +68,21 @@ func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err er
 		return nil // no member has a history yet, and a request for one would block
 	}
 	if r.canGrant() {
-		if r.live, err = backend.Get(ctx, r.name); err != nil && !errors.Is(err, lease.ErrNotFound) {
+		r.live, err = backend.Get(ctx, r.name)
+		if err != nil && !errors.Is(err, lease.ErrNotFound) {
 			return err
 		}
-		if r.waiters, err = backend.Waiters(ctx, r.name); err != nil {
+		r.waiters, err = backend.Waiters(ctx, r.name)
+		if err != nil {
 			return err
 		}
 	}
-	if r.history, err = backend.History(ctx, r.name, 0); err != nil || r.live.Held() {
+	r.history, err = backend.History(ctx, r.name, 0)
+	if err != nil || r.live.Held() {
 		return err
 	}
-	if r.parts, err = fetchJobParts(ctx, backend, r.name, r.canGrant()); errors.Is(err, lease.ErrDenied) {
+	r.parts, err = fetchJobParts(ctx, backend, r.name, r.canGrant())
+	if errors.Is(err, lease.ErrDenied) {
 		return nil // the caller may read this one lease only
 	}
 	return err

@@ -49,7 +49,10 @@ func TestLocal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { cancel(); _ = cmd.Wait() }()
+	defer func() {
+		cancel()
+		_ = cmd.Wait()
+	}()
 
 	lines := bufio.NewScanner(out)
 	started, working, exited := map[string]logLine{}, map[string]logLine{}, map[string]string{}

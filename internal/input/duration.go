@@ -77,10 +77,12 @@ func sumDurationParts(text string) (total time.Duration, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if total += d; total < 0 {
+		total += d
+		if total < 0 {
 			return 0, errTooLong
 		}
-		if text = text[len(part[0]):]; text == "" {
+		text = text[len(part[0]):]
+		if text == "" {
 			return total, nil
 		}
 	}

@@ -94,4 +94,8 @@ func (h *handler) send(w io.Writer, after *uint64, canResume bool) (changed <-ch
 }
 
 // alreadyClosed is returned after a snapshot, because there may already be more events.
-var alreadyClosed = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
+var alreadyClosed = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()

@@ -51,7 +51,8 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	}
 	f := front{}
 	f.tree.spareChildren()
-	if f.terminal, _ = os.Open("/dev/tty"); f.terminal != nil {
+	f.terminal, _ = os.Open("/dev/tty")
+	if f.terminal != nil {
 		f.modes, _ = unix.IoctlGetTermios(int(f.terminal.Fd()), unix.TCGETS)
 	}
 	keeper, err := f.startKeeper()

@@ -34,7 +34,8 @@ func newKeeper(fd int) (*Keeper, error) {
 	k := &Keeper{conn: os.NewFile(uintptr(fd), "link"), signals: make(chan os.Signal), beginConfirmed: make(chan struct{}, 1)}
 	if terminal, err := os.Open("/dev/tty"); err == nil {
 		terminal.Close()
-		if k.group, err = unix.Getpgid(os.Getppid()); err != nil {
+		k.group, err = unix.Getpgid(os.Getppid())
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -110,7 +111,8 @@ func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cmd, err = startOrUseShell(cmd); err != nil {
+	cmd, err = startOrUseShell(cmd)
+	if err != nil {
 		timer.remove()
 		return nil, err
 	}

@@ -59,7 +59,8 @@ func startCluster(t testing.TB, ids ...string) *cluster {
 		c.start(id)
 	}
 	var err error
-	if c.client, err = client.Dial(all...); err != nil {
+	c.client, err = client.Dial(all...)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -144,7 +145,8 @@ func (c *cluster) startHolder(name, owner string) {
 					return
 				}
 				var next lease.Grant
-				if next, err = c.client.Renew(ctx, g, ttl); err == nil {
+				next, err = c.client.Renew(ctx, g, ttl)
+				if err == nil {
 					g = next
 					c.renewed.Store(name, true)
 				} else if !errors.Is(err, lease.ErrLost) {

@@ -29,7 +29,10 @@ func runJobs(t *testing.T, n *raftlease.Node) {
 	t.Cleanup(all.Wait)
 	all.Go(func() {
 		_ = lease.Spread(t.Context(), n, lease.Job{Name: "orders", Logger: quiet}, lease.Shards{Names: lease.Numbered(4)},
-			func(ctx context.Context, _ string, _ lease.Grant) error { <-ctx.Done(); return nil })
+			func(ctx context.Context, _ string, _ lease.Grant) error {
+				<-ctx.Done()
+				return nil
+			})
 	})
 	run := func(name, owner string, f func(stop func()) error) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -38,7 +41,10 @@ func runJobs(t *testing.T, n *raftlease.Node) {
 	}
 	run("reports/daily", "web-1/101", func(func()) error { return nil })
 	run("reports/export", "web-1/101", func(func()) error { return errors.New("wrong password") })
-	run("reports/nightly", "web-1/102", func(stop func()) error { stop(); return nil })
+	run("reports/nightly", "web-1/102", func(stop func()) error {
+		stop()
+		return nil
+	})
 	const host = "payments-7d9f8b6c5d-x2k4q"
 	acquire(t, n, "billing/payouts", host+"/4711/ABCDEFGH")
 	all.Go(func() { _, _ = n.AcquireWait(t.Context(), "billing/payouts", host+"/4712/ABCDEFGH", time.Hour) })

@@ -175,7 +175,8 @@ func testVectors(t *testing.T, program ...string) {
 			for lines := bufio.NewScanner(out); lines.Scan(); {
 				switch what, rest, _ := strings.Cut(lines.Text(), " "); what {
 				case "passed":
-					if passed++; passed == 1 {
+					passed++
+					if passed == 1 {
 						c.killLeader()
 					}
 				case "lost":
