@@ -36,7 +36,8 @@ func (m *migration) loadSnapshot(dir string) error {
 		if !e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") {
 			continue
 		}
-		// As in raft, a snapshot without valid metadata does not count. If the log needs it, translateLog reports the gap.
+		// As in raft, a snapshot without valid metadata does not count. If the log needs it, translateLog reports the
+		// gap.
 		var meta raft.SnapshotMeta
 		if b, err := os.ReadFile(filepath.Join(dir, e.Name(), "meta.json")); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
