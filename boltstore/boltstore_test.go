@@ -94,7 +94,8 @@ func TestNode_ConvertsInBothDirections(t *testing.T) {
 		}
 		g, err := n.Acquire(t.Context(), fmt.Sprint("job ", i), "owner", time.Hour)
 		index := n.Status().LastIndex
-		if must(t, err, n.Close()); g.Token <= last {
+		must(t, err, n.Close())
+		if g.Token <= last {
 			t.Errorf("token %d follows %d", g.Token, last)
 		}
 		last = g.Token
@@ -116,7 +117,8 @@ func TestNode_ConvertsInBothDirections(t *testing.T) {
 	}
 	s, err := openStore(dir, New())
 	must(t, err)
-	if must(t, s.Close()); !s.Identity().Restored {
+	must(t, s.Close())
+	if !s.Identity().Restored {
 		t.Errorf("identity after the recovery: %+v", s.Identity())
 	}
 }

@@ -29,12 +29,14 @@ type crashingStore struct {
 }
 
 func (c crashingStore) do(call func() error) error {
-	if *c.stepsLeft--; *c.stepsLeft >= 0 {
+	*c.stepsLeft--
+	if *c.stepsLeft >= 0 {
 		if err := call(); err != nil {
 			return err
 		}
 	}
-	if *c.stepsLeft--; *c.stepsLeft < 0 {
+	*c.stepsLeft--
+	if *c.stepsLeft < 0 {
 		return errors.New("crash")
 	}
 	return nil
@@ -172,7 +174,10 @@ func TestOpen_LostTailIsRefused(t *testing.T) {
 	db, err := bbolt.Open(filepath.Join(dir, boltFile), 0o600, &bbolt.Options{ReadOnly: true})
 	must(t, err)
 	size, root := db.Info().PageSize, 0
-	must(t, db.View(func(tx *bbolt.Tx) error { root = int(tx.Bucket([]byte("logs")).Root()); return nil }), db.Close())
+	must(t, db.View(func(tx *bbolt.Tx) error {
+		root = int(tx.Bucket([]byte("logs")).Root())
+		return nil
+	}), db.Close())
 	// A page starts with its number (8 bytes), kind (2) and element count (2). Elements have 16 bytes,
 	// from offset 16 on; the second half of a branch element is a page number.
 	order := binary.NativeEndian

@@ -34,7 +34,8 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 		seen := map[string]precondition{}
 		for _, name := range names {
 			var err error
-			if seen[name], err = c.readPrecondition(ctx, name, owner, last[name]); err != nil {
+			seen[name], err = c.readPrecondition(ctx, name, owner, last[name])
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -79,7 +79,8 @@ func (c *call) retry(ctx context.Context, e effect, attempt func(ctx context.Con
 		if dead || class == classReadOnly && !c.dialect.embedded {
 			// After a switchover every pooled connection may lead to the old primary. When new
 			// connections fail too, the database has no primary and the caller has to know.
-			if replaced++; replaced == 1 {
+			replaced++
+			if replaced == 1 {
 				pooled = c.db.Stats().OpenConnections
 			}
 			retryable, delay = replaced <= pooled+maxNewConnections, backoff{}

@@ -93,7 +93,8 @@ func TestStore_ClassifiesDatabaseErrors(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				calls := 0
 				f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
-					switch calls++; {
+					calls++
+					switch {
 					case calls > 1:
 						return oneRowOf(int64(7))
 					case last:
@@ -197,7 +198,8 @@ func TestStore_DeadConnections(t *testing.T) {
 	const dead = 5
 	calls := 0
 	f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
-		if calls++; calls <= dead {
+		calls++
+		if calls <= dead {
 			return response{err: driver.ErrBadConn}
 		}
 		return oneRowOf(int64(7))
@@ -219,8 +221,14 @@ func TestStore_DeadConnectionWithoutReplacement(t *testing.T) {
 		call func(s *Store) error
 		want error
 	}{
-		{"renew", func(s *Store) error { _, err := s.Renew(bg, grantA, time.Minute); return err }, lease.ErrUnknownOutcome},
-		{"get", func(s *Store) error { _, err := s.Get(bg, "job"); return err }, lease.ErrUnavailable},
+		{"renew", func(s *Store) error {
+			_, err := s.Renew(bg, grantA, time.Minute)
+			return err
+		}, lease.ErrUnknownOutcome},
+		{"get", func(s *Store) error {
+			_, err := s.Get(bg, "job")
+			return err
+		}, lease.ErrUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := &fakeDB{}

@@ -39,7 +39,8 @@ func Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 func (c Config) Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	c = Config{Table: c.withDefaults().Table, Timeout: c.Timeout}
 	r := &registry{name: name}
-	if r.store, r.configErr = c.Open(db, d); r.configErr == nil {
+	r.store, r.configErr = c.Open(db, d)
+	if r.configErr == nil {
 		r.text = d.clusterStatements(d.quoteTable(c.Table + clusterSuffix))
 		r.table = d.newTable(c.Table + clusterSuffix)
 	}
@@ -148,7 +149,8 @@ func (r *registry) compareAndSwap(ctx context.Context, name, value string, seen 
 	}
 	written := false
 	err := c.retry(ctx, writes, func(ctx context.Context) (err error) {
-		if written, err = c.write(ctx, text, args...); seen == 0 && c.isDuplicate(err) {
+		written, err = c.write(ctx, text, args...)
+		if seen == 0 && c.isDuplicate(err) {
 			return nil
 		}
 		return err

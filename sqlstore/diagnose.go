@@ -58,7 +58,8 @@ func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
 	if err := s.checkHidden(ctx, &d); err != nil {
 		return d, err
 	}
-	if err = s.measureCalls(ctx, &d); err != nil && s.classify(err) == classReadOnly {
+	err = s.measureCalls(ctx, &d)
+	if err != nil && s.classify(err) == classReadOnly {
 		d.ReadOnly = true
 	}
 	return d, err
@@ -117,7 +118,8 @@ func (s *Store) measureCalls(ctx context.Context, d *Diagnosis) error {
 			return err
 		}
 		granted := time.Now()
-		if g, err = s.Renew(ctx, g, ttl); err != nil {
+		g, err = s.Renew(ctx, g, ttl)
+		if err != nil {
 			return err
 		}
 		grants, renewals = append(grants, granted.Sub(sent)), append(renewals, time.Since(granted))

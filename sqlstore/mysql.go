@@ -127,7 +127,8 @@ func mysqlError(err error) (number int, state string) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
 		for _, e := range joined.Unwrap() {
-			if number, state = mysqlError(e); number != 0 {
+			number, state = mysqlError(e)
+			if number != 0 {
 				return number, state
 			}
 		}

@@ -140,7 +140,8 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 		return fmt.Errorf("the replica at %q was active %v ago at address %s, so its disk is not lost; to discard the disk, stop the replica and wait %v first",
 			place, age, address, activeWindow)
 	}
-	if err = r.compareAndSwap(ctx, row, lostMarker, seen); errors.Is(err, cluster.ErrChanged) {
+	err = r.compareAndSwap(ctx, row, lostMarker, seen)
+	if errors.Is(err, cluster.ErrChanged) {
 		return fmt.Errorf("the replica at %q has just become active again, so its disk is not lost", place)
 	}
 	return err
@@ -157,7 +158,8 @@ func (r *registry) readActivity(ctx context.Context, row string) (address string
 		if last != 0 && seen != last {
 			return address, seen, 0, err
 		}
-		if age = time.Duration(ms) * time.Millisecond; err != nil || age >= 0 || time.Since(began) >= activeWindow {
+		age = time.Duration(ms) * time.Millisecond
+		if err != nil || age >= 0 || time.Since(began) >= activeWindow {
 			return address, seen, age, err
 		}
 	}

@@ -28,7 +28,10 @@ func TestStore_DiscardsConnections(t *testing.T) {
 		{SQLServer, sqlError{40197, 17}, lease.ErrUnknownOutcome},
 	} {
 		calls := 0
-		f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { calls++; return response{err: c.err} }}
+		f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
+			calls++
+			return response{err: c.err}
+		}}
 		s := f.newStore(t, c.dialect, Config{})
 		if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, c.want) || !errors.Is(err, c.err) {
 			t.Errorf("%s %v: error %v, want %v", c.dialect, c.err, err, c.want)

@@ -87,7 +87,8 @@ func (h *grantLog) recordEnd(e Event) (held time.Duration) {
 	if !since.IsZero() {
 		held = max(e.At.Sub(since), time.Millisecond)
 		i, _ := h.live.find(e.Token)
-		if h.endedPositions = append(h.endedPositions, i); len(h.endedPositions) > len(h.live)/2 {
+		h.endedPositions = append(h.endedPositions, i)
+		if len(h.endedPositions) > len(h.live)/2 {
 			h.live, h.endedPositions = h.live.without(h.endedPositions), nil
 		}
 	}
@@ -109,7 +110,8 @@ func (h *grantLog) addEnded(one Holding) {
 func (h *grantLog) evictOldest(name string) {
 	all := h.endedByName[name]
 	h.ended.Remove(all[0])
-	if h.endedByName[name] = all[1:]; len(all) == 1 {
+	h.endedByName[name] = all[1:]
+	if len(all) == 1 {
 		delete(h.endedByName, name)
 	}
 }

@@ -31,10 +31,12 @@ func TestLog_SinceResumesAfterNumber(t *testing.T) {
 	}
 	l.Add(Event{Kind: Lost, Node: "b"})
 	<-changed
-	if events, _, ok = l.Since(3); !ok || len(events) > 0 {
+	events, _, ok = l.Since(3)
+	if !ok || len(events) > 0 {
 		t.Errorf("after 3: %v, %v, want nothing", events, ok)
 	}
-	if _, _, ok = l.Since(4); ok {
+	_, _, ok = l.Since(4)
+	if ok {
 		t.Error("Since accepted a future event number")
 	}
 }

@@ -18,7 +18,8 @@ func BenchmarkLog_Append(b *testing.B) {
 					e.Data = make([]byte, 100)
 				}
 				must(b, s.Logs.StoreLogs(batch))
-				if next += n; next%(16<<10) < n && next > 64<<10 {
+				next += n
+				if next%(16<<10) < n && next > 64<<10 {
 					must(b, s.Logs.DeleteRange(1, next-(32<<10)))
 				}
 			}

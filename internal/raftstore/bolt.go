@@ -83,10 +83,12 @@ func (b *boltVolume) attach(open func(path string) (BoltStore, error), records R
 			return err
 		}
 	}
-	if b.store, err = open(b.path); err != nil {
+	b.store, err = open(b.path)
+	if err != nil {
 		return err
 	}
-	if b.file, err = os.Stat(b.path); err != nil {
+	b.file, err = os.Stat(b.path)
+	if err != nil {
 		return err
 	}
 	if b.id != nil {

@@ -71,7 +71,8 @@ func addBoltFile(records Records, path string, id []byte) error {
 		}
 		key, sum := entryKey(e.Index), binary.BigEndian.Uint32(e.Extensions)
 		e.Extensions = e.Extensions[4:]
-		if records[key] = encodeEntry(e); checksum(key, records[key]) != sum {
+		records[key] = encodeEntry(e)
+		if checksum(key, records[key]) != sum {
 			return damagef("checksum mismatch in log entry %d", e.Index)
 		}
 		return nil

@@ -29,7 +29,8 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 		}
 		must(t, old.Claim())
 		for range 60 {
-			if time.Sleep(time.Second); !old.Claimed() {
+			time.Sleep(time.Second)
+			if !old.Claimed() {
 				t.Fatal("an idle process has lost its claim")
 			}
 		}
@@ -37,7 +38,13 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 		unblock := make(chan struct{})
 		defer close(unblock)
 		synctest.Wait()
-		must(t, old.watchdog.try("", func() error { disk.beforeWrite = func(string) error { <-unblock; return nil }; return nil }))
+		must(t, old.watchdog.try("", func() error {
+			disk.beforeWrite = func(string) error {
+				<-unblock
+				return nil
+			}
+			return nil
+		}))
 		go old.SetIdentity(old.Identity())
 		next := mustOpen(t, disk.movedTo("b"), Options{})
 		time.Sleep(5 * time.Second)
@@ -107,7 +114,10 @@ func TestDirectory_Lock(t *testing.T) {
 
 // openSlowClaimed returns a claimed store whose writes take almost the whole timeout.
 func openSlowClaimed(t *testing.T) *Store {
-	s := mustOpen(t, &memoryDisk{lock: "a", beforeWrite: func(string) error { time.Sleep(defaultWriteTimeout - 90*time.Millisecond); return nil }}, Options{})
+	s := mustOpen(t, &memoryDisk{lock: "a", beforeWrite: func(string) error {
+		time.Sleep(defaultWriteTimeout - 90*time.Millisecond)
+		return nil
+	}}, Options{})
 	must(t, s.Claim())
 	return s
 }
@@ -166,7 +176,8 @@ func TestClaim_StallFailsEarlyOnlyWithQueuedWrite(t *testing.T) {
 				return nil
 			}}, Options{})
 			must(t, s.Claim())
-			if time.Sleep(claimDuration); s.Claimed() {
+			time.Sleep(claimDuration)
+			if s.Claimed() {
 				t.Errorf("%+v: claimed during the stall", c)
 			}
 			if c.writes {
@@ -174,7 +185,8 @@ func TestClaim_StallFailsEarlyOnlyWithQueuedWrite(t *testing.T) {
 					t.Errorf("%+v: got %v after %v", c, err, time.Since(began))
 				}
 			}
-			if time.Sleep(c.stall + time.Second - time.Since(began)); s.Claimed() == c.fails {
+			time.Sleep(c.stall + time.Second - time.Since(began))
+			if s.Claimed() == c.fails {
 				t.Errorf("%+v: claimed after the stall: %v", c, s.Claimed())
 			}
 		})

@@ -70,7 +70,8 @@ func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose f
 	case err != nil:
 		return nil, nil, withAdvice(fmt.Errorf("file %s: %w", dbFile, err))
 	}
-	if t.journal, err = openJournal(filepath.Join(dir, journalFile), records); err != nil {
+	t.journal, err = openJournal(filepath.Join(dir, journalFile), records)
+	if err != nil {
 		return nil, nil, errors.Join(withAdvice(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
 	}
 	b := &boltVolume{volume: &volume{table: t, snapshotPath: filepath.Join(dir, snapshotDir), lock: lockName(t.file), owner: owner}, path: filepath.Join(dir, boltFile)}

@@ -61,7 +61,8 @@ func TestSnapshots_OversizedSnapshotLeavesSpaceForLog(t *testing.T) {
 				}
 				_, err = sink.Write(make([]byte, snapshotChunkSize))
 			}
-			if err = errors.Join(err, sink.Close()); !errors.Is(err, syscall.ENOSPC) {
+			err = errors.Join(err, sink.Close())
+			if !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("snapshot: got %v, want %v", err, syscall.ENOSPC)
 			}
 		}

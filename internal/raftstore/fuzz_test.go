@@ -34,7 +34,10 @@ func FuzzPages(f *testing.F) {
 			native.PutUint64(m[metaSize-8:], sum.Sum64())
 		}
 		n := 0
-		_, err := readBuckets(bytes.NewReader(b), int64(len(b)), bucketReaders{tableBucket: func(_, _ []byte) error { n++; return nil }})
+		_, err := readBuckets(bytes.NewReader(b), int64(len(b)), bucketReaders{tableBucket: func(_, _ []byte) error {
+			n++
+			return nil
+		}})
 		if err == nil && n == 0 {
 			t.Error("got no records and no error")
 		}

@@ -84,7 +84,8 @@ func openJournal(path string, records Records) (*journal, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	for key, value := range j.changes {
-		if records[key] = value; value == nil {
+		records[key] = value
+		if value == nil {
 			delete(records, key)
 		}
 	}
@@ -243,7 +244,8 @@ func decodeChanges(changes Records, b []byte) error {
 		if end > uint64(len(b)) {
 			return errors.New("truncated change")
 		}
-		if changes[string(b[:key])] = nil; length > 0 {
+		changes[string(b[:key])] = nil
+		if length > 0 {
 			changes[string(b[:key])] = b[key:end:end]
 		}
 		b = b[end:]

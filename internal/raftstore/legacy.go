@@ -116,7 +116,8 @@ func (m Migrated) store(snapshots string) (Records, error) {
 	if m.Term > 0 {
 		// No candidate has this name, so the server gives no second vote in Term.
 		vote := voteState{Term: m.Term, VoteTerm: m.Term, Candidate: []byte("migrated"), Promised: m.Term}
-		if records[voteKey], err = json.Marshal(vote); err != nil {
+		records[voteKey], err = json.Marshal(vote)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -125,7 +126,8 @@ func (m Migrated) store(snapshots string) (Records, error) {
 	}
 	s := snapshot{SnapshotMeta: m.Snapshot, Sum: crc32.Checksum(m.State, castagnoli)}
 	s.ID, s.Size = fmt.Sprintf("%d-%d-migrated", s.Term, s.Index), int64(len(m.State))
-	if records[snapshotsKey], err = json.Marshal([]snapshot{s}); err != nil {
+	records[snapshotsKey], err = json.Marshal([]snapshot{s})
+	if err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(filepath.Join(snapshots, s.ID), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)

@@ -47,7 +47,8 @@ func newRaftLog(vol Volume, watchdog *writeWatchdog, records Records) (*raftLog,
 	n := uint64(0)
 	for key := range records {
 		if strings.HasPrefix(key, entryKeyPrefix) {
-			if n++; l.first == 0 || key < entryKey(l.first) {
+			n++
+			if l.first == 0 || key < entryKey(l.first) {
 				if _, err := fmt.Sscanf(key, entryKeyPrefix+"%d", &l.first); err != nil {
 					return nil, fmt.Errorf("record %q: %w", key, err)
 				}
@@ -229,7 +230,8 @@ func (l *raftLog) alignWith(s snapshot) (Records, func()) {
 	changes, entries := Records{}, []raft.Log{{Index: s.Index, Term: s.Term, Type: raft.LogNoop}}
 	for i := range l.entries {
 		e := l.entries[i]
-		if changes[entryKey(e.Index)] = nil; e.Index > s.Index {
+		changes[entryKey(e.Index)] = nil
+		if e.Index > s.Index {
 			entries = append(entries, e)
 		}
 	}

@@ -27,7 +27,8 @@ func writeForever(dir string) {
 		os.Exit(1)
 	}})
 	for i := uint64(1); err == nil; i++ {
-		if err = s.Logs.StoreLog(entry(i)); i%100 == 0 {
+		err = s.Logs.StoreLog(entry(i))
+		if i%100 == 0 {
 			fmt.Println("wrote", i)
 		}
 	}
@@ -45,7 +46,10 @@ func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 	cmd.Env = append(os.Environ(), "RAFTSTORE_WRITE="+t.TempDir())
 	out, err := cmd.StdoutPipe()
 	must(t, err, cmd.Start())
-	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
+	defer func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}()
 	lines := bufio.NewScanner(out)
 	for range 3 {
 		for range 3 { // it is writing, also after the previous pause

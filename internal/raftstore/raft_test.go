@@ -17,7 +17,10 @@ import (
 // countingFSM is a state machine that counts the applied entries.
 type countingFSM struct{ applied []byte }
 
-func (c *countingFSM) Apply(*raft.Log) any                 { c.applied = append(c.applied, 'x'); return nil }
+func (c *countingFSM) Apply(*raft.Log) any {
+	c.applied = append(c.applied, 'x')
+	return nil
+}
 func (c *countingFSM) Snapshot() (raft.FSMSnapshot, error) { return fsmSnapshot(c.applied), nil }
 func (c *countingFSM) Restore(r io.ReadCloser) (err error) {
 	c.applied, err = io.ReadAll(r)

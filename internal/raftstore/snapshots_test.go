@@ -126,7 +126,8 @@ func TestSnapshots_FailedOrCanceledFileIsRemoved(t *testing.T) {
 	free := 3
 	disk.beforeWrite = func(what string) error {
 		if strings.HasSuffix(what, "bytes") {
-			if free--; free < 0 {
+			free--
+			if free < 0 {
 				return errIO
 			}
 		}
@@ -231,7 +232,8 @@ func TestSnapshots_Damage(t *testing.T) {
 				_, r, err := s.Snapshots.Open(id)
 				if err == nil {
 					var b []byte
-					if b, err = io.ReadAll(r); len(b) >= len("newer") {
+					b, err = io.ReadAll(r)
+					if len(b) >= len("newer") {
 						t.Errorf("read all of a damaged snapshot: %q", b)
 					}
 				}

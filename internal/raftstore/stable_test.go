@@ -52,7 +52,10 @@ func TestStable_PromiseIsRaisedBeforeTheWrite(t *testing.T) {
 	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
 	var seen []uint64
-	disk.beforeWrite = func(string) error { seen = append(seen, s.Stable.Promised()); return nil }
+	disk.beforeWrite = func(string) error {
+		seen = append(seen, s.Stable.Promised())
+		return nil
+	}
 	must(t, s.Stable.SetUint64([]byte(keyCurrentTerm), 5), voteFor(s.Stable, 6, "b"))
 	if len(seen) != 2 || seen[0] != 5 || seen[1] != 6 {
 		t.Errorf("promised at the writes: got %v, want [5 6]", seen)

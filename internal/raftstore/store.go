@@ -128,7 +128,8 @@ func (s *Store) open(o Options) error {
 	}
 	s.vol = claimedVolume{vol, &s.claim}
 	if id, err := decodeIdentity(records); err == nil && id.GivenUp {
-		if records, err = replaceRecords(vol, records, fresh); err != nil {
+		records, err = replaceRecords(vol, records, fresh)
+		if err != nil {
 			return errors.Join(err, vol.Close())
 		}
 	}
@@ -143,11 +144,13 @@ func (s *Store) open(o Options) error {
 
 func (s *Store) load(records Records, o Options) error {
 	var err error
-	if s.id, err = decodeIdentity(records); err != nil {
+	s.id, err = decodeIdentity(records)
+	if err != nil {
 		return err
 	}
 	s.id.Node = cmp.Or(o.Node, s.id.Node)
-	if s.log, err = newRaftLog(s.vol, s.watchdog, records); err != nil {
+	s.log, err = newRaftLog(s.vol, s.watchdog, records)
+	if err != nil {
 		return withDamageAdvice(err)
 	}
 	s.Stable, err = newStable(records, func(r Records) error {

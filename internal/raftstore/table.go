@@ -76,7 +76,11 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 		return nil, nil, err
 	}
 	var now int
-	if err := t.db.View(func(x *bbolt.Tx) error { now = x.ID(); return nil }); err != nil || uint64(now) != tx {
+	err = t.db.View(func(x *bbolt.Tx) error {
+		now = x.ID()
+		return nil
+	})
+	if err != nil || uint64(now) != tx {
 		return nil, nil, errors.Join(Mark(ErrDirectory, errors.New("another process wrote to the file while it was being opened")), err, t.db.Close())
 	}
 	leftovers, _ := filepath.Glob(path + tempSuffix)
@@ -281,7 +285,8 @@ func (t *table) Check() error {
 func checkSameFile(f *os.File) error {
 	opened, err := f.Stat()
 	info, err2 := os.Stat(f.Name())
-	if err = errors.Join(err, err2); err == nil && !os.SameFile(info, opened) {
+	err = errors.Join(err, err2)
+	if err == nil && !os.SameFile(info, opened) {
 		err = errors.New("the path now names a different file")
 	}
 	return err

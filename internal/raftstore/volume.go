@@ -39,7 +39,8 @@ func (v *volume) Append(name string, data []byte) error {
 		return err
 	}
 	oldSize, err := v.appendTo(f, data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil || oldSize > 0 {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil || oldSize > 0 {
 		return err
 	}
 	return errors.Join(v.owner.chown(f.Name()), fsync.Dir(v.snapshotPath))

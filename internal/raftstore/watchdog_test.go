@@ -16,7 +16,10 @@ import (
 // blockWrites makes writes to disk wait until the returned channel is closed.
 func blockWrites(disk *memoryDisk) chan struct{} {
 	gate := make(chan struct{})
-	disk.beforeWrite = func(string) error { <-gate; return nil }
+	disk.beforeWrite = func(string) error {
+		<-gate
+		return nil
+	}
 	return gate
 }
 
@@ -143,7 +146,10 @@ func TestStore_TimeoutExcludesQueueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, failures := &memoryDisk{}, make(chan error, 1)
 		s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
-		disk.beforeWrite = func(string) error { time.Sleep(1300 * time.Millisecond); return nil }
+		disk.beforeWrite = func(string) error {
+			time.Sleep(1300 * time.Millisecond)
+			return nil
+		}
 		var wg sync.WaitGroup
 		for range 5 {
 			wg.Go(func() { takeSnapshot(t, s, 1, "state") })

@@ -83,7 +83,10 @@ func TestEntry_RoundTrip(t *testing.T) {
 // anyCommand draws any value that fits into an entry, valid or not.
 func anyCommand(t *rapid.T) state.Command {
 	text := rapid.OneOf(rapid.String(), rapid.Just(strings.Repeat("\xff", 255)), rapid.Just(strings.Repeat("x", 256)))
-	str := rapid.Custom(func(t *rapid.T) string { s := text.Draw(t, "text"); return s[:min(len(s), 256)] })
+	str := rapid.Custom(func(t *rapid.T) string {
+		s := text.Draw(t, "text")
+		return s[:min(len(s), 256)]
+	})
 	num := rapid.OneOf(rapid.Uint64(), rapid.Uint64Range(0, 300))
 	name, owner, token := str.Draw(t, "name"), str.Draw(t, "owner"), num.Draw(t, "token")
 	ttl := time.Duration(num.Draw(t, "ttl"))

@@ -77,7 +77,8 @@ func TestHash_DiffersWhenAnythingDiffers(t *testing.T) {
 		t.Error("two clusters have the same hash")
 	}
 	apply(t, two)
-	if apply(t, one); seen[one.Hash()] != "nothing" {
+	apply(t, one)
+	if seen[one.Hash()] != "nothing" {
 		t.Error("two empty states at the same index have different hashes")
 	}
 }

@@ -124,7 +124,10 @@ func startHolders(t *testing.T, c *client.Client) *holders {
 	h := &holders{t: t}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	t.Cleanup(func() { cancel(); wg.Wait() })
+	t.Cleanup(func() {
+		cancel()
+		wg.Wait()
+	})
 	for i := range h.renewals {
 		g, err := c.Acquire(testContext(t), fmt.Sprint("held/", i), "holder", holderTTL)
 		must(t, err)

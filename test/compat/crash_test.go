@@ -37,7 +37,8 @@ func (p *processes) crashAtEachWrite(i int, args ...string) {
 	state := func(strace ...string) (_ string, killed bool) {
 		dir := t.TempDir()
 		must(t, os.CopyFS(dir, os.DirFS(filepath.Join(p.dir, nodeID(i)))))
-		if killed = open(dir, strace...); killed {
+		killed = open(dir, strace...)
+		if killed {
 			open(dir)
 		}
 		info, err := raftlease.InspectDirectory(dir)
@@ -58,7 +59,8 @@ func (p *processes) crashAtEachWrite(i int, args ...string) {
 			}
 		}
 	}
-	if t.Logf("%v: %d crashes", args[2:], crashes); crashes < 3 {
+	t.Logf("%v: %d crashes", args[2:], crashes)
+	if crashes < 3 {
 		t.Errorf("only %d crashes were injected", crashes)
 	}
 }

@@ -50,7 +50,8 @@ func (s *Server) launch(prepare func() error) (*Server, error) {
 		return nil, err
 	}
 	s.Dir = dir
-	if s.uid, s.gid, err = unprivilegedUser(); err == nil {
+	s.uid, s.gid, err = unprivilegedUser()
+	if err == nil {
 		err = s.chown(dir)
 	}
 	if err == nil {
@@ -101,7 +102,11 @@ func (s *Server) awaitReady() error {
 		ping = func() error { return db.PingContext(ctx) }
 	}
 	var err error
-	if e := pollUntil(ctx, func() (bool, error) { err = ping(); return err == nil, nil }); e != nil {
+	responds := func() (bool, error) {
+		err = ping()
+		return err == nil, nil
+	}
+	if pollUntil(ctx, responds) != nil {
 		return fmt.Errorf("%s does not answer: %w\n%s", s.product, err, s.log.String())
 	}
 	return nil

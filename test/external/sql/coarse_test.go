@@ -63,7 +63,8 @@ func TestStore_TokensRisePastDeletedRows(t *testing.T) {
 			}
 			checkTokenIncreased(t, g, last)
 			release(t, s, g)
-			if last = g; i%3 != 0 {
+			last = g
+			if i%3 != 0 {
 				_, err := d.ExecContext(bg, "DELETE FROM "+d.table) // not d.exec, which waits for the clock
 				must(t, err)
 			}

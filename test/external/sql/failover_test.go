@@ -65,11 +65,20 @@ func checkSwitchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *movingN
 	}
 	var g lease.Grant
 	for _, call := range []func() error{
-		func() (err error) { g, err = s.Acquire(bg, "job", "a", time.Hour); return err },
-		func() error { _, err := s.Renew(bg, g, time.Hour); return err },
+		func() (err error) {
+			g, err = s.Acquire(bg, "job", "a", time.Hour)
+			return err
+		},
+		func() error {
+			_, err := s.Renew(bg, g, time.Hour)
+			return err
+		},
 		func() error { return s.Put(bg, g, []byte("x")) },
 		func() error { return s.Release(bg, g) },
-		func() error { _, err := s.AcquireAll(bg, []string{"x", "y"}, "a", time.Hour); return err },
+		func() error {
+			_, err := s.AcquireAll(bg, []string{"x", "y"}, "a", time.Hour)
+			return err
+		},
 		func() error {
 			return sqlstore.Cluster(db, d, "orders").Registry().Swap(bg, cluster.Record{}, cluster.Record{Cluster: "c"})
 		},

@@ -106,7 +106,10 @@ func BenchmarkStore_HandOver(b *testing.B) {
 					}
 				}}
 				go func() {
-					done <- lease.Run(bg, s, job, func(context.Context, lease.Grant) error { began <- time.Now(); return nil })
+					done <- lease.Run(bg, s, job, func(context.Context, lease.Grant) error {
+						began <- time.Now()
+						return nil
+					})
 				}()
 				<-waiting
 				for notified && d.countListeners(b) == 0 {

@@ -141,7 +141,8 @@ func buildReplica(t *testing.T, commit string) (program string) {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		text, err := os.ReadFile(filepath.Join("..", name))
 		must(t, err)
-		if text = ownModule.ReplaceAll(text, nil); name == "go.mod" {
+		text = ownModule.ReplaceAll(text, nil)
+		if name == "go.mod" {
 			text = append([]byte("module github.com/raftlease/raftlease\n"), text...)
 		}
 		must(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))

@@ -97,9 +97,18 @@ func TestTrigger_DiscardsWrites(t *testing.T) {
 		d.exec(t, "CREATE TRIGGER no_"+event+" BEFORE "+event+" ON "+d.table+" BEGIN SELECT RAISE(IGNORE); END")
 	}
 	errs := make(chan error)
-	go func() { _, err := s.Acquire(bg, "new", "a", time.Hour); errs <- err }()
-	go func() { _, err := s.AcquireAll(bg, []string{"held", "new"}, "a", time.Hour); errs <- err }()
-	go func() { _, err := s.Renew(bg, g, time.Hour); errs <- err }()
+	go func() {
+		_, err := s.Acquire(bg, "new", "a", time.Hour)
+		errs <- err
+	}()
+	go func() {
+		_, err := s.AcquireAll(bg, []string{"held", "new"}, "a", time.Hour)
+		errs <- err
+	}()
+	go func() {
+		_, err := s.Renew(bg, g, time.Hour)
+		errs <- err
+	}()
 	for range 3 {
 		if err := <-errs; !errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), "triggers") {
 			t.Errorf("error %v, want lease.ErrUnavailable that mentions triggers", err)
