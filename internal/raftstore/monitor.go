@@ -1,0 +1,94 @@
+package raftstore
+
+import (
+	"time"
+
+	"github.com/raftlease/raftlease/internal/clock"
+)
+
+const (
+	checkInterval      = time.Second
+	snapshotRetryDelay = 5 * time.Second // after a failed snapshot
+
+	// A snapshot is due when the log after the last one has reached snapshotLogSize, or a quarter of that snapshot's
+	// size if that is more, so that a large state is not rewritten for a few changes.
+	snapshotLogSize    = 8 << 20
+	minTrailingEntries = 256 // retained before a snapshot for lagging members
+)
+
+// startMonitors starts the goroutines that watch the disk and call the callbacks.
+func (s *Store) startMonitors(o Options) {
+	s.background.Go(func() {
+		select {
+		case <-s.watchdog.failed:
+			if o.Failed != nil {
+				o.Failed(s.watchdog.failure())
+			}
+		case <-s.closed:
+		}
+	})
+	s.runPeriodically(nil, func() {
+		if err := s.watchdog.try("check the data directory", s.vol.Check); err != nil {
+			_ = s.watchdog.fail(err)
+		}
+		s.renewClaim()
+		s.snaps.checkNewestExists()
+	})
+	if o.Slow != nil {
+		s.background.Go(func() {
+			for {
+				select {
+				case <-s.watchdog.slowed:
+					o.Slow()
+				case <-s.watchdog.failed:
+					return
+				case <-s.closed:
+					return
+				}
+			}
+		})
+	}
+	if o.Snapshot != nil {
+		var retryAt time.Time
+		s.runPeriodically(s.log.grown, func() {
+			trailing, due := s.snapshotDue()
+			if !due || time.Now().Before(retryAt) {
+				return
+			}
+			last := s.snaps.newest().ID
+			o.Snapshot(trailing)
+			if s.snaps.newest().ID == last { // the disk may be too full, so back off
+				retryAt = time.Now().Add(snapshotRetryDelay)
+			}
+		})
+	}
+}
+
+// runPeriodically calls f every second and whenever wake is signaled, until the store is closed or has failed.
+func (s *Store) runPeriodically(wake <-chan struct{}, f func()) {
+	s.background.Go(func() {
+		tick := time.NewTimer(clock.UntilTick(checkInterval))
+		defer tick.Stop()
+		for !s.closing.Load() { // a pending tick must not win against Close, which waits for only one write
+			select {
+			case <-tick.C:
+				tick.Reset(clock.UntilTick(checkInterval))
+				f()
+			case <-wake:
+				f()
+			case <-s.watchdog.failed:
+				return
+			case <-s.closed:
+				return
+			}
+		}
+	})
+}
+
+// snapshotDue reports whether a snapshot is due, and how many entries it should leave in the log. That is somewhat more
+// than the entries since the last snapshot, because more arrive while it is written.
+func (s *Store) snapshotDue() (trailing uint64, due bool) {
+	newest := s.snaps.newest()
+	count, size := s.log.sizeAfter(newest.Index)
+	return max(count+count/2, minTrailingEntries), newest.damaged || size >= max(snapshotLogSize, newest.Size/4)
+}
