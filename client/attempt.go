@@ -30,20 +30,20 @@ type attempt struct {
 }
 
 // tryMember makes one attempt at m.
-func (c *Client) tryMember(ctx context.Context, v callSpec, m *member, send sender) attempt {
-	attemptCtx, cancel := c.attemptContext(ctx, v)
+func (c *Client) tryMember(ctx context.Context, spec callSpec, m *member, send sender) attempt {
+	attemptCtx, cancel := c.attemptContext(ctx, spec)
 	defer cancel()
-	return attempt{m, m.sendLimited(withEarlyDeadline(attemptCtx), v.class, send)}
+	return attempt{m, m.sendLimited(withEarlyDeadline(attemptCtx), spec.class, send)}
 }
 
 // recordAttempt classifies an attempt and reports it to the outage tracker. For a definite answer, the error is one
 // of package lease.
-func (c *Client) recordAttempt(ctx context.Context, v callSpec, a attempt) (attemptOutcome, error) {
+func (c *Client) recordAttempt(ctx context.Context, spec callSpec, a attempt) (attemptOutcome, error) {
 	outcome, err := classifyError(a.err)
 	switch {
 	case outcome == definiteAnswer:
 		c.outage.recordSuccess()
-	case v.onlyMember == nil && ctx.Err() == nil: // otherwise the failure says nothing about the cluster
+	case spec.onlyMember == nil && ctx.Err() == nil: // otherwise the failure says nothing about the cluster
 		c.outage.recordFailure(c.members, a.member, outcome, err)
 	}
 	return outcome, err
@@ -51,15 +51,15 @@ func (c *Client) recordAttempt(ctx context.Context, v callSpec, a attempt) (atte
 
 // attemptContext limits the duration of an attempt. A frozen or partitioned member never responds, so part of the
 // caller's time is reserved for another member.
-func (c *Client) attemptContext(ctx context.Context, v callSpec) (context.Context, context.CancelFunc) {
-	if v.blocking {
+func (c *Client) attemptContext(ctx context.Context, spec callSpec) (context.Context, context.CancelFunc) {
+	if spec.blocking {
 		return ctx, func() {}
 	}
-	if v.attemptLimit > 0 {
-		return context.WithTimeout(ctx, v.attemptLimit)
+	if spec.attemptLimit > 0 {
+		return context.WithTimeout(ctx, spec.attemptLimit)
 	}
 	limit := c.attemptTimeout
-	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !v.atMostOnce && v.onlyMember == nil {
+	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !spec.atMostOnce && spec.onlyMember == nil {
 		limit = min(limit, time.Until(at)/2)
 	}
 	return context.WithTimeout(ctx, limit)

@@ -33,26 +33,26 @@ type callSpec struct {
 }
 
 // String describes the call for error messages.
-func (v callSpec) String() string {
-	if v.name == "" {
-		return v.operation
+func (spec callSpec) String() string {
+	if spec.name == "" {
+		return spec.operation
 	}
-	return fmt.Sprintf("%s %q", v.operation, v.name)
+	return fmt.Sprintf("%s %q", spec.operation, spec.name)
 }
 
-// call sends v to one member after another, until one gives a definite answer or ctx ends. The error is a refusal, or
-// else says whether the call was not executed or has an unknown outcome, and describes the last failure.
-func (c *Client) call(ctx context.Context, v callSpec, send sender) error {
-	ctx, end, err := c.beginCall(ctx, v)
+// call tries one member after another, until one gives a definite answer or ctx ends. The error is a
+// refusal, or else says whether the call was not executed or has an unknown outcome, and describes the last failure.
+func (c *Client) call(ctx context.Context, spec callSpec, send sender) error {
+	ctx, end, err := c.beginCall(ctx, spec)
 	if err != nil {
 		return err
 	}
 	defer end()
-	return c.retry(ctx, v, send, attempt{})
+	return c.retry(ctx, spec, send, attempt{})
 }
 
 // retry is the retry loop of a registered call. If the first attempt was already made, last is its result.
-func (c *Client) retry(ctx context.Context, v callSpec, send sender, last attempt) error {
+func (c *Client) retry(ctx context.Context, spec callSpec, send sender, last attempt) error {
 	var (
 		unknown    bool
 		sincePause int // attempts since the last pause
@@ -61,32 +61,32 @@ func (c *Client) retry(ctx context.Context, v callSpec, send sender, last attemp
 	)
 	for ; ; last = (attempt{}) {
 		if last.member == nil {
-			last = c.tryMember(ctx, v, c.pickMember(v), send)
+			last = c.tryMember(ctx, spec, c.pickMember(spec), send)
 		}
 		m := last.member
-		outcome, err := c.recordAttempt(ctx, v, last)
-		if v.blocking && errors.Is(err, lease.ErrHeld) {
+		outcome, err := c.recordAttempt(ctx, spec, last)
+		if spec.blocking && errors.Is(err, lease.ErrHeld) {
 			outcome = outcomeUnknown // the wait timed out at the member, perhaps while a grant was committing (G6)
 		}
 		switch outcome {
 		case definiteAnswer:
-			if unknown && err != nil && (v.lastingEffect || errors.Is(err, lease.ErrUnavailable)) {
-				return v.giveUpError(ctx, true, fmt.Errorf("an earlier attempt may have taken effect, and the last one was refused: %v", err))
+			if unknown && err != nil && (spec.lastingEffect || errors.Is(err, lease.ErrUnavailable)) {
+				return spec.giveUpError(ctx, true, fmt.Errorf("an earlier attempt may have taken effect, and the last one was refused: %v", err))
 			}
-			return refusalError(v, err)
+			return refusalError(spec, err)
 		case outcomeUnknown:
-			unknown = unknown || !v.readOnly
+			unknown = unknown || !spec.readOnly
 		}
-		c.failOver(ctx, v, m)
-		if final := denied.record(ctx, c, v, m, err); final != nil && !unknown {
+		c.failOver(ctx, spec, m)
+		if final := denied.record(ctx, c, spec, m, err); final != nil && !unknown {
 			return final
 		}
-		if v.acquires && c.outage.clusterReplaced() {
-			return fmt.Errorf("%s: %w: this client's cluster no longer exists; open a new client: %v", v, lease.ErrClosed, err)
+		if spec.acquires && c.outage.clusterReplaced() {
+			return fmt.Errorf("%s: %w: this client's cluster no longer exists; open a new client: %v", spec, lease.ErrClosed, err)
 		}
 		err = fmt.Errorf("member %q: %w", m.addr, err)
-		if v.atMostOnce && unknown || v.onlyMember != nil {
-			return v.giveUpError(ctx, unknown, err)
+		if spec.atMostOnce && unknown || spec.onlyMember != nil {
+			return spec.giveUpError(ctx, unknown, err)
 		}
 		sincePause++
 		if outcome != notSent || sincePause >= c.members.count() {
@@ -94,34 +94,34 @@ func (c *Client) retry(ctx context.Context, v callSpec, send sender, last attemp
 			delay.pause(ctx)
 		}
 		if outOfTime(ctx) {
-			return v.giveUpError(ctx, unknown, err)
+			return spec.giveUpError(ctx, unknown, err)
 		}
 	}
 }
 
 // pickMember returns the member for the next attempt.
-func (c *Client) pickMember(v callSpec) *member {
+func (c *Client) pickMember(spec callSpec) *member {
 	switch {
-	case v.onlyMember != nil:
-		return v.onlyMember
-	case v.pick != nil:
-		return v.pick()
+	case spec.onlyMember != nil:
+		return spec.onlyMember
+	case spec.pick != nil:
+		return spec.pick()
 	}
 	return c.members.first()
 }
 
-// failOver makes this call and later ones start at another member than m, which gave no definite answer. It does
+// failOver makes this call and later ones start at a member other than m, which gave no definite answer. It does
 // nothing if the caller gave up, because that is no evidence against m.
-func (c *Client) failOver(ctx context.Context, v callSpec, m *member) {
-	callerGaveUp := errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && v.blocking
-	if v.onlyMember == nil && !callerGaveUp {
+func (c *Client) failOver(ctx context.Context, spec callSpec, m *member) {
+	callerGaveUp := errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && spec.blocking
+	if spec.onlyMember == nil && !callerGaveUp {
 		c.members.rotatePast(m)
 	}
 }
 
 // refusalError returns the error for a definite answer. It adds the call's description, except to structured errors,
 // which describe themselves.
-func refusalError(v callSpec, err error) error {
+func refusalError(spec callSpec, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -133,7 +133,7 @@ func refusalError(v callSpec, err error) error {
 	if errors.As(err, &held) || errors.As(err, &lost) || errors.As(err, &invalid) {
 		return err
 	}
-	return fmt.Errorf("%s: %w", v, err)
+	return fmt.Errorf("%s: %w", spec, err)
 }
 
 // authFailures lists the members at which authentication failed, in an unbroken series of such attempts.
@@ -141,7 +141,7 @@ type authFailures []*member
 
 // record notes the error of a failed attempt at m. It returns the call's final error if no member is left that could
 // accept the client's credentials, and otherwise nil.
-func (d *authFailures) record(ctx context.Context, c *Client, v callSpec, m *member, err error) error {
+func (d *authFailures) record(ctx context.Context, c *Client, spec callSpec, m *member, err error) error {
 	authErr, denied := errors.AsType[*secure.DeniedError](err)
 	switch {
 	case !denied:
@@ -150,8 +150,8 @@ func (d *authFailures) record(ctx context.Context, c *Client, v callSpec, m *mem
 	case !slices.Contains(*d, m):
 		*d = append(*d, m)
 	}
-	if v.onlyMember != nil || c.rejectedByAll(ctx, *d) {
-		return c.credentialsError(v, m, authErr)
+	if spec.onlyMember != nil || c.rejectedByAll(ctx, *d) {
+		return c.credentialsError(spec, m, authErr)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (c *Client) rejectedByAll(ctx context.Context, denied []*member) bool {
 }
 
 // credentialsError reports that authentication failed at every member. A retry would not help.
-func (c *Client) credentialsError(v callSpec, m *member, authErr *secure.DeniedError) error {
+func (c *Client) credentialsError(spec callSpec, m *member, authErr *secure.DeniedError) error {
 	var f lease.Faults
 	field, want := "Secret", "the cluster's node secret or a secret derived from it"
 	if _, ok := c.credentials.(*secure.Certificates); ok {
@@ -183,12 +183,12 @@ func (c *Client) credentialsError(v callSpec, m *member, authErr *secure.DeniedE
 		problem, want = "not set", want+" (or TLS, if the nodes use certificates)"
 	}
 	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", problem, m.addr, reason)), want)
-	return fmt.Errorf("%s: %w", v, f.Err())
+	return fmt.Errorf("%s: %w", spec, f.Err())
 }
 
 // giveUpError returns the error of a call that got no definite answer. It quotes last without wrapping it, so that
 // the caller cannot mistake the timeout of an attempt for its own.
-func (v callSpec) giveUpError(ctx context.Context, unknown bool, last error) error {
+func (spec callSpec) giveUpError(ctx context.Context, unknown bool, last error) error {
 	kind := lease.ErrUnavailable
 	if unknown {
 		kind = lease.ErrUnknownOutcome
@@ -196,11 +196,11 @@ func (v callSpec) giveUpError(ctx context.Context, unknown bool, last error) err
 	cause := context.Cause(ctx)
 	switch {
 	case cause == nil:
-		return fmt.Errorf("%s: %w: %v", v, kind, last)
+		return fmt.Errorf("%s: %w: %v", spec, kind, last)
 	case errors.Is(cause, lease.ErrClosed) && !unknown:
-		return fmt.Errorf("%s: %w (last attempt: %v)", v, cause, last)
+		return fmt.Errorf("%s: %w (last attempt: %v)", spec, cause, last)
 	}
-	return fmt.Errorf("%s: %w: %w (last attempt: %v)", v, kind, cause, last)
+	return fmt.Errorf("%s: %w: %w (last attempt: %v)", spec, kind, cause, last)
 }
 
 // Timing of retries.

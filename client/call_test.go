@@ -61,14 +61,14 @@ func holdSomeGrant(t testing.TB) func(*member) {
 }
 
 // scripted fails the calls of a verb with these errors in order, and executes later ones. It counts all of them.
-func scripted(verb string, calls *atomic.Int64, answers ...error) func(*member) {
+func scripted(verb string, calls *atomic.Int64, responses ...error) func(*member) {
 	return func(m *member) {
 		m.intercept = func(_ context.Context, got string) error {
 			if got != verb {
 				return nil
 			}
-			if n := int(calls.Add(1)); n <= len(answers) {
-				return answers[n-1]
+			if n := int(calls.Add(1)); n <= len(responses) {
+				return responses[n-1]
 			}
 			return nil
 		}
@@ -85,7 +85,7 @@ func TestClient_RetriesUntilADefiniteAnswer(t *testing.T) {
 			var calls atomic.Int64
 			m := startMember(t, newStore(t), holdSomeGrant(t), scripted(v.name, &calls, errRemoteUnavailable, errRemoteClosed, errRemoteUnknown, errNoDetail, errRemoteUnavailable))
 			if err := v.call(testContext(t), dial(t, client.Config{}, m.addr)); err != nil {
-				t.Errorf("got %v, want the sixth answer", err)
+				t.Errorf("got %v, want the sixth response", err)
 			}
 			if n := calls.Load(); n != 6 {
 				t.Errorf("%d attempts, want 6", n)
@@ -134,9 +134,9 @@ func TestClient_DistinguishesNotExecutedFromUnknown(t *testing.T) {
 	}
 	t.Parallel()
 	for _, c := range []struct {
-		name    string
-		answers []error
-		unknown bool
+		name      string
+		responses []error
+		unknown   bool
 	}{
 		{"nothing but unavailable", []error{errRemoteUnavailable, errRemoteClosed, errRemoteUnavailable}, false},
 		{"unknown at last", []error{errRemoteUnavailable, errRemoteUnknown}, true},
@@ -147,10 +147,10 @@ func TestClient_DistinguishesNotExecutedFromUnknown(t *testing.T) {
 			t.Run(c.name+", "+v.name, func(t *testing.T) {
 				ctx, cancel := context.WithCancelCause(testContext(t))
 				var calls atomic.Int64
-				m := startMember(t, newStore(t), scripted(v.name, &calls, c.answers...))
+				m := startMember(t, newStore(t), scripted(v.name, &calls, c.responses...))
 				other := loopback.Addr(t)
 				cl := dial(t, client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-					if addr == other && int(calls.Load()) == len(c.answers) {
+					if addr == other && int(calls.Load()) == len(c.responses) {
 						cancel(errEnough)
 					}
 					return (&net.Dialer{}).DialContext(ctx, "tcp", addr)

@@ -135,11 +135,11 @@ func (c *Client) SetSecret(secret string) error { return secure.Replace(c.creden
 // Guarantee returns [lease.Exclusive]: a client has the same guarantees as a member.
 func (c *Client) Guarantee() lease.Guarantee { return lease.Exclusive }
 
-// beginCall registers the call v. The returned context ends with ctx, or with the cause lease.ErrClosed when the
-// client closes. The caller must call end when the call is over.
-func (c *Client) beginCall(ctx context.Context, v callSpec) (_ context.Context, end func(), err error) {
+// beginCall registers a call. The returned context ends with ctx, or with the cause lease.ErrClosed when the client
+// closes. The caller must call end when the call is over.
+func (c *Client) beginCall(ctx context.Context, spec callSpec) (_ context.Context, end func(), err error) {
 	inner, cancel := context.WithCancelCause(ctx)
-	entry, err := c.register(ctx, v, async.CancelFunc(cancel))
+	entry, err := c.register(ctx, spec, async.CancelFunc(cancel))
 	if err != nil {
 		cancel(nil)
 		return nil, nil, err
@@ -150,17 +150,17 @@ func (c *Client) beginCall(ctx context.Context, v callSpec) (_ context.Context, 
 	}, nil
 }
 
-// register makes Close cancel the call v and wait until the result is passed to unregister.
-func (c *Client) register(ctx context.Context, v callSpec, cancel async.Canceller) (*list.Element, error) {
+// register makes Close cancel a call, and wait until the returned element is passed to unregister.
+func (c *Client) register(ctx context.Context, spec callSpec, cancel async.Canceller) (*list.Element, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.closed:
-		return nil, fmt.Errorf("%s: %w", v, lease.ErrClosed)
+		return nil, fmt.Errorf("%s: %w", spec, lease.ErrClosed)
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("%s: %w: %w", v, lease.ErrUnavailable, context.Cause(ctx))
+		return nil, fmt.Errorf("%s: %w: %w", spec, lease.ErrUnavailable, context.Cause(ctx))
 	}
-	if !c.trackerStarted && v.onlyMember == nil { // a call to one address needs no other members
+	if !c.trackerStarted && spec.onlyMember == nil { // a call to one address needs no other members
 		c.trackerStarted = true
 		c.calls.Go((&memberTracker{Client: c}).run)
 	}

@@ -92,11 +92,11 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 }
 
 func TestClient_CloseEndsAWaiter(t *testing.T) {
-	parked := make(chan struct{})
+	queued := make(chan struct{})
 	m := startMember(t, newStore(t), func(m *member) {
 		m.intercept = func(_ context.Context, verb string) error {
 			if verb == "wait" {
-				close(parked)
+				close(queued)
 			}
 			return nil
 		}
@@ -110,7 +110,7 @@ func TestClient_CloseEndsAWaiter(t *testing.T) {
 		_, err := c.AcquireWait(bg, "x", "waiter", time.Minute)
 		done <- err
 	}()
-	<-parked
+	<-queued
 	c.Close()
 	if err := <-done; !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("wait: %v, want ErrClosed", err)
@@ -124,12 +124,12 @@ func TestClient_CloseEndsAWaiter(t *testing.T) {
 func TestClient_ClosesALateConnection(t *testing.T) {
 	m := startMember(t, newStore(t))
 	var open atomic.Int64
-	dialling, goOn := make(chan struct{}), make(chan struct{})
+	dialling, proceed := make(chan struct{}), make(chan struct{})
 	began := sync.OnceFunc(func() { close(dialling) }) // the client also asks for the members
 	c := dial(t, client.Config{Dial: func(_ context.Context, addr string) (net.Conn, error) {
 		open.Add(1)
 		began()
-		<-goOn
+		<-proceed
 		conn, err := net.Dial("tcp", addr)
 		return &countedConn{Conn: conn, open: &open}, err
 	}}, m.addr)
@@ -143,7 +143,7 @@ func TestClient_ClosesALateConnection(t *testing.T) {
 	if err := <-done; !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("get: %v, want ErrClosed", err)
 	}
-	close(goOn)
+	close(proceed)
 	eventually(t, "the late connection is closed", func() bool { return open.Load() == 0 })
 }
 

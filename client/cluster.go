@@ -14,18 +14,18 @@ import (
 // attempt at addr (host:port), which may belong to another cluster, and returns [lease.ErrUnavailable]
 // if that node does not respond.
 func (c *Client) Status(ctx context.Context, addr string) (Status, error) {
-	v := callSpec{operation: "status", readOnly: true}
+	spec := callSpec{operation: "status", readOnly: true}
 	if addr != "" {
-		v.operation = fmt.Sprintf("status of %q", addr)
+		spec.operation = fmt.Sprintf("status of %q", addr)
 		var f lease.Faults
 		checkAddr(&f, "addr", addr)
 		if err := f.Err(); err != nil {
 			return Status{}, err
 		}
-		v.onlyMember = c.newMember(addr)
+		spec.onlyMember = c.newMember(addr)
 	}
 	var s Status
-	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Status(ctx, &pb.StatusRequest{})
 		if err == nil {
 			s = statusFromProto(resp)
@@ -42,8 +42,8 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	if err := checkID(id); err != nil {
 		return err
 	}
-	v := callSpec{operation: fmt.Sprintf("remove member %q", id)}
-	return c.call(ctx, v, func(ctx context.Context, m *member) error {
+	spec := callSpec{operation: fmt.Sprintf("remove member %q", id)}
+	return c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		_, err := m.cluster.RemoveMember(ctx, &pb.RemoveMemberRequest{Id: id})
 		return err
 	})
@@ -53,14 +53,14 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 // If to is empty, the leader chooses the first voter that is replicating its log. It requires operator
 // credentials.
 func (c *Client) Transfer(ctx context.Context, to string) (leaderID string, err error) {
-	v := callSpec{operation: "transfer leadership"}
+	spec := callSpec{operation: "transfer leadership"}
 	if to != "" {
 		if err := checkID(to); err != nil {
 			return "", err
 		}
-		v.operation = fmt.Sprintf("transfer leadership to %q", to)
+		spec.operation = fmt.Sprintf("transfer leadership to %q", to)
 	}
-	err = c.call(ctx, v, func(ctx context.Context, m *member) error {
+	err = c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Transfer(ctx, &pb.TransferRequest{To: to})
 		leaderID = resp.GetLeaderId()
 		return err
@@ -87,9 +87,9 @@ func (c *Client) BreakGrant(ctx context.Context, name string, token uint64) (lea
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	v := callSpec{operation: "break lease", name: name, atMostOnce: true}
+	spec := callSpec{operation: "break lease", name: name, atMostOnce: true}
 	var broken lease.Record
-	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Break(ctx, &pb.BreakRequest{Name: name, Token: token})
 		if err == nil {
 			broken = lease.Record{Name: name, Owner: resp.GetOwner(), Token: resp.GetToken()}
@@ -110,8 +110,8 @@ func (c *Client) Handover(ctx context.Context, name, to string) (token uint64, e
 	if err := lease.CheckHandover(name, to); err != nil {
 		return 0, err
 	}
-	v := callSpec{operation: fmt.Sprintf("hand lease %q over to %q", name, to), blocking: true, lastingEffect: true}
-	err = c.call(ctx, v, func(ctx context.Context, m *member) error {
+	spec := callSpec{operation: fmt.Sprintf("hand lease %q over to %q", name, to), blocking: true, lastingEffect: true}
+	err = c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		resp, err := m.cluster.Handover(ctx, &pb.HandoverRequest{Name: name, To: to})
 		token = resp.GetToken()
 		return err

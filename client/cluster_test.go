@@ -63,18 +63,18 @@ func (o *fakeAdminService) Handover(_ context.Context, r *pb.HandoverRequest) (*
 	return &pb.HandoverResponse{Token: 8}, o.respond("hand over %s to %s", r.Name, r.To)
 }
 
-func dialAdmin(t *testing.T, answers ...error) (*client.Client, *fakeAdminService) {
+func dialAdmin(t *testing.T, responses ...error) (*client.Client, *fakeAdminService) {
 	t.Helper()
-	o := &fakeAdminService{status: &pb.StatusResponse{}, responses: answers}
+	o := &fakeAdminService{status: &pb.StatusResponse{}, responses: responses}
 	m := startMember(t, newStore(t), func(m *member) { m.cluster = o })
 	return dial(t, client.Config{}, m.addr), o
 }
 
 var adminCalls = []struct {
-	asked string
-	once  bool
-	call  func(ctx context.Context, c *client.Client) (any, error)
-	want  any
+	request string
+	once    bool
+	call    func(ctx context.Context, c *client.Client) (any, error)
+	want    any
 }{
 	{"remove n4", false, func(ctx context.Context, c *client.Client) (any, error) { return nil, c.RemoveMember(ctx, "n4") }, nil},
 	{`transfer to ""`, false, func(ctx context.Context, c *client.Client) (any, error) { return c.Transfer(ctx, "") }, "n2"},
@@ -95,14 +95,14 @@ var adminCalls = []struct {
 func TestClient_RetriesAdminCalls(t *testing.T) {
 	t.Parallel()
 	for _, op := range adminCalls {
-		t.Run(op.asked, func(t *testing.T) {
+		t.Run(op.request, func(t *testing.T) {
 			c, o := dialAdmin(t, errRemoteUnavailable, errRemoteClosed)
 			got, err := op.call(testContext(t), c)
 			if err != nil || got != op.want {
 				t.Errorf("got %v, %v, want %v", got, err, op.want)
 			}
-			if want := []string{op.asked, op.asked, op.asked}; !reflect.DeepEqual(o.requests, want) {
-				t.Errorf("asked %q, want %q", o.requests, want)
+			if want := []string{op.request, op.request, op.request}; !reflect.DeepEqual(o.requests, want) {
+				t.Errorf("requests %q, want %q", o.requests, want)
 			}
 		})
 	}
@@ -113,7 +113,7 @@ func TestClient_BreakIsNotRetriedAfterAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, op := range adminCalls {
 		for name, answer := range map[string]error{"unknown": errRemoteUnknown, "no detail": errNoDetail} {
-			t.Run(op.asked+", "+name, func(t *testing.T) {
+			t.Run(op.request+", "+name, func(t *testing.T) {
 				c, o := dialAdmin(t, errRemoteUnavailable, answer)
 				_, err := op.call(testContext(t), c)
 				attempts := 3
@@ -170,7 +170,7 @@ func TestClient_StatusOfOneMember(t *testing.T) {
 	}
 	b.stop(t)
 	if _, err := c.Get(testContext(t), "x"); !errors.Is(err, lease.ErrNotFound) {
-		t.Errorf("get: %v; a status must not change which member is asked", err)
+		t.Errorf("get: %v; a status must not change which member is used", err)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestClient_FailsOverToTheNextMember(t *testing.T) {
 	const unreachable = "198.51.100.1:7000" // the test's Dial blocks for this address
 	for name, first := range map[string]string{
 		"when one is down":           loopback.Addr(t),
-		"when one does not answer":   frozenAddr(t),
+		"when one does not respond":  frozenAddr(t),
 		"when one cannot be reached": unreachable,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -61,9 +61,9 @@ func TestClient_FailsOverToTheNextMember(t *testing.T) {
 			if err != nil {
 				t.Fatalf("acquire: %v", err)
 			}
-			asked := dials.Load()
-			if asked == 0 {
-				t.Fatal("the first member was not asked")
+			earlierDials := dials.Load()
+			if earlierDials == 0 {
+				t.Fatal("the first member was not dialed")
 			}
 			if _, err := c.Renew(ctx, g, time.Minute); err != nil {
 				t.Errorf("renew: %v", err)
@@ -74,8 +74,8 @@ func TestClient_FailsOverToTheNextMember(t *testing.T) {
 			if err := c.Release(ctx, g); err != nil {
 				t.Errorf("release: %v", err)
 			}
-			if n := dials.Load(); n != asked {
-				t.Errorf("the first member was asked %d times, want %d: the other one answered", n, asked)
+			if n := dials.Load(); n != earlierDials {
+				t.Errorf("the first member was dialed %d times, want %d: the other one responded", n, earlierDials)
 			}
 		})
 	}
@@ -125,11 +125,11 @@ func TestClient_FailsOverWhenAMemberDies(t *testing.T) {
 // A waiting acquire has no attempt timeout, but must still detect that its member has died.
 func TestClient_WaitFailsOver(t *testing.T) {
 	store := newStore(t)
-	parked := make(chan struct{}, 2)
+	queued := make(chan struct{}, 2)
 	waits := func(m *member) {
 		m.intercept = func(_ context.Context, verb string) error {
 			if verb == "wait" {
-				parked <- struct{}{}
+				queued <- struct{}{}
 			}
 			return nil
 		}
@@ -148,9 +148,9 @@ func TestClient_WaitFailsOver(t *testing.T) {
 		}
 		done <- err
 	}()
-	<-parked
+	<-queued
 	a.stop(t)
-	<-parked
+	<-queued
 	if err := store.Release(bg, held); err != nil {
 		t.Fatal(err)
 	}

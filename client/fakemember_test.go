@@ -154,7 +154,7 @@ func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.
 	}
 	return serve(ctx, l.member, verb, func() (*pb.AcquireResponse, error) {
 		ttl := req.Ttl.AsDuration()
-		anchor := lease.NewAnchor()
+		sentAt := lease.NewAnchor()
 		acquire := l.store.Acquire
 		if req.Wait {
 			acquire = l.store.AcquireWait
@@ -165,7 +165,7 @@ func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.
 		}
 		resp := &pb.AcquireResponse{Token: g.Token, Ttl: durationpb.New(ttl)}
 		if req.Wait { // memstore does not report the queue time, but the grant implies it
-			resp.Parked = durationpb.New(max(0, g.Remaining()+anchor.Elapsed()-lease.Shorter(ttl)))
+			resp.Parked = durationpb.New(max(0, g.Remaining()+sentAt.Elapsed()-lease.Shorter(ttl)))
 		}
 		return resp, nil
 	})

@@ -31,14 +31,14 @@ func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.D
 	return c.acquire(ctx, callSpec{acquires: true, blocking: true}, name, owner, ttl)
 }
 
-func (c *Client) acquire(ctx context.Context, v callSpec, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (c *Client) acquire(ctx context.Context, spec callSpec, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckAcquire(name, owner, ttl, c.limits); err != nil {
 		return lease.Grant{}, err
 	}
-	v.operation, v.name = "acquire lease", name
-	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: v.blocking}
+	spec.operation, spec.name = "acquire lease", name
+	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: spec.blocking}
 	var g lease.Grant
-	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		sentAt := lease.NewAnchor()
 		resp, err := m.lease.Acquire(ctx, req)
 		if err != nil {
@@ -101,9 +101,9 @@ func (c *Client) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	v := callSpec{operation: "release lease", name: g.Name, class: classWrite}
+	spec := callSpec{operation: "release lease", name: g.Name, class: classWrite}
 	req := &pb.ReleaseRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Outcome: string(g.Outcome())}
-	return c.call(ctx, v, func(ctx context.Context, m *member) error {
+	return c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Release(ctx, req)
 		return err
 	})
@@ -115,9 +115,9 @@ func (c *Client) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
 	}
-	v := callSpec{operation: "put data of lease", name: g.Name, lastingEffect: true, class: classWrite}
+	spec := callSpec{operation: "put data of lease", name: g.Name, lastingEffect: true, class: classWrite}
 	req := &pb.PutRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Data: data, Writer: c.writerID, Number: c.putCount.Add(1)}
-	return c.call(ctx, v, func(ctx context.Context, m *member) error {
+	return c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		_, err := m.lease.Put(ctx, req)
 		return err
 	})

@@ -46,11 +46,11 @@ func wantCountedFrom(t *testing.T, g lease.Grant, earliest, latest time.Time) {
 	before := time.Now()
 	remaining := g.Remaining()
 	after := time.Now()
-	if most := lease.Shorter(g.TTL) - before.Sub(latest); remaining > most {
-		t.Errorf("%v remain of %v, want at most %v: the response time counts against the TTL (G4)", remaining, g.TTL, most)
+	if upper := lease.Shorter(g.TTL) - before.Sub(latest); remaining > upper {
+		t.Errorf("%v remain of %v, want at most %v: the response time counts against the TTL (G4)", remaining, g.TTL, upper)
 	}
-	if least := lease.Shorter(g.TTL) - after.Sub(earliest) - steady; remaining < least {
-		t.Errorf("%v remain of %v, want at least %v: earlier attempts do not count against the TTL", remaining, g.TTL, least)
+	if lower := lease.Shorter(g.TTL) - after.Sub(earliest) - steady; remaining < lower {
+		t.Errorf("%v remain of %v, want at least %v: earlier attempts do not count against the TTL", remaining, g.TTL, lower)
 	}
 }
 
@@ -105,19 +105,19 @@ func TestClient_CapsQueueTimeAtTimeInFlight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if most := lease.Shorter(time.Minute); g.Remaining() > most {
-		t.Errorf("%v remain, want at most %v", g.Remaining(), most)
+	if upper := lease.Shorter(time.Minute); g.Remaining() > upper {
+		t.Errorf("%v remain, want at most %v", g.Remaining(), upper)
 	}
 }
 
 func TestClient_UsesTheGrantedTTL(t *testing.T) {
-	for name, c := range map[string]struct{ told, want time.Duration }{
+	for name, c := range map[string]struct{ reported, want time.Duration }{
 		"shorter":  {30 * time.Second, 30 * time.Second},
 		"missing":  {0, time.Minute},
 		"negative": {-time.Second, time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := &cannedAcquire{resp: &pb.AcquireResponse{Token: 1, Ttl: durationpb.New(c.told)}}
+			l := &cannedAcquire{resp: &pb.AcquireResponse{Token: 1, Ttl: durationpb.New(c.reported)}}
 			m := startMember(t, newStore(t), func(m *member) { m.lease = l })
 			g, err := dial(t, client.Config{}, m.addr).Acquire(testContext(t), "x", "a", time.Minute)
 			if err != nil || g.TTL != c.want || g.Remaining() > lease.Shorter(c.want) || g.Check() != nil {

@@ -42,20 +42,20 @@ type memberTracker struct {
 }
 
 // run tracks the members until the client closes.
-func (f *memberTracker) run() {
+func (t *memberTracker) run() {
 	roundDelay := minRoundDelay
-	for pause, failures := time.Duration(0), 0; f.sleep(pause); {
-		f.members.prefetch(f.dnsCache)
+	for pause, failures := time.Duration(0), 0; t.sleep(pause); {
+		t.members.prefetch(t.dnsCache)
 		began := time.Now()
-		updated := f.awaitUpdate(f.members.first())
+		updated := t.awaitUpdate(t.members.first())
 		pause = minFollowInterval - time.Since(began)
 		if updated {
 			failures, roundDelay = 0, minRoundDelay
 			continue
 		}
-		f.resolveNames(f.ctx)
+		t.resolveNames(t.ctx)
 		failures++
-		if failures >= f.members.count() {
+		if failures >= t.members.count() {
 			pause, roundDelay, failures = roundDelay, min(2*roundDelay, maxRoundDelay), 0
 		}
 	}
@@ -63,42 +63,42 @@ func (f *memberTracker) run() {
 
 // awaitUpdate waits for an update from m, and reports whether m is worth following further. If not, it moves all
 // calls on to the next member. If m is merely at its limit of Follow calls, awaitUpdate polls its status instead.
-func (f *memberTracker) awaitUpdate(m *member) bool {
-	resp, err := m.cluster.Follow(f.ctx, &pb.FollowRequest{Members: f.version})
-	if f.ctx.Err() != nil {
+func (t *memberTracker) awaitUpdate(m *member) bool {
+	resp, err := m.cluster.Follow(t.ctx, &pb.FollowRequest{Members: t.version})
+	if t.ctx.Err() != nil {
 		return false
 	}
 	outcome, err := classifyError(err)
 	if outcome == notExecuted { // m may be at its limit of Follow calls
-		s, statusErr := m.cluster.Status(rpc.OfOwnCluster(f.ctx), &pb.StatusRequest{})
-		if statusErr == nil && f.applyStatus(s) {
-			return f.sleep(maxRoundDelay)
+		s, statusErr := m.cluster.Status(rpc.OfOwnCluster(t.ctx), &pb.StatusRequest{})
+		if statusErr == nil && t.applyStatus(s) {
+			return t.sleep(maxRoundDelay)
 		}
 	}
 	if err != nil {
-		f.outage.recordFailure(f.members, m, outcome, err)
-	} else if f.applyStatus(resp.Status) {
-		f.version = resp.Members
-		f.outage.recordSuccess()
+		t.outage.recordFailure(t.members, m, outcome, err)
+	} else if t.applyStatus(resp.Status) {
+		t.version = resp.Members
+		t.outage.recordSuccess()
 		if resp.Status.State != "stopping" {
 			return true
 		}
 	}
-	f.members.rotatePast(m)
+	t.members.rotatePast(m)
 	return false
 }
 
 // sleep waits for between d/2 and d. It returns false if the client closes.
-func (f *memberTracker) sleep(d time.Duration) bool {
+func (t *memberTracker) sleep(d time.Duration) bool {
 	if d <= 0 {
-		return f.ctx.Err() == nil
+		return t.ctx.Err() == nil
 	}
 	timer := time.NewTimer(d/2 + rand.N(d/2+1))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
-	case <-f.ctx.Done():
+	case <-t.ctx.Done():
 		return false
 	}
 }
@@ -107,7 +107,7 @@ func (f *memberTracker) sleep(d time.Duration) bool {
 // partitioned or lagging member may miss the latest changes, so a status is stale if it names no leader, or has a
 // lower applied index than the last current one. A stale status adds addresses but removes none. It cannot be
 // ignored, because a stopping leader may know no successor, and yet be the last source of the others' addresses.
-func (f *memberTracker) applyStatus(s *pb.StatusResponse) bool {
+func (t *memberTracker) applyStatus(s *pb.StatusResponse) bool {
 	if s.GetClusterId() == "" {
 		return false
 	}
@@ -119,16 +119,16 @@ func (f *memberTracker) applyStatus(s *pb.StatusResponse) bool {
 			addrs = append(addrs, m.Address)
 		}
 	}
-	current := s.LeaderId != "" && (s.AppliedIndex >= f.appliedIndex || s.ClusterId != f.clusterID)
+	current := s.LeaderId != "" && (s.AppliedIndex >= t.appliedIndex || s.ClusterId != t.clusterID)
 	if current {
-		f.appliedIndex, f.clusterID = s.AppliedIndex, s.ClusterId
+		t.appliedIndex, t.clusterID = s.AppliedIndex, s.ClusterId
 	}
 	if !current || len(addrs) == 0 {
-		addrs = append(addrs, f.addrs...)
+		addrs = append(addrs, t.addrs...)
 	}
 	slices.Sort(addrs)
-	f.addrs = slices.Compact(addrs)
-	f.members.setAdvertised(slices.Clone(f.addrs))
+	t.addrs = slices.Compact(addrs)
+	t.members.setAdvertised(slices.Clone(t.addrs))
 	return current
 }
 

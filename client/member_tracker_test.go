@@ -172,7 +172,7 @@ func TestClient_NeverFollowsAnotherCluster(t *testing.T) {
 			t.Errorf("the other cluster has %v, %v", rs, err)
 		}
 		if dialedForeign.Load() {
-			t.Error("asked at an address that only the other cluster named")
+			t.Error("dialed an address that only the other cluster named")
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestClient_ResolvesNamesAgain(t *testing.T) {
 		lost := t.runJobs(c, 10)
 		time.Sleep(time.Minute)
 		if n := lookups.Load(); n > 0 {
-			t.Errorf("%d look-ups while members answered", n)
+			t.Errorf("%d lookups while members responded", n)
 		}
 		for i := range 3 {
 			for _, host := range []string{"a", "b"} {

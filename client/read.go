@@ -48,8 +48,8 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 		return nil, err
 	}
 	var resp *pb.WaitersResponse
-	v := callSpec{operation: "list waiters of lease", name: name, readOnly: true}
-	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
+	spec := callSpec{operation: "list waiters of lease", name: name, readOnly: true}
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Waiters(ctx, &pb.WaitersRequest{Name: name})
 		return err
 	})
@@ -62,19 +62,19 @@ func (c *Client) Waiters(ctx context.Context, name string) ([]lease.Waiting, err
 // The cluster remembers the last 4096 ended grants, and at most 64 for each lease. The result is
 // limited to the latest 4096 grants. Any member can respond, even without a quorum.
 func (c *Client) History(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
-	v := callSpec{operation: "get history of all leases", readOnly: true}
+	spec := callSpec{operation: "get history of all leases", readOnly: true}
 	if name != "" {
 		if err := lease.CheckName(name); err != nil {
 			return nil, err
 		}
-		v.operation, v.name = "get history of lease", name
+		spec.operation, spec.name = "get history of lease", name
 	}
 	req := &pb.HistoryRequest{Name: name}
 	if within > 0 {
 		req.Within = durationpb.New(within)
 	}
 	var resp *pb.HistoryResponse
-	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.History(ctx, req)
 		return err
 	})
@@ -86,8 +86,8 @@ func (c *Client) get(ctx context.Context, name string, stale bool) (lease.Record
 		return lease.Record{}, 0, err
 	}
 	var resp *pb.GetResponse
-	v := callSpec{operation: "get lease", name: name, readOnly: true}
-	err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
+	spec := callSpec{operation: "get lease", name: name, readOnly: true}
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) (err error) {
 		resp, err = m.lease.Get(ctx, &pb.GetRequest{Name: name, Stale: stale})
 		return err
 	})
@@ -98,12 +98,12 @@ func (c *Client) list(ctx context.Context, prefix string, stale bool) ([]lease.R
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, 0, err
 	}
-	v := callSpec{operation: fmt.Sprintf("list leases %q", prefix), readOnly: true}
+	spec := callSpec{operation: fmt.Sprintf("list leases %q", prefix), readOnly: true}
 	var rs []lease.Record
 	var applied uint64
 	for after, more := "", true; more; {
 		var page *pb.ListResponse
-		err := c.call(ctx, v, func(ctx context.Context, m *member) (err error) {
+		err := c.call(ctx, spec, func(ctx context.Context, m *member) (err error) {
 			page, err = m.lease.List(ctx, &pb.ListRequest{Prefix: prefix, Stale: stale, After: after})
 			if n := len(page.GetLeases()); err == nil && page.GetMore() && (n == 0 || page.Leases[n-1].GetName() <= after) {
 				err = fmt.Errorf("invalid response: pagination does not advance after %q", after)

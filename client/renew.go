@@ -188,10 +188,10 @@ func (r *renewCall) awaitFirst(ctx context.Context, first <-chan renewResult) re
 
 // retry is one loop of a hedged renewal. last is the result of its first attempt, if that was already made.
 func (r *renewCall) retry(ctx context.Context, last renewResult, pick func() *member) renewResult {
-	v := r.spec()
-	v.pick, v.attemptLimit = pick, r.plan.attemptLimit()
+	spec := r.spec()
+	spec.pick, spec.attemptLimit = pick, r.plan.attemptLimit()
 	req := &pb.RenewRequest{Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: durationpb.New(r.TTL)}
-	err := r.client.retry(ctx, v, func(ctx context.Context, m *member) error {
+	err := r.client.retry(ctx, spec, func(ctx context.Context, m *member) error {
 		sentAt := lease.NewAnchor()
 		resp, err := m.lease.Renew(ctx, req)
 		if err == nil {

@@ -54,15 +54,15 @@ func newRenewalBurst(t *testing.T, set ...func(*member)) *renewalBurst {
 // renewAll renews all grants for an hour.
 func (c *renewalBurst) renewAll(ctx context.Context) ([]lease.Grant, []error) {
 	grants, errs := make([]lease.Grant, len(c.grants)), make([]error, len(c.grants))
-	var asked, done sync.WaitGroup
+	var started, done sync.WaitGroup
 	for i, g := range c.grants {
-		asked.Add(1)
+		started.Add(1)
 		done.Go(func() {
-			asked.Done()
+			started.Done()
 			grants[i], errs[i] = c.client.Renew(ctx, g, time.Hour)
 		})
 	}
-	asked.Wait()
+	started.Wait()
 	<-c.arrived
 	close(c.respond)
 	done.Wait()
@@ -80,9 +80,9 @@ func TestClient_ManyRenewals(t *testing.T) {
 	}
 	grants, errs := c.renewAll(testContext(t))
 	for i, g := range grants {
-		var told *lease.LostError
+		var lostErr *lease.LostError
 		switch err := errs[i]; {
-		case lost[i] && (!errors.As(err, &told) || told.Name != c.grants[i].Name || told.Reason != lease.ReasonReleased):
+		case lost[i] && (!errors.As(err, &lostErr) || lostErr.Name != c.grants[i].Name || lostErr.Reason != lease.ReasonReleased):
 			t.Errorf("%q: %v, want that it was released", c.grants[i].Name, err)
 		case !lost[i] && (err != nil || g.Name != c.grants[i].Name || g.Token != c.grants[i].Token || g.Remaining() < time.Minute):
 			t.Errorf("%q: %+v, %v", c.grants[i].Name, g, err)
@@ -122,11 +122,11 @@ func TestClient_AcquireLimitDoesNotBlockHolders(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a")
 		var arrived atomic.Int64
-		goOn := make(chan struct{})
+		proceed := make(chan struct{})
 		b.members[addrOf("a")].intercept = func(_ context.Context, verb string) error {
 			if verb == "acquire" {
 				arrived.Add(1)
-				<-goOn
+				<-proceed
 			}
 			return nil
 		}
@@ -152,7 +152,7 @@ func TestClient_AcquireLimitDoesNotBlockHolders(t *testing.T) {
 		if err := errors.Join(c.Put(ctx, g, []byte("done")), c.Release(ctx, g)); err != nil {
 			t.Errorf("the holder waits behind the acquires: %v", err)
 		}
-		close(goOn)
+		close(proceed)
 		all.Wait()
 	})
 }

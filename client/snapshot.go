@@ -16,9 +16,9 @@ import (
 // The backup is complete only if the error is nil. SaveSnapshot does not retry once it has written to
 // w: after [lease.ErrUnavailable], discard the output and call it again.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	v := callSpec{operation: "save snapshot", readOnly: true, blocking: true}
+	spec := callSpec{operation: "save snapshot", readOnly: true, blocking: true}
 	var partialErr error // set after a partial write, because a retry would start from the beginning
-	err := c.call(ctx, v, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, spec, func(ctx context.Context, m *member) error {
 		ctx, cancel := context.WithCancel(ctx)
 		stream, err := m.cluster.Snapshot(ctx, &pb.SnapshotRequest{})
 		if err != nil {
@@ -31,12 +31,12 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 		for stream.Receive() {
 			begun = true
 			if _, err := w.Write(stream.Msg().GetData()); err != nil {
-				partialErr = fmt.Errorf("%s: %w", v, err)
+				partialErr = fmt.Errorf("%s: %w", spec, err)
 				return nil
 			}
 		}
 		if err = stream.Err(); err != nil && begun {
-			partialErr = fmt.Errorf("%s: %w: the transfer from member %q was interrupted; discard the partial backup and retry: %v", v, lease.ErrUnavailable, m.addr, err)
+			partialErr = fmt.Errorf("%s: %w: the transfer from member %q was interrupted; discard the partial backup and retry: %v", spec, lease.ErrUnavailable, m.addr, err)
 			return nil
 		}
 		return err

@@ -23,8 +23,8 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return err
 	}
-	v := callSpec{operation: fmt.Sprintf("watch leases %q", prefix), readOnly: true, blocking: true}
-	ctx, end, err := c.beginCall(ctx, v)
+	spec := callSpec{operation: fmt.Sprintf("watch leases %q", prefix), readOnly: true, blocking: true}
+	ctx, end, err := c.beginCall(ctx, spec)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 		if m == nil {
 			m, skipped = c.members.first(), nil
 		}
-		outcome, err := c.recordAttempt(ctx, v, c.tryMember(ctx, v, m, w.stream))
+		outcome, err := c.recordAttempt(ctx, spec, c.tryMember(ctx, spec, m, w.stream))
 		switch {
 		case w.callbackErr != nil:
 			return w.callbackErr
@@ -48,19 +48,19 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 			full, skipped = append(full, m), append(skipped, m)
 			continue
 		case ctx.Err() == nil && outcome == definiteAnswer:
-			return refusalError(v, err)
+			return refusalError(spec, err)
 		}
 		full = nil
-		c.failOver(ctx, v, m)
+		c.failOver(ctx, spec, m)
 		if skipped != nil {
 			skipped = append(skipped, m)
 		}
-		if final := w.denied.record(ctx, c, v, m, err); final != nil {
+		if final := w.denied.record(ctx, c, spec, m, err); final != nil {
 			return final
 		}
 		w.delay.pause(ctx)
 		if ctx.Err() != nil {
-			return v.giveUpError(ctx, false, fmt.Errorf("member %q: %w", m.addr, err))
+			return spec.giveUpError(ctx, false, fmt.Errorf("member %q: %w", m.addr, err))
 		}
 	}
 }

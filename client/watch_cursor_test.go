@@ -82,11 +82,11 @@ func TestWatchCursor_LosesNothingAndRepeatsNothing(t *testing.T) {
 					t.Fatalf("a state was cut short: %v", seen)
 				}
 			case lease.EventSynced:
-				told := at
+				reported := at
 				for at = 0; at < len(h) && h[at].Index <= e.Index; at++ {
 				}
-				if at < told {
-					t.Fatalf("a state of index %d came after event %d: %v", e.Index, told, seen)
+				if at < reported {
+					t.Fatalf("a state of index %d came after event %d: %v", e.Index, reported, seen)
 				}
 			default:
 				for at < len(h) && h[at].Kind == "" {

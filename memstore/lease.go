@@ -109,7 +109,7 @@ func (s *Store) Break(ctx context.Context, name string) (lease.Record, error) {
 	return cloneRecord(s.endGrant(r, lease.EventBroken, now)), nil
 }
 
-// heldError returns the refusal for an acquire by another owner than r's.
+// heldError returns the refusal for an acquire by an owner other than r's.
 func (r *record) heldError(now time.Duration) error {
 	return &lease.HeldError{Name: r.name, Owner: r.owner, Token: r.token, Remaining: r.deadline - now}
 }

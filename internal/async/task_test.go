@@ -10,7 +10,7 @@ var errCause = errors.New("why")
 
 func TestTask_CancelsOnlyTheCurrentStepAndOnlyOnce(t *testing.T) {
 	task, calls := New(t.Context()), 0
-	_ = task.Enter(CancelFunc(func(error) { t.Error("a step that is over was cancelled") }))
+	_ = task.Enter(CancelFunc(func(error) { t.Error("a step that is over was canceled") }))
 	_ = task.Enter(CancelFunc(func(error) { calls++ }))
 	task.Cancel(errCause)
 	task.Cancel(context.Canceled)

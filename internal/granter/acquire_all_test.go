@@ -27,13 +27,13 @@ func TestGranter_AcquireAllGrantsAllOrNone(t *testing.T) { // G1
 		if n := w.entryCount() - before; n != 1 {
 			t.Errorf("entries: got %d, want 1", n)
 		}
-		rounds := len(w.quorum.checkTimes())
+		checks := len(w.quorum.checkTimes())
 		d := wantRefusal[*lease.HeldError](w, w.do(acquireAllReq("y", ttl, "d", "b", "a")))
 		if d.Name != "b" || d.Owner != "x" || d.Token != r.Tokens[1] || d.Remaining <= 0 {
 			t.Errorf("held: got %+v, want the first of the names that x has", d)
 		}
 		w.wantHolder("d", "")
-		if len(w.quorum.checkTimes()) != rounds+1 {
+		if len(w.quorum.checkTimes()) != checks+1 {
 			t.Error("the refusal had no quorum check")
 		}
 		// When two calls race, the log gives all names to one of them.

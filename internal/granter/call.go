@@ -117,7 +117,7 @@ func (g *Granter) deliver(answered []delivery) {
 			g.dispatch(&call{Request: c.Request, g: g, task: c.task, done: c.done, arrivedAt: c.arrivedAt, proposedAt: g.cfg.Clock()})
 			continue
 		}
-		if lost, is := errors.AsType[*lease.LostError](c.err); is {
+		if lost, ok := errors.AsType[*lease.LostError](c.err); ok {
 			lost.Reason = g.lossReason(lost)
 		}
 		c.done(c.response, c.err)

@@ -12,9 +12,9 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// G8: a canceled call frees its concurrency slot at once, so no limit would count memory that it retains while the
-// voters or the disk are slow.
-func TestGranter_ForgetsCancelledCalls(t *testing.T) {
+// G8: a canceled call stops counting toward the member's concurrency limit at once, so no limit would count memory
+// that it retains while the voters or the disk are slow.
+func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		verb  Verb
 		after time.Duration
@@ -47,16 +47,16 @@ func TestGranter_ForgetsCancelledCalls(t *testing.T) {
 					}
 				}
 				if backlog := w.leader().Use().Backlog; kept > 50 || backlog != 0 {
-					w.Errorf("%d of %d cancelled calls are kept, and %d bytes wait for the log", kept, len(tasks), backlog)
+					w.Errorf("%d of %d canceled calls are kept, and %d bytes wait for the log", kept, len(tasks), backlog)
 				}
 			})
 		})
 	}
 }
 
-// G8: a read keeps its concurrency slot while its page is built. Otherwise a caller that cancels could have any
-// number of pages built at once.
-func TestGranter_ACancelledReadCountsUntilItEnds(t *testing.T) {
+// G8: a read counts toward the member's concurrency limit until its page is built. Otherwise a caller that cancels
+// could have any number of pages built at once.
+func TestGranter_ACanceledReadCountsUntilItEnds(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		g, answer := w.leader(), make(chan result, 2)
 		c := &call{g: g, done: func(a Answer, err error) { answer <- result{a, err} }}

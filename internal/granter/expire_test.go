@@ -26,10 +26,10 @@ func TestGranter_ExpiryInFlightDecidesTheRenewal(t *testing.T) {
 		longer := w.start(renewReq("a", "x", token, 3*ttl))
 		other := w.start(acquireReq("a", "y", ttl))
 		synctest.Wait()
-		rounds := len(w.quorum.checkTimes())
+		checks := len(w.quorum.checkTimes())
 		time.Sleep(ttl)
-		if n := len(w.quorum.checkTimes()); n != rounds {
-			t.Errorf("quorum checks while the expiry is in flight: got %d, want none", n-rounds)
+		if n := len(w.quorum.checkTimes()); n != checks {
+			t.Errorf("quorum checks while the expiry is in flight: got %d, want none", n-checks)
 		}
 		w.wantPending(renewal)
 		w.wantPending(longer)
@@ -92,7 +92,7 @@ func TestGranter_RenewalSucceedsWhenTheExpiryWasVoid(t *testing.T) {
 
 // Case 6: an expiry whose entry failed is proposed again, so no call waits forever.
 func TestGranter_FailedExpireIsRetried(t *testing.T) {
-	for name, it := range map[string]entryFate{
+	for name, fate := range map[string]entryFate{
 		"queue full":      {refuseWith: errQueueFull},
 		"unknown outcome": {failWith: errUnclassified},
 	} {
@@ -101,10 +101,10 @@ func TestGranter_FailedExpireIsRetried(t *testing.T) {
 				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				waiter := w.start(waitReq("a", "y", ttl))
 				time.Sleep(ttl)
-				w.log.setScript(onFirst(state.KindExpire, it))
+				w.log.setScript(onFirst(state.KindExpire, fate))
 				time.Sleep(20 * time.Millisecond)
 				wantRefusal[*lease.LostError](w, w.do(renewReq("a", "x", token, ttl)))
-				if r := <-waiter; it.failWith == nil {
+				if r := <-waiter; fate.failWith == nil {
 					w.wantToken(r)
 				} else {
 					w.wantError(r, lease.ErrUnknownOutcome)

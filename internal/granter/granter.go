@@ -30,10 +30,10 @@ type Config struct {
 	// EndReason reports why a grant ended, if that is still known. It is called with no lock held. It may be nil.
 	Ended   func(token uint64) (lease.Reason, bool)
 	Logger  hclog.Logger // defaults to a logger that discards its output
-	Metrics *Metrics     // defaults to metrics that are not exported
+	Metrics *Metrics     // defaults to NewMetrics()
 }
 
-// Granter decides the grants of one term. Safe for concurrent use.
+// Granter decides the grants of one term. It is safe for concurrent use.
 type Granter struct {
 	cfg             Config
 	log             hclog.Logger

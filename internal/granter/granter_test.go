@@ -215,7 +215,7 @@ func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
 func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		it   entryFate
+		fate entryFate
 		want error
 		over bool
 	}{
@@ -234,7 +234,7 @@ func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 			t.Run(c.name+"/"+kind, func(t *testing.T) {
 				withLeader(t, func(w *testCluster) {
 					w.wantToken(w.do(acquireReq("a", "x", ttl)))
-					w.log.setScript(func(state.Entry) entryFate { return c.it })
+					w.log.setScript(func(state.Entry) entryFate { return c.fate })
 					w.wantError(w.do(op), c.want)
 					synctest.Wait()
 					if got := w.leader().Over(); got != c.over {

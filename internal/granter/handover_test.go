@@ -23,12 +23,12 @@ func (w *testCluster) wantHandoverTarget(name, owner string, token uint64, by st
 
 // queueWaiters starts a waiting acquire for each owner in order, and returns their result channels.
 func (w *testCluster) queueWaiters(name string, owners ...string) map[string]<-chan result {
-	answers := map[string]<-chan result{}
+	results := map[string]<-chan result{}
 	for _, o := range owners {
-		answers[o] = w.start(waitReq(name, o, ttl))
+		results[o] = w.start(waitReq(name, o, ttl))
 		synctest.Wait()
 	}
-	return answers
+	return results
 }
 
 func TestGranter_HandoverServesItsTargetFirst(t *testing.T) {
@@ -171,7 +171,7 @@ func TestGranter_HandoverFailsAtADeposedLeader(t *testing.T) {
 }
 
 // A free name has no lease state, and no holder can have seen the handover.
-func TestGranter_HandoverOfAFreeNameIsCancelled(t *testing.T) {
+func TestGranter_HandoverOfAFreeNameIsCanceled(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		w.quorum.set(func(q *fakeQuorum) { q.roundTrip = time.Second })
 		ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)

@@ -24,15 +24,15 @@ func TestGranter_ManyWaitersCostNoLogEntries(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.elect("n2", 2)
-		entries, rounds := w.entryCount(), len(w.quorum.checkTimes())
+		entries, checks := w.entryCount(), len(w.quorum.checkTimes())
 		ctx, leave := context.WithCancel(w.Context())
 		defer leave()
-		var answers []<-chan result
+		var results []<-chan result
 		for i := range manyWaiters {
-			answers = append(answers, w.startCtx(ctx, waitReq("a", fmt.Sprint("w", i), ttl)))
+			results = append(results, w.startCtx(ctx, waitReq("a", fmt.Sprint("w", i), ttl)))
 		}
 		synctest.Wait()
-		if e, r := w.entryCount()-entries, len(w.quorum.checkTimes())-rounds; e != 0 || r != 0 {
+		if e, r := w.entryCount()-entries, len(w.quorum.checkTimes())-checks; e != 0 || r != 0 {
 			t.Errorf("%d waiters took %d entries and %d quorum checks, want none", manyWaiters, e, r)
 		}
 		w.wantOK(w.do(releaseReq("a", "x", token)))
@@ -42,7 +42,7 @@ func TestGranter_ManyWaitersCostNoLogEntries(t *testing.T) {
 		}
 		leave()
 		granted := 0
-		for _, c := range answers {
+		for _, c := range results {
 			if r := <-c; r.err == nil {
 				granted++
 			} else {
@@ -111,7 +111,7 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	w := newTestCluster(t)
 	w.elect("n1", 1)
 	w.wantToken(w.do(acquireReq("a", "x", time.Hour)))
-	var answers sync.WaitGroup
+	var results sync.WaitGroup
 	size := func() (bytes, goroutines int) {
 		runtime.GC()
 		var m runtime.MemStats
@@ -120,9 +120,9 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	}
 	before, alone := size()
 	for i := range manyWaiters {
-		answers.Add(1)
+		results.Add(1)
 		w.leader().Start(async.New(t.Context()), waitReq("a", fmt.Sprint("w", i), ttl), func(_ Answer, err error) {
-			defer answers.Done()
+			defer results.Done()
 			if !errors.Is(err, ErrNotLeader) {
 				t.Errorf("got %v, want %v", err, ErrNotLeader)
 			}
@@ -135,5 +135,5 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 		t.Logf("a waiter takes %d bytes", each)
 	}
 	w.leader().End()
-	answers.Wait()
+	results.Wait()
 }

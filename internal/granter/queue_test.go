@@ -281,7 +281,7 @@ func TestGranter_WaiterIsServedAfterAStaleRefusal(t *testing.T) {
 func TestGranter_WaiterKeepsItsPositionWhenTheLogRefuses(t *testing.T) {
 	for _, c := range []struct {
 		name        string
-		it          entryFate
+		fate        entryFate
 		err         error
 		first, then string
 	}{
@@ -298,7 +298,7 @@ func TestGranter_WaiterKeepsItsPositionWhenTheLogRefuses(t *testing.T) {
 					if refused > 1 && c.err != nil || refused > 20 {
 						return entryFate{}
 					}
-					return c.it
+					return c.fate
 				})
 				w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
 				if c.err != nil {
@@ -325,13 +325,13 @@ func TestGranter_WithdrawnProposalNeverEntersTheLog(t *testing.T) {
 		w.start(acquireReq("b", "x", ttl))
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(w.Context())
-		answers := []<-chan result{
+		results := []<-chan result{
 			w.startCtx(ctx, acquireReq("a", "x", ttl)), w.startCtx(ctx, renewReq("held", "x", held, 2*ttl)),
 			w.startCtx(ctx, releaseReq("held", "x", held)),
 		}
 		synctest.Wait()
 		cancel()
-		for _, c := range answers {
+		for _, c := range results {
 			w.wantError(<-c, ErrNotLeader)
 		}
 		w.log.setScript(nil)

@@ -131,13 +131,13 @@ func TestGranter_RenewalsShareAQuorumCheck(t *testing.T) {
 func TestGranter_LongerRenewalIsRecordedFirst(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
-		rounds := len(w.quorum.checkTimes())
+		checks := len(w.quorum.checkTimes())
 		w.wantOK(w.do(renewReq("a", "x", token, 6*ttl)))
 		if l, _ := w.log.machine.Get("a"); l.TTL != 6*ttl {
 			t.Errorf("recorded ttl: got %v, want %v", l.TTL, 6*ttl)
 		}
-		if n := len(w.quorum.checkTimes()); n != rounds {
-			t.Errorf("quorum checks: got %d, want %d: the commit is the proof", n, rounds)
+		if n := len(w.quorum.checkTimes()); n != checks {
+			t.Errorf("quorum checks: got %d, want %d: the commit is the proof", n, checks)
 		}
 		time.Sleep(6 * ttl)
 		w.wantHolder("a", "x")

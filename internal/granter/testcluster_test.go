@@ -35,9 +35,9 @@ type fakeQuorum struct {
 func (q *fakeQuorum) check(ctx context.Context, term uint64) error {
 	q.mu.Lock()
 	q.starts = append(q.starts, time.Now())
-	half, hold, deaf := q.roundTrip/2, q.hold, q.ignoreCancel
+	half, hold, ignoreCancel := q.roundTrip/2, q.hold, q.ignoreCancel
 	q.mu.Unlock()
-	if deaf {
+	if ignoreCancel {
 		<-hold
 	}
 	if hold != nil {

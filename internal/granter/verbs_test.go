@@ -33,13 +33,13 @@ func TestGranter_RefusalNeedsAQuorumCheck(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		time.Sleep(time.Second)
-		before, writes := len(w.quorum.checkTimes()), w.entryCount()
+		before, entries := len(w.quorum.checkTimes()), w.entryCount()
 		d := wantRefusal[*lease.HeldError](w, w.do(acquireReq("a", "y", ttl)))
 		if d.Owner != "x" || d.Token != token || d.Remaining > lease.Longer(ttl)-time.Second || d.Remaining < ttl-2*time.Second {
 			t.Errorf("held: got %v, want owner x with token %d for another 9s", d, token)
 		}
-		if len(w.quorum.checkTimes()) != before+1 || w.entryCount() != writes {
-			t.Errorf("got %d quorum checks and %d entries, want one check and no entry", len(w.quorum.checkTimes())-before, w.entryCount()-writes)
+		if len(w.quorum.checkTimes()) != before+1 || w.entryCount() != entries {
+			t.Errorf("got %d quorum checks and %d entries, want one check and no entry", len(w.quorum.checkTimes())-before, w.entryCount()-entries)
 		}
 		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
 		w.wantError(w.do(acquireReq("a", "y", ttl)), ErrNotLeader)
@@ -63,7 +63,7 @@ func TestGranter_AcquireRechecksAfterQuorumCheck(t *testing.T) {
 // When two acquires race for a free name, the log decides, and its refusal needs no quorum check.
 func TestGranter_RaceForAFreeName(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
-		rounds := len(w.quorum.checkTimes())
+		checks := len(w.quorum.checkTimes())
 		x, y := w.start(acquireReq("a", "x", ttl)), w.start(acquireReq("a", "y", ttl))
 		won, lost := <-x, <-y
 		if won.err != nil {
@@ -73,7 +73,7 @@ func TestGranter_RaceForAFreeName(t *testing.T) {
 		if d := wantRefusal[*lease.HeldError](w, lost); d.Token != token || d.Owner != w.owner("a") || d.Remaining <= 0 {
 			t.Errorf("held: got %v, want the holder %q with token %d", d, w.owner("a"), token)
 		}
-		if n := len(w.quorum.checkTimes()) - rounds; n != 0 {
+		if n := len(w.quorum.checkTimes()) - checks; n != 0 {
 			t.Errorf("quorum checks: got %d, want none", n)
 		}
 	})
@@ -244,13 +244,13 @@ func TestGranter_CallWhoseContextHasEndedDoesNothing(t *testing.T) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		ctx, cancel := context.WithCancel(w.Context())
 		cancel()
-		before, rounds := w.entryCount(), len(w.quorum.checkTimes())
+		before, checks := w.entryCount(), len(w.quorum.checkTimes())
 		for _, op := range []Request{acquireReq("b", "x", ttl), renewReq("a", "x", token, ttl), releaseReq("a", "x", token), waitReq("a", "y", ttl)} {
 			w.wantError(w.doCtx(ctx, op), ErrNotLeader)
 		}
 		synctest.Wait()
-		if w.entryCount() != before || len(w.quorum.checkTimes()) != rounds {
-			t.Errorf("got %d entries and %d quorum checks, want none", w.entryCount()-before, len(w.quorum.checkTimes())-rounds)
+		if w.entryCount() != before || len(w.quorum.checkTimes()) != checks {
+			t.Errorf("got %d entries and %d quorum checks, want none", w.entryCount()-before, len(w.quorum.checkTimes())-checks)
 		}
 	})
 }

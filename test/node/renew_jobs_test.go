@@ -106,8 +106,8 @@ func TestJobs_CountFromBeforeTheRenewal(t *testing.T) {
 				return
 			}
 			renewals++
-			if most := lease.Shorter(ttl) - delay; e.Remaining > most || e.Remaining < most-3*delay {
-				t.Errorf("%v remain after a renewal, want %v or a little less", e.Remaining, most)
+			if upper := lease.Shorter(ttl) - delay; e.Remaining > upper || e.Remaining < upper-3*delay {
+				t.Errorf("%v remain after a renewal, want %v or a little less", e.Remaining, upper)
 			}
 		}}
 		err := lease.Run(t.Context(), store, job, func(context.Context, lease.Grant) error {
