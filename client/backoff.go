@@ -6,6 +6,11 @@ import (
 	"time"
 )
 
+const (
+	minBackoff = 10 * time.Millisecond
+	maxBackoff = 250 * time.Millisecond
+)
+
 // backoff produces the delays between attempts, which grow from minBackoff to maxBackoff. The zero value is ready to
 // use.
 type backoff struct{ next time.Duration }

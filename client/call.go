@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // callSpec describes a call, and how it is retried.
@@ -136,56 +134,6 @@ func refusalError(spec callSpec, err error) error {
 	return fmt.Errorf("%s: %w", spec, err)
 }
 
-// authFailures lists the members at which authentication failed, in an unbroken series of such attempts.
-type authFailures []*member
-
-// record notes the error of a failed attempt at m. It returns the call's final error if no member is left that could
-// accept the client's credentials, and otherwise nil.
-func (d *authFailures) record(ctx context.Context, c *Client, spec callSpec, m *member, err error) error {
-	authErr, denied := errors.AsType[*secure.DeniedError](err)
-	switch {
-	case !denied:
-		*d = nil
-		return nil
-	case !slices.Contains(*d, m):
-		*d = append(*d, m)
-	}
-	if spec.onlyMember != nil || c.rejectedByAll(ctx, *d) {
-		return c.credentialsError(spec, m, authErr)
-	}
-	return nil
-}
-
-// rejectedByAll reports whether the client's credentials are wrong for the whole cluster, given that the members in
-// denied have rejected them. That is never assumed for a cluster that has responded before, because it may be
-// rotating its secret.
-func (c *Client) rejectedByAll(ctx context.Context, denied []*member) bool {
-	if c.cluster.Known() || !c.members.allIn(denied) {
-		return false
-	}
-	c.resolveNames(ctx) // a DNS name may resolve to further members
-	return c.members.allIn(denied)
-}
-
-// credentialsError reports that authentication failed at every member. A retry would not help.
-func (c *Client) credentialsError(spec callSpec, m *member, authErr *secure.DeniedError) error {
-	var f lease.Faults
-	field, want := "Secret", "the cluster's node secret or a secret derived from it"
-	if _, ok := c.credentials.(*secure.Certificates); ok {
-		field, want = "TLS", "a certificate that the nodes trust, and the CA that issued their certificates"
-	}
-	problem, reason := "not accepted", authErr.Reason
-	switch {
-	case authErr.Reason == secure.NotEncrypted:
-		problem, reason = "set on the client only", "the server does not use TLS, or is not a raftlease node"
-		want = "credentials on both the client and the nodes, or on neither"
-	case c.credentials == nil:
-		problem, want = "not set", want+" (or TLS, if the nodes use certificates)"
-	}
-	f.Add(field, secure.Description(fmt.Sprintf("%s (member %q: %s)", problem, m.addr, reason)), want)
-	return fmt.Errorf("%s: %w", spec, f.Err())
-}
-
 // giveUpError returns the error of a call that got no definite answer. It quotes last without wrapping it, so that
 // the caller cannot mistake the timeout of an attempt for its own.
 func (spec callSpec) giveUpError(ctx context.Context, unknown bool, last error) error {
@@ -203,14 +151,9 @@ func (spec callSpec) giveUpError(ctx context.Context, unknown bool, last error) 
 	return fmt.Errorf("%s: %w: %w (last attempt: %v)", spec, kind, cause, last)
 }
 
-// Timing of retries.
-const (
-	minBackoff = 10 * time.Millisecond
-	maxBackoff = 250 * time.Millisecond
-	// minAttemptTime is the time that must be left in a context for another attempt. An attempt that the context
-	// interrupts has an unknown outcome, so a hopeless one does harm.
-	minAttemptTime = 10 * time.Millisecond
-)
+// minAttemptTime is the time that must be left in a context for another attempt. An attempt that the context
+// interrupts has an unknown outcome, so a hopeless one does harm.
+const minAttemptTime = 10 * time.Millisecond
 
 // outOfTime reports whether ctx has ended. If it is about to end, outOfTime waits for that.
 func outOfTime(ctx context.Context) bool {

@@ -93,17 +93,6 @@ func certainty(err error) int {
 	return 2 // a refusal
 }
 
-// prefer makes calls begin at first, if that is still a member.
-func (m *memberList) prefer(first *member) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	all := *m.all.Load()
-	if i := slices.Index(all, first); i > 0 {
-		all = slices.Concat(all[i:], all[:i])
-		m.all.Store(&all)
-	}
-}
-
 // memberPicker gives the loops of one renewal their members. It does not rely on the shared order of members
 // alone, which other calls change meanwhile. It is safe for concurrent use.
 type memberPicker struct {

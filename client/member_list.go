@@ -112,3 +112,14 @@ func (m *memberList) reorder() {
 func shuffle(addrs []string) {
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 }
+
+// prefer makes calls begin at first, if that is still a member.
+func (m *memberList) prefer(first *member) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := *m.all.Load()
+	if i := slices.Index(all, first); i > 0 {
+		all = slices.Concat(all[i:], all[:i])
+		m.all.Store(&all)
+	}
+}

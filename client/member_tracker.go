@@ -1,9 +1,7 @@
 package client
 
 import (
-	"context"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"time"
 
@@ -22,12 +20,7 @@ const (
 	// The delay after a round in which no member responded grows from minRoundDelay to maxRoundDelay.
 	minRoundDelay = time.Second
 	maxRoundDelay = 10 * time.Second
-
-	lookupTimeout = 2 * time.Second
 )
-
-// resolver returns the addresses of a host.
-type resolver func(ctx context.Context, host string) ([]string, error)
 
 // memberTracker keeps the client's member list up to date. It keeps one Follow call open, to which a member responds
 // when the membership changes, when it shuts down, and periodically. So even an idle client keeps up when all members
@@ -130,28 +123,4 @@ func (t *memberTracker) applyStatus(s *pb.StatusResponse) bool {
 	t.addrs = slices.Compact(addrs)
 	t.members.setAdvertised(slices.Clone(t.addrs))
 	return current
-}
-
-// resolveNames looks up the configured host names again, because a service name may resolve to all members.
-func (c *Client) resolveNames(ctx context.Context) {
-	if c.resolve == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	var found []string
-	for _, addr := range c.members.configured {
-		host, port, err := net.SplitHostPort(addr)
-		if err != nil || net.ParseIP(host) != nil || host == "localhost" {
-			continue
-		}
-		ips, err := c.resolve(ctx, host)
-		if err != nil {
-			continue // it has never resolved, but the other names may
-		}
-		for _, ip := range ips {
-			found = append(found, net.JoinHostPort(ip, port))
-		}
-	}
-	c.members.setResolved(found)
 }

@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/dnscache"
 	"github.com/raftlease/raftlease/transport/rpc"
 	"github.com/raftlease/raftlease/transport/secure"
 )
+
+// lookupTimeout limits one call of resolveNames.
+const lookupTimeout = 2 * time.Second
 
 // prefetchedMembers limits the queries that each client of a large cluster sends to DNS.
 const prefetchedMembers = 8
@@ -43,4 +47,31 @@ func (m *memberList) prefetch(dnsCache *dnscache.Cache) {
 	for _, next := range all[:min(len(all), prefetchedMembers)] {
 		dnsCache.Prefetch(next.addr)
 	}
+}
+
+// resolver returns the addresses of a host.
+type resolver func(ctx context.Context, host string) ([]string, error)
+
+// resolveNames looks up the configured host names again, because a service name may resolve to all members.
+func (c *Client) resolveNames(ctx context.Context) {
+	if c.resolve == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	var found []string
+	for _, addr := range c.members.configured {
+		host, port, err := net.SplitHostPort(addr)
+		if err != nil || net.ParseIP(host) != nil || host == "localhost" {
+			continue
+		}
+		ips, err := c.resolve(ctx, host)
+		if err != nil {
+			continue // it has never resolved, but the other names may
+		}
+		for _, ip := range ips {
+			found = append(found, net.JoinHostPort(ip, port))
+		}
+	}
+	c.members.setResolved(found)
 }

@@ -1,6 +1,7 @@
 package memstore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -177,4 +178,26 @@ func (s *Store) lostError(g lease.Grant) error {
 		e.Reason, e.NewOwner, e.NewToken = lease.ReasonTaken, r.owner, r.token
 	}
 	return e
+}
+
+// Put replaces the lease's data if g is its live grant. See [lease.DataStore].
+func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	if err := lease.CheckPut(g, data); err != nil {
+		return err
+	}
+	now, err := s.beginCall(ctx)
+	if err != nil {
+		return fmt.Errorf("put data of lease %q: %w", g.Name, err)
+	}
+	defer s.endCall(now)
+	r := s.liveRecord(g)
+	if r == nil {
+		return s.lostError(g)
+	}
+	r.data, r.dataToken = nil, 0
+	if len(data) > 0 {
+		r.data, r.dataToken = bytes.Clone(data), g.Token
+	}
+	s.publish(lease.EventData, r, now)
+	return nil
 }

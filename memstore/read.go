@@ -42,28 +42,6 @@ func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error)
 	return s.list(prefix, now), nil
 }
 
-// Put replaces the lease's data if g is its live grant. See [lease.DataStore].
-func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
-	if err := lease.CheckPut(g, data); err != nil {
-		return err
-	}
-	now, err := s.beginCall(ctx)
-	if err != nil {
-		return fmt.Errorf("put data of lease %q: %w", g.Name, err)
-	}
-	defer s.endCall(now)
-	r := s.liveRecord(g)
-	if r == nil {
-		return s.lostError(g)
-	}
-	r.data, r.dataToken = nil, 0
-	if len(data) > 0 {
-		r.data, r.dataToken = bytes.Clone(data), g.Token
-	}
-	s.publish(lease.EventData, r, now)
-	return nil
-}
-
 // list returns the records whose names start with prefix, sorted by name.
 func (s *Store) list(prefix string, now time.Duration) []lease.Record {
 	out := []lease.Record{}

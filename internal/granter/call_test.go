@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // G8: a canceled call stops counting toward the member's concurrency limit at once, so no limit would count memory
@@ -116,5 +117,39 @@ func TestGranter_RefusedProposalIsNotAnUnknownOutcome(t *testing.T) {
 		g.End()
 		w.wantError(<-queued, ErrNotLeader)
 		completeBatch(batch, nil, errNotLeading)
+	})
+}
+
+// A command that the state machine rejects does no harm, and its error names the field (G8).
+func TestGranter_RejectedCommandsNameTheField(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		for name, op := range map[string]Request{
+			"no name": acquireReq("", "x", ttl), "no ttl": acquireReq("b", "x", 0),
+			"long ttl": renewReq("a", "x", token, 11*365*24*time.Hour), "no name to break": {Verb: Break},
+			"nothing": {},
+		} {
+			if d := wantRefusal[*lease.InvalidError](w, w.do(op)); len(d.Faults) == 0 || d.Faults[0].Allowed == "" {
+				t.Errorf("%s: got %v, want what is allowed", name, d)
+			}
+		}
+		time.Sleep(lease.Longer(ttl) + time.Second)
+		w.wantHolder("a", "")
+	})
+}
+
+func TestGranter_CallWhoseContextHasEndedDoesNothing(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		ctx, cancel := context.WithCancel(w.Context())
+		cancel()
+		before, checks := w.entryCount(), len(w.quorum.checkTimes())
+		for _, op := range []Request{acquireReq("b", "x", ttl), renewReq("a", "x", token, ttl), releaseReq("a", "x", token), waitReq("a", "y", ttl)} {
+			w.wantError(w.doCtx(ctx, op), ErrNotLeader)
+		}
+		synctest.Wait()
+		if w.entryCount() != before || len(w.quorum.checkTimes()) != checks {
+			t.Errorf("got %d entries and %d quorum checks, want none", w.entryCount()-before, len(w.quorum.checkTimes())-checks)
+		}
 	})
 }

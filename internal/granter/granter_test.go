@@ -11,40 +11,6 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Rule 2, G3: a takeover restarts every grant with its full recorded TTL.
-func TestGranter_TakeOverGivesAFreshFullTTL(t *testing.T) {
-	withLeader(t, func(w *testCluster) {
-		w.wantToken(w.do(acquireReq("a", "x", ttl)))
-		w.wantToken(w.do(acquireReq("b", "x", 3*ttl)))
-		time.Sleep(ttl - time.Second)
-		w.elect("n2", 2)
-		time.Sleep(lease.Longer(ttl) - time.Millisecond)
-		w.wantHolder("a", "x")
-		time.Sleep(20 * time.Millisecond)
-		w.wantHolder("a", "")
-		w.wantHolder("b", "x")
-		time.Sleep(2 * ttl)
-		w.wantHolder("b", "x")
-		time.Sleep(ttl)
-		w.wantHolder("b", "")
-	})
-}
-
-// Rule 3: a granter serves nothing before it has taken over.
-func TestGranter_ServesNothingBeforeTakeOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newTestCluster(t)
-		w.g = w.newGranter("n1", 1)
-		w.log.leader, w.log.term = "n1", 1
-		for _, op := range []Request{{Verb: Get, Name: "a"}, renewReq("a", "x", 1, ttl), acquireReq("a", "x", ttl), {Verb: List}} {
-			w.wantError(w.do(op), ErrNotLeader)
-		}
-		if n := w.entryCount(); n != 0 {
-			t.Errorf("entries: got %d, want none", n)
-		}
-	})
-}
-
 // Case 1, G3: a leader that was deposed while its log hung expires no grant and serves no request when it resumes.
 func TestGranter_DeposedLeaderExpiresNothing(t *testing.T) {
 	withLeader(t, func(w *testCluster) {

@@ -2,9 +2,12 @@ package granter
 
 import (
 	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/state"
 )
@@ -101,4 +104,47 @@ func TestProposer_OnlyFullEntriesFollowOneInFlight(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestGranter_EntriesArePacked(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		w.log.latency = 5 * time.Millisecond
+		before := w.entryCount()
+		var wg sync.WaitGroup
+		for i := range 1000 {
+			wg.Go(func() { w.wantToken(w.do(acquireReq(fmt.Sprint("a", i), "x", ttl))) })
+		}
+		wg.Wait()
+		if n := w.entryCount() - before; n > 20 {
+			t.Errorf("entries for 1000 acquires at once: got %d, want 20 at most", n)
+		}
+		w.log.mu.Lock()
+		defer w.log.mu.Unlock()
+		if w.log.peakInFlight > maxInFlight {
+			t.Errorf("in flight: got %d, want %d at most", w.log.peakInFlight, maxInFlight)
+		}
+		for _, a := range w.log.entries {
+			if len(a.entry.Commands) > maxEntryCommands {
+				t.Errorf("an entry has %d commands, want %d at most", len(a.entry.Commands), maxEntryCommands)
+			}
+		}
+	})
+}
+
+func TestGranter_EntriesAreBoundedInBytes(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		var wg sync.WaitGroup
+		for range 64 {
+			wg.Go(func() {
+				w.wantOK(w.do(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: make([]byte, 30<<10)}))
+			})
+		}
+		wg.Wait()
+		for _, a := range w.log.history() {
+			if n := len(state.EncodeEntry(a.entry)); n > maxEntryBytes+64 {
+				t.Errorf("an entry has %d bytes, want about %d at most", n, maxEntryBytes)
+			}
+		}
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/state"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -122,128 +121,6 @@ func TestGranter_WaiterThatLeftIsNotGranted(t *testing.T) {
 			if c.Owner == "gone" {
 				t.Errorf("acquires: got one for the owner that left, want none")
 			}
-		}
-	})
-}
-
-// Case 19: if a waiter cancels while its Acquire is in flight, its grant is ended at once, and the next waiter gets
-// the name in the same entry.
-func TestGranter_GrantOfAWaiterThatLeftIsEnded(t *testing.T) {
-	for _, behindRelease := range []bool{true, false} {
-		t.Run(fmt.Sprint("behind a release ", behindRelease), func(t *testing.T) {
-			withLeader(t, func(w *testCluster) {
-				var token uint64
-				if behindRelease {
-					token = w.wantToken(w.do(acquireReq("a", "x", ttl)))
-				}
-				ctx, cancel := context.WithCancel(w.Context())
-				gate := make(chan struct{})
-				gone := w.startCtx(ctx, waitReq("a", "gone", time.Hour))
-				if behindRelease {
-					synctest.Wait()
-					w.log.setScript(onFirst(state.KindRelease, entryFate{hold: gate}))
-					release := w.start(releaseReq("a", "x", token))
-					defer func() { w.wantOK(<-release) }()
-				} else {
-					w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
-				}
-				synctest.Wait()
-				cancel()
-				w.wantError(<-gone, lease.ErrUnknownOutcome)
-				var next <-chan result
-				if behindRelease {
-					next = w.start(waitReq("a", "next", ttl))
-				}
-				synctest.Wait()
-				close(gate)
-				time.Sleep(100 * time.Millisecond)
-				if behindRelease {
-					w.wantToken(<-next)
-				} else {
-					w.wantHolder("a", "")
-				}
-				if es, _ := w.log.commands(state.KindExpire); len(es) != 1 {
-					t.Errorf("expiries: got %d, want one that ends the abandoned grant", len(es))
-				}
-			})
-		})
-	}
-}
-
-// The expiry of an abandoned grant is retried if its entry fails.
-func TestGranter_RetriesExpiryOfAnAbandonedGrant(t *testing.T) {
-	withLeader(t, func(w *testCluster) {
-		ctx, cancel := context.WithCancel(w.Context())
-		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
-		gone := w.startCtx(ctx, acquireReq("a", "gone", time.Hour))
-		synctest.Wait()
-		cancel()
-		w.wantError(<-gone, lease.ErrUnknownOutcome)
-		w.log.setScript(onFirst(state.KindExpire, entryFate{refuseWith: errQueueFull}))
-		close(gate)
-		time.Sleep(time.Second)
-		w.wantHolder("a", "")
-	})
-}
-
-// An abandoned grant stays if its owner has claimed it with a retry, which either shared its entry or arrived just
-// after that was applied.
-func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
-	for _, packed := range []bool{true, false} {
-		t.Run(fmt.Sprint("packed ", packed), func(t *testing.T) {
-			withLeader(t, func(w *testCluster) {
-				ctx, cancel := context.WithCancel(w.Context())
-				gate, report := make(chan struct{}), make(chan struct{})
-				w.log.setScript(func(e state.Entry) entryFate {
-					if e.Commands[0].Name == "a" && hasCommand(e, state.KindAcquire) {
-						return entryFate{hold: gate, after: func() { <-report }}
-					}
-					return entryFate{hold: gate}
-				})
-				if packed { // the next commands wait for this entry, and then share one
-					w.start(acquireReq("b", "x", ttl))
-					synctest.Wait()
-				}
-				gone := w.startCtx(ctx, acquireReq("a", "x", ttl))
-				var again <-chan result
-				if packed {
-					synctest.Wait()
-					again = w.start(acquireReq("a", "x", ttl))
-				}
-				synctest.Wait()
-				close(gate)
-				time.Sleep(time.Second)
-				cancel()
-				w.wantError(<-gone, lease.ErrUnknownOutcome)
-				if !packed {
-					again = w.start(acquireReq("a", "x", ttl))
-					time.Sleep(100 * time.Millisecond)
-				}
-				close(report)
-				token := w.wantToken(<-again)
-				time.Sleep(ttl / 2)
-				w.wantOK(w.do(renewReq("a", "x", token, ttl)))
-				if es, _ := w.log.commands(state.KindExpire); len(es) != 0 {
-					t.Errorf("expiries: got %v, want none", es)
-				}
-			})
-		})
-	}
-}
-
-// A grant that commits just as its caller's context ends is expired, because the caller never receives it.
-func TestGranter_GrantThatRacesWithCancellationIsEnded(t *testing.T) {
-	withLeader(t, func(w *testCluster) {
-		ctx, cancel := context.WithCancel(w.Context())
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: 100 * time.Millisecond} })
-		answer := make(chan result, 1)
-		w.leader().Start(async.New(ctx), acquireReq("a", "x", ttl), func(a Answer, err error) { answer <- result{a, err} })
-		cancel() // the task itself is not canceled yet
-		w.wantError(<-answer, lease.ErrUnknownOutcome)
-		time.Sleep(time.Second)
-		if n := w.log.machine.Live(); n != 0 {
-			t.Errorf("live: got %d, want 0", n)
 		}
 	})
 }
