@@ -1,0 +1,182 @@
+package oracle
+
+import (
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// leaseState is the model's state for one name.
+type leaseState struct {
+	token          uint64 // the highest known token; if tokenKnown, that of the live grant
+	live           bool
+	tokenKnown     bool // if false, no caller has seen the live grant's token, which is above token
+	owner          string
+	earliestExpiry time.Duration // the earliest time at which the live grant may expire
+	lastExpiry     time.Duration // the time of the last expiry; no later operation can have returned before it
+	data           string        // outlives the grant
+}
+
+// released returns l after a release of its grant.
+func (l leaseState) released() leaseState {
+	return leaseState{token: l.token, lastExpiry: l.lastExpiry, data: l.data}
+}
+
+// expired returns l after the expiry of its grant.
+func (l leaseState) expired() leaseState {
+	return leaseState{token: l.token, lastExpiry: max(l.lastExpiry, l.earliestExpiry), data: l.data}
+}
+
+// matchGrant reports whether the live grant can be that of owner with token. If so, it returns l with that token.
+func (l leaseState) matchGrant(owner string, token uint64) (leaseState, bool) {
+	if !l.live || l.owner != owner || l.tokenKnown && l.token != token || !l.tokenKnown && token <= l.token {
+		return l, false
+	}
+	l.token, l.tokenKnown = token, true
+	return l, true
+}
+
+// extended returns l after the renewal o.
+func (l leaseState) extended(o Operation) leaseState {
+	l.earliestExpiry = max(l.earliestExpiry, o.Call+o.ValidFor)
+	return l
+}
+
+// step returns the states that can follow l if o executes and has its recorded result. It returns none if that
+// result is impossible in l.
+func (l leaseState) step(o Operation) []leaseState {
+	if o.Return < l.lastExpiry {
+		return nil
+	}
+	after := l.apply(o)
+	// The grant may expire spontaneously, but not before the promised time. All that is known about when o took
+	// effect is that it was before o returned.
+	if l.live && o.Return >= l.earliestExpiry {
+		after = append(after, l.expired().apply(o)...)
+	}
+	return after
+}
+
+// apply is like step, but without a preceding expiry.
+func (l leaseState) apply(o Operation) []leaseState {
+	if o.Result == NotExecuted {
+		return []leaseState{l}
+	}
+	switch o.Kind {
+	case Acquire, Wait:
+		return l.acquire(o)
+	case Renew:
+		return l.renew(o)
+	case Release:
+		if o.Result == Refused {
+			return nil // a store never refuses a release
+		}
+		held, mine := l.matchGrant(o.Owner, o.Token)
+		switch {
+		case mine && o.Result == Unknown:
+			return []leaseState{l, held.released()}
+		case mine:
+			return []leaseState{held.released()}
+		}
+		return []leaseState{l}
+	case Get:
+		if o.Result != Succeeded {
+			return []leaseState{l}
+		}
+		if o.Owner == "" {
+			return stateIf(l, !l.live && l.data == o.Data)
+		}
+		held, ok := l.matchGrant(o.Owner, o.Token)
+		return stateIf(held, ok && l.data == o.Data)
+	case Put:
+		return l.put(o)
+	case Erase:
+		l.data = ""
+		return []leaseState{l}
+	}
+	return nil
+}
+
+func (l leaseState) acquire(o Operation) []leaseState {
+	granted := leaseState{token: o.Token, live: true, tokenKnown: true, owner: o.Owner, earliestExpiry: o.Call + o.ValidFor, lastExpiry: l.lastExpiry, data: l.data}
+	switch o.Result {
+	case Succeeded:
+		if l.live {
+			held, mine := l.matchGrant(o.Owner, o.Token)
+			return stateIf(held.extended(o), mine)
+		}
+		return stateIf(granted, o.Token > l.token)
+	case Refused:
+		if o.HolderOwner == "" {
+			return []leaseState{l} // a wait that timed out implies nothing about any particular moment
+		}
+		held, ok := l.matchGrant(o.HolderOwner, o.HolderToken)
+		return stateIf(held, ok && o.HolderOwner != o.Owner)
+	}
+	granted.token, granted.tokenKnown, granted.earliestExpiry = l.token, false, o.earliestUnreportedExpiry()
+	switch {
+	case !l.live:
+		return []leaseState{l, granted}
+	case l.owner == o.Owner:
+		return []leaseState{l, l.extended(o)}
+	}
+	return []leaseState{l}
+}
+
+// earliestUnreportedExpiry returns the earliest end of a grant that was created by o, an acquire of unknown
+// outcome.
+func (o Operation) earliestUnreportedExpiry() time.Duration {
+	if o.Kind == Wait {
+		return o.Call // the store releases it automatically
+	}
+	return o.Call + o.ValidFor
+}
+
+func (l leaseState) renew(o Operation) []leaseState {
+	held, mine := l.matchGrant(o.Owner, o.Token)
+	switch {
+	case o.Result == Succeeded:
+		return stateIf(held.extended(o), mine)
+	case o.Result == Refused:
+		return stateIf(l, !mine)
+	case mine:
+		return []leaseState{l, held.extended(o)}
+	}
+	return []leaseState{l}
+}
+
+// put applies a write, which succeeds only for the live grant (G7).
+func (l leaseState) put(o Operation) []leaseState {
+	held, mine := l.matchGrant(o.Owner, o.Token)
+	held.data = o.Data
+	switch {
+	case o.Result == Succeeded:
+		return stateIf(held, mine)
+	case o.Result == Refused:
+		return stateIf(l, !mine)
+	case mine:
+		return []leaseState{l, held}
+	}
+	return []leaseState{l}
+}
+
+func stateIf(l leaseState, ok bool) []leaseState {
+	if !ok {
+		return nil
+	}
+	return []leaseState{l}
+}
+
+// model describes a single name. Operations on different names are independent, because tokens are compared only
+// within a name.
+var model = (&porcupine.NondeterministicModel{
+	Init: func() []any { return []any{leaseState{}} },
+	Step: func(state, input, _ any) []any {
+		var after []any
+		for _, l := range state.(leaseState).step(input.(Operation)) {
+			after = append(after, l)
+		}
+		return after
+	},
+	Equal: func(a, b any) bool { return a == b },
+}).ToModel()

@@ -1,0 +1,59 @@
+package sim
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/raftlease/raftlease/client"
+)
+
+// clientCloseLimit is longer than client.Client needs to close.
+const clientCloseLimit = 3 * time.Second
+
+// startClient runs a client process for a while. Some of its owner names start with a node's owner name, like those
+// of the service that embeds the node.
+func startClient(w *world, m *machine) func() {
+	if w.foreignNodes > 0 {
+		return noop
+	}
+	w.nameCounter++
+	w.connectingClients++
+	host := w.newMachine(fmt.Sprintf("client%d", w.nameCounter))
+	w.connect(host)
+	p := w.newProcess(host, host.id)
+	var addrs []string
+	for _, id := range w.ids {
+		addrs = append(addrs, w.machines[id].addr)
+	}
+	c, err := client.Open(client.Config{Addrs: addrs, Dial: p.net.Dial, Logger: discardLogger})
+	if err != nil {
+		w.reportViolation(fmt.Errorf("open client: %w", err))
+		return noop
+	}
+	p.client = c
+	var callers []*holder
+	for i := range 2 {
+		name := fmt.Sprintf("%s.%d", p.name, i)
+		if m.process != nil && w.coinFlip() {
+			name = m.process.node().Owner() + "/" + name
+		}
+		callers = append(callers, w.newHolder(p, name))
+	}
+	w.work.Go(func() {
+		_, _ = c.List(p.ctx, "") // a client stays with the first cluster that responds
+		w.mu.Lock()
+		w.connectingClients--
+		w.mu.Unlock()
+		for _, h := range callers {
+			w.work.Go(h.runWorkload)
+		}
+	})
+	w.afterRandomDelay(2*maxRepairDelay, func() {
+		w.tracef("%s ends", p.name)
+		if took := w.timeCall(clientCloseLimit, "close "+p.name, func() { _ = c.Close() }); took > clientCloseLimit {
+			w.reportViolation(fmt.Errorf("close %s: it took %v, want at most %v", p.name, took, clientCloseLimit))
+		}
+		p.cancel()
+	})
+	return noop
+}
