@@ -90,7 +90,8 @@ func (g *Gate) acquireLane(name string) *lane {
 func (g *Gate) releaseLane(name string, l *lane) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if l.refs--; l.refs == 0 {
+	l.refs--
+	if l.refs == 0 {
 		delete(g.lanes, name)
 	}
 }

@@ -63,7 +63,10 @@ func TestGate_BadInput(t *testing.T) {
 	}{{"", 1}, {"x", 0}, {"x", lease.MaxToken + 1}, {" x", 1}, {"\xff", 1}} {
 		for _, err := range []error{
 			g.Check(bg, c.name, c.token),
-			g.Do(bg, c.name, c.token, func(context.Context) error { t.Error("acted"); return nil }),
+			g.Do(bg, c.name, c.token, func(context.Context) error {
+				t.Error("acted")
+				return nil
+			}),
 		} {
 			if !errors.Is(err, lease.ErrInvalid) {
 				t.Errorf("%q with token %d: %v", c.name, c.token, err)
@@ -86,7 +89,10 @@ func TestGate_MarksFail(t *testing.T) {
 	if err := g.Check(bg, "x", 1); !errors.Is(err, broken) || errors.Is(err, ErrStale) {
 		t.Errorf("check: %v", err)
 	}
-	err := g.Do(bg, "x", 1, func(context.Context) error { t.Error("acted"); return nil })
+	err := g.Do(bg, "x", 1, func(context.Context) error {
+		t.Error("acted")
+		return nil
+	})
 	if !errors.Is(err, broken) {
 		t.Errorf("do: %v", err)
 	}
@@ -146,7 +152,10 @@ func TestGate_LargerTokenWaitsForSmallerOnes(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		err := g.Do(bg, "x", 7, func(context.Context) error { t.Error("7 ran after 8 had arrived"); return nil })
+		err := g.Do(bg, "x", 7, func(context.Context) error {
+			t.Error("7 ran after 8 had arrived")
+			return nil
+		})
 		assertStale(t, err, 7, 8)
 		all.Wait()
 		if returned.Sub(begun) != time.Minute+time.Second || !next.Equal(returned) {
@@ -166,10 +175,16 @@ func TestGate_WaitingEndsWithTheContext(t *testing.T) {
 		stuck := make(chan struct{})
 		var all sync.WaitGroup
 		all.Go(func() {
-			_ = g.Do(bg, "x", 7, func(context.Context) error { <-stuck; return nil })
+			_ = g.Do(bg, "x", 7, func(context.Context) error {
+				<-stuck
+				return nil
+			})
 		})
 		synctest.Wait()
-		err := g.Do(ctx, "x", 8, func(context.Context) error { t.Error("8 ran concurrently with 7"); return nil })
+		err := g.Do(ctx, "x", 8, func(context.Context) error {
+			t.Error("8 ran concurrently with 7")
+			return nil
+		})
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
@@ -185,12 +200,18 @@ func TestGate_HigherTokenRejectsWaiter(t *testing.T) {
 		stuck := make(chan struct{})
 		var all sync.WaitGroup
 		all.Go(func() {
-			_ = g.Do(bg, "x", 7, func(context.Context) error { <-stuck; return nil })
+			_ = g.Do(bg, "x", 7, func(context.Context) error {
+				<-stuck
+				return nil
+			})
 		})
 		synctest.Wait()
 		waiter := make(chan error, 1)
 		all.Go(func() {
-			waiter <- g.Do(bg, "x", 8, func(context.Context) error { t.Error("8 ran after 9 had arrived"); return nil })
+			waiter <- g.Do(bg, "x", 8, func(context.Context) error {
+				t.Error("8 ran after 9 had arrived")
+				return nil
+			})
 		})
 		synctest.Wait()
 		all.Go(func() {
@@ -259,7 +280,8 @@ func TestGate_OrdersOperationsByToken(t *testing.T) {
 						pause()
 						mu.Lock()
 						defer mu.Unlock()
-						if running[token]--; running[token] == 0 {
+						running[token]--
+						if running[token] == 0 {
 							delete(running, token)
 						}
 						return nil

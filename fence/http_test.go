@@ -144,7 +144,10 @@ func TestHandler_CancelsRequestWithLowerToken(t *testing.T) {
 		h.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	done := make(chan struct{})
-	go func() { defer close(done); serve(7) }()
+	go func() {
+		defer close(done)
+		serve(7)
+	}()
 	<-inside
 	serve(8)
 	assertStale(t, <-cause, 7, 8)
@@ -156,7 +159,10 @@ type closeRecorder struct {
 	closed bool
 }
 
-func (c *closeRecorder) Close() error { c.closed = true; return nil }
+func (c *closeRecorder) Close() error {
+	c.closed = true
+	return nil
+}
 
 // G4 at the client: a request is not sent if its grant is lost.
 func TestTransport_ChecksTheGrant(t *testing.T) {

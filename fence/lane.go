@@ -57,7 +57,8 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 func (l *lane) exit(ctx context.Context) {
 	l.changed.L.Lock()
 	defer l.changed.L.Unlock()
-	if delete(l.running, ctx); len(l.running) == 0 {
+	delete(l.running, ctx)
+	if len(l.running) == 0 {
 		l.changed.Broadcast()
 	}
 }

@@ -27,13 +27,16 @@ type fakeDB struct {
 
 func (m *fakeDB) Connect(context.Context) (driver.Conn, error) { return m, nil }
 func (m *fakeDB) Driver() driver.Driver                        { return nil }
-func (m *fakeDB) Prepare(text string) (driver.Stmt, error)     { m.statement = text; return m, nil }
-func (m *fakeDB) Begin() (driver.Tx, error)                    { return m, nil }
-func (m *fakeDB) Close() error                                 { return nil }
-func (m *fakeDB) Commit() error                                { return nil }
-func (m *fakeDB) Rollback() error                              { return nil }
-func (m *fakeDB) NumInput() int                                { return 0 }
-func (m *fakeDB) Columns() []string                            { return []string{"token", "uses"} }
+func (m *fakeDB) Prepare(text string) (driver.Stmt, error) {
+	m.statement = text
+	return m, nil
+}
+func (m *fakeDB) Begin() (driver.Tx, error) { return m, nil }
+func (m *fakeDB) Close() error              { return nil }
+func (m *fakeDB) Commit() error             { return nil }
+func (m *fakeDB) Rollback() error           { return nil }
+func (m *fakeDB) NumInput() int             { return 0 }
+func (m *fakeDB) Columns() []string         { return []string{"token", "uses"} }
 
 func (m *fakeDB) Query([]driver.Value) (driver.Rows, error) {
 	m.unreadRows = 1 + m.extraRows
@@ -59,7 +62,8 @@ func (m *fakeDB) Exec([]driver.Value) (driver.Result, error) {
 	if m.token != 0 && m.token <= token {
 		m.token, m.uses = token, uses
 	}
-	if m.updates++; m.updates == 1 && m.afterUpdate != nil {
+	m.updates++
+	if m.updates == 1 && m.afterUpdate != nil {
 		m.afterUpdate()
 	}
 	return driver.RowsAffected(m.rowCount), err

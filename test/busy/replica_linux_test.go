@@ -123,7 +123,8 @@ func startReplicas(t testing.TB, processors int) []*replica {
 			}
 		}()
 		t.Cleanup(func() {
-			if r.kill(); t.Failed() {
+			r.kill()
+			if t.Failed() {
 				t.Log(r.logText())
 			}
 		})

@@ -46,7 +46,8 @@ func newBinaryCluster(t *testing.T, path string, ids ...string) *binaryCluster {
 	}
 	b.cluster = "founders:" + strings.Join(slices.Collect(maps.Values(b.peers)), ",")
 	var err error
-	if b.client, err = client.Dial(slices.Collect(maps.Values(b.peers))...); err != nil {
+	b.client, err = client.Dial(slices.Collect(maps.Values(b.peers))...)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.client.Close() })

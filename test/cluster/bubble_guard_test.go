@@ -65,7 +65,10 @@ func (g bubbleGuard) poller(now *atomic.Int64) func() {
 		metrics.Read(used)
 		if n := used[0].Value.Uint64() + used[1].Value.Uint64(); n > g.maxMemory {
 			g.abort(fmt.Sprintf("the run has taken %d MiB of memory at %v of virtual time", n>>20, last))
-		} else if stalledPolls++; stalledPolls > maxStalledPolls {
+			return
+		}
+		stalledPolls++
+		if stalledPolls > maxStalledPolls {
 			g.abort(fmt.Sprintf("virtual time stands still at %v: a goroutine loops, or waits for a lock", last))
 		}
 	}

@@ -61,7 +61,10 @@ func (r *renewer) renew(ctx context.Context, t testing.TB, cl *client.Client, g 
 	}
 }
 
-func (r *renewer) stop() { r.cancel(); r.wg.Wait() }
+func (r *renewer) stop() {
+	r.cancel()
+	r.wg.Wait()
+}
 
 func (r *renewer) count() int {
 	r.mu.Lock()
@@ -157,7 +160,11 @@ func TestProcesses_AllAreKilled(t *testing.T) {
 			}
 		})
 	}
-	c.eventually("some grants", func() bool { mu.Lock(); defer mu.Unlock(); return len(granted) > 200 })
+	c.eventually("some grants", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(granted) > 200
+	})
 	for _, p := range []*process{c.running["a"], c.running["b"], c.running["c"]} {
 		c.kill(p) // while acquires are in flight
 	}
@@ -224,7 +231,8 @@ func TestProcesses_LeaderFreezes(t *testing.T) {
 		}
 	}
 	for range 10 {
-		if g, err = cl.Renew(testContext(t), g, ttl); err != nil {
+		g, err = cl.Renew(testContext(t), g, ttl)
+		if err != nil {
 			t.Fatalf("the successor lost its grant: %v", err)
 		}
 	}

@@ -91,7 +91,10 @@ func injectSyncFault(t *testing.T, p *process, fault string) (undo func(), err e
 		return nil, err
 	}
 	done := make(chan struct{})
-	go func() { defer close(done); _ = cmd.Wait() }()
+	go func() {
+		defer close(done)
+		_ = cmd.Wait()
+	}()
 	attached := func() bool {
 		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 		return !strings.Contains(string(b), "TracerPid:\t0\n")

@@ -209,7 +209,10 @@ func (d *drill) recover() {
 func (d *drill) startNewCluster(chosen string) {
 	d.t.Helper()
 	d.start(chosen)
-	d.eventually("the new cluster begins", func() bool { s := d.nodes[chosen].Status(); return s.State != "waiting" && s.State != "forming" })
+	d.eventually("the new cluster begins", func() bool {
+		s := d.nodes[chosen].Status()
+		return s.State != "waiting" && s.State != "forming"
+	})
 	d.pause(0, time.Minute)
 	for _, id := range drillNodes {
 		if id != chosen {

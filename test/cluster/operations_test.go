@@ -55,7 +55,8 @@ func testRandomOperations(t *testing.T, b *binaryCluster) {
 	operations := s.prepare()
 	s.join(s.ids...)
 	var err error
-	if s.kept, err = b.client.Acquire(testContext(t), "kept", "the test", time.Hour); err != nil {
+	s.kept, err = b.client.Acquire(testContext(t), "kept", "the test", time.Hour)
+	if err != nil {
 		t.Fatal(err)
 	}
 	s.awaitThreeVoters()
@@ -116,7 +117,8 @@ func (s *service) checkServes() {
 		s.t.Fatalf("token %d after %d: %v", g.Token, s.last.Token, err)
 	}
 	s.last, s.longestOutage = g, max(s.longestOutage, time.Since(began))
-	if s.kept, err = s.client.Renew(ctx, s.kept, time.Hour); err != nil {
+	s.kept, err = s.client.Renew(ctx, s.kept, time.Hour)
+	if err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -129,7 +131,8 @@ func (s *service) awaitThreeVoters() {
 	eventually(s.t, "all nodes know the same three voters", func() bool {
 		votes := map[string]int{}
 		for _, id := range s.ids {
-			if status, err = s.client.Status(testContext(s.t), s.peers[id]); err != nil || status.Leader == "" {
+			status, err = s.client.Status(testContext(s.t), s.peers[id])
+			if err != nil || status.Leader == "" {
 				return false
 			}
 			voters := votersOf(status)

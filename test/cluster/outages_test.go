@@ -22,7 +22,8 @@ var serviceHosts = []string{"1", "2", "3", "4", "5", "6"}
 // useNamespaces gives each node a network namespace, if the machine allows it. The client can always reach all of
 // them.
 func (s *service) useNamespaces() (err error) {
-	if s.hosts, err = netns.New(serviceHosts...); err != nil {
+	s.hosts, err = netns.New(serviceHosts...)
+	if err != nil {
 		return err
 	}
 	s.t.Cleanup(s.hosts.Close)

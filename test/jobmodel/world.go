@@ -132,7 +132,11 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 	}
 	switch kind := random.IntN(12); {
 	case kind == 0:
-		w.recordFault("crash", func() { w.kill(i); time.Sleep(d / 4); w.start(i) })
+		w.recordFault("crash", func() {
+			w.kill(i)
+			time.Sleep(d / 4)
+			w.start(i)
+		})
 	case kind == 1: // at any step of the protocol
 		w.recordFault("crash at a call", func() {
 			w.replicas[i].diesAfter.Store(1 + random.Int64N(16))
@@ -141,7 +145,11 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 			w.start(i)
 		})
 	case kind == 2:
-		w.recordFault("all replicas down", func() { w.eachReplica(w.kill); time.Sleep(d); w.eachReplica(w.start) })
+		w.recordFault("all replicas down", func() {
+			w.eachReplica(w.kill)
+			time.Sleep(d)
+			w.eachReplica(w.start)
+		})
 	case kind == 3:
 		w.recordFault("partition", func() { w.cut(d, w.replicas[i]) })
 	case kind == 4:
@@ -155,7 +163,11 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 	case kind == 6:
 		w.expression = []string{"@every 7s", "@every 10s", "*/15 * * * * *"}[random.IntN(3)]
 		w.recordFault("rollout of "+w.expression, func() {
-			w.eachReplica(func(i int) { w.shutDown(i); w.start(i); time.Sleep(d / 3) })
+			w.eachReplica(func(i int) {
+				w.shutDown(i)
+				w.start(i)
+				time.Sleep(d / 3)
+			})
 		})
 	case kind == 7:
 		w.recordFault("canary", func() {

@@ -89,7 +89,8 @@ func (w *worker) start() error {
 		return err
 	}
 	if w.sandbox == nil {
-		if w.sandbox, err = newSandbox(); err == nil && w.site.mesh.Load() {
+		w.sandbox, err = newSandbox()
+		if err == nil && w.site.mesh.Load() {
 			err = w.sandbox.startSidecar()
 		}
 		if err != nil {

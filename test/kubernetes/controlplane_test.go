@@ -146,7 +146,8 @@ func (c *controlPlane) open(ctx context.Context, method, path string, in any) (i
 	var body []byte
 	if in != nil {
 		var err error
-		if body, err = json.Marshal(in); err != nil {
+		body, err = json.Marshal(in)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -148,7 +148,8 @@ func (k *kubelet) watch(ctx context.Context, version string) {
 			return
 		}
 		k.mu.Lock()
-		if k.notePod(ctx, event.Object); event.Type == "DELETED" {
+		k.notePod(ctx, event.Object)
+		if event.Type == "DELETED" {
 			delete(k.pods, event.Object.Metadata.UID)
 		}
 		k.mu.Unlock()

@@ -35,10 +35,13 @@ func TestMain(m *testing.M) {
 	var err error
 	if dir := os.Getenv(dirVariable); dir != "" {
 		code, err = runInside(m, dir)
-	} else if skipReason = checkHost(); skipReason != nil {
-		code = m.Run()
 	} else {
-		code, err = runIsolated()
+		skipReason = checkHost()
+		if skipReason != nil {
+			code = m.Run()
+		} else {
+			code, err = runIsolated()
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "Kubernetes lab:", err)
@@ -109,7 +112,8 @@ func runInside(m *testing.M, dir string) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if lab, err = startControlPlane(filepath.Join(dir, "orders"), state, logs); err != nil {
+	lab, err = startControlPlane(filepath.Join(dir, "orders"), state, logs)
+	if err != nil {
 		return 0, err
 	}
 	return m.Run(), nil

@@ -107,7 +107,8 @@ func (s *sandbox) close() error {
 // proxy connects to the application from 127.0.0.6.
 func (s *sandbox) startSidecar() error {
 	err := s.do(func() (err error) {
-		if s.sidecar, err = net.Listen("tcp4", ":15006"); err != nil {
+		s.sidecar, err = net.Listen("tcp4", ":15006")
+		if err != nil {
 			return err
 		}
 		return runProgram("table ip mesh {\nchain inbound {\ntype nat hook prerouting priority -100\ntcp dport "+nodePort+" redirect to :15006\n}\n}\n", "nft", "-f", "-")

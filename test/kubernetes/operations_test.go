@@ -140,7 +140,8 @@ func (s *site) followAdvice(verb string) {
 	s.t.Helper()
 	var args []string
 	s.await("advice to run kubectl "+verb, func() error {
-		if args = s.advisedCommand(verb); args == nil {
+		args = s.advisedCommand(verb)
+		if args == nil {
 			return errors.New("no pod's status recommends it")
 		}
 		return nil

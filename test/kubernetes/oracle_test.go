@@ -44,7 +44,8 @@ func (o *oracle) record(process string, l logLine) (continues bool) {
 	t := o.tenures[key]
 	switch {
 	case l.Msg == "working":
-		if continues = t != nil; !continues {
+		continues = t != nil
+		if !continues {
 			t = &tenure{lease: l.Lease, holder: process, token: l.Token, from: l.From}
 			o.tenures[key] = t
 		}

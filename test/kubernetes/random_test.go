@@ -80,12 +80,21 @@ type operation struct {
 var allOperations = []operation{
 	{"scale", (*walk).rescale},
 	{"reinstall", (*walk).reinstall},
-	{"rollout", func(w *walk) bool { w.rollout(); return false }},
+	{"rollout", func(w *walk) bool {
+		w.rollout()
+		return false
+	}},
 	{"rollback", (*walk).rollBack},
 	{"delete a pod", (*walk).deletePod},
-	{"delete all pods", func(w *walk) bool { w.kubectl("delete", "pods", "--all"); return w.kind == deployment }},
+	{"delete all pods", func(w *walk) bool {
+		w.kubectl("delete", "pods", "--all")
+		return w.kind == deployment
+	}},
 	{"evict", (*walk).evictPod},
-	{"drain", func(w *walk) bool { w.drain(w.machine(w.victim())); return w.aloneInDeployment() }},
+	{"drain", func(w *walk) bool {
+		w.drain(w.machine(w.victim()))
+		return w.aloneInDeployment()
+	}},
 	{"machine off", func(w *walk) bool { return w.loseMachine(false) }},
 	{"network partition", func(w *walk) bool { return w.loseMachine(true) }},
 	{"API outage", (*walk).apiOutage},
@@ -106,7 +115,8 @@ func (w *walk) step() {
 	began, before, replicas := time.Now(), w.view, w.replicas
 	w.logf("operation: %s", op.name)
 	mayLoseCluster := op.run(w)
-	if w.view = w.settle(); !mayLoseCluster && before.id != "" && w.view.id != "" {
+	w.view = w.settle()
+	if !mayLoseCluster && before.id != "" && w.view.id != "" {
 		w.assertSameCluster(before, w.view)
 	}
 	w.counts[op.name]++
@@ -126,7 +136,8 @@ func (w *walk) rescale() bool {
 	sizes := slices.DeleteFunc([]int{0, 1, 2, 3, 3, 3, 4, 5, 5, 7, 12, maxReplicas}, func(n int) bool { return n == w.replicas })
 	size, fromZero := sizes[w.rand.IntN(len(sizes))], w.replicas == 0
 	w.reserve(max(w.replicas, size))
-	if w.resize(size); fromZero {
+	w.resize(size)
+	if fromZero {
 		w.startVoters()
 	}
 	return false
@@ -152,7 +163,8 @@ func (w *walk) startVoters() {
 	began, want, advised := time.Now(), w.replicas, false
 	w.await("a healthy service, or advice", func() error {
 		_, err := w.checkSettled(began)
-		if advised = err != nil && w.advisedCommand("scale") != nil; advised {
+		advised = err != nil && w.advisedCommand("scale") != nil
+		if advised {
 			return nil
 		}
 		return err

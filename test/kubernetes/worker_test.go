@@ -190,7 +190,8 @@ func (p *process) probe(c container, ip string) {
 		p.terminate(0)
 	case !p.started:
 		var failed bool
-		if p.started, failed = p.startup.run(c, c.StartupProbe, ip); failed {
+		p.started, failed = p.startup.run(c, c.StartupProbe, ip)
+		if failed {
 			p.terminate(30 * time.Second)
 		}
 	default:

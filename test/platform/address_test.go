@@ -20,7 +20,8 @@ func listedLate(one *pod) { one.listingDelay = 1500 * time.Millisecond }
 func behindSidecar(source string) func(*pod) {
 	return func(one *pod) {
 		n := one.host.Network.(podNetwork)
-		if n.source = source; source == "" {
+		n.source = source
+		if source == "" {
 			n.source = one.name
 		}
 		one.host.Network = n

@@ -28,14 +28,16 @@ func TestFailover(t *testing.T) {
 				leader := p.awaitVoters(3)[0]
 				g := p.acquire("job", time.Hour)
 				time.Sleep(time.Second)
-				if p.forget(leader); c.silent {
+				p.forget(leader)
+				if c.silent {
 					p.silence(leader)
 				} else {
 					p.network.Crash(leader.name)
 					leader.host.Network.(podNetwork).dead.Store(true)
 				}
 				began := time.Now()
-				if p.assertRenewable(g); time.Since(began) > c.limit {
+				p.assertRenewable(g)
+				if time.Since(began) > c.limit {
 					t.Errorf("renewed after %v", time.Since(began))
 				}
 			})
@@ -93,7 +95,8 @@ func (c gatedConn) Write(b []byte) (written int, err error) {
 		}
 		n, err := c.Conn.Write(part)
 		c.sent.Add(int64(n))
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 	}

@@ -57,7 +57,8 @@ func TestVotes_SpreadOverMachinesAndZones(t *testing.T) {
 						all = append(all, of(m))
 					}
 				}
-				if slices.Sort(all); len(all) != 3 || len(slices.Compact(slices.Clone(all))) != 3 {
+				slices.Sort(all)
+				if len(all) != 3 || len(slices.Compact(slices.Clone(all))) != 3 {
 					return fmt.Errorf("voters are in %q", all)
 				}
 				return nil

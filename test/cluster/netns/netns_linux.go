@@ -102,14 +102,16 @@ func New(names ...string) (_ *Net, err error) {
 			n.Close()
 		}
 	}()
-	if n.bridge, err = newNamespace(); err != nil {
+	n.bridge, err = newNamespace()
+	if err != nil {
 		return nil, err
 	}
 	if err := n.bridge.run(bridgeSetup, "ip", "-batch", "-"); err != nil {
 		return nil, err
 	}
 	for i, name := range names {
-		if n.hosts[name], err = newNamespace(); err != nil {
+		n.hosts[name], err = newNamespace()
+		if err != nil {
 			return nil, err
 		}
 		n.addrs[name] = fmt.Sprintf("10.0.0.%d", i+1)

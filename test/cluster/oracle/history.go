@@ -27,7 +27,8 @@ func search(ops []Operation, end time.Time) porcupine.CheckResult {
 	timedOut, bounded := false, model
 	bounded.StepContext = nil
 	bounded.Step = func(state, input, output any) (bool, any) {
-		if timedOut = timedOut || !time.Now().Before(end); timedOut {
+		timedOut = timedOut || !time.Now().Before(end)
+		if timedOut {
 			return false, nil
 		}
 		return model.Step(state, input, output)

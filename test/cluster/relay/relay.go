@@ -106,11 +106,20 @@ func (r *Relay) serve(in net.Conn) {
 		return
 	}
 	defer out.Close()
-	stop := context.AfterFunc(ctx, func() { in.Close(); out.Close() })
+	stop := context.AfterFunc(ctx, func() {
+		in.Close()
+		out.Close()
+	})
 	defer stop()
 	var both sync.WaitGroup
-	both.Go(func() { defer cancel(); pump(ctx, out, in, r.to) })
-	both.Go(func() { defer cancel(); pump(ctx, in, out, r.from) })
+	both.Go(func() {
+		defer cancel()
+		pump(ctx, out, in, r.to)
+	})
+	both.Go(func() {
+		defer cancel()
+		pump(ctx, in, out, r.from)
+	})
 	both.Wait()
 }
 

@@ -36,7 +36,10 @@ func (p *pipeListener) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 }
-func (p *pipeListener) Close() error   { close(p.closed); return nil }
+func (p *pipeListener) Close() error {
+	close(p.closed)
+	return nil
+}
 func (p *pipeListener) Addr() net.Addr { return nil }
 
 func newRelayedConn(t *testing.T) *relayedConn {

@@ -172,7 +172,8 @@ func decodeWrite(stored, changes raftstore.Records) (*logWrite, error) {
 	}
 	w.after = maps.Clone(w.before)
 	for index, entry := range w.changes {
-		if delete(w.after, index); entry != nil {
+		delete(w.after, index)
+		if entry != nil {
 			w.after[index] = binary.BigEndian.Uint64(entry)
 		}
 	}

@@ -49,7 +49,8 @@ func entries(first uint64, terms ...uint64) raftstore.Records {
 	records := raftstore.Records{}
 	for i, term := range terms {
 		key := fmt.Sprintf("entry %020d", first+uint64(i))
-		if records[key] = nil; term > 0 {
+		records[key] = nil
+		if term > 0 {
 			records[key] = append(binary.BigEndian.AppendUint64(nil, term), make([]byte, 13)...)
 		}
 	}

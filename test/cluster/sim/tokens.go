@@ -85,7 +85,8 @@ func (t *tokenChecker) currentEra() int {
 func (t *tokenChecker) clusterLost(newEra bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.began = false; newEra {
+	t.began = false
+	if newEra {
 		t.eras = append(t.eras, era{})
 	}
 }

@@ -90,7 +90,8 @@ func TestWipeDisk_SparesVoterNeededForQuorum(t *testing.T) {
 		w.step(func() { w.stop(c, false) })
 		c.place.SetLeaving(false)
 		w.step(func() {
-			if wipeDisk(w, w.leader()); w.wiped != nil {
+			wipeDisk(w, w.leader())
+			if w.wiped != nil {
 				t.Errorf("the disk of %s is lost, with the voters %v", w.wiped.id, w.registry.Record().Voters)
 			}
 		})

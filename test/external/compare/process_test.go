@@ -36,7 +36,8 @@ func (s *testbed) startChild(p childSpec) *process {
 	c.cmd = exec.Command(os.Args[0], "-test.run=^$")
 	c.cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
 	c.cmd.Stderr = os.Stderr
-	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
+	c.stdin, err = c.cmd.StdinPipe()
+	if err != nil {
 		s.t.Fatal(err)
 	}
 	out, err := c.cmd.StdoutPipe()
