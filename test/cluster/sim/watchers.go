@@ -14,6 +14,7 @@ func manyWatchers(w *world, m *machine) func() {
 	if m.process == nil {
 		return noop
 	}
+	first := m.process // a crash may replace it before the watchers run
 	ctx, cancel := context.WithCancel(context.Background())
 	for range 20 {
 		at := w.randomProcess()
@@ -22,10 +23,8 @@ func manyWatchers(w *world, m *machine) func() {
 		}
 		w.work.Go(func() {
 			seen := uint64(0)
-			for _, p := range []*process{m.process, at} {
-				if p != nil {
-					seen = w.checkWatch(ctx, p.node(), seen)
-				}
+			for _, p := range []*process{first, at} {
+				seen = w.checkWatch(ctx, p.node(), seen)
 			}
 		})
 	}
