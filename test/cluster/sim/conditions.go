@@ -28,11 +28,17 @@ const backlogTime = 10 * time.Second
 // busyPeriod lasts until the effects of a fault have passed, such as a message that it has delayed.
 type busyPeriod struct{ until atomic.Int64 }
 
-// extend makes the period last for at least delay from now.
+// extend makes the period last for at least delay from now. It is safe for concurrent use.
 func (b *busyPeriod) extend(delay time.Duration) {
-	if delay > 0 {
-		until := time.Now().Add(delay).UnixNano()
-		b.until.Store(max(b.until.Load(), until))
+	if delay <= 0 {
+		return
+	}
+	until := time.Now().Add(delay).UnixNano()
+	for {
+		old := b.until.Load()
+		if old >= until || b.until.CompareAndSwap(old, until) {
+			return
+		}
 	}
 }
 
