@@ -26,7 +26,7 @@ func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *ma
 		}
 		w.mu.Unlock()
 		for i := range 10 { // spread the renewals over the whole renewal interval
-			h := w.newHolder(followers[i%2].process, fmt.Sprint("steady-", i))
+			h := w.newHolder(w.processOf(followers[i%2]), fmt.Sprint("steady-", i))
 			w.work.Go(func() { h.holdSteadily(h.name) })
 			time.Sleep(steadyTTL / 3 / 10)
 		}
@@ -73,7 +73,7 @@ func TestAvailability_WithADistantVoter(t *testing.T) {
 		failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
 			followers[run%2].distance.Store(int64(maxDistance))
 			for i := range 100 + run {
-				if _, err := leader.process.node().Acquire(t.Context(), fmt.Sprint("write-", i), "writer", time.Second); err != nil {
+				if _, err := w.processOf(leader).node().Acquire(t.Context(), fmt.Sprint("write-", i), "writer", time.Second); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(200 * time.Millisecond)
@@ -115,7 +115,7 @@ func TestAvailability_ConnectionResets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
-				node, term := followers[0].process.node(), w.highestTerm()
+				node, term := w.processOf(followers[0]).node(), w.highestTerm()
 				if _, err := node.Acquire(t.Context(), "abandoned", "dead holder", steadyTTL); err != nil {
 					t.Fatal(err)
 				}
@@ -198,8 +198,8 @@ func TestAvailability_WhenATransferTargetFails(t *testing.T) {
 			leader := w.leader()
 			target := w.randomOther(leader)
 			w.mu.Unlock()
-			node := leader.process.node()
-			w.work.Go(func() { _, _ = w.transferWithin(leader.process, target.id, 10*time.Millisecond) })
+			node := w.processOf(leader).node()
+			w.work.Go(func() { _, _ = w.transferWithin(w.processOf(leader), target.id, 10*time.Millisecond) })
 			time.Sleep(after)
 			w.setLinks(target, memnet.Link{Cut: true})
 			ctx, cancel := context.WithTimeout(t.Context(), lanBound)
@@ -220,7 +220,7 @@ func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
 		absent := w.randomOther(leader)
 		w.setLinksLocked(absent, true, true, memnet.Link{MaxMessage: maxPacket})
 		w.mu.Unlock()
-		node := leader.process.node()
+		node := w.processOf(leader).node()
 		for i := range 100 { // until every attempt to replicate is a snapshot
 			if err := putLarge(t.Context(), node, fmt.Sprint("write-", i%3)); err != nil {
 				t.Fatal(err)
@@ -235,9 +235,7 @@ func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
 		w.restartAsync(absent)
 		w.mu.Unlock()
 		time.Sleep(time.Second)
-		w.mu.Lock() // the restart has replaced absent.process
-		defer w.mu.Unlock()
-		if has, want := absent.process.node().Status().CommitIndex, node.Status().CommitIndex; has != want {
+		if has, want := w.processOf(absent).node().Status().CommitIndex, node.Status().CommitIndex; has != want {
 			t.Errorf("a second after its start, the node has committed %d of %d entries", has, want)
 		}
 	})

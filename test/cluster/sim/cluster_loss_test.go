@@ -34,7 +34,7 @@ func TestLoseCluster_WithAClockThatIsBehind(t *testing.T) {
 				if err := w.awaitAllReady(ctx); err != nil {
 					t.Fatal(err)
 				}
-				g, err := w.newHolder(w.machines["a"].process, owner).store().Acquire(ctx, "x", owner, longTTL)
+				g, err := w.newHolder(w.processOf(w.machines["a"]), owner).store().Acquire(ctx, "x", owner, longTTL)
 				if err != nil {
 					t.Fatal(err)
 				}

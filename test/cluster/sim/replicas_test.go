@@ -119,7 +119,7 @@ func TestReplicaChecker_ObservesRunningCluster(t *testing.T) {
 	} {
 		runScript(t, 3, func(t *testing.T, w *world) {
 			w.step(noop)
-			p := w.machines["a"].process
+			p := w.processOf(w.machines["a"])
 			s := p.node().Status()
 			w.replicas.mu.Lock()
 			tamper(w.replicas.ledgerOf(s.Cluster), entryID{s.LastIndex + 1, s.Term})

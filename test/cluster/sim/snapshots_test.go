@@ -17,7 +17,7 @@ func fallBehind(t *testing.T, w *world) (lead, follower *machine) {
 	follower = w.randomOther(lead)
 	w.mu.Unlock()
 	w.setLinks(follower, memnet.Link{Cut: true})
-	if err := putBallast(lead.process, lease.MaxDataLen); err != nil {
+	if err := putBallast(w.processOf(lead), lease.MaxDataLen); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(5 * time.Second)
@@ -33,8 +33,8 @@ func TestNarrowLink_AFollowerCatchesUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runScriptWith(t, Options{Nodes: 3, SnapshotEvery: c.snapshotEvery}, func(t *testing.T, w *world) {
 				lead, follower := fallBehind(t, w)
-				began, want := time.Now(), lead.process.node().Status().CommitIndex
-				for follower.process.node().Status().AppliedIndex < want && time.Since(began) < time.Minute {
+				began, want := time.Now(), w.processOf(lead).node().Status().CommitIndex
+				for w.processOf(follower).node().Status().AppliedIndex < want && time.Since(began) < time.Minute {
 					time.Sleep(time.Second)
 				}
 				const transfer = ballastNames * lease.MaxDataLen / minBandwidth * time.Second
@@ -62,7 +62,7 @@ func TestLargeSnapshot_TheLeaderDiesDuringTheTransfer(t *testing.T) {
 		w.mu.Unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if err := follower.process.node().Ready(ctx); err != nil {
+		if err := w.processOf(follower).node().Ready(ctx); err != nil {
 			t.Errorf("no leader serves after 5 s: %v", err)
 		}
 	})

@@ -17,7 +17,7 @@ func TestSchedulingDelay_SteadyHoldersKeepTheirLeases(t *testing.T) {
 			}
 		})
 		time.Sleep(2 * time.Minute)
-		held := w.machines["a"].process.node().Status().Leases
+		held := w.processOf(w.machines["a"]).node().Status().Leases
 		w.resultsMu.Lock()
 		defer w.resultsMu.Unlock()
 		if w.leasesLost > 0 || held != 3*steady {

@@ -107,7 +107,7 @@ func TestSuccessor_DoesNotCountForQuorumWhileWaiting(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		for _, id := range w.ids {
+		for _, id := range w.memberIDs() {
 			if id == leader.id || id == moved.id {
 				continue
 			}

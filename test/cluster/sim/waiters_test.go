@@ -16,8 +16,8 @@ import (
 func TestAcquireWait_TimesOutWhileGrantIsWritten(t *testing.T) {
 	runScript(t, 1, func(t *testing.T, w *world) {
 		a := w.machines["a"]
-		node := a.process.node()
-		c, err := client.Open(client.Config{Addrs: []string{a.addr}, Dial: a.process.net.Dial, Logger: slog.New(slog.DiscardHandler)})
+		node := w.processOf(a).node()
+		c, err := client.Open(client.Config{Addrs: []string{a.addr}, Dial: w.processOf(a).net.Dial, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

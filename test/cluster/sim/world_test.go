@@ -31,10 +31,20 @@ func runScriptWith(t *testing.T, o Options, script func(*testing.T, *world)) {
 		script(t, w)
 		w.repairAll()
 		w.checkProgress()
+		w.resultsMu.Lock()
+		defer w.resultsMu.Unlock()
 		if len(w.violations) > 0 {
 			t.Errorf("%v\n%s", w.violations, strings.Join(w.trace, "\n"))
 		}
 	})
+}
+
+// processOf returns the running process of m, or nil. It takes w.mu, because a restart replaces the process in the
+// background. Scripts use it everywhere except in step, or where they hold w.mu themselves.
+func (w *world) processOf(m *machine) *process {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return m.process
 }
 
 // step calls f with w.mu held, and then gives the cluster time to react.
