@@ -96,10 +96,9 @@ func TestFounders_SharedAddress(t *testing.T) {
 			one.host.Network = redirectedNetwork{one.host.Network, func(addr string) string { return strings.Replace(addr, "orders", one.name, 1) }}
 		},
 		"load balancer": func(one *pod) {
-			first := true
+			var dialed atomic.Bool
 			one.host.Network = redirectedNetwork{one.host.Network, func(addr string) string {
-				if first { // the connection that the node keeps
-					first = false
+				if !dialed.Swap(true) { // the first connection, which the node keeps
 					return strings.Replace(addr, "orders", one.name, 1)
 				}
 				return strings.Replace(addr, "orders", fmt.Sprint("10.0.0.", 1+turn.Add(1)%2), 1)

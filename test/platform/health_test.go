@@ -30,7 +30,7 @@ func TestWaiting_GivesAdvice(t *testing.T) {
 			voters := p.awaitVoters(3)
 			time.Sleep(10 * time.Second)
 			p.powerOff(voters...)
-			voters[0].denied = false
+			voters[0].allow()
 			return p.run(voters[0]), voters[1]
 		},
 		"a new replica finds none of the voters": func(p *platform) (*pod, *pod) {

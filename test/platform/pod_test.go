@@ -95,6 +95,12 @@ func (one *pod) deny() {
 	one.denied = true
 }
 
+func (one *pod) allow() {
+	one.mu.Lock()
+	defer one.mu.Unlock()
+	one.denied = false
+}
+
 func callIfAllowed[T any](one *pod, call func() (T, error)) (none T, err error) {
 	one.mu.Lock()
 	denied := one.denied

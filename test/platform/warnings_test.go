@@ -46,9 +46,7 @@ func TestWarnings_RegistryIsUnreachable(t *testing.T) {
 		}
 		p.assertWarningMetric(leader, cluster.WarningRegistry, 1)
 		for _, one := range p.pods {
-			one.mu.Lock()
-			one.denied = false
-			one.mu.Unlock()
+			one.allow()
 		}
 		for _, one := range p.pods {
 			p.awaitWarning(one, cluster.WarningRegistry, "")
