@@ -28,8 +28,8 @@ type job struct {
 	kind    string
 	f       func(context.Context, *Run) error
 
-	schedule schedule // of a cron job
-	version  string   // of a start-up task
+	schedule schedule // only for a cron job
+	version  string   // only for a start-up task
 	shards   int
 
 	runnerCtx  context.Context // ends when the runner stops

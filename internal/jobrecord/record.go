@@ -74,15 +74,15 @@ type Record struct {
 	Pause    *Pause    `json:"pause,omitempty"`
 
 	Shards   int               `json:"shards,omitempty"`
-	Versions []Version         `json:"versions,omitempty"` // of a start-up task, the latest last
-	URLs     map[string]string `json:"urls,omitempty"`     // of the current holders, by ReplicaKey
+	Versions []Version         `json:"versions,omitempty"` // the versions of a start-up task, the latest last
+	URLs     map[string]string `json:"urls,omitempty"`     // the URLs of the current holders, by ReplicaKey
 
 	Current     *Result  `json:"current,omitempty"` // the run that has started and has no outcome
 	LastSuccess *Result  `json:"lastSuccess,omitempty"`
 	LastFailure *Result  `json:"lastFailure,omitempty"`
 	Recent      []Result `json:"recent,omitempty"` // the newest first
 	Counts      Counts   `json:"counts"`
-	Checkpoint  []byte   `json:"checkpoint,omitempty"` // of a cron job or a start-up task
+	Checkpoint  []byte   `json:"checkpoint,omitempty"` // only for a cron job or a start-up task
 }
 
 // Result describes one call of a job's function, or a series of skipped times.
@@ -99,7 +99,7 @@ type Result struct {
 	Times   int       `json:"times,omitempty"`
 
 	Shard   string    `json:"shard,omitempty"`
-	Version string    `json:"version,omitempty"` // of a start-up task
+	Version string    `json:"version,omitempty"` // only for a start-up task
 	Attempt int       `json:"attempt,omitempty"` // starts at 1
 	Replica string    `json:"replica,omitempty"`
 	Token   uint64    `json:"token,omitempty"` // the fencing token of the run
