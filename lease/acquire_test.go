@@ -110,6 +110,7 @@ func notCalled(t testing.TB) func(context.Context, lease.Grant) error {
 }
 
 // The limit on the acquire does not apply to the job.
+// This is case 15 of docs/design/decisions.md.
 func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second}, func(ctx context.Context, g lease.Grant) error {
@@ -156,6 +157,7 @@ func TestRun_MaxWaitExpires(t *testing.T) {
 }
 
 // A canceled waiter is not granted the lease, and returns the cause of the cancellation.
+// This is case 19 of docs/design/decisions.md.
 func TestRun_WaiterGivesUp(t *testing.T) {
 	for _, poll := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {
@@ -180,6 +182,7 @@ func TestRun_WaiterGivesUp(t *testing.T) {
 }
 
 // Canceling an acquire while its outcome is unknown leaves no lease behind.
+// This is case 16 of docs/design/decisions.md.
 func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 	for _, poll := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {

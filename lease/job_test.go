@@ -106,6 +106,7 @@ func TestRun_DisabledCallsNoStore(t *testing.T) {
 
 // The replicas of a service share their configuration, including Job.Owner. Each call still gets its own
 // owner (G1).
+// This is case 10 of docs/design/decisions.md.
 func TestRun_OwnersAreUnique(t *testing.T) {
 	for _, owner := range []string{"", "orders"} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {

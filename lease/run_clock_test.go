@@ -22,6 +22,7 @@ func delayResponse(d time.Duration) interceptor {
 
 // G4, rules 6 and 11: the response to a renewal arrives after the deadline that it should have extended.
 // The job ends at that deadline, and the response does not revive it.
+// This is case 3 of docs/design/decisions.md.
 func TestRun_RenewalResponseIsLate(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
@@ -69,6 +70,7 @@ func TestRun_FrozenDuringARenewal(t *testing.T) {
 }
 
 // The response to an acquire takes longer than the TTL. The job does not start under that grant.
+// This is case 3 of docs/design/decisions.md.
 func TestRun_AcquireResponseIsLate(t *testing.T) {
 	for _, wait := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, s *faultyStore) {
@@ -109,6 +111,7 @@ func TestRun_AcquireResponseIsLateWithNoWait(t *testing.T) {
 
 // G4, rule 8: suspends and steps of the wall clock. Timers stop during a suspend, and here too, because
 // the jump takes no virtual time.
+// This is case 22 of docs/design/decisions.md.
 func TestRun_ClocksThatJump(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -183,6 +186,7 @@ func TestRun_ReturnsAfterAFreeze(t *testing.T) {
 
 // A freezes, B acquires the lease and dies, and A resumes. A's old job is canceled with a loss, and its
 // new grant has a higher token than both earlier ones.
+// This is case 21 of docs/design/decisions.md.
 func TestRunLoop_FreezesAndWakes(t *testing.T) {
 	inBubble(t, func(t *testing.T, a *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)

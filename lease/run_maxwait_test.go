@@ -70,6 +70,7 @@ func (unreadableStore) Get(ctx context.Context, _ string) (lease.Record, error) 
 
 // The store responds after the caller has stopped waiting. The grant is released although Run has
 // returned.
+// This is case 16 of docs/design/decisions.md.
 func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *faultyStore) {
 		outageEnd := time.Now().Add(3 * time.Second)

@@ -45,6 +45,7 @@ func sleepCtx(ctx context.Context, d time.Duration) bool {
 
 // None of 1,000 runs that are canceled at random moments leaves a lease, a goroutine or a later call to the store
 // behind.
+// These are cases 16, 19 and 20 of docs/design/decisions.md.
 func TestRun_CancelledAtRandomMoments(t *testing.T) {
 	seed := rand.Uint64()
 	rng, mu := rand.New(rand.NewPCG(seed, 0)), new(sync.Mutex)
