@@ -40,8 +40,8 @@ func parsePlace(place string) (kind, name, uid string) {
 	return parts[0], parts[1], parts[2]
 }
 
-func formatPlace(kind string, m metadata, inside ...string) string {
-	return strings.TrimSuffix(strings.Join(append([]string{strings.ToLower(kind), m.Name, m.UID}, inside...), "/"), "/")
+func formatPlace(kind string, m metadata, subPath ...string) string {
+	return strings.TrimSuffix(strings.Join(append([]string{strings.ToLower(kind), m.Name, m.UID}, subPath...), "/"), "/")
 }
 
 // ownPodAndVolume returns the pod of this process, and the volume that contains dir.

@@ -93,7 +93,7 @@ func TestSwap_RetriesAfterLabelChange(t *testing.T) {
 	}
 	relabel(-1)
 	if err := r.Swap(bg, recordOf("a"), recordOf("b")); err == nil || errors.Is(err, cluster.ErrChanged) {
-		t.Errorf("labels that change for ever: error %v, want one that is not ErrChanged", err)
+		t.Errorf("labels that change forever: error %v, want one that is not ErrChanged", err)
 	}
 }
 

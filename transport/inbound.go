@@ -34,7 +34,7 @@ type inboundConn struct {
 	idleTimeout  time.Duration // longest silence between messages
 	stallTimeout time.Duration // see stallFactor
 
-	incomplete *admission.Message // nil before the first message; already done during a snapshot
+	incomplete *admission.Message // the current message's share of the budget; excludes a snapshot's body
 	deadline   time.Time          // for the current message; zero between messages, and during a snapshot
 }
 

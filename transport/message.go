@@ -22,8 +22,8 @@ const (
 // Limits of Raft messages. hashicorp/raft has none: it allocates whatever a message announces, and panics on an
 // undecodable configuration after it has stored it.
 const (
-	// maxEntries covers the entries that a leader sends in one message, and maxAppendSize their bytes. An entry is
-	// packed up to 64 KiB, or holds one large command and those packed after it.
+	// maxEntries covers the entries that a leader sends in one message, and maxAppendSize their bytes. An entry
+	// holds up to 64 KiB of commands, or the commands of one larger request.
 	maxEntries    = 64
 	maxAppendSize = 4 << 20
 	// maxOtherSize limits all other messages. It fits a configuration of a thousand servers.

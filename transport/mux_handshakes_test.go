@@ -93,16 +93,16 @@ func TestMux_MaxUnknown(t *testing.T) {
 	checkNoLeaks(t)
 	m := listen(t, Config{MaxUnknown: 2, HelloTimeout: testTimeout})
 	join(t, m, "b", nil)
-	unknown := func(n int) func() bool {
+	hasHandshakes := func(n int) func() bool {
 		return func() bool { return m.handshakeCount() == n }
 	}
 	established := connect(t, m)
 	mustWrite(t, established, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
 	mustReadReply(t, established)
 	first := connect(t, m)
-	eventually(t, "first connection", unknown(1))
+	eventually(t, "first connection", hasHandshakes(1))
 	second := connect(t, m)
-	eventually(t, "second connection", unknown(2))
+	eventually(t, "second connection", hasHandshakes(2))
 	third := connect(t, m)
 	awaitClosed(t, first)
 	for _, c := range []net.Conn{second, third} {

@@ -99,8 +99,7 @@ func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 			refusal, reason = RefusedStranger, err.Error()
 		}
 	}
-	// Untrack before replying. Otherwise a connection could be evicted after its dialer was told that it is
-	// accepted.
+	// Untrack before replying. Otherwise a connection could be evicted after its dialer has read the acceptance.
 	if !m.untrackHandshake(conn.raw) {
 		conn.Close()
 		return

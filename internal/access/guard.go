@@ -150,7 +150,7 @@ func (g *Guard) Page(ctx context.Context, list granter.Request, page func(grante
 			return a, err
 		}
 		list.After = a.Records[len(a.Records)-1].Name
-		a.Records = slices.DeleteFunc(a.Records, func(one lease.Record) bool { return !g.Allows(ctx, Read, one.Name) })
+		a.Records = slices.DeleteFunc(a.Records, func(record lease.Record) bool { return !g.Allows(ctx, Read, record.Name) })
 		if len(a.Records) > 0 || !a.More {
 			return a, nil
 		}

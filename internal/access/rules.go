@@ -70,8 +70,8 @@ func Parse(text string) (*Rules, error) {
 		if err != nil {
 			problems = append(problems, fmt.Sprintf("line %d: %v", n, err))
 		}
-		for _, one := range rules {
-			r.byClient[one.client] = append(r.byClient[one.client], one)
+		for _, entry := range rules {
+			r.byClient[entry.client] = append(r.byClient[entry.client], entry)
 		}
 	}
 	if more := len(problems) - maxReportedLines; more > 0 { // it may not be a rules file at all
@@ -99,11 +99,11 @@ func parseLine(n int, line string) ([]rule, error) {
 	}
 	var rules []rule
 	for _, name := range names {
-		one := rule{n, client, Read, name}
+		entry := rule{n, client, Read, name}
 		switch strings.ToLower(right) {
 		case Read.String():
 		case Hold.String():
-			one.right = Hold
+			entry.right = Hold
 		default:
 			return nil, fmt.Errorf("right is %.80q, want read or hold", right)
 		}
@@ -114,7 +114,7 @@ func parseLine(n int, line string) ([]rule, error) {
 		case name != wildcard && stem != name:
 			return nil, fmt.Errorf("name is %.80q, want %.80q, which covers everything below it, or %s for all leases", name, stem, wildcard)
 		}
-		rules = append(rules, one)
+		rules = append(rules, entry)
 	}
 	return rules, nil
 }
@@ -160,11 +160,11 @@ func (r *Rules) Allow(client string, right Right, name string) bool {
 // Readable returns sorted prefixes that cover all names that client may read. None is a prefix of another. They may
 // also match names that client may not read.
 func (r *Rules) Readable(client string) (prefixes []string) {
-	for _, one := range slices.Concat(r.byClient[client], r.byClient[wildcard]) {
-		if one.prefix == wildcard {
+	for _, entry := range slices.Concat(r.byClient[client], r.byClient[wildcard]) {
+		if entry.prefix == wildcard {
 			return []string{""}
 		}
-		prefixes = append(prefixes, one.prefix)
+		prefixes = append(prefixes, entry.prefix)
 	}
 	slices.Sort(prefixes)
 	last := ""
@@ -179,9 +179,9 @@ func (r *Rules) Readable(client string) (prefixes []string) {
 
 func (r *Rules) find(client string, right Right, name string) (rule, bool) {
 	for _, rules := range [...][]rule{r.byClient[client], r.byClient[wildcard]} {
-		for _, one := range rules {
-			if one.right >= right && one.covers(name) {
-				return one, true
+		for _, entry := range rules {
+			if entry.right >= right && entry.covers(name) {
+				return entry, true
 			}
 		}
 	}
@@ -212,8 +212,8 @@ func (r *Rules) Explain(client string, right Right, name string) string {
 		return text + "it has no rules of its own, and no rule for all clients covers this name"
 	}
 	var lines []string
-	for _, one := range r.byClient[client] {
-		lines = append(lines, strconv.Itoa(one.line))
+	for _, entry := range r.byClient[client] {
+		lines = append(lines, strconv.Itoa(entry.line))
 	}
 	return text + "no rule covers this name; lines for this client: " + strings.Join(slices.Compact(lines), ", ")
 }
@@ -224,8 +224,8 @@ func (r *Rules) String() string { return r.id }
 func (r *Rules) digest() string {
 	var all []string
 	for _, rules := range r.byClient {
-		for _, one := range rules {
-			all = append(all, fmt.Sprintf("%s %s %q", one.client, one.right, one.prefix))
+		for _, entry := range rules {
+			all = append(all, fmt.Sprintf("%s %s %q", entry.client, entry.right, entry.prefix))
 		}
 	}
 	slices.Sort(all)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A free processor polls within promptPoll. If all polls are late for maxBehind, the process is busy with
+// A free processor polls within promptPoll. If all polls are late for maxLateness, the process is busy with
 // other work and would starve the queue, so the queue is bypassed for bypassTime.
 const (
 	promptPoll  = 2 * time.Millisecond

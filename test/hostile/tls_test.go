@@ -166,7 +166,7 @@ func unfinishedHandshakes(t testing.TB, c *cluster, to *node, size int) {
 // A change of leader needs new connections, here from the address of a flood of handshakes.
 func TestAttacks_HellosWhileTheLeaderDies(t *testing.T) {
 	if !*full {
-		t.Skip("needs -hostile.full: a small flood delays nobody")
+		t.Skip("needs -hostile.full: a small flood causes no delay")
 	}
 	k := newSecrets(t)
 	c := startCluster(t, k.node)

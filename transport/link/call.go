@@ -33,8 +33,8 @@ func (e NotSentError) Unwrap() error { return e.Err }
 // NotSent reports whether err is or wraps a [NotSentError]: the call never left this process, or was
 // rejected before a handler saw it.
 func NotSent(err error) bool {
-	_, is := errors.AsType[NotSentError](err)
-	return is
+	_, ok := errors.AsType[NotSentError](err)
+	return ok
 }
 
 // Call sends request and blocks until the response arrives, the connection fails or ctx ends. The

@@ -32,7 +32,7 @@ const (
 )
 
 const (
-	// MaxAnswer is the size limit of a response (an "answer"), in bytes. A larger response fails the call.
+	// MaxAnswer is the size limit of a response, in bytes. A larger response fails the call.
 	MaxAnswer = 4 << 20
 
 	// livenessInterval is how often a connection in use checks its peer. It sends a ping after one interval without

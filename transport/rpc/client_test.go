@@ -93,13 +93,13 @@ func TestNotSent(t *testing.T) {
 	})
 	t.Run("true when the context ends while the connection is being opened", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
-		dialled := make(chan struct{})
+		dialed := make(chan struct{})
 		c := newTestClients(t, func(ctx context.Context, _ string) (net.Conn, error) {
-			close(dialled)
+			close(dialed)
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		go func() { <-dialled; cancel() }()
+		go func() { <-dialed; cancel() }()
 		err := acquire(ctx, c, "10.0.0.1:1", "x")
 		if !NotSent(err) || !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v with NotSent %v, want context canceled and true", err, NotSent(err))
@@ -171,9 +171,9 @@ func TestClients_Close(t *testing.T) {
 	})
 	t.Run("cancels a connection that is being opened", func(t *testing.T) {
 		checkNoLeaks(t)
-		dialled := make(chan struct{})
+		dialed := make(chan struct{})
 		c := NewClients(func(ctx context.Context, _ string) (net.Conn, error) {
-			close(dialled)
+			close(dialed)
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
@@ -182,7 +182,7 @@ func TestClients_Close(t *testing.T) {
 			_, err := c.Lease("10.0.0.1:1").Acquire(context.Background(), &pb.AcquireRequest{})
 			done <- err
 		}()
-		await(t, "dial", dialled)
+		await(t, "dial", dialed)
 		c.Close()
 		if err := await(t, "end of the call", done); !NotSent(err) {
 			t.Errorf("NotSent(%v) is false", err)
@@ -192,9 +192,9 @@ func TestClients_Close(t *testing.T) {
 		checkNoLeaks(t)
 		near, far := net.Pipe()
 		defer far.Close()
-		dialled, open := make(chan struct{}), make(chan struct{})
+		dialed, open := make(chan struct{}), make(chan struct{})
 		c := NewClients(func(context.Context, string) (net.Conn, error) {
-			close(dialled)
+			close(dialed)
 			<-open
 			return near, nil
 		})
@@ -203,7 +203,7 @@ func TestClients_Close(t *testing.T) {
 			_, err := c.Lease("10.0.0.1:1").Acquire(context.Background(), &pb.AcquireRequest{})
 			done <- err
 		}()
-		await(t, "dial", dialled)
+		await(t, "dial", dialed)
 		c.Close()
 		close(open)
 		if err := await(t, "end of the call", done); !NotSent(err) {

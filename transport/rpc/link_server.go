@@ -53,9 +53,9 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 func (s *Server) startOnLink(t *async.Task, cluster string, pace httplimit.Paced, b []byte, respond func([]byte)) (started bool) {
 	request, timeout := decodeRequest(b)
 	k := httplimit.LinkUrgent
-	if acquire, is := request.(*pb.AcquireRequest); acquire.GetWait() {
+	if acquire, isAcquire := request.(*pb.AcquireRequest); acquire.GetWait() {
 		k = httplimit.LinkWaiter
-	} else if is {
+	} else if isAcquire {
 		k = httplimit.LinkAcquire
 	}
 	if request == nil || cluster != s.cfg.ClusterID() {

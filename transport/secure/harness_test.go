@@ -50,14 +50,14 @@ func callerCredentials(t testing.TB, text string) *Secrets {
 }
 
 // tcpPair returns both ends of a TCP connection.
-func tcpPair(t testing.TB) (dialled, accepted net.Conn) {
+func tcpPair(t testing.TB) (dialed, accepted net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	dialled, err = net.Dial("tcp", ln.Addr().String())
+	dialed, err = net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,11 +65,11 @@ func tcpPair(t testing.TB) (dialled, accepted net.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []net.Conn{dialled, accepted} {
+	for _, c := range []net.Conn{dialed, accepted} {
 		c.SetDeadline(time.Now().Add(testTimeout))
 		t.Cleanup(func() { c.Close() })
 	}
-	return dialled, accepted
+	return dialed, accepted
 }
 
 // handshakeResult is the result of a handshake at both ends.
@@ -81,11 +81,11 @@ type handshakeResult struct {
 // handshake performs the handshake between a caller and a node.
 func handshake(t testing.TB, from, to Credentials) handshakeResult {
 	t.Helper()
-	dialled, accepted := tcpPair(t)
-	return handshakeOver(t, from, to, dialled, accepted)
+	dialed, accepted := tcpPair(t)
+	return handshakeOver(t, from, to, dialed, accepted)
 }
 
-func handshakeOver(t testing.TB, from, to Credentials, dialled, accepted net.Conn) handshakeResult {
+func handshakeOver(t testing.TB, from, to Credentials, dialed, accepted net.Conn) handshakeResult {
 	t.Helper()
 	var m handshakeResult
 	var both sync.WaitGroup
@@ -97,7 +97,7 @@ func handshakeOver(t testing.TB, from, to Credentials, dialled, accepted net.Con
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
-	m.caller, m.callerErr = from.Connect(ctx, dialled)
+	m.caller, m.callerErr = from.Connect(ctx, dialed)
 	both.Wait()
 	return m
 }

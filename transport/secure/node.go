@@ -75,14 +75,14 @@ func checkNodeCertificate(cfg *tls.Config, c tls.Certificate, trusted *x509.Cert
 		return fmt.Errorf("the certificate chain has %d bytes, want at most %d", n, maxChainSize)
 	}
 	key, canSign := c.PrivateKey.(crypto.Signer)
-	if own, is := chain[0].PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !canSign || is && !own.Equal(key.Public()) {
+	if own, ok := chain[0].PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !canSign || ok && !own.Equal(key.Public()) {
 		return errors.New("the private key does not match the certificate")
 	}
 	if !hasExactName(chain[0], cfg.ServerName) {
 		return fmt.Errorf("the certificate has the DNS names %q, but a node's certificate needs %q", chain[0].DNSNames, cfg.ServerName)
 	}
 	err = verifyChain(cfg, trusted, chain, use)
-	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.IncompatibleUsage {
+	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.IncompatibleUsage {
 		return errors.New("the certificate lacks the extended key usage serverAuth, which a node's certificate needs")
 	} else if err != nil {
 		return fmt.Errorf("cannot verify the certificate with this node's trusted CAs: %s", describeVerifyError(err))

@@ -82,9 +82,9 @@ func TestPEM_Names(t *testing.T) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(file)
-	dialled, accepted := tcpPair(t)
+	dialed, accepted := tcpPair(t)
 	go func() {
-		_ = tls.Client(dialled, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{pair}}).Handshake() // the test checks the node's side
+		_ = tls.Client(dialed, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{pair}}).Handshake() // the test checks the node's side
 	}()
 	if c, err := nodeCredentials(t, fixedSecret(1)).Accept(accepted); err != nil || c.Peer() != (Peer{Role: Client, Name: "billing"}) {
 		t.Errorf("got %+v, %v", c, err)

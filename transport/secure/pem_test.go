@@ -124,9 +124,9 @@ func TestPEM_OtherClientsInGo(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
 	for what, shown := range forgedCertificates(t, name) {
-		dialled, accepted := tcpPair(t)
+		dialed, accepted := tcpPair(t)
 		go func() { _, _ = rogueNode{cert: shown}.Accept(accepted) }()
-		if err := tls.Client(dialled, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{pair}}).Handshake(); err == nil {
+		if err := tls.Client(dialed, &tls.Config{RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{pair}}).Handshake(); err == nil {
 			t.Errorf("%s: accepted as the node", what)
 		}
 	}

@@ -127,13 +127,13 @@ func TestAccept_HidesCertificateFromUnknownCallers(t *testing.T) {
 	member := nodeCredentials(t, fixedSecret(1))
 	for what, name := range map[string]string{"another name": "0123456789abcdef.raftlease", "none": "", "the domain": "raftlease"} {
 		t.Run(what, func(t *testing.T) {
-			dialled, accepted := tcpPair(t)
+			dialed, accepted := tcpPair(t)
 			go func() {
 				_, _ = member.Accept(accepted)
 				accepted.Close()
 			}()
 			shown := false
-			c := tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name, VerifyConnection: func(tls.ConnectionState) error {
+			c := tls.Client(dialed, &tls.Config{InsecureSkipVerify: true, ServerName: name, VerifyConnection: func(tls.ConnectionState) error {
 				shown = true
 				return nil
 			}})
@@ -146,12 +146,12 @@ func TestAccept_HidesCertificateFromUnknownCallers(t *testing.T) {
 
 // Any observer can read the server name in a ClientHello, so it does not authenticate the caller.
 func TestAccept_ReplayedServerNameDoesNotAuthenticate(t *testing.T) {
-	dialled, accepted := tcpPair(t)
+	dialed, accepted := tcpPair(t)
 	member := nodeCredentials(t, fixedSecret(1))
 	name := member.keys[0].sniLabel + domainSuffix
 	clientErr := make(chan error, 1)
 	go func() {
-		clientErr <- tls.Client(dialled, &tls.Config{InsecureSkipVerify: true, ServerName: name}).Handshake()
+		clientErr <- tls.Client(dialed, &tls.Config{InsecureSkipVerify: true, ServerName: name}).Handshake()
 	}()
 	c, err := member.Accept(accepted)
 	if err := errors.Join(err, <-clientErr); err != nil {
@@ -180,14 +180,14 @@ func TestAccept_StandardClients(t *testing.T) {
 	member := fixedSecret(1)
 	accept := func(t *testing.T, cfg *tls.Config) (client *tls.Conn, served *Conn, err error) {
 		t.Helper()
-		dialled, accepted := tcpPair(t)
+		dialed, accepted := tcpPair(t)
 		var both sync.WaitGroup
 		both.Go(func() {
 			if served, err = nodeCredentials(t, member).Accept(accepted); err != nil {
 				accepted.Close()
 			}
 		})
-		client = tls.Client(dialled, cfg)
+		client = tls.Client(dialed, cfg)
 		if e := client.Handshake(); e != nil {
 			t.Logf("client: %v", e)
 		}
@@ -267,15 +267,15 @@ func (r *recorder) Write(b []byte) (int, error) {
 
 func TestAccept_Replay(t *testing.T) {
 	member := nodeCredentials(t, fixedSecret(1))
-	dialled, accepted := tcpPair(t)
-	record := &recorder{Conn: dialled}
+	dialed, accepted := tcpPair(t)
+	record := &recorder{Conn: dialed}
 	m := handshakeOver(t, callerCredentials(t, fixedSecret(1)), member, record, accepted)
 	m.checkConnected(t, Member)
 
-	dialled, accepted = tcpPair(t)
+	dialed, accepted = tcpPair(t)
 	go func() {
-		_, _ = dialled.Write(record.sent)
-		_, _ = io.Copy(io.Discard, dialled)
+		_, _ = dialed.Write(record.sent)
+		_, _ = io.Copy(io.Discard, dialed)
 	}()
 	if c, err := member.Accept(accepted); err == nil {
 		t.Errorf("a replayed connection is accepted, from a %v", c.Peer().Role)
@@ -285,14 +285,14 @@ func TestAccept_Replay(t *testing.T) {
 // In a synctest bubble it is the year 2000, long before the certificates become valid.
 func TestConnect_ClocksDoNotMatter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dialled, accepted := net.Pipe()
-		defer dialled.Close()
+		dialed, accepted := net.Pipe()
+		defer dialed.Close()
 		defer accepted.Close()
 		from, to := callerCredentials(t, fixedSecret(1)), nodeCredentials(t, fixedSecret(1))
 		if begin := to.keys[0].serverConfig.Certificates[0].Leaf.NotBefore; !time.Now().Before(begin) {
 			t.Fatalf("it is %v, and certificates begin at %v", time.Now(), begin)
 		}
-		m := handshakeOver(t, from, to, dialled, accepted)
+		m := handshakeOver(t, from, to, dialed, accepted)
 		if m.callerErr != nil || m.nodeErr != nil || m.node.Peer().Role != Member {
 			t.Errorf("caller: %v; node: %v", m.callerErr, m.nodeErr)
 		}
@@ -302,8 +302,8 @@ func TestConnect_ClocksDoNotMatter(t *testing.T) {
 // Close must not wait for a peer that reads nothing.
 func TestConn_CloseDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dialled, accepted := net.Pipe()
-		m := handshakeOver(t, callerCredentials(t, fixedSecret(1)), nodeCredentials(t, fixedSecret(1)), dialled, accepted)
+		dialed, accepted := net.Pipe()
+		m := handshakeOver(t, callerCredentials(t, fixedSecret(1)), nodeCredentials(t, fixedSecret(1)), dialed, accepted)
 		if m.callerErr != nil || m.nodeErr != nil {
 			t.Fatal(m.callerErr, m.nodeErr)
 		}

@@ -15,7 +15,7 @@ const (
 	maxPages = 4   // concurrent calls of a procedure that can return thousands of records
 	maxGets  = 128 // concurrent calls of Get, whose record can have 64 KiB
 	// maxBatched limits the renewals of all RenewMany calls in flight. A batch may take 1/batchShare
-	// of what is free, so large batches leave room for small ones.
+	// of what is free, so large batches leave capacity for small ones.
 	maxBatched = 1 << 12
 	batchShare = 4
 )
@@ -35,9 +35,9 @@ func newBulkLimiter(cfg Config) *bulkLimiter {
 }
 
 func (b *bulkLimiter) use() []Use {
-	of := func(name string, slots chan struct{}) Use { return Use{"calls of " + name, len(slots), cap(slots)} }
+	useOf := func(name string, slots chan struct{}) Use { return Use{"calls of " + name, len(slots), cap(slots)} }
 	return []Use{
-		of("List", b.lists), of("stale List", b.staleLists), of("History", b.histories), of("Waiters", b.waiters), of("Get", b.gets),
+		useOf("List", b.lists), useOf("stale List", b.staleLists), useOf("History", b.histories), useOf("Waiters", b.waiters), useOf("Get", b.gets),
 		{"renewals in batches", int(b.batched.Load()), maxBatched},
 	}
 }
@@ -66,7 +66,7 @@ func (b *bulkLimiter) semaphoreFor(request any) chan struct{} {
 // it would occupy an urgent slot while it queued.
 func (b *bulkLimiter) limit(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
-		if batch, is := r.Any().(*pb.RenewManyRequest); is {
+		if batch, ok := r.Any().(*pb.RenewManyRequest); ok {
 			n := min(len(batch.Renewals), maxBatched/batchShare) // the handler rejects a longer batch as invalid
 			if !reserve(&b.batched, n, maxBatched-n*batchShare) {
 				return nil, b.unavailable("this member has %d batched renewals in flight: send smaller batches, or use Renew", int(b.batched.Load()))
