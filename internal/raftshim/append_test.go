@@ -1,6 +1,7 @@
 package raftshim
 
 import (
+	"context"
 	"errors"
 	"io"
 	"testing"
@@ -9,6 +10,12 @@ import (
 
 	"github.com/hashicorp/raft"
 )
+
+// appendEntry sends one entry to the server id, as raft would in term.
+func appendEntry(trans *raftTransport, id string, term uint64, e *raft.Log) error {
+	req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: e.Index - 1, Entries: []*raft.Log{e}}
+	return trans.AppendEntries(raft.ServerID(id), raft.ServerAddress(id), req, &raft.AppendEntriesResponse{})
+}
 
 func TestTransport_NonVotersWaitForTheCommit(t *testing.T) {
 	change := func(ids ...string) []byte {
@@ -33,19 +40,20 @@ func TestTransport_NonVotersWaitForTheCommit(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				trans := startLeader(t)
+				trans.Transport = &recordingPeer{}
 				e := c.entry
 				e.Term, e.Index = trans.raft.CurrentTerm(), trans.raft.CommitIndex()+1
 				if c.committed {
 					e.Index--
 				}
-				due := make(chan error, 1)
+				sent := make(chan error, 1)
 				began := time.Now()
 				go func() {
-					due <- trans.waitUntilSendable(c.to, &raft.AppendEntriesRequest{Term: e.Term, Entries: []*raft.Log{&e}})
+					sent <- appendEntry(trans, c.to, e.Term, &e)
 				}()
 				time.Sleep(time.Second)
 				select {
-				case err := <-due:
+				case err := <-sent:
 					if err != nil || !c.atOnce {
 						t.Errorf("sent before it was committed: %v", err)
 					}
@@ -56,7 +64,7 @@ func TestTransport_NonVotersWaitForTheCommit(t *testing.T) {
 					if err := trans.raft.Apply(nil, 0).Error(); err != nil {
 						t.Fatal(err)
 					}
-					if err := <-due; err != nil || time.Since(began) > time.Second+2*commitPollInterval {
+					if err := <-sent; err != nil || time.Since(began) > time.Second+2*commitPollInterval {
 						t.Errorf("sent %v after it was committed: %v", time.Since(began)-time.Second, err)
 					}
 				}
@@ -77,36 +85,36 @@ func TestTransport_DropsAWaitingAppendAfterItsTerm(t *testing.T) {
 		if err := trans.waitUntilSendable("n1", req); !errors.Is(err, raft.ErrLeadershipLost) {
 			t.Errorf("entries of an earlier term: %v, want %v", err, raft.ErrLeadershipLost)
 		}
-		due := make(chan error, 1)
+		sent := make(chan error, 1)
 		go func() {
-			due <- trans.waitUntilSendable("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: next, Term: term}}})
+			sent <- trans.waitUntilSendable("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: next, Term: term}}})
 		}()
 		time.Sleep(time.Second)
 		if err := trans.raft.Shutdown().Error(); err != nil {
 			t.Error(err)
 		}
-		if err := <-due; !errors.Is(err, raft.ErrLeadershipLost) {
+		if err := <-sent; !errors.Is(err, raft.ErrLeadershipLost) {
 			t.Errorf("raft has stopped: %v, want %v", err, raft.ErrLeadershipLost)
 		}
 	})
 }
 
-// snapshotPeer accepts every snapshot.
-type snapshotPeer struct{ Transport }
+// snapshotPeer is a recordingPeer that also responds to snapshots, with err.
+type snapshotPeer struct{ *recordingPeer }
 
-func (snapshotPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
-	return nil
+func (p snapshotPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
+	return p.err
 }
 
 func TestTransport_SendsNothingBeforeAnAdditionCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trans := startLeader(t)
 		defer func() { _ = trans.raft.Shutdown().Error() }()
-		trans.Transport = snapshotPeer{}
+		trans.Transport = snapshotPeer{&recordingPeer{}}
 		term := trans.raft.CurrentTerm()
 		for what, send := range map[string]func() error{
 			"committed entries": func() error {
-				return trans.waitUntilSendable("n1", &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 1, Term: 1}}})
+				return appendEntry(trans, "n1", term, &raft.Log{Index: 1, Term: 1})
 			},
 			"a snapshot": func() error {
 				return trans.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{Term: term}, nil, nil)
@@ -120,4 +128,46 @@ func TestTransport_SendsNothingBeforeAnAdditionCommits(t *testing.T) {
 			}
 		}
 	})
+}
+
+// outageHost is the Host of the leader "a", whose peers respond to pings only after a certain time.
+type outageHost struct {
+	stubHost
+	outageEnd time.Time
+}
+
+func (outageHost) Leadership() (string, context.Context) { return "a", context.Background() }
+
+func (h outageHost) Ping(context.Context, string) error {
+	if time.Now().Before(h.outageEnd) {
+		return errors.New("timeout")
+	}
+	return nil
+}
+
+// G9, upstream issue 494: raft sees an outage as one failure, so its backoff does not delay a follower that returns.
+func TestTransport_FailureReturnsWhenTheFollowerDoes(t *testing.T) {
+	const outage = time.Minute
+	for name, send := range map[string]func(trans *raftTransport, term uint64) error{
+		"append": func(trans *raftTransport, term uint64) error {
+			return appendEntry(trans, "n1", term, &raft.Log{Index: 1, Term: 1})
+		},
+		"snapshot": func(trans *raftTransport, term uint64) error {
+			return trans.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{Term: term}, nil, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				trans, down := startLeader(t), errors.New("connection refused")
+				defer func() { _ = trans.raft.Shutdown().Error() }()
+				began := time.Now()
+				trans.Transport = snapshotPeer{&recordingPeer{err: down}}
+				trans.cfg.Self, trans.cfg.Host = "a", outageHost{outageEnd: began.Add(outage)}
+				err := send(trans, trans.raft.CurrentTerm())
+				if took := time.Since(began); !errors.Is(err, down) || took < outage || took > outage+pingRetryPause {
+					t.Errorf("got %v after %v, want %v after %v", err, took, down, outage)
+				}
+			})
+		})
+	}
 }

@@ -1,121 +1,14 @@
 package raftshim
 
 import (
-	"context"
-	"errors"
 	"io"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-
-	"github.com/raftlease/raftlease/internal/raftstore"
 )
-
-// trailingLogs is the number of entries that the follower keeps after a snapshot.
-const trailingLogs = 16
-
-// scriptedLeader is the transport of the follower "a", through which a test acts as the leader "b".
-type scriptedLeader struct {
-	*raft.InmemTransport
-	incoming chan raft.RPC
-	commit   uint64
-	diskBusy chan struct{} // a test fills it to block the follower's writes
-	failures chan error
-
-	closeNode context.CancelFunc // ends the follower's Config.Running
-}
-
-func (l *scriptedLeader) Consumer() <-chan raft.RPC { return l.incoming }
-
-var leaderHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b"), Addr: []byte("b")}
-
-// send returns when the follower has queued rpc. The returned function waits for the response, and reports whether it
-// is a success.
-func (l *scriptedLeader) send(rpc raft.RPC) (accepted func() bool) {
-	answer := make(chan raft.RPCResponse, 1)
-	rpc.RespChan = answer
-	l.incoming <- rpc
-	return func() bool {
-		a := <-answer
-		if res, is := a.Response.(*raft.AppendEntriesResponse); is {
-			return res.Success
-		}
-		return a.Response.(*raft.InstallSnapshotResponse).Success
-	}
-}
-
-// fourthVoterIndex is the index of the entry that adds a fourth voter.
-const fourthVoterIndex = 121
-
-// sendAppend sends the entries of term after prev, up to last.
-func (l *scriptedLeader) sendAppend(term, prev, prevTerm, last uint64) (accepted func() bool) {
-	q := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: l.commit}
-	for i := prev + 1; i <= last; i++ {
-		e := &raft.Log{Index: i, Term: term}
-		if i == fourthVoterIndex {
-			e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(voters("a", "b", "c", "d"))
-		}
-		q.Entries = append(q.Entries, e)
-	}
-	return l.send(raft.RPC{Command: q})
-}
-
-// sendSnapshot sends a snapshot with three voters that ends with an entry of term.
-func (l *scriptedLeader) sendSnapshot(term, index uint64) (accepted func() bool) {
-	return l.send(raft.RPC{Reader: strings.NewReader("state"), Command: &raft.InstallSnapshotRequest{
-		RPCHeader: leaderHeader, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term,
-		Configuration: raft.EncodeConfiguration(voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
-	}})
-}
-
-// blockableLog is a log store whose writes block while diskBusy is full.
-type blockableLog struct {
-	raft.LogStore
-	diskBusy chan struct{}
-}
-
-func (l blockableLog) StoreLogs(entries []*raft.Log) error {
-	l.diskBusy <- struct{}{}
-	<-l.diskBusy
-	return l.LogStore.StoreLogs(entries)
-}
-
-// startFollower runs "a" on a real store, without the failure detector, so that it never campaigns by itself.
-func startFollower(t *testing.T, fsm raft.FSM) (*raftTransport, *scriptedLeader) {
-	t.Helper()
-	store, err := raftstore.Open(raftstore.Directory(t.TempDir()), raftstore.Options{Node: "a"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	leader := &scriptedLeader{incoming: make(chan raft.RPC), diskBusy: make(chan struct{}, 1), failures: make(chan error, 1)}
-	_, leader.InmemTransport = raft.NewInmemTransport("a")
-	running, cancel := context.WithCancel(t.Context())
-	leader.closeNode = cancel
-	trans := newRaftTransport(Config{
-		Self: "a", Store: store, Transport: leader, Host: stubHost{}, Logger: hclog.NewNullLogger(), SilenceTimeout: time.Hour,
-		Failed: func(err error) { leader.failures <- err }, Operating: running, Running: running,
-	})
-	c := raftConfig()
-	c.TrailingLogs = trailingLogs
-	if err := Bootstrap(c, store, leader, voters("a", "b", "c")); err != nil {
-		t.Fatal(err)
-	}
-	if err := trans.startRaft(*c, fsm, blockableLog{store.Logs, leader.diskBusy}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := errors.Join(trans.raft.Shutdown().Error(), store.Close()); err != nil {
-			t.Error(err)
-		}
-		trans.stopAndWait()
-	})
-	return trans, leader
-}
 
 // G1, G5, upstream issue 697: a follower has entries that were never committed, and receives a snapshot from the next
 // leader. Wherever those entries end, it applies none of them, and accepts the entries after the snapshot.
@@ -244,23 +137,4 @@ func TestTransport_ReportsItsTermForARedundantSnapshot(t *testing.T) {
 	if got := (<-answer).Response.(*raft.InstallSnapshotResponse).Term; got != 4 {
 		t.Errorf("got term %d, want 4", got)
 	}
-}
-
-// A snapshot that has stalled must not block raft once its sender has started another.
-func TestTransport_AbortsASupersededSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, leader := startFollower(t, noopFSM{})
-		stalled, _ := io.Pipe()
-		defer stalled.Close()
-		leader.send(raft.RPC{Reader: stalled, Command: &raft.InstallSnapshotRequest{
-			RPCHeader: leaderHeader, SnapshotVersion: 1, Term: 3, LastLogIndex: 20, LastLogTerm: 3,
-			Configuration: raft.EncodeConfiguration(voters("a", "b", "c")), ConfigurationIndex: 1, Size: 5,
-		}})
-		accepted := false
-		go func() { accepted = leader.sendSnapshot(3, 30)() }()
-		synctest.Wait()
-		if !accepted {
-			t.Error("the second snapshot waits for the first")
-		}
-	})
 }

@@ -3,6 +3,7 @@ package raftshim
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -34,6 +35,33 @@ func TestTransport_ForgettingTheLeaderCommitsNothing(t *testing.T) {
 		synctest.Wait()
 		if _, id := trans.raft.LeaderWithID(); id != "" || trans.raft.CurrentTerm() != 3 || trans.raft.CommitIndex() != 5 || trans.raft.LastIndex() != 20 {
 			t.Errorf("leader %q, term %d, committed %d of %d", id, trans.raft.CurrentTerm(), trans.raft.CommitIndex(), trans.raft.LastIndex())
+		}
+	})
+}
+
+// Upstream issue 526: a vote depends on term and log alone, not on the voter's configuration.
+func TestTransport_VotesForACandidateOutsideItsConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, leader := startFollower(t, noopFSM{})
+		if !leader.requestVote("d", 4)() {
+			t.Error("the follower rejected a candidate with a newer log")
+		}
+		if leader.requestVote("e", 4)() {
+			t.Error("the follower voted for two candidates in one term")
+		}
+	})
+}
+
+func TestTransport_RetriesVoteRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		trans, leader := startFollower(t, noopFSM{})
+		defer leader.closeNode()
+		grantFrom := time.Now().Add(2 * voteRetryPause)
+		leader.grantsVotes = func() bool { return !time.Now().Before(grantFrom) }
+		localRaft{trans}.Campaign(trans.raft.CurrentTerm(), 0)
+		time.Sleep(3 * voteRetryPause)
+		if state := trans.raft.State(); state != raft.Leader {
+			t.Errorf("the server is a %v, want the leader", state)
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease/internal/async"
 	"github.com/raftlease/raftlease/internal/failover"
 	"github.com/raftlease/raftlease/internal/granter"
 	"github.com/raftlease/raftlease/internal/raftshim"
@@ -29,6 +30,10 @@ type unreachablePeers struct{ Peers }
 
 func (unreachablePeers) Confirm(context.Context, string) (uint64, error) {
 	return 0, granter.ErrNotLeader
+}
+
+func (unreachablePeers) Confirmer(done func(uint64, error)) func(*async.Task, string) {
+	return func(*async.Task, string) { done(0, granter.ErrNotLeader) }
 }
 
 // startLeader returns the replica "a", which is the only voter and the Raft leader of the non-voter "n1". It runs no
