@@ -67,7 +67,8 @@ func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	if err == nil {
 		err = n.members.Remove(ctx, r, id)
 	}
-	if err != nil && !(id == n.cfg.ID && errors.Is(n.Err(), ErrRemoved)) { // this node may stop before the response arrives
+	// A node that removes itself may stop before the response arrives.
+	if err != nil && !(id == n.cfg.ID && errors.Is(n.Err(), ErrRemoved)) {
 		return fmt.Errorf("remove member %q: %w", id, err)
 	}
 	return nil

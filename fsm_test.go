@@ -107,6 +107,7 @@ func TestFSM_SnapshotAndRestore(t *testing.T) {
 	}
 }
 
+// Case 25: a truncated snapshot leaves the state unchanged.
 func TestFSM_RejectsADamagedSnapshot(t *testing.T) {
 	a, b := newTestFSM(t, nil), newTestFSM(t, nil)
 	a.Apply(entry(1, 1, acquireCmd("a", "x")))

@@ -82,7 +82,8 @@ func (n *Node) limits() []cluster.Limit {
 	handshakes, maxHandshakes := n.mux.Waiting()
 	all := []cluster.Limit{
 		{Of: "connections", Used: clients, Most: maxClients},
-		{Of: "connections from one address", Used: fromOneAddress, Most: maxClients}, // until another address needs a connection
+		// One address may use all connections until another address needs one.
+		{Of: "connections from one address", Used: fromOneAddress, Most: maxClients},
 		{Of: "connections before their handshake", Used: handshakes, Most: maxHandshakes},
 	}
 	for _, u := range n.server.Use() {

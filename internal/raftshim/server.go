@@ -66,7 +66,8 @@ func Start(cfg Config, conf *raft.Config, fsm raft.FSM) (*Server, error) {
 	if err := t.startRaft(*conf, fsm, earlySendLog{cfg.Store.Logs, t}); err != nil {
 		return nil, err
 	}
-	t.goroutines.Go(func() { t.detector.Run(t.ctx) }) // outlives cfg.Running: a closing leader may still have to step down
+	// The detector outlives cfg.Running, because a closing leader may still have to step down.
+	t.goroutines.Go(func() { t.detector.Run(t.ctx) })
 	return &Server{t}, nil
 }
 

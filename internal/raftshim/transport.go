@@ -47,8 +47,9 @@ type raftTransport struct {
 
 func newRaftTransport(cfg Config) *raftTransport {
 	t := &raftTransport{
-		Transport: cfg.Transport, cfg: cfg, localCommands: make(chan localCommand), toDeliver: make(chan raft.RPC), toRaft: make(chan raft.RPC),
-		fromRaft: make(chan raft.RPCResponse, 1), started: make(chan struct{}), followers: map[raft.ServerID]*followerState{},
+		Transport: cfg.Transport, cfg: cfg, localCommands: make(chan localCommand),
+		toDeliver: make(chan raft.RPC), toRaft: make(chan raft.RPC), fromRaft: make(chan raft.RPCResponse, 1),
+		started: make(chan struct{}), followers: map[raft.ServerID]*followerState{},
 	}
 	t.detector = failover.New(failover.Config{
 		Self: cfg.Self, Timeout: cfg.SilenceTimeout, Raft: localRaft{t}, Peers: remotePeers{t},

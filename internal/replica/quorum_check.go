@@ -48,7 +48,8 @@ type quorumCheck struct {
 // newQuorumCheck returns a function that confirms that no term after term has begun.
 func (r *Replica) newQuorumCheck(term uint64) func(context.Context) error {
 	q := &quorumCheck{
-		self: r.cfg.Self, ownPromise: r.Promised, servers: r.cachedServers(term), newRequester: r.cfg.Peers.Confirmer, spawn: r.wg.Go, lag: r.cfg.Lag,
+		self: r.cfg.Self, ownPromise: r.Promised, servers: r.cachedServers(term),
+		newRequester: r.cfg.Peers.Confirmer, spawn: r.wg.Go, lag: r.cfg.Lag,
 		fastestTimer: time.NewTimer(fastestVoterTimeout), fastestResult: make(chan uint64, 1),
 	}
 	return func(ctx context.Context) error {
@@ -125,14 +126,15 @@ func (q *quorumCheck) askAll(ctx context.Context, term uint64, voters []string, 
 	q.fastest = ""
 	var lastErr error
 	for pending := len(voters); missing > 0 && pending >= missing; pending-- {
-		a := <-results
-		if a.err != nil {
-			lastErr = a.err
+		res := <-results
+		if res.err != nil {
+			lastErr = res.err
 			continue
 		}
 		missing--
-		if q.fastest == "" && time.Since(began) < fastestVoterTimeout/2 { // a slower voter is not worth waiting for alone
-			q.fastest, q.fastestUntil = a.voter, began.Add(fastestVoterValidity)
+		// A distant voter would often miss fastestVoterTimeout, so it never counts as the fastest.
+		if q.fastest == "" && time.Since(began) < fastestVoterTimeout/2 {
+			q.fastest, q.fastestUntil = res.voter, began.Add(fastestVoterValidity)
 		}
 	}
 	if missing > 0 {

@@ -19,7 +19,7 @@ const (
 )
 
 // serveTerms runs a granter while raft leads, a new one for every term. raft's LeaderCh keeps only its latest value, so
-// it can hide that leadership was lost and won again. The loop therefore compares terms.
+// it can hide that leadership was lost and won again. The loop therefore compares terms (case 27).
 func (r *Replica) serveTerms() {
 	retry := time.NewTimer(0)
 	defer retry.Stop()

@@ -91,7 +91,8 @@ func openAlone(t *testing.T, m Machine) (r *Replica, remote raft.Transport, clos
 	return r, other, closeReplica
 }
 
-// Rule 3: if leadership is lost and won again before serveTerms reads LeaderCh, the old granter must not keep serving.
+// Case 27, rule 3: if leadership is lost and won again before serveTerms reads LeaderCh, the old granter must not keep
+// serving.
 func TestReplica_NewGranterAfterAnUnnoticedTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newPausableMachine()

@@ -21,7 +21,8 @@ type clusterService struct {
 func (s clusterService) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
 	st := s.backend.Node.Status()
 	if st.RulesFault != "" && !rpc.Caller(ctx).Operates() {
-		st.RulesFault = "the access rules file is invalid; only operators can see the details" // the details name leases
+		// The details contain lease names.
+		st.RulesFault = "the access rules file is invalid; only operators can see the details"
 	}
 	res := &pb.StatusResponse{
 		Id: st.ID, ClusterId: st.Cluster, Address: st.Address, State: st.State, LeaderId: st.Leader,
