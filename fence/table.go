@@ -83,7 +83,7 @@ func (t Table) raise(ctx context.Context, tx *sql.Tx, name string, token uint64)
 }
 
 // readMark returns the one row of query, or sql.ErrNoRows. With several rows, a stale token could
-// match the first one for ever.
+// match the first one forever.
 func (t Table) readMark(ctx context.Context, tx *sql.Tx, query string) (token uint64, uses int64, err error) {
 	rows, err := tx.QueryContext(ctx, query)
 	if err != nil {

@@ -27,16 +27,17 @@ type fakeDB struct {
 
 func (m *fakeDB) Connect(context.Context) (driver.Conn, error) { return m, nil }
 func (m *fakeDB) Driver() driver.Driver                        { return nil }
+func (m *fakeDB) Begin() (driver.Tx, error)                    { return m, nil }
+func (m *fakeDB) Close() error                                 { return nil }
+func (m *fakeDB) Commit() error                                { return nil }
+func (m *fakeDB) Rollback() error                              { return nil }
+func (m *fakeDB) NumInput() int                                { return 0 }
+func (m *fakeDB) Columns() []string                            { return []string{"token", "uses"} }
+
 func (m *fakeDB) Prepare(text string) (driver.Stmt, error) {
 	m.statement = text
 	return m, nil
 }
-func (m *fakeDB) Begin() (driver.Tx, error) { return m, nil }
-func (m *fakeDB) Close() error              { return nil }
-func (m *fakeDB) Commit() error             { return nil }
-func (m *fakeDB) Rollback() error           { return nil }
-func (m *fakeDB) NumInput() int             { return 0 }
-func (m *fakeDB) Columns() []string         { return []string{"token", "uses"} }
 
 func (m *fakeDB) Query([]driver.Value) (driver.Rows, error) {
 	m.unreadRows = 1 + m.extraRows

@@ -74,7 +74,7 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	for _, id := range []string{"f", "g", "h"} {
 		b.peers[id] = loopback.Addr(t)
 	}
-	b.start("stranger", "--listen", old, "--cluster", strings.Replace(b.cluster, "#orders", "#bills", 1))
+	b.start("foreign", "--listen", old, "--cluster", strings.Replace(b.cluster, "#orders", "#bills", 1))
 	b.join("f", "g", "h")
 	cl, err := client.Dial(b.peers["g"])
 	if err != nil {
@@ -86,9 +86,9 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	}
 	eventually(t, "the other service's node serves its own cluster", func() bool {
 		s, err := cl.Status(testContext(t), old)
-		return err == nil && s.Leader == "stranger" && len(s.Members) == 1 && s.Leases == 0
+		return err == nil && s.Leader == "foreign" && len(s.Members) == 1 && s.Leases == 0
 	})
-	if s, err := cl.Status(testContext(t), ""); err != nil || slices.ContainsFunc(s.Members, func(m client.Member) bool { return m.ID == "stranger" }) {
+	if s, err := cl.Status(testContext(t), ""); err != nil || slices.ContainsFunc(s.Members, func(m client.Member) bool { return m.ID == "foreign" }) {
 		t.Errorf("the service has members %+v, %v", s.Members, err)
 	}
 }

@@ -110,7 +110,8 @@ func (w *worker) start() error {
 		if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWUTS); err != nil {
 			return err
 		}
-		// A real control plane has its own CPUs. Here the pods get a lower priority, which the child inherits from this thread.
+		// A real control plane has its own CPUs. Here the pods get a lower priority, which the child inherits
+		// from this thread.
 		if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), podNice); err != nil {
 			return err
 		}

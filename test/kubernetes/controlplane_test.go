@@ -60,7 +60,8 @@ func startControlPlane(program, state, logs string) (*controlPlane, error) {
 		"--root-ca-file="+c.file("ca.crt"), "--flex-volume-plugin-dir="+c.file("flex"), "--pvclaimbinder-sync-period=5s",
 		"--controllers=deployment,replicaset,statefulset,disruption,garbagecollector,namespace,serviceaccount,podgc,"+
 			"nodelifecycle,taint-eviction-controller,persistentvolume-binder,pvc-protection,pv-protection",
-		// A dead machine is noticed after 20 s, not 50 s, and one site's dead machines do not delay evictions in another.
+		// A dead machine is noticed after 20 s, not 50 s, and one site's dead machines do not delay evictions
+		// in another.
 		"--node-monitor-grace-period=20s", "--node-monitor-period=2s",
 		"--node-eviction-rate=10", "--secondary-node-eviction-rate=10", "--large-cluster-size-threshold=0")...)
 	if err := errors.Join(scheduler, manager); err != nil {

@@ -23,9 +23,9 @@ const (
 // sampleInterval is the time between two samples of the cluster's conditions.
 const sampleInterval = 100 * time.Millisecond
 
-// currentObligation is what the availability guarantee requires at one moment: the nodes of majority must serve calls
+// obligation is what the availability guarantee requires at one moment: the nodes of majority must serve calls
 // within bound.
-type currentObligation struct {
+type obligation struct {
 	majority []runningNode
 	bound    time.Duration
 	// largePacketsLost is true if the check must send a message that is too large for some path.
@@ -37,7 +37,7 @@ type currentObligation struct {
 
 // availabilityCheck is a set of calls to which an obligation applies.
 type availabilityCheck struct {
-	currentObligation
+	obligation
 	began   time.Time
 	pending atomic.Int32
 	cancel  context.CancelFunc
@@ -53,7 +53,7 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 		current := &availabilityCheck{cancel: noop}
 		defer func() { current.cancel() }()
 		for number := 0; ctx.Err() == nil; time.Sleep(sampleInterval) {
-			next := w.obligation(current.currentObligation)
+			next := w.currentObligation(current.obligation)
 			// Any change outside the majority starts a check, unless one is still waiting for its calls.
 			if next.key != current.key || next.outside != current.outside && current.pending.Load() == 0 {
 				current.cancel()
@@ -76,9 +76,9 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 }
 
 // startCheck acquires a lease on every node of the majority, and stores more than one packet with it.
-func (w *world) startCheck(o currentObligation, number int, passed *atomic.Int32) *availabilityCheck {
+func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *availabilityCheck {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &availabilityCheck{currentObligation: o, began: time.Now(), cancel: cancel}
+	c := &availabilityCheck{obligation: o, began: time.Now(), cancel: cancel}
 	c.pending.Store(int32(len(o.majority)))
 	for _, r := range o.majority {
 		name, node := fmt.Sprintf("check-%d-%s", number, r.status.ID), r.process.node()
@@ -105,15 +105,15 @@ func (w *world) startCheck(o currentObligation, number int, passed *atomic.Int32
 
 // currentObligation returns what the guarantee requires now, or the zero value if its conditions do not hold. It
 // prefers the previous majority, so that a repair elsewhere does not restart the bound.
-func (w *world) obligation(previous currentObligation) currentObligation {
+func (w *world) currentObligation(previous obligation) obligation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := w.runningNodes()
 	waitsForOldLeases := slices.ContainsFunc(all, func(r runningNode) bool { return strings.Contains(r.status.Waiting, "previous cluster") })
 	if w.forming || waitsForOldLeases || w.transfersInFlight.Load() > 0 || w.failedTransfer.active() {
-		return currentObligation{}
+		return obligation{}
 	}
-	var found currentObligation
+	var found obligation
 	for members := 1; members < 1<<len(all); members++ {
 		var inside, outside []runningNode
 		for i, r := range all {
@@ -136,8 +136,8 @@ func (w *world) obligation(previous currentObligation) currentObligation {
 
 // obligationOf returns the obligation of the nodes inside, and reports whether the guarantee applies to them. w.mu
 // is held.
-func (w *world) obligationOf(inside, outside []runningNode) (o currentObligation, applies bool) {
-	o = currentObligation{majority: inside, bound: lanBound}
+func (w *world) obligationOf(inside, outside []runningNode) (o obligation, applies bool) {
+	o = obligation{majority: inside, bound: lanBound}
 	leads := false
 	for _, a := range inside {
 		if a.condition != healthy || !a.seesMajority(inside) {

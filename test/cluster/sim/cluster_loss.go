@@ -74,7 +74,7 @@ func (w *world) awaitFormed() {
 	}
 }
 
-// erasures returns the operations that tell the oracle when the data of all names was lost.
+// erasures returns the operations that mark, for the oracle, each loss of the data of all names.
 func (w *world) erasures() (ops []oracle.Operation) {
 	seen := map[string]bool{}
 	for _, o := range w.ops {

@@ -16,12 +16,11 @@ const holdCheckInterval = 20 * time.Millisecond
 // holdTracker observes a grant for as long as its holder may act on it.
 type holdTracker struct {
 	grant   atomic.Pointer[lease.Grant]
-	host    string        // the host of the holder's process
 	endedAt atomic.Int64  // when end was called, on the reference clock
 	endOnce sync.Once     // guards endedAt and ended
 	lost    chan struct{} // closed when a check of the grant has failed
 	ended   chan struct{} // closed by end
-	done    chan struct{}
+	done    chan struct{} // closed when tracking has finished
 }
 
 // ownerKey identifies an owner of a name. All holders that act as the same owner share one grant: when one of them
@@ -60,7 +59,7 @@ func (w *world) mayBeReleased(g lease.Grant) bool {
 // the grant has arrived, and ends before the last successful check.
 func (h *holder) trackHold(g lease.Grant) *holdTracker {
 	w := h.world
-	tracker := &holdTracker{host: h.process.host, lost: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{})}
+	tracker := &holdTracker{lost: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{})}
 	tracker.grant.Store(&g)
 	hold := oracle.Hold{Name: h.process.nameInEra(g.Name), Owner: g.Owner, Token: g.Token, From: w.now()}
 	hold.To = hold.From

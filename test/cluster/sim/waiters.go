@@ -47,7 +47,7 @@ func handover(w *world, _ *machine) func() {
 			wasQueued := queued[2].Load()
 			_, err := p.node().Handover(ctx, name, to)
 			if stable && (errors.Is(err, lease.ErrInvalid) || errors.Is(err, lease.ErrNotFound)) && wasQueued && queued[2].Load() {
-				w.reportViolation(fmt.Errorf("lease %q cannot be handed over to %q, who waits for it: %w", name, to, err))
+				w.reportViolation(fmt.Errorf("lease %q cannot be handed over to its waiter %q: %w", name, to, err))
 			}
 			results <- err
 		}
