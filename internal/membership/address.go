@@ -14,7 +14,7 @@ import (
 //  2. The source host that a peer saw, unless that is evidently a proxy's.
 //  3. The address of the interface that has the default route.
 
-// recordOwnAddress notes that this node answers at addr.
+// recordOwnAddress records that a probe to addr reached this process.
 func (m *Membership) recordOwnAddress(addr string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -26,8 +26,8 @@ func (m *Membership) recordOwnAddress(addr string) {
 	}
 }
 
-// recordSeenAddress notes what the peer at the address peer reports about this node: the founder's address
-// at which it reaches this node, or only the source host of this node's connection.
+// recordSeenAddress records where the node at the address peer sees this node. seen is either the founder's address at
+// which the peer reaches this node, or only the source host of this node's connection.
 func (m *Membership) recordSeenAddress(peer, seen string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -42,13 +42,13 @@ func (m *Membership) recordSeenAddress(peer, seen string) {
 	}
 }
 
-// isProxyAddress reports whether source, as the peer at the address peer saw it, is that of a proxy
-// beside the peer. An inbound sidecar connects from loopback or from the peer's own address.
+// isProxyAddress reports whether source, as the node at the address peer saw it, belongs to a proxy beside that node.
+// An inbound sidecar connects from loopback or from the peer's own address.
 func isProxyAddress(source, peer string) bool {
 	return source == peer || isLoopback(source) && !isLoopback(peer)
 }
 
-// guessAddress gives a node that still has no address that of its default route.
+// guessAddress falls back to the address of the default route if the node still has no address.
 func (m *Membership) guessAddress() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,13 +57,13 @@ func (m *Membership) guessAddress() {
 	}
 }
 
-// withPort returns host with the port on which this node listens.
+// withPort joins host and the port on which this node listens.
 func (m *Membership) withPort(host string) string {
 	_, port, _ := net.SplitHostPort(m.cfg.Listen)
 	return net.JoinHostPort(host, port)
 }
 
-// defaultRouteHost returns the address of the interface that has the default route. It sends nothing.
+// defaultRouteHost returns the IP address of the interface that has the default route. It sends no packets.
 func defaultRouteHost() string {
 	for _, far := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // reserved for documentation (RFC 5737, 3849)
 		if conn, err := net.Dial("udp", far); err == nil {
@@ -80,7 +80,7 @@ func defaultRouteHost() string {
 	return "127.0.0.1"
 }
 
-// isWildcard reports whether addr is no address that others can dial.
+// isWildcard reports whether addr lacks a host that other nodes could dial.
 func isWildcard(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err != nil || host == "" || net.ParseIP(host).IsUnspecified()
@@ -91,10 +91,10 @@ func isLoopback(addr string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// probeTargets returns where others may be.
+// probeTargets returns all addresses at which other nodes may be, in sorted order.
 func (m *Membership) probeTargets() []string { return m.probeTargetsExcept(nil) }
 
-// probeTargetsExcept leaves out the addresses of skipped, unless another server may be at one.
+// probeTargetsExcept is probeTargets without the addresses of skipped, unless another server may be at one of them.
 func (m *Membership) probeTargetsExcept(skipped []Member) []string {
 	seen := map[string]bool{}
 	for _, s := range m.ids.identity().Servers {

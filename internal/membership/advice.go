@@ -14,7 +14,7 @@ import (
 // electionTime is longer than an election takes when a majority is up.
 const electionTime = 3 * time.Second
 
-// explainOutage keeps Stalled and the log up to date while a member knows no leader.
+// explainOutage keeps StallReason and the log up to date while a member knows no leader.
 func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, responses map[string]Greeting) {
 	if r.Leader() != "" || m.timeWithoutLeader() < electionTime {
 		return
@@ -27,7 +27,7 @@ func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, resp
 	}
 }
 
-// unresponsive returns those of servers that did not answer, never this one.
+// unresponsive returns the members other than self that sent none of responses.
 func (m *Membership) unresponsive(servers []Member, responses map[string]Greeting) []Member {
 	return slices.DeleteFunc(slices.Clone(servers), func(s Member) bool { return m.responded(s.Disk, responses) })
 }
@@ -50,8 +50,8 @@ func (m *Membership) explainNoMajority(ctx context.Context, absent []Member) str
 	return "no majority of the voters is reachable, waiting for " + describeMembers(absent) + ": " + m.advice(ctx, places)
 }
 
-// advice says what to do about the voters at places, which do not answer. It is called by Enter
-// or Keep only.
+// advice returns what an operator should do about the unresponsive voters at places. Only ResolveCluster and Run may
+// call it.
 func (m *Membership) advice(ctx context.Context, places []string) string {
 	m.mu.Lock()
 	denied := len(m.authFailures) > 0
@@ -91,7 +91,7 @@ func collectAdvice(ctx context.Context, adviser cluster.Adviser, places []string
 	return strings.Join(all, "; "), ctx.Err() == nil
 }
 
-// Stalled says what a member without a serving leader waits for; "" if nothing is known.
+// StallReason explains what a member without a serving leader waits for. It returns "" if the reason is unknown.
 func (m *Membership) Stalled() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,19 +10,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Level counts the additions to the formats that members share.
+// Level is a format level: the version of the formats that members share.
 type Level = raftstore.Level
 
 // formatLevels are those that clusters use, by their ids.
 type formatLevels map[string]Level
 
-// Use returns nil if this server may write or send something of level: when the cluster uses
-// that level already, or every member reads it, and then it is in use from now on. Else the
-// error is a *lease.FullError that names the older members, or granter.ErrNotLeader after a
-// fault of the disk, or when ctx ends before the disk has answered.
+// RequireFormatLevel returns nil if this server may write or send data of level. That is the case if the cluster
+// already uses the level, or if every member reads it, and then the level is in use from now on. Otherwise the error
+// is a *lease.FullError that names the older members. It is granter.ErrNotExecuted if storing the level fails, or ctx
+// ends first.
 //
-// A member that is down counts as it was last heard of. One that this server has never heard
-// of does not count: its address is not known either, so this server sends it nothing.
+// A member that is down counts with the level that it last reported. A member that this server has never heard of does
+// not count: its address is unknown too, so this server sends it nothing.
 func (m *Membership) Use(ctx context.Context, level Level) error {
 	if level <= m.ids.identity().Uses {
 		return nil
@@ -59,7 +59,7 @@ func (m *Membership) allSupport(level Level) bool {
 	return !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Reads < level })
 }
 
-// raiseFormatLevel notes on disk that the cluster uses level.
+// raiseFormatLevel records on disk that the cluster uses level.
 func (m *Membership) raiseFormatLevel(level Level) error {
 	return m.ids.update(func(id *raftstore.Identity) bool {
 		if level <= id.Uses {
@@ -71,7 +71,7 @@ func (m *Membership) raiseFormatLevel(level Level) error {
 	})
 }
 
-// levelUsedBy returns the highest level that servers of cluster told in the last round of greetings.
+// levelUsedBy returns the highest format level that the servers of a cluster reported in the last round.
 func (m *Membership) levelUsedBy(cluster string) Level {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,11 +7,11 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// contactLimit is how long a message of a leader and its answer may take.
+// contactLimit is the longest time that a leader's message and its response may take.
 const contactLimit = 2 * time.Second
 
-// Silent returns for how long nothing was heard of a server, at least; 0 while it answers.
-// An established leader knows that at once, other nodes after the next round of greetings.
+// SilentFor returns a lower bound on the time since a server last responded, or 0 while it responds. An established
+// leader notices silence at once, and other nodes after their next round of probes.
 func (m *Membership) Silent(serverID string) time.Duration {
 	r, self := m.currentReplica(), m.Self()
 	var contact time.Time
@@ -39,7 +39,7 @@ func (m *Membership) Silent(serverID string) time.Duration {
 	return time.Since(heard)
 }
 
-// Missing returns the disks of the members that are silent.
+// SilentMembers returns the server IDs of the members that do not respond.
 func (m *Membership) Missing() []string {
 	var all []string
 	for _, s := range m.Members() {
@@ -50,9 +50,7 @@ func (m *Membership) Missing() []string {
 	return all
 }
 
-// Problem returns why a server that answers greetings cannot serve its jobs; "" if nothing is known.
-// Greetings prove little: they use another connection than Raft and lease calls, and they try
-// every address that the server may have.
+// Problem returns why a server that responds to probes cannot serve its jobs, or "" if no problem is known.
 func (m *Membership) Problem(serverID string) string {
 	r, s := m.currentReplica(), m.Server(serverID)
 	if s.Problem == "" && serverID != m.Self() && r != nil && r.Served() >= contactLimit && time.Since(r.Contact(serverID)) > m.extendTimeout(contactLimit) {
@@ -61,8 +59,8 @@ func (m *Membership) Problem(serverID string) string {
 	return s.Problem
 }
 
-// checkLeaderReachable tracks for how long the failure detector has been unable to reach the leader. Raft
-// replication runs in the other direction, so a follower can be up to date and still be useless.
+// checkLeaderReachable returns an error if the failure detector cannot reach the leader. Raft replication runs in the
+// other direction, so a follower can be up to date and still be unable to forward calls.
 func (m *Membership) checkLeaderReachable(r *replica.Replica) {
 	var problem error
 	if leader := r.UnreachableLeader(); leader != "" {

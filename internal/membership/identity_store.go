@@ -10,8 +10,8 @@ import (
 // Server is one disk and where its process is reached.
 type Server = raftstore.Server
 
-// identityStore is what this server knows of itself and of others. It is kept on disk, for
-// a start at which nobody else answers. Safe for concurrent use.
+// identityStore holds this server's identity and its knowledge of other servers. Both are stored on disk, for a start
+// at which no other node responds. It is safe for concurrent use.
 type identityStore struct {
 	store   *raftstore.Store
 	writing chan struct{} // capacity 1: not a lock, because a disk may take long
@@ -21,15 +21,14 @@ type identityStore struct {
 	active bool // this disk takes part; nothing is written before, since it may be a copy
 }
 
-// identity returns what is known. Its map must not be changed.
+// identity returns the current identity. The caller must not modify its map.
 func (b *identityStore) identity() raftstore.Identity {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.id
 }
 
-// update changes the identity, first on disk. change says whether there is
-// anything to change.
+// update changes the identity, first on disk and then in memory. change reports whether it modified its argument.
 func (b *identityStore) update(change func(*raftstore.Identity) bool) error {
 	b.writing <- struct{}{}
 	defer func() { <-b.writing }()
@@ -52,8 +51,7 @@ func (b *identityStore) update(change func(*raftstore.Identity) bool) error {
 	return nil
 }
 
-// activate stores what this disk is from now on, with the addresses that were learned
-// meanwhile.
+// activate stores id as the identity from now on, merged with the addresses that were learned in the meantime.
 func (b *identityStore) activate(id raftstore.Identity) error {
 	b.mu.Lock()
 	b.active = true
@@ -82,7 +80,7 @@ func (b *identityStore) markForReset() error {
 	})
 }
 
-// serverReport is what a server says about itself (own), or what another one passes on.
+// serverReport is a description of a server from a probe response.
 type serverReport struct {
 	Server
 	firstHand bool
@@ -104,9 +102,9 @@ func (b *identityStore) learn(reports ...serverReport) error {
 	})
 }
 
-// supersedes reports whether s is newer than known. A later process always is. A process finds its
-// address and its location some time after it starts, so its own word replaces what is known of it.
-// A report that was passed on may be stale and can only fill gaps.
+// supersedes reports whether r is newer than known. A later incarnation always is. A process finds its address and
+// location some time after it starts, so a first-hand report replaces a description of the same incarnation. A relayed
+// report may be stale, and can only fill gaps.
 func (s serverReport) supersedes(known Server) bool {
 	switch {
 	case s.Incarnation == 0 || s.Incarnation != known.Incarnation:

@@ -22,7 +22,7 @@ const (
 
 var errStalled = errors.New("the members have stopped changing")
 
-// volumeFate is what the registry says about the disk of a process that is stopping.
+// volumeFate is the registry's statement on whether a stopping node will restart with its data directory.
 type volumeFate int
 
 const (
@@ -31,9 +31,9 @@ const (
 	fateLost
 )
 
-// leaveTimeout returns how long a stopping voter waits for the next change of the members. A disk of
-// unknown fate counts as lost: waiting in vain costs seconds, and stopping too early can cost the
-// cluster. With the default drain timeout the result is 25 s, which fits a pod's grace period.
+// leaveTimeout returns how long a stopping voter waits for the next change of the members. A volume of unknown fate
+// counts as lost: waiting in vain costs seconds, and stopping too early can cost the cluster. With the default drain
+// timeout the result is 25 s, which fits a pod's grace period.
 func leaveTimeout(f volumeFate, drainTimeout time.Duration) time.Duration {
 	if f == fateReturns {
 		return min(drainTimeout, voteHandoverTimeout)
@@ -108,9 +108,8 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout
 	}
 }
 
-// pollFate asks the registry until it answers or ctx ends, and sends the result of each request to
-// fates. Requests overlap, so that neither a slow registry nor a request whose packets were lost
-// delays the answer.
+// pollFate queries the registry until it responds or ctx ends, and sends the result of each request to fates. Requests
+// overlap, so that neither a slow registry nor a request whose packets were lost delays the result.
 func (m *Membership) pollFate(ctx context.Context, fates chan<- volumeFate) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
@@ -139,7 +138,7 @@ func (m *Membership) pollFate(ctx context.Context, fates chan<- volumeFate) {
 	}
 }
 
-// requestFate asks the registry once.
+// requestFate sends one request to the registry.
 func (m *Membership) requestFate(ctx context.Context) volumeFate {
 	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
 	defer cancel()
@@ -161,8 +160,8 @@ func (m *Membership) setLeaving(leaving, final bool) {
 	m.wakeIfDue()
 }
 
-// hasReplacement reports whether a server is there that can have this one's vote, and a leader is or was a moment ago.
-// It asks the stand-bys: they may have come or gone since the last round of greetings.
+// hasReplacement reports whether a standby can take this server's vote, and the cluster has a leader or had one a
+// moment ago. It probes the standbys, because they may have started or stopped since the last round.
 func (m *Membership) hasReplacement(ctx context.Context, r *replica.Replica) bool {
 	if r.Leader() == "" && m.timeWithoutLeader() >= voteHandoverTimeout {
 		return false

@@ -7,8 +7,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// lookUpReplicas asks the registry, if there is one, where others may be and where this node is. What a
-// slow one answers counts in a later round: it is waited for no longer than the others are.
+// lookUpReplicas queries the registry, if there is one, for the addresses of the replicas and the location of this
+// node. It waits no longer for the registry than for a peer, and a late result counts in a later round.
 func (m *Membership) lookUpReplicas(ctx context.Context) {
 	if m.cfg.Cluster.Registry() == nil {
 		return
@@ -39,7 +39,7 @@ func (m *Membership) lookUpReplicas(ctx context.Context) {
 	}
 }
 
-// lookupResult are where others may be, as far as the registry has told.
+// lookupResult is the result of cluster.Registry.Find.
 type lookupResult struct {
 	addresses []string
 	err       error
@@ -69,7 +69,7 @@ func (m *Membership) mayAsk(last *time.Time) bool {
 	return true
 }
 
-// describeForRegistry is what a registry is told of this node.
+// describeForRegistry returns the description of this node that is passed to the registry.
 func (m *Membership) describeForRegistry() cluster.Replica {
 	me, r := m.describe(), m.currentReplica()
 	self := cluster.Replica{Node: me.Node, Server: me.Disk, Dir: m.cfg.Dir, Address: me.Address}
@@ -86,7 +86,7 @@ func (m *Membership) describeForRegistry() cluster.Replica {
 	return self
 }
 
-// fetchLocation asks the registry for this node's failure domains, unless they are known.
+// fetchLocation requests this node's failure domains from the registry, unless they are known.
 func (m *Membership) fetchLocation(ctx context.Context) {
 	locator, ok := m.cfg.Cluster.Registry().(cluster.Locator)
 	m.mu.Lock()
@@ -103,7 +103,8 @@ func (m *Membership) fetchLocation(ctx context.Context) {
 	}
 }
 
-// fetchPlace returns where this process runs; "" without a record.
+// fetchPlace returns the place of this node's volume, which it requests from the registry once. It returns "" if there
+// is no registry.
 func (m *Membership) fetchPlace(ctx context.Context) (string, error) {
 	registry := m.cfg.Cluster.Registry()
 	if registry == nil {

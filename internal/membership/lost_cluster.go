@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// checkClusterLost gives the disk up when its cluster was followed by another one, or can be,
-// because no majority of its voters can ever come back.
+// checkClusterLost resets the data directory if its cluster was replaced, or can be replaced because no majority of its
+// voters can ever return.
 func (m *Membership) checkClusterLost(ctx context.Context, responses map[string]Greeting) error {
 	registry, id := m.cfg.Cluster.Registry(), m.ids.identity()
 	if registry == nil {
@@ -41,10 +41,10 @@ func (m *Membership) checkClusterLost(ctx context.Context, responses map[string]
 	return m.markForReset(errors.New("the cluster has permanently lost its majority of voters"))
 }
 
-// canElect reports whether a majority of the voters among these members can come back, as far as their
-// places are known. Then their cluster is not over, whatever the record says: it was set back to one whose
-// voters are all gone, and the next leader writes it again. When a cluster is over, the member with the
-// latest of all changes finds no such majority, and gives its disk up; then the others find none either.
+// canElect reports whether a majority of the voters among members have a known place and can return. Their cluster is
+// then not lost, whatever the record says: the record was rolled back to voters that are all gone, and the next leader
+// rewrites it. When a cluster is lost, the member with the latest configuration finds no such majority and resets its
+// directory, after which the other members find none either.
 func (m *Membership) canElect(ctx context.Context, members []Member, responses map[string]Greeting) bool {
 	var voters []cluster.Voter
 	all := 0
@@ -73,9 +73,9 @@ func (m *Membership) isReplacedBy(record cluster.Record) bool {
 	return record.Cluster != "" && record.Cluster != id.Cluster && record.Origin == m.Origin() && record.Generation >= id.Generation
 }
 
-// check returns an error when this server must not go on beside the cluster in record. One of
-// another origin is another service's, or was formed when the record was lost: only a person knows. If
-// it is there, both would grant the same leases. So this server stops, and keeps its disk.
+// check returns a fatal error if this server must not run beside the cluster that record names. A server whose cluster
+// was replaced resets its data directory. If an unrelated cluster is running, both would grant the same leases, so
+// this server stops, but keeps its data.
 func (m *Membership) check(record cluster.Record) error {
 	m.mu.Lock()
 	led := m.ledClusters[record.Cluster]

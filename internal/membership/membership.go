@@ -19,7 +19,7 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// Config says who this node is and to which cluster it belongs.
+// Config identifies this node and its cluster.
 type Config struct {
 	Store   *raftstore.Store
 	Listen  string // the address at which this node listens; its host may be a wildcard
@@ -43,14 +43,14 @@ type Config struct {
 	Join string
 }
 
-// Member is a server of the latest configuration.
+// Member is a server in the latest Raft configuration.
 type Member struct {
 	Server
 	Voter bool
 }
 
-// Membership is what a node knows of the members and does about its own place
-// among them. Safe for concurrent use.
+// Membership tracks the cluster's servers and manages this node's joining, vote and departure. It is safe for
+// concurrent use, except that calls of ResolveCluster and Run must not overlap.
 type Membership struct {
 	cfg       Config
 	log       hclog.Logger
@@ -110,7 +110,7 @@ type Membership struct {
 	callers, hints        map[string]time.Time    // by address: who of this cluster greeted from there, or is said to have
 }
 
-// New returns the membership of the node whose disk cfg.Store is.
+// New returns the membership of the node whose data directory is cfg.Store.
 func New(cfg Config) *Membership {
 	if cfg.Date == nil {
 		cfg.Date = time.Now
@@ -134,22 +134,22 @@ func New(cfg Config) *Membership {
 	return m
 }
 
-// Cluster returns the id of the cluster that this disk belongs to, empty for none.
+// Cluster returns the ID of the cluster that this server belongs to, or "" if there is none.
 func (m *Membership) Cluster() string { return m.ids.identity().Cluster }
 
-// Origin returns the id by which clients know the cluster. A cluster that follows one which
-// was lost keeps it: nothing that the last one granted is believed any more when it grants.
+// Origin returns the ID by which clients know the cluster. The replacement of a lost cluster inherits it, which is
+// safe because all grants of the lost cluster have expired before the replacement grants.
 func (m *Membership) Origin() string {
 	id := m.ids.identity()
 	return cmp.Or(id.Origin, lineage(id)[0])
 }
 
-// Identity returns what this disk is.
+// Identity returns the identity of this data directory. The caller must not modify its map.
 func (m *Membership) Identity() raftstore.Identity { return m.ids.identity() }
 
-// describe is what this server tells of itself. Until it takes part, its address may not be
-// the right one, and its directory may be a copy: nobody must be sent here for the real
-// one. An address of incarnation 0 is learned by nobody.
+// describe returns this server's description of itself. Until Raft has started, its address may be wrong and its
+// directory may be a copy, so no peer must mistake it for the real server. It therefore reports incarnation 0, whose
+// address peers never store.
 func (m *Membership) describe() Server {
 	id := m.ids.identity()
 	m.mu.Lock()
@@ -169,11 +169,11 @@ func (m *Membership) describe() Server {
 	return s
 }
 
-// Self returns the disk of this server.
+// ServerID returns the ID of this server.
 func (m *Membership) Self() string { return m.ids.identity().Disk }
 
-// Standby reports whether this server needs no vote, as a leader has said. Its own
-// configuration may be newer than the leader's, or older.
+// IsStandby reports whether a leader has confirmed that this server needs no vote. The server's own configuration
+// cannot show that, because it may be newer or older than the leader's.
 func (m *Membership) Standby() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -196,12 +196,12 @@ func (m *Membership) Server(serverID string) Server {
 	return s
 }
 
-// Node returns the id of the node that has this disk, "" when that is not known.
+// NodeID returns the node ID of another server, or "" if it is unknown.
 func (m *Membership) Node(serverID string) string { return m.ids.identity().Servers[serverID].Node }
 
 func (m *Membership) certified() bool { return m.cfg.Certified != nil && m.cfg.Certified() }
 
-// Address returns where the server with this disk is reached.
+// Address returns the address of a server, and whether it is known.
 func (m *Membership) Address(serverID string) (string, bool) {
 	s := m.Server(serverID)
 	return s.Address, s.Address != ""
@@ -223,14 +223,14 @@ func (m *Membership) Members() []Member {
 	return all
 }
 
-// voters are the members that have a vote.
+// voters returns the members that have a vote.
 func (m *Membership) voters() []Member {
 	return slices.DeleteFunc(m.Members(), func(s Member) bool { return !s.Voter })
 }
 
-// Find returns the disk of the member with this id. It asks the others before it gives up:
-// this node may have been down when that one joined. A stranger's id is returned as it is,
-// for the leader to refuse.
+// FindServerID returns the server ID of the member with this node ID. If the node is unknown, it first probes the
+// other members, because this node may have been down when that one joined. It returns the ID of a non-member
+// unchanged, for the leader to reject.
 func (m *Membership) Find(ctx context.Context, node string) string {
 	named := func(s Member) bool { return s.Node == node }
 	members := m.Members()
@@ -253,21 +253,21 @@ func (m *Membership) recordLeaderSeen() {
 	m.leaderSeenAt = time.Now()
 }
 
-// timeWithoutLeader returns for how long nobody has led the cluster, as far as this node knows.
+// timeWithoutLeader returns the time since this node last knew a leader, or else since it started.
 func (m *Membership) timeWithoutLeader() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Since(m.leaderSeenAt)
 }
 
-// currentReplica returns the node's part in raft, nil before there is one.
+// currentReplica returns the node's Raft replica, or nil before Run is called.
 func (m *Membership) currentReplica() *replica.Replica {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.replica
 }
 
-// Waiting says what keeps the node out of a cluster.
+// WaitReason explains why the node is not in a cluster yet.
 func (m *Membership) Waiting() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -293,7 +293,7 @@ func (m *Membership) waitFor(what string) {
 	}
 }
 
-// logRetryable logs what did not work and will be tried again.
+// logRetryable logs err, unless it is nil, for an operation that will be retried.
 func (m *Membership) logRetryable(what string, err error) {
 	if err != nil {
 		m.log.Debug(what, "err", err)

@@ -22,7 +22,7 @@ const (
 	probeGap   = time.Millisecond
 )
 
-// Calls are what a node asks others about membership.
+// Calls are the membership requests that a node sends to other nodes.
 type Calls interface {
 	// Hello greets whoever answers at address.
 	Hello(ctx context.Context, address string, probe Probe) (Greeting, error)
@@ -36,14 +36,14 @@ type Calls interface {
 	Survey(ctx context.Context, address string) []Server
 }
 
-// Probe is the request of a greeting.
+// Probe is a discovery probe.
 type Probe struct {
 	From    Server
 	Cluster string // empty while in none
 	Digest  uint64 // of the sender's members, see digestOf; 0 to receive the list in any case
 }
 
-// Greeting is what a node tells of itself and of its cluster.
+// ProbeResponse is a node's description of itself and its cluster.
 type Greeting struct {
 	From      Server
 	Cluster   string   // empty while in none
@@ -69,10 +69,10 @@ type Greeting struct {
 	Outages     []Outage          // from a leader only
 }
 
-// Greet answers the greeting of another node. It believes nothing of it: anybody could say
-// that a member is elsewhere now, which would stop the real one. What is answered at an
-// address counts. A later process of a member is asked for that at once, before it has its
-// answer: if its disk is set back to an older copy one day, the others have to know (G5).
+// HandleProbe responds to another node's probe. It does not trust the probe's content: a forged claim that a member has
+// moved would stop the real member. Only a response from an address counts. If the probe announces a later incarnation,
+// HandleProbe therefore probes the sender back before it responds. The members must know of that start, in case the
+// sender's data directory is later rolled back to an older copy (G5).
 func (m *Membership) Greet(probe Probe) Greeting {
 	id, from, cluster, members, settings := m.ids.identity(), probe.From, probe.Cluster, m.Members(), m.settings()
 	g := Greeting{
@@ -124,8 +124,8 @@ func (m *Membership) Greet(probe Probe) Greeting {
 	return g
 }
 
-// probeBack learns which server of this cluster is at address. It does not name the cluster, or
-// it would be asked in turn.
+// probeBack learns which server of this cluster is at address. The probe names no cluster, because the receiver would
+// otherwise probe back in turn.
 func (m *Membership) probeBack(address string) {
 	ctx, cancel := context.WithTimeout(context.Background(), m.extendTimeout(probeTimeout)/2)
 	defer cancel()
@@ -135,14 +135,15 @@ func (m *Membership) probeBack(address string) {
 	}
 }
 
-// recordResponse notes that a server has responded.
+// recordResponse records that a server has just responded.
 func (m *Membership) recordResponse(serverID string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lastHeard[serverID] = time.Now()
 }
 
-// Leaderless reports whether other members or founders are there and none of them serves as leader or follows one.
+// Leaderless reports whether other members or founders responded in the last round of probes, and none of them
+// serves as leader or follows one.
 func (m *Membership) Leaderless() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,13 +181,13 @@ func (m *Membership) learn(servers ...serverReport) {
 	m.logRetryable("store member addresses", m.ids.learn(servers...))
 }
 
-// selfReport returns what the sender of g, which answered at addr, says about itself.
+// selfReport returns the description that the sender of resp, which responded at addr, gives of itself.
 func selfReport(g Greeting, addr string) serverReport {
 	g.From.Address = cmp.Or(g.From.Address, addr)
 	return serverReport{Server: g.From, firstHand: true}
 }
 
-// recordAuthResult notes why the node at addr does not talk to this one, if it does not.
+// recordAuthResult records whether err, the result of a probe to addr, is an authentication failure.
 func (m *Membership) recordAuthResult(addr string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

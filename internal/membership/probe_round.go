@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// enoughFunc reports whether a round has the responses that it needs. pending holds the addresses
-// that have neither responded nor failed.
+// enoughFunc reports whether a round has the responses that it needs. pending holds the addresses that have neither
+// responded nor failed.
 //
-// The address of a deleted pod drops packets, so during a rollout every round that waits for all
-// addresses takes greetTimeout, and a new replica needs several rounds.
+// The address of a deleted pod drops packets, so during a rollout every round that waits for all addresses takes
+// probeTimeout, and a new replica needs several rounds.
 type enoughFunc func(responses map[string]Greeting, pending map[string]bool) bool
 
-// untilLeaderOf returns an enoughFunc that needs only the leader of cluster.
+// untilLeaderOf returns an enoughFunc that needs only the response of a cluster's leader.
 func untilLeaderOf(cluster string) enoughFunc {
 	return func(responses map[string]Greeting, _ map[string]bool) bool {
 		for _, g := range responses {
@@ -25,8 +25,7 @@ func untilLeaderOf(cluster string) enoughFunc {
 	}
 }
 
-// untilExpected returns the enoughFunc of a leader. It needs every voter, and every other address
-// that is not in doubtful.
+// untilExpected returns the enoughFunc of a leader. It needs every voter, and every other address that is not doubtful.
 func untilExpected(voters []Member, doubtful map[string]bool) enoughFunc {
 	return func(_ map[string]Greeting, pending map[string]bool) bool {
 		for addr := range pending {
@@ -38,12 +37,12 @@ func untilExpected(voters []Member, doubtful map[string]bool) enoughFunc {
 	}
 }
 
-// probeAll greets everybody who may be there.
+// probeAll runs a round: it probes every address at which a node may be, and returns the responses by address.
 func (m *Membership) probeAll(ctx context.Context) map[string]Greeting {
 	return m.probeAllUntil(ctx, nil)
 }
 
-// probeAllUntil is a round that ends briefWait after enough holds. With nil it waits for all addresses.
+// probeAllUntil runs a round that ends stragglerWait after enough holds. If enough is nil, it waits for all addresses.
 func (m *Membership) probeAllUntil(ctx context.Context, enough enoughFunc) map[string]Greeting {
 	m.lookUpReplicas(ctx)
 	began := time.Now()
@@ -83,15 +82,14 @@ func (m *Membership) probeAllUntil(ctx context.Context, enough enoughFunc) map[s
 	return responses
 }
 
-// probe says hello at all these addresses, and returns the answers by
-// address. From members of the same cluster it learns where the others are, and from
-// its own answer and from everybody's where it is itself.
+// probe probes addresses, and returns the responses of other processes by address. It learns the members' addresses
+// from responses of the same cluster, and this node's own address from any response.
 func (m *Membership) probe(ctx context.Context, addresses []string) map[string]Greeting {
 	responses, _ := m.probeUntil(ctx, addresses, nil)
 	return responses
 }
 
-// probeUntil is greet with the early end of roundUntil. complete is false if it ended early.
+// probeUntil is probe with the early end of probeAllUntil. complete is false if it ended early.
 func (m *Membership) probeUntil(ctx context.Context, addresses []string, enough enoughFunc) (responses map[string]Greeting, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, m.extendTimeout(probeTimeout))
 	defer cancel()
@@ -148,7 +146,7 @@ func (m *Membership) probeUntil(ctx context.Context, addresses []string, enough 
 	return responses, complete
 }
 
-// learnFromResponses learns from the responses to greetings that named cluster and members.
+// learnFromResponses records the responses to a probe that named clusterID and the digest of members.
 func (m *Membership) learnFromResponses(cluster string, members []Member, responses map[string]Greeting) {
 	listed := map[string]bool{}
 	for _, s := range members {

@@ -6,17 +6,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// reminderInterval is the time between two lines about the same silence.
+// reminderInterval is the time between two log lines about the same problem.
 const reminderInterval = time.Hour
 
-// problemLog are those that the log tells of. Not safe for concurrent use.
+// problemLog logs a problem once it has lasted for silenceLimit, repeats that every reminderInterval, and logs its end.
+// It is not safe for concurrent use.
 type problemLog struct {
 	log                hclog.Logger
 	states             map[string]logState
 	starvationLoggedAt time.Time // when that was last logged
 }
 
-// condition is what people have to mend, and since when it is known; zero while there is none.
+// condition tracks a problem and the time since which it has lasted. The zero value means that there is no problem.
 type condition struct {
 	err   error
 	since time.Time
@@ -25,7 +26,7 @@ type condition struct {
 // observe takes in the latest look; why is nil when all is well.
 func (t *condition) observe(why error) { t.observeSince(why, time.Now()) }
 
-// observeSince is note for a look that began earlier, and may have waited for a timeout.
+// observeSince is observe for a check that began earlier, and may have waited for a timeout.
 func (t *condition) observeSince(why error, began time.Time) {
 	if why == nil {
 		*t = condition{}
@@ -41,8 +42,7 @@ func (t condition) duration() time.Duration {
 	return time.Since(t.since)
 }
 
-// logState is what was told of one silence, by disk; at "" of that of the leader, whoever that
-// would be, and at a word of a trouble.
+// logState records what the log has said about one problem.
 type logState struct {
 	observedAt, began time.Time
 	loggedAt          time.Time // zero when nothing is to be taken back

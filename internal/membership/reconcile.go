@@ -19,8 +19,8 @@ import (
 // would lower the number of failures that the cluster survives.
 const maxPromotionLag = 256
 
-// maxServers is how many servers a cluster may have. Who answers at an address with another
-// disk each time would add one after the other.
+// maxServers limits the size of a cluster. Without this limit, a peer that reports a new server ID on every probe would
+// add members forever.
 const maxServers = 256
 
 // silenceLimit is after which time a voter is replaced, if there is another server.
@@ -30,23 +30,23 @@ const silenceLimit = 10 * time.Second
 // its disk is lost. It joins again when it comes back.
 const absenceLimit = time.Hour
 
-// leaderConfig is a committed configuration, and a term in which this server led it. The record is written
-// in that term. The current one may be a later leader's, whose changes the write would then undo.
+// leaderConfig is a committed configuration, and a term in which this server led it. The record is written in that
+// term. The current term may belong to a later leader, whose changes the write would then undo.
 type leaderConfig struct {
 	replica.Members
 	term uint64
 }
 
-// currentLeaderConfig returns false if this server does not lead, or a change of the members is in flight.
+// currentLeaderConfig returns the configuration on which this leader can base a change. It returns false if this server
+// does not lead, or if a change of the members is in flight.
 func currentLeaderConfig(r *replica.Replica) (leaderConfig, bool) {
 	term := r.Stats().Term
 	members, settled := r.Settled()
 	return leaderConfig{members, term}, settled && r.Serves() && r.Stats().Term == term
 }
 
-// reconcileMembers takes in servers that have come to join, and brings the voters one step nearer to
-// what they should be. more says that there may soon be something else to do; an error
-// means that this server must not go on. asked were the members when the answers were asked for.
+// reconcileMembers admits joining servers, and moves the voters one step toward the desired set. probed is the
+// configuration from before the probes were sent. more means that another step may follow soon. An error is fatal.
 func (m *Membership) reconcileMembers(ctx context.Context, r *replica.Replica, asked replica.Members, responses map[string]Greeting) (more bool, err error) {
 	select {
 	case m.changing <- struct{}{}:
@@ -79,7 +79,8 @@ func (m *Membership) reconcileMembers(ctx context.Context, r *replica.Replica, a
 	return m.isWritable() && m.moveVote(ctx, r, basis, responses), nil
 }
 
-// refresh brings the record up to date, and notes whether that worked. It returns only fatal errors.
+// refresh writes the current voters as the leader of term, and records whether that worked. It returns only fatal
+// errors.
 func (m *Membership) refresh(ctx context.Context, basis leaderConfig) error {
 	began := time.Now()
 	err := m.writeVoters(ctx, basis.term, m.voters())
@@ -92,14 +93,14 @@ func (m *Membership) refresh(ctx context.Context, basis leaderConfig) error {
 	return nil
 }
 
-// isWritable reports whether the last keepRecord worked.
+// isWritable reports whether the last refresh worked.
 func (m *Membership) isWritable() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.recordWriteFailure.err == nil
 }
 
-// anyVoterLeaving reports whether a voter, possibly this server, waits to give up its vote.
+// anyVoterLeaving reports whether a voter, possibly this server, is waiting to give up its vote.
 func (m *Membership) anyVoterLeaving(responses map[string]Greeting) bool {
 	leaving := map[string]bool{m.Self(): m.describe().Leaving}
 	for _, g := range responses {
@@ -108,7 +109,7 @@ func (m *Membership) anyVoterLeaving(responses map[string]Greeting) bool {
 	return slices.ContainsFunc(m.voters(), func(s Member) bool { return leaving[s.Disk] })
 }
 
-// admitJoiners makes standbys of the servers that have come to join, and reports whether there were any.
+// admitJoiners adds the joining servers as standbys, and reports whether it tried to add any.
 func (m *Membership) admitJoiners(ctx context.Context, r *replica.Replica, basis leaderConfig, responses map[string]Greeting) (admitted bool) {
 	for addr, g := range responses {
 		// A server that joins has just read the record. If it can relay, the leader can write through it.
@@ -131,7 +132,7 @@ func (m *Membership) admitJoiners(ctx context.Context, r *replica.Replica, basis
 	return admitted
 }
 
-// moveVote makes the next change of the members, and reports whether there may soon be another.
+// moveVote makes the next change that package votes proposes, and reports whether another may follow soon.
 func (m *Membership) moveVote(ctx context.Context, r *replica.Replica, basis leaderConfig, responses map[string]Greeting) (more bool) {
 	if m.cfg.Join != "" { // this node does not know the founders, so it cannot tell who should vote
 		return false
@@ -154,19 +155,15 @@ func (m *Membership) moveVote(ctx context.Context, r *replica.Replica, basis lea
 	return slices.ContainsFunc(all, func(s votes.Member) bool { return s.Lagging && !s.Voter })
 }
 
-// confirmStaying asks a server once more whether it can take a vote. Its answer in the last round may be a
-// second old, and in a scale-down many servers stop within that time.
+// confirmStaying probes a server again before its promotion, and reports whether it can take a vote. Its response in
+// the last round may be a second old, and in a scale-down many servers stop within that time.
 func (m *Membership) confirmStaying(ctx context.Context, serverID string) bool {
 	addr, _ := m.Address(serverID)
 	g := m.probe(ctx, []string{addr})[addr]
 	return g.From.Disk == serverID && !g.From.Leaving
 }
 
-// assessMembers tells who of the members is there, this server first.
-//
-// With a registry that knows which disks are lost. Without one, a disk is lost when it does
-// not answer and a server without a vote does at its address: somebody gave the node an
-// empty one.
+// assessMembers gathers an assessment, and returns the members in the form that package votes needs.
 func (m *Membership) assessMembers(ctx context.Context, r *replica.Replica, founders []string, responses map[string]Greeting) []votes.Member {
 	me, registry := m.describe(), m.cfg.Cluster.Registry()
 	seat := func(addr string) string {
@@ -218,16 +215,16 @@ func (m *Membership) assessMembers(ctx context.Context, r *replica.Replica, foun
 	return all
 }
 
-// isSuperseded reports whether s is a standby whose node has joined again with another disk, according
-// to the response g from its address. The old disk may still exist, so this never applies to a voter.
+// isSuperseded reports whether s is a standby whose node has joined again with another server ID, according to the
+// response from its address. The old data directory may still exist, so this never applies to a voter.
 func isSuperseded(s Member, g Greeting, cluster string) bool {
 	return !s.Voter && g.Cluster == cluster && g.From.Node == s.Node && g.From.Disk != s.Disk
 }
 
-// isAbandoned reports whether s is no use to anybody, and may be forgotten.
+// isAbandoned reports whether s is a standby that has been silent long enough to be removed.
 func (m *Membership) isAbandoned(s Member) bool { return !s.Voter && m.Silent(s.Disk) >= absenceLimit }
 
-// votersAfter returns who votes when s is done.
+// votersAfter returns the voters that would result from step.
 func (m *Membership) votersAfter(s votes.Step) []Member {
 	voters := slices.DeleteFunc(m.voters(), func(v Member) bool { return v.Disk == s.ID })
 	if s.To == votes.Voter {
@@ -236,7 +233,8 @@ func (m *Membership) votersAfter(s votes.Step) []Member {
 	return voters
 }
 
-// applyStep carries out s, which the record knows first.
+// applyStep executes step. If the voters change, it first writes the old and the new set to the record. If the step
+// concerns this server, it only transfers leadership, and leaves the step to the next leader.
 func (m *Membership) applyStep(ctx context.Context, r *replica.Replica, s votes.Step, basis leaderConfig) error {
 	now, then := m.voters(), m.votersAfter(s)
 	term := basis.term
@@ -265,7 +263,7 @@ func (m *Membership) applyStep(ctx context.Context, r *replica.Replica, s votes.
 	return err
 }
 
-// logChange logs what a server is from now on, if no error came of it.
+// logChange logs the new role of a server, or the error that prevented the change.
 func (m *Membership) logChange(s Server, now votes.Role, err error) {
 	if err != nil {
 		m.logRetryable("change membership", err)
@@ -274,9 +272,8 @@ func (m *Membership) logChange(s Server, now votes.Role, err error) {
 	m.log.Info("member changed", "id", s.Node, "addr", s.Address, "now", now)
 }
 
-// checkMajority refuses a change after which these would be the voters, unless a majority
-// of them is there: raft uses a change before it is committed, and could neither
-// commit it nor take it back.
+// checkMajority rejects a change that results in these voters, unless a majority of them is running. Raft uses a
+// configuration before it is committed, and could otherwise neither commit nor undo it.
 func (m *Membership) checkMajority(voters []Member, responses map[string]Greeting) error {
 	there := map[string]bool{m.Self(): true}
 	for _, g := range responses {

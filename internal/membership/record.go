@@ -30,9 +30,8 @@ const (
 	registryTimeout = 15 * time.Second
 )
 
-// writeVoters makes sets the voters in the record, by the leader of term. It takes no change
-// back that a later leader has written, and no record of a later generation or of another
-// service. Errors are those of checkRecord, and others that pass.
+// writeVoters stores sets as the voters in the record, as the leader of term. It never overwrites the record of a later
+// leader, a later generation or another service. The errors of check are fatal, and all others are transient.
 func (m *Membership) writeVoters(ctx context.Context, term uint64, sets ...[]Member) error {
 	if m.cfg.Cluster.Registry() == nil {
 		return nil
@@ -60,7 +59,7 @@ func (m *Membership) writeVoters(ctx context.Context, term uint64, sets ...[]Mem
 	return m.writeOver(ctx, record, swap, term, sets)
 }
 
-// writeOver is write for a record that was loaded or written earlier.
+// writeOver is writeVoters for a record that was loaded or written earlier.
 func (m *Membership) writeOver(ctx context.Context, record cluster.Record, swap swapFunc, term uint64, sets [][]Member) error {
 	if err := m.check(record); err != nil {
 		return err
@@ -119,12 +118,12 @@ func (m *Membership) writeOver(ctx context.Context, record cluster.Record, swap 
 	})
 }
 
-// ttlToRecord returns the TTL for a record that was loaded with the TTL recorded.
+// ttlToRecord returns the new TTL for a record that was loaded with the TTL recorded.
 //
-// The TTL may fall to the ceiling of the leader of term, which must be read after the load. A longer
-// grant passes Cover first. If that wrote after the load, the swap fails; if it wrote before, the
-// ceiling includes the grant, or the record has the term of the later leader and is left alone.
-// Members of earlier releases keep their ceiling from term to term and would skip Cover.
+// The TTL may fall to the ceiling of the leader of term, which must be read after the load. A longer grant calls
+// raiseRecordedTTL first. If that wrote after the load, the swap fails. If it wrote before, the ceiling includes the
+// grant, or the record has the term of a later leader and is left alone. Members below raftstore.LevelRecord keep their
+// ceiling from term to term and would skip that write, so the TTL does not fall while there are any.
 func (m *Membership) ttlToRecord(r *replica.Replica, term uint64, recorded time.Duration) time.Duration {
 	ceiling, leads := r.Ceiling(term)
 	if leads && m.allSupport(raftstore.LevelRecord) {
@@ -133,7 +132,7 @@ func (m *Membership) ttlToRecord(r *replica.Replica, term uint64, recorded time.
 	return max(ceiling, recorded)
 }
 
-// Covering returns how a leader makes sure that a cluster which follows this one waits for its grants.
+// Covering returns the hook with which a leader records long TTLs, so that a replacement cluster waits for its grants.
 func (m *Membership) Covering() replica.Covering {
 	if m.cfg.Cluster.Registry() == nil {
 		return replica.Covering{}
@@ -141,8 +140,8 @@ func (m *Membership) Covering() replica.Covering {
 	return replica.Covering{Above: minRecordedTTL, Cover: m.raiseRecordedTTL}
 }
 
-// raiseRecordedTTL raises the recorded TTL to ttl. It writes even if the TTL is long enough, so that no write
-// in flight can lower it afterwards. The error is granter.ErrNotLeader: nothing was granted.
+// raiseRecordedTTL raises the TTL in the record to ttl. It writes even if the TTL is already long enough, so that no
+// write in flight can lower it afterwards. Its error is granter.ErrNotExecuted, because nothing was granted.
 func (m *Membership) raiseRecordedTTL(ctx context.Context, term uint64, ttl time.Duration) error {
 	record, swap, err := m.loadOrRelay(ctx)
 	if err == nil && record.Cluster != m.Cluster() {

@@ -10,15 +10,15 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// maxRelays is how many members a leader tries. It bounds the extra load on a registry that is down.
+// maxRelays is how many members a leader tries as relays. It bounds the extra load on a registry that is down.
 const maxRelays = 3
 
-// swapFunc replaces the record that load returned, see cluster.Registry.Swap.
+// swapFunc replaces one particular record by compare-and-swap, as cluster.Registry.Swap does.
 type swapFunc func(ctx context.Context, to cluster.Record) error
 
-// loadOrRelay reads the record for the leader. If the registry rejects this node, it goes through the
-// newest members instead. After a change of credentials only the new replicas can write the
-// record, and none of them gets a vote, let alone the leadership, before it is written.
+// loadOrRelay reads the record for the leader, and returns a function that replaces it by the same route. If the
+// registry rejects this node, it goes through the newest members instead. After a change of credentials only the new
+// replicas can write the record, and none of them gets a vote, let alone the leadership, before it is written.
 func (m *Membership) loadOrRelay(ctx context.Context) (cluster.Record, swapFunc, error) {
 	registry := m.cfg.Cluster.Registry()
 	record, err := registry.Load(ctx)
@@ -45,8 +45,8 @@ func (m *Membership) loadOrRelay(ctx context.Context) (cluster.Record, swapFunc,
 // Swap holds the arguments of cluster.Registry.Swap.
 type Swap struct{ From, To cluster.Record }
 
-// Record is the member's side of Calls.Record. It serves only a record that names this cluster:
-// a member with a wrong registry setting must not make the leader neglect the real record.
+// RelayRecord is the receiver's side of Calls.Record. It returns only a record that names this cluster, so that a
+// member with a wrong registry setting cannot make the leader neglect the real record.
 func (m *Membership) Record(ctx context.Context, swap *Swap) (cluster.Record, error) {
 	registry := m.cfg.Cluster.Registry()
 	if registry == nil {

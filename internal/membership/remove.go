@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Remove takes the node with this id out of the cluster, or the server with this disk.
-// It then stops. Removing one that is no member is no error.
+// Remove removes the member with this node ID or server ID from the cluster, after which that node stops. Removing a
+// node that is not a member succeeds.
 func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string) error {
 	var err error
 	gaveUp := r.AtLeader(ctx, func(ctx context.Context, leader string) (bool, error) {

@@ -14,9 +14,8 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// Enter finds the cluster that this disk belongs to, or forms it, by asking the others
-// once. It remembers it on disk. done is false while that depends on others, see
-// Waiting; an error is one that trying again does not cure.
+// ResolveCluster makes one attempt to find or form the cluster of this data directory, and stores the result. done is
+// false while that depends on other nodes, and WaitReason then explains why. An error is permanent.
 func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 	id := m.ids.identity()
 	found, founds := true, id.Cluster == "" || id.Restored
@@ -53,9 +52,8 @@ func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
 	return true, m.ids.activate(id)
 }
 
-// checkRejoin looks whether this disk may take part again. So it waits for a majority of
-// the voters, without which nothing can be done anyway: together they know whether
-// the disk is what it was.
+// checkRejoin reports whether a restarted server may start Raft. A voter first waits for a majority of the voters,
+// without which the cluster can do nothing anyway. Together they know whether the data directory was rolled back.
 func (m *Membership) checkRejoin(ctx context.Context) (found bool, err error) {
 	id := m.ids.identity()
 	responses := m.probeAll(ctx)
@@ -88,8 +86,8 @@ func (m *Membership) checkRejoin(ctx context.Context) (found bool, err error) {
 	return false, m.checkClusterLost(ctx, responses)
 }
 
-// checkSingleNodeConflict refuses a disk that was a cluster of its own and is meant for another one
-// now: both have granted the same leases.
+// checkSingleNodeConflict rejects the data directory of a single-node cluster that is now configured with the founders
+// of another cluster. Both clusters have granted the same leases.
 func (m *Membership) checkSingleNodeConflict(responses map[string]Greeting) error {
 	id := m.ids.identity()
 	if len(m.Members()) != 1 || !slices.Equal(id.Founders, []string{id.Disk}) {
@@ -104,11 +102,11 @@ func (m *Membership) checkSingleNodeConflict(responses map[string]Greeting) erro
 	return nil
 }
 
-// checkCopy refuses a data directory that was copied, or set back to an older copy,
-// as far as others can tell. It may have forgotten votes and entries that it had
-// acknowledged: with it two servers could lead, or a grant could be lost. Nor may two
-// processes begin as one server, with copies of a directory that was in no cluster yet.
-// It also refuses the directory of another node than the certificate names: members would not talk to it.
+// checkCopy rejects a data directory that was copied or rolled back, as far as the other nodes can detect that. It may
+// lack votes and entries that the server had acknowledged, so two servers could lead, or a grant could be lost. Two
+// processes must not start as one server either, from copies of a directory that was in no cluster yet.
+//
+// It also rejects the directory of a different node than the certificate names, which the members would not accept.
 func (m *Membership) checkCopy(ctx context.Context, responses map[string]Greeting) error {
 	id := m.ids.identity()
 	_, last := m.cfg.Store.Last()
@@ -136,8 +134,8 @@ func (m *Membership) checkCopy(ctx context.Context, responses map[string]Greetin
 	return nil
 }
 
-// checkDuplicate ends this server when a later process runs on its disk, or one that began
-// when this one did: both on copies of one directory, neither of which could see the other.
+// checkDuplicate stops a running server if another process uses its server ID with a later incarnation, or with the
+// same one. The latter means that both started from copies of one directory, and could not reach each other.
 func (m *Membership) checkDuplicate(responses map[string]Greeting) error {
 	me := m.describe()
 	for addr, g := range responses {
@@ -166,10 +164,9 @@ var (
 	ErrFounders = errors.New("founders differ")
 )
 
-// checkRemoved gives the disk up when a leader of its cluster does not list it. That is
-// always safe: to everybody else it is a disk that was lost. Only who leads knows who is
-// a member: this server's own log may tell of a membership that never came about, or of
-// a removal before it joined again.
+// checkRemoved resets the data directory if a current leader of its cluster does not list this server. That is always
+// safe, because to the other servers it looks like a lost disk. Only the leader knows the members: this server's own
+// log may show a membership that was never committed, or a removal from before it joined again.
 func (m *Membership) checkRemoved(responses map[string]Greeting) error {
 	id := m.ids.identity()
 	for _, g := range responses {
@@ -198,7 +195,7 @@ func describeMembers(servers []Member) string {
 	return strings.Join(names, ", ")
 }
 
-// clusterID names the cluster that these disks form.
+// clusterID derives the ID of a cluster from the server IDs of its founders.
 func clusterID(founders []string) string {
 	h := sha256.Sum256([]byte(strings.Join(founders, "\n")))
 	return hex.EncodeToString(h[:8])

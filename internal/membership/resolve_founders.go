@@ -10,13 +10,13 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// resolveFromFounders looks for the cluster of the founders, once. It is formed by the one at the first
-// address, when all of them are in none and have the same list. The others find their own
-// disks in what it reports. Every other server joins.
+// resolveFromFounders joins or forms the cluster of the founders. The node at the first address forms it when all
+// founders are in no cluster and have the same list. The other founders find their server IDs in its response, and
+// every other server joins.
 //
-// So two clusters can never form: each would need an empty disk at every address, and
-// one that can elect a leader has its voters at most of them (spec/membership). The
-// founders are asked twice: only then was there a moment at which all were empty.
+// Two clusters can therefore never form: each would need an empty directory at every address, and a cluster that can
+// elect a leader has its voters at most of them (spec/membership). The founders have to report the same server IDs
+// twice, because only that shows a moment at which all were empty.
 func (m *Membership) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	list := m.cfg.Cluster.Founders()
 	responses := m.probeAll(ctx)
@@ -81,8 +81,8 @@ func (m *Membership) resolveFromFounders(ctx context.Context, id raftstore.Ident
 	return formed, true, nil
 }
 
-// News returns a channel that receives when the next call of Enter may get further, so that founders
-// need not wait for their next attempt.
+// Wakeups returns a channel that receives when the next call of ResolveCluster may make progress, so that founders
+// need not wait for their next periodic attempt.
 func (m *Membership) News() <-chan struct{} { return m.news }
 
 func (m *Membership) wakeUp() {
@@ -92,9 +92,9 @@ func (m *Membership) wakeUp() {
 	}
 }
 
-// noticeFounder announces a probe from a founder that has just started, or has formed the cluster.
-// It is called while this node is in no cluster. Probes from founders that the last round reached
-// are no news, or two waiting founders would wake each other without a pause.
+// noticeFounder triggers another attempt if probe comes from a founder that has just started or has formed the cluster.
+// It is called while this node is in no cluster. It ignores other probes from founders that the last round reached,
+// because two waiting founders would otherwise wake each other continuously.
 func (m *Membership) noticeFounder(probe Probe) {
 	m.mu.Lock()
 	_, reached := m.founderAddresses[probe.From.Disk]
@@ -104,8 +104,8 @@ func (m *Membership) noticeFounder(probe Probe) {
 	}
 }
 
-// checkSharedAddress refuses a founder's address that leads to several nodes, such as the name of a
-// service. Each of those nodes could find itself there and form a cluster of its own.
+// checkSharedAddress rejects a founder's address that leads to several nodes, such as the name of a service. Each of
+// those nodes could find itself there and form a cluster of its own.
 func (m *Membership) checkSharedAddress(ctx context.Context) error {
 	for _, addr := range m.cfg.Cluster.Founders() {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -134,27 +134,27 @@ func (m *Membership) checkFoundersLost(responses map[string]Greeting) error {
 	return m.markForReset(errors.New("the cluster that it was joining is lost: no node at a founder's address is a member"))
 }
 
-// asFounder returns id as that of a founder of the cluster that these disks form.
+// asFounder returns id as a founder of the cluster that these servers form.
 func asFounder(id raftstore.Identity, serverIDs ...string) raftstore.Identity {
 	id.Founders = slices.Sorted(slices.Values(serverIDs))
 	id.Cluster, id.Member = clusterID(id.Founders), true
 	return id
 }
 
-// sharesMajority reports whether a list of founders may have become this one: more than half of it
-// is still there. Another service that has a node at one of the addresses has another list.
+// sharesMajority reports whether the list of founders before may have been changed into now, which requires that more
+// than half of its addresses remain. Another service that has a node at one of the addresses has an unrelated list.
 func sharesMajority(before, now []string) bool {
 	kept := slices.DeleteFunc(slices.Clone(before), func(addr string) bool { return !slices.Contains(now, addr) })
 	return 2*len(kept) > len(before)
 }
 
-// hasMemberAt reports whether the cluster of g has a member at this node's address: the disk
-// that was here before.
+// hasMemberAt reports whether one of members has this address. For the address of an empty node, that member is the
+// node's previous data directory.
 func hasMemberAt(g Greeting, me Server) bool {
 	return slices.ContainsFunc(g.Members, func(s Member) bool { return s.Address == me.Address && me.Address != "" })
 }
 
-// asJoiner returns id as that of a server in the cluster of g.
+// asJoiner returns id as a server in the cluster of the node that sent resp.
 func asJoiner(id raftstore.Identity, g Greeting) raftstore.Identity {
 	id.Cluster, id.Follows, id.Servers = g.Cluster, g.Follows, map[string]Server{g.From.Disk: g.From}
 	for _, s := range g.Members {

@@ -7,9 +7,9 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// resolveFromJoinAddress asks the member at Config.Join for its cluster, once. It never forms a cluster, so it cannot
-// cause a second one. A cluster with a record is refused: this node might lead it one day without
-// keeping the record up to date.
+// resolveFromJoinAddress joins the cluster of the member at Config.Join, which is deprecated. It never forms a cluster,
+// so it cannot cause a second one. It rejects a cluster that has a registry, because this node might become its leader
+// and would not keep the record up to date.
 func (m *Membership) resolveFromJoinAddress(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	addr := m.cfg.Join
 	responses := m.probe(ctx, []string{addr})

@@ -12,9 +12,9 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// resolveFromRegistry finds the cluster that the record names, once. Without a record, or when the
-// cluster is over, this server forms a new one alone: whose change of the record comes
-// first. Silence never founds anything.
+// resolveFromRegistry joins the cluster that the record names. If there is no record, or that cluster is lost, this
+// server forms a new cluster alone, provided that it wins the compare-and-swap of the record. Silence alone never
+// makes a recorded cluster count as lost.
 func (m *Membership) resolveFromRegistry(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	if !m.mayAsk(&m.loadThrottle) {
 		return id, false, nil
@@ -105,7 +105,8 @@ func (m *Membership) resolveFromRegistry(ctx context.Context, id raftstore.Ident
 	return id, true, nil
 }
 
-// silentReplicas returns where the registry has said that others may be, and nobody answers.
+// silentReplicas returns the addresses that the registry lists and at which no node responded. err is the error of the
+// last lookup, after which the list may be incomplete.
 func (m *Membership) silentReplicas(responses map[string]Greeting) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,16 +11,16 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// Past is what has to be known of the cluster from which a state is.
+// Ancestry identifies the cluster that a saved state comes from.
 type Past struct {
 	Clusters   []string // its id, behind those from which it had its state
 	Generation uint64   // of its record, 0 for none
 }
 
-// PastOf returns that for the cluster of this disk.
+// AncestryOf returns the ancestry of the state in the data directory with this identity.
 func PastOf(id raftstore.Identity) Past { return Past{lineage(id), id.Generation} }
 
-// lineage returns the clusters that this one goes back to and itself, the first one first.
+// lineage returns the predecessors of the cluster of id, oldest first, followed by that cluster.
 func lineage(id raftstore.Identity) []string {
 	all := slices.Clone(id.Follows)
 	if len(all) == 0 && id.Origin != "" && id.Origin != id.Cluster {
@@ -29,9 +29,8 @@ func lineage(id raftstore.Identity) []string {
 	return append(all, id.Cluster)
 }
 
-// Successor returns the identity of a new server that begins a cluster by itself, with a
-// state of an earlier one at index. Grants of that one may be believed for wait after the
-// node has started.
+// NewSuccessorIdentity returns the identity of a new server that starts a cluster alone, from the state of an earlier
+// cluster at index. Grants of the earlier cluster may still be held for wait after the node has started.
 func Successor(of Past, index uint64, wait time.Duration) raftstore.Identity {
 	id := raftstore.NewIdentity("")
 	id = asFounder(id, id.Disk)
@@ -40,10 +39,11 @@ func Successor(of Past, index uint64, wait time.Duration) raftstore.Identity {
 	return id
 }
 
-// resolveAfterRestore lets the cluster begin that this disk was made for. With a record that is as for
-// every other cluster: the last one has to be over. Without one it must not show that it has
-// a majority after all, which then has what this disk lacks. Its members that are there and
-// have no leader give their disks up, see checkFollowed.
+// resolveAfterRestore starts the new cluster for which a restore or recovery created this data directory.
+//
+// With a registry, the previous cluster has to be lost, as for any new cluster. Without one, the previous cluster must
+// not turn out to have a majority, which would have entries that this directory lacks. Its leaderless members reset
+// their directories once they see the new cluster (checkReplaced).
 func (m *Membership) resolveAfterRestore(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	recorded := m.cfg.Cluster.Registry() != nil
 	if !recorded && id.Generation > 0 {
@@ -75,11 +75,10 @@ func (m *Membership) resolveAfterRestore(ctx context.Context, id raftstore.Ident
 	return id, found, nil
 }
 
-// settleTime is more than a majority that is started at the same time needs for a leader.
+// settleTime is longer than a majority of servers that start together needs to elect a leader.
 const settleTime = 5 * time.Second
 
-// dropReplacedClusters removes the answers of those who are in a cluster without a leader in whose
-// place another one begins.
+// dropReplacedClusters deletes the responses of leaderless nodes whose cluster is being replaced by a restored one.
 func dropReplacedClusters(responses map[string]Greeting) {
 	var lost []string
 	for _, g := range responses {
@@ -88,8 +87,8 @@ func dropReplacedClusters(responses map[string]Greeting) {
 	maps.DeleteFunc(responses, func(_ string, g Greeting) bool { return !g.Led && slices.Contains(lost, g.Cluster) })
 }
 
-// checkReplaced gives the disk up when another cluster has begun with the state of its own:
-// somebody has said that this one is lost. Where there is a record, that tells.
+// checkReplaced resets the data directory if another cluster has started from the state of this one, which means that
+// an operator has declared this one lost. With a registry, the cluster record decides that instead.
 func (m *Membership) checkReplaced(responses map[string]Greeting) error {
 	id := m.ids.identity()
 	for _, g := range responses {

@@ -52,7 +52,8 @@ func (m *Membership) recordRetirement(ctx context.Context, r *replica.Replica) e
 	return registry.Swap(ctx, record, last)
 }
 
-// undoRetirement undoes Retire for a disk that came back. It reports whether the server may take part.
+// undoRetirement raises the recorded TTL and token again for a retired data directory that has returned. It reports
+// whether the server may start Raft.
 func (m *Membership) undoRetirement(ctx context.Context) (bool, error) {
 	id, registry := m.ids.identity(), m.cfg.Cluster.Registry()
 	if id.Retired == 0 || registry == nil {

@@ -20,9 +20,9 @@ const (
 	stepTimeout             = 5 * time.Second        // of one round with what follows from it
 )
 
-// Keep does what a server does about the members until ctx ends: it tells the others
-// where it is, and while it leads it decides who is a member and who votes. An error
-// means that this server must not go on.
+// Run maintains this server's membership until ctx ends. It announces the server's address to the other members and,
+// while the server leads, decides which servers are members and which of them vote. An error means that the server must
+// stop.
 func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 	m.mu.Lock()
 	m.replica = r
@@ -74,10 +74,10 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 	return nil
 }
 
-// isDue reports whether this look is the nearest to pause after last.
+// isDue reports whether interval has passed since last, rounded to the nearest idle check.
 func isDue(last time.Time, pause time.Duration) bool { return time.Since(last) >= pause-idleInterval/2 }
 
-// roundInterval returns the time between two rounds of greetings while nothing is wrong.
+// roundInterval returns the time between two rounds of probes while there is no work to do.
 func (m *Membership) roundInterval(r *replica.Replica) time.Duration {
 	if _, voter := r.Members().Has(m.Self()); !voter && !m.Standby() { // it is not ready until the leader has told it its role
 		return idleInterval
@@ -85,8 +85,8 @@ func (m *Membership) roundInterval(r *replica.Replica) time.Duration {
 	return probeInterval
 }
 
-// busyRoundInterval returns the time between two rounds while something is wrong. In an outage all standbys
-// greet all members, so each sends at a rate that does not grow with their number.
+// busyRoundInterval returns the time between two rounds while there is work to do. In an outage all standbys probe all
+// members, so the interval grows with the cluster, which keeps each standby's rate of probes constant.
 func (m *Membership) busyRoundInterval(r *replica.Replica) time.Duration {
 	members := r.Members()
 	if _, voter := members.Has(m.Self()); voter || r.Leader() != "" || m.timeWithoutLeader() < electionTime {
@@ -95,7 +95,8 @@ func (m *Membership) busyRoundInterval(r *replica.Replica) time.Duration {
 	return min(max(busyInterval, time.Duration(len(members.All()))*searchIntervalPerMember), probeInterval)
 }
 
-// wakeIfDue ends a rest of Keep if a change is due. m.mu is held.
+// wakeIfDue ends an idle wait of Run if a change is due or this server is leaving. Callers set either state first, so
+// no wakeup is lost.
 func (m *Membership) wakeIfDue() {
 	if m.changeDue || m.leaving {
 		select {
@@ -105,8 +106,8 @@ func (m *Membership) wakeIfDue() {
 	}
 }
 
-// isBusy reports whether this server has to come into touch with a leader, or leads and
-// may have to change who votes.
+// isBusy reports whether this server has to contact a leader, or leads and may have to change the members. It clears
+// the reconciler's mark that a change is due.
 func (m *Membership) isBusy(r *replica.Replica) bool {
 	m.mu.Lock()
 	due := m.changeDue || m.leaving
@@ -117,8 +118,8 @@ func (m *Membership) isBusy(r *replica.Replica) bool {
 	return !member || starting || r.Leader() == "" || !m.ids.identity().Member || due && r.Serves()
 }
 
-// runRound greets the others and does the next thing there is to do. more says that there
-// may be something else.
+// runRound probes the other nodes, and takes the next action that their responses call for. more means that another
+// action may follow soon.
 func (m *Membership) runRound(ctx context.Context, r *replica.Replica) (more bool, err error) {
 	asked, _ := r.Settled()
 	responses := m.probeAllUntil(ctx, m.roundEnd(r))
@@ -159,8 +160,8 @@ func (m *Membership) runRound(ctx context.Context, r *replica.Replica) (more boo
 	return more, err
 }
 
-// roundEnd returns what the next round has to wait for. Once in greetPause that is every address,
-// so that a member that is only slow is heard.
+// roundEnd returns the condition on which the next round may end early. Once per probeInterval it returns nil, so that
+// the round waits for every address, and a member that is only slow does not count as silent.
 func (m *Membership) roundEnd(r *replica.Replica) enoughFunc {
 	voters, leads := m.voters(), r.Serves()
 	m.mu.Lock()
@@ -174,8 +175,8 @@ func (m *Membership) roundEnd(r *replica.Replica) enoughFunc {
 	return untilLeaderOf(m.Cluster())
 }
 
-// awaitsVoter reports whether a voter does not answer, and may soon be silent for so long that another
-// server gets its vote. Until then nobody can be told that it needs none.
+// awaitsVoter reports whether a voter did not respond, but has not been silent long enough to lose its vote. Until it
+// has, the leader cannot confirm to any standby that it needs no vote.
 func (m *Membership) awaitsVoter(responses map[string]Greeting) bool {
 	return m.cfg.Cluster.Registry() != nil && slices.ContainsFunc(m.voters(), func(s Member) bool {
 		return !m.responded(s.Disk, responses) && m.Silent(s.Disk) < silenceLimit

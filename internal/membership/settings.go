@@ -30,7 +30,7 @@ func (m *Membership) ownConfig() Greeting {
 	return Greeting{From: m.describe(), Addresses: m.cfg.Cluster.Founders(), Settings: &settings}
 }
 
-// policyOf returns how the sender of g would choose the voters.
+// policyOf returns how the sender of resp is configured to choose the voters.
 func policyOf(g Greeting) votes.Policy {
 	switch {
 	case len(g.Addresses) > 0:
@@ -41,7 +41,8 @@ func policyOf(g Greeting) votes.Policy {
 	return votes.Policy{Registry: g.From.Place != ""}
 }
 
-// votePolicy returns how this leader has to choose the voters, or false if it must not change them.
+// votePolicy returns the policy that a leader configured with own has to follow, or false if it must not change the
+// voters.
 func (m *Membership) votePolicy(responses map[string]Greeting) (votes.Policy, bool) {
 	own, voters := policyOf(m.ownConfig()), m.voters()
 	if m.cfg.Cluster.Alone() {
@@ -60,8 +61,8 @@ func (m *Membership) votePolicy(responses map[string]Greeting) (votes.Policy, bo
 	return votes.Agreed(own, others, len(voters))
 }
 
-// findMismatch says which member is configured differently from this node. During a rolling change
-// that is so for a time.
+// findMismatch describes the first node of the cluster whose settings differ from own. A rolling change of the
+// configuration causes a temporary mismatch.
 func (m *Membership) findMismatch(responses map[string]Greeting) error {
 	own := m.ownConfig()
 	for _, addr := range slices.Sorted(maps.Keys(responses)) {
@@ -74,7 +75,7 @@ func (m *Membership) findMismatch(responses map[string]Greeting) error {
 	return nil
 }
 
-// compareSettings describes the first setting in which two nodes differ.
+// compareSettings describes the first setting in which two nodes differ. It returns nil if there is none.
 func compareSettings(a, b Greeting) error {
 	differ := func(what string, ofA, ofB any) error {
 		return fmt.Errorf("node %q has %s %v, but node %q has %v", b.From.Node, what, ofB, a.From.Node, ofA)

@@ -13,15 +13,15 @@ import (
 //     everybody, so whoever can become the leader, or is asked about a copied disk, knows at first hand.
 //   - A response lists the members only if they differ from the requester's.
 
-// Outage describes a member that is not up, as the leader sees it.
+// Outage describes a member that is not healthy, as the leader sees it.
 type Outage struct {
 	Disk    string
 	Silent  time.Duration // 0 while it responds
 	Problem string
 }
 
-// digestMembers returns a hash of what is stored about members, which is never 0. It leaves out what
-// changes while the members stay the same, such as their log positions.
+// digestMembers returns a hash of the stored fields of members, which is never 0. It omits the fields that change while
+// the members stay the same, such as their log positions.
 func digestMembers(members []Member) uint64 {
 	h := fnv.New64a()
 	var b []byte
@@ -41,8 +41,8 @@ func digestMembers(members []Member) uint64 {
 	return h.Sum64() | 1
 }
 
-// otherStandbys returns the standbys besides self if self is one. It leaves out those at a voter's
-// address, which a later pod may have taken over.
+// otherStandbys returns the standbys other than self, if self is a standby. It omits those at a voter's address, which
+// a later pod may have taken over.
 func otherStandbys(members []Member, self string) []Member {
 	if !slices.ContainsFunc(members, func(s Member) bool { return s.Disk == self && !s.Voter }) {
 		return nil
@@ -56,9 +56,9 @@ func otherStandbys(members []Member, self string) []Member {
 	})
 }
 
-// skippedStandbys returns the members that the next round does not greet. There are none under a leader of
-// a version that does not report on them. Nor are there any once an election should be over: a standby
-// may then be a voter that this server does not know of, or know that the cluster is lost.
+// skippedStandbys returns the members that the next round does not probe. There are none under a leader whose version
+// does not report on standbys. There are also none once an election should have finished: a standby may then be a voter
+// that this server does not know of, or may know that the cluster is lost.
 func (m *Membership) skippedStandbys() []Member {
 	r := m.currentReplica()
 	m.mu.Lock()
@@ -70,7 +70,7 @@ func (m *Membership) skippedStandbys() []Member {
 	return otherStandbys(m.Members(), m.Self())
 }
 
-// outages returns those of members that are not up.
+// outages returns the standbys among members that are silent or have a problem.
 func (m *Membership) outages(members []Member) (all []Outage) {
 	for _, s := range members {
 		if s.Voter { // the standby greets it
@@ -83,8 +83,7 @@ func (m *Membership) outages(members []Member) (all []Outage) {
 	return all
 }
 
-// learnFromLeader takes what the leader says about skipped for their own responses. Without a
-// response from the leader, each of them stays silent or responsive as it was.
+// learnFromLeader treats the leader's report about the skipped standbys as their own responses.
 func (m *Membership) learnFromLeader(skipped []Member, responses map[string]Greeting) {
 	if len(skipped) == 0 {
 		return

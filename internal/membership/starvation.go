@@ -18,14 +18,14 @@ const (
 
 var errStarved = errors.New("starved")
 
-// extendTimeout returns timeout with what a slow process or peer needs in addition.
+// extendTimeout adds to timeout the allowance for the scheduling delay of this process or its peers.
 func (m *Membership) extendTimeout(timeout time.Duration) time.Duration {
 	return timeout + m.cfg.Lag.Extra()
 }
 
-// shedLeadership hands leadership from a starved leader to a voter that is clearly less loaded: every
-// renewal in the cluster waits for the leader's scheduler. It does so only after that has held for
-// several rounds, because a load that starts everywhere is not reported everywhere at once.
+// shedLeadership transfers leadership from a leader that is starved of CPU to a voter that is clearly less loaded,
+// because every renewal in the cluster waits for the leader's scheduler. It first waits for several rounds, because a
+// load that starts on all nodes is not reported by all at once.
 func (m *Membership) shedLeadership(ctx context.Context, r *replica.Replica, responses map[string]Greeting) {
 	own, best := m.cfg.Lag.Delay(), Server{}
 	for _, g := range responses {
@@ -47,7 +47,7 @@ func (m *Membership) shedLeadership(ctx context.Context, r *replica.Replica, res
 	}
 }
 
-// warnOfStarvation logs, at most once an hour, that the service leaves this node too little CPU.
+// warnOfStarvation logs, at most once per reminderInterval, that the service leaves this node too little CPU.
 func (s *problemLog) warnOfStarvation(delay time.Duration) {
 	if delay >= starvationDelay && (s.starvationLoggedAt.IsZero() || time.Since(s.starvationLoggedAt) >= reminderInterval) {
 		s.starvationLoggedAt = time.Now()

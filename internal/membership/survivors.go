@@ -21,10 +21,10 @@ const (
 
 // AwaitSurvivors returns nil once a majority of the cluster's voters, with their leader, runs without
 // this node. Those voters have every committed entry, so a node whose data is damaged may then join
-// as a new server. After ten seconds it returns why that is not so. cfg.Store is not used.
+// as a new server. After ten seconds it gives up and returns the reason. cfg.Store is not used.
 //
 // Emptying a directory without this check could end the cluster: empty founders form a new one at
-// once, and a registry replaces one whose voters are gone. A damaged node answers no probe, so the
+// once, and a registry replaces one whose voters are gone. A damaged node responds to no probe, so the
 // last node to pass the check leaves a majority that has its data.
 func AwaitSurvivors(ctx context.Context, cfg Config, node string) error {
 	deadline := time.Now().Add(survivorsWait)
@@ -42,28 +42,28 @@ func AwaitSurvivors(ctx context.Context, cfg Config, node string) error {
 }
 
 func checkSurvivors(ctx context.Context, cfg Config, node string) error {
-	addresses, want, err := survivorAddresses(ctx, cfg, node)
+	addresses, wantCluster, err := survivorAddresses(ctx, cfg, node)
 	if err != nil {
 		return err
 	}
 	// The leader and its voters need not be at the configured addresses.
-	for _, g := range probeAnonymously(ctx, cfg.Calls, addresses) {
-		for _, s := range g.Members {
+	for _, resp := range probeAnonymously(ctx, cfg.Calls, addresses) {
+		for _, s := range resp.Members {
 			if s.Voter && s.Address != "" {
 				addresses = append(addresses, s.Address)
 			}
 		}
 	}
 	responses := probeAnonymously(ctx, cfg.Calls, addresses)
-	for _, g := range responses {
-		if g.Leads && (want == "" || g.Cluster == want) && majorityAnswered(g, responses) {
+	for _, resp := range responses {
+		if resp.Leads && (wantCluster == "" || resp.Cluster == wantCluster) && majorityResponded(resp, responses) {
 			return nil
 		}
 	}
 	return errors.New("no leader with a majority of the voters answers")
 }
 
-// survivorAddresses returns where other members may be, and with a registry the ID of their cluster.
+// survivorAddresses returns the addresses at which other members may be and, with a registry, their cluster's ID.
 func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses []string, clusterID string, err error) {
 	registry := cfg.Cluster.Registry()
 	switch {
@@ -96,7 +96,7 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 	return addresses, record.Cluster, nil
 }
 
-// probeAnonymously returns the answers from these addresses. The probes name no sender, so they change nothing.
+// probeAnonymously returns the responses from addresses. The probes name no sender, so they change nothing.
 func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (responses []Greeting) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -104,11 +104,11 @@ func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (res
 	var probes sync.WaitGroup
 	for _, address := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
 		probes.Go(func() {
-			g, err := calls.Hello(ctx, address, Probe{})
+			resp, err := calls.Hello(ctx, address, Probe{})
 			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				responses = append(responses, g)
+				responses = append(responses, resp)
 			}
 		})
 	}
@@ -116,18 +116,18 @@ func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (res
 	return responses
 }
 
-// majorityAnswered reports whether most of the leader's voters are among the answers. A leader
-// alone proves nothing: it notices only after a while that it has lost its majority.
-func majorityAnswered(leader Greeting, responses []Greeting) bool {
-	voters, answered := 0, 0
+// majorityResponded reports whether most of the leader's voters have responded. The leader's own
+// response is not enough: it notices only after a while that it has lost its majority.
+func majorityResponded(leader Greeting, responses []Greeting) bool {
+	voters, responding := 0, 0
 	for _, s := range leader.Members {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(responses, func(g Greeting) bool { return g.From.Disk == s.Disk && g.Cluster == leader.Cluster }) {
-			answered++
+		if slices.ContainsFunc(responses, func(resp Greeting) bool { return resp.From.Disk == s.Disk && resp.Cluster == leader.Cluster }) {
+			responding++
 		}
 	}
-	return 2*answered > voters
+	return 2*responding > voters
 }

@@ -38,19 +38,19 @@ const (
 	generationBits = 40
 )
 
-// clockToken returns the time of day as a token.
+// clockToken returns the wall-clock time as a token.
 func (m *Membership) clockToken() uint64 {
 	return uint64(max(0, m.cfg.Date().Sub(tokenEpoch)/tokenTick)) + 1
 }
 
-// generationOf returns the number of the range that contains token.
+// generationOf returns the generation whose range contains token.
 func generationOf(token uint64) uint64 { return token>>generationBits + 1 }
 
-// firstTokenAfter returns the first token above the range of generation g.
+// firstTokenAfter returns the first token above the range of a generation.
 func firstTokenAfter(g uint64) uint64 { return g<<generationBits + 1 }
 
-// tokenBound returns a token above all that the cluster of record has granted. Members of
-// earlier releases write no Token, and keep Generation up with the counter instead.
+// tokenBound returns a token above all that the cluster of record has granted. Members of earlier releases write no
+// Token, and raise Generation along with the counter instead.
 func tokenBound(record cluster.Record) uint64 {
 	if record.Token == 0 {
 		return firstTokenAfter(record.Generation)
@@ -58,7 +58,7 @@ func tokenBound(record cluster.Record) uint64 {
 	return record.Token
 }
 
-// reserveTokens returns the Record.Token for a counter at next. It changes only when half of the
+// reserveTokens returns the Record.Token for a counter at next. The result differs from recorded only when half of the
 // margin is used, so that grants rarely cause a write.
 func (m *Membership) reserveTokens(recorded, next uint64) uint64 {
 	margin := tokenMargin
@@ -71,7 +71,7 @@ func (m *Membership) reserveTokens(recorded, next uint64) uint64 {
 	return next + margin
 }
 
-// Founding returns what the first leader of this server's cluster has to know.
+// Founding returns the parameters with which the first leader starts this server's cluster.
 func (m *Membership) Founding() replica.Founding {
 	id := m.ids.identity()
 	return replica.Founding{Index: id.Begin, Wait: id.Wait, Token: func(ctx context.Context, term, next uint64) (uint64, error) {
@@ -93,8 +93,8 @@ func (m *Membership) Founding() replica.Founding {
 	}}
 }
 
-// chooseFirstToken chooses the first token of this cluster and reserves it in the record. next is the
-// counter of the state that the cluster starts with.
+// chooseFirstToken returns the first token of the cluster of id, which is at least minimum. next is the counter of the
+// state that the cluster starts with.
 func (m *Membership) chooseFirstToken(ctx context.Context, term, next uint64) (uint64, error) {
 	id := m.ids.identity()
 	first := max(m.clockToken(), id.Token, m.cfg.FirstToken)
@@ -122,7 +122,7 @@ func (m *Membership) chooseFirstToken(ctx context.Context, term, next uint64) (u
 	return first, nil
 }
 
-// isFatal reports whether err means that this server must not continue.
+// isFatal reports whether err means that this server must stop.
 func isFatal(err error) bool {
 	return errors.Is(err, ErrRemoved) || errors.Is(err, raftstore.ErrDirectory)
 }

@@ -30,8 +30,8 @@ type peerWarnings struct {
 	at       time.Time
 }
 
-// checkExpiry returns an error if the certificate has expired at now, or is about to. A short-lived
-// certificate causes none before the last fifth of its life, because issuers renew earlier than that.
+// checkExpiry returns an error if the certificate has expired at now, or is about to. A short-lived certificate causes
+// no error before the last fifth of its life, because issuers renew earlier than that.
 func checkExpiry(c Credentials, now time.Time) error {
 	when := c.NotAfter.UTC().Format(time.RFC3339)
 	switch left := c.NotAfter.Sub(now); {
@@ -68,8 +68,7 @@ func (m *Membership) ownWarnings() (all []cluster.Warning) {
 	return all
 }
 
-// Warnings returns this node's warnings, and then those of the members that it greets. Different
-// settings are reported once, because every node sees them.
+// Warnings returns this node's warnings, followed by those of the members that it probes.
 func (m *Membership) Warnings() []cluster.Warning {
 	own := m.ownWarnings()
 	var others []cluster.Warning

@@ -26,7 +26,7 @@ func TestAgreed(t *testing.T) {
 		{"voters without an opinion do not count", abc, []Policy{none, none}, 3, abc},
 		{"only the leader has a registry", number(3), []Policy{abc, abc}, 3, none},
 		{"only the leader has no registry", list("c"), []Policy{number(3), number(3)}, 3, none},
-		{"the leader believes that it is alone", Policy{Voters: 1}, []Policy{abc, abc}, 3, abc},
+		{"the leader is configured to be alone", Policy{Voters: 1}, []Policy{abc, abc}, 3, abc},
 		{"the leader's number is too low", number(1), []Policy{number(3), number(3)}, 3, number(3)},
 		{"the leader's number is too high", number(5), []Policy{number(3), number(3)}, 3, number(3)},
 		{"a majority has a new number", number(3), []Policy{number(5), number(5)}, 3, number(5)},

@@ -15,6 +15,7 @@ func crowding(s Member, members []Member) (weight int) {
 	return weight
 }
 
+// sharedDomains returns the weight of the failure domains that a and b have in common.
 func sharedDomains(a, b Member) (weight int) {
 	if a.Machine != "" && a.Machine == b.Machine {
 		weight += machineWeight

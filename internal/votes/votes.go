@@ -9,21 +9,21 @@ package votes
 
 import "slices"
 
-// Member is what the leader knows of a member when it decides who votes.
+// Member is the state of one member, as the leader sees it when it chooses the voters.
 type Member struct {
 	ID             string
 	Voter          bool
-	CaughtUp       bool   // it answers, and has the log
-	Lagging        bool   // it answers, and lacks much of the log or has not started raft
-	Silent         bool   // nothing was heard of it for long
-	Leaving        bool   // it is about to stop for good
-	Lost           bool   // no process will ever have this disk again
-	FounderAddress string // the founder's address at which it is; "" for none
+	CaughtUp       bool   // it responds, and has nearly all of the log
+	Lagging        bool   // it responds, but lacks much of the log or has not started Raft
+	Silent         bool   // it has not responded for a long time
+	Leaving        bool   // it is about to stop, and requests to have no vote
+	Lost           bool   // no process will ever run with its data directory again
+	FounderAddress string // the founder's address at which it runs; "" for none
 
-	Machine, Zone string // its failure domains; "" for unknown
+	Machine, Zone string // its failure domains; "" if unknown
 }
 
-// Role is what a server is in a cluster.
+// Role is a server's role in a cluster.
 type Role string
 
 const (
@@ -32,16 +32,15 @@ const (
 	Voter   Role = "voter"
 )
 
-// Step is one change of the members.
+// Step is one membership change: it gives the server with this ID a new role.
 type Step struct {
 	ID string
 	To Role
 }
 
-// ByAddress gives a vote to one disk at each founder's address. An address changes its disk
-// only when every other one has a vote, and a server that is at none of them loses its vote
-// when at all of them somebody votes and is there: else a second cluster could form from
-// the others.
+// ByAddress gives a vote to one server at each founder's address. The voter at an address is replaced only when every
+// other address has a voter. A voter at no founder's address is demoted only when every address has a voter that has
+// caught up. Otherwise a second cluster could form from the other addresses.
 func ByAddress(members []Member, founders []string) (steps []Step) {
 	hasVoter, caughtUp := map[string]bool{}, map[string]bool{}
 	for _, s := range members {
@@ -65,16 +64,16 @@ func ByAddress(members []Member, founders []string) (steps []Step) {
 		steps = append(steps, promotions...)
 	}
 	if len(steps) > 1 && steps[0].ID == members[0].ID {
-		// The leader gives up its own vote last: two could hand over to each other for ever.
+		// The leader gives up its own vote last, or two servers could transfer leadership to each other forever.
 		steps = append(steps[1:], steps[0])
 	}
 	return steps
 }
 
-// ByNumber gives a vote to wanted servers among those that are there, spread over machines and zones.
-// A voter loses its vote to a server that can take it, by leaving or with its disk, never by silence
-// alone: a voter that is cut off may be part of a majority elsewhere. A live voter gives up its vote
-// after its successor has one, a dead one before.
+// ByNumber gives votes to wanted responsive servers, spread over machines and zones. A voter loses its vote when
+// another server can take it, when it leaves, or when its data is lost. Silence alone is never enough, because a
+// partitioned voter may be part of a majority elsewhere. A running voter is demoted after its successor is promoted,
+// and a dead one before.
 func ByNumber(members []Member, wanted int) (steps []Step) {
 	order := slices.Clone(members)
 	slices.Reverse(order) // the leader is the first member, and gives up its own vote last
@@ -104,7 +103,7 @@ func ByNumber(members []Member, wanted int) (steps []Step) {
 	pick(Voter, have <= wanted && slices.ContainsFunc(members, leaves), isReady)
 	pick(Standby, ready == 0 || have > wanted, leaves)
 	pick(Standby, ready > 0, func(s Member) bool { return s.Voter && s.Silent })
-	pick(Voter, have < wanted && ready > have%2, isReady) // an even number survives no more than one fewer
+	pick(Voter, have < wanted && ready > have%2, isReady) // an even number of voters tolerates no extra failure
 	pick(Standby, have > wanted, func(s Member) bool { return s.Voter })
 	// Leaving voters have little time, and a lost standby does no harm.
 	pick(Removed, true, func(s Member) bool { return !s.Voter && s.Lost })
@@ -112,8 +111,8 @@ func ByNumber(members []Member, wanted int) (steps []Step) {
 	return steps
 }
 
-// TargetVoters returns how many voters there should be: the largest odd number that is not above
-// most and the servers that stay. A silent stand-by does not count: it cannot take a vote.
+// TargetVoters returns how many voters there should be: the largest odd number that exceeds neither limit nor the
+// number of staying servers. A silent standby does not count, because it cannot take a vote.
 func TargetVoters(members []Member, limit int) int {
 	staying := 0
 	for _, s := range members {
@@ -125,7 +124,7 @@ func TargetVoters(members []Member, limit int) int {
 	return max(1, n-1+n%2)
 }
 
-// countVoters returns how many have a vote.
+// countVoters returns how many members have a vote.
 func countVoters(members []Member) (voters int) {
 	for _, s := range members {
 		if s.Voter {

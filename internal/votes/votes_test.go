@@ -6,33 +6,33 @@ import (
 	"testing"
 )
 
-// An address changes its disk only when all others have a vote, and who is at none of them
-// loses its vote only when somebody votes at each.
+// The voter at an address is replaced only when all other addresses have one. A guest, which is a voter at no founder's
+// address, is demoted only when every address has a running voter.
 func TestByAddress(t *testing.T) {
-	at := func(seat string, voter, here, lost bool) Member {
-		return Member{ID: seat + fmt.Sprint(here), FounderAddress: seat, Voter: voter, CaughtUp: here, Lost: lost}
+	at := func(address string, voter, caughtUp, lost bool) Member {
+		return Member{ID: address + fmt.Sprint(caughtUp), FounderAddress: address, Voter: voter, CaughtUp: caughtUp, Lost: lost}
 	}
 	guest := Member{ID: "guest", Voter: true, CaughtUp: true}
 	for _, c := range []struct {
-		what    string
+		name    string
 		members []Member
 		want    []Step
 	}{
-		{"all is well", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, false)}, nil},
+		{"nothing to change", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, false)}, nil},
 		{"an empty disk at an address", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, true), at("c", false, true, false)},
 			[]Step{{"cfalse", Removed}}},
-		{"it gets the vote", []Member{at("a", true, true, false), at("b", true, true, false), at("c", false, true, false)}, []Step{{"ctrue", Voter}}},
+		{"the empty disk gets the vote", []Member{at("a", true, true, false), at("b", true, true, false), at("c", false, true, false)}, []Step{{"ctrue", Voter}}},
 		{"an empty disk while another address has no vote", []Member{at("a", true, true, false), at("b", true, false, true), at("b", false, true, false)}, nil},
 		{"one of two new addresses", []Member{at("a", true, true, false), at("b", false, true, false)}, nil},
-		{"both", []Member{at("a", true, true, false), at("b", false, true, false), at("c", false, true, false)}, []Step{{"btrue", Voter}, {"ctrue", Voter}}},
+		{"both new addresses", []Member{at("a", true, true, false), at("b", false, true, false), at("c", false, true, false)}, []Step{{"btrue", Voter}, {"ctrue", Voter}}},
 		{"a guest, and an address without a vote", []Member{at("a", true, true, false), at("b", true, true, false), guest}, nil},
-		{"a guest, and somebody is away", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, false), guest}, nil},
-		{"a guest, and all are there", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, true, false), guest}, []Step{{"guest", Standby}}},
+		{"a guest, and a founder is down", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, false, false), guest}, nil},
+		{"a guest, and all founders are up", []Member{at("a", true, true, false), at("b", true, true, false), at("c", true, true, false), guest}, []Step{{"guest", Standby}}},
 		{"two guests, of whom one leads", []Member{guest, {ID: "second", Voter: true, CaughtUp: true}, at("a", true, true, false), at("b", true, true, false), at("c", true, true, false)},
 			[]Step{{"second", Standby}, {"guest", Standby}}},
 	} {
 		if got := ByAddress(c.members, []string{"a", "b", "c"}); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", c.what, got, c.want)
+			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }
