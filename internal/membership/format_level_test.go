@@ -13,22 +13,22 @@ func TestRequireFormatLevel(t *testing.T) {
 		return Server{Disk: "b1", Node: "b", Address: "b:7400", Incarnation: incarnation, Reads: reads}
 	}
 	for name, c := range map[string]struct {
-		uses  Level
-		heard []Server
-		want  bool
+		inUse   Level
+		reports []Server
+		want    bool
 	}{
-		"a member that was never heard of does not count": {0, nil, true},
-		"the later process counts":                        {0, []Server{b(1, 1), b(2, 0), b(1, 1)}, false},
-		"an older build has passed a member on":           {0, []Server{b(1, 0), b(1, 1), b(1, 0)}, true},
-		"a level in use stays":                            {1, []Server{b(1, 0)}, true},
+		"an unknown member does not count":                  {0, nil, true},
+		"the later incarnation counts":                      {0, []Server{b(1, 1), b(2, 0), b(1, 1)}, false},
+		"an older build relayed a report without the level": {0, []Server{b(1, 0), b(1, 1), b(1, 0)}, true},
+		"a level in use stays":                              {1, []Server{b(1, 0)}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newTestMembership(t, cluster.Founders("a:7400", "b:7400"), nil)
 			m.cfg.Reads = 1
 			m.ids.id = asFounder(m.ids.id, m.Self(), "b1")
-			m.ids.id.Uses = c.uses
-			for _, s := range c.heard {
-				m.learn(serverReport{Server: s})
+			m.ids.id.Uses = c.inUse
+			for _, s := range c.reports {
+				m.roster.learn(serverReport{Server: s})
 			}
 			if err := m.Use(t.Context(), 1); (err == nil) != c.want {
 				t.Errorf("got %v, want allowed: %t", err, c.want)

@@ -1,116 +1,139 @@
 package membership
 
 import (
+	"errors"
+	"fmt"
 	"maps"
 	"sync"
 
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// Server is one disk and where its process is reached.
+// ErrRemoved stops a node that is no longer a member of its cluster. At its next start, the node joins with an empty
+// data directory.
+var ErrRemoved = errors.New("was removed from its cluster")
+
+// Server describes one Raft identity and the process that last ran with it.
 type Server = raftstore.Server
 
 // identityStore holds this server's identity and its knowledge of other servers. Both are stored on disk, for a start
 // at which no other node responds. It is safe for concurrent use.
 type identityStore struct {
 	store   *raftstore.Store
-	writing chan struct{} // capacity 1: not a lock, because a disk may take long
+	writing chan struct{} // serializes updates; a semaphore and not a mutex, because a disk write may be slow
 
 	mu     sync.Mutex
 	id     raftstore.Identity
-	active bool // this disk takes part; nothing is written before, since it may be a copy
+	active bool // updates go to disk; false until the cluster is resolved, because the directory may be a copy
+}
+
+func newIdentityStore(store *raftstore.Store) *identityStore {
+	return &identityStore{store: store, id: store.Identity(), writing: make(chan struct{}, 1)}
 }
 
 // identity returns the current identity. The caller must not modify its map.
-func (b *identityStore) identity() raftstore.Identity {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.id
+func (s *identityStore) identity() raftstore.Identity {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.id
 }
 
+func (s *identityStore) serverID() string { return s.identity().Disk }
+
+func (s *identityStore) clusterID() string { return s.identity().Cluster }
+
 // update changes the identity, first on disk and then in memory. change reports whether it modified its argument.
-func (b *identityStore) update(change func(*raftstore.Identity) bool) error {
-	b.writing <- struct{}{}
-	defer func() { <-b.writing }()
-	id := b.identity()
+func (s *identityStore) update(change func(*raftstore.Identity) bool) error {
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	id := s.identity()
 	id.Servers = maps.Clone(id.Servers)
 	if !change(&id) {
 		return nil
 	}
-	b.mu.Lock()
-	entered := b.active
-	b.mu.Unlock()
-	if entered {
-		if err := b.store.SetIdentity(id); err != nil {
+	s.mu.Lock()
+	active := s.active
+	s.mu.Unlock()
+	if active {
+		if err := s.store.SetIdentity(id); err != nil {
 			return err
 		}
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.id = id
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.id = id
 	return nil
 }
 
+func (s *identityStore) enableWrites() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.active = true
+}
+
 // activate stores id as the identity from now on, merged with the addresses that were learned in the meantime.
-func (b *identityStore) activate(id raftstore.Identity) error {
-	b.mu.Lock()
-	b.active = true
-	b.mu.Unlock()
-	return b.update(func(now *raftstore.Identity) bool {
-		learned := now.Servers
-		*now = id
-		now.Servers = maps.Clone(id.Servers)
-		for serverID, s := range learned {
-			if (serverReport{Server: s}).supersedes(now.Servers[serverID]) {
-				now.Servers[serverID] = s
+func (s *identityStore) activate(id raftstore.Identity) error {
+	s.enableWrites()
+	return s.update(func(current *raftstore.Identity) bool {
+		learned := current.Servers
+		*current = id
+		current.Servers = maps.Clone(id.Servers)
+		for serverID, server := range learned {
+			if (serverReport{Server: server}).supersedes(current.Servers[serverID]) {
+				current.Servers[serverID] = server
 			}
 		}
 		return true
 	})
 }
 
-// markForReset makes this disk an empty one, of another server, at the next start.
-func (b *identityStore) markForReset() error {
-	b.mu.Lock()
-	b.active = true
-	b.mu.Unlock()
-	return b.update(func(id *raftstore.Identity) bool {
+// markForReset marks the data directory to be emptied at the next start. It always returns an error that stops the
+// node: ErrRemoved with reason, or the failure of the write.
+func (s *identityStore) markForReset(reason error) error {
+	s.enableWrites()
+	err := s.update(func(id *raftstore.Identity) bool {
 		id.GivenUp = true
 		return true
 	})
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("node %q %w: %w", s.identity().Node, ErrRemoved, reason)
 }
 
 // serverReport is a description of a server from a probe response.
 type serverReport struct {
 	Server
-	firstHand bool
+	firstHand bool // the server described itself; false if another server relayed the description
 }
 
-// learn stores the reports that supersede what is known.
-func (b *identityStore) learn(reports ...serverReport) error {
-	return b.update(func(id *raftstore.Identity) (news bool) {
-		for _, s := range reports {
-			if s.Disk == "" || s.Disk == id.Disk || !s.supersedes(id.Servers[s.Disk]) {
+// learn stores the reports that supersede the known descriptions.
+func (s *identityStore) learn(reports ...serverReport) error {
+	return s.update(func(id *raftstore.Identity) (changed bool) {
+		for _, report := range reports {
+			if report.Disk == "" || report.Disk == id.Disk || !report.supersedes(id.Servers[report.Disk]) {
 				continue
 			}
 			if id.Servers == nil {
 				id.Servers = map[string]Server{}
 			}
-			id.Servers[s.Disk], news = s.Server, true
+			id.Servers[report.Disk] = report.Server
+			changed = true
 		}
-		return news
+		return changed
 	})
 }
 
 // supersedes reports whether r is newer than known. A later incarnation always is. A process finds its address and
 // location some time after it starts, so a first-hand report replaces a description of the same incarnation. A relayed
 // report may be stale, and can only fill gaps.
-func (s serverReport) supersedes(known Server) bool {
+func (r serverReport) supersedes(known Server) bool {
 	switch {
-	case s.Incarnation == 0 || s.Incarnation != known.Incarnation:
-		return s.Incarnation > known.Incarnation
-	case s.firstHand:
-		return s.Address != known.Address || s.Place != known.Place || s.Machine != known.Machine || s.Zone != known.Zone || s.Reads != known.Reads
+	case r.Incarnation == 0 || r.Incarnation != known.Incarnation:
+		return r.Incarnation > known.Incarnation
+	case r.firstHand:
+		return r.Address != known.Address || r.Place != known.Place || r.Machine != known.Machine ||
+			r.Zone != known.Zone || r.Reads != known.Reads
 	}
-	return s.Reads > known.Reads || known.Address == "" && s.Address != "" // a build of level 0 passes on no levels
+	return r.Reads > known.Reads || known.Address == "" && r.Address != "" // a build of level 0 relays no levels
 }

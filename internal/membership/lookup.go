@@ -2,41 +2,30 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// lookUpReplicas queries the registry, if there is one, for the addresses of the replicas and the location of this
-// node. It waits no longer for the registry than for a peer, and a late result counts in a later round.
-func (m *Membership) lookUpReplicas(ctx context.Context) {
-	if m.cfg.Cluster.Registry() == nil {
-		return
+const (
+	// registryInterval is the minimum time between two registry requests of one kind.
+	registryInterval = 2 * time.Second
+	// registryTimeout bounds a sequence of registry requests, such as those that form a cluster.
+	registryTimeout = 15 * time.Second
+)
+
+// throttle limits one kind of registry request to one per registryInterval. Without it, all nodes would query the
+// registry continuously while there is no leader. It is not safe for concurrent use.
+type throttle struct{ last time.Time }
+
+// allow reports whether a request may be sent now, and if so counts it.
+func (t *throttle) allow() bool {
+	if !t.last.IsZero() && time.Since(t.last) < registryInterval {
+		return false
 	}
-	if m.pendingLookup == nil {
-		if !m.mayAsk(&m.lookupThrottle) {
-			return
-		}
-		answer := make(chan lookupResult, 1)
-		m.pendingLookup = answer
-		go func() { answer <- m.queryRegistry(ctx) }() // ends with ctx
-	}
-	wait := probeTimeout
-	if r := m.currentReplica(); r != nil && r.Leader() != "" { // the cluster is found, and votes may have to move
-		wait = stragglerWait
-	}
-	enough := time.NewTimer(wait)
-	defer enough.Stop()
-	select {
-	case p := <-m.pendingLookup:
-		m.pendingLookup = nil
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.lookupErr = p.err; p.err == nil || len(p.addresses) > 0 {
-			m.listed = p.addresses
-		}
-	case <-enough.C:
-	}
+	t.last = time.Now()
+	return true
 }
 
 // lookupResult is the result of cluster.Registry.Find.
@@ -45,82 +34,98 @@ type lookupResult struct {
 	err       error
 }
 
-func (m *Membership) queryRegistry(ctx context.Context) lookupResult {
+// queryRegistry fetches this node's place and location, unless they are known, and the addresses of the replicas.
+func (n *localNode) queryRegistry(ctx context.Context) lookupResult {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if _, err := m.fetchPlace(ctx); err != nil {
-		m.logRetryable("get the volume identity from the registry", err)
-	}
-	m.fetchLocation(ctx)
-	found, err := m.cfg.Cluster.Registry().Find(ctx, m.describeForRegistry())
-	m.logRetryable("look up the other replicas", err)
-	return lookupResult{found, err}
+	_, err := n.fetchPlace(ctx)
+	n.cfg.logRetryable("get the volume identity from the registry", err)
+	n.fetchLocation(ctx)
+	addresses, err := n.cfg.Cluster.Registry().Find(ctx, n.describeForRegistry())
+	n.cfg.logRetryable("look up the other replicas", err)
+	return lookupResult{addresses, err}
 }
 
-// mayAsk reports whether the registry may be asked again, and notes that it is. While there
-// is no leader, every node has questions all the time.
-func (m *Membership) mayAsk(last *time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !last.IsZero() && time.Since(*last) < registryInterval {
-		return false
+// recordLookup stores result. A failed lookup that returned no address leaves the previous addresses in place.
+func (n *localNode) recordLookup(result lookupResult) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lookupErr = result.err
+	if result.err == nil || len(result.addresses) > 0 {
+		n.listed = result.addresses
 	}
-	*last = time.Now()
-	return true
 }
 
-// describeForRegistry returns the description of this node that is passed to the registry.
-func (m *Membership) describeForRegistry() cluster.Replica {
-	me, r := m.describe(), m.currentReplica()
-	self := cluster.Replica{Node: me.Node, Server: me.Disk, Dir: m.cfg.Dir, Address: me.Address}
-	if self.Address == "" {
-		self.Address = m.withPort(defaultRouteHost())
-	}
-	if r != nil {
-		member, _ := r.Members().Has(me.Disk)
-		leader := r.Leader()
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		self.Following = member && m.addressVerified && leader != "" && leader != me.Disk && m.leaderUnreachable.err == nil
-	}
-	return self
+// silentReplicas returns the addresses that the registry lists and at which no node responded. err is the error of the
+// last lookup, after which the list may be incomplete.
+func (n *localNode) silentReplicas(responses map[string]Greeting) (silent []string, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	silent = slices.DeleteFunc(slices.Clone(n.listed), func(addr string) bool {
+		_, responded := responses[addr]
+		return responded || addr == n.address
+	})
+	return silent, n.lookupErr
 }
 
 // fetchLocation requests this node's failure domains from the registry, unless they are known.
-func (m *Membership) fetchLocation(ctx context.Context) {
-	locator, ok := m.cfg.Cluster.Registry().(cluster.Locator)
-	m.mu.Lock()
-	known := m.location != nil
-	m.mu.Unlock()
+func (n *localNode) fetchLocation(ctx context.Context) {
+	locator, ok := n.cfg.Cluster.Registry().(cluster.Locator)
+	n.mu.Lock()
+	known := n.location != nil
+	n.mu.Unlock()
 	if !ok || known {
 		return
 	}
-	location, err := locator.Locate(ctx, m.describeForRegistry())
-	if m.logRetryable("get the machine and zone from the registry", err); err == nil {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.location = &location
+	location, err := locator.Locate(ctx, n.describeForRegistry())
+	if err != nil {
+		n.cfg.logRetryable("get the machine and zone from the registry", err)
+		return
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.location = &location
 }
 
 // fetchPlace returns the place of this node's volume, which it requests from the registry once. It returns "" if there
 // is no registry.
-func (m *Membership) fetchPlace(ctx context.Context) (string, error) {
-	registry := m.cfg.Cluster.Registry()
+func (n *localNode) fetchPlace(ctx context.Context) (string, error) {
+	registry := n.cfg.Cluster.Registry()
 	if registry == nil {
 		return "", nil
 	}
-	m.mu.Lock()
-	known := m.place
-	m.mu.Unlock()
+	n.mu.Lock()
+	known := n.place
+	n.mu.Unlock()
 	if known != "" {
 		return known, nil
 	}
-	place, err := registry.Place(ctx, m.describeForRegistry())
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	place, err := registry.Place(ctx, n.describeForRegistry())
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if err == nil {
-		m.place = place
+		n.place = place
 	}
 	return place, err
+}
+
+// goneChecker returns a goneFunc that consults responses first, then this node's own place, and then the registry. A
+// server is gone if another server runs on its volume. A server whose place is unknown never counts as gone.
+func (n *localNode) goneChecker(ctx context.Context, responses map[string]Greeting) goneFunc {
+	return func(v cluster.Voter) bool {
+		if v.Place == "" {
+			return false
+		}
+		for _, resp := range responses {
+			if resp.From.Place == v.Place {
+				return resp.From.Disk != v.Server
+			}
+		}
+		if place, err := n.fetchPlace(ctx); err == nil && place == v.Place {
+			return n.ids.serverID() != v.Server
+		}
+		gone, err := n.cfg.Cluster.Registry().Gone(ctx, v.Place)
+		n.cfg.logRetryable("ask the registry whether a volume is gone", err)
+		return gone && err == nil
+	}
 }

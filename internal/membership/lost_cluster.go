@@ -9,205 +9,167 @@ import (
 	"sync"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
 // checkClusterLost resets the data directory if its cluster was replaced, or can be replaced because no majority of its
 // voters can ever return.
-func (m *Membership) checkClusterLost(ctx context.Context, responses map[string]Greeting) error {
-	registry, id := m.cfg.Cluster.Registry(), m.ids.identity()
+func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]Greeting) error {
+	registry, id := rs.cfg.Cluster.Registry(), rs.ids.identity()
 	if registry == nil {
-		return m.checkFoundersLost(responses)
+		if !id.Member && foundersLost(rs.cfg.Cluster.Founders(), rs.local.describe().Address, responses) {
+			return rs.ids.markForReset(
+				errors.New("the cluster that it was joining is lost: no node at a founder's address is a member"))
+		}
+		return nil
 	}
-	if !m.mayAsk(&m.loadThrottle) {
+	if !rs.loadThrottle.allow() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	record, err := registry.Load(ctx)
 	if err != nil || record.Cluster == "" {
-		m.logRetryable("read the cluster record", err)
+		rs.cfg.logRetryable("read the cluster record", err)
 		return nil
 	}
 	if record.Cluster != id.Cluster {
-		return m.check(record)
+		return rs.record.check(record)
 	}
-	if m.canElect(ctx, m.Members(), responses) {
+	isGone := rs.local.goneChecker(ctx, responses)
+	if canElect(rs.roster.members(), isGone) {
 		return nil
 	}
-	if why, _ := m.findObstacle(ctx, record, responses); why != "" && !m.isStranded(ctx, record, responses) {
-		return nil
+	// The record may still have a majority, in a set of voters that was recorded but never took effect. That set does
+	// not help if this server's own configuration has no majority left, and no server can have a newer log.
+	if obstacle, _ := findObstacle(id.Disk, record, responses, isGone); obstacle != "" {
+		if majorityRemains(rs.roster.voters(), isGone) || newerLogPossible(rs.local.describe(), record, responses, isGone) {
+			return nil
+		}
 	}
-	return m.markForReset(errors.New("the cluster has permanently lost its majority of voters"))
+	return rs.ids.markForReset(errors.New("the cluster has permanently lost its majority of voters"))
+}
+
+// foundersLost reports whether all other founders respond, and none of them has ever been a member. The data of the
+// cluster is then lost, and the founders form a new one.
+func foundersLost(founders []string, ownAddress string, responses map[string]Greeting) bool {
+	for _, addr := range founders {
+		if resp, ok := responses[addr]; addr != ownAddress && (!ok || resp.Cluster != "" && !resp.Joins) {
+			return false
+		}
+	}
+	return len(founders) > 0
+}
+
+// goneFunc reports whether no process will ever run as the server v again. It returns false unless that is certain. It
+// may query the registry, and is safe for concurrent use.
+type goneFunc func(v cluster.Voter) bool
+
+// each checks all voters concurrently, because a registry may be slow.
+func (isGone goneFunc) each(voters []cluster.Voter) []bool {
+	gone := make([]bool, len(voters))
+	var checks sync.WaitGroup
+	for i, v := range voters {
+		checks.Go(func() { gone[i] = isGone(v) })
+	}
+	checks.Wait()
+	return gone
 }
 
 // canElect reports whether a majority of the voters among members have a known place and can return. Their cluster is
 // then not lost, whatever the record says: the record was rolled back to voters that are all gone, and the next leader
 // rewrites it. When a cluster is lost, the member with the latest configuration finds no such majority and resets its
 // directory, after which the other members find none either.
-func (m *Membership) canElect(ctx context.Context, members []Member, responses map[string]Greeting) bool {
-	var voters []cluster.Voter
-	all := 0
-	for _, s := range members {
-		if s.Voter {
-			all++
-		}
-		if s.Voter && s.Place != "" {
-			voters = append(voters, cluster.Voter{Server: s.Disk, Place: s.Place})
-		}
-	}
-	left := 0
-	for _, gone := range m.areGone(ctx, voters, responses) {
-		if !gone {
-			left++
-		}
-	}
-	return 2*left > all
-}
-
-// isReplacedBy reports whether the service has another cluster now than this server's: a later one that
-// goes back to the same first one. A record of an earlier one was set back, and the leader writes the
-// right one again.
-func (m *Membership) isReplacedBy(record cluster.Record) bool {
-	id := m.ids.identity()
-	return record.Cluster != "" && record.Cluster != id.Cluster && record.Origin == m.Origin() && record.Generation >= id.Generation
-}
-
-// check returns a fatal error if this server must not run beside the cluster that record names. A server whose cluster
-// was replaced resets its data directory. If an unrelated cluster is running, both would grant the same leases, so
-// this server stops, but keeps its data.
-func (m *Membership) check(record cluster.Record) error {
-	m.mu.Lock()
-	led := m.ledClusters[record.Cluster]
-	m.mu.Unlock()
-	switch {
-	case m.isRolledBack(record): // the leader writes the right one again
-		return nil
-	case m.isReplacedBy(record):
-		return m.markForReset(fmt.Errorf("the cluster was replaced by cluster %s", record.Cluster))
-	case led && m.isForeign(record):
-		return raftstore.Mark(raftstore.ErrDirectory, fmt.Errorf("data directory belongs to cluster %s, but the cluster record names the unrelated running cluster %s: "+
-			"if that record is another service's, correct the Cluster setting (--cluster); otherwise start this node with an empty directory, "+
-			"or stop the nodes of the other cluster and delete the record", m.Cluster(), record.Cluster))
-	}
-	return nil
-}
-
-// isRolledBack reports whether the record has named this server's cluster since it was written: every
-// change has a higher number than the last one.
-func (m *Membership) isRolledBack(record cluster.Record) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return record.Change < m.minOwnChange
-}
-
-// checkBeforeRejoin is checkRecord for a server that is about to take part. Without an answer it does: no
-// lease waits for the record.
-func (m *Membership) checkBeforeRejoin(ctx context.Context) error {
-	registry := m.cfg.Cluster.Registry()
-	if registry == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	record, err := registry.Load(ctx)
-	if err != nil {
-		m.logRetryable("read the cluster record", err)
-		return nil
-	}
-	return m.check(record)
-}
-
-// isForeign reports whether the record is that of a cluster which has nothing to do with this one.
-func (m *Membership) isForeign(record cluster.Record) bool {
-	return record.Cluster != "" && record.Cluster != m.Cluster() && record.Origin != m.Origin()
-}
-
-// isStranded reports whether the voters in this server's own log have no majority left, and
-// nobody has a newer log who may have one: a change of the voters was recorded and did not
-// come about.
-func (m *Membership) isStranded(ctx context.Context, record cluster.Record, responses map[string]Greeting) bool {
-	voters, left := m.voters(), 0
+func canElect(members []Member, isGone goneFunc) bool {
+	voters := votersOf(members)
+	var located []cluster.Voter
 	for _, s := range voters {
-		if !m.isGone(ctx, cluster.Voter{Server: s.Disk, Place: s.Place}, responses) {
-			left++
+		if s.Place != "" {
+			located = append(located, recordEntry(s))
 		}
 	}
-	if 2*left > len(voters) {
-		return false
+	remaining := 0
+	for _, gone := range isGone.each(located) {
+		if !gone {
+			remaining++
+		}
 	}
-	me, logs := m.describe(), map[string]Server{}
-	for _, g := range responses {
-		logs[g.From.Disk] = g.From
+	return 2*remaining > len(voters)
+}
+
+// majorityRemains reports whether a majority of voters is not known to be gone. Unlike canElect, it counts a voter
+// whose place is unknown.
+func majorityRemains(voters []Member, isGone goneFunc) bool {
+	remaining := 0
+	for _, s := range voters {
+		if !isGone(recordEntry(s)) {
+			remaining++
+		}
+	}
+	return 2*remaining > len(voters)
+}
+
+// newerLogPossible reports whether a voter in record that can return has a newer log than self, or may have one because
+// it did not respond.
+func newerLogPossible(self Server, record cluster.Record, responses map[string]Greeting, isGone goneFunc) bool {
+	responders := map[string]Server{}
+	for _, resp := range responses {
+		responders[resp.From.Disk] = resp.From
 	}
 	for _, v := range slices.Concat(record.Voters...) {
-		s, answered := logs[v.Server]
-		newer := s.LastTerm > me.LastTerm || s.LastTerm == me.LastTerm && s.LastIndex > me.LastIndex
-		if v.Server != me.Disk && !m.isGone(ctx, v, responses) && (!answered || newer) {
-			return false
+		s, ok := responders[v.Server]
+		newer := s.LastTerm > self.LastTerm || s.LastTerm == self.LastTerm && s.LastIndex > self.LastIndex
+		if v.Server != self.Disk && !isGone(v) && (!ok || newer) {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
-// findObstacle says why a server that is not in the cluster of record must not form a new one; "" when no
-// majority of that cluster's voters can ever come back. absent are the places of the voters that
-// the server waits for.
-func (m *Membership) findObstacle(ctx context.Context, record cluster.Record, responses map[string]Greeting) (why string, absent []string) {
-	for addr, g := range responses {
-		if g.Cluster != "" && g.Cluster != record.Cluster && (g.Leads || record.Cluster == "") {
-			return fmt.Sprintf("the node at %s is in cluster %s, which the cluster record does not name: its leader updates the record within seconds, "+
-				"unless the node belongs to another service, which must then use a different secret", addr, g.Cluster), nil
+// findObstacle returns why the server self must not replace the cluster in record with a new one. It returns "" if no
+// majority of any recorded set of voters can ever return, and no unrecorded cluster is in the way. absentPlaces are the
+// places of the voters that the cluster waits for.
+func findObstacle(
+	self string, record cluster.Record, responses map[string]Greeting, isGone goneFunc,
+) (obstacle string, absentPlaces []string) {
+	for addr, resp := range responses {
+		if resp.Cluster != "" && resp.Cluster != record.Cluster && (resp.Leads || record.Cluster == "") {
+			return fmt.Sprintf("the node at %s is in cluster %s, which the cluster record does not name: "+
+				"its leader updates the record within seconds, "+
+				"unless the node belongs to another service, which must then use a different secret", addr, resp.Cluster), nil
 		}
 	}
 	for _, set := range record.Voters {
-		left := 0
-		absent = nil
-		for i, gone := range m.areGone(ctx, set, responses) {
-			if !gone {
-				left++
-			}
-			if !gone && !m.responded(set[i].Server, responses) {
+		running := 0
+		var absent []string
+		for i, gone := range isGone.each(set) {
+			switch {
+			case gone:
+			case responded(set[i].Server, self, responses):
+				running++
+			default:
 				absent = append(absent, set[i].Place)
 			}
 		}
 		switch {
-		case 2*left <= len(set):
-		case 2*(left-len(absent)) > len(set):
+		case 2*running > len(set):
 			return fmt.Sprintf("a majority of the voters of cluster %s is running", record.Cluster), nil
-		default:
-			return fmt.Sprintf("%d of %d voters of cluster %s are missing, at %s", len(absent), len(set), record.Cluster, strings.Join(absent, ", ")), absent
+		case 2*(running+len(absent)) > len(set):
+			return fmt.Sprintf("%d of %d voters of cluster %s are missing, at %s",
+				len(absent), len(set), record.Cluster, strings.Join(absent, ", ")), absent
 		}
 	}
 	return "", nil
 }
 
-// areGone asks for all of these voters at once: a registry may be slow.
-func (m *Membership) areGone(ctx context.Context, voters []cluster.Voter, responses map[string]Greeting) []bool {
-	gone := make([]bool, len(voters))
-	var asked sync.WaitGroup
-	for i, v := range voters {
-		asked.Go(func() { gone[i] = m.isGone(ctx, v, responses) })
-	}
-	asked.Wait()
-	return gone
-}
-
-// isGone reports whether no process will ever have the disk of v again. Nothing is known of
-// one whose place is not.
-func (m *Membership) isGone(ctx context.Context, v cluster.Voter, responses map[string]Greeting) bool {
-	if v.Place == "" {
-		return false
-	}
-	for _, g := range responses {
-		if g.From.Place == v.Place {
-			return g.From.Disk != v.Server
+// findSurvivors returns a reason to wait if a member of the cluster in record knows a majority of voters that can
+// return, and "" otherwise. It protects a cluster whose record was rolled back to voters that are all gone.
+func findSurvivors(record cluster.Record, responses map[string]Greeting, isGone goneFunc) string {
+	for addr, resp := range responses {
+		if resp.Cluster != "" && resp.Cluster == record.Cluster && canElect(resp.Members, isGone) {
+			return fmt.Sprintf("the cluster record lists only lost voters for cluster %s, "+
+				"but the node at %s knows a majority that can return: "+
+				"waiting for it to elect a leader, which repairs the record", record.Cluster, addr)
 		}
 	}
-	if place, err := m.fetchPlace(ctx); err == nil && place == v.Place {
-		return m.Self() != v.Server
-	}
-	gone, err := m.cfg.Cluster.Registry().Gone(ctx, v.Place)
-	m.logRetryable("ask the registry whether a volume is gone", err)
-	return gone && err == nil
+	return ""
 }

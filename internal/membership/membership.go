@@ -3,111 +3,27 @@ package membership
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"math/rand/v2"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/lag"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// Config identifies this node and its cluster.
-type Config struct {
-	Store   *raftstore.Store
-	Listen  string // the address at which this node listens; its host may be a wildcard
-	Dir     string // the data directory, for a registry
-	Cluster cluster.Cluster
-	Voters  int   // wanted; with a registry only
-	Reads   Level // the newest of this build
-	// FirstToken is the lowest token with which a new cluster starts.
-	FirstToken uint64
-	// Date returns the date and time, from which a new cluster takes its first token. Nil for time.Now.
-	Date   func() time.Time
-	Calls  Calls
-	Lag    *lag.Meter // may be nil
-	Logger hclog.Logger
-	// Certified reports whether certificates name the nodes. Then a server keeps the node id under
-	// which it is known: else a member could first rename another one, and then play it. Nil for never.
-	Certified func() bool
-	// Credentials returns the current state of the certificate and the access rules. Nil for neither.
-	Credentials func() Credentials
-	// Join is the address of a member whose cluster this node joins. Cluster is the zero value then. See join.
-	Join string
-}
-
-// Member is a server in the latest Raft configuration.
-type Member struct {
-	Server
-	Voter bool
-}
-
 // Membership tracks the cluster's servers and manages this node's joining, vote and departure. It is safe for
 // concurrent use, except that calls of ResolveCluster and Run must not overlap.
 type Membership struct {
-	cfg       Config
-	log       hclog.Logger
-	ids       identityStore
-	processID uint64 // of this one, see Greeting
-	startedAt time.Time
-	// changing is held while the voters are changed, with their record. Not a lock: others
-	// may take long to answer.
-	changing       chan struct{}
-	wake           chan struct{}     // capacity 1: see hurry
-	news           chan struct{}     // capacity 1: see News
-	pendingLookup  chan lookupResult // gets the answer that Enter or Keep waits for; nil when none is due
-	pendingCluster string            // the cluster that Enter was about to form, for the next call
-	vacantSince    time.Time         // since when Enter has found the record without a cluster that goes on, at every look
-	overloaded     condition         // while this leader is starved and a voter is not; used by Keep only
-	lastAdvice     string            // from the registry; used by Enter and Keep only
-
-	mu                    sync.Mutex
-	addressVerified       bool                    // address is configured, or a listed one that leads to this process
-	location              *cluster.Location       // nil until the registry has reported it
-	startToken            uint64                  // the token with which this process starts the cluster
-	fatalErr              error                   // ends Keep
-	adviceThrottle        time.Time               // when the registry was asked for advice
-	leavingForGood        bool                    // the registry says that this disk does not come back
-	leaderUnreachable     condition               // while this follower cannot reach its leader
-	problems              map[string]string       // by disk, the Problem that a server last reported
-	address               string                  // at which the others reach this node; "" while that is not known
-	place                 string                  // see place
-	listed                []string                // addresses from the registry
-	lookupErr             error                   // why it did not tell them
-	minOwnChange          uint64                  // above the changes of the record at which this process saw it name this cluster
-	nextChange            uint64                  // above the changes of all records that this process has loaded as leader
-	lastRecord            cluster.Record          // as this process last wrote or confirmed it; zero after an error
-	loadThrottle          time.Time               // when the registry was asked for the record, by a node without a leader
-	lookupThrottle        time.Time               // when it was asked for addresses
-	founderAddresses      map[string]string       // by disk, the founder's address at which it answered last
-	doubtful              map[string]bool         // addresses that were silent or leaving in the last round, and have not greeted since
-	leaving               bool                    // this server asks to be without a vote
-	lastHeard             map[string]time.Time    // by disk, when a server last said something
-	lastFullRound         time.Time               // when the last round of greetings began
-	replica               *replica.Replica        // nil until this node is in a cluster
-	reason                string                  // what keeps the node out of a cluster
-	changeDue             bool                    // since the last round of greetings, a server without a vote came or a member was removed
-	leaderSeenAt          time.Time               // when somebody led the cluster last, or this process began
-	recordWriteFailure    condition               // while this server leads and cannot write the record
-	foundersMismatch      condition               // while another member has other settings
-	certificateExpiry     condition               // while the certificate is about to expire, or has
-	warnings              map[string]peerWarnings // by disk, the warnings in a server's last response
-	leaderReportsStandbys bool                    // the last leader that responded reports on the standbys
-	ledClusters           map[string]bool         // whose leader answered the last greetings
-	leaderless            bool                    // see Leaderless; by the last greetings
-	converged             bool                    // this server leads, and there is nothing to change
-	standby               bool                    // a leader said that this server needs no vote
-	committed             map[string]uint64       // by disk, the highest that a server told of itself
-	levelsInUse           formatLevels            // by cluster, as the last greetings told
-	authFailures          map[string]string       // by address, why a node there does not talk to this one
-	callers, hints        map[string]time.Time    // by address: who of this cluster greeted from there, or is said to have
+	cfg        *Config
+	ids        *identityStore
+	local      *localNode
+	roster     *roster
+	wait       *waitStatus
+	discovery  *discovery
+	record     *recordKeeper
+	resolver   *resolver
+	reconciler *reconciler
+	departure  *departure
+	warnings   *warningReporter
 }
 
 // New returns the membership of the node whose data directory is cfg.Store.
@@ -121,181 +37,152 @@ func New(cfg Config) *Membership {
 	if cfg.Cluster.Alone() {
 		cfg.Voters = 1
 	}
-	m := &Membership{
-		cfg: cfg, log: cfg.Logger, ids: identityStore{store: cfg.Store, id: cfg.Store.Identity(), writing: make(chan struct{}, 1)},
-		processID: rand.Uint64(), startedAt: time.Now(), leaderSeenAt: time.Now(), changing: make(chan struct{}, 1), wake: make(chan struct{}, 1),
-		lastHeard: map[string]time.Time{}, committed: map[string]uint64{}, callers: map[string]time.Time{}, hints: map[string]time.Time{},
-		authFailures: map[string]string{}, problems: map[string]string{}, warnings: map[string]peerWarnings{},
-		news: make(chan struct{}, 1), lookupErr: errors.New("the registry has not answered yet"),
+	m := &Membership{cfg: &cfg, ids: newIdentityStore(cfg.Store)}
+	m.local = newLocalNode(m.cfg, m.ids)
+	m.roster = newRoster(m.cfg, m.ids, m.local)
+	m.wait = newWaitStatus(m.cfg)
+	m.discovery = newDiscovery(m.cfg, m.ids, m.local, m.roster, m.wait)
+	m.record = &recordKeeper{
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, wait: m.wait, discovery: m.discovery,
 	}
-	if !isWildcard(cfg.Listen) {
-		m.address, m.addressVerified = cfg.Listen, true
+	m.resolver = &resolver{
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, wait: m.wait, discovery: m.discovery, record: m.record,
+		wakeups: make(chan struct{}, 1),
 	}
+	m.reconciler = &reconciler{
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, discovery: m.discovery, record: m.record,
+		changing: make(chan struct{}, 1), wakeups: make(chan struct{}, 1),
+	}
+	m.departure = &departure{
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, discovery: m.discovery, reconciler: m.reconciler,
+	}
+	m.warnings = &warningReporter{cfg: m.cfg, ids: m.ids, discovery: m.discovery, record: m.record}
 	return m
 }
 
-// Cluster returns the ID of the cluster that this server belongs to, or "" if there is none.
-func (m *Membership) Cluster() string { return m.ids.identity().Cluster }
+// ResolveCluster makes one attempt to find or form the cluster of this data directory, and stores the result. done is
+// false while that depends on other nodes, and WaitReason then explains why. An error is permanent.
+func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
+	return m.resolver.resolveCluster(ctx)
+}
 
-// Origin returns the ID by which clients know the cluster. The replacement of a lost cluster inherits it, which is
-// safe because all grants of the lost cluster have expired before the replacement grants.
-func (m *Membership) Origin() string {
-	id := m.ids.identity()
-	return cmp.Or(id.Origin, lineage(id)[0])
+// Wakeups returns a channel that receives when the next call of ResolveCluster may make progress, so that founders
+// need not wait for their next periodic attempt.
+func (m *Membership) News() <-chan struct{} { return m.resolver.wakeups }
+
+// Leave gives up this server's vote while the process is stopping, to another server if one is available. Otherwise
+// the server keeps the vote for its restart, unless it will not return with its data directory: then the remaining
+// servers must stop counting on it.
+//
+// Leave returns when the vote has moved or has to stay, when ctx ends, or when the members have not changed for
+// leaveTimeout. It waits while they change because the leader moves one vote at a time, and a voter that stops before
+// its turn may take the majority with it.
+func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration) {
+	m.departure.leave(ctx, r, drainTimeout)
+}
+
+// Retire records the end of the cluster if this server was its only voter and leaves permanently. The next cluster
+// then waits only for the leases that are still live, and not at all if there are none. r must be closed, so that it
+// grants nothing more.
+func (m *Membership) Retire(r *replica.Replica) { m.record.retire(r) }
+
+// Remove removes the member with this node ID or server ID from the cluster, after which that node stops. Removing a
+// node that is not a member succeeds.
+func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string) error {
+	return m.reconciler.removeThroughLeader(ctx, r, node)
+}
+
+// RemoveIfLeader is the leader's side of Remove, and returns the same errors as replica.Peers. A node may have had
+// several server IDs. Each call removes one of them and returns errRepeatRemoval, until none is left.
+func (m *Membership) RemoveHere(ctx context.Context, node string) error {
+	return m.reconciler.removeIfLeader(ctx, node)
+}
+
+// RelayRecord is the receiver's side of Calls.Record. It returns only a record that names this cluster, so that a
+// member with a wrong registry setting cannot make the leader neglect the real record.
+func (m *Membership) Record(ctx context.Context, swap *Swap) (cluster.Record, error) {
+	return m.record.relay(ctx, swap)
+}
+
+// Founding returns the parameters with which the first leader starts this server's cluster.
+func (m *Membership) Founding() replica.Founding { return m.record.founding() }
+
+// Covering returns the hook with which a leader records long TTLs, so that a replacement cluster waits for its grants.
+func (m *Membership) Covering() replica.Covering {
+	if !m.cfg.hasRegistry() {
+		return replica.Covering{}
+	}
+	return replica.Covering{Above: minRecordedTTL, Cover: m.record.raiseRecordedTTL}
+}
+
+// RequireFormatLevel returns nil if this server may write or send data of level. That is the case if the cluster
+// already uses the level, or if every member reads it, and then the level is in use from now on. Otherwise the error
+// is a *lease.FullError that names the older members. It is granter.ErrNotExecuted if storing the level fails, or ctx
+// ends first.
+//
+// A member that is down counts with the level that it last reported. A member that this server has never heard of does
+// not count: its address is unknown too, so this server sends it nothing.
+func (m *Membership) Use(ctx context.Context, level Level) error {
+	return m.roster.requireFormatLevel(ctx, level)
 }
 
 // Identity returns the identity of this data directory. The caller must not modify its map.
 func (m *Membership) Identity() raftstore.Identity { return m.ids.identity() }
 
-// describe returns this server's description of itself. Until Raft has started, its address may be wrong and its
-// directory may be a copy, so no peer must mistake it for the real server. It therefore reports incarnation 0, whose
-// address peers never store.
-func (m *Membership) describe() Server {
-	id := m.ids.identity()
-	m.mu.Lock()
-	s := Server{Disk: id.Disk, Node: id.Node, Address: m.address, Incarnation: id.Incarnation, Place: cmp.Or(m.place, id.Place), Leaving: m.leaving, Reads: m.cfg.Reads}
-	if s.Problem = m.ownProblem(); m.location != nil {
-		s.Machine, s.Zone = m.location.Machine, m.location.Zone
-	}
-	r := m.replica
-	m.mu.Unlock()
-	s.Delay = m.cfg.Lag.Delay()
-	s.LastTerm, s.LastIndex = m.cfg.Store.Last()
-	if r != nil {
-		s.Committed = r.Stats().Committed
-	} else {
-		s.Incarnation = 0
-	}
-	return s
-}
-
 // ServerID returns the ID of this server.
-func (m *Membership) Self() string { return m.ids.identity().Disk }
+func (m *Membership) Self() string { return m.ids.serverID() }
 
-// IsStandby reports whether a leader has confirmed that this server needs no vote. The server's own configuration
-// cannot show that, because it may be newer or older than the leader's.
-func (m *Membership) Standby() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.standby
-}
+// Cluster returns the ID of the cluster that this server belongs to, or "" if there is none.
+func (m *Membership) Cluster() string { return m.ids.clusterID() }
 
-// Server returns what is known of the server with this disk. One that nobody has
-// heard of yet is named by its disk.
-func (m *Membership) Server(serverID string) Server {
-	if serverID == m.Self() {
-		return m.describe()
-	}
-	s, ok := m.ids.identity().Servers[serverID]
-	if !ok {
-		return Server{Disk: serverID, Node: serverID}
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s.Committed, s.Problem = m.committed[serverID], m.problems[serverID]
-	return s
-}
-
-// NodeID returns the node ID of another server, or "" if it is unknown.
-func (m *Membership) Node(serverID string) string { return m.ids.identity().Servers[serverID].Node }
-
-func (m *Membership) certified() bool { return m.cfg.Certified != nil && m.cfg.Certified() }
-
-// Address returns the address of a server, and whether it is known.
-func (m *Membership) Address(serverID string) (string, bool) {
-	s := m.Server(serverID)
-	return s.Address, s.Address != ""
-}
+// Origin returns the ID by which clients know the cluster. The replacement of a lost cluster inherits it, which is
+// safe because all grants of the lost cluster have expired before the replacement grants.
+func (m *Membership) Origin() string { return originOf(m.ids.identity()) }
 
 // Members returns the servers of the latest configuration that this node knows.
-func (m *Membership) Members() []Member {
-	var now replica.Members
-	if r := m.currentReplica(); r != nil {
-		now = r.Members()
-	} else {
-		now = replica.Stored(m.cfg.Store, m.ids.identity().Founders)
-	}
-	var all []Member
-	for _, serverID := range now.All() {
-		_, voter := now.Has(serverID)
-		all = append(all, Member{m.Server(serverID), voter})
-	}
-	return all
-}
+func (m *Membership) Members() []Member { return m.roster.members() }
 
-// voters returns the members that have a vote.
-func (m *Membership) voters() []Member {
-	return slices.DeleteFunc(m.Members(), func(s Member) bool { return !s.Voter })
-}
+// Server describes the server with this ID. The node ID of an unknown server is its server ID.
+func (m *Membership) Server(serverID string) Server { return m.roster.server(serverID) }
+
+// NodeID returns the node ID of another server, or "" if it is unknown.
+func (m *Membership) Node(serverID string) string { return m.roster.nodeID(serverID) }
+
+// Address returns the address of a server, and whether it is known.
+func (m *Membership) Address(serverID string) (string, bool) { return m.roster.address(serverID) }
 
 // FindServerID returns the server ID of the member with this node ID. If the node is unknown, it first probes the
 // other members, because this node may have been down when that one joined. It returns the ID of a non-member
 // unchanged, for the leader to reject.
 func (m *Membership) Find(ctx context.Context, node string) string {
-	named := func(s Member) bool { return s.Node == node }
-	members := m.Members()
-	if node != "" && !slices.ContainsFunc(members, named) {
-		for _, g := range m.probe(ctx, m.probeTargets()) {
-			if g.Cluster == m.Cluster() {
-				members = append(members, g.Members...)
-			}
-		}
-	}
-	if i := slices.IndexFunc(members, named); i >= 0 {
-		return members[i].Disk
-	}
-	return node
+	return m.discovery.findServerID(ctx, node)
 }
 
-func (m *Membership) recordLeaderSeen() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.leaderSeenAt = time.Now()
-}
+// SilentFor returns a lower bound on the time since a server last responded, or 0 while it responds. An established
+// leader notices silence at once, and other nodes after their next round of probes.
+func (m *Membership) Silent(serverID string) time.Duration { return m.roster.silentFor(serverID) }
 
-// timeWithoutLeader returns the time since this node last knew a leader, or else since it started.
-func (m *Membership) timeWithoutLeader() time.Duration {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return time.Since(m.leaderSeenAt)
-}
+// SilentMembers returns the server IDs of the members that do not respond.
+func (m *Membership) Missing() []string { return m.roster.silentMembers() }
 
-// currentReplica returns the node's Raft replica, or nil before Run is called.
-func (m *Membership) currentReplica() *replica.Replica {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.replica
-}
+// Problem returns why a server that responds to probes cannot serve its jobs, or "" if no problem is known.
+func (m *Membership) Problem(serverID string) string { return m.roster.problem(serverID) }
+
+// IsStandby reports whether a leader has confirmed that this server needs no vote. The server's own configuration
+// cannot show that, because it may be newer or older than the leader's.
+func (m *Membership) Standby() bool { return m.discovery.isStandby() }
+
+// Leaderless reports whether other members or founders responded in the last round of probes, and none of them
+// serves as leader or follows one.
+func (m *Membership) Leaderless() bool { return m.discovery.isLeaderless() }
 
 // WaitReason explains why the node is not in a cluster yet.
 func (m *Membership) Waiting() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.reason == "" {
-		return "the node is not in a cluster yet"
-	}
-	return m.reason
+	return cmp.Or(m.wait.current(), "the node is not in a cluster yet")
 }
 
-// waitFor remembers what keeps the node out of a cluster, and logs it once.
-func (m *Membership) waitFor(what string) {
-	m.mu.Lock()
-	for _, addr := range slices.Sorted(maps.Keys(m.authFailures)) {
-		if what != "" {
-			what += fmt.Sprintf("; authentication with the node at %s failed: %s", addr, m.authFailures[addr])
-		}
-	}
-	news := m.reason != what && what != ""
-	m.reason = what
-	m.mu.Unlock()
-	if news {
-		m.log.Info("waiting for the cluster", "why", what)
-	}
-}
+// StallReason explains what a member without a serving leader waits for. It returns "" if the reason is unknown.
+func (m *Membership) Stalled() string { return m.wait.current() }
 
-// logRetryable logs err, unless it is nil, for an operation that will be retried.
-func (m *Membership) logRetryable(what string, err error) {
-	if err != nil {
-		m.log.Debug(what, "err", err)
-	}
-}
+// Warnings returns this node's warnings, followed by those of the members that it probes.
+func (m *Membership) Warnings() []cluster.Warning { return m.warnings.all() }

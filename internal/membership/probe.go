@@ -2,71 +2,42 @@ package membership
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/transport/secure"
 )
-
-const (
-	probeTimeout    = time.Second           // of a round of greetings
-	stragglerWait   = 50 * time.Millisecond // for an answer that a round can do without
-	callerRetention = 10 * time.Second      // for which an address is greeted in turn
-	maxCallers      = 64                    // addresses that are: anybody can name some
-	// A round greets so many addresses at once, and then one in each greetGap: a hundred connections
-	// at once would hold up renewals (G8).
-	probeBurst = 16
-	probeGap   = time.Millisecond
-)
-
-// Calls are the membership requests that a node sends to other nodes.
-type Calls interface {
-	// Hello greets whoever answers at address.
-	Hello(ctx context.Context, address string, probe Probe) (Greeting, error)
-	// Remove asks server to take node out of the cluster, if it leads. Errors are those
-	// of replica.Peers.
-	Remove(ctx context.Context, server, node string) error
-	// Record asks server to load the cluster record, or to swap it if swap is not nil.
-	Record(ctx context.Context, server string, swap *Swap) (cluster.Record, error)
-	// Survey returns the servers that answer at address. It tries every IP address of the host
-	// and several new connections, because DNS or a load balancer may hide more than one.
-	Survey(ctx context.Context, address string) []Server
-}
 
 // Probe is a discovery probe.
 type Probe struct {
 	From    Server
-	Cluster string // empty while in none
-	Digest  uint64 // of the sender's members, see digestOf; 0 to receive the list in any case
+	Cluster string // the sender's cluster ID; "" while it has none
+	Digest  uint64 // digestMembers of the sender's members; 0 requests the member list unconditionally
 }
 
 // ProbeResponse is a node's description of itself and its cluster.
 type Greeting struct {
 	From      Server
-	Cluster   string   // empty while in none
-	Addresses []string // of the founders, as configured
-	Founders  []string // disks that formed the cluster
-	Follows   []string // the clusters from which it has its state, the first one first
-	Members   []Member // of the latest configuration that it knows
-	Joins     bool     // it belongs to the cluster, and has never been a member
-	Leads     bool
-	Led       bool // it knows a leader
+	Cluster   string   // the responder's cluster ID; "" while it has none
+	Addresses []string // the founders' addresses, as configured
+	Founders  []string // the IDs of the servers that formed the cluster
+	Follows   []string // the clusters from which this one inherited its state, oldest first
+	Members   []Member // the latest configuration that the responder knows
+	Joins     bool     // the responder has chosen the cluster, but has never been a member
+	Leads     bool     // the responder serves as leader
+	Led       bool     // the responder knows a leader
 	Term      uint64
-	Callers   []string // addresses from which servers greeted lately, and at which the sender does not know them
-	Process   uint64   // random, so that a node knows itself, also by another address
-	Caller    string   // where the greeting came from: a founder's address, or only a host
-	Standby   bool     // the sender leads, and has no vote to give to the member that asked
-	Uses      Level    // the highest that its cluster uses, as far as it knows
+	Callers   []string // source addresses of recent probes that are not the known address of their sender
+	Process   uint64   // random, so that a node recognizes its own response at any address
+	Caller    string   // where the probe came from: a founder's address, or only a host
+	Standby   bool     // the responder leads, and has no vote to give to the member that sent the probe
+	Uses      Level    // the highest format level that the responder knows its cluster to use
 
-	// SameMembers means that the sender's members match Probe.Digest. They are not transmitted, and the
-	// receiver fills Members with its own.
+	// SameMembers means that the responder's members match Probe.Digest. They are not transmitted, and the receiver
+	// fills Members with its own.
 	SameMembers bool
 	Settings    *Settings         // nil from a version that sends none of these four fields
-	Warnings    []cluster.Warning // the sender's own
-	Outages     []Outage          // from a leader only
+	Warnings    []cluster.Warning // the responder's own warnings
+	Outages     []Outage          // sent only by a leader
 }
 
 // HandleProbe responds to another node's probe. It does not trust the probe's content: a forged claim that a member has
@@ -74,126 +45,50 @@ type Greeting struct {
 // HandleProbe therefore probes the sender back before it responds. The members must know of that start, in case the
 // sender's data directory is later rolled back to an older copy (G5).
 func (m *Membership) Greet(probe Probe) Greeting {
-	id, from, cluster, members, settings := m.ids.identity(), probe.From, probe.Cluster, m.Members(), m.settings()
-	g := Greeting{
-		From: m.describe(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders, Follows: id.Follows, Members: members,
-		Joins: id.Cluster != "" && !id.Member, Process: m.processID, Uses: id.Uses, Settings: &settings, Warnings: m.ownWarnings(),
+	id, from, members, settings := m.ids.identity(), probe.From, m.roster.members(), m.cfg.settings()
+	resp := Greeting{
+		From: m.local.describe(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders,
+		Follows: id.Follows, Members: members, Joins: id.Cluster != "" && !id.Member, Process: m.local.processID,
+		Uses: id.Uses, Settings: &settings, Warnings: m.warnings.own(),
 	}
-	if r := m.currentReplica(); r != nil {
-		g.Leads, g.Led, g.Term = r.Serves(), r.Leader() != "", r.Stats().Term
+	if r := m.local.currentReplica(); r != nil {
+		resp.Leads, resp.Led, resp.Term = r.Serves(), r.Leader() != "", r.Stats().Term
 		member, _ := r.Members().Has(from.Disk)
-		g.Standby = g.Leads && member && m.isConverged()
+		resp.Standby = resp.Leads && member && m.reconciler.isConverged()
 	}
 	if id.Cluster == "" {
-		m.noticeFounder(probe)
+		m.resolver.noticeFounder(probe)
 	}
-	if cluster == "" { // a later process of a member may be elsewhere
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		g.Caller = m.founderAddresses[from.Disk]
-		return g
+	if probe.Cluster == "" { // only before the sender is in a cluster: a restarted member may have moved
+		resp.Caller, _ = m.discovery.founderAddress(from.Disk)
+		return resp
 	}
-	if cluster != id.Cluster {
-		return g
+	if probe.Cluster != id.Cluster {
+		return resp
 	}
 	if from.Address != "" && from.Incarnation > id.Servers[from.Disk].Incarnation {
-		m.probeBack(from.Address)
+		m.discovery.probeBack(from.Address)
 	}
 	if probe.Digest == digestMembers(members) {
-		g.Members, g.SameMembers = nil, true
+		resp.Members, resp.SameMembers = nil, true
 	}
 	i := slices.IndexFunc(members, func(s Member) bool { return s.Disk == from.Disk })
-	if g.Leads && i >= 0 && !members[i].Voter {
-		g.Outages = m.outages(members)
+	isMember := i >= 0
+	isStandby := isMember && !members[i].Voter
+	if resp.Leads && isStandby {
+		resp.Outages = m.roster.outages(members)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	g.Callers = recentAddresses(m.callers)
-	if i < 0 || members[i].Address != from.Address {
-		rememberAddress(m.callers, from.Address)
-	} else {
-		delete(m.callers, from.Address) // or all standbys would greet a new one
+	// The address is recorded before the change is requested, so that the resulting round probes the sender.
+	resp.Callers = m.discovery.recordCaller(from, isMember && members[i].Address == from.Address)
+	m.reconciler.noticeProbe(from.Leaving || !isMember, isStandby)
+	if resp.Leads {
+		m.reconciler.wakeIfDue()
 	}
-	if !from.Leaving {
-		delete(m.doubtful, from.Address)
-	}
-	m.changeDue = m.changeDue || from.Leaving || i < 0 || !members[i].Voter && !m.converged
-	if g.Leads {
-		m.wakeIfDue()
-	}
-	return g
-}
-
-// probeBack learns which server of this cluster is at address. The probe names no cluster, because the receiver would
-// otherwise probe back in turn.
-func (m *Membership) probeBack(address string) {
-	ctx, cancel := context.WithTimeout(context.Background(), m.extendTimeout(probeTimeout)/2)
-	defer cancel()
-	if g, err := m.cfg.Calls.Hello(ctx, address, Probe{}); err == nil && g.Cluster == m.Cluster() {
-		m.recordResponse(g.From.Disk)
-		m.learn(selfReport(g, address))
-	}
-}
-
-// recordResponse records that a server has just responded.
-func (m *Membership) recordResponse(serverID string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.lastHeard[serverID] = time.Now()
-}
-
-// Leaderless reports whether other members or founders responded in the last round of probes, and none of them
-// serves as leader or follows one.
-func (m *Membership) Leaderless() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.leaderless
-}
-
-func (m *Membership) isConverged() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.converged
-}
-
-// learn takes over what members say of themselves, and what others say of them.
-func (m *Membership) learn(servers ...serverReport) {
-	members := map[string]bool{}
-	for _, s := range m.Members() {
-		members[s.Disk] = true
-	}
-	if len(members) > 0 { // else this server has still to join
-		servers = slices.DeleteFunc(servers, func(s serverReport) bool { return !members[s.Disk] })
-	}
-	for i, s := range servers {
-		if known := m.Node(s.Disk); known != "" && known != s.Node && m.certified() {
-			servers[i].Node = known
-		}
-	}
-	m.mu.Lock()
-	for _, s := range servers {
-		m.committed[s.Disk] = max(m.committed[s.Disk], s.Committed)
-		if s.firstHand {
-			m.problems[s.Disk] = s.Problem
-		}
-	}
-	m.mu.Unlock()
-	m.logRetryable("store member addresses", m.ids.learn(servers...))
+	return resp
 }
 
 // selfReport returns the description that the sender of resp, which responded at addr, gives of itself.
-func selfReport(g Greeting, addr string) serverReport {
-	g.From.Address = cmp.Or(g.From.Address, addr)
-	return serverReport{Server: g.From, firstHand: true}
-}
-
-// recordAuthResult records whether err, the result of a probe to addr, is an authentication failure.
-func (m *Membership) recordAuthResult(addr string, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if why, ok := errors.AsType[*secure.DeniedError](err); ok {
-		m.authFailures[addr] = why.Reason
-	} else {
-		delete(m.authFailures, addr)
-	}
+func selfReport(resp Greeting, addr string) serverReport {
+	resp.From.Address = cmp.Or(resp.From.Address, addr)
+	return serverReport{Server: resp.From, firstHand: true}
 }

@@ -4,6 +4,18 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+const (
+	probeTimeout  = time.Second           // bounds a round of probes
+	stragglerWait = 50 * time.Millisecond // how long a round waits for a response that it does not need
+
+	// A round sends probeBurst probes at once, and then one per probeGap. Opening a hundred connections at once would
+	// delay renewals (G8).
+	probeBurst = 16
+	probeGap   = time.Millisecond
 )
 
 // enoughFunc reports whether a round has the responses that it needs. pending holds the addresses that have neither
@@ -14,10 +26,10 @@ import (
 type enoughFunc func(responses map[string]Greeting, pending map[string]bool) bool
 
 // untilLeaderOf returns an enoughFunc that needs only the response of a cluster's leader.
-func untilLeaderOf(cluster string) enoughFunc {
+func untilLeaderOf(clusterID string) enoughFunc {
 	return func(responses map[string]Greeting, _ map[string]bool) bool {
-		for _, g := range responses {
-			if g.Leads && g.Cluster == cluster {
+		for _, resp := range responses {
+			if resp.Leads && resp.Cluster == clusterID {
 				return true
 			}
 		}
@@ -37,150 +49,159 @@ func untilExpected(voters []Member, doubtful map[string]bool) enoughFunc {
 	}
 }
 
+// roundSummary holds the conclusions from one round of probes.
+type roundSummary struct {
+	founderAddresses map[string]string // by server ID, the founder's address at which the server responded
+	ledClusters      map[string]bool   // the IDs of the clusters whose leader responded
+	levelsInUse      map[string]Level  // by cluster ID, the highest format level reported
+	doubtful         map[string]bool   // addresses that were silent or leaving, and have sent no probe since
+	leaderless       bool              // see Membership.Leaderless
+}
+
+// summarizeRound evaluates the responses to a round that probed addresses.
+func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]Greeting) roundSummary {
+	summary := roundSummary{
+		founderAddresses: map[string]string{}, ledClusters: map[string]bool{},
+		levelsInUse: map[string]Level{}, doubtful: map[string]bool{},
+	}
+	hasWitness, hasLeader := false, false
+	for addr, resp := range responses {
+		summary.levelsInUse[resp.Cluster] = max(summary.levelsInUse[resp.Cluster], resp.Uses)
+		// New replicas that reach only each other know nothing about the cluster in their record.
+		hasWitness = hasWitness || c.Registry() == nil || resp.Cluster != "" && !resp.Joins
+		// A sole member that knows a leader but does not serve may be waiting for the grants of a lost cluster.
+		hasLeader = hasLeader || resp.Leads || resp.Led && len(resp.Members) > 1
+		if resp.Leads {
+			summary.ledClusters[resp.Cluster] = true
+		}
+		if slices.Contains(c.Founders(), addr) {
+			summary.founderAddresses[resp.From.Disk] = addr
+		}
+	}
+	for _, addr := range addresses {
+		resp, ok := responses[addr]
+		summary.doubtful[addr] = !ok || resp.From.Leaving
+	}
+	summary.leaderless = hasWitness && !hasLeader
+	return summary
+}
+
 // probeAll runs a round: it probes every address at which a node may be, and returns the responses by address.
-func (m *Membership) probeAll(ctx context.Context) map[string]Greeting {
-	return m.probeAllUntil(ctx, nil)
+func (d *discovery) probeAll(ctx context.Context) map[string]Greeting {
+	return d.probeAllUntil(ctx, nil)
 }
 
 // probeAllUntil runs a round that ends stragglerWait after enough holds. If enough is nil, it waits for all addresses.
-func (m *Membership) probeAllUntil(ctx context.Context, enough enoughFunc) map[string]Greeting {
-	m.lookUpReplicas(ctx)
+func (d *discovery) probeAllUntil(ctx context.Context, enough enoughFunc) map[string]Greeting {
+	d.lookUpReplicas(ctx)
 	began := time.Now()
-	skipped := m.skippedStandbys()
-	addresses := m.probeTargetsExcept(skipped)
-	responses, complete := m.probeUntil(ctx, addresses, enough)
-	m.learnFromLeader(skipped, responses)
-	if len(responses) > 0 || m.cfg.Cluster.Registry() != nil {
-		m.guessAddress()
+	skipped := d.skippedStandbys()
+	addresses := d.probeTargetsExcept(skipped)
+	responses, complete := d.probeUntil(ctx, addresses, enough)
+	d.learnFromLeader(skipped, responses)
+	if len(responses) > 0 || d.cfg.hasRegistry() {
+		d.local.guessAddress()
 	}
-	led, reached, used := map[string]bool{}, map[string]string{}, formatLevels{}
-	witness, leader := false, false
-	for addr, g := range responses {
-		used[g.Cluster] = max(used[g.Cluster], g.Uses)
-		// New replicas that reach only each other know nothing about the cluster of their record.
-		witness = witness || m.cfg.Cluster.Registry() == nil || g.Cluster != "" && !g.Joins
-		leader = leader || g.Leads || g.Led && len(g.Members) > 1 // the only member may wait for the grants of a lost cluster
-		if g.Leads {
-			led[g.Cluster] = true
-		}
-		if slices.Contains(m.cfg.Cluster.Founders(), addr) {
-			reached[g.From.Disk] = addr
-		}
-	}
-	doubtful := map[string]bool{}
-	for _, addr := range addresses {
-		g, answered := responses[addr]
-		doubtful[addr] = !answered || g.From.Leaving
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.founderAddresses, m.ledClusters, m.levelsInUse, m.doubtful = reached, led, used, doubtful
-	m.leaderless = witness && !leader
 	if complete {
-		m.lastFullRound = began
+		d.roster.recordFullRound(began)
 	}
+	summary := summarizeRound(d.cfg.Cluster, addresses, responses)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.lastRound = summary
 	return responses
+}
+
+// lookUpReplicas queries the registry, if there is one, for the addresses of the replicas and the location of this
+// node. It waits no longer for the registry than for a peer, and a late result counts in a later round.
+func (d *discovery) lookUpReplicas(ctx context.Context) {
+	if !d.cfg.hasRegistry() {
+		return
+	}
+	if d.pendingLookup == nil {
+		if !d.lookupThrottle.allow() {
+			return
+		}
+		result := make(chan lookupResult, 1)
+		d.pendingLookup = result
+		go func() { result <- d.local.queryRegistry(ctx) }() // ends with ctx
+	}
+	wait := probeTimeout
+	if r := d.local.currentReplica(); r != nil && r.Leader() != "" { // the cluster is known, and votes may have to move
+		wait = stragglerWait
+	}
+	timeout := time.NewTimer(wait)
+	defer timeout.Stop()
+	select {
+	case result := <-d.pendingLookup:
+		d.pendingLookup = nil
+		d.local.recordLookup(result)
+	case <-timeout.C:
+	}
 }
 
 // probe probes addresses, and returns the responses of other processes by address. It learns the members' addresses
 // from responses of the same cluster, and this node's own address from any response.
-func (m *Membership) probe(ctx context.Context, addresses []string) map[string]Greeting {
-	responses, _ := m.probeUntil(ctx, addresses, nil)
+func (d *discovery) probe(ctx context.Context, addresses []string) map[string]Greeting {
+	responses, _ := d.probeUntil(ctx, addresses, nil)
 	return responses
 }
 
 // probeUntil is probe with the early end of probeAllUntil. complete is false if it ended early.
-func (m *Membership) probeUntil(ctx context.Context, addresses []string, enough enoughFunc) (responses map[string]Greeting, complete bool) {
-	ctx, cancel := context.WithTimeout(ctx, m.extendTimeout(probeTimeout))
+func (d *discovery) probeUntil(
+	ctx context.Context, addresses []string, enough enoughFunc,
+) (responses map[string]Greeting, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.extendTimeout(probeTimeout))
 	defer cancel()
-	type response struct {
-		Greeting
+	type probeResult struct {
+		resp Greeting
 		addr string
 		err  error
 	}
-	arrivals, pending := make(chan response), map[string]bool{}
-	probe := Probe{From: m.describe(), Cluster: m.Cluster()}
+	results, pending := make(chan probeResult), map[string]bool{}
+	probe := Probe{From: d.local.describe(), Cluster: d.ids.clusterID()}
 	var members []Member
-	if m.currentReplica() != nil { // until then checkCopy needs Server.Committed, which the digest does not cover
-		members = m.Members()
+	if d.local.currentReplica() != nil { // until then checkCopy needs Server.Committed, which the digest does not cover
+		members = d.roster.members()
 		probe.Digest = digestMembers(members)
 	}
 	for i, addr := range addresses {
 		pending[addr] = true
 		go func() { // the loop below waits for it
 			time.Sleep(time.Duration(i+1-probeBurst) * probeGap)
-			g, err := m.cfg.Calls.Hello(ctx, addr, probe)
-			arrivals <- response{g, addr, err}
+			resp, err := d.cfg.Calls.Hello(ctx, addr, probe)
+			results <- probeResult{resp, addr, err}
 		}()
 	}
 	responses, complete = map[string]Greeting{}, true
 	var grace <-chan time.Time
-	for left := len(addresses); left > 0; {
+	for remaining := len(addresses); remaining > 0; {
 		if grace == nil && enough != nil && enough(responses, pending) {
-			grace = time.After(m.extendTimeout(stragglerWait))
+			grace = time.After(d.cfg.extendTimeout(stragglerWait))
 		}
 		select {
 		case <-grace:
 			complete = false
 			cancel()
-		case r := <-arrivals:
-			left--
-			delete(pending, r.addr)
+		case result := <-results:
+			remaining--
+			delete(pending, result.addr)
 			if complete {
-				m.recordAuthResult(r.addr, r.err)
+				d.wait.recordAuthResult(result.addr, result.err)
 			}
 			switch {
-			case r.err != nil:
-				m.log.Debug("send discovery probe", "addr", r.addr, "err", r.err)
-			case r.Process == m.processID:
-				m.recordOwnAddress(r.addr)
+			case result.err != nil:
+				d.cfg.Logger.Debug("send discovery probe", "addr", result.addr, "err", result.err)
+			case result.resp.Process == d.local.processID:
+				d.local.recordOwnAddress(result.addr)
 			default:
-				if r.SameMembers {
-					r.Members = members
+				if result.resp.SameMembers {
+					result.resp.Members = members
 				}
-				responses[r.addr] = r.Greeting
+				responses[result.addr] = result.resp
 			}
 		}
 	}
-	m.learnFromResponses(probe.Cluster, members, responses)
+	d.learnFromResponses(probe.Cluster, members, responses)
 	return responses, complete
-}
-
-// learnFromResponses records the responses to a probe that named clusterID and the digest of members.
-func (m *Membership) learnFromResponses(cluster string, members []Member, responses map[string]Greeting) {
-	listed := map[string]bool{}
-	for _, s := range members {
-		listed[s.Disk] = true
-	}
-	var known []serverReport
-	for addr, g := range responses {
-		m.recordSeenAddress(addr, g.Caller)
-		if g.Cluster == "" && listed[g.From.Disk] { // a founder that has yet to learn of the cluster
-			m.recordResponse(g.From.Disk)
-		}
-		if g.Cluster != cluster || cluster == "" {
-			continue
-		}
-		m.mu.Lock()
-		m.standby = m.standby || g.Standby
-		m.lastHeard[g.From.Disk] = time.Now()
-		m.warnings[g.From.Disk] = peerWarnings{g.Warnings, time.Now()}
-		if g.Leads {
-			m.leaderReportsStandbys = g.Settings != nil
-		}
-		for _, addr := range g.Callers {
-			rememberAddress(m.hints, addr)
-		}
-		known = append(known, selfReport(g, addr))
-		if !g.SameMembers {
-			for _, s := range g.Members {
-				known = append(known, serverReport{Server: s.Server})
-				if s.Voter && !listed[s.Disk] { // this server's log is behind, and that voter may lead
-					rememberAddress(m.hints, s.Address)
-				}
-			}
-		}
-		m.mu.Unlock()
-	}
-	m.learn(known...)
 }

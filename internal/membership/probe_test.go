@@ -1,46 +1,48 @@
 package membership
 
 import (
-	"context"
-	"fmt"
-	"sync"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/raftlease/raftlease/cluster"
 )
 
-// timedPeers counts greetings by when they are sent.
-type timedPeers struct {
-	fakePeers
-	mu sync.Mutex
-	at map[time.Time]int
+// A probe's content is not trusted: only the response from the claimed address moves a member.
+func TestHandleProbe_ProbesBackBeforeLearningAddress(t *testing.T) {
+	peers := fakePeers{}
+	m := newRestartedVoter(t, threeFounders, peers)
+	moved := Server{Disk: "b", Node: "b", Address: "moved:7400", Incarnation: 2}
+	m.Greet(Probe{From: moved, Cluster: "x"})
+	if got, _ := m.Address("b"); got != "b:7400" {
+		t.Errorf("nothing responds at the new address, but the member is at %q", got)
+	}
+	peers["moved:7400"] = Greeting{From: moved, Cluster: "x"}
+	m.Greet(Probe{From: moved, Cluster: "x"})
+	if got, _ := m.Address("b"); got != "moved:7400" {
+		t.Errorf("the member responds at its new address, but is at %q", got)
+	}
 }
 
-func (t *timedPeers) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.at[time.Now()]++
-	return Greeting{From: Server{Disk: address}}, nil
+func TestHandleProbe_OmitsMembersThatMatchDigest(t *testing.T) {
+	m := newRestartedVoter(t, threeFounders, nil)
+	full := m.Greet(Probe{From: running("b"), Cluster: "x"})
+	short := m.Greet(Probe{From: running("b"), Cluster: "x", Digest: digestMembers(full.Members)})
+	if len(full.Members) != 3 || full.SameMembers || len(short.Members) != 0 || !short.SameMembers {
+		t.Errorf("without a digest: %+v; with one: %+v", full, short)
+	}
 }
 
-// G8: anybody can name addresses. They are not all greeted at once, yet a round reaches as many as there may be.
-func TestProbe_PacesLongRound(t *testing.T) {
-	m, others := newTestMembership(t, cluster.Founders("a:7400"), nil), &timedPeers{at: map[time.Time]int{}}
-	m.cfg.Calls = others
+func TestHandleProbe_RemembersCallersOfOwnClusterBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		addresses := make([]string, maxServers+2*maxCallers)
-		for i := range addresses {
-			addresses[i] = fmt.Sprintf("host%d:7400", i)
+		m := newRestartedVoter(t, threeFounders, nil)
+		m.Greet(Probe{From: running("joiner"), Cluster: "x"})
+		m.Greet(Probe{From: running("foreign"), Cluster: "y"})
+		if got, want := m.discovery.probeTargets(), []string{"b:7400", "c:7400", "joiner:7400"}; !slices.Equal(got, want) {
+			t.Errorf("probes %v, want %v", got, want)
 		}
-		began := time.Now()
-		responses := m.probe(t.Context(), addresses)
-		if took := time.Since(began); len(responses) != len(addresses) || took > probeTimeout/2 {
-			t.Errorf("%d of %d answers after %v", len(responses), len(addresses), took)
-		}
-		if others.at[began] != probeBurst || len(others.at) != 1+len(addresses)-probeBurst {
-			t.Errorf("%d greetings at once, and %d later times", others.at[began], len(others.at)-1)
+		time.Sleep(callerRetention + 1)
+		if got, want := m.discovery.probeTargets(), []string{"b:7400", "c:7400"}; !slices.Equal(got, want) {
+			t.Errorf("later probes %v, want %v", got, want)
 		}
 	})
 }

@@ -13,77 +13,77 @@ const reminderInterval = time.Hour
 // It is not safe for concurrent use.
 type problemLog struct {
 	log                hclog.Logger
-	states             map[string]logState
-	starvationLoggedAt time.Time // when that was last logged
-}
-
-// condition tracks a problem and the time since which it has lasted. The zero value means that there is no problem.
-type condition struct {
-	err   error
-	since time.Time
-}
-
-// observe takes in the latest look; why is nil when all is well.
-func (t *condition) observe(why error) { t.observeSince(why, time.Now()) }
-
-// observeSince is observe for a check that began earlier, and may have waited for a timeout.
-func (t *condition) observeSince(why error, began time.Time) {
-	if why == nil {
-		*t = condition{}
-	} else if t.err = why; t.since.IsZero() {
-		t.since = began
-	}
-}
-
-func (t condition) duration() time.Duration {
-	if t.err == nil {
-		return 0
-	}
-	return time.Since(t.since)
+	states             map[string]logState // by the server ID of a silent member, or by the name of another problem
+	starvationLoggedAt time.Time
 }
 
 // logState records what the log has said about one problem.
 type logState struct {
 	observedAt, began time.Time
-	loggedAt          time.Time // zero when nothing is to be taken back
+	loggedAt          time.Time // zero unless the log currently reports the problem
 }
 
 func newProblemLog(log hclog.Logger) *problemLog {
 	return &problemLog{log: log, states: map[string]logState{}}
 }
 
-// logChanges logs who has become silent since the last call, and who is back.
-func (s *problemLog) logChanges(m *Membership) {
-	s.observe("", m.timeWithoutLeader(), "no leader is known, so no lease is granted or renewed", "a leader is known again")
-	m.mu.Lock()
-	unkept, unequal, unlinked, expiring := m.recordWriteFailure, m.foundersMismatch, m.leaderUnreachable, m.certificateExpiry
-	m.mu.Unlock()
-	s.observe("record", unkept.duration(), "cannot write the cluster record, so the set of voters cannot change", "the cluster record is writable again", "err", unkept.err)
-	s.observe("settings", unequal.duration(), "members have different founders, numbers of voters or access rules: give all nodes the same settings", "all members have the same founders, numbers of voters and access rules", "err", unequal.err)
-	s.observe("certificate", expiring.duration(), "the certificate of this node or of its CA needs renewal", "the certificate was renewed", "err", expiring.err)
-	s.observe("link", unlinked.duration(), "this node cannot reach its leader, so its jobs get no lease: check the network path", "this node can reach its leader again", "err", unlinked.err)
-	for _, other := range m.Members() {
-		if other.Disk != m.Self() {
-			who := []any{"id", other.Node, "addr", other.Address}
-			if other.Place != "" { // by which somebody can say that it is gone
-				who = append(who, "place", other.Place)
-			}
-			s.observe(other.Disk, m.Silent(other.Disk), "member is not responding", "member is responding again", who...)
-		}
+// logProblems passes the state of this node and of the members to l.
+func (m *Membership) logProblems(l *problemLog) {
+	observe := func(name string, c condition, problem, recovery string) {
+		l.observe(name, c.duration(), problem, recovery, "err", c.err)
 	}
+	l.observe("", m.local.timeWithoutLeader(),
+		"no leader is known, so no lease is granted or renewed",
+		"a leader is known again")
+	mismatch, expiry := m.warnings.conditions()
+	observe("record", m.record.writeFailure(),
+		"cannot write the cluster record, so the set of voters cannot change",
+		"the cluster record is writable again")
+	observe("settings", mismatch,
+		"members have different founders, numbers of voters or access rules: give all nodes the same settings",
+		"all members have the same founders, numbers of voters and access rules")
+	observe("certificate", expiry,
+		"the certificate of this node or of its CA needs renewal",
+		"the certificate was renewed")
+	observe("link", m.local.leaderLinkFailure(),
+		"this node cannot reach its leader, so its jobs get no lease: check the network path",
+		"this node can reach its leader again")
+	for _, s := range m.roster.members() {
+		if s.Disk == m.ids.serverID() {
+			continue
+		}
+		fields := []any{"id", s.Node, "addr", s.Address}
+		if s.Place != "" { // an operator needs it to declare the volume gone
+			fields = append(fields, "place", s.Place)
+		}
+		l.observe(s.Disk, m.roster.silentFor(s.Disk), "member is not responding", "member is responding again", fields...)
+	}
+	l.warnOfStarvation(m.cfg.Lag.Delay())
 }
 
-func (s *problemLog) observe(serverID string, length time.Duration, silent, back string, who ...any) {
-	now, last := time.Now(), s.states[serverID]
-	stopped := now.Sub(last.observedAt) > 2*silenceLimit // this process itself: it could hear nobody
-	last.observedAt = now
+// observe records that the problem with this key has lasted for duration, which is 0 if there is no problem. It logs
+// the message problem or recovery when one is due.
+func (l *problemLog) observe(key string, duration time.Duration, problem, recovery string, fields ...any) {
+	now, state := time.Now(), l.states[key]
+	suspended := now.Sub(state.observedAt) > 2*silenceLimit // this process was paused, and could not receive responses
+	state.observedAt = now
 	switch {
-	case length < silenceLimit && !last.loggedAt.IsZero():
-		s.log.Info(back, append(who, "after", now.Sub(last.began).Round(time.Second))...)
-		last.loggedAt = time.Time{}
-	case length >= silenceLimit && !stopped && now.Sub(last.loggedAt) >= reminderInterval:
-		s.log.Warn(silent, append(who, "for", length.Round(time.Second))...)
-		last.began, last.loggedAt = now.Add(-length), now
+	case duration < silenceLimit && !state.loggedAt.IsZero():
+		l.log.Info(recovery, append(fields, "after", now.Sub(state.began).Round(time.Second))...)
+		state.loggedAt = time.Time{}
+	case duration >= silenceLimit && !suspended && now.Sub(state.loggedAt) >= reminderInterval:
+		l.log.Warn(problem, append(fields, "for", duration.Round(time.Second))...)
+		state.began, state.loggedAt = now.Add(-duration), now
 	}
-	s.states[serverID] = last
+	l.states[key] = state
+}
+
+// warnOfStarvation logs, at most once per reminderInterval, that the service leaves this node too little CPU.
+func (l *problemLog) warnOfStarvation(delay time.Duration) {
+	if delay >= starvationDelay && (l.starvationLoggedAt.IsZero() || time.Since(l.starvationLoggedAt) >= reminderInterval) {
+		l.starvationLoggedAt = time.Now()
+		l.log.Warn("CPU starvation: the scheduling delay is high, so timeouts are extended and leases may be lost; "+
+			"run fewer compute-bound goroutines, raise the CPU limit or use a longer TTL",
+			"scheduling_delay", delay.Round(time.Millisecond))
+	}
 }

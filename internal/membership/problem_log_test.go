@@ -11,26 +11,25 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// A silence that lasts is told again every hour. A process that was stopped itself does not
-// take the others for silent.
+// A lasting silence is logged every hour. A process that was paused itself does not report its peers as silent.
 func TestProblemLog_RemindsHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		s, heard := newProblemLog(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true})), time.Now()
-		look := func() {
+		observe := func() {
 			s.observe("disk", time.Since(heard), "member is not responding", "member is responding again", "id", "a")
 		}
 		for range 3 * 60 * 12 {
-			look()
+			observe()
 			time.Sleep(5 * time.Second)
 		}
 		heard = time.Now()
-		look()
-		look()
+		observe()
+		observe()
 		time.Sleep(time.Minute)
-		look()
+		observe()
 		heard = time.Now()
-		look()
+		observe()
 		want := "[WARN]  member is not responding: id=a for=10s\n" +
 			"[WARN]  member is not responding: id=a for=1h0m10s\n" +
 			"[WARN]  member is not responding: id=a for=2h0m10s\n" +
@@ -41,24 +40,17 @@ func TestProblemLog_RemindsHourly(t *testing.T) {
 	})
 }
 
-// G1: silence costs nobody a vote. A server that has none is forgotten after an hour.
-func TestIsAbandoned_OnlyStandbysAfterAnHour(t *testing.T) {
+func TestProblemLog_WarnsOfStarvationHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		m := &Membership{startedAt: began, lastHeard: map[string]time.Time{"b": began}}
-		looks := func(want bool) {
-			t.Helper()
-			m.lastFullRound = time.Now()
-			if got := m.isAbandoned(Member{Server: Server{Disk: "b"}}); got != want {
-				t.Errorf("after %v it stays away: %v, want %v", time.Since(began), got, want)
-			}
-			if m.isAbandoned(Member{Server: Server{Disk: "b"}, Voter: true}) {
-				t.Errorf("after %v of silence a voter is forgotten", time.Since(began))
-			}
+		var log strings.Builder
+		l := newProblemLog(hclog.New(&hclog.LoggerOptions{Output: &log}))
+		l.warnOfStarvation(starvationDelay - 1)
+		for range 90 {
+			time.Sleep(time.Minute)
+			l.warnOfStarvation(starvationDelay)
 		}
-		time.Sleep(absenceLimit - time.Second)
-		looks(false)
-		time.Sleep(time.Second)
-		looks(true)
+		if got := strings.Count(log.String(), "CPU starvation"); got != 2 {
+			t.Errorf("%d warnings in 90 minutes, want 2", got)
+		}
 	})
 }

@@ -4,16 +4,52 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// A node whose raft has not started is not ready for a vote, however short the log is.
-func TestAssessMembers_NodeWithoutRaftIsLagging(t *testing.T) {
-	m := newTestMembership(t, cluster.Alone(), nil)
-	m.ids.id = asFounder(m.ids.id, m.Self(), "b")
-	for incarnation, runs := range map[uint64]bool{0: false, 2: true} {
-		responses := map[string]Greeting{"b:7400": {From: Server{Disk: "b", Incarnation: incarnation}}}
-		if got := m.assessMembers(t.Context(), nil, nil, responses)[1]; got.CaughtUp != runs || got.Lagging == runs {
-			t.Errorf("its raft runs: %t, got %+v", runs, got)
+func TestMayAdmit(t *testing.T) {
+	relay := Server{Incarnation: 1, Reads: raftstore.LevelRecord}
+	for _, c := range []struct {
+		name           string
+		resp           Greeting
+		writable, want bool
+	}{
+		{"a joining server", Greeting{From: running("b"), Cluster: "x", Joins: true}, true, true},
+		{"a removed server", Greeting{From: running("b"), Cluster: "x"}, true, false},
+		{"a server of another cluster", Greeting{From: running("b"), Cluster: "y", Joins: true}, true, false},
+		{"a server without Raft", Greeting{Cluster: "x", Joins: true}, true, false},
+		{"no record, and it cannot relay", Greeting{From: running("b"), Cluster: "x", Joins: true}, false, false},
+		{"no record, but it can relay", Greeting{From: relay, Cluster: "x", Joins: true}, false, true},
+	} {
+		if got := mayAdmit(c.resp, "x", c.writable); got != c.want {
+			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}
 	}
+}
+
+func TestReconciler_WakesRunOnlyIfChangeIsDue(t *testing.T) {
+	m := newTestMembership(t, cluster.Alone(), nil)
+	rc := m.reconciler
+	check := func(after string, want bool) {
+		t.Helper()
+		rc.wakeIfDue()
+		woken := len(rc.wakeups) > 0
+		if woken {
+			<-rc.wakeups
+		}
+		if due := rc.takeChangeDue(); woken != want || due != want {
+			t.Errorf("after %s: woken: %t, due: %t; want %t", after, woken, due, want)
+		}
+	}
+	rc.noticeProbe(false, true)
+	check("a standby's probe", true)
+	check("the change was taken", false)
+	rc.setConverged(true)
+	rc.noticeProbe(false, true)
+	check("a standby's probe to a converged leader", false)
+	rc.noticeProbe(true, false)
+	check("a joining server's probe", true)
+	m.departure.announce(true, false)
+	check("this server began to leave", true)
+	check("another round while it leaves", true)
 }

@@ -13,42 +13,47 @@ import (
 // maxRelays is how many members a leader tries as relays. It bounds the extra load on a registry that is down.
 const maxRelays = 3
 
+// Swap holds the arguments of cluster.Registry.Swap.
+type Swap struct{ From, To cluster.Record }
+
 // swapFunc replaces one particular record by compare-and-swap, as cluster.Registry.Swap does.
 type swapFunc func(ctx context.Context, to cluster.Record) error
+
+// directSwap returns a swapFunc that replaces from through this node's own registry.
+func (k *recordKeeper) directSwap(from cluster.Record) swapFunc {
+	return func(ctx context.Context, to cluster.Record) error {
+		return k.cfg.Cluster.Registry().Swap(ctx, from, to)
+	}
+}
 
 // loadOrRelay reads the record for the leader, and returns a function that replaces it by the same route. If the
 // registry rejects this node, it goes through the newest members instead. After a change of credentials only the new
 // replicas can write the record, and none of them gets a vote, let alone the leadership, before it is written.
-func (m *Membership) loadOrRelay(ctx context.Context) (cluster.Record, swapFunc, error) {
-	registry := m.cfg.Cluster.Registry()
-	record, err := registry.Load(ctx)
+func (k *recordKeeper) loadOrRelay(ctx context.Context) (cluster.Record, swapFunc, error) {
+	record, err := k.cfg.Cluster.Registry().Load(ctx)
 	if err == nil {
-		return record, func(ctx context.Context, to cluster.Record) error { return registry.Swap(ctx, record, to) }, nil
+		return record, k.directSwap(record), nil
 	}
-	relays := slices.DeleteFunc(m.Members(), func(s Member) bool {
-		return s.Disk == m.Self() || s.Reads < raftstore.LevelRecord || m.Silent(s.Disk) > 0
+	relays := slices.DeleteFunc(k.roster.members(), func(s Member) bool {
+		return s.Disk == k.ids.serverID() || s.Reads < raftstore.LevelRecord || k.roster.silentFor(s.Disk) > 0
 	})
 	slices.Reverse(relays)
 	for _, s := range relays[:min(len(relays), maxRelays)] {
-		record, relayErr := m.cfg.Calls.Record(ctx, s.Disk, nil)
+		record, relayErr := k.cfg.Calls.Record(ctx, s.Disk, nil)
 		if relayErr == nil {
 			return record, func(ctx context.Context, to cluster.Record) error {
-				_, err := m.cfg.Calls.Record(ctx, s.Disk, &Swap{From: record, To: to})
+				_, err := k.cfg.Calls.Record(ctx, s.Disk, &Swap{From: record, To: to})
 				return err
 			}, nil
 		}
-		m.logRetryable("read the cluster record through a member", relayErr)
+		k.cfg.logRetryable("read the cluster record through a member", relayErr)
 	}
 	return cluster.Record{}, nil, err
 }
 
-// Swap holds the arguments of cluster.Registry.Swap.
-type Swap struct{ From, To cluster.Record }
-
-// RelayRecord is the receiver's side of Calls.Record. It returns only a record that names this cluster, so that a
-// member with a wrong registry setting cannot make the leader neglect the real record.
-func (m *Membership) Record(ctx context.Context, swap *Swap) (cluster.Record, error) {
-	registry := m.cfg.Cluster.Registry()
+// relay implements Membership.RelayRecord.
+func (k *recordKeeper) relay(ctx context.Context, swap *Swap) (cluster.Record, error) {
+	registry := k.cfg.Cluster.Registry()
 	if registry == nil {
 		return cluster.Record{}, errors.New("this node has no registry")
 	}
@@ -56,7 +61,7 @@ func (m *Membership) Record(ctx context.Context, swap *Swap) (cluster.Record, er
 		return swap.To, registry.Swap(ctx, swap.From, swap.To)
 	}
 	record, err := registry.Load(ctx)
-	if err == nil && record.Cluster != m.Cluster() {
+	if err == nil && record.Cluster != k.ids.clusterID() {
 		err = fmt.Errorf("this node's record names cluster %q", record.Cluster)
 	}
 	return record, err

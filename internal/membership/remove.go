@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/raftlease/raftlease/internal/granter"
@@ -11,34 +12,36 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Remove removes the member with this node ID or server ID from the cluster, after which that node stops. Removing a
-// node that is not a member succeeds.
-func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string) error {
+// errRepeatRemoval reports that one server of a node was removed, and that the caller must repeat the request because
+// the node may have others. It wraps lease.ErrUnknownOutcome, which is what a remote caller receives and retries.
+var errRepeatRemoval = fmt.Errorf("%w: removed one server, and the node may have others", lease.ErrUnknownOutcome)
+
+// removeThroughLeader implements Membership.Remove.
+func (rc *reconciler) removeThroughLeader(ctx context.Context, r *replica.Replica, node string) error {
 	var err error
-	gaveUp := r.AtLeader(ctx, func(ctx context.Context, leader string) (bool, error) {
-		if leader == m.Self() {
-			err = m.RemoveHere(ctx, node)
+	retryErr := r.AtLeader(ctx, func(ctx context.Context, leader string) (bool, error) {
+		if leader == rc.ids.serverID() {
+			err = rc.removeIfLeader(ctx, node)
 		} else {
-			err = m.cfg.Calls.Remove(ctx, leader, node)
+			err = rc.cfg.Calls.Remove(ctx, leader, node)
 		}
 		return err == nil || errors.Is(err, lease.ErrInvalid), err
 	})
-	if gaveUp != nil {
-		return gaveUp
+	if retryErr != nil {
+		return retryErr
 	}
 	return err
 }
 
-// RemoveHere is Remove for the one who leads. Errors are those of replica.Peers. It
-// takes out one server after the other: a node may have had several disks.
-func (m *Membership) RemoveHere(ctx context.Context, node string) error {
-	r := m.currentReplica()
+// removeIfLeader implements Membership.RemoveIfLeader.
+func (rc *reconciler) removeIfLeader(ctx context.Context, node string) error {
+	r := rc.local.currentReplica()
 	if r == nil || !r.Serves() {
 		return granter.ErrNotLeader
 	}
 	select {
-	case m.changing <- struct{}{}:
-		defer func() { <-m.changing }()
+	case rc.changing <- struct{}{}:
+		defer func() { <-rc.changing }()
 	case <-ctx.Done():
 		return granter.ErrNotLeader
 	}
@@ -46,39 +49,36 @@ func (m *Membership) RemoveHere(ctx context.Context, node string) error {
 	if !settled {
 		return granter.ErrNotLeader
 	}
-	// A member is called by its disk until a greeting has told its id.
-	if !slices.ContainsFunc(m.Members(), func(s Member) bool { return s.Node == node || s.Disk == node || s.Node == s.Disk }) {
+	isTarget := func(s Member) bool { return s.Node == node || s.Disk == node }
+	// A member is named by its server ID until a probe reveals its node ID, so it may turn out to be the target.
+	if !slices.ContainsFunc(rc.roster.members(), func(s Member) bool { return isTarget(s) || s.Node == s.Disk }) {
 		return nil
 	}
-	responses := m.probe(ctx, m.probeTargets())
-	if ctx.Err() != nil { // as after a leader change; the missing answers say nothing about the members
+	responses := rc.discovery.probe(ctx, rc.discovery.probeTargets())
+	if ctx.Err() != nil { // for example after a change of leader; missing responses then say nothing about the members
 		return granter.ErrNotLeader
 	}
-	for _, s := range m.Members() {
-		if s.Node != node && s.Disk != node {
-			continue
-		}
-		if s.Voter && len(m.voters()) == 1 {
-			return invalidError("id", node, "a node other than the last voter: stop that node instead")
-		}
-		for _, g := range responses {
-			if g.From.Disk == s.Disk && g.Joins { // it has still to learn that it is a member, and would join again
-				return granter.ErrNotLeader
-			}
-		}
-		out := votes.Step{ID: s.Disk, To: votes.Removed}
-		err := m.checkMajority(m.votersAfter(out), responses)
-		if err == nil {
-			err = m.applyStep(ctx, r, out, basis)
-		}
-		if err != nil {
-			return err
-		}
-		m.mu.Lock()
-		m.changeDue = true // a stand-by may take its vote
-		m.wakeIfDue()
-		m.mu.Unlock()
-		return lease.ErrUnknownOutcome // this one is out: look again
+	members := rc.roster.members()
+	i := slices.IndexFunc(members, isTarget)
+	if i < 0 {
+		return nil
 	}
-	return nil
+	target := members[i]
+	if target.Voter && len(rc.roster.voters()) == 1 {
+		return invalidError("id", node, "a node other than the last voter: stop that node instead")
+	}
+	for _, resp := range responses {
+		if resp.From.Disk == target.Disk && resp.Joins { // it has yet to learn that it is a member, and would join again
+			return granter.ErrNotLeader
+		}
+	}
+	step := votes.Step{ID: target.Disk, To: votes.Removed}
+	if err := checkMajority(rc.votersAfter(step), rc.ids.serverID(), responses); err != nil {
+		return err
+	}
+	if err := rc.applyStep(ctx, r, step, basis); err != nil {
+		return err
+	}
+	rc.requestChange() // a standby may take over the vote
+	return errRepeatRemoval
 }

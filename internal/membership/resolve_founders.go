@@ -2,8 +2,8 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,128 +17,93 @@ import (
 // Two clusters can therefore never form: each would need an empty directory at every address, and a cluster that can
 // elect a leader has its voters at most of them (spec/membership). The founders have to report the same server IDs
 // twice, because only that shows a moment at which all were empty.
-func (m *Membership) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
-	list := m.cfg.Cluster.Founders()
-	responses := m.probeAll(ctx)
-	if err := m.checkCopy(ctx, responses); err != nil {
+func (rs *resolver) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+	founders := rs.cfg.Cluster.Founders()
+	responses := rs.discovery.probeAll(ctx)
+	if err := rs.checkCopy(ctx, responses); err != nil {
 		return id, false, err
 	}
 	dropReplacedClusters(responses)
-	me := m.describe()
-	known, serverIDs := map[string]Server{}, []string{id.Disk}
-	clusters, last, silent := map[string]int{}, Greeting{}, 0
-	var missing []string
-	for _, addr := range list {
-		if addr == me.Address {
-			continue
-		}
-		g, ok := responses[addr]
-		switch {
-		case !ok:
-			missing = append(missing, addr)
-			silent++
-			continue
-		case g.Joins: // it has waited in vain for a member, if nobody else has found one
-			missing = append(missing, fmt.Sprintf("the node at %s to finish joining cluster %s or to abandon it", addr, g.Cluster))
-			continue
-		case g.Cluster != "":
-			// Who is no founder believes a majority: one address may lead to another cluster.
-			clusters[g.Cluster]++
-			if slices.Contains(g.Founders, id.Disk) || 2*clusters[g.Cluster] > len(list) || hasMemberAt(g, me) {
-				return asJoiner(id, g), true, nil
-			}
-			last = g
-			missing = append(missing, fmt.Sprintf("more founders besides the node at %s to be in cluster %s", addr, g.Cluster))
-			continue
-		case !slices.Equal(g.Addresses, list):
-			return id, false, fmt.Errorf("%w: node %q at %q has %s, this node has %s: give all nodes the same list",
-				ErrFounders, g.From.Node, addr, strings.Join(g.Addresses, ","), strings.Join(list, ","))
-		}
-		s := g.From
-		if twin, twice := known[s.Disk]; twice {
-			missing = append(missing, fmt.Sprintf("a different node at %s or at %s, which both reach node %q", twin.Address, addr, s.Node))
-		}
-		s.Address = addr
-		known[s.Disk], serverIDs = s, append(serverIDs, s.Disk)
-	}
-	if len(clusters) == 1 && silent == 0 && sharesMajority(last.Addresses, list) {
-		return asJoiner(id, last), true, nil // none of them knows another cluster
-	}
-	if len(missing) == 0 && me.Address != list[0] {
-		missing = []string{list[0] + " to bootstrap it"}
-	}
-	if len(missing) > 0 {
-		m.waitFor("the cluster forms when all its founders are up, waiting for " + strings.Join(missing, ", "))
+	decision, err := decideFounding(id, rs.local.describe().Address, founders, responses)
+	switch {
+	case err != nil:
+		return id, false, err
+	case len(decision.waitingFor) > 0:
+		rs.wait.set("the cluster forms when all its founders are up, waiting for " + strings.Join(decision.waitingFor, ", "))
 		return id, false, nil
+	case decision.forms && len(founders) > 1 && rs.pendingCluster != decision.identity.Cluster:
+		rs.pendingCluster = decision.identity.Cluster
+		signal(rs.wakeups)
+		return id, false, nil
+	}
+	return decision.identity, true, nil
+}
+
+// foundingDecision is the conclusion of an empty node from one round of probes to the founders.
+type foundingDecision struct {
+	waitingFor []string           // what the node waits for; if there is anything, the other fields are zero
+	identity   raftstore.Identity // the node's identity in the cluster that it joins or forms
+	forms      bool               // the cluster is new
+}
+
+// decideFounding decides whether the empty server id, at ownAddress, joins a cluster, forms one or waits.
+func decideFounding(
+	id raftstore.Identity, ownAddress string, founders []string, responses map[string]Greeting,
+) (foundingDecision, error) {
+	var (
+		waitingFor   []string
+		anySilent    bool
+		lastMember   Greeting              // the last response from a founder that is in a cluster
+		foundersIn   = map[string]int{}    // by cluster ID
+		emptyServers = map[string]Server{} // by server ID
+		serverIDs    = []string{id.Disk}
+	)
+	for _, addr := range founders {
+		resp, ok := responses[addr]
+		switch {
+		case addr == ownAddress:
+		case !ok:
+			waitingFor = append(waitingFor, addr)
+			anySilent = true
+		case resp.Joins: // it abandons that cluster if no founder turns out to be a member, see foundersLost
+			waitingFor = append(waitingFor,
+				fmt.Sprintf("the node at %s to finish joining cluster %s or to abandon it", addr, resp.Cluster))
+		case resp.Cluster != "":
+			// A node that the cluster does not know needs a majority, because one address may lead to another cluster.
+			foundersIn[resp.Cluster]++
+			known := slices.Contains(resp.Founders, id.Disk) || hasMemberAt(resp.Members, ownAddress)
+			if known || 2*foundersIn[resp.Cluster] > len(founders) {
+				return foundingDecision{identity: asJoiner(id, resp)}, nil
+			}
+			lastMember = resp
+			waitingFor = append(waitingFor,
+				fmt.Sprintf("more founders besides the node at %s to be in cluster %s", addr, resp.Cluster))
+		case !slices.Equal(resp.Addresses, founders):
+			return foundingDecision{}, fmt.Errorf("%w: node %q at %q has %s, this node has %s: give all nodes the same list",
+				ErrFounders, resp.From.Node, addr, strings.Join(resp.Addresses, ","), strings.Join(founders, ","))
+		default:
+			s := resp.From
+			if same, seen := emptyServers[s.Disk]; seen {
+				waitingFor = append(waitingFor,
+					fmt.Sprintf("a different node at %s or at %s, which both reach node %q", same.Address, addr, s.Node))
+			}
+			s.Address = addr
+			emptyServers[s.Disk] = s
+			serverIDs = append(serverIDs, s.Disk)
+		}
+	}
+	switch {
+	case len(foundersIn) == 1 && !anySilent && sharesMajority(lastMember.Addresses, founders):
+		// The list has grown, and no founder knows another cluster.
+		return foundingDecision{identity: asJoiner(id, lastMember)}, nil
+	case len(waitingFor) > 0:
+		return foundingDecision{waitingFor: waitingFor}, nil
+	case ownAddress != founders[0]:
+		return foundingDecision{waitingFor: []string{founders[0] + " to bootstrap it"}}, nil
 	}
 	formed := asFounder(id, serverIDs...)
-	formed.Servers = known
-	if again := m.pendingCluster == formed.Cluster; !again && len(list) > 1 {
-		m.pendingCluster = formed.Cluster
-		m.wakeUp()
-		return id, false, nil
-	}
-	return formed, true, nil
-}
-
-// Wakeups returns a channel that receives when the next call of ResolveCluster may make progress, so that founders
-// need not wait for their next periodic attempt.
-func (m *Membership) News() <-chan struct{} { return m.news }
-
-func (m *Membership) wakeUp() {
-	select {
-	case m.news <- struct{}{}:
-	default:
-	}
-}
-
-// noticeFounder triggers another attempt if probe comes from a founder that has just started or has formed the cluster.
-// It is called while this node is in no cluster. It ignores other probes from founders that the last round reached,
-// because two waiting founders would otherwise wake each other continuously.
-func (m *Membership) noticeFounder(probe Probe) {
-	m.mu.Lock()
-	_, reached := m.founderAddresses[probe.From.Disk]
-	m.mu.Unlock()
-	if len(m.cfg.Cluster.Founders()) > 0 && probe.From.Disk != "" && probe.From.Disk != m.Self() && (!reached || probe.Cluster != "") {
-		m.wakeUp()
-	}
-}
-
-// checkSharedAddress rejects a founder's address that leads to several nodes, such as the name of a service. Each of
-// those nodes could find itself there and form a cluster of its own.
-func (m *Membership) checkSharedAddress(ctx context.Context) error {
-	for _, addr := range m.cfg.Cluster.Founders() {
-		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-		servers := m.cfg.Calls.Survey(ctx, addr)
-		cancel()
-		if i := slices.IndexFunc(servers, func(s Server) bool { return s.Disk != servers[0].Disk }); i >= 0 {
-			return fmt.Errorf("%w: the address %q reaches more than one node (%q and %q): give each founder its own address, "+
-				"or use a registry (kube.Cluster or sqlstore.Cluster)", ErrFounders, addr, servers[0].Node, servers[i].Node)
-		}
-	}
-	return nil
-}
-
-// checkFoundersLost gives a disk up that came to join, when nobody at a founder's address has ever
-// been a member: the disks of the cluster were lost, and the founders form another one.
-func (m *Membership) checkFoundersLost(responses map[string]Greeting) error {
-	list, me := m.cfg.Cluster.Founders(), m.describe()
-	if m.ids.identity().Member || len(list) == 0 {
-		return nil
-	}
-	for _, addr := range list {
-		if g, ok := responses[addr]; addr != me.Address && (!ok || g.Cluster != "" && !g.Joins) {
-			return nil
-		}
-	}
-	return m.markForReset(errors.New("the cluster that it was joining is lost: no node at a founder's address is a member"))
-}
-
-// asFounder returns id as a founder of the cluster that these servers form.
-func asFounder(id raftstore.Identity, serverIDs ...string) raftstore.Identity {
-	id.Founders = slices.Sorted(slices.Values(serverIDs))
-	id.Cluster, id.Member = clusterID(id.Founders), true
-	return id
+	formed.Servers = emptyServers
+	return foundingDecision{identity: formed, forms: true}, nil
 }
 
 // sharesMajority reports whether the list of founders before may have been changed into now, which requires that more
@@ -150,20 +115,45 @@ func sharesMajority(before, now []string) bool {
 
 // hasMemberAt reports whether one of members has this address. For the address of an empty node, that member is the
 // node's previous data directory.
-func hasMemberAt(g Greeting, me Server) bool {
-	return slices.ContainsFunc(g.Members, func(s Member) bool { return s.Address == me.Address && me.Address != "" })
+func hasMemberAt(members []Member, address string) bool {
+	return address != "" && slices.ContainsFunc(members, func(s Member) bool { return s.Address == address })
 }
 
-// asJoiner returns id as a server in the cluster of the node that sent resp.
-func asJoiner(id raftstore.Identity, g Greeting) raftstore.Identity {
-	id.Cluster, id.Follows, id.Servers = g.Cluster, g.Follows, map[string]Server{g.From.Disk: g.From}
-	for _, s := range g.Members {
-		if s.Disk != id.Disk && s.Address != "" {
-			id.Servers[s.Disk] = s.Server
+// dropReplacedClusters deletes the responses of leaderless nodes whose cluster is being replaced by a restored one.
+func dropReplacedClusters(responses map[string]Greeting) {
+	var replaced []string
+	for _, resp := range responses {
+		replaced = append(replaced, resp.Follows...)
+	}
+	maps.DeleteFunc(responses, func(_ string, resp Greeting) bool {
+		return !resp.Led && slices.Contains(replaced, resp.Cluster)
+	})
+}
+
+// noticeFounder triggers another attempt if probe comes from a founder that has just started or has formed the cluster.
+// It is called while this node is in no cluster. It ignores other probes from founders that the last round reached,
+// because two waiting founders would otherwise wake each other continuously.
+func (rs *resolver) noticeFounder(probe Probe) {
+	from := probe.From.Disk
+	if len(rs.cfg.Cluster.Founders()) == 0 || from == "" || from == rs.ids.serverID() {
+		return
+	}
+	if _, reached := rs.discovery.founderAddress(from); !reached || probe.Cluster != "" {
+		signal(rs.wakeups)
+	}
+}
+
+// checkSharedAddress rejects a founder's address that leads to several nodes, such as the name of a service. Each of
+// those nodes could find itself there and form a cluster of its own.
+func (rs *resolver) checkSharedAddress(ctx context.Context) error {
+	for _, addr := range rs.cfg.Cluster.Founders() {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		servers := rs.cfg.Calls.Survey(ctx, addr)
+		cancel()
+		if i := slices.IndexFunc(servers, func(s Server) bool { return s.Disk != servers[0].Disk }); i >= 0 {
+			return fmt.Errorf("%w: the address %q reaches more than one node (%q and %q): give each founder its own address, "+
+				"or use a registry (kube.Cluster or sqlstore.Cluster)", ErrFounders, addr, servers[0].Node, servers[i].Node)
 		}
 	}
-	if slices.Contains(g.Founders, id.Disk) {
-		id.Founders, id.Member = g.Founders, true
-	}
-	return id
+	return nil
 }

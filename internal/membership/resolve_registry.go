@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,106 +11,162 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
+// recordRepairTime is longer than a leader needs to rewrite a record that was deleted or rolled back.
+const recordRepairTime = probeInterval + 3*probeTimeout
+
 // resolveFromRegistry joins the cluster that the record names. If there is no record, or that cluster is lost, this
 // server forms a new cluster alone, provided that it wins the compare-and-swap of the record. Silence alone never
 // makes a recorded cluster count as lost.
-func (m *Membership) resolveFromRegistry(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
-	if !m.mayAsk(&m.loadThrottle) {
+func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+	if !rs.loadThrottle.allow() {
 		return id, false, nil
 	}
-	vacant := m.vacantSince
-	m.vacantSince = time.Time{}
-	registry := m.cfg.Cluster.Registry()
-	load, cancel := context.WithTimeout(ctx, stepTimeout)
-	record, err := registry.Load(load)
+	vacantSince := rs.vacantSince
+	rs.vacantSince = time.Time{} // any other outcome of this attempt restarts the wait for silent replicas
+	registry := rs.cfg.Cluster.Registry()
+	loadCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+	record, err := registry.Load(loadCtx)
 	cancel()
 	if err != nil {
-		m.waitFor(fmt.Sprintf("cannot read the cluster record: %v", err))
+		rs.wait.set(fmt.Sprintf("cannot read the cluster record: %v", err))
 		return id, false, nil
 	}
-	responses := m.probeAllUntil(ctx, untilLeaderOf(record.Cluster)) // with a leader, this node can only join
-	ctx, cancel = context.WithTimeout(ctx, registryTimeout)          // it answers, and may be slow
+	responses := rs.discovery.probeAllUntil(ctx, untilLeaderOf(record.Cluster)) // with a leader, this node can only join
+
+	ctx, cancel = context.WithTimeout(ctx, registryTimeout) // the registry is available, but may be slow
 	defer cancel()
-	place, err := m.fetchPlace(ctx)
+	place, err := rs.local.fetchPlace(ctx)
 	if err != nil {
-		m.waitFor(fmt.Sprintf("cannot get this node's volume identity (place) from the registry: %v", err))
+		rs.wait.set(fmt.Sprintf("cannot get this node's volume identity (place) from the registry: %v", err))
 		return id, false, nil
 	}
-	alone := [][]cluster.Voter{{{Server: id.Disk, Place: place}}}
-	last := record.Generation
-	if id.Restored { // from a cluster without a record, perhaps, or the record is lost too
-		last = max(last, id.Generation, generationOf(m.clockToken()))
-	}
-	mine := cluster.Record{
-		Cluster: clusterID([]string{id.Disk}), Generation: max(last+1, generationOf(m.clockToken())), Change: record.Change + 1,
-		Voters: alone, TTL: max(record.TTL, minRecordedTTL, id.Wait), Token: tokenBound(record),
-	}
-	mine.Origin = cmp.Or(record.Origin, lineage(asFounder(id, id.Disk))[0])
-	if err := m.checkCopy(ctx, responses); err != nil {
+	own := newClusterRecord(id, place, record, rs.cfg.clockToken())
+	if err := rs.checkCopy(ctx, responses); err != nil {
 		return id, false, err
 	}
-	wait := max(record.TTL, id.Wait)    // below leastTTL only after Retire
-	if record.Cluster != mine.Cluster { // else the forming was cut short
-		missing, absent := m.findObstacle(ctx, record, responses)
-		for _, g := range responses {
-			if missing != "" && !id.Restored && g.Cluster != "" && g.Cluster == record.Cluster { // else a survivor may still wait for the others
-				id := asJoiner(id, g)
-				id.Generation, id.Origin = record.Generation, record.Origin
-				return id, true, nil
-			}
+	previousTTL := record.TTL
+	if record.Cluster != own.Cluster { // otherwise an earlier attempt wrote the record, and was interrupted
+		obstacle, absentPlaces := findObstacle(id.Disk, record, responses, rs.local.goneChecker(ctx, responses))
+		// Only a cluster that is not lost is joined. A survivor of a lost one may still be waiting for the others.
+		if joined, ok := joinRecordedCluster(id, record, responses); ok && obstacle != "" {
+			return joined, true, nil
 		}
-		if len(absent) > 0 {
-			missing += ": " + m.advice(ctx, absent)
+		if len(absentPlaces) > 0 {
+			obstacle += ": " + rs.wait.advice(ctx, absentPlaces)
 		}
-		if id.Restored && missing != "" {
-			m.waitFor("this restored data directory starts a new cluster only when the previous one is lost (to join the previous one, start with an empty directory): " + missing)
+		if reason := rs.reasonNotToForm(ctx, id, record, obstacle, responses, vacantSince); reason != "" {
+			rs.wait.set(reason)
 			return id, false, nil
 		}
-		for addr, g := range responses {
-			if missing == "" && g.Cluster != "" && g.Cluster == record.Cluster && m.canElect(ctx, g.Members, responses) {
-				missing = fmt.Sprintf("the cluster record lists only lost voters for cluster %s, but the node at %s knows a majority that can return: "+
-					"waiting for it to elect a leader, which repairs the record", record.Cluster, addr)
-			}
+		if err := registry.Swap(ctx, record, own); err != nil {
+			rs.wait.set(fmt.Sprintf("cannot write the cluster record: %v", err))
+			return id, false, nil // if the write took effect, the next attempt finds it
 		}
-		m.mu.Lock()
-		unfound := m.lookupErr
-		m.mu.Unlock()
-		if unfound != nil { // somebody may lead a cluster whose record was deleted a moment ago
-			missing = fmt.Sprintf("%s; cannot look up the other replicas: %v", cmp.Or(missing, "a cluster may already exist"), unfound)
-		}
-		if silent := m.silentReplicas(responses); missing == "" && len(silent) > 0 {
-			if m.vacantSince = cmp.Or(vacant, time.Now()); time.Since(m.vacantSince) < recordRepairTime {
-				missing = "checking for an existing cluster before forming a new one, no response yet from " + strings.Join(silent, ", ")
-			}
-		}
-		if missing != "" {
-			m.waitFor(missing)
-			return id, false, nil
-		}
-		if err := registry.Swap(ctx, record, mine); err != nil {
-			m.waitFor(fmt.Sprintf("cannot write the cluster record: %v", err))
-			return id, false, nil // it may have been: then the next look finds it
-		}
-		record = mine
+		record = own
 	}
+	silent, _ := rs.local.silentReplicas(responses)
+	return asRecordedFounder(id, record, previousTTL, len(silent) > 0), true, nil
+}
+
+// reasonNotToForm gathers the formationFacts, and returns why this server must not form a cluster yet, or "". It
+// continues the wait for silent replicas that began at vacantSince, if that is not zero.
+func (rs *resolver) reasonNotToForm(
+	ctx context.Context, id raftstore.Identity, record cluster.Record, obstacle string,
+	responses map[string]Greeting, vacantSince time.Time,
+) string {
+	facts := formationFacts{restored: id.Restored, obstacle: obstacle}
+	if obstacle == "" {
+		facts.survivors = findSurvivors(record, responses, rs.local.goneChecker(ctx, responses))
+	}
+	facts.silent, facts.lookupErr = rs.local.silentReplicas(responses)
+	vacantSince = cmp.Or(vacantSince, time.Now())
+	facts.vacantFor = time.Since(vacantSince)
+	reason, vacant := facts.decide()
+	if vacant {
+		rs.vacantSince = vacantSince
+	}
+	return reason
+}
+
+// formationFacts are the inputs to the decision whether a server may write the record of a new cluster.
+type formationFacts struct {
+	restored  bool          // the server holds a restored state
+	obstacle  string        // from findObstacle
+	survivors string        // from findSurvivors
+	lookupErr error         // why the registry did not list the replicas
+	silent    []string      // the listed addresses that did not respond
+	vacantFor time.Duration // how long silent replicas have been the only reason to wait
+}
+
+// decide returns why the server must wait, or "" if it may form a cluster. vacant means that only silent replicas
+// suggest an existing cluster.
+func (f formationFacts) decide() (reason string, vacant bool) {
+	reason = cmp.Or(f.obstacle, f.survivors)
+	switch {
+	case f.restored && f.obstacle != "":
+		return "this restored data directory starts a new cluster only when the previous one is lost " +
+			"(to join the previous one, start with an empty directory): " + f.obstacle, false
+	case f.lookupErr != nil: // an unlisted replica may lead a cluster whose record was just deleted
+		reason = cmp.Or(reason, "a cluster may already exist")
+		return fmt.Sprintf("%s; cannot look up the other replicas: %v", reason, f.lookupErr), false
+	case reason != "" || len(f.silent) == 0:
+		return reason, false
+	case f.vacantFor < recordRepairTime:
+		return "checking for an existing cluster before forming a new one, no response yet from " +
+			strings.Join(f.silent, ", "), true
+	}
+	return "", true
+}
+
+// newClusterRecord returns the record with which the server id at place replaces previous to form a cluster alone.
+func newClusterRecord(id raftstore.Identity, place string, previous cluster.Record, clockToken uint64) cluster.Record {
+	lastGeneration := previous.Generation
+	if id.Restored { // the state may come from a cluster without a record, or its record may be lost too
+		lastGeneration = max(lastGeneration, id.Generation, generationOf(clockToken))
+	}
+	founder := asFounder(id, id.Disk)
+	return cluster.Record{
+		Cluster:    founder.Cluster,
+		Origin:     cmp.Or(previous.Origin, lineage(founder)[0]),
+		Generation: max(lastGeneration+1, generationOf(clockToken)),
+		Change:     previous.Change + 1,
+		Voters:     [][]cluster.Voter{{{Server: id.Disk, Place: place}}},
+		TTL:        max(previous.TTL, minRecordedTTL, id.Wait),
+		Token:      tokenBound(previous),
+	}
+}
+
+// joinRecordedCluster returns id as a server in the cluster of record, if a node of that cluster responded. A restored
+// server never joins, because it holds the state for a new cluster.
+func joinRecordedCluster(
+	id raftstore.Identity, record cluster.Record, responses map[string]Greeting,
+) (raftstore.Identity, bool) {
+	if id.Restored || record.Cluster == "" {
+		return id, false
+	}
+	for _, resp := range responses {
+		if resp.Cluster == record.Cluster {
+			id = asJoiner(id, resp)
+			id.Generation, id.Origin = record.Generation, record.Origin
+			return id, true
+		}
+	}
+	return id, false
+}
+
+// asRecordedFounder returns id as the only founder of the cluster in record, with the time that the cluster must wait
+// before it grants. previousTTL is the TTL in the record that the server loaded, which is below minRecordedTTL only
+// after Retire. anySilent means that a replica which the registry lists did not respond.
+func asRecordedFounder(
+	id raftstore.Identity, record cluster.Record, previousTTL time.Duration, anySilent bool,
+) raftstore.Identity {
 	id = asFounder(id, id.Disk)
 	id.Generation, id.Origin, id.Token = record.Generation, record.Origin, record.Token
 	switch {
-	case len(m.silentReplicas(responses)) > 0: // silent replicas may have had a cluster whose record was lost or rolled back
+	case anySilent: // silent replicas may have had a cluster whose record was lost or rolled back
 		id.Wait = record.TTL
-	case record.Origin != record.Cluster: // a cluster came before; the generation does not show that, as it also rises with the date
-		id.Wait = wait
+	case record.Origin != record.Cluster: // there was a predecessor; the generation also rises with time, so cannot show it
+		id.Wait = max(previousTTL, id.Wait)
 	}
-	return id, true, nil
-}
-
-// silentReplicas returns the addresses that the registry lists and at which no node responded. err is the error of the
-// last lookup, after which the list may be incomplete.
-func (m *Membership) silentReplicas(responses map[string]Greeting) []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(m.listed), func(addr string) bool {
-		_, heard := responses[addr]
-		return heard || addr == m.address
-	})
+	return id
 }

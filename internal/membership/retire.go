@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/internal/replica"
 )
@@ -12,69 +13,69 @@ import (
 // retireTimeout bounds the last write of the record, which only shortens the next cluster's wait.
 const retireTimeout = 3 * time.Second
 
-// Retire records the end of the cluster if this server was its only voter and leaves for good. The
-// next cluster then waits only for the leases that are still live, and not at all without one.
-// r must be closed, so that nothing more is granted.
+// retire implements Membership.Retire.
 //
-// Registry.Leaving may be wrong about the disk. So the disk first notes that the record was lowered,
-// and a process that starts with it raises the record again before it takes part (see reopen).
-func (m *Membership) Retire(r *replica.Replica) {
-	m.mu.Lock()
-	final := m.leavingForGood
-	m.mu.Unlock()
-	if !final || !m.allSupport(raftstore.LevelRecord) {
+// Registry.Leaving may be wrong, and the data directory may return. So the server first stores that it lowered the
+// recorded TTL, and a process that starts with the directory raises it again before it starts Raft (undoRetirement).
+func (k *recordKeeper) retire(r *replica.Replica) {
+	if !k.local.isLeavingForGood() || !k.roster.allSupport(raftstore.LevelRecord) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), retireTimeout)
 	defer cancel()
-	m.logRetryable("record the end of the cluster", m.recordRetirement(ctx, r))
+	k.cfg.logRetryable("record the end of the cluster", k.recordRetirement(ctx, r))
 }
 
-func (m *Membership) recordRetirement(ctx context.Context, r *replica.Replica) error {
-	longest, next, current := r.Remains()
-	registry := m.cfg.Cluster.Registry()
+// recordRetirement lowers the recorded TTL and token to their final values if this server is the only voter.
+func (k *recordKeeper) recordRetirement(ctx context.Context, r *replica.Replica) error {
+	longestTTL, nextToken, upToDate := r.Remains()
+	registry := k.cfg.Cluster.Registry()
 	record, err := registry.Load(ctx)
-	// The record names every server that can win an election, also during a change of the voters.
-	// It may have been set back, so this server's log has to agree.
-	sole := len(record.Voters) == 1 && len(record.Voters[0]) == 1 && record.Voters[0][0].Server == m.Self()
-	if err != nil || !current || record.Cluster != m.Cluster() || !sole || len(m.voters()) != 1 {
+	if err != nil {
 		return err
 	}
-	err = m.ids.update(func(id *raftstore.Identity) bool {
+	// The record names every server that can win an election, even during a change of the voters. It may have been
+	// rolled back, so this server's log has to agree.
+	if !upToDate || !namesOnlyVoter(record, k.ids.identity()) || len(k.roster.voters()) != 1 {
+		return nil
+	}
+	err = k.ids.update(func(id *raftstore.Identity) bool {
 		id.Retired = max(record.TTL, minRecordedTTL)
 		return true
 	})
 	if err != nil {
 		return err
 	}
-	last := record
-	last.TTL, last.Token, last.Change = longest, next, record.Change+1
-	return registry.Swap(ctx, record, last)
+	final := record
+	final.TTL, final.Token, final.Change = longestTTL, nextToken, record.Change+1
+	return registry.Swap(ctx, record, final)
+}
+
+// namesOnlyVoter reports whether record names the cluster of id, with that server as its only voter.
+func namesOnlyVoter(record cluster.Record, id raftstore.Identity) bool {
+	return record.Cluster == id.Cluster && len(record.Voters) == 1 && len(record.Voters[0]) == 1 &&
+		record.Voters[0][0].Server == id.Disk
 }
 
 // undoRetirement raises the recorded TTL and token again for a retired data directory that has returned. It reports
 // whether the server may start Raft.
-func (m *Membership) undoRetirement(ctx context.Context) (bool, error) {
-	id, registry := m.ids.identity(), m.cfg.Cluster.Registry()
-	if id.Retired == 0 || registry == nil {
-		return true, nil
-	}
-	if !m.mayAsk(&m.loadThrottle) {
-		return false, nil
-	}
+func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
+	id, registry := k.ids.identity(), k.cfg.Cluster.Registry()
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	record, err := registry.Load(ctx)
 	if err == nil && record.Cluster == id.Cluster {
-		open := record
-		open.TTL, open.Token, open.Change = max(record.TTL, id.Retired), m.reserveTokens(0, tokenBound(record)), record.Change+1
-		err = registry.Swap(ctx, record, open)
+		reopened := record
+		reopened.TTL = max(record.TTL, id.Retired)
+		reopened.Token = reserveTokens(0, tokenBound(record), k.cfg.clockToken())
+		reopened.Change++
+		err = registry.Swap(ctx, record, reopened)
 	}
 	if err != nil {
-		m.waitFor(fmt.Sprintf("the cluster record marks this cluster as stopped and cannot be updated: %v", err))
+		k.wait.set(fmt.Sprintf("the cluster record marks this cluster as stopped and cannot be updated: %v", err))
 		return false, nil
 	}
-	return true, m.ids.update(func(id *raftstore.Identity) bool {
+	return true, k.ids.update(func(id *raftstore.Identity) bool {
 		id.Retired = 0
 		return true
 	})

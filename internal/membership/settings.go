@@ -12,50 +12,55 @@ import (
 
 // Settings is the configuration that must be the same on all members, besides the founders.
 type Settings struct {
-	Voters int    // 0 without a registry
-	Rules  string // see Credentials
+	Voters int    // the maximum number of voters; 0 without a registry
+	Rules  string // see Credentials.Rules
 }
 
-func (m *Membership) settings() Settings {
-	s := Settings{Rules: m.cfg.Credentials().Rules}
-	if m.cfg.Cluster.Registry() != nil {
-		s.Voters = m.cfg.Voters
+func (c *Config) settings() Settings {
+	s := Settings{Rules: c.Credentials().Rules}
+	if c.hasRegistry() {
+		s.Voters = c.Voters
 	}
 	return s
 }
 
-// ownConfig returns the fields of this node's own greeting that policyOf and difference read.
-func (m *Membership) ownConfig() Greeting {
-	settings := m.settings()
-	return Greeting{From: m.describe(), Addresses: m.cfg.Cluster.Founders(), Settings: &settings}
+// asResponse returns the fields of this node's own probe response that policyOf and compareSettings read.
+func (c *Config) asResponse(self Server) Greeting {
+	settings := c.settings()
+	return Greeting{From: self, Addresses: c.Cluster.Founders(), Settings: &settings}
+}
+
+// ownPolicy returns how this node is configured to choose the voters.
+func (c *Config) ownPolicy(self Server) votes.Policy {
+	policy := policyOf(c.asResponse(self))
+	if c.Cluster.Alone() {
+		policy.Voters = 1
+	}
+	return policy
 }
 
 // policyOf returns how the sender of resp is configured to choose the voters.
-func policyOf(g Greeting) votes.Policy {
+func policyOf(resp Greeting) votes.Policy {
 	switch {
-	case len(g.Addresses) > 0:
-		return votes.Policy{Founders: g.Addresses}
-	case g.Settings != nil:
-		return votes.Policy{Registry: g.Settings.Voters > 0, Voters: g.Settings.Voters}
+	case len(resp.Addresses) > 0:
+		return votes.Policy{Founders: resp.Addresses}
+	case resp.Settings != nil:
+		return votes.Policy{Registry: resp.Settings.Voters > 0, Voters: resp.Settings.Voters}
 	}
-	return votes.Policy{Registry: g.From.Place != ""}
+	return votes.Policy{Registry: resp.From.Place != ""}
 }
 
 // votePolicy returns the policy that a leader configured with own has to follow, or false if it must not change the
 // voters.
-func (m *Membership) votePolicy(responses map[string]Greeting) (votes.Policy, bool) {
-	own, voters := policyOf(m.ownConfig()), m.voters()
-	if m.cfg.Cluster.Alone() {
-		own.Voters = 1
-	}
-	byDisk := map[string]Greeting{}
-	for _, g := range responses {
-		byDisk[g.From.Disk] = g
+func votePolicy(own votes.Policy, voters []Member, responses map[string]Greeting) (votes.Policy, bool) {
+	byServerID := map[string]Greeting{}
+	for _, resp := range responses {
+		byServerID[resp.From.Disk] = resp
 	}
 	var others []votes.Policy
 	for _, s := range voters {
-		if g, answered := byDisk[s.Disk]; answered {
-			others = append(others, policyOf(g))
+		if resp, ok := byServerID[s.Disk]; ok {
+			others = append(others, policyOf(resp))
 		}
 	}
 	return votes.Agreed(own, others, len(voters))
@@ -63,11 +68,10 @@ func (m *Membership) votePolicy(responses map[string]Greeting) (votes.Policy, bo
 
 // findMismatch describes the first node of the cluster whose settings differ from own. A rolling change of the
 // configuration causes a temporary mismatch.
-func (m *Membership) findMismatch(responses map[string]Greeting) error {
-	own := m.ownConfig()
+func findMismatch(own Greeting, clusterID string, responses map[string]Greeting) error {
 	for _, addr := range slices.Sorted(maps.Keys(responses)) {
-		if g := responses[addr]; g.Cluster == m.Cluster() {
-			if err := compareSettings(own, g); err != nil {
+		if resp := responses[addr]; resp.Cluster == clusterID {
+			if err := compareSettings(own, resp); err != nil {
 				return err
 			}
 		}
@@ -77,18 +81,19 @@ func (m *Membership) findMismatch(responses map[string]Greeting) error {
 
 // compareSettings describes the first setting in which two nodes differ. It returns nil if there is none.
 func compareSettings(a, b Greeting) error {
-	differ := func(what string, ofA, ofB any) error {
-		return fmt.Errorf("node %q has %s %v, but node %q has %v", b.From.Node, what, ofB, a.From.Node, ofA)
+	mismatch := func(setting string, ofA, ofB any) error {
+		return fmt.Errorf("node %q has %s %v, but node %q has %v", b.From.Node, setting, ofB, a.From.Node, ofA)
 	}
+	orNone := func(values ...string) string { return cmp.Or(strings.Join(values, ","), "none") }
 	switch {
 	case !slices.Equal(a.Addresses, b.Addresses):
-		return differ("the founders", cmp.Or(strings.Join(a.Addresses, ","), "none"), cmp.Or(strings.Join(b.Addresses, ","), "none"))
+		return mismatch("the founders", orNone(a.Addresses...), orNone(b.Addresses...))
 	case a.Settings == nil || b.Settings == nil:
 		return nil
 	case a.Settings.Voters != b.Settings.Voters:
-		return differ("the voter limit", a.Settings.Voters, b.Settings.Voters)
+		return mismatch("the voter limit", a.Settings.Voters, b.Settings.Voters)
 	case a.Settings.Rules != b.Settings.Rules:
-		return differ("the access rules", cmp.Or(a.Settings.Rules, "none"), cmp.Or(b.Settings.Rules, "none"))
+		return mismatch("the access rules", orNone(a.Settings.Rules), orNone(b.Settings.Rules))
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 
 // Two rules keep the traffic of an idle cluster linear in its size, and that of a standby constant:
 //
-//   - A standby greets only the voters, and takes the leader's word about the other standbys. Voters greet
-//     everybody, so whoever can become the leader, or is asked about a copied disk, knows at first hand.
+//   - A standby probes only the voters, and relies on the leader's report about the other standbys. Voters probe all
+//     members, so every server that can become the leader, or is consulted about a copied directory, knows first-hand.
 //   - A response lists the members only if they differ from the requester's.
 
 // Outage describes a member that is not healthy, as the leader sees it.
@@ -47,36 +47,36 @@ func otherStandbys(members []Member, self string) []Member {
 	if !slices.ContainsFunc(members, func(s Member) bool { return s.Disk == self && !s.Voter }) {
 		return nil
 	}
-	ofVoter := map[string]bool{}
+	hasVoter := map[string]bool{}
 	for _, s := range members {
-		ofVoter[s.Address] = ofVoter[s.Address] || s.Voter
+		hasVoter[s.Address] = hasVoter[s.Address] || s.Voter
 	}
 	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool {
-		return s.Voter || s.Disk == self || s.Address != "" && ofVoter[s.Address]
+		return s.Voter || s.Disk == self || s.Address != "" && hasVoter[s.Address]
 	})
 }
 
 // skippedStandbys returns the members that the next round does not probe. There are none under a leader whose version
 // does not report on standbys. There are also none once an election should have finished: a standby may then be a voter
 // that this server does not know of, or may know that the cluster is lost.
-func (m *Membership) skippedStandbys() []Member {
-	r := m.currentReplica()
-	m.mu.Lock()
-	summarized := m.leaderReportsStandbys
-	m.mu.Unlock()
-	if r == nil || !summarized || r.Leader() == "" && m.timeWithoutLeader() >= electionTime {
+func (d *discovery) skippedStandbys() []Member {
+	r := d.local.currentReplica()
+	d.mu.Lock()
+	reported := d.leaderReportsStandbys
+	d.mu.Unlock()
+	if r == nil || !reported || r.Leader() == "" && d.local.timeWithoutLeader() >= electionTime {
 		return nil
 	}
-	return otherStandbys(m.Members(), m.Self())
+	return otherStandbys(d.roster.members(), d.ids.serverID())
 }
 
 // outages returns the standbys among members that are silent or have a problem.
-func (m *Membership) outages(members []Member) (all []Outage) {
+func (ro *roster) outages(members []Member) (all []Outage) {
 	for _, s := range members {
-		if s.Voter { // the standby greets it
+		if s.Voter { // standbys probe the voters themselves
 			continue
 		}
-		if o := (Outage{s.Disk, m.Silent(s.Disk), m.Problem(s.Disk)}); o.Silent > 0 || o.Problem != "" {
+		if o := (Outage{s.Disk, ro.silentFor(s.Disk), ro.problem(s.Disk)}); o.Silent > 0 || o.Problem != "" {
 			all = append(all, o)
 		}
 	}
@@ -84,41 +84,25 @@ func (m *Membership) outages(members []Member) (all []Outage) {
 }
 
 // learnFromLeader treats the leader's report about the skipped standbys as their own responses.
-func (m *Membership) learnFromLeader(skipped []Member, responses map[string]Greeting) {
+func (d *discovery) learnFromLeader(skipped []Member, responses map[string]Greeting) {
 	if len(skipped) == 0 {
 		return
 	}
 	var leader Greeting
-	for _, g := range responses {
-		if g.Leads && g.Cluster == m.Cluster() && g.Settings != nil && g.Term >= leader.Term {
-			leader = g
+	for _, resp := range responses {
+		if resp.Leads && resp.Cluster == d.ids.clusterID() && resp.Settings != nil && resp.Term >= leader.Term {
+			leader = resp
 		}
 	}
-	outages, unasked := map[string]Outage{}, map[string]bool{}
-	for _, o := range leader.Outages {
-		outages[o.Disk] = o
-	}
-	for _, s := range skipped {
-		unasked[s.Disk] = !m.responded(s.Disk, responses)
-	}
+	unprobed := unresponsive(skipped, d.ids.serverID(), responses)
 	if !leader.SameMembers {
 		var reports []serverReport
 		for _, s := range leader.Members {
-			if unasked[s.Disk] {
+			if hasMember(unprobed, s.Disk) {
 				reports = append(reports, serverReport{Server: s.Server, firstHand: true})
 			}
 		}
-		m.learn(reports...)
+		d.roster.learn(reports...)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, s := range skipped {
-		switch {
-		case !unasked[s.Disk]:
-		case leader.Leads:
-			m.lastHeard[s.Disk], m.problems[s.Disk] = time.Now().Add(-outages[s.Disk].Silent), outages[s.Disk].Problem
-		case !m.lastHeard[s.Disk].Before(m.lastFullRound):
-			m.lastHeard[s.Disk] = time.Now()
-		}
-	}
+	d.roster.recordUnprobed(unprobed, leader)
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -86,8 +85,7 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 	standIn := sha256.Sum256([]byte(node))
 	self := cluster.Replica{Node: node, Server: hex.EncodeToString(standIn[:8]), Dir: cfg.Dir, Address: cfg.Listen}
 	if isWildcard(self.Address) {
-		_, port, _ := net.SplitHostPort(self.Address)
-		self.Address = net.JoinHostPort(defaultRouteHost(), port)
+		self.Address = cfg.withPort(defaultRouteHost())
 	}
 	addresses, err = registry.Find(ctx, self)
 	if err != nil && len(addresses) == 0 {

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -11,17 +10,16 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// Tokens rise across the loss of a cluster (G2) for two independent reasons.
+// Tokens increase across the loss of a cluster (G2) for two independent reasons.
 //
-// The clock: a cluster starts at the time of day in units of tokenTick, which is faster than any
-// cluster grants. So tokens stay behind the clock, and the next cluster starts above them.
+// The clock: a cluster starts at the wall-clock time in units of tokenTick, which advances faster than any cluster
+// grants. So tokens stay behind the clock, and the next cluster starts above them.
 //
-// The record: the leader keeps Record.Token above the counter by a margin, and the next cluster
-// starts at no less. This holds whatever the clock says, unless the margin was used up while the
-// registry was unavailable.
+// The record: the leader keeps Record.Token above the counter by a margin, and the next cluster starts at no less.
+// This holds whatever the clock says, unless the margin was used up while the registry was unavailable.
 //
-// The second must not defeat the first. The margin is what the clock gains in leastTTL, and the
-// next cluster waits at least that long, so a correct clock has passed Record.Token by then.
+// The second must not defeat the first. The margin is what the clock gains in minRecordedTTL, and the next cluster
+// waits at least that long, so a correct clock has passed Record.Token by then.
 
 var tokenEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -29,8 +27,8 @@ const (
 	tokenTick   = 10 * time.Microsecond
 	tokenMargin = uint64(minRecordedTTL / tokenTick)
 
-	// Tokens that are more than farAhead above the clock have only the record to protect them.
-	// They get a margin that lasts through 12 hours at the highest possible rate.
+	// Only the record protects tokens that are more than farAheadOfClock above the clock. They get wideMargin, which
+	// lasts 12 hours at the highest possible rate of grants.
 	farAheadOfClock = uint64(24 * time.Hour / tokenTick)
 	wideMargin      = 1 << 32
 
@@ -39,15 +37,15 @@ const (
 )
 
 // clockToken returns the wall-clock time as a token.
-func (m *Membership) clockToken() uint64 {
-	return uint64(max(0, m.cfg.Date().Sub(tokenEpoch)/tokenTick)) + 1
+func (c *Config) clockToken() uint64 {
+	return uint64(max(0, c.Date().Sub(tokenEpoch)/tokenTick)) + 1
 }
 
 // generationOf returns the generation whose range contains token.
 func generationOf(token uint64) uint64 { return token>>generationBits + 1 }
 
 // firstTokenAfter returns the first token above the range of a generation.
-func firstTokenAfter(g uint64) uint64 { return g<<generationBits + 1 }
+func firstTokenAfter(generation uint64) uint64 { return generation<<generationBits + 1 }
 
 // tokenBound returns a token above all that the cluster of record has granted. Members of earlier releases write no
 // Token, and raise Generation along with the counter instead.
@@ -60,9 +58,9 @@ func tokenBound(record cluster.Record) uint64 {
 
 // reserveTokens returns the Record.Token for a counter at next. The result differs from recorded only when half of the
 // margin is used, so that grants rarely cause a write.
-func (m *Membership) reserveTokens(recorded, next uint64) uint64 {
+func reserveTokens(recorded, next, clockToken uint64) uint64 {
 	margin := tokenMargin
-	if next > m.clockToken()+farAheadOfClock {
+	if next > clockToken+farAheadOfClock {
 		margin = wideMargin
 	}
 	if recorded >= next+margin/2 {
@@ -71,58 +69,73 @@ func (m *Membership) reserveTokens(recorded, next uint64) uint64 {
 	return next + margin
 }
 
-// Founding returns the parameters with which the first leader starts this server's cluster.
-func (m *Membership) Founding() replica.Founding {
-	id := m.ids.identity()
-	return replica.Founding{Index: id.Begin, Wait: id.Wait, Token: func(ctx context.Context, term, next uint64) (uint64, error) {
-		first, err := m.chooseFirstToken(ctx, term, next)
+// chooseFirstToken returns the first token of the cluster of id, which is at least minimum. next is the counter of the
+// state that the cluster starts with.
+func chooseFirstToken(id raftstore.Identity, minimum, next uint64, hasRegistry bool) (uint64, error) {
+	first := max(minimum, id.Token)
+	if id.Token == 0 && id.Generation > 0 { // formed by an earlier release
+		first = max(first, firstTokenAfter(id.Generation-1))
+	}
+	if first >= next {
+		return first, nil
+	}
+	// The state was restored, and the lost cluster has granted an unknown number of tokens since it was saved.
+	if !hasRegistry {
+		return 0, fmt.Errorf("the restored state has reached token %d, which is ahead of this host's clock, "+
+			"so tokens could repeat: correct the clock, "+
+			"or set FirstToken (--first-token) above every token that the lost cluster granted", next)
+	}
+	return firstTokenAfter(generationOf(next)), nil
+}
+
+// founding implements Membership.Founding.
+func (k *recordKeeper) founding() replica.Founding {
+	id := k.ids.identity()
+	firstToken := func(ctx context.Context, term, next uint64) (uint64, error) {
+		first, err := k.reserveFirstToken(ctx, term, next)
 		if err == nil {
 			return first, nil
 		}
-		m.waitFor("the new cluster cannot start granting: " + err.Error())
+		k.wait.set("the new cluster cannot start granting: " + err.Error())
 		if isFatal(err) {
-			m.mu.Lock()
-			m.fatalErr = err
-			m.mu.Unlock()
+			k.mu.Lock()
+			k.fatalErr = err
+			k.mu.Unlock()
 		}
-		select { // the caller retries at once
+		select { // the caller retries without a delay of its own
 		case <-time.After(registryInterval):
 		case <-ctx.Done():
 		}
 		return 0, err
-	}}
+	}
+	return replica.Founding{Index: id.Begin, Wait: id.Wait, Token: firstToken}
 }
 
-// chooseFirstToken returns the first token of the cluster of id, which is at least minimum. next is the counter of the
-// state that the cluster starts with.
-func (m *Membership) chooseFirstToken(ctx context.Context, term, next uint64) (uint64, error) {
-	id := m.ids.identity()
-	first := max(m.clockToken(), id.Token, m.cfg.FirstToken)
-	if id.Token == 0 && id.Generation > 0 { // founded by an earlier release
-		first = max(first, firstTokenAfter(id.Generation-1))
+// fatalError returns the error, if any, with which reserveFirstToken found that this server must stop.
+func (k *recordKeeper) fatalError() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.fatalErr
+}
+
+// reserveFirstToken chooses the first token of this cluster and reserves it in the record.
+func (k *recordKeeper) reserveFirstToken(ctx context.Context, term, next uint64) (uint64, error) {
+	minimum := max(k.cfg.clockToken(), k.cfg.FirstToken)
+	first, err := chooseFirstToken(k.ids.identity(), minimum, next, k.cfg.hasRegistry())
+	if err != nil {
+		return 0, err
 	}
-	if first < next { // restored, and the lost cluster has granted an unknown number of tokens since
-		if m.cfg.Cluster.Registry() == nil {
-			return 0, fmt.Errorf("the restored state has reached token %d, which is ahead of this host's clock, so tokens could repeat: "+
-				"correct the clock, or set FirstToken (--first-token) above every token that the lost cluster granted", next)
-		}
-		first = firstTokenAfter(generationOf(next))
-	}
-	m.mu.Lock()
-	m.startToken = first
-	m.mu.Unlock()
+	k.mu.Lock()
+	k.startToken = first
+	k.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
-	if err := m.writeVoters(ctx, term, m.voters()); err != nil {
+	if err := k.writeVoters(ctx, term, k.roster.voters()); err != nil {
 		return 0, fmt.Errorf("write the cluster record: %w", err)
 	}
-	if clock := m.clockToken(); clock > 1 && first > clock+farAheadOfClock {
-		m.log.Warn("tokens start ahead of the clock; if this cluster is lost without a record, set a higher first token for the next one", "token", first)
+	if now := k.cfg.clockToken(); now > 1 && first > now+farAheadOfClock {
+		k.cfg.Logger.Warn("tokens start ahead of the clock; "+
+			"if this cluster is lost without a record, set a higher first token for the next one", "token", first)
 	}
 	return first, nil
-}
-
-// isFatal reports whether err means that this server must stop.
-func isFatal(err error) bool {
-	return errors.Is(err, ErrRemoved) || errors.Is(err, raftstore.ErrDirectory)
 }

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
 )
 
 const (
-	// expiryNotice is how long before its expiry a certificate causes a warning, at most.
+	// expiryNotice is the longest time before its expiry at which a certificate causes a warning.
 	expiryNotice = 14 * 24 * time.Hour
 	// warningRetention is how long another member's warnings are reported after its last response.
 	warningRetention = 3 * probeInterval
@@ -21,64 +22,80 @@ const (
 type Credentials struct {
 	NotBefore, NotAfter time.Time // zero without a certificate
 	Rules               string    // fingerprint of the rules in force
-	RulesInvalid        bool      // the file has changed, and cannot be loaded
+	RulesInvalid        bool      // the rules file has changed, and cannot be loaded
 }
 
-// peerWarnings are the warnings in another member's response.
-type peerWarnings struct {
-	warnings []cluster.Warning
-	at       time.Time
+// warningReporter collects the warnings of this node and of the members that it probes. It is safe for concurrent use.
+type warningReporter struct {
+	cfg       *Config
+	ids       *identityStore
+	discovery *discovery
+	record    *recordKeeper
+
+	mu                sync.Mutex
+	foundersMismatch  condition // set while another member has different founders or Settings
+	certificateExpiry condition // set while the certificate has expired or is about to
+}
+
+// observe checks the members' settings and this node's certificate after a round of probes.
+func (w *warningReporter) observe(self Server, responses map[string]Greeting) {
+	mismatch := findMismatch(w.cfg.asResponse(self), w.ids.clusterID(), responses)
+	expiry := checkExpiry(w.cfg.Credentials(), time.Now())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.foundersMismatch.observe(mismatch)
+	w.certificateExpiry.observe(expiry)
+}
+
+func (w *warningReporter) conditions() (mismatch, expiry condition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.foundersMismatch, w.certificateExpiry
 }
 
 // checkExpiry returns an error if the certificate has expired at now, or is about to. A short-lived certificate causes
 // no error before the last fifth of its life, because issuers renew earlier than that.
 func checkExpiry(c Credentials, now time.Time) error {
 	when := c.NotAfter.UTC().Format(time.RFC3339)
-	switch left := c.NotAfter.Sub(now); {
-	case c.NotAfter.IsZero() || left > min(expiryNotice, c.NotAfter.Sub(c.NotBefore)/5):
+	switch remaining := c.NotAfter.Sub(now); {
+	case c.NotAfter.IsZero() || remaining > min(expiryNotice, c.NotAfter.Sub(c.NotBefore)/5):
 		return nil
-	case left < 0:
+	case remaining < 0:
 		return errors.New("expired at " + when + ", so new connections fail")
 	}
 	return errors.New("expires at " + when)
 }
 
-// ownWarnings returns what this node finds wrong. Conditions that pass by themselves count only once
-// they have lasted, as in the log.
-func (m *Membership) ownWarnings() (all []cluster.Warning) {
-	node, credentials := m.ids.identity().Node, m.cfg.Credentials()
+// own returns this node's warnings. As in the log, a problem that can be transient counts only after silenceLimit.
+func (w *warningReporter) own() (all []cluster.Warning) {
+	node, credentials := w.ids.identity().Node, w.cfg.Credentials()
 	add := func(kind, format string, args ...any) {
 		all = append(all, cluster.Warning{Kind: kind, Node: node, Text: fmt.Sprintf(format, args...)})
 	}
-	m.mu.Lock()
-	unkept, unequal := m.recordWriteFailure, m.foundersMismatch
-	m.mu.Unlock()
-	if unkept.duration() >= silenceLimit {
-		add(cluster.WarningRegistry, "%s cannot write the cluster record, so votes cannot move and replacing replicas is dangerous (%v)", node, unkept.err)
+	if failure := w.record.writeFailure(); failure.duration() >= silenceLimit {
+		add(cluster.WarningRegistry,
+			"%s cannot write the cluster record, so votes cannot move and replacing replicas is dangerous (%v)",
+			node, failure.err)
 	}
-	if unequal.duration() >= silenceLimit {
-		add(cluster.WarningSettings, "%v: give all nodes the same setting", unequal.err)
+	if mismatch, _ := w.conditions(); mismatch.duration() >= silenceLimit {
+		add(cluster.WarningSettings, "%v: give all nodes the same setting", mismatch.err)
 	}
 	if err := checkExpiry(credentials, time.Now()); err != nil {
 		add(cluster.WarningCertificate, "the certificate of %s or of its CA %v: renew it", node, err)
 	}
-	if credentials.RulesInvalid { // the error names leases, which only operators may see
+	if credentials.RulesInvalid { // the error itself names leases, which only operators may see
 		add(cluster.WarningRules, "%s cannot load its access rules file and uses the previous rules: correct the file", node)
 	}
 	return all
 }
 
-// Warnings returns this node's warnings, followed by those of the members that it probes.
-func (m *Membership) Warnings() []cluster.Warning {
-	own := m.ownWarnings()
-	var others []cluster.Warning
-	m.mu.Lock()
-	for _, heard := range m.warnings {
-		if time.Since(heard.at) < warningRetention {
-			others = append(others, heard.warnings...)
-		}
-	}
-	m.mu.Unlock()
+func (w *warningReporter) all() []cluster.Warning {
+	return mergeWarnings(w.own(), w.discovery.recentWarnings())
+}
+
+// mergeWarnings sorts others, and appends them to own. It reports different settings only once, because every node sees
+// them.
+func mergeWarnings(own, others []cluster.Warning) []cluster.Warning {
 	slices.SortFunc(others, func(a, b cluster.Warning) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))
 	})

@@ -1,9 +1,13 @@
 package membership
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/raftlease/raftlease/cluster"
 )
 
 func TestCheckExpiry(t *testing.T) {
@@ -27,4 +31,31 @@ func TestCheckExpiry(t *testing.T) {
 	if err := checkExpiry(Credentials{}, now); err != nil {
 		t.Errorf("without a certificate: %v", err)
 	}
+}
+
+func TestMergeWarnings_ReportsSettingsOnce(t *testing.T) {
+	settings := func(node string) cluster.Warning { return cluster.Warning{Kind: cluster.WarningSettings, Node: node} }
+	rules := func(node string) cluster.Warning { return cluster.Warning{Kind: cluster.WarningRules, Node: node} }
+	got := mergeWarnings([]cluster.Warning{rules("z")}, []cluster.Warning{settings("c"), rules("c"), settings("b")})
+	if want := []cluster.Warning{rules("z"), settings("b"), rules("c")}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestWarnings_MismatchCountsOnlyIfItLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newTestMembership(t, threeFounders, nil)
+		m.warnings.observe(m.local.describe(), fakePeers{"b:7400": {Addresses: []string{"b:7400"}}})
+		if got := m.Warnings(); len(got) != 0 {
+			t.Errorf("at once: got %v, want no warning", got)
+		}
+		time.Sleep(silenceLimit)
+		if got := m.Warnings(); len(got) != 1 || got[0].Kind != cluster.WarningSettings {
+			t.Errorf("after %v: got %v, want a warning about the settings", silenceLimit, got)
+		}
+		m.warnings.observe(m.local.describe(), nil)
+		if got := m.Warnings(); len(got) != 0 {
+			t.Errorf("after the correction: got %v, want no warning", got)
+		}
+	})
 }

@@ -1,0 +1,128 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/votes"
+)
+
+const (
+	// maxPromotionLag is how many committed entries a server may lack when it gets a vote. A voter that is far behind
+	// would lower the number of failures that the cluster survives.
+	maxPromotionLag = 256
+	// silenceLimit is how long a voter may be silent before a standby replaces it. It is also how long a problem has to
+	// last before it is reported.
+	silenceLimit = 10 * time.Second
+	// absenceLimit is how long a standby may be silent before it is removed, because its volume may never be declared
+	// gone. If it returns, it joins again.
+	absenceLimit = time.Hour
+)
+
+// assessMembers gathers an assessment, and returns the members in the form that package votes needs.
+func (rc *reconciler) assessMembers(
+	ctx context.Context, r *replica.Replica, founders []string, responses map[string]Greeting,
+) []votes.Member {
+	a := assessment{
+		self: rc.local.describe(), clusterID: rc.ids.clusterID(), founders: founders, hasRegistry: rc.cfg.hasRegistry(),
+		responses: responses, gone: map[string]bool{}, silentFor: rc.roster.silentFor, isVoter: voterCheck(r),
+	}
+	members := rc.roster.members()
+	if a.hasRegistry {
+		// A leaving voter has little time. A lost standby does no harm, so its registry request can wait.
+		onlyVoters := rc.anyVoterLeaving(responses) && len(rc.roster.voters()) > 1
+		var absent []cluster.Voter
+		for _, s := range unresponsive(members, a.self.Disk, responses) {
+			if s.Voter || !onlyVoters {
+				absent = append(absent, recordEntry(s))
+			}
+		}
+		for i, gone := range rc.local.goneChecker(ctx, responses).each(absent) {
+			a.gone[absent[i].Server] = gone
+		}
+	}
+	return a.assess(members)
+}
+
+// voterCheck returns a function that reports whether a server votes in the latest configuration of r.
+func voterCheck(r *replica.Replica) func(serverID string) bool {
+	return func(serverID string) bool {
+		_, voter := r.Members().Has(serverID)
+		return voter
+	}
+}
+
+// assessment holds the facts from which a leader judges the members after a round of probes.
+type assessment struct {
+	self        Server
+	clusterID   string
+	founders    []string // the list that the voters agree on
+	hasRegistry bool
+	responses   map[string]Greeting
+	gone        map[string]bool // by server ID, whether the volume of an unresponsive member is permanently lost
+	silentFor   func(serverID string) time.Duration
+	isVoter     func(serverID string) bool
+}
+
+// assess returns the state of each member, with this server first.
+func (a assessment) assess(members []Member) (all []votes.Member) {
+	for _, s := range members {
+		state := votes.Member{
+			ID: s.Disk, Voter: s.Voter, FounderAddress: a.founderAddress(s.Address), Machine: s.Machine, Zone: s.Zone,
+		}
+		if s.Disk == a.self.Disk {
+			state.CaughtUp, state.Leaving = true, a.self.Leaving
+			all = slices.Insert(all, 0, state)
+			continue
+		}
+		for addr, resp := range a.responses {
+			if from := resp.From; from.Disk == s.Disk {
+				state.CaughtUp = from.Incarnation > 0 && from.Committed+maxPromotionLag >= a.self.Committed
+				state.Lagging = !state.CaughtUp
+				state.Leaving = from.Leaving
+				state.FounderAddress = cmp.Or(a.founderAddress(addr), state.FounderAddress)
+			}
+		}
+		if !state.CaughtUp && !state.Lagging {
+			silentFor := a.silentFor(s.Disk)
+			state.Silent = silentFor >= silenceLimit
+			state.Lost = a.isLost(s, state.Silent) || isAbandoned(s, silentFor)
+		}
+		all = append(all, state)
+	}
+	return all
+}
+
+// founderAddress returns addr if it is a founder's address, and "" otherwise.
+func (a assessment) founderAddress(addr string) string {
+	if slices.Contains(a.founders, addr) {
+		return addr
+	}
+	return ""
+}
+
+// isLost reports whether the data directory of the unresponsive member s is lost. A registry reports that itself.
+// Without one, a directory is lost if a server without a vote responds at its address, because the node was then
+// restarted with an empty directory.
+func (a assessment) isLost(s Member, silent bool) bool {
+	atAddress, ok := a.responses[s.Address]
+	if a.hasRegistry {
+		return a.gone[s.Disk] || silent && isSuperseded(s, atAddress, a.clusterID)
+	}
+	return ok && atAddress.Cluster == a.clusterID && !a.isVoter(atAddress.From.Disk)
+}
+
+// isSuperseded reports whether s is a standby whose node has joined again with another server ID, according to the
+// response from its address. The old data directory may still exist, so this never applies to a voter.
+func isSuperseded(s Member, resp Greeting, clusterID string) bool {
+	return !s.Voter && resp.Cluster == clusterID && resp.From.Node == s.Node && resp.From.Disk != s.Disk
+}
+
+// isAbandoned reports whether s is a standby that has been silent long enough to be removed.
+func isAbandoned(s Member, silentFor time.Duration) bool {
+	return !s.Voter && silentFor >= absenceLimit
+}

@@ -1,0 +1,28 @@
+package membership
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+func TestCheckMajority(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		voters    []Member
+		responses fakePeers
+		missing   string // "" if the change is allowed
+	}{
+		{"this server alone", voting("a"), nil, ""},
+		{"two of three run", voting("a", "b", "c"), responsesFrom("b"), ""},
+		{"one of two runs", voting("a", "b"), nil, "b at b:7400"},
+		{"the other has not started Raft", voting("a", "b"), fakePeers{"b:7400": {From: Server{Disk: "b"}}}, "b at b:7400"},
+		{"this server gives up its vote", voting("b", "c"), responsesFrom("b"), "c at c:7400"},
+	} {
+		err := checkMajority(c.voters, "a", c.responses)
+		if !matches(errorText(err), c.missing) || err != nil && !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("%s: got %v, want %q to be missing", c.name, err, c.missing)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package membership
+
+import (
+	"time"
+)
+
+// condition tracks a problem and the time since which it has lasted. The zero value means that there is no problem.
+type condition struct {
+	err   error
+	since time.Time
+}
+
+// observe records the result of the latest check. A nil error clears the condition.
+func (c *condition) observe(err error) { c.observeSince(err, time.Now()) }
+
+// observeSince is observe for a check that began earlier, and may have waited for a timeout.
+func (c *condition) observeSince(err error, began time.Time) {
+	if err == nil {
+		*c = condition{}
+		return
+	}
+	c.err = err
+	if c.since.IsZero() {
+		c.since = began
+	}
+}
+
+// duration returns how long the problem has lasted, or 0 if there is none.
+func (c condition) duration() time.Duration {
+	if c.err == nil {
+		return 0
+	}
+	return time.Since(c.since)
+}

@@ -1,0 +1,70 @@
+package membership
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/raftstore"
+)
+
+// Ancestry identifies the cluster that a saved state comes from.
+type Past struct {
+	Clusters   []string // the IDs of that cluster's predecessors, oldest first, followed by its own ID
+	Generation uint64   // the generation in its cluster record; 0 without a record
+}
+
+// AncestryOf returns the ancestry of the state in the data directory with this identity.
+func PastOf(id raftstore.Identity) Past { return Past{lineage(id), id.Generation} }
+
+// NewSuccessorIdentity returns the identity of a new server that starts a cluster alone, from the state of an earlier
+// cluster at index. Grants of the earlier cluster may still be held for wait after the node has started.
+func Successor(of Past, index uint64, wait time.Duration) raftstore.Identity {
+	id := raftstore.NewIdentity("")
+	id = asFounder(id, id.Disk)
+	id.Follows, id.Generation = of.Clusters, of.Generation
+	id.Begin, id.Wait, id.Restored = index, max(wait, minRecordedTTL), true
+	return id
+}
+
+// lineage returns the predecessors of the cluster of id, oldest first, followed by that cluster.
+func lineage(id raftstore.Identity) []string {
+	all := slices.Clone(id.Follows)
+	if len(all) == 0 && id.Origin != "" && id.Origin != id.Cluster {
+		all = []string{id.Origin}
+	}
+	return append(all, id.Cluster)
+}
+
+// originOf returns the ID of the service's first cluster.
+func originOf(id raftstore.Identity) string { return cmp.Or(id.Origin, lineage(id)[0]) }
+
+// clusterID derives the ID of a cluster from the server IDs of its founders.
+func clusterID(founders []string) string {
+	h := sha256.Sum256([]byte(strings.Join(founders, "\n")))
+	return hex.EncodeToString(h[:8])
+}
+
+// asFounder returns id as a founder of the cluster that these servers form.
+func asFounder(id raftstore.Identity, serverIDs ...string) raftstore.Identity {
+	id.Founders = slices.Sorted(slices.Values(serverIDs))
+	id.Cluster, id.Member = clusterID(id.Founders), true
+	return id
+}
+
+// asJoiner returns id as a server in the cluster of the node that sent resp.
+func asJoiner(id raftstore.Identity, resp Greeting) raftstore.Identity {
+	id.Cluster, id.Follows, id.Servers = resp.Cluster, resp.Follows, map[string]Server{resp.From.Disk: resp.From}
+	for _, s := range resp.Members {
+		if s.Disk != id.Disk && s.Address != "" {
+			id.Servers[s.Disk] = s.Server
+		}
+	}
+	if slices.Contains(resp.Founders, id.Disk) {
+		id.Founders, id.Member = resp.Founders, true
+	}
+	return id
+}

@@ -1,0 +1,153 @@
+package membership
+
+import (
+	"cmp"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/replica"
+)
+
+// localNode holds the state that this process reports about itself to its peers and to the registry. It is safe for
+// concurrent use.
+type localNode struct {
+	cfg       *Config
+	ids       *identityStore
+	processID uint64 // see ProbeResponse.ProcessID
+	startedAt time.Time
+
+	mu                sync.Mutex
+	replica           *replica.Replica // nil until this node is in a cluster
+	leaderSeenAt      time.Time        // when this node last knew a leader; initially startedAt
+	leaderUnreachable condition        // set while this follower cannot reach its leader
+	leaving           bool             // this server requests to have no vote
+	leavingForGood    bool             // the registry reports that this data directory will not return
+	address           string           // where other nodes reach this one; "" while unknown
+	addressVerified   bool             // address is configured, or is a listed one that leads to this process
+
+	// The results of registry lookups. The node finds its own address among the listed ones.
+	listed    []string          // the addresses of the service's replicas
+	lookupErr error             // why the last lookup of those addresses failed
+	place     string            // "" until the registry has reported it
+	location  *cluster.Location // nil until the registry has reported it
+}
+
+func newLocalNode(cfg *Config, ids *identityStore) *localNode {
+	now := time.Now()
+	n := &localNode{
+		cfg: cfg, ids: ids, processID: rand.Uint64(), startedAt: now, leaderSeenAt: now,
+		lookupErr: errors.New("the registry has not answered yet"),
+	}
+	if !isWildcard(cfg.Listen) {
+		n.address, n.addressVerified = cfg.Listen, true
+	}
+	return n
+}
+
+// describe returns this server's description of itself. Until Raft has started, its address may be wrong and its
+// directory may be a copy, so no peer must mistake it for the real server. It therefore reports incarnation 0, whose
+// address peers never store.
+func (n *localNode) describe() Server {
+	id := n.ids.identity()
+	n.mu.Lock()
+	s := Server{
+		Disk: id.Disk, Node: id.Node, Address: n.address, Incarnation: id.Incarnation,
+		Place: cmp.Or(n.place, id.Place), Leaving: n.leaving, Reads: n.cfg.Reads,
+	}
+	if n.location != nil {
+		s.Machine, s.Zone = n.location.Machine, n.location.Zone
+	}
+	r, unreachable := n.replica, n.leaderUnreachable
+	n.mu.Unlock()
+	if unreachable.duration() >= n.cfg.extendTimeout(probeInterval) { // a shorter failure is not worth reporting
+		s.Problem = unreachable.err.Error()
+	}
+	s.Delay = n.cfg.Lag.Delay()
+	s.LastTerm, s.LastIndex = n.cfg.Store.Last()
+	if r != nil {
+		s.Committed = r.Stats().Committed
+	} else {
+		s.Incarnation = 0
+	}
+	return s
+}
+
+// describeForRegistry returns the description of this node that is passed to the registry.
+func (n *localNode) describeForRegistry() cluster.Replica {
+	self, r := n.describe(), n.currentReplica()
+	described := cluster.Replica{Node: self.Node, Server: self.Disk, Dir: n.cfg.Dir, Address: self.Address}
+	if described.Address == "" {
+		described.Address = n.cfg.withPort(defaultRouteHost())
+	}
+	if r != nil {
+		member, _ := r.Members().Has(self.Disk)
+		leader := r.Leader()
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		described.Following = member && n.addressVerified && leader != "" && leader != self.Disk &&
+			n.leaderUnreachable.err == nil
+	}
+	return described
+}
+
+func (n *localNode) uptime() time.Duration { return time.Since(n.startedAt) }
+
+func (n *localNode) setReplica(r *replica.Replica) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.replica = r
+}
+
+// currentReplica returns the node's Raft replica, or nil before Run is called.
+func (n *localNode) currentReplica() *replica.Replica {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.replica
+}
+
+func (n *localNode) recordLeaderSeen() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.leaderSeenAt = time.Now()
+}
+
+// timeWithoutLeader returns the time since this node last knew a leader, or else since it started.
+func (n *localNode) timeWithoutLeader() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(n.leaderSeenAt)
+}
+
+// recordLeaderLink records why this follower cannot reach its leader. err is nil if it can.
+func (n *localNode) recordLeaderLink(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.leaderUnreachable.observe(err)
+}
+
+func (n *localNode) leaderLinkFailure() condition {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.leaderUnreachable
+}
+
+func (n *localNode) setLeaving(leaving, forGood bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.leaving, n.leavingForGood = leaving, forGood
+}
+
+func (n *localNode) isLeaving() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.leaving
+}
+
+func (n *localNode) isLeavingForGood() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.leavingForGood
+}

@@ -1,0 +1,120 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// waitStatus explains why the node has no cluster or no leader, and what an operator can do about it.
+type waitStatus struct {
+	cfg *Config
+
+	// Only ResolveCluster and Run use these fields, so they need no lock.
+	adviceThrottle throttle
+	lastAdvice     string // from the registry
+
+	mu           sync.Mutex
+	reason       string            // "" while the node waits for nothing
+	authFailures map[string]string // by address, why authentication with the node there failed
+}
+
+func newWaitStatus(cfg *Config) *waitStatus {
+	return &waitStatus{cfg: cfg, authFailures: map[string]string{}}
+}
+
+func (w *waitStatus) current() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.reason
+}
+
+// set records why the node waits, with any authentication failures appended. It logs the reason if it has changed.
+func (w *waitStatus) set(reason string) {
+	w.mu.Lock()
+	for _, addr := range slices.Sorted(maps.Keys(w.authFailures)) {
+		reason += fmt.Sprintf("; authentication with the node at %s failed: %s", addr, w.authFailures[addr])
+	}
+	changed := w.reason != reason
+	w.reason = reason
+	w.mu.Unlock()
+	if changed {
+		w.cfg.Logger.Info("waiting for the cluster", "why", reason)
+	}
+}
+
+func (w *waitStatus) clear() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reason = ""
+}
+
+// recordAuthResult records whether err, the result of a probe to addr, is an authentication failure.
+func (w *waitStatus) recordAuthResult(addr string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if denied, ok := errors.AsType[*secure.DeniedError](err); ok {
+		w.authFailures[addr] = denied.Reason
+	} else {
+		delete(w.authFailures, addr)
+	}
+}
+
+// setNoMajority records which voters the node waits for, and how an operator can end the wait.
+func (w *waitStatus) setNoMajority(ctx context.Context, absent []Member) {
+	var places []string
+	for _, s := range absent {
+		places = append(places, s.Place)
+	}
+	w.set("no majority of the voters is reachable, waiting for " + describeMembers(absent) + ": " + w.advice(ctx, places))
+}
+
+// advice returns what an operator should do about the unresponsive voters at places. Only ResolveCluster and Run may
+// call it.
+func (w *waitStatus) advice(ctx context.Context, places []string) string {
+	w.mu.Lock()
+	denied := len(w.authFailures) > 0
+	w.mu.Unlock()
+	if denied { // the voters are running, and set appends the details
+		return "check the credentials"
+	}
+	places = slices.DeleteFunc(places, func(place string) bool { return place == "" })
+	const start = "start them, or restore the network path to them"
+	switch registry := w.cfg.Cluster.Registry().(type) {
+	case cluster.Adviser:
+		if w.adviceThrottle.allow() {
+			if advice, complete := collectAdvice(ctx, registry, places); complete || w.lastAdvice == "" {
+				w.lastAdvice = advice
+			}
+		}
+		if w.lastAdvice != "" {
+			return w.lastAdvice
+		}
+	case cluster.Declarer:
+		return fmt.Sprintf(`%s; only if their disks are permanently lost, run "raftlease cluster gone %s"`,
+			start, strings.Join(places, " "))
+	case nil:
+		return start + `; only if their disks are permanently lost, see "raftlease cluster recover --help"`
+	}
+	return start
+}
+
+// collectAdvice joins the registry's distinct advice for places. complete is false if the requests timed out.
+func collectAdvice(ctx context.Context, adviser cluster.Adviser, places []string) (advice string, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var all []string
+	for _, place := range places {
+		if one := adviser.Advise(ctx, place); one != "" && !slices.Contains(all, one) {
+			all = append(all, one)
+		}
+	}
+	return strings.Join(all, "; "), ctx.Err() == nil
+}
