@@ -85,14 +85,14 @@ type Status struct {
 // CriticalMachine returns the machine that holds a majority of the voters, so that its failure would
 // stop the cluster. It is empty if there is none, if machines are unknown, or if there is one voter.
 func (s Status) CriticalMachine() string {
-	voters, on := 0, map[string]int{}
+	voters, votersOn := 0, map[string]int{}
 	for _, m := range s.Members {
 		if m.Voter {
 			voters++
-			on[m.Machine]++
+			votersOn[m.Machine]++
 		}
 	}
-	for machine, n := range on {
+	for machine, n := range votersOn {
 		if voters > 1 && 2*n > voters {
 			return machine
 		}

@@ -1,9 +1,7 @@
-// Package spec holds a model of the lease protocol, lease.pml, in Promela, and
-// the tests that let the model checker spin search all of it within bounds.
+// Package spec holds a Promela model of the lease protocol, lease.pml, and the tests that make the model checker spin
+// search it exhaustively within bounds.
 //
-// It promises that within those bounds no order of events makes two holders
-// believe at one moment, and that spin finds an order that breaks a promise when
-// any of the eighteen rules is left out. It says nothing about the Go code:
-// README.md has the table of which code each step stands for, and that is kept by
-// people.
+// The tests show that, within those bounds, no order of events gives a lease two holders at once, and that spin finds a
+// violation when any of the eighteen rules is left out. They prove nothing about the Go code: the table in README.md
+// that maps each step to its code is maintained manually.
 package spec

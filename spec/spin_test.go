@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	searchLimit = 5 * time.Minute // of one search, on a busy machine
-	memoryLimit = 1500            // MB of one search
-	depthLimit  = 20000           // steps; what is deeper makes a search incomplete
+	searchLimit = 5 * time.Minute // for one search on a busy machine
+	memoryLimit = 1500            // in MB, for one search
+	depthLimit  = 20000           // in steps; a longer path makes a search incomplete
 )
 
-const model = "lease.pml"
+const modelFile = "lease.pml"
 
-// search is the model with its switches, and how spin searches it.
+// search describes one run of spin on the model.
 type search struct {
-	defs  []string // such as -DTERMS=3
-	first bool     // looks for the shortest way to an error
+	defs     []string // such as -DTERMS=3
+	shortest bool     // search breadth-first, to find the shortest counterexample
 }
 
-// report is what a search says.
+// report is the result of a search.
 type report struct {
-	Complete  bool // everything was visited
+	Complete  bool // every state was visited
 	States    int
 	Depth     int           // of the longest path
-	Took      time.Duration // of processor time, compiling included
-	Violated  string        // the claim that did not hold, "" when all did
-	Trail     []string      // the events that lead there, in words
+	Took      time.Duration // processor time, including compilation
+	Violated  string        // the assertion that failed; "" if none did
+	Trail     []string      // the events that lead to the violation, as text
 	Unreached []string      // steps of the model's processes that were never taken
 	Output    string
 }
@@ -49,7 +49,7 @@ var (
 	unreachedHead = regexp.MustCompile(`^unreached in (proctype \w+|init)`)
 )
 
-// run runs a search of lease.pml. It fails t when the tools do not do their work.
+// run searches lease.pml. It fails t if spin or the compiler fails.
 func (s search) run(t *testing.T) report {
 	t.Helper()
 	dir := t.TempDir()
@@ -67,32 +67,32 @@ func (s search) run(t *testing.T) report {
 		}
 	}
 	cc := []string{"gcc", "-O0", "-w", "-DSAFETY", "-DNOFAIR", "-DNOREDUCE", fmt.Sprintf("-DMEMLIM=%d", memoryLimit), "-o", "pan", "pan.c"}
-	if s.first {
+	if s.shortest {
 		cc = append(cc, "-DBFS")
 	}
-	_, made := tool(t, dir, append(append([]string{"spin"}, s.defs...), "-a", model)...)
-	_, compiled := tool(t, dir, cc...)
-	out, searched := tool(t, dir, "./pan", fmt.Sprintf("-m%d", depthLimit), "-w22")
-	r := read(out)
-	r.Took = made + compiled + searched
+	_, generateTime := runTool(t, dir, append(append([]string{"spin"}, s.defs...), "-a", modelFile)...)
+	_, compileTime := runTool(t, dir, cc...)
+	out, searchTime := runTool(t, dir, "./pan", fmt.Sprintf("-m%d", depthLimit), "-w22")
+	r := parseReport(out)
+	r.Took = generateTime + compileTime + searchTime
 	if r.Violated != "" {
-		out, _ := tool(t, dir, append(append([]string{"spin"}, s.defs...), "-t", model)...)
-		r.Trail = trail(out)
+		out, _ := runTool(t, dir, append(append([]string{"spin"}, s.defs...), "-t", modelFile)...)
+		r.Trail = parseTrail(out)
 		r.Output += out
 	}
 	return r
 }
 
-// tool runs a program in dir and returns what it printed and the processor time that
-// it used, which does not depend on what else the machine does.
-func tool(t *testing.T, dir string, args ...string) (string, time.Duration) {
+// runTool runs a program in dir, and returns its output and its processor time, which does not depend on the machine's
+// load.
+func runTool(t *testing.T, dir string, args ...string) (string, time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), searchLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
-	// pan and spin -t also end with an error to say that they found one.
+	// pan and spin -t also exit with an error when they find a violation.
 	var exit *exec.ExitError
 	if err != nil && (!errors.As(err, &exit) || ctx.Err() != nil || args[0] == "gcc" || bytes.Contains(out, []byte("syntax error"))) {
 		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
@@ -100,8 +100,8 @@ func tool(t *testing.T, dir string, args ...string) (string, time.Duration) {
 	return string(out), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 }
 
-// read reads what pan prints.
-func read(out string) report {
+// parseReport parses the output of pan, the verifier that spin generates.
+func parseReport(out string) report {
 	r := report{Output: out}
 	if m := errorsLine.FindStringSubmatch(out); m != nil {
 		r.Depth, _ = strconv.Atoi(m[1])
@@ -113,32 +113,32 @@ func read(out string) report {
 	if m := violatedLine.FindStringSubmatch(out); m != nil {
 		r.Violated = m[1]
 	}
-	in := ""
+	section := ""
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if m := unreachedHead.FindStringSubmatch(line); m != nil {
-			in = m[1]
+			section = m[1]
 		}
-		if in != "" && in != "init" && strings.Contains(line, ", state ") && !strings.Contains(line, "-end-") {
-			r.Unreached = append(r.Unreached, in+" "+line)
+		if section != "" && section != "init" && strings.Contains(line, ", state ") && !strings.Contains(line, "-end-") {
+			r.Unreached = append(r.Unreached, section+" "+line)
 		}
 	}
 	return r
 }
 
-// trail reads what spin -t prints: the events after the first state.
-func trail(out string) []string {
+// parseTrail parses the output of spin -t, and returns the events after the initial state.
+func parseTrail(out string) []string {
 	var events []string
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "spin: warning") {
-			continue // such as that the model seems newer, by a clock that is too coarse
+			continue // for example that the model seems newer than the trail, because file times are coarse
 		}
 		if strings.HasPrefix(line, "spin:") || strings.HasPrefix(line, "#processes") {
 			break
 		}
 		if line == "---" {
-			events = nil // what led to the first state
+			events = nil // the events so far only set up the initial state
 			continue
 		}
 		events = append(events, line)
@@ -146,8 +146,8 @@ func trail(out string) []string {
 	return events
 }
 
-// installed skips the test where spin is missing, but not in CI.
-func installed(t *testing.T) {
+// requireSpin skips the test if spin or gcc is missing. In CI it fails the test instead.
+func requireSpin(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("slow: runs a model checker")

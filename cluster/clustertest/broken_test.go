@@ -17,10 +17,10 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// broken is a registry in which some calls do something else.
-type broken struct {
+// brokenRegistry is a registry in which some calls are replaced by incorrect ones.
+type brokenRegistry struct {
 	cluster.Registry
-	in      *Memory
+	memory  *Memory
 	load    func(ctx context.Context) (cluster.Record, error)
 	swap    func(ctx context.Context, from, to cluster.Record) error
 	find    func(port string) []string
@@ -29,21 +29,21 @@ type broken struct {
 	leaving bool
 }
 
-func (b *broken) Load(ctx context.Context) (cluster.Record, error) {
+func (b *brokenRegistry) Load(ctx context.Context) (cluster.Record, error) {
 	if b.load != nil {
 		return b.load(ctx)
 	}
 	return b.Registry.Load(ctx)
 }
 
-func (b *broken) Swap(ctx context.Context, from, to cluster.Record) error {
+func (b *brokenRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
 	if b.swap != nil {
 		return b.swap(ctx, from, to)
 	}
 	return b.Registry.Swap(ctx, from, to)
 }
 
-func (b *broken) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
+func (b *brokenRegistry) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
 	if b.find != nil {
 		_, port, err := net.SplitHostPort(self.Address)
 		return b.find(port), err
@@ -51,26 +51,26 @@ func (b *broken) Find(ctx context.Context, self cluster.Replica) ([]string, erro
 	return b.Registry.Find(ctx, self)
 }
 
-func (b *broken) Place(ctx context.Context, self cluster.Replica) (string, error) {
+func (b *brokenRegistry) Place(ctx context.Context, self cluster.Replica) (string, error) {
 	if b.place != nil {
 		return b.place(), nil
 	}
 	return b.Registry.Place(ctx, self)
 }
 
-func (b *broken) Gone(ctx context.Context, place string) (bool, error) {
+func (b *brokenRegistry) Gone(ctx context.Context, place string) (bool, error) {
 	gone, err := b.Registry.Gone(ctx, place)
 	return gone || b.gone, err
 }
 
-func (b *broken) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
+func (b *brokenRegistry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
 	leaving, err := b.Registry.Leaving(ctx, self)
 	return leaving || b.leaving, err
 }
 
-// changed lets a registry alter the record that it is to write.
-func changed(change func(r *cluster.Record)) func(b *broken) {
-	return func(b *broken) {
+// alterRecord returns a defect that alters each record before it is written.
+func alterRecord(change func(r *cluster.Record)) func(b *brokenRegistry) {
+	return func(b *brokenRegistry) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			to = clone(to)
 			change(&to)
@@ -79,15 +79,15 @@ func changed(change func(r *cluster.Record)) func(b *broken) {
 	}
 }
 
-// mutants are registries with one thing broken, by the case that must say so.
+// mutants are registries with one defect each, and the name of the case that must detect it.
 var mutants = []struct {
-	name, killer string
-	breakIt      func(b *broken)
+	name, detectedBy string
+	addDefect        func(b *brokenRegistry)
 }{
-	{"has a record from the start", "there is no record before the first swap", func(b *broken) {
-		b.load = func(context.Context) (cluster.Record, error) { return formed("x"), nil }
+	{"has a record from the start", "there is no record before the first swap", func(b *brokenRegistry) {
+		b.load = func(context.Context) (cluster.Record, error) { return newRecord("x"), nil }
 	}},
-	{"caches the record", "every replica sees a swap at once", func(b *broken) {
+	{"caches the record", "every replica sees a swap at once", func(b *brokenRegistry) {
 		var once sync.Once
 		var r cluster.Record
 		b.load = func(ctx context.Context) (cluster.Record, error) {
@@ -95,14 +95,14 @@ var mutants = []struct {
 			return r, nil
 		}
 	}},
-	{"keeps one set of voters", "a record is read as it was written", changed(func(r *cluster.Record) {
+	{"keeps one set of voters", "a record is read as it was written", alterRecord(func(r *cluster.Record) {
 		r.Voters = r.Voters[:min(1, len(r.Voters))]
 	})},
-	{"drops Origin", "a record is read as it was written", changed(func(r *cluster.Record) { r.Origin = "" })},
-	{"drops Change", "a record is read as it was written", changed(func(r *cluster.Record) { r.Change = 0 })},
-	{"keeps the ttl in seconds", "a record is read as it was written", changed(func(r *cluster.Record) { r.TTL = r.TTL.Truncate(time.Second) })},
-	{"keeps numbers as JavaScript does", "a record is read as it was written", changed(func(r *cluster.Record) { r.Term = min(r.Term, 1<<53) })},
-	{"compares less than the record", "a swap from a stale record changes nothing", func(b *broken) {
+	{"drops Origin", "a record is read as it was written", alterRecord(func(r *cluster.Record) { r.Origin = "" })},
+	{"drops Change", "a record is read as it was written", alterRecord(func(r *cluster.Record) { r.Change = 0 })},
+	{"truncates the TTL to seconds", "a record is read as it was written", alterRecord(func(r *cluster.Record) { r.TTL = r.TTL.Truncate(time.Second) })},
+	{"keeps numbers as JavaScript does", "a record is read as it was written", alterRecord(func(r *cluster.Record) { r.Term = min(r.Term, 1<<53) })},
+	{"compares only part of the record", "a swap from a stale record changes nothing", func(b *brokenRegistry) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			latest, _ := b.Registry.Load(ctx)
 			if latest.Cluster == from.Cluster && latest.Generation == from.Generation && latest.Term == from.Term {
@@ -111,9 +111,9 @@ var mutants = []struct {
 			return b.Registry.Swap(ctx, from, to)
 		}
 	}},
-	{"looks and then writes", "exactly one of several concurrent first swaps succeeds", lookThenWrite},
-	{"looks and then writes, later", "no swap is lost and ErrChanged means no effect", lookThenWrite},
-	{"repeats by itself what may have been done", "a swap with an unknown outcome is safe to retry", func(b *broken) {
+	{"checks and writes non-atomically", "exactly one of several concurrent first swaps succeeds", checkThenWrite},
+	{"checks and writes non-atomically, with an existing record", "no swap is lost and ErrChanged means no effect", checkThenWrite},
+	{"retries a swap with an unknown outcome", "a swap with an unknown outcome is safe to retry", func(b *brokenRegistry) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			err := b.Registry.Swap(ctx, from, to)
 			if err != nil && !errors.Is(err, cluster.ErrChanged) {
@@ -124,7 +124,7 @@ var mutants = []struct {
 			return err
 		}
 	}},
-	{"does a swap and says ErrChanged", "no swap is lost and ErrChanged means no effect", func(b *broken) {
+	{"swaps but returns ErrChanged", "no swap is lost and ErrChanged means no effect", func(b *brokenRegistry) {
 		var n atomic.Int64
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			err := b.Registry.Swap(ctx, from, to)
@@ -134,80 +134,80 @@ var mutants = []struct {
 			return err
 		}
 	}},
-	{"is deaf to contexts", "calls end with their context", func(b *broken) {
+	{"ignores contexts", "calls end with their context", func(b *brokenRegistry) {
 		b.load = func(context.Context) (cluster.Record, error) { return b.Registry.Load(bg) }
 	}},
-	{"is at another place each time", "every replica has a unique and stable place", func(b *broken) {
+	{"returns a different place each time", "every replica has a unique and stable place", func(b *brokenRegistry) {
 		n := 0
 		b.place = func() string { n++; return fmt.Sprint(n) }
 	}},
-	{"is at the place of the others", "every replica has a unique and stable place", func(b *broken) {
+	{"returns the same place for all replicas", "every replica has a unique and stable place", func(b *brokenRegistry) {
 		b.place = func() string { return "here" }
 	}},
-	{"takes the living for gone", "a running replica is neither gone nor leaving", func(b *broken) { b.gone = true }},
-	{"is always leaving", "a running replica is neither gone nor leaving", func(b *broken) { b.leaving = true }},
-	{"finds only itself", "Find returns all replicas with the port of the caller", func(b *broken) {
+	{"reports a running replica as gone", "a running replica is neither gone nor leaving", func(b *brokenRegistry) { b.gone = true }},
+	{"is always leaving", "a running replica is neither gone nor leaving", func(b *brokenRegistry) { b.leaving = true }},
+	{"finds only itself", "Find returns all replicas with the port of the caller", func(b *brokenRegistry) {
 		b.find = func(port string) []string { return []string{"10.0.0.1:" + port} }
 	}},
-	{"has a port of its own", "Find returns all replicas with the port of the caller", func(b *broken) {
+	{"ignores the caller's port", "Find returns all replicas with the port of the caller", func(b *brokenRegistry) {
 		b.find = func(string) []string { return []string{"10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"} }
 	}},
 }
 
-func lookThenWrite(b *broken) {
+func checkThenWrite(b *brokenRegistry) {
 	b.swap = func(ctx context.Context, from, to cluster.Record) error {
 		latest, err := b.Registry.Load(ctx)
 		if err == nil && !latest.Equal(from) {
 			return cluster.ErrChanged
 		}
 		time.Sleep(time.Millisecond)
-		b.in.SetRecord(to)
+		b.memory.SetRecord(to)
 		return err
 	}
 }
 
-// heard keeps the errors of a case.
-type heard struct {
+// errorRecorder collects the errors of a case instead of failing the test.
+type errorRecorder struct {
 	testing.TB
 	mu     sync.Mutex
 	errors []string
 }
 
-func (h *heard) Errorf(format string, args ...any) {
+func (h *errorRecorder) Errorf(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.errors = append(h.errors, fmt.Sprintf(format, args...))
 }
 
-func TestRun_RejectsABrokenRegistry(t *testing.T) {
-	killers := map[string]bool{}
+func TestRun_RejectsBrokenRegistry(t *testing.T) {
+	detects := map[string]bool{}
 	for _, m := range mutants {
-		killers[m.killer] = true
+		detects[m.detectedBy] = true
 		t.Run(m.name, func(t *testing.T) {
-			i := slices.IndexFunc(cases, func(c one) bool { return c.name == m.killer })
+			i := slices.IndexFunc(cases, func(c contractCase) bool { return c.name == m.detectedBy })
 			if i < 0 {
-				t.Fatalf("no case is called %q", m.killer)
+				t.Fatalf("no case is called %q", m.detectedBy)
 			}
-			h := &heard{TB: t}
+			h := &errorRecorder{TB: t}
 			synctest.Test(t, func(t *testing.T) {
-				cases[i].on(newEnv(h, "/data", func(t testing.TB) (replicas []cluster.Registry) {
-					for _, r := range inMemory(1, Link{Delay: time.Millisecond})(t) {
-						b := &broken{Registry: r, in: r.(*Place).memory}
-						m.breakIt(b)
+				cases[i].runIn(newEnv(h, "/data", func(t testing.TB) (replicas []cluster.Registry) {
+					for _, r := range openMemory(1, Link{Delay: time.Millisecond})(t) {
+						b := &brokenRegistry{Registry: r, memory: r.(*Place).memory}
+						m.addDefect(b)
 						replicas = append(replicas, b)
 					}
 					return replicas
 				}))
 			})
 			if len(h.errors) == 0 {
-				t.Errorf("the case %q passes", m.killer)
+				t.Errorf("the case %q passes", m.detectedBy)
 			}
 			t.Logf("%.500s", strings.Join(h.errors, "\n"))
 		})
 	}
 	for _, c := range cases {
-		if !killers[c.name] {
-			t.Errorf("no broken registry is rejected by the case %q: it may say nothing", c.name)
+		if !detects[c.name] {
+			t.Errorf("no broken registry is rejected by the case %q, so it may be vacuous", c.name)
 		}
 	}
 }

@@ -25,8 +25,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// patience bounds the wait for anything that must happen.
-const patience = 30 * time.Second
+// waitTimeout bounds the wait for anything that must happen.
+const waitTimeout = 30 * time.Second
 
 // Run runs the contract tests for a [cluster.Registry] as subtests of t.
 //
@@ -36,18 +36,18 @@ const patience = 30 * time.Second
 func Run(t *testing.T, dir string, open func(t testing.TB) []cluster.Registry) {
 	t.Helper()
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) { c.on(newEnv(t, dir, open)) })
+		t.Run(c.name, func(t *testing.T) { c.runIn(newEnv(t, dir, open)) })
 	}
 }
 
-// one is a case of the contract.
-type one struct {
+// contractCase is one test of the contract.
+type contractCase struct {
 	name string
 	run  func(e *env)
 }
 
-// on runs the case on a goroutine of its own, so that Fatalf ends any goroutine.
-func (c one) on(e *env) {
+// runIn runs the case on its own goroutine, which env.Fatalf can end without ending the test's goroutine.
+func (c contractCase) runIn(e *env) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -56,21 +56,21 @@ func (c one) on(e *env) {
 	<-done
 }
 
-var cases = []one{
-	{"there is no record before the first swap", noRecordAtFirst},
-	{"every replica sees a swap at once", swapIsSeenAtOnce},
-	{"a record is read as it was written", recordIsReadAsWritten},
-	{"a swap from a stale record changes nothing", staleSwapChangesNothing},
-	{"exactly one of several concurrent first swaps succeeds", oneFormsTheCluster},
-	{"no swap is lost and ErrChanged means no effect", noSwapIsLost},
-	{"a swap with an unknown outcome is safe to retry", unknownSwapIsRepeated},
-	{"calls end with their context", callsEndWithTheirContext},
-	{"every replica has a unique and stable place", placesAreKept},
-	{"a running replica is neither gone nor leaving", runningReplicaStays},
-	{"Find returns all replicas with the port of the caller", replicasAreFound},
+var cases = []contractCase{
+	{"there is no record before the first swap", testNoInitialRecord},
+	{"every replica sees a swap at once", testSwapIsVisibleAtOnce},
+	{"a record is read as it was written", testRecordRoundTrip},
+	{"a swap from a stale record changes nothing", testStaleSwap},
+	{"exactly one of several concurrent first swaps succeeds", testConcurrentFirstSwaps},
+	{"no swap is lost and ErrChanged means no effect", testNoSwapIsLost},
+	{"a swap with an unknown outcome is safe to retry", testUnknownSwapIsRetried},
+	{"calls end with their context", testCallsHonorContext},
+	{"every replica has a unique and stable place", testPlacesAreUniqueAndStable},
+	{"a running replica is neither gone nor leaving", testRunningReplicaIsNotGone},
+	{"Find returns all replicas with the port of the caller", testFindReturnsAllReplicas},
 }
 
-// env is what one case works with.
+// env holds the test and the registries of one case.
 type env struct {
 	testing.TB
 	dir      string
@@ -86,48 +86,48 @@ func newEnv(t testing.TB, dir string, open func(t testing.TB) []cluster.Registry
 	return &env{TB: t, dir: dir, replicas: replicas}
 }
 
-// Fatalf ends the goroutine that calls it. The one of a *testing.T is for the test's alone.
+// Fatalf fails the test and ends the calling goroutine. Unlike testing.T.Fatalf, any goroutine may call it.
 func (e *env) Fatalf(format string, args ...any) {
 	e.Helper()
 	e.Errorf(format, args...)
 	runtime.Goexit()
 }
 
-// replica returns one of the replicas; calls that shall meet each other come from
-// different ones.
+// replica returns the registry of replica i, modulo the number of replicas. Calls that are meant to conflict use
+// different replicas.
 func (e *env) replica(i int) cluster.Registry { return e.replicas[i%len(e.replicas)] }
 
-// call repeats a call until it is answered, as a node does.
-func call[T any](e *env, what string, do func(ctx context.Context) (T, error)) T {
+// retry repeats a call until it succeeds, as a node does.
+func retry[T any](e *env, operation string, do func(ctx context.Context) (T, error)) T {
 	e.Helper()
-	for end := time.Now().Add(patience); ; {
-		ctx, cancel := context.WithTimeout(context.Background(), patience/30)
+	for end := time.Now().Add(waitTimeout); ; {
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout/30)
 		v, err := do(ctx)
 		cancel()
 		switch {
 		case err == nil:
 			return v
 		case time.Now().After(end):
-			e.Fatalf("%s: still failing after %v: %v", what, patience, err)
+			e.Fatalf("%s: still failing after %v: %v", operation, waitTimeout, err)
 		}
 	}
 }
 
 func (e *env) load(r cluster.Registry) cluster.Record {
 	e.Helper()
-	return call(e, "load the record", r.Load)
+	return retry(e, "load the record", r.Load)
 }
 
-// swap repeats a swap until its outcome is known, and reports whether it was done.
-// mine recognises a record that this swap wrote, or that was made from it since.
-func (e *env) swap(r cluster.Registry, from, to cluster.Record, mine func(cluster.Record) bool) bool {
+// swap retries a swap until its outcome is known, and reports whether it took effect. isOwn recognizes a record that
+// this swap wrote, or that was derived from it since.
+func (e *env) swap(r cluster.Registry, from, to cluster.Record, isOwn func(cluster.Record) bool) bool {
 	e.Helper()
 	unknown := false
-	return call(e, "swap the record", func(ctx context.Context) (bool, error) {
+	return retry(e, "swap the record", func(ctx context.Context) (bool, error) {
 		err := r.Swap(ctx, from, to)
 		switch {
 		case errors.Is(err, cluster.ErrChanged) && unknown:
-			return mine(e.load(r)), nil
+			return isOwn(e.load(r)), nil
 		case errors.Is(err, cluster.ErrChanged):
 			return false, nil
 		}
@@ -136,8 +136,8 @@ func (e *env) swap(r cluster.Registry, from, to cluster.Record, mine func(cluste
 	})
 }
 
-// write swaps from by to, which nobody else does.
-func (e *env) write(r cluster.Registry, from, to cluster.Record) {
+// mustSwap replaces from with to, and fails the test on ErrChanged. There must be no concurrent writer.
+func (e *env) mustSwap(r cluster.Registry, from, to cluster.Record) {
 	e.Helper()
 	if !e.swap(r, from, to, to.Equal) {
 		e.Fatalf("Swap from the latest record %+v returned ErrChanged, want success; Load returns %+v", from, e.load(r))

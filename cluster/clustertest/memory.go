@@ -20,7 +20,7 @@ import (
 type Memory struct {
 	seed uint64
 
-	mu     sync.Mutex // guards everything below, and what places keep
+	mu     sync.Mutex // guards the fields below, and the mutable fields of each Place
 	record cluster.Record
 	places []*Place
 }
@@ -87,20 +87,20 @@ func (m *Memory) SetRecord(r cluster.Record) {
 
 // SetLink sets the network conditions between this replica and the registry. Cut also applies to
 // messages in flight.
-func (p *Place) SetLink(l Link) { p.change(func() { p.link = l }) }
+func (p *Place) SetLink(l Link) { p.withLock(func() { p.link = l }) }
 
 // Move changes the replica's host. It keeps its volume.
-func (p *Place) Move(host string) { p.change(func() { p.host = host }) }
+func (p *Place) Move(host string) { p.withLock(func() { p.host = host }) }
 
 // SetLeaving sets the result of [Place.Leaving]: whether the replica is shutting down permanently.
-func (p *Place) SetLeaving(leaving bool) { p.change(func() { p.leaving = leaving }) }
+func (p *Place) SetLeaving(leaving bool) { p.withLock(func() { p.leaving = leaving }) }
 
 // End marks the volume as permanently lost: Gone and Leaving report true, and Find omits the replica.
 // It does not stop the replica. Leave it running to simulate a platform that wrongly reports a volume
 // as lost.
-func (p *Place) End() { p.change(func() { p.ended, p.leaving = true, true }) }
+func (p *Place) End() { p.withLock(func() { p.ended, p.leaving = true, true }) }
 
-func (p *Place) change(f func()) {
+func (p *Place) withLock(f func()) {
 	p.memory.mu.Lock()
 	defer p.memory.mu.Unlock()
 	f()
@@ -110,7 +110,7 @@ func (p *Place) change(f func()) {
 // port of self.Address.
 func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
 	_, port, _ := net.SplitHostPort(self.Address)
-	return ask(ctx, p, "find replicas", func() (addresses []string, err error) {
+	return roundTrip(ctx, p, "find replicas", func() (addresses []string, err error) {
 		for _, other := range p.memory.places {
 			if !other.ended {
 				addresses = append(addresses, net.JoinHostPort(other.host, port))
@@ -122,13 +122,13 @@ func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error
 
 // Load implements [cluster.Registry]. It returns a copy of the record.
 func (p *Place) Load(ctx context.Context) (cluster.Record, error) {
-	return ask(ctx, p, "load the record", func() (cluster.Record, error) { return clone(p.memory.record), nil })
+	return roundTrip(ctx, p, "load the record", func() (cluster.Record, error) { return clone(p.memory.record), nil })
 }
 
 // Swap implements [cluster.Registry]. A request that is in flight when ctx ends may still take effect.
 func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
 	from, to = clone(from), clone(to)
-	_, err := ask(ctx, p, "swap the record", func() (struct{}, error) {
+	_, err := roundTrip(ctx, p, "swap the record", func() (struct{}, error) {
 		if !p.memory.record.Equal(from) {
 			return struct{}{}, cluster.ErrChanged
 		}
@@ -140,13 +140,13 @@ func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
 
 // Place implements [cluster.Registry]. It returns the identifier of p, whichever replica is passed.
 func (p *Place) Place(ctx context.Context, _ cluster.Replica) (string, error) {
-	return ask(ctx, p, "get the place", func() (string, error) { return p.name, nil })
+	return roundTrip(ctx, p, "get the place", func() (string, error) { return p.name, nil })
 }
 
 // Gone implements [cluster.Registry]. It reports whether [Place.End] was called for place, and returns
 // an error for an unknown place.
 func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
-	return ask(ctx, p, "check place "+place, func() (bool, error) {
+	return roundTrip(ctx, p, "check place "+place, func() (bool, error) {
 		i := slices.IndexFunc(p.memory.places, func(other *Place) bool { return other.name == place })
 		if i < 0 {
 			return false, fmt.Errorf("unknown place %q", place)
@@ -157,42 +157,41 @@ func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
 
 // Leaving implements [cluster.Registry]. See [Place.SetLeaving].
 func (p *Place) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
-	return ask(ctx, p, "check whether the replica is leaving", func() (bool, error) { return p.leaving, nil })
+	return roundTrip(ctx, p, "check whether the replica is leaving", func() (bool, error) { return p.leaving, nil })
 }
 
-// answer is what a request came to.
-type answer[T any] struct {
+// response is the result of a simulated request.
+type response[T any] struct {
 	value T
 	err   error
 }
 
-// ask carries a request over the link of p, has do answer it under the lock, and
-// brings the answer back. Over a link that loses it, ask waits until ctx ends.
-func ask[T any](ctx context.Context, p *Place, what string, do func() (T, error)) (T, error) {
-	gaveUp := func() (none T, err error) { return none, fmt.Errorf("%s: %w", what, context.Cause(ctx)) }
+// roundTrip sends a request over the link of p, runs do under the lock, and sends the response back. If the link drops
+// either message, roundTrip waits until ctx ends.
+func roundTrip[T any](ctx context.Context, p *Place, operation string, do func() (T, error)) (T, error) {
+	contextError := func() (none T, err error) { return none, fmt.Errorf("%s: %w", operation, context.Cause(ctx)) }
 	if ctx.Err() != nil {
-		return gaveUp()
+		return contextError()
 	}
-	answered := make(chan answer[T], 1)
+	responses := make(chan response[T], 1)
 	p.send(func() {
-		var a answer[T]
-		p.change(func() { a.value, a.err = do() })
-		p.send(func() { answered <- a })
+		var a response[T]
+		p.withLock(func() { a.value, a.err = do() })
+		p.send(func() { responses <- a })
 	})
 	select {
-	case a := <-answered:
+	case a := <-responses:
 		return a.value, a.err
 	case <-ctx.Done():
-		return gaveUp()
+		return contextError()
 	}
 }
 
-// send calls arrive when a message that is sent now has come over the link of p: at
-// once, later or never.
+// send simulates one message over the link of p. It calls arrive immediately, after a delay, or never.
 func (p *Place) send(arrive func()) {
 	var delay time.Duration
 	lost := false
-	p.change(func() {
+	p.withLock(func() {
 		lost = p.link.Cut || p.rand.Float64() < p.link.Lose
 		if p.link.Delay > 0 {
 			delay = time.Duration(p.rand.Int64N(int64(p.link.Delay) + 1))
@@ -205,7 +204,7 @@ func (p *Place) send(arrive func()) {
 	default:
 		time.AfterFunc(delay, func() {
 			cut := false
-			p.change(func() { cut = p.link.Cut })
+			p.withLock(func() { cut = p.link.Cut })
 			if !cut {
 				arrive()
 			}

@@ -14,8 +14,8 @@ import (
 
 var bg = context.Background()
 
-// inMemory returns an open for the suite: three places with such links.
-func inMemory(seed uint64, l Link) func(t testing.TB) []cluster.Registry {
+// openMemory returns the open function for Run: it creates three replicas with the link l.
+func openMemory(seed uint64, l Link) func(t testing.TB) []cluster.Registry {
 	return func(testing.TB) (replicas []cluster.Registry) {
 		m := NewMemory(seed)
 		for _, host := range []string{"10.0.0.1", "10.0.0.2", "fd00::3"} {
@@ -27,25 +27,25 @@ func inMemory(seed uint64, l Link) func(t testing.TB) []cluster.Registry {
 	}
 }
 
-func TestMemory(t *testing.T) { Run(t, "/data", inMemory(1, Link{})) }
+func TestMemory(t *testing.T) { Run(t, "/data", openMemory(1, Link{})) }
 
 func TestMemory_WithLinksThatDelayAndLose(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := range uint64(6) {
 				synctest.Test(t, func(t *testing.T) {
-					c.on(newEnv(t, "/data", inMemory(seed, Link{Delay: 20 * time.Millisecond, Lose: 0.1})))
+					c.runIn(newEnv(t, "/data", openMemory(seed, Link{Delay: 20 * time.Millisecond, Lose: 0.1})))
 				})
 			}
 		})
 	}
 }
 
-func TestMemory_EqualSeedsDoTheSame(t *testing.T) {
+func TestMemory_IsDeterministicPerSeed(t *testing.T) {
 	run := func(seed uint64) (events []string) {
 		synctest.Test(t, func(t *testing.T) {
 			begun := time.Now()
-			r := inMemory(seed, Link{Delay: time.Second, Lose: 0.2})(t)
+			r := openMemory(seed, Link{Delay: time.Second, Lose: 0.2})(t)
 			for i := range 50 {
 				ctx, cancel := context.WithTimeout(bg, 5*time.Second)
 				_, err := r[i%3].Load(ctx)
@@ -56,14 +56,14 @@ func TestMemory_EqualSeedsDoTheSame(t *testing.T) {
 		return events
 	}
 	if a, b := run(1), run(1); !slices.Equal(a, b) {
-		t.Errorf("one seed did\n%q and\n%q", a, b)
+		t.Errorf("one seed produced\n%q and\n%q", a, b)
 	}
 	if slices.Equal(run(1), run(2)) {
-		t.Errorf("two seeds did the same")
+		t.Errorf("two seeds produced the same events")
 	}
 }
 
-func TestMemory_ASwapThatIsUnderWayMayArriveLater(t *testing.T) {
+func TestMemory_SwapInFlightMayArriveLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		late := 0
 		for seed := range uint64(50) {
@@ -71,21 +71,21 @@ func TestMemory_ASwapThatIsUnderWayMayArriveLater(t *testing.T) {
 			p := m.Start("a")
 			p.SetLink(Link{Delay: time.Minute})
 			ctx, cancel := context.WithTimeout(bg, time.Second)
-			err := p.Swap(ctx, cluster.Record{}, formed("a"))
+			err := p.Swap(ctx, cluster.Record{}, newRecord("a"))
 			cancel()
 			before := m.Record()
 			time.Sleep(time.Hour)
-			if after := m.Record(); err != nil && before.Cluster == "" && after.Equal(formed("a")) {
+			if after := m.Record(); err != nil && before.Cluster == "" && after.Equal(newRecord("a")) {
 				late++
 			}
 		}
 		if late < 30 {
-			t.Errorf("%d of 50 swaps that took up to a minute were done after their caller had gone", late)
+			t.Errorf("%d of 50 swaps that took up to a minute took effect after their caller had timed out", late)
 		}
 	})
 }
 
-func TestMemory_PlacesComeAndGo(t *testing.T) {
+func TestMemory_PlaceLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory(1)
 		a, b, self := m.Start("a"), m.Start("b"), cluster.Replica{Address: "a:1"}
@@ -121,7 +121,7 @@ func TestMemory_PlacesComeAndGo(t *testing.T) {
 			t.Errorf("a new disk is at the place %q of a lost one", place)
 		}
 		if _, err := b.Gone(bg, "nowhere"); err == nil {
-			t.Errorf("no error for a place that never was")
+			t.Errorf("no error for an unknown place")
 		}
 	})
 }
@@ -147,10 +147,10 @@ func TestMemory_CutPlaceWaitsForItsContext(t *testing.T) {
 	})
 }
 
-func TestMemory_RecordSetBack(t *testing.T) {
+func TestMemory_SetRecordOverwrites(t *testing.T) {
 	m := NewMemory(1)
 	p := m.Start("a")
-	if err := p.Swap(bg, cluster.Record{}, formed("a")); err != nil {
+	if err := p.Swap(bg, cluster.Record{}, newRecord("a")); err != nil {
 		t.Fatal(err)
 	}
 	m.SetRecord(cluster.Record{})

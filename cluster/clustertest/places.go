@@ -11,15 +11,15 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-func callsEndWithTheirContext(e *env) {
+func testCallsHonorContext(e *env) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	r := e.replica(0)
-	self, place := e.self(0, "7400"), call(e, "get the place", e.place(0))
+	self, place := e.describeReplica(0, "7400"), retry(e, "get the place", e.placeRequest(0))
 	for name, do := range map[string]func(ctx context.Context) error{
 		"Find":    func(ctx context.Context) error { _, err := r.Find(ctx, self); return err },
 		"Load":    func(ctx context.Context) error { _, err := r.Load(ctx); return err },
-		"Swap":    func(ctx context.Context) error { return r.Swap(ctx, cluster.Record{}, formed("a")) },
+		"Swap":    func(ctx context.Context) error { return r.Swap(ctx, cluster.Record{}, newRecord("a")) },
 		"Place":   func(ctx context.Context) error { _, err := r.Place(ctx, self); return err },
 		"Gone":    func(ctx context.Context) error { _, err := r.Gone(ctx, place); return err },
 		"Leaving": func(ctx context.Context) error { _, err := r.Leaving(ctx, self); return err },
@@ -28,58 +28,62 @@ func callsEndWithTheirContext(e *env) {
 		if err := do(ended); !errors.Is(err, context.Canceled) {
 			e.Errorf("%s with a cancelled context returned %v, want context.Canceled", name, err)
 		}
-		if took := time.Since(begun); took > patience/2 {
+		if took := time.Since(begun); took > waitTimeout/2 {
 			e.Errorf("%s with a cancelled context took %v, want a prompt return", name, took)
 		}
 	}
 }
 
-// self is what a replica tells of itself that is reached at port.
-func (e *env) self(i int, port string) cluster.Replica {
+// describeReplica returns the description of replica i, which listens at port.
+func (e *env) describeReplica(i int, port string) cluster.Replica {
 	return cluster.Replica{Node: fmt.Sprint("node ", i), Server: fmt.Sprint("server", i), Dir: e.dir, Address: fmt.Sprintf("10.0.0.%d:%s", i+1, port)}
 }
 
-func (e *env) place(i int) func(ctx context.Context) (string, error) {
-	return func(ctx context.Context) (string, error) { return e.replicas[i].Place(ctx, e.self(i, "7400")) }
+func (e *env) placeRequest(i int) func(ctx context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		return e.replicas[i].Place(ctx, e.describeReplica(i, "7400"))
+	}
 }
 
-func placesAreKept(e *env) {
+func testPlacesAreUniqueAndStable(e *env) {
 	var places []string
 	for i := range e.replicas {
-		place := call(e, "get the place", e.place(i))
+		place := retry(e, "get the place", e.placeRequest(i))
 		if place == "" || slices.Contains(places, place) {
 			e.Errorf("Place of replica %d returned %q, want a non-empty value that differs from the other replicas' %q", i, place, places)
 		}
 		places = append(places, place)
 	}
 	for i := range e.replicas {
-		if again := call(e, "get the place", e.place(i)); again != places[i] {
+		if again := retry(e, "get the place", e.placeRequest(i)); again != places[i] {
 			e.Errorf("Place of replica %d returned %q, want its earlier result %q", i, again, places[i])
 		}
 	}
 }
 
-func runningReplicaStays(e *env) {
+func testRunningReplicaIsNotGone(e *env) {
 	for i, r := range e.replicas {
-		place := call(e, "get the place", e.place(i))
+		place := retry(e, "get the place", e.placeRequest(i))
 		for j, other := range e.replicas {
-			if call(e, "check whether a place is gone", func(ctx context.Context) (bool, error) { return other.Gone(ctx, place) }) {
+			if retry(e, "check whether a place is gone", func(ctx context.Context) (bool, error) { return other.Gone(ctx, place) }) {
 				e.Errorf("replica %d is running at place %q, but Gone returned true for it on replica %d", i, place, j)
 			}
 		}
-		if call(e, "check whether the replica is leaving", func(ctx context.Context) (bool, error) { return r.Leaving(ctx, e.self(i, "7400")) }) {
+		if retry(e, "check whether the replica is leaving", func(ctx context.Context) (bool, error) { return r.Leaving(ctx, e.describeReplica(i, "7400")) }) {
 			e.Errorf("Leaving returned true for running replica %d, want false", i)
 		}
 	}
 }
 
-func replicasAreFound(e *env) {
+func testFindReturnsAllReplicas(e *env) {
 	const port = "80"
 	find := func(i int) []string {
-		return call(e, "find replicas", func(ctx context.Context) ([]string, error) { return e.replicas[i].Find(ctx, e.self(i, port)) })
+		return retry(e, "find replicas", func(ctx context.Context) ([]string, error) {
+			return e.replicas[i].Find(ctx, e.describeReplica(i, port))
+		})
 	}
 	for i := range e.replicas {
-		find(i) // a registry may know only those that have asked
+		find(i) // a registry may list only the replicas that have called it
 	}
 	for i := range e.replicas {
 		found := find(i)

@@ -12,12 +12,12 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// formed is the record of a cluster that was just formed by one server.
-func formed(server string) cluster.Record {
+// newRecord returns the record of a cluster that one server has just formed.
+func newRecord(server string) cluster.Record {
 	return cluster.Record{Cluster: "cluster of " + server, Generation: 1, Voters: [][]cluster.Voter{{{Server: server, Place: "place of " + server}}}}
 }
 
-func noRecordAtFirst(e *env) {
+func testNoInitialRecord(e *env) {
 	for _, r := range e.replicas {
 		if got := e.load(r); !got.Equal(cluster.Record{}) {
 			e.Errorf("Load before the first Swap returned %+v, want the zero Record", got)
@@ -25,12 +25,12 @@ func noRecordAtFirst(e *env) {
 	}
 }
 
-func swapIsSeenAtOnce(e *env) {
+func testSwapIsVisibleAtOnce(e *env) {
 	record := cluster.Record{}
 	for i := range 6 {
-		next := formed("a")
+		next := newRecord("a")
 		next.Term = uint64(i)
-		e.write(e.replica(i), record, next)
+		e.mustSwap(e.replica(i), record, next)
 		for j := range e.replicas {
 			if got := e.load(e.replica(i + j + 1)); !got.Equal(next) {
 				e.Fatalf("Load after a Swap returned %+v, want the latest record %+v", got, next)
@@ -40,7 +40,7 @@ func swapIsSeenAtOnce(e *env) {
 	}
 }
 
-func recordIsReadAsWritten(e *env) {
+func testRecordRoundTrip(e *env) {
 	set := func(voters, length int) (set []cluster.Voter) {
 		for i := range voters {
 			set = append(set, cluster.Voter{Server: fmt.Sprint("server ", i), Place: strings.Repeat("p", length)})
@@ -49,16 +49,16 @@ func recordIsReadAsWritten(e *env) {
 	}
 	record := cluster.Record{}
 	for _, next := range []cluster.Record{
-		formed("a"),
+		newRecord("a"),
 		{Cluster: "limits", Origin: "first", Generation: math.MaxUint64, Change: math.MaxUint64, Term: math.MaxUint64, TTL: math.MaxInt64, Voters: [][]cluster.Voter{set(1, 1)}},
 		{Cluster: "two sets", Generation: 1, Term: 1 << 53, TTL: time.Nanosecond, Voters: [][]cluster.Voter{set(3, 10), set(4, 10)}},
 		{Cluster: "an empty set", Voters: [][]cluster.Voter{set(1, 1), {}}},
 		{Cluster: "'\"\\<&>\n\t é \u2028 😀", Voters: [][]cluster.Voter{{{Server: " a ", Place: "b/c:d"}}}},
 		{Cluster: "100 kB", Generation: 1, Voters: [][]cluster.Voter{set(200, 250), set(200, 250)}},
-		{}, // a person deletes it
-		formed("b"),
+		{}, // an operator deletes the record
+		newRecord("b"),
 	} {
-		e.write(e.replica(0), record, next)
+		e.mustSwap(e.replica(0), record, next)
 		if got := e.load(e.replica(1)); !got.Equal(next) {
 			e.Errorf("Load returned %.300q, want the record as written, %.300q", fmt.Sprint(got), fmt.Sprint(next))
 		}
@@ -66,11 +66,11 @@ func recordIsReadAsWritten(e *env) {
 	}
 }
 
-func staleSwapChangesNothing(e *env) {
-	first, second := formed("a"), formed("a")
+func testStaleSwap(e *env) {
+	first, second := newRecord("a"), newRecord("a")
 	second.Term, second.TTL = 1, time.Second
-	e.write(e.replica(0), cluster.Record{}, first)
-	e.write(e.replica(0), first, second)
+	e.mustSwap(e.replica(0), cluster.Record{}, first)
+	e.mustSwap(e.replica(0), first, second)
 
 	stale := map[string]cluster.Record{"the zero Record": {}, "the previous record": first}
 	for name, change := range map[string]func(r *cluster.Record){
@@ -88,7 +88,7 @@ func staleSwapChangesNothing(e *env) {
 		stale[name] = r
 	}
 	for name, from := range stale {
-		if e.swap(e.replica(1), from, formed("c"), formed("c").Equal) {
+		if e.swap(e.replica(1), from, newRecord("c"), newRecord("c").Equal) {
 			e.Errorf("Swap from %s succeeded, want ErrChanged", name)
 		}
 		if got := e.load(e.replica(0)); !got.Equal(second) {
@@ -97,68 +97,69 @@ func staleSwapChangesNothing(e *env) {
 	}
 }
 
-func oneFormsTheCluster(e *env) {
+func testConcurrentFirstSwaps(e *env) {
 	const contenders = 8
 	var wg sync.WaitGroup
 	won := make([]bool, contenders)
 	for i := range contenders {
 		wg.Go(func() {
-			mine := formed(fmt.Sprint(i))
+			mine := newRecord(fmt.Sprint(i))
 			won[i] = e.swap(e.replica(i), cluster.Record{}, mine, mine.Equal)
 		})
 	}
 	wg.Wait()
 	latest := e.load(e.replica(0))
 	for i, won := range won {
-		if is := latest.Equal(formed(fmt.Sprint(i))); won != is {
+		if is := latest.Equal(newRecord(fmt.Sprint(i))); won != is {
 			e.Errorf("Swap of contender %d reported success=%v, which contradicts the stored record %+v", i, won, latest)
 		}
 	}
 }
 
-func noSwapIsLost(e *env) { appendAtOnce(e, func(int) time.Duration { return patience }) }
+func testNoSwapIsLost(e *env) { appendConcurrently(e, func(int) time.Duration { return waitTimeout }) }
 
-// The attempts of a swap end after a time that rises from nothing, so at any moment of it.
-func unknownSwapIsRepeated(e *env) {
-	appendAtOnce(e, func(attempt int) time.Duration {
+// testUnknownSwapIsRetried raises the timeout of the attempts from almost zero, so that swaps are interrupted at every
+// stage.
+func testUnknownSwapIsRetried(e *env) {
+	appendConcurrently(e, func(attempt int) time.Duration {
 		return 100 * time.Microsecond << min(attempt, 18)
 	})
 }
 
-// appendAtOnce has several writers append to the record, which so keeps a mark of each
-// swap that was ever done. The attempts of a swap get as much time as allowed says.
-func appendAtOnce(e *env, allowed func(attempt int) time.Duration) {
+// appendConcurrently makes several writers append to the record, which therefore keeps a mark of every swap that took
+// effect. timeout returns the time limit for each attempt of a swap.
+func appendConcurrently(e *env, timeout func(attempt int) time.Duration) {
 	const writers, swaps = 4, 3
 	var (
-		wg   sync.WaitGroup
-		mu   sync.Mutex
-		told = map[string]bool{} // by the mark of a swap: whether it was done
+		wg       sync.WaitGroup
+		mu       sync.Mutex
+		reported = map[string]bool{} // by the mark of a swap, whether it reported success
 	)
 	for w := range writers {
 		wg.Go(func() {
 			for done, n := 0, 0; done < swaps; n++ {
 				mark := fmt.Sprintf("%d of writer %d", n, w)
-				did := e.appendMark(e.replica(w), mark, allowed)
-				if did {
+				succeeded := e.appendMark(e.replica(w), mark, timeout)
+				if succeeded {
 					done++
 				}
 				mu.Lock()
-				told[mark] = did
+				reported[mark] = succeeded
 				mu.Unlock()
 			}
 		})
 	}
 	wg.Wait()
 	latest := e.load(e.replica(0))
-	for mark, did := range told {
-		if n := marked(latest, mark); n > 1 || (n == 1) != did {
-			e.Errorf("swap %s took effect %d times, but reported success=%v", mark, n, did)
+	for mark, succeeded := range reported {
+		if n := countMarks(latest, mark); n > 1 || (n == 1) != succeeded {
+			e.Errorf("swap %s took effect %d times, but reported success=%v", mark, n, succeeded)
 		}
 	}
 }
 
-// appendMark makes one swap, in as many attempts as it takes to know whether it was done.
-func (e *env) appendMark(r cluster.Registry, mark string, allowed func(attempt int) time.Duration) (done bool) {
+// appendMark makes one swap, and retries it until it knows whether the swap took effect.
+func (e *env) appendMark(r cluster.Registry, mark string, timeout func(attempt int) time.Duration) (done bool) {
 	e.Helper()
 	from := e.load(r)
 	to := clone(from)
@@ -169,23 +170,23 @@ func (e *env) appendMark(r cluster.Registry, mark string, allowed func(attempt i
 	to.Voters[0] = append(to.Voters[0], cluster.Voter{Server: mark})
 
 	for attempt := range 100 {
-		ctx, cancel := context.WithTimeout(context.Background(), allowed(attempt))
+		ctx, cancel := context.WithTimeout(context.Background(), timeout(attempt))
 		err := r.Swap(ctx, from, to)
 		cancel()
 		switch {
 		case err == nil:
 			return true
 		case errors.Is(err, cluster.ErrChanged):
-			// Perhaps by an earlier attempt, whose outcome was unknown.
-			return attempt > 0 && marked(e.load(r), mark) > 0
+			// An earlier attempt with an unknown outcome may have changed the record.
+			return attempt > 0 && countMarks(e.load(r), mark) > 0
 		}
 	}
 	e.Fatalf("swap %s: outcome still unknown after 100 attempts", mark)
 	return false
 }
 
-// marked returns how often a swap is in the record.
-func marked(r cluster.Record, mark string) (n int) {
+// countMarks returns how often mark occurs in the record.
+func countMarks(r cluster.Record, mark string) (n int) {
 	for _, set := range r.Voters {
 		for _, v := range set {
 			if v.Server == mark {

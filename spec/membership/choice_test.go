@@ -8,120 +8,120 @@ import (
 	"github.com/raftlease/raftlease/internal/votes"
 )
 
-// standing is how a leader sees a member.
-type standing int8
+// health is the state of a member, as its leader sees it.
+type health int8
 
 const (
-	here    standing = iota // answers and has caught up
-	leaving                 // the same, and its process is being stopped for good
-	silent                  // for long enough to be replaced
-	lost                    // gone for ever
+	healthy health = iota // responds and has caught up
+	leaving               // the same, but its process is stopping permanently
+	silent                // has not responded for long enough to be replaced
+	lost                  // permanently gone
 )
 
-func (s standing) String() string { return [...]string{"here", "leaving", "silent", "lost"}[s] }
+func (s health) String() string { return [...]string{"healthy", "leaving", "silent", "lost"}[s] }
 
-// seen is a member as its leader sees it.
-type seen struct {
-	voter bool
-	is    standing
+// memberView is a member as its leader sees it.
+type memberView struct {
+	voter  bool
+	health health
 }
 
-func (s seen) String() string {
+func (s memberView) String() string {
 	if s.voter {
-		return "voter " + s.is.String()
+		return "voter " + s.health.String()
 	}
-	return "other " + s.is.String()
+	return "standby " + s.health.String()
 }
 
-// chooser says whose vote the leader changes next, -1 for nobody's. At most so many
-// members shall have one.
-type chooser func(members []seen, voters int) int
+// chooser returns the index of the member whose vote the leader changes next, or -1 for none. voters is the maximum
+// number of voters.
+type chooser func(members []memberView, voters int) int
 
-var choose chooser = choice
+var choose chooser = chooseWithVotes
 
-// choice is that of package votes: the first change after which a majority is there. A member
-// that is lost and has no vote goes without one.
-func choice(members []seen, voters int) int {
+// chooseWithVotes is the chooser of package votes: it takes the first change that leaves a running majority. It ignores
+// a lost standby, whose removal changes no vote.
+func chooseWithVotes(members []memberView, voters int) int {
 	var all []votes.Member
 	for i, m := range members {
-		if m != (seen{false, lost}) {
+		if m != (memberView{false, lost}) {
 			all = append(all, votes.Member{
 				ID: string(rune('0' + i)), Voter: m.voter,
-				CaughtUp: m.is <= leaving, Leaving: m.is == leaving, Silent: m.is == silent, Lost: m.is == lost,
+				CaughtUp: m.health <= leaving, Leaving: m.health == leaving, Silent: m.health == silent, Lost: m.health == lost,
 			})
 		}
 	}
 	for _, s := range votes.ByNumber(all, votes.TargetVoters(all, voters)) {
-		if i := int(s.ID[0] - '0'); spare(changed(members, i)) >= 0 {
+		if i := int(s.ID[0] - '0'); spareVoters(toggleVote(members, i)) >= 0 {
 			return i
 		}
 	}
 	return -1
 }
 
-// wanted returns how many shall vote.
-func wanted(members []seen, voters int) int {
+// targetVoters returns how many members should vote.
+func targetVoters(members []memberView, voters int) int {
 	var all []votes.Member
 	for _, m := range members {
-		all = append(all, votes.Member{Voter: m.voter, Leaving: m.is == leaving, Silent: m.is == silent, Lost: m.is == lost})
+		all = append(all, votes.Member{Voter: m.voter, Leaving: m.health == leaving, Silent: m.health == silent, Lost: m.health == lost})
 	}
 	return votes.TargetVoters(all, voters)
 }
 
-// changed returns the members after the vote of one was changed.
-func changed(members []seen, i int) []seen {
+// toggleVote returns the members after member i has gained or lost its vote.
+func toggleVote(members []memberView, i int) []memberView {
 	after := slices.Clone(members)
 	after[i].voter = !after[i].voter
 	return after
 }
 
-// spare returns how many more voters may be lost; negative if there is no majority.
-func spare(members []seen) int {
-	all, there := 0, 0
+// spareVoters returns how many more voters may fail. It is negative if no majority is running.
+func spareVoters(members []memberView) int {
+	all, running := 0, 0
 	for _, m := range members {
 		if m.voter {
 			all++
-			if m.is <= leaving {
-				there++
+			if m.health <= leaving {
+				running++
 			}
 		}
 	}
-	return there - (all/2 + 1)
+	return running - (all/2 + 1)
 }
 
-// mixes calls f with every mix of so many members, in order.
-func mixes(n int, from int, members []seen, f func([]seen)) {
+// forEachMix calls f with every multiset of n more members. from is the lowest kind of member that may follow.
+func forEachMix(n int, from int, members []memberView, f func([]memberView)) {
 	if n == 0 {
 		f(members)
 		return
 	}
 	for k := from; k < 8; k++ {
-		mixes(n-1, k, append(members[:len(members):len(members)], seen{k < 4, standing(k % 4)}), f)
+		forEachMix(n-1, k, append(members[:len(members):len(members)], memberView{k < 4, health(k % 4)}), f)
 	}
 }
 
-// wrong says what is wrong with the changes of a leader that finds these members.
-func (c chooser) wrong(members []seen, voters int) string {
+// checkChanges returns the first violation among the changes of a leader that starts with these members, or "".
+func (c chooser) checkChanges(members []memberView, voters int) string {
 	for range 3 * len(members) {
 		i := c(members, voters)
 		if i < 0 {
-			return wrongAtRest(members, voters)
+			return checkFinalVoters(members, voters)
 		}
-		after, ready := changed(members, i), slices.Contains(members, seen{false, here})
+		after, ready := toggleVote(members, i), slices.Contains(members, memberView{false, healthy})
 		switch m := members[i]; {
-		case spare(after) < 0:
-			return fmt.Sprintf("no majority is there after the change of %v in %v", m, members)
-		case spare(after) < spare(members) && m.is != here && ready && count(members) <= wanted(members, voters):
+		case spareVoters(after) < 0:
+			return fmt.Sprintf("no majority is running after the change of %v in %v", m, members)
+		case spareVoters(after) < spareVoters(members) && m.health != healthy && ready && countVoters(members) <= targetVoters(members, voters):
 			return fmt.Sprintf("%v in %v loses its vote before another one has it", m, members)
-		case m == seen{true, silent} && !ready && count(members) <= wanted(members, voters):
-			return fmt.Sprintf("%v in %v loses its vote to nobody", m, members)
+		case m == memberView{true, silent} && !ready && countVoters(members) <= targetVoters(members, voters):
+			return fmt.Sprintf("%v in %v loses its vote without a successor", m, members)
 		}
 		members = after
 	}
 	return "the changes do not end"
 }
 
-func count(members []seen) (n int) {
+func countVoters(members []memberView) (n int) {
 	for _, m := range members {
 		if m.voter {
 			n++
@@ -130,71 +130,71 @@ func count(members []seen) (n int) {
 	return n
 }
 
-// wrongAtRest says what is wrong with voters that the leader leaves as they are.
-func wrongAtRest(members []seen, voters int) string {
+// checkFinalVoters returns what is wrong with voters that the leader no longer changes, or "".
+func checkFinalVoters(members []memberView, voters int) string {
 	ready := 0
 	for _, m := range members {
-		if m == (seen{false, here}) {
+		if m == (memberView{false, healthy}) {
 			ready++
 		}
 	}
-	others := slices.ContainsFunc(members, func(m seen) bool { return m.voter && m.is != here })
+	hasUnhealthyVoter := slices.ContainsFunc(members, func(m memberView) bool { return m.voter && m.health != healthy })
 	switch {
-	case count(members) > voters:
+	case countVoters(members) > voters:
 		return fmt.Sprintf("too many vote: %v", members)
-	case others && ready > 0:
+	case hasUnhealthyVoter && ready > 0:
 		return fmt.Sprintf("a voter is not replaced: %v", members)
-	case count(members)+2 <= voters && ready >= 2:
+	case countVoters(members)+2 <= voters && ready >= 2:
 		return fmt.Sprintf("too few vote: %v", members)
 	}
 	return ""
 }
 
-// every lets a leader find every mix of up to n members, until something is wrong.
-func (c chooser) every(n int) (wrong string, count int) {
+// checkAllMixes runs checkChanges on every mix of up to n members, and returns the first violation.
+func (c chooser) checkAllMixes(n int) (violation string, count int) {
 	for _, voters := range []int{1, 3, 5, 7} {
 		for n := range n {
-			mixes(n+1, 0, nil, func(members []seen) {
-				if wrong == "" && spare(members) >= 0 {
+			forEachMix(n+1, 0, nil, func(members []memberView) {
+				if violation == "" && spareVoters(members) >= 0 {
 					count++
-					wrong = c.wrong(members, voters)
+					violation = c.checkChanges(members, voters)
 				}
 			})
 		}
 	}
-	return wrong, count
+	return violation, count
 }
 
 func TestChoice_EveryMix(t *testing.T) {
-	wrong, count := choose.every(8)
-	if wrong != "" {
-		t.Fatal(wrong)
+	violation, count := choose.checkAllMixes(8)
+	if violation != "" {
+		t.Fatal(violation)
 	}
 	t.Logf("%d mixes", count)
 }
 
 func TestChoice_NeedsEveryRule(t *testing.T) {
-	// first changes the vote of such a member before anything else.
-	first := func(s seen) chooser {
-		return func(members []seen, voters int) int {
-			if i := slices.Index(members, s); i >= 0 && count(members) > 1 && spare(changed(members, i)) >= 0 {
+	// changeFirst returns a chooser that changes the vote of a member like s before any other.
+	changeFirst := func(s memberView) chooser {
+		return func(members []memberView, voters int) int {
+			if i := slices.Index(members, s); i >= 0 && countVoters(members) > 1 && spareVoters(toggleVote(members, i)) >= 0 {
 				return i
 			}
-			return choice(members, voters)
+			return chooseWithVotes(members, voters)
 		}
 	}
 	for name, c := range map[string]chooser{
-		"silence alone takes a vote":                first(seen{true, silent}),
-		"who leaves loses its vote first":           first(seen{true, leaving}),
-		"everybody who is here gets a vote":         first(seen{false, here}),
-		"a change without a majority that is there": func(members []seen, _ int) int { return slices.Index(members, seen{true, here}) },
+		"silence alone removes a vote":        changeFirst(memberView{true, silent}),
+		"a leaving voter is demoted first":    changeFirst(memberView{true, leaving}),
+		"every healthy member gets a vote":    changeFirst(memberView{false, healthy}),
+		"a change without a running majority": func(members []memberView, _ int) int { return slices.Index(members, memberView{true, healthy}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			wrong, _ := c.every(6)
-			if wrong == "" {
-				t.Error("nothing is wrong")
+			violation, _ := c.checkAllMixes(6)
+			if violation == "" {
+				t.Error("no violation was found")
 			}
-			t.Log(wrong)
+			t.Log(violation)
 		})
 	}
 }

@@ -1,7 +1,7 @@
-// Package membership holds a model of how a cluster is founded and who votes in it, and
-// tests that search every order of events in it.
+// Package membership holds a model of how a cluster forms and chooses its voters, and tests that search every order of
+// events in it.
 //
-// It promises that in these small worlds no order of events gives a service two clusters
-// that can have leaders, or none where one is possible, and that leaving out any of the
-// rules is noticed. It says nothing about the Go code: README.md says what is modelled.
+// The tests show that, within small bounds, no order of events gives a service two clusters that can have leaders, or
+// no leader where one should be possible. They also show that leaving out any rule causes a violation. They prove
+// nothing about the Go code: README.md describes what is modelled.
 package membership

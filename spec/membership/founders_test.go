@@ -5,49 +5,48 @@ import (
 	"testing"
 )
 
-// founders is founding by a list of addresses, with nothing outside of the disks. The
-// list changes: some processes have the old one and some the new one, and a cluster is
-// led now by the one, now by the other. A change of its voters is one event here.
-type founders struct {
-	old, new set // the first address in order founds
+// foundersModel models a cluster that forms from a list of addresses, with no state outside the disks. The list
+// changes: some processes have the old one and some the new one, and either kind may lead. A change of the voters is
+// one atomic event.
+type foundersModel struct {
+	old, new set // the two lists; the lowest address in a list forms the cluster
 
-	// What is left out, or done otherwise.
-	starting bool // the list changes already while the first cluster is founded
-	back     bool // a process may get the old list again
-	once     bool // the others are asked once, and not again when all were empty
-	enough   int  // so many that are empty found a cluster, if not 0
-	guests   set  // other addresses, whose disks may vote, too
-	gaps     bool // a lost disk loses its vote although another address has none
-	hasty    bool // an address loses its vote before all of the new list vote
+	// Each of these fields leaves out or alters one rule.
+	changeWhileForming bool // the list changes while the first cluster is still forming
+	mayRevertList      bool // a process may return to the old list
+	probeOnce          bool // the founders are probed only once, and not again after all were empty
+	emptyNeeded        int  // if not 0, this many empty founders suffice to form a cluster
+	unlistedVoters     set  // unlisted addresses whose disks may vote too
+	removeLostEarly    bool // a lost disk loses its vote although another address has no voter
+	demoteEarly        bool // a removed address loses its vote before every address in the new list votes
 }
 
-// voting are the votes of a cluster, by address: of the disks that are there now, and of
-// disks that are lost.
-type voting struct{ there, lost set }
+// voterSet holds the voters of a cluster by address: those whose disk is present, and those whose disk is lost.
+type voterSet struct{ present, lost set }
 
-func (v voting) all() set { return v.there | v.lost }
+func (v voterSet) all() set { return v.present | v.lost }
 
-type foundersWorld struct {
-	renewed set       // processes that have the new list
-	in      [2]set    // disks that are in the cluster
-	votes   [2]voting // none before it is founded
-	heard   [2]voting // empty disks, as known to who founds by the old list and by the new one
+type foundersState struct {
+	hasNewList set         // processes that have the new list
+	members    [2]set      // for each cluster, the addresses whose disk belongs to it
+	voters     [2]voterSet // for each cluster, its voters; empty before it forms
+	seenEmpty  [2]voterSet // the empty disks that the first founder has seen, for the old and the new list
 }
 
-func (f founders) start() (w foundersWorld) {
-	if !f.starting {
-		w.in[0], w.votes[0].there = f.old, f.old
+func (f foundersModel) start() (w foundersState) {
+	if !f.changeWhileForming {
+		w.members[0], w.voters[0].present = f.old, f.old
 	}
 	return w
 }
 
-func (founders) tidy(w foundersWorld) (foundersWorld, numbers) { return w, same }
+func (foundersModel) normalize(w foundersState) (foundersState, numbering) { return w, unchanged }
 
-func (f founders) places() set { return f.old | f.new | f.guests }
+func (f foundersModel) addresses() set { return f.old | f.new | f.unlistedVoters }
 
-// list returns the list that the process at p has, and which one that is.
-func (f founders) list(w *foundersWorld, p id) (set, int) {
-	if w.renewed.has(p) {
+// list returns the list of the process at p, and 0 if that is the old one or 1 if it is the new one.
+func (f foundersModel) list(w *foundersState, p id) (set, int) {
+	if w.hasNewList.has(p) {
 		return f.new, 1
 	}
 	return f.old, 0
@@ -55,162 +54,162 @@ func (f founders) list(w *foundersWorld, p id) (set, int) {
 
 func (s set) first() id { return id(bits.TrailingZeros8(uint8(s))) }
 
-// works reports whether the cluster can have a leader.
-func (w *foundersWorld) works(cluster int) bool {
-	return w.votes[cluster].all().majority(w.votes[cluster].there & w.in[cluster])
+// canHaveLeader reports whether a majority of the cluster's voters is present.
+func (w *foundersState) canHaveLeader(cluster int) bool {
+	return w.voters[cluster].all().majority(w.voters[cluster].present & w.members[cluster])
 }
 
-func (f founders) next(w foundersWorld, add func(foundersWorld, string, ...any)) {
+func (f foundersModel) next(w foundersState, add func(foundersState, string, ...any)) {
 	for p := range id(8) {
-		if !f.places().has(p) {
+		if !f.addresses().has(p) {
 			continue
 		}
 		to := w
-		to.lose(p)
+		to.loseDisk(p)
 		f.restart(&to, p)
 		add(to, "%d loses its disk and starts with an empty one", p)
-		if f.back || !w.renewed.has(p) {
+		if f.mayRevertList || !w.hasNewList.has(p) {
 			to := w
-			to.renewed ^= 1 << p
+			to.hasNewList ^= 1 << p
 			f.restart(&to, p)
 			list, _ := f.list(&to, p)
 			add(to, "%d starts with the list %v", p, list)
 		}
-		if (w.in[0] | w.in[1]).has(p) {
+		if (w.members[0] | w.members[1]).has(p) {
 			continue
 		}
-		for c := range w.votes {
-			if w.votes[c].there.has(p) {
+		for c := range w.voters {
+			if w.voters[c].present.has(p) {
 				to := w
-				to.in[c] |= 1 << p
+				to.members[c] |= 1 << p
 				add(to, "%d finds its disk among the founders of cluster %c", p, 'X'+rune(c))
 			}
 		}
-		f.found(w, p, add)
+		f.form(w, p, add)
 	}
-	for c := range w.votes {
-		if !w.works(c) {
+	for c := range w.voters {
+		if !w.canHaveLeader(c) {
 			continue
 		}
 		for p := range id(8) {
-			if (w.votes[c].there & w.in[c]).has(p) {
+			if (w.voters[c].present & w.members[c]).has(p) {
 				f.lead(w, c, p, add)
 			}
 		}
 	}
 }
 
-// lose gives p an empty disk instead of its own.
-func (w *foundersWorld) lose(p id) {
+// loseDisk replaces the disk at p with an empty one.
+func (w *foundersState) loseDisk(p id) {
 	me := set(1) << p
-	for _, v := range []*voting{&w.votes[0], &w.votes[1], &w.heard[0], &w.heard[1]} {
-		v.lost |= v.there & me
-		v.there &^= me
+	for _, v := range []*voterSet{&w.voters[0], &w.voters[1], &w.seenEmpty[0], &w.seenEmpty[1]} {
+		v.lost |= v.present & me
+		v.present &^= me
 	}
-	w.in[0] &^= me
-	w.in[1] &^= me
+	w.members[0] &^= me
+	w.members[1] &^= me
 }
 
-// restart lets the process at p forget what it has heard.
-func (f founders) restart(w *foundersWorld, p id) {
+// restart makes the process at p forget the responses that it has received.
+func (f foundersModel) restart(w *foundersState, p id) {
 	for i, list := range []set{f.old, f.new} {
 		if list.first() == p {
-			w.heard[i] = voting{}
+			w.seenEmpty[i] = voterSet{}
 		}
 	}
 }
 
-// found is what the empty server p does to found a cluster. It may be slow to do so, and
-// what it has heard is old then.
-func (f founders) found(w foundersWorld, p id, add func(foundersWorld, string, ...any)) {
+// form adds the events by which the empty server p forms a cluster. It may be slow, so the responses that it acts on
+// may be stale.
+func (f foundersModel) form(w foundersState, p id, add func(foundersState, string, ...any)) {
 	list, i := f.list(&w, p)
 	if list.first() != p {
 		return
 	}
-	same := w.renewed
+	sameList := w.hasNewList
 	if i == 0 {
-		same = ^w.renewed
+		sameList = ^w.hasNewList
 	}
-	empty := list & same &^ (w.in[0] | w.in[1] | 1<<p)
-	heard := w.heard[i]
-	if f.once || f.enough > 0 {
+	empty := list & sameList &^ (w.members[0] | w.members[1] | 1<<p)
+	seenEmpty := w.seenEmpty[i]
+	if f.probeOnce || f.emptyNeeded > 0 {
 		for q := range id(8) {
-			if (empty &^ heard.there).has(q) {
+			if (empty &^ seenEmpty.present).has(q) {
 				to := w
-				to.heard[i] = voting{heard.there | 1<<q, heard.lost &^ (1 << q)}
-				add(to, "%d hears that %d is empty and has the same list", p, q)
+				to.seenEmpty[i] = voterSet{seenEmpty.present | 1<<q, seenEmpty.lost &^ (1 << q)}
+				add(to, "%d learns that %d is empty and has the same list", p, q)
 			}
 		}
 	} else if empty|1<<p == list {
-		// Who is empty the second time was it in between, when all were.
+		// A disk that is empty in both rounds was also empty between them, so all were empty at one moment.
 		to := w
-		to.heard[i] = voting{there: empty}
-		add(to, "%d hears twice that %v are empty and have the same list", p, empty)
+		to.seenEmpty[i] = voterSet{present: empty}
+		add(to, "%d learns twice that %v are empty and have the same list", p, empty)
 	}
 	c := 0
-	if w.votes[c].all() != 0 {
+	if w.voters[c].all() != 0 {
 		c = 1
 	}
-	if all := heard.all() | 1<<p; w.votes[c].all() == 0 && (all == list || all.count() == f.enough) {
+	if all := seenEmpty.all() | 1<<p; w.voters[c].all() == 0 && (all == list || all.count() == f.emptyNeeded) {
 		to := w
-		to.in[c] |= 1 << p
-		to.votes[c] = voting{heard.there | 1<<p, heard.lost}
-		to.heard[i] = voting{}
-		add(to, "%d founds cluster %c with the voters %v", p, 'X'+rune(c), all)
+		to.members[c] |= 1 << p
+		to.voters[c] = voterSet{seenEmpty.present | 1<<p, seenEmpty.lost}
+		to.seenEmpty[i] = voterSet{}
+		add(to, "%d forms cluster %c with the voters %v", p, 'X'+rune(c), all)
 	}
 }
 
-// lead is what a leader does about the voters of its cluster, by its own list.
-func (f founders) lead(w foundersWorld, c int, leader id, add func(foundersWorld, string, ...any)) {
+// lead adds the events by which a leader changes the voters of its cluster, according to its own list.
+func (f foundersModel) lead(w foundersState, c int, leader id, add func(foundersState, string, ...any)) {
 	list, _ := f.list(&w, leader)
-	v := w.votes[c]
-	complete := list&^(v.there&w.in[c]) == 0
+	v := w.voters[c]
+	complete := list&^(v.present&w.members[c]) == 0
 	for p := range id(8) {
 		me, to := set(1)<<p, w
 		switch {
-		case p == leader || !f.places().has(p):
+		case p == leader || !f.addresses().has(p):
 			continue
-		case v.lost.has(p) && (list&^v.all() == 0 || f.gaps), v.all().has(p) && !(list | f.guests).has(p) && (complete || f.hasty):
-			to.votes[c] = voting{v.there &^ me, v.lost &^ me}
-		case !v.all().has(p) && (list | f.guests).has(p) && !w.in[1-c].has(p):
-			to.votes[c].there |= me
-			to.in[c] |= me
+		case v.lost.has(p) && (list&^v.all() == 0 || f.removeLostEarly), v.all().has(p) && !(list | f.unlistedVoters).has(p) && (complete || f.demoteEarly):
+			to.voters[c] = voterSet{v.present &^ me, v.lost &^ me}
+		case !v.all().has(p) && (list | f.unlistedVoters).has(p) && !w.members[1-c].has(p):
+			to.voters[c].present |= me
+			to.members[c] |= me
 		default:
 			continue
 		}
-		if to.works(c) {
-			add(to, "%d, which leads %c and has the list %v, makes the voters %v", leader, 'X'+rune(c), list, to.votes[c].all())
+		if to.canHaveLeader(c) {
+			add(to, "%d, which leads %c and has the list %v, makes the voters %v", leader, 'X'+rune(c), list, to.voters[c].all())
 		}
 	}
 }
 
-func (f founders) two(w foundersWorld) string {
-	if w.works(0) && w.works(1) {
-		return two
+func (f foundersModel) checkTwoClusters(w foundersState) string {
+	if w.canHaveLeader(0) && w.canHaveLeader(1) {
+		return twoClusters
 	}
 	return ""
 }
 
 func TestFounders_Holds(t *testing.T) {
-	cases := map[string]founders{
-		"the first start":          {old: 0b111, new: 0b111, starting: true, once: true},
+	cases := map[string]foundersModel{
+		"the first start":          {old: 0b111, new: 0b111, changeWhileForming: true, probeOnce: true},
 		"one more":                 {old: 0b0111, new: 0b1111},
 		"from one to four":         {old: 0b0010, new: 0b1111},
 		"from four to three":       {old: 0b1111, new: 0b0111},
 		"one of three is replaced": {old: 0b0111, new: 0b1110},
 	}
 	if *wide {
-		cases["from three to five"] = founders{old: 0b01110, new: 0b11111}
-		cases["from five to three"] = founders{old: 0b11111, new: 0b00111}
-		cases["one of three is replaced, or back"] = founders{old: 0b0111, new: 0b1110, back: true}
-		cases["one of four is replaced by two"] = founders{old: 0b01111, new: 0b111110}
-		cases["two of five are replaced"] = founders{old: 0b0011111, new: 0b1111100}
+		cases["from three to five"] = foundersModel{old: 0b01110, new: 0b11111}
+		cases["from five to three"] = foundersModel{old: 0b11111, new: 0b00111}
+		cases["one of three is replaced, or back"] = foundersModel{old: 0b0111, new: 0b1110, mayRevertList: true}
+		cases["one of four is replaced by two"] = foundersModel{old: 0b01111, new: 0b111110}
+		cases["two of five are replaced"] = foundersModel{old: 0b0011111, new: 0b1111100}
 	}
 	for name, f := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := search(f, most, f.two)
-			if r.wrong != "" || !r.all && !*wide {
+			r := search(f, maxStates, f.checkTwoClusters)
+			if r.violation != "" || !r.exhaustive && !*wide {
 				t.Error(r)
 			}
 			t.Log(r)
@@ -220,23 +219,23 @@ func TestFounders_Holds(t *testing.T) {
 
 func TestFounders_NeedsEveryRule(t *testing.T) {
 	for name, m := range map[string]struct {
-		founders
+		foundersModel
 		events int
 	}{
-		"the first one founds alone if nobody answers":   {founders{old: 0b111, new: 0b111, starting: true, enough: 1}, 5},
-		"a majority of the list founds":                  {founders{old: 0b11111, new: 0b11111, starting: true, enough: 3}, 10},
-		"anybody votes":                                  {founders{old: 0b011, new: 0b011, guests: 0b11100}, 8},
-		"lost disks are replaced all at once":            {founders{old: 0b11111, new: 0b00111, gaps: true}, 11},
-		"the list changes during the first start":        {founders{old: 0b0111, new: 0b1110, starting: true}, 9},
-		"half of the list is taken out":                  {founders{old: 0b1111, new: 0b0011}, 8},
-		"two of three are replaced":                      {founders{old: 0b00111, new: 0b11100}, 7},
-		"the old list comes back after one became three": {founders{old: 0b001, new: 0b111, back: true}, 6},
-		"the others are asked once":                      {founders{old: 0b0111, new: 0b1110, once: true}, 11},
-		"an address loses its vote before others come":   {founders{old: 0b011, new: 0b110, hasty: true}, 10},
+		"the first founder forms alone if no other responds": {foundersModel{old: 0b111, new: 0b111, changeWhileForming: true, emptyNeeded: 1}, 5},
+		"a majority of the list forms the cluster":           {foundersModel{old: 0b11111, new: 0b11111, changeWhileForming: true, emptyNeeded: 3}, 10},
+		"unlisted addresses vote":                            {foundersModel{old: 0b011, new: 0b011, unlistedVoters: 0b11100}, 8},
+		"lost disks are replaced all at once":                {foundersModel{old: 0b11111, new: 0b00111, removeLostEarly: true}, 11},
+		"the list changes during the first start":            {foundersModel{old: 0b0111, new: 0b1110, changeWhileForming: true}, 9},
+		"half of the list is taken out":                      {foundersModel{old: 0b1111, new: 0b0011}, 8},
+		"two of three are replaced":                          {foundersModel{old: 0b00111, new: 0b11100}, 7},
+		"the old list comes back after one became three":     {foundersModel{old: 0b001, new: 0b111, mayRevertList: true}, 6},
+		"the founders are probed once":                       {foundersModel{old: 0b0111, new: 0b1110, probeOnce: true}, 11},
+		"an address loses its vote before the new ones vote": {foundersModel{old: 0b011, new: 0b110, demoteEarly: true}, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			search(m.founders, most, m.two).expect(t, two, m.events)
+			search(m.foundersModel, maxStates, m.checkTwoClusters).expect(t, twoClusters, m.events)
 		})
 	}
 }

@@ -2,38 +2,39 @@ package membership
 
 import "math/bits"
 
-// entry is the last one of a log, which stands for the whole log: who has it has
-// everything before it.
+// entry is the last entry of a log. It represents the whole log, because a server that has it has all earlier entries.
 type entry struct {
 	term, index int8
-	voters      set  // as of the latest configuration in the log
-	change      int8 // which entry that configuration is
+	voters      set  // the voters of the latest configuration in the log
+	configID    int8 // identifies the entry of that configuration
 }
 
-func (e entry) newer(f entry) bool { return e.term > f.term || e.term == f.term && e.index > f.index }
+func (e entry) newerThan(f entry) bool {
+	return e.term > f.term || e.term == f.term && e.index > f.index
+}
 
-// What a server is.
+// The states of a server.
 const (
 	empty int8 = iota // in no cluster
-	gone              // for ever, and still named by somebody
+	gone              // permanently lost, but still named by a log or the record
 	member
 )
 
-// What a server that was elected has done. It may have been deposed without knowing.
+// The progress of an elected server, which may have been deposed without knowing it.
 const (
 	elected   int8 = 1 + iota
 	confirmed      // an entry of its own term is committed, and the latest configuration
-	settled        // so is a configuration of its own
+	settled        // a configuration that it appended itself is committed too
 )
 
-// server is a disk and the process that has it.
+// server is a disk and the process that uses it.
 type server struct {
-	state   int8
-	cluster int8 // by age, 0 is the latest
-	term    int8 // the highest that it has promised, or leads
-	leads   int8
-	last    entry
-	plan    set // voters that it is about to append
+	state         int8
+	cluster       int8 // by age; 0 is the latest cluster
+	term          int8 // the highest term that it has promised, or leads in
+	leaderState   int8
+	last          entry
+	plannedVoters set // the voters that it is about to append
 }
 
 const maxServers = 5
@@ -50,9 +51,9 @@ func (s *servers) alive(cluster int8) (all set) {
 	return all
 }
 
-// electors returns who would vote for p. If strict, a server refuses a candidate to whom
-// its own configuration gives no vote: hashicorp/raft does, and Ongaro's thesis says
-// that it must not. In both a server does not stand that has no vote by its own log.
+// electors returns the servers that would vote for p, or none if they are no majority. If strict, a server refuses a
+// candidate that is not a voter in its own configuration: hashicorp/raft does that, and Ongaro's thesis forbids it. In
+// both modes, a server that is not a voter in its own log is never a candidate.
 func (s *servers) electors(p id, strict bool) (votes set) {
 	c := &s[p]
 	if c.state != member || !c.last.voters.has(p) {
@@ -60,7 +61,7 @@ func (s *servers) electors(p id, strict bool) (votes set) {
 	}
 	for q := range id(maxServers) {
 		v := &s[q]
-		if v.state == member && v.cluster == c.cluster && c.last.voters.has(q) && !v.last.newer(c.last) &&
+		if v.state == member && v.cluster == c.cluster && c.last.voters.has(q) && !v.last.newerThan(c.last) &&
 			(!strict || v.last.voters.has(p)) {
 			votes |= 1 << q
 		}
@@ -71,18 +72,18 @@ func (s *servers) electors(p id, strict bool) (votes set) {
 	return votes
 }
 
-// works reports whether the cluster has a leader that can commit, or can elect one.
-func (s *servers) works(cluster int8, strict bool) bool {
+// canHaveLeader reports whether the cluster has a leader that can commit, or can elect one.
+func (s *servers) canHaveLeader(cluster int8, strict bool) bool {
 	for p := range id(maxServers) {
-		if s[p].leads != 0 && s[p].cluster == cluster && s[p].last.voters.majority(s.follow(p)) {
+		if s[p].leaderState != 0 && s[p].cluster == cluster && s[p].last.voters.majority(s.followers(p)) {
 			return true
 		}
 	}
-	return s.elects(cluster, strict)
+	return s.canElect(cluster, strict)
 }
 
-// elects reports whether some server of the cluster can become its leader.
-func (s *servers) elects(cluster int8, strict bool) bool {
+// canElect reports whether some server of the cluster can become its leader.
+func (s *servers) canElect(cluster int8, strict bool) bool {
 	for p := range id(maxServers) {
 		if s[p].cluster == cluster && s.electors(p, strict) != 0 {
 			return true
@@ -91,8 +92,8 @@ func (s *servers) elects(cluster int8, strict bool) bool {
 	return false
 }
 
-// follow returns who still takes the log of the leader p.
-func (s *servers) follow(p id) (all set) {
+// followers returns the servers that still accept the log of the leader p.
+func (s *servers) followers(p id) (all set) {
 	for q := range id(maxServers) {
 		if s[q].state == member && s[q].cluster == s[p].cluster && s[q].term <= s[p].term {
 			all |= 1 << q
@@ -111,35 +112,35 @@ func (s *servers) elect(p id, votes set) {
 	}
 	for q := range id(maxServers) {
 		if votes.has(q) {
-			s[q].term, s[q].leads = term+1, 0
+			s[q].term, s[q].leaderState = term+1, 0
 		}
 	}
-	s[p].leads = elected
-	s[p].append(s[p].last.voters, s[p].last.change)
+	s[p].leaderState = elected
+	s[p].append(s[p].last.voters, s[p].last.configID)
 }
 
-// newChange is the number of a configuration that no log has.
-const newChange = 100
+// newConfigID is the number of a configuration that no log has.
+const newConfigID = 100
 
 func (s *server) append(voters set, change int8) {
 	s.last = entry{s.term, s.last.index + 1, voters, change}
 }
 
-// accept reports whether q takes the log of the leader p.
-func (s *servers) accept(p, q id) bool {
-	return p != q && s[p].leads != 0 && s[q].state == member && s[q].cluster == s[p].cluster && s[q].term <= s[p].term &&
+// accepts reports whether q would replace its log with that of the leader p.
+func (s *servers) accepts(p, q id) bool {
+	return p != q && s[p].leaderState != 0 && s[q].state == member && s[q].cluster == s[p].cluster && s[q].term <= s[p].term &&
 		s[q].last != s[p].last
 }
 
-func (s *servers) store(p, q id) {
-	if s[q].last.change != s[p].last.change {
-		s[q].plan = 0 // raft refuses a change of another configuration than the latest
+func (s *servers) copyLog(p, q id) {
+	if s[q].last.configID != s[p].last.configID {
+		s[q].plannedVoters = 0 // Raft rejects a change that is not based on the latest configuration
 	}
-	s[q].last, s[q].term, s[q].leads = s[p].last, s[p].term, 0
+	s[q].last, s[q].term, s[q].leaderState = s[p].last, s[p].term, 0
 }
 
-// stored returns who has the log of p.
-func (s *servers) stored(p id) (all set) {
+// withLogOf returns the servers that have the same log as p.
+func (s *servers) withLogOf(p id) (all set) {
 	for q := range id(maxServers) {
 		if s[q].state == member && s[q].cluster == s[p].cluster && s[q].last == s[p].last {
 			all |= 1 << q
@@ -148,11 +149,10 @@ func (s *servers) stored(p id) (all set) {
 	return all
 }
 
-// order is a set of small numbers of which only the order matters. They are replaced by
-// the smallest ones in that order, so that terms and logs may grow for ever in finitely
-// many states.
-type order uint64
+// rankSet is a set of small numbers of which only the order matters. Replacing each number by its rank lets terms and
+// logs grow without bound in a finite number of states.
+type rankSet uint64
 
-func (o *order) add(n int8) { *o |= 1 << n }
+func (o *rankSet) add(n int8) { *o |= 1 << n }
 
-func (o order) rank(n int8) int8 { return int8(bits.OnesCount64(uint64(o) & (1<<n - 1))) }
+func (o rankSet) rank(n int8) int8 { return int8(bits.OnesCount64(uint64(o) & (1<<n - 1))) }

@@ -8,72 +8,71 @@ import (
 	"testing"
 )
 
-// system is a small world of servers and the events that may happen in it.
-type system[S comparable] interface {
+// model is a small system of servers and the events that may happen in it.
+type model[S comparable] interface {
 	start() S
 	// next calls add with every event that is possible in s and the state after it.
 	next(s S, add func(to S, event string, args ...any))
-	// tidy forgets what makes no difference and gives the servers new numbers, so that
-	// states that are alike become one: number now[i] was i before.
-	tidy(s S) (tidied S, now numbers)
+	// normalize drops irrelevant details and renumbers the servers, so that equivalent states become equal. Server i
+	// gets the number now[i].
+	normalize(s S) (tidied S, now numbering)
 }
 
-// id is the number of a server, and set a set of them.
+// id is the number of a server, set is a set of servers, and numbering maps old numbers to new ones.
 type (
-	id      int
-	set     uint8
-	numbers [8]id
+	id        int
+	set       uint8
+	numbering [8]id
 )
 
-// finding is how a search ended.
-type finding struct {
-	wrong  string   // "" if nothing was found
-	events []string // the shortest way there
-	states int
-	depth  int  // events on the longest of the shortest ways
-	all    bool // every state was visited
+// searchResult is the outcome of a search.
+type searchResult struct {
+	violation  string   // "" if none was found
+	events     []string // the shortest sequence of events that leads to the violation
+	states     int
+	depth      int  // the number of events needed to reach the most distant state
+	exhaustive bool // every state was visited
 }
 
-// search visits every state that some order of events leads to, nearest first, until
-// wrong says something about one, or there are more than limit.
-func search[S comparable](sys system[S], limit int, wrong func(S) string) finding {
-	begin, _ := sys.tidy(sys.start())
+// search visits the reachable states breadth-first, until check reports a violation or there are more than limit
+// states.
+func search[S comparable](sys model[S], limit int, check func(S) string) searchResult {
+	begin, _ := sys.normalize(sys.start())
 	seen := map[S]struct{}{begin: {}}
-	states, from := []S{begin}, []int32{0}
-	depth, end := 0, 1 // states before end take at most so many events
+	states, parents := []S{begin}, []int32{0}
+	depth, end := 0, 1 // the states before end are reachable in at most depth events
 	for i := 0; i < len(states); i++ {
 		if i == end {
 			if len(states) > limit {
-				return finding{states: i, depth: depth}
+				return searchResult{states: i, depth: depth}
 			}
 			depth, end = depth+1, len(states)
 		}
-		if w := wrong(states[i]); w != "" {
-			events, _ := way(sys, states, from, i)
-			return finding{wrong: w, events: events, states: len(states), depth: depth}
+		if w := check(states[i]); w != "" {
+			events, _ := describePath(sys, states, parents, i)
+			return searchResult{violation: w, events: events, states: len(states), depth: depth}
 		}
 		sys.next(states[i], func(to S, _ string, _ ...any) {
-			to, _ = sys.tidy(to)
+			to, _ = sys.normalize(to)
 			if _, ok := seen[to]; !ok {
 				seen[to] = struct{}{}
-				states, from = append(states, to), append(from, int32(i))
+				states, parents = append(states, to), append(parents, int32(i))
 			}
 		})
 	}
-	return finding{states: len(states), depth: depth, all: true}
+	return searchResult{states: len(states), depth: depth, exhaustive: true}
 }
 
-// way puts the events into words that lead to state i, and returns the first number of
-// every server.
-func way[S comparable](sys system[S], states []S, from []int32, i int) (events []string, first numbers) {
+// describePath returns the events that lead to state i as text, and the original number of every server.
+func describePath[S comparable](sys model[S], states []S, parents []int32, i int) (events []string, first numbering) {
 	if i == 0 {
-		_, now := sys.tidy(sys.start())
-		return nil, same.renumbered(now)
+		_, now := sys.normalize(sys.start())
+		return nil, unchanged.renumbered(now)
 	}
-	events, before := way(sys, states, from, int(from[i]))
+	events, before := describePath(sys, states, parents, int(parents[i]))
 	found := false
-	sys.next(states[from[i]], func(to S, event string, args ...any) {
-		to, now := sys.tidy(to)
+	sys.next(states[parents[i]], func(to S, event string, args ...any) {
+		to, now := sys.normalize(to)
 		if found || to != states[i] {
 			return
 		}
@@ -91,18 +90,18 @@ func way[S comparable](sys system[S], states []S, from []int32, i int) (events [
 	return events, first
 }
 
-func (f finding) String() string {
+func (f searchResult) String() string {
 	switch {
-	case f.all:
-		return fmt.Sprintf("nothing wrong in all %d states", f.states)
-	case f.wrong == "":
-		return fmt.Sprintf("nothing wrong in the first %d events (%d states)", f.depth, f.states)
+	case f.exhaustive:
+		return fmt.Sprintf("no violation in all %d states", f.states)
+	case f.violation == "":
+		return fmt.Sprintf("no violation in the first %d events (%d states)", f.depth, f.states)
 	}
 	var s strings.Builder
 	for i, e := range f.events {
 		fmt.Fprintf(&s, "%3d. %s\n", i+1, e)
 	}
-	return fmt.Sprintf("%s, after %d events (%d states):\n%s", f.wrong, len(f.events), f.states, &s)
+	return fmt.Sprintf("%s, after %d events (%d states):\n%s", f.violation, len(f.events), f.states, &s)
 }
 
 func (s set) has(p id) bool { return s>>p&1 != 0 }
@@ -112,7 +111,7 @@ func (s set) count() int { return bits.OnesCount8(uint8(s)) }
 // majority reports whether part has a majority of s.
 func (s set) majority(part set) bool { return 2*(s&part).count() > s.count() }
 
-func (s set) renumbered(now numbers) (to set) {
+func (s set) renumbered(now numbering) (to set) {
 	for p := range id(8) {
 		if s.has(p) {
 			to |= 1 << now[p]
@@ -131,27 +130,27 @@ func (s set) String() string {
 	return "{" + strings.Join(names, " ") + "}"
 }
 
-// same is when every server keeps its number.
-var same = numbers{0, 1, 2, 3, 4, 5, 6, 7}
+// unchanged is the numbering in which every server keeps its number.
+var unchanged = numbering{0, 1, 2, 3, 4, 5, 6, 7}
 
-// renumbered returns by the new numbers what n has by the old ones.
-func (n numbers) renumbered(now numbers) (to numbers) {
+// renumbered returns n indexed by the new numbers instead of the old ones.
+func (n numbering) renumbered(now numbering) (to numbering) {
 	for old, p := range now {
 		to[p] = n[old]
 	}
 	return to
 }
 
-var wide = flag.Bool("spec.wide", false, "search also within wider bounds")
+var wide = flag.Bool("spec.wide", false, "also search within wider bounds")
 
-// most is how many states a search may visit, so that it ends on any machine.
-const most = 2e6
+// maxStates is how many states a search may visit, so that it ends on any machine.
+const maxStates = 2e6
 
-// expect fails t unless the search found this after exactly so many events.
-func (f finding) expect(t *testing.T, wrong string, events int) {
+// expect fails t unless the search found this violation after exactly this number of events.
+func (f searchResult) expect(t *testing.T, violation string, events int) {
 	t.Helper()
-	if f.wrong != wrong || len(f.events) != events {
-		t.Errorf("want %q after %d events, got: %s", wrong, events, f)
+	if f.violation != violation || len(f.events) != events {
+		t.Errorf("want %q after %d events, got: %s", violation, events, f)
 		return
 	}
 	t.Log(f)

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// A client was given the address of one member. All members are replaced, that one
-// last, and none of its 100 holders loses its lease.
+// A client is configured with the address of one member. All members are replaced, that one last, and none of the
+// client's 100 holders loses its lease.
 func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -43,15 +43,15 @@ func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 				}
 			})
 		}
-		for _, replace := range []struct{ old, young string }{{"b", "d"}, {"c", "e"}, {"a", "f"}} {
+		for _, replace := range []struct{ old, next string }{{"b", "d"}, {"c", "e"}, {"a", "f"}} {
 			time.Sleep(10 * time.Second)
-			if err := s.Begin(replace.young).Ready(nodetest.Context(t)); err != nil {
+			if err := s.Begin(replace.next).Ready(nodetest.Context(t)); err != nil {
 				t.Fatal(err)
 			}
 			s.Retire(replace.old)
 		}
 		s.Votes(3)
-		time.Sleep(20 * time.Second) // longer than a ttl
+		time.Sleep(20 * time.Second) // longer than a TTL
 		cancel()
 		jobs.Wait()
 	})

@@ -12,9 +12,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// another starts the cluster of another service, which has been lost and followed before: it is of
-// the second generation.
-func another(s *nodetest.Replicas, in *clustertest.Memory) (id string) {
+// startOtherService starts the cluster of another service. It has already replaced a lost cluster, so it is of the
+// second generation.
+func startOtherService(s *nodetest.Replicas, in *clustertest.Memory) (id string) {
 	for _, id = range []string{"s1", "s2"} {
 		s.Places[id] = in.Start(id)
 		n, err := s.OpenAt(id, id, cluster.Recorded(s.Places[id]))
@@ -32,11 +32,11 @@ func another(s *nodetest.Replicas, in *clustertest.Memory) (id string) {
 	return id
 }
 
-// G5: staging is given production's record by mistake, and has had more clusters. It does not put
-// its own in the place of production's, whose nodes would give up their disks.
-func TestRecord_OfAnotherService(t *testing.T) {
+// G5: staging is configured with production's record by mistake, and has a higher generation. It must not overwrite the
+// record, or production's nodes would reset their disks.
+func TestRecord_NotOverwrittenByAnotherService(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		staging := another(s, clustertest.NewMemory(2))
+		staging := startOtherService(s, clustertest.NewMemory(2))
 		s.Close(s.Nodes[staging])
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
@@ -64,12 +64,12 @@ func TestRecord_OfAnotherService(t *testing.T) {
 	})
 }
 
-// G1, G5: a rolling update gives production the record of staging, which is there. It stops at the first
-// node, whose disk stays what it is.
-func TestRecord_RollingUpdateWithTheWrongOne(t *testing.T) {
+// G1, G5: a rolling update configures production with the record of staging, which is running. The update stops at the
+// first node, which keeps its data.
+func TestRecord_RollingUpdateWithWrongRegistryStops(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		other := clustertest.NewMemory(2)
-		staging := another(s, other)
+		staging := startOtherService(s, other)
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
 			s.Begin(id)
@@ -80,22 +80,22 @@ func TestRecord_RollingUpdateWithTheWrongOne(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		disk := nodetest.Parts(s.Nodes["a"]).Members.Self()
+		serverID := nodetest.Parts(s.Nodes["a"]).Members.Self()
 		s.Close(s.Nodes["a"])
 		wrong, err := s.OpenAt("a", "a", cluster.Recorded(other.Start("a")))
 		if err == nil {
 			wrong.Close()
 		}
 		nodetest.Says(t, err, raftlease.ErrDirectory, s.Nodes["b"].Status().Cluster, s.Nodes[staging].Status().Cluster, "correct the Cluster setting")
-		if got := nodetest.Parts(s.Begin("a")).Members.Self(); got != disk {
-			t.Errorf("with the right record it is server %s, and was %s", got, disk)
+		if got := nodetest.Parts(s.Begin("a")).Members.Self(); got != serverID {
+			t.Errorf("with the right record it is server %s, and was %s", got, serverID)
 		}
 	})
 }
 
-// G1, G5: all replicas are down, and the record is deleted, or set back to one whose voters are all
-// gone. When they start again, with a new one among them, their cluster goes on.
-func TestRecord_SetBackWhileAllAreDown(t *testing.T) {
+// G1, G5: while all replicas are down, the record is deleted, or rolled back to voters that are all gone. When the
+// replicas restart, together with a new one, their cluster continues.
+func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 	for _, deleted := range []bool{true, false} {
 		t.Run(fmt.Sprint("deleted ", deleted), func(t *testing.T) {
 			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
@@ -132,9 +132,9 @@ func TestRecord_SetBackWhileAllAreDown(t *testing.T) {
 	}
 }
 
-// A registry does not know that a disk is lost. Replicas without volumes are replaced one after the
-// other, each when the last one is ready: it has the vote of the one before then.
-func TestReady_WhenTheLostVoteIsReplaced(t *testing.T) {
+// The registry does not know that a disk is lost. Replicas without volumes are replaced one by one, each as soon as the
+// previous replacement is ready. So a ready replacement must already have its predecessor's vote.
+func TestReady_WaitsUntilLostVoterIsReplaced(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)

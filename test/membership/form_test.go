@@ -21,8 +21,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// refused opens a node that must not open, and checks what the error says.
-func refused(t testing.TB, cfg raftlease.Config, want ...any) {
+// assertOpenFails opens a node that must fail to open, and checks the error.
+func assertOpenFails(t testing.TB, cfg raftlease.Config, want ...any) {
 	t.Helper()
 	n, err := raftlease.Open(cfg)
 	if err == nil {
@@ -32,11 +32,11 @@ func refused(t testing.TB, cfg raftlease.Config, want ...any) {
 	nodetest.Says(t, err, want...)
 }
 
-func TestNode_FormsOnceAllFoundersAreThere(t *testing.T) {
+func TestNode_FormsOnceAllFoundersAreUp(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		a := c.Start("a")
 		c.Start("b")
-		c.Eventually("a knows whom it waits for", func() bool { return strings.Contains(nodetest.Parts(a).Members.Waiting(), "waiting for "+c.Peers["c"]) })
+		c.Eventually("a names the missing founder", func() bool { return strings.Contains(nodetest.Parts(a).Members.Waiting(), "waiting for "+c.Peers["c"]) })
 		if s := a.Status(); s.State != "forming" || s.Cluster != "" || !strings.Contains(s.Waiting, c.Peers["c"]) {
 			t.Errorf("status %+v", s)
 		}
@@ -55,15 +55,15 @@ func TestNode_FormsOnceAllFoundersAreThere(t *testing.T) {
 	})
 }
 
-// A founder that missed the forming finds its own disk in what the others say.
-func TestNode_FounderComesLate(t *testing.T) {
+// A founder that missed the formation finds its own server ID in the other founders' responses.
+func TestNode_LateFounderJoins(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		for _, id := range []string{"a", "b", "c"} {
 			c.Start(id)
 		}
 		c.Ready()
-		// c's disk as it was before it entered the cluster. The others have forgotten by their own
-		// restart what it may have told them since.
+		// Recreate c's disk as it was before it joined the cluster. The restart makes the others forget what c may have
+		// reported since.
 		for _, n := range c.Nodes {
 			c.Close(n)
 		}
@@ -89,8 +89,8 @@ func TestNode_FounderComesLate(t *testing.T) {
 	})
 }
 
-// A crash in the middle of a bootstrap, after the term and before the log.
-func TestNode_FormingIsFinishedAfterACrash(t *testing.T) {
+// The node crashed during its bootstrap, after it stored the term and before it stored the log.
+func TestNode_FinishesBootstrapAfterCrash(t *testing.T) {
 	dir := t.TempDir()
 	store, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{Node: "a"})
 	if err != nil {
@@ -110,8 +110,8 @@ func TestNode_FormingIsFinishedAfterACrash(t *testing.T) {
 	nodetest.Eventually(t, "the new address is known", func() bool { return n.Status().Members[0].Address == n.Addr() })
 }
 
-// Case 29: an empty disk is another server, so a wiped one never votes again. The
-// node joins by itself, and takes the place of its former disk.
+// Case 29: an empty disk is a new server, so a wiped server never votes again. The node joins automatically, and
+// replaces its former server.
 func TestNode_WipedDiskIsAnotherServer(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
@@ -133,7 +133,7 @@ func TestNode_WipedDiskIsAnotherServer(t *testing.T) {
 	})
 }
 
-// Case 10: two nodes with one id are two servers, which nobody takes for one another.
+// Case 10: two nodes with the same node ID are two servers, and are never confused.
 func TestNode_TwoNodesWithOneID(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		cfg := c.Config(c.Follower().ID())
@@ -152,14 +152,14 @@ func TestNode_TwoNodesWithOneID(t *testing.T) {
 	})
 }
 
-// G8: what cannot work is said at once, with what to do.
-func TestOpen_Refuses(t *testing.T) {
+// G8: Open reports an unusable configuration at once, and says how to fix it.
+func TestOpen_RejectsUnusableConfig(t *testing.T) {
 	valid := func(t testing.TB) raftlease.Config {
 		return raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone()}
 	}
 
 	t.Run("every bad field at once", func(t *testing.T) {
-		refused(t, raftlease.Config{ID: "a b", Listen: "nowhere", Cluster: raftlease.Founders("x"), DiskTimeout: 1, Limits: lease.Limits{MinTTL: 5, MaxTTL: 1}},
+		assertOpenFails(t, raftlease.Config{ID: "a b", Listen: "nowhere", Cluster: raftlease.Founders("x"), DiskTimeout: 1, Limits: lease.Limits{MinTTL: 5, MaxTTL: 1}},
 			"ID", "Dir", "Listen", "Cluster", "DiskTimeout", "Limits")
 	})
 	t.Run("a port in use", func(t *testing.T) {
@@ -170,7 +170,7 @@ func TestOpen_Refuses(t *testing.T) {
 		defer ln.Close()
 		cfg := valid(t)
 		cfg.Listen = ln.Addr().String()
-		refused(t, cfg, cfg.Listen, "address already in use", "listen on another")
+		assertOpenFails(t, cfg, cfg.Listen, "address already in use", "listen on another")
 	})
 	t.Run("a directory in use", func(t *testing.T) {
 		cfg := valid(t)
@@ -179,51 +179,51 @@ func TestOpen_Refuses(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer n.Close()
-		refused(t, cfg, raftlease.ErrDirectory, cfg.Dir, "in use by another process")
+		assertOpenFails(t, cfg, raftlease.ErrDirectory, cfg.Dir, "in use by another process")
 	})
-	t.Run("no word about the cluster", func(t *testing.T) {
+	t.Run("no cluster configured", func(t *testing.T) {
 		cfg := valid(t)
 		cfg.Cluster = raftlease.Cluster{}
-		refused(t, cfg, "Cluster", "Founders", "Alone")
+		assertOpenFails(t, cfg, "Cluster", "Founders", "Alone")
 	})
-	t.Run("a directory that cannot be made", func(t *testing.T) {
+	t.Run("a directory that cannot be created", func(t *testing.T) {
 		cfg := valid(t)
 		file := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		cfg.Dir = filepath.Join(file, "dir")
-		refused(t, cfg, raftlease.ErrDisk, cfg.Dir, "not a directory")
+		assertOpenFails(t, cfg, raftlease.ErrDisk, cfg.Dir, "not a directory")
 	})
-	t.Run("a file that is no database", func(t *testing.T) {
+	t.Run("a file that is not a database", func(t *testing.T) {
 		cfg := valid(t)
 		if err := os.WriteFile(filepath.Join(cfg.Dir, "raft.db"), []byte(strings.Repeat("no database ", 4096)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		refused(t, cfg, raftlease.ErrDisk, cfg.Dir, "raft.db")
+		assertOpenFails(t, cfg, raftlease.ErrDisk, cfg.Dir, "raft.db")
 	})
-	t.Run("an address that others can reach", func(t *testing.T) {
+	t.Run("a public address without credentials", func(t *testing.T) {
 		cfg := valid(t)
 		cfg.Listen, cfg.Dir = "0.0.0.0:0", filepath.Join(cfg.Dir, "new")
-		refused(t, cfg, "invalid argument: Listen", "Secret", "Insecure")
+		assertOpenFails(t, cfg, "invalid argument: Listen", "Secret", "Insecure")
 		if _, err := os.Stat(cfg.Dir); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("it has made its directory all the same: %v", err)
+			t.Errorf("the rejected node created its directory: %v", err)
 		}
 	})
 	t.Run("a founder twice", func(t *testing.T) {
 		cfg := valid(t)
 		cfg.Cluster = raftlease.Founders("a:7400", "b:7400", "a:7400")
-		refused(t, cfg, "Cluster", "a:7400", "each founder address only once")
+		assertOpenFails(t, cfg, "Cluster", "a:7400", "each founder address only once")
 	})
 }
 
-func TestNode_FoundersThatDoNotAgree(t *testing.T) {
+func TestNode_RejectsConflictingFounders(t *testing.T) {
 	t.Run("lists that differ", func(t *testing.T) {
 		c := nodetest.Prepare(t, "a", "b", "c")
 		c.Start("a")
 		cfg := c.Config("b")
 		cfg.Cluster = raftlease.Founders(c.Peers["a"], c.Peers["b"])
-		refused(t, cfg, raftlease.ErrFounders, "founders differ", `node "a"`, c.Peers["c"])
+		assertOpenFails(t, cfg, raftlease.ErrFounders, "founders differ", `node "a"`, c.Peers["c"])
 	})
 	t.Run("a copied directory", func(t *testing.T) {
 		c := nodetest.Prepare(t, "a", "b")
@@ -237,59 +237,58 @@ func TestNode_FoundersThatDoNotAgree(t *testing.T) {
 			}
 		}
 		c.Start("a")
-		refused(t, c.Config("b"), raftlease.ErrDirectory, c.Peers["a"], "or a copy of it")
+		assertOpenFails(t, c.Config("b"), raftlease.ErrDirectory, c.Peers["a"], "or a copy of it")
 	})
 }
 
-// Two clusters never mix, even when an address of one comes to belong to the
-// other.
+// Two clusters never merge, even if an address of one is reassigned to the other.
 func TestNode_AnotherClusterAtAnAddress(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
 		c.Close(n)
-		stranger, err := c.OpenAs(raftlease.Config{ID: n.ID(), Dir: t.TempDir(), Listen: n.Addr(), Cluster: raftlease.Alone()})
+		foreign, err := c.OpenAs(raftlease.Config{ID: n.ID(), Dir: t.TempDir(), Listen: n.Addr(), Cluster: raftlease.Alone()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer stranger.Close()
-		if err := stranger.Ready(nodetest.Context(t)); err != nil {
+		defer foreign.Close()
+		if err := foreign.Ready(nodetest.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 		nodetest.Acquire(t, c.Leader(), "job", "one")
-		nodetest.Acquire(t, stranger, "job", "another") // it is a cluster of its own
-		if got := len(stranger.Status().Members); got != 1 {
+		nodetest.Acquire(t, foreign, "job", "another") // it is a cluster of its own
+		if got := len(foreign.Status().Members); got != 1 {
 			t.Errorf("the other cluster has %d members, want 1", got)
 		}
 	})
 }
 
-// At a founder's address another service answers, when the cluster is to form. The founders
-// wait for their own, and do not join that service.
-func TestNode_FormsNotWithAnotherService(t *testing.T) {
+// A node of another service responds at a founder's address while the cluster is forming. The founders wait for their
+// missing peer, and do not join that service.
+func TestNode_DoesNotFormWithAnotherService(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		stranger, err := c.OpenAs(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: c.Peers["c"], Cluster: raftlease.Alone()})
+		foreign, err := c.OpenAs(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: c.Peers["c"], Cluster: raftlease.Alone()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer stranger.Close()
+		defer foreign.Close()
 		for _, id := range []string{"a", "b"} {
 			n := c.Start(id)
-			c.Eventually(id+" waits", func() bool { return strings.Contains(nodetest.Parts(n).Members.Waiting(), stranger.Status().Cluster) })
+			c.Eventually(id+" waits", func() bool { return strings.Contains(nodetest.Parts(n).Members.Waiting(), foreign.Status().Cluster) })
 		}
-		if err := stranger.Close(); err != nil {
+		if err := foreign.Close(); err != nil {
 			t.Fatal(err)
 		}
 		c.Start("c")
 		c.Ready()
-		if got := c.Nodes["a"].Status().Cluster; got == stranger.Status().Cluster {
+		if got := c.Nodes["a"].Status().Cluster; got == foreign.Status().Cluster {
 			t.Errorf("the founders are in cluster %s, which is another service's", got)
 		}
 	})
 }
 
-// Two of three disks were lost at once, and an operator replaces the last one, too, while the
-// others run. That is a first start.
-func TestNode_FormsAnewWhenAllDisksWereLostOneByOne(t *testing.T) {
+// Two of three disks are lost at once, and an operator then replaces the third while the other nodes run. That counts
+// as a first start.
+func TestNode_FormsNewClusterAfterAllDisksWereLost(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		old := c.Nodes["a"].Status().Cluster
 		replace := func(ids ...string) {
@@ -311,7 +310,7 @@ func TestNode_FormsAnewWhenAllDisksWereLostOneByOne(t *testing.T) {
 		c.Eventually("another cluster serves", func() bool {
 			for id, n := range maps.Clone(c.Nodes) {
 				select {
-				case <-n.Done(): // the process ends, and is started again
+				case <-n.Done(): // the process exits, and is restarted
 					c.Start(id)
 				default:
 				}
@@ -321,14 +320,14 @@ func TestNode_FormsAnewWhenAllDisksWereLostOneByOne(t *testing.T) {
 			return c.Nodes["a"].Ready(ctx) == nil && c.Nodes["b"].Ready(ctx) == nil && c.Nodes["c"].Ready(ctx) == nil
 		})
 		if now := c.Nodes["a"].Status().Cluster; now == old {
-			t.Errorf("cluster %s goes on, whose disks are lost", now)
+			t.Errorf("cluster %s continues, although its disks are lost", now)
 		}
 	})
 }
 
-// Two names in the list lead to one node. Nobody forms a cluster in which it votes twice, and
-// it forms when the list is right.
-func TestNode_OneFounderTwice(t *testing.T) {
+// Two addresses in the list lead to one node. No cluster forms in which that node votes twice, and the cluster forms
+// once the list is corrected.
+func TestNode_TwoFounderAddressesForOneNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -375,30 +374,29 @@ func TestNode_FirstConfigurationIsTheSameEverywhere(t *testing.T) {
 	})
 }
 
-// G1: the address of a member comes to belong to another cluster. A client stays
-// with its own.
+// G1: a member's address is reassigned to another cluster. A client stays with its own cluster.
 func TestClient_StaysWithItsCluster(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		down := c.Follower()
-		cl := c.Client(client.Config{Addrs: []string{down.Addr(), c.Leader().Addr()}}) // it asks the first one as long as that answers
+		cl := c.Client(client.Config{Addrs: []string{down.Addr(), c.Leader().Addr()}}) // it uses the first address while that responds
 		ctx := nodetest.Context(t)
 		if _, err := cl.Acquire(ctx, "job", "one", time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		c.Close(down)
-		stranger, err := c.OpenAs(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: down.Addr(), Cluster: raftlease.Alone()})
+		foreign, err := c.OpenAs(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: down.Addr(), Cluster: raftlease.Alone()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer stranger.Close()
+		defer foreign.Close()
 		if _, err := cl.Acquire(ctx, "job", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
-			t.Errorf("acquire what another has: %v, want %v", err, lease.ErrHeld)
+			t.Errorf("acquire a held lease: %v, want %v", err, lease.ErrHeld)
 		}
-		if n := stranger.Status().Leases; n != 0 {
+		if n := foreign.Status().Leases; n != 0 {
 			t.Errorf("the other cluster has granted %d leases", n)
 		}
 		if s, err := cl.Status(ctx, down.Addr()); err != nil || s.ID != "x" {
-			t.Errorf("status of anybody: %+v, %v", s, err)
+			t.Errorf("status of another cluster's node: %+v, %v", s, err)
 		}
 	})
 }

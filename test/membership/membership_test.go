@@ -21,8 +21,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// standby opens a node that is no founder.
-func standby(c *nodetest.Cluster, id string) *raftlease.Node {
+// startStandby opens a node that is not a founder.
+func startStandby(c *nodetest.Cluster, id string) *raftlease.Node {
 	c.T.Helper()
 	cfg := c.Config(id)
 	cfg.Listen = c.Addr(id)
@@ -34,19 +34,19 @@ func standby(c *nodetest.Cluster, id string) *raftlease.Node {
 	return n
 }
 
-// A node that is no founder is a member without a vote. It gets one when the list of
-// founders has its address, and who is taken out of the list loses its own.
-func TestNode_TheListOfFoundersSaysWhoVotes(t *testing.T) {
+// A node that is not a founder is a standby. It gets a vote when its address is added to the list of founders, and a
+// founder that is removed from the list loses its vote.
+func TestNode_FoundersListDeterminesVoters(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		held := nodetest.Acquire(t, c.Nodes["a"], "held", "somebody")
-		d := standby(c, "d")
+		d := startStandby(c, "d")
 		c.Eventually("the new node is a member", func() bool { return len(c.Leader().Status().Members) == 4 })
 		r, err := d.Get(nodetest.Context(t), "held")
 		if err != nil || r.Token != held.Token {
 			t.Errorf("the new node reads %+v, %v", r, err)
 		}
 		if nodetest.IsVoter(c.Leader(), "d") {
-			t.Error("the new node has a vote and is no founder")
+			t.Error("the new node has a vote but is not a founder")
 		}
 		restart := func() {
 			for id, n := range maps.Clone(c.Nodes) {
@@ -71,14 +71,14 @@ func TestNode_TheListOfFoundersSaysWhoVotes(t *testing.T) {
 	})
 }
 
-// A member that comes back at another address tells the others.
+// A member that restarts at a new address announces it to the others.
 func TestNode_MovesToAnotherAddress(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
 		c.Close(n)
 		c.Peers[n.ID()] = c.Addr("another-host")
 		moved := c.Start(n.ID())
-		c.Eventually("everybody knows the new address", func() bool {
+		c.Eventually("every node knows the new address", func() bool {
 			for _, n := range c.Nodes {
 				for _, m := range n.Status().Members {
 					if m.ID == moved.ID() && m.Address != moved.Addr() {
@@ -95,7 +95,7 @@ func TestNode_MovesToAnotherAddress(t *testing.T) {
 	})
 }
 
-// Case 9: a member that is removed stops; what it owns keeps its promise.
+// Case 9: a removed member stops, and its grants stay valid.
 func TestNode_RemovedMemberStops(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
@@ -113,7 +113,7 @@ func TestNode_RemovedMemberStops(t *testing.T) {
 			t.Errorf("the removed member's grant: %v", err)
 		}
 		if _, err := c.Leader().Acquire(ctx, "job", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
-			t.Errorf("acquire what the removed member still has: %v, want %v", err, lease.ErrHeld)
+			t.Errorf("acquire the removed member's lease: %v, want %v", err, lease.ErrHeld)
 		}
 		if err := c.Leader().RemoveMember(ctx, n.ID()); err != nil {
 			t.Errorf("remove it again: %v", err)
@@ -121,11 +121,10 @@ func TestNode_RemovedMemberStops(t *testing.T) {
 	})
 }
 
-// A node that joined a moment ago is removed: it must not take that for its first time, and
-// join again.
+// A node is removed just after it joined. It must not mistake that for never having joined, and join again.
 func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		d := standby(c, "d")
+		d := startStandby(c, "d")
 		delete(c.Nodes, "d")
 		for len(nodetest.Parts(c.Leader()).Members.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
@@ -137,8 +136,7 @@ func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
 	})
 }
 
-// A member that was removed while it was down comes back with an empty disk, as another
-// server.
+// A member that was removed while it was down returns with an empty disk, as a new server.
 func TestNode_RemovedWhileItWasDown(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
@@ -156,26 +154,25 @@ func TestNode_RemovedWhileItWasDown(t *testing.T) {
 	})
 }
 
-// A change after which no majority is there could neither be committed nor taken
-// back: raft uses it at once.
-func TestNode_ChangesKeepALivingMajority(t *testing.T) {
+// Raft uses a new configuration at once, so a change that leaves no running majority could be neither committed nor
+// undone.
+func TestNode_ChangesKeepRunningMajority(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		down, ctx := c.Follower(), nodetest.Context(t)
 		c.Close(down)
 		lead, other := c.Leader(), c.Follower()
 		if err := lead.RemoveMember(ctx, other.ID()); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), down.ID()) {
-			t.Errorf("remove a living member while %s is down: %v, want %v that names it", down.ID(), err, lease.ErrInvalid)
+			t.Errorf("remove a running member while %s is down: %v, want %v that names it", down.ID(), err, lease.ErrInvalid)
 		}
 		if err := lead.RemoveMember(ctx, down.ID()); err != nil {
-			t.Errorf("remove the dead one: %v", err)
+			t.Errorf("remove the stopped member: %v", err)
 		}
 		nodetest.Acquire(t, other, "job", "owner")
 	})
 }
 
-// The list of founders may have another name for an address than the node that listens
-// there, which may not even know one.
-func TestNode_KnowsItselfByAnotherName(t *testing.T) {
+// The list of founders may use a different name for a node than its listen address, which may have no host at all.
+func TestNode_FindsOwnFounderAddress(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -207,22 +204,21 @@ func TestNode_KnowsItselfByAnotherName(t *testing.T) {
 	nodetest.Acquire(t, c.Follower(), "job", "owner")
 }
 
-// deaf is a network on which a host does not reach itself at the address that others use, as
-// behind many routers and load balancers.
-type deaf struct {
+// noHairpinNetwork is a network on which a host cannot reach itself at the address that other hosts use, as behind many
+// routers and load balancers.
+type noHairpinNetwork struct {
 	transport.Network
 	own string
 }
 
-func (d deaf) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (d noHairpinNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if addr == d.own {
-		return nil, errors.New("nobody reaches himself here")
+		return nil, errors.New("a host cannot reach its own address")
 	}
 	return d.Network.Dial(ctx, addr)
 }
 
-// A founder that does not reach itself by its name in the list hears from the others which
-// one it is.
+// A founder that cannot reach itself at its listed address learns that address from the other founders.
 func TestNode_FounderThatDoesNotReachItself(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -238,7 +234,7 @@ func TestNode_FounderThatDoesNotReachItself(t *testing.T) {
 		cfg := c.Config(id)
 		cfg.Listen, cfg.Insecure = ":"+ports[id], true
 		on := host.Machine(cfg.Dir)
-		on.Network = deaf{on.Network, c.Peers[id]}
+		on.Network = noHairpinNetwork{on.Network, c.Peers[id]}
 		n, err := raftlease.OpenOn(cfg, on)
 		if err != nil {
 			t.Fatal(err)
@@ -248,10 +244,9 @@ func TestNode_FounderThatDoesNotReachItself(t *testing.T) {
 	c.Ready()
 }
 
-// A member has moved to another host, and its old host comes back: the supervisor there
-// starts the old directory again and again, which must not get in, nor make the others
-// forget where the real one is.
-func TestNode_OldCopyNeverGetsIn(t *testing.T) {
+// A member has moved to another host, and its old host returns. The supervisor there keeps restarting the old
+// directory, which must neither join nor make the others forget the real member's address.
+func TestNode_OldCopyNeverJoins(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
 		c.Close(n)
@@ -267,15 +262,15 @@ func TestNode_OldCopyNeverGetsIn(t *testing.T) {
 			_, err := c.OpenAs(old)
 			nodetest.Says(t, err, raftlease.ErrDirectory, "copy")
 			if s := nodetest.Parts(c.Leader()).Members.Server(nodetest.Parts(moved).Store.Identity().Disk); s.Address != moved.Addr() {
-				t.Errorf("the leader believes that %s is at %s, want %s", moved.ID(), s.Address, moved.Addr())
+				t.Errorf("the leader has %s at %s, want %s", moved.ID(), s.Address, moved.Addr())
 			}
 		}
 	})
 }
 
-// G5: a disk that was set back to an older copy has forgotten what it had acknowledged,
-// and only the others can tell. After all were down it waits for them, and is refused.
-func TestNode_SetBackToAnOldCopy(t *testing.T) {
+// G5: a disk that was rolled back to an older copy lacks what it had acknowledged, and only the other members can
+// detect that. After a full outage the node waits for them, and is rejected.
+func TestNode_RejectsRolledBackDirectory(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n, lead := c.Follower(), c.Leader()
 		c.Close(n)
@@ -299,8 +294,8 @@ func TestNode_SetBackToAnOldCopy(t *testing.T) {
 	})
 }
 
-// Clusters that were formed apart never mix: both have granted the same leases.
-func TestNode_AloneAndThenAmongFounders(t *testing.T) {
+// Clusters that formed separately never merge, because both have granted the same leases.
+func TestNode_SingleNodeClusterCannotJoinFounders(t *testing.T) {
 	t.Parallel()
 	c := nodetest.Prepare(t, "a", "b", "c")
 	for _, id := range []string{"c", "a"} {
@@ -317,11 +312,11 @@ func TestNode_AloneAndThenAmongFounders(t *testing.T) {
 			defer n.Close()
 		}
 	}
-	refused(t, c.Config("c"), raftlease.ErrDirectory, `founder "a"`, "a separate single-node cluster")
+	assertOpenFails(t, c.Config("c"), raftlease.ErrDirectory, `founder "a"`, "a separate single-node cluster")
 }
 
-// Two operators want a voter to lead that does not answer: leaders go on to lead.
-func TestNode_TransferToOneThatIsDown(t *testing.T) {
+// Several operators transfer leadership to a voter that is down. The transfers fail, and the leader keeps serving.
+func TestNode_TransferToStoppedVoterFails(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		down := c.Follower()
 		c.Close(down)
@@ -345,8 +340,8 @@ func TestNode_TransferToOneThatIsDown(t *testing.T) {
 	})
 }
 
-// G6: without a leader nobody was asked, so nothing can have been done.
-func TestNode_OperatorsHearThatNothingWasDone(t *testing.T) {
+// G6: without a leader no request is sent, so the error must say that the operation was not executed.
+func TestNode_AdminCallsWithoutLeaderAreNotExecuted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.OpenOn(t, memnet.New(), "a", "b", "c")
 		n := c.Nodes["a"]
@@ -359,7 +354,7 @@ func TestNode_OperatorsHearThatNothingWasDone(t *testing.T) {
 			defer cancel()
 			for _, err := range []error{err, n.RemoveMember(second, "b")} {
 				if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) || strings.Contains(err.Error(), "not in a cluster") {
-					t.Errorf("got %v, want that nothing was done", err)
+					t.Errorf("got %v, want an error that means not executed", err)
 				}
 			}
 		}
@@ -386,7 +381,7 @@ func TestNode_RemovedLeaderStops(t *testing.T) {
 	})
 }
 
-func TestNode_MembershipRefuses(t *testing.T) {
+func TestNode_RejectsInvalidMembershipCalls(t *testing.T) {
 	n := nodetest.OpenOne(t, lease.Limits{})
 	ctx := nodetest.Context(t)
 	for _, c := range []struct {
@@ -396,14 +391,14 @@ func TestNode_MembershipRefuses(t *testing.T) {
 		{"a bad id", n.RemoveMember(ctx, "a b")},
 		{"removing the last voter", n.RemoveMember(ctx, "a")},
 		{"a transfer to a bad id", func() error { _, err := n.Transfer(ctx, "a b"); return err }()},
-		{"a transfer with nobody to go to", func() error { _, err := n.Transfer(ctx, ""); return err }()},
+		{"a transfer without another voter", func() error { _, err := n.Transfer(ctx, ""); return err }()},
 	} {
 		if !errors.Is(c.err, lease.ErrInvalid) {
 			t.Errorf("%s: %v, want %v", c.what, c.err, lease.ErrInvalid)
 		}
 	}
-	if err := n.RemoveMember(ctx, "stranger"); err != nil {
-		t.Errorf("remove a stranger: %v", err)
+	if err := n.RemoveMember(ctx, "unknown"); err != nil {
+		t.Errorf("remove a non-member: %v", err)
 	}
 	nodetest.Acquire(t, n, "job", "owner")
 }
@@ -424,7 +419,7 @@ func TestNode_Break(t *testing.T) {
 			t.Errorf("renew after the break: %v, want reason %q", err, lease.ReasonBroken)
 		}
 		if _, err := c.Follower().Break(ctx, "job"); !errors.Is(err, lease.ErrNotFound) {
-			t.Errorf("break what nobody has: %v, want %v", err, lease.ErrNotFound)
+			t.Errorf("break a free lease: %v, want %v", err, lease.ErrNotFound)
 		}
 	})
 }

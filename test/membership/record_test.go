@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// lost has every replica vanish with its disk, and others come.
-func lost(s *nodetest.Replicas) {
+// replaceAllReplicas destroys every replica with its disk, and starts three new ones.
+func replaceAllReplicas(s *nodetest.Replicas) {
 	for id := range s.Nodes {
 		s.Lose(id)
 	}
@@ -23,8 +23,8 @@ func lost(s *nodetest.Replicas) {
 	}
 }
 
-// G1: the record is deleted while a long grant is live, and the leader changes. Then all
-// replicas are lost, and the next cluster waits for that grant all the same.
+// G1: the record is deleted while a long grant is live, and the leader changes. Then all replicas are lost, and the
+// next cluster still waits for that grant.
 func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
@@ -40,22 +40,22 @@ func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
 		if _, err := s.Leader().Transfer(nodetest.Context(t), ""); err != nil {
 			t.Fatal(err)
 		}
-		s.Eventually("the record is there again", func() bool { return s.Memory.Record().Cluster != "" })
-		lost(s)
+		s.Eventually("the record is rewritten", func() bool { return s.Memory.Record().Cluster != "" })
+		replaceAllReplicas(s)
 		ctx, cancel := nodetest.WithTimeout(5 * time.Minute)
 		defer cancel()
 		if _, err := s.Nodes["next1"].AcquireWait(ctx, "job", "another", nodetest.TTL); err != nil {
 			t.Fatal(err)
 		}
 		if g.Check() == nil {
-			t.Error("two holders believe in their grants")
+			t.Error("two holders have valid grants")
 		}
 	})
 }
 
-// A majority is lost with its disks, and the survivor cannot ask for the record. Others do
-// not join what is over, again and again: they form the next cluster without it.
-func TestRecord_SurvivorWithoutIt(t *testing.T) {
+// A majority is lost with its disks, and the survivor cannot reach the registry. New replicas do not keep joining the
+// lost cluster: they form the next one without the survivor.
+func TestRecord_SurvivorCannotReachRegistry(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
@@ -76,9 +76,9 @@ func TestRecord_SurvivorWithoutIt(t *testing.T) {
 	})
 }
 
-// G2: the record is set back to that of the cluster before, all of whose disks are gone. The
-// present cluster goes on, a new replica joins it, and the record names it again.
-func TestRecord_SetBackToTheLastCluster(t *testing.T) {
+// G2: the record is rolled back to that of the previous cluster, whose disks are all gone. The current cluster
+// continues, a new replica joins it, and the record names it again.
+func TestRecord_RolledBackToPreviousCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
@@ -86,12 +86,12 @@ func TestRecord_SetBackToTheLastCluster(t *testing.T) {
 		s.Ready()
 		s.Votes(3)
 		old := s.Memory.Record()
-		lost(s)
+		replaceAllReplicas(s)
 		s.Ready()
 		s.Votes(3)
 		now := s.Memory.Record()
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
-		old.Term = now.Term + 10 // of terms that were another cluster's
+		old.Term = now.Term + 10 // terms of different clusters are not comparable
 		s.Memory.SetRecord(old)
 		late := s.Begin("late")
 		s.Ready()
@@ -105,9 +105,8 @@ func TestRecord_SetBackToTheLastCluster(t *testing.T) {
 	})
 }
 
-// All replicas are lost while every answer about the record takes a second or two. Others
-// form the next cluster all the same.
-func TestRecord_IsSlow(t *testing.T) {
+// All replicas are lost while every registry request takes a second or two. A new replica still forms the next cluster.
+func TestRecord_SlowRegistryStillReplacesCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		all := []string{"a", "b", "c", "d", "e"}
 		for _, id := range all {
@@ -126,9 +125,8 @@ func TestRecord_IsSlow(t *testing.T) {
 	})
 }
 
-// Many replicas without a vote greet the leader all the time. It looks at the record at its
-// own pace, not at theirs.
-func TestRecord_IsReadSeldom(t *testing.T) {
+// Many standbys probe the leader continuously. The leader reads the record at its own rate, not at theirs.
+func TestRecord_ReadRateIgnoresStandbys(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for i := range 7 {
 			s.Begin(fmt.Sprint("replica", i))
@@ -145,9 +143,9 @@ func TestRecord_IsReadSeldom(t *testing.T) {
 	})
 }
 
-// A rolling restart while the record is away: the replicas cannot ask where they are. The
-// record names their places all the same, without which no later cluster could form.
-func TestRecord_RestartsWithoutIt(t *testing.T) {
+// During a rolling restart the registry is unavailable, so the replicas cannot fetch their places. The record must
+// still name those places, or no later cluster could form.
+func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
@@ -171,13 +169,13 @@ func TestRecord_RestartsWithoutIt(t *testing.T) {
 				t.Errorf("the record has no place of server %s", v.Server)
 			}
 		}
-		lost(s)
+		replaceAllReplicas(s)
 		s.Votes(3)
 	})
 }
 
-// G1: the record is set back to one from before a rolling update, all of whose voters are gone.
-func TestRecord_SetBackToBeforeAnUpdate(t *testing.T) {
+// G1: the record is rolled back to its state before a rolling update, whose voters are all gone.
+func TestRecord_RolledBackToBeforeAnUpdate(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
@@ -206,10 +204,10 @@ func TestRecord_SetBackToBeforeAnUpdate(t *testing.T) {
 	})
 }
 
-// G2, G3: a service had a list of founders, and has a record since. Then all disks are lost.
-func TestRecord_OfAClusterThatHadFounders(t *testing.T) {
+// G2, G3: a service switches from a list of founders to a registry. Then all disks are lost.
+func TestRecord_AfterSwitchFromFounders(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens begin at the time of day
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens start at the wall-clock time
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
 			n, err := s.OpenAt(id, id, raftlease.Founders("a:7400", "b:7400", "c:7400"))
@@ -228,26 +226,26 @@ func TestRecord_OfAClusterThatHadFounders(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		began := time.Now()
-		lost(s)
+		replaceAllReplicas(s)
 		next, err := s.Nodes["next1"].AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); next.Token <= g.Token || took < nodetest.TTL {
-			t.Errorf("token %d after %d, granted %v after the last one was lost, whose ttl was %v", next.Token, g.Token, took, nodetest.TTL)
+			t.Errorf("token %d after %d, granted %v after the last one was lost, whose TTL was %v", next.Token, g.Token, took, nodetest.TTL)
 		}
 	})
 }
 
-// G5: a service tried a record once, has had a list of founders since, and comes back to the
-// record. Its cluster goes on, and no disk is given up for one that is no more.
-func TestRecord_OfAnEarlierTrial(t *testing.T) {
+// G5: a service tried a registry once, then used a list of founders, and now returns to the registry. Its cluster
+// continues, and no disk is reset in favor of the cluster that no longer exists.
+func TestRecord_LeftOverFromEarlierCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.Begin("trial")
 		s.Ready()
 		trial := s.Memory.Record()
 		s.Lose("trial")
-		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens begin at the time of day
+		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens start at the wall-clock time
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
 			n, err := s.OpenAt(id, id, raftlease.Founders("a:7400", "b:7400", "c:7400"))
@@ -269,14 +267,14 @@ func TestRecord_OfAnEarlierTrial(t *testing.T) {
 				}
 			}
 		}
-		for _, r := range []cluster.Record{{}, trial} { // as the log says; and set back
+		for _, r := range []cluster.Record{{}, trial} { // deleted, as the log advises; then rolled back
 			s.Memory.SetRecord(r)
 			s.Eventually("the record names the cluster", func() bool { return s.Memory.Record().Cluster == was })
 		}
 	})
 }
 
-// slowFinder takes longer to say where others are than they would take to answer.
+// slowFinder is a registry whose Find takes longer than a round of probes may.
 type slowFinder struct{ cluster.Registry }
 
 func (f slowFinder) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
@@ -288,19 +286,19 @@ func (f slowFinder) Find(ctx context.Context, self cluster.Replica) ([]string, e
 	}
 }
 
-// A database is far away. Replicas find each other all the same.
-func TestRecord_FindsSlowly(t *testing.T) {
+// Replicas find each other even through a distant database.
+func TestRecord_SlowLookupStillFormsCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			slowly(s, id)
+			startWithSlowFinder(s, id)
 		}
 		s.Ready()
 		s.Votes(3)
 	})
 }
 
-// G1: the record is deleted, and before the leader writes it again a new replica starts, which
-// hears late where the others are.
+// G1: the record is deleted. Before the leader rewrites it, a new replica starts whose lookup of the other replicas is
+// slow.
 func TestRecord_DeletedBeforeASlowStart(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -311,10 +309,10 @@ func TestRecord_DeletedBeforeASlowStart(t *testing.T) {
 		}
 		s.Ready()
 		s.Votes(3)
-		for i := range 5 { // the leader looks at the record every 5 s
+		for i := range 5 { // the leader checks the record every 5 s
 			time.Sleep(11 * time.Second)
 			s.Memory.SetRecord(cluster.Record{})
-			slowly(s, fmt.Sprint("late", i))
+			startWithSlowFinder(s, fmt.Sprint("late", i))
 			s.Ready()
 		}
 		for id, n := range s.Nodes {
@@ -325,8 +323,8 @@ func TestRecord_DeletedBeforeASlowStart(t *testing.T) {
 	})
 }
 
-// slowly starts a replica with a slowFinder.
-func slowly(s *nodetest.Replicas, id string) {
+// startWithSlowFinder starts a replica with a slowFinder.
+func startWithSlowFinder(s *nodetest.Replicas, id string) {
 	s.Places[id] = s.Memory.Start(id)
 	n, err := s.OpenAt(id, id, cluster.Recorded(slowFinder{s.Places[id]}))
 	if err != nil {
@@ -335,7 +333,7 @@ func slowly(s *nodetest.Replicas, id string) {
 	s.Nodes[id] = n
 }
 
-// G2: all disks are lost and the record, too. Tokens rise all the same, with the time of day.
+// G2: all disks and the record are lost. Tokens still increase, because they follow the wall clock.
 func TestRecord_LostWithAllDisks(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
@@ -353,8 +351,8 @@ func TestRecord_LostWithAllDisks(t *testing.T) {
 	})
 }
 
-// G2: the record says from its first moment on to which generation the tokens belong. So those of the
-// next cluster are larger whatever its clock says, also when this one was lost within a second.
+// G2: the very first record already has the generation of the cluster's tokens. So the next cluster's tokens are larger
+// whatever its clock says, even if this cluster is lost within a second.
 func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
@@ -370,7 +368,7 @@ func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 	})
 }
 
-// Two voters survive no loss, so a stand-by does not wait for the next round of greetings.
+// Two voters tolerate no failure, so the promotion of a standby does not wait for the next periodic round of probes.
 func TestRecord_StandbyTakesTheVoteOfARemovedMember(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d"} {

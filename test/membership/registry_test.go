@@ -18,7 +18,7 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// G1: replicas that start at the same time, with the same configuration, are one cluster.
+// G1: replicas that start at the same time, with the same configuration, form one cluster.
 func TestRegistry_FirstStart(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d"} {
@@ -66,8 +66,8 @@ func TestRegistry_RollingUpdateWithoutVolumes(t *testing.T) {
 	}
 }
 
-// A replica that is gone for good is replaced, one that is away keeps its vote until
-// another one is there.
+// A voter that is permanently gone is replaced. One that is only unavailable keeps its vote until another replica can
+// take it.
 func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -100,9 +100,9 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 	})
 }
 
-// Five replicas become three, and a registry that does not know whether they come back: two
-// voters that stop at once leave their votes to those who stay.
-func TestRegistry_VotersThatStopLeaveTheirVotes(t *testing.T) {
+// Five replicas become three, and the registry does not know whether the others will return. Two voters that stop at
+// once hand their votes to the remaining replicas.
+func TestRegistry_StoppingVotersHandOverVotes(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d", "e"} {
 			s.Begin(id)
@@ -124,8 +124,8 @@ func TestRegistry_VotersThatStopLeaveTheirVotes(t *testing.T) {
 
 var errSeen = errors.New("seen")
 
-// G2, G3: all replicas are lost with their disks. The next cluster grants nothing until
-// nobody can believe in a grant of the last one, and then larger tokens.
+// G2, G3: all replicas are lost with their disks. The next cluster grants nothing until every grant of the previous one
+// has expired, and then grants larger tokens.
 func TestRegistry_NextGeneration(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
@@ -158,12 +158,12 @@ func TestRegistry_NextGeneration(t *testing.T) {
 			})
 		}()
 		<-begun
-		for i := range 40 { // its log is longer than that of the next cluster will be
+		for i := range 40 { // make this log longer than the next cluster's will be
 			if _, err := cl.Acquire(nodetest.Context(t), fmt.Sprint("of a client ", i), "owner", nodetest.TTL); err != nil {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(15 * time.Second) // it asks who the members are
+		time.Sleep(15 * time.Second) // the client refreshes its list of members
 		g = nodetest.Acquire(t, s.Leader(), "job", "owner")
 		began := time.Now()
 		for _, id := range []string{"a", "b", "c"} {
@@ -177,13 +177,13 @@ func TestRegistry_NextGeneration(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); next.Token <= g.Token || took < nodetest.TTL {
-			t.Errorf("token %d after %d, granted %v after the last one was lost, whose ttl was %v", next.Token, g.Token, took, nodetest.TTL)
+			t.Errorf("token %d after %d, granted %v after the last one was lost, whose TTL was %v", next.Token, g.Token, took, nodetest.TTL)
 		}
 		if _, err := cl.Acquire(nodetest.Context(t), "of a client", "another", nodetest.TTL); err != nil {
 			t.Errorf("a client of the last cluster: %v", err)
 		}
 		if err := <-watched; !errors.Is(err, errSeen) {
-			t.Errorf("a watch that began in the last cluster, of the state and then the events of this one: %v", err)
+			t.Errorf("a watch from the previous cluster did not get this cluster's state and events: %v", err)
 		}
 		s.Votes(3)
 		late, err := client.Open(client.Config{Addrs: []string{"d:7400"}, Dial: s.Network.Host("client").Dial})
@@ -198,14 +198,14 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		s.Close(s.Nodes["d"])
 		for what, cl := range map[string]*client.Client{"a client of the last cluster": cl, "a client of this one": late} {
 			if _, err := cl.Acquire(nodetest.Context(t), what, "owner", nodetest.TTL); err != nil {
-				t.Errorf("%s has not learned who the members are: %v", what, err)
+				t.Errorf("%s has not learned the new members: %v", what, err)
 			}
 		}
 	})
 }
 
-// G1, G5: all replicas are stopped, and keep their disks. A new one with an empty disk waits
-// for them, however long nobody answers.
+// G1, G5: all replicas are stopped, and keep their disks. A new replica with an empty disk waits for them, however long
+// they stay silent.
 func TestRegistry_SilenceFormsNothing(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		old := []string{"a", "b", "c"}
@@ -222,7 +222,7 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 		d := s.Begin("d")
 		time.Sleep(10 * time.Minute)
 		if st := d.Status(); st.Cluster != "" || !strings.Contains(st.Waiting, "3 of 3 voters") {
-			t.Errorf("a new replica that nobody answers is in cluster %q, and waits for %q", st.Cluster, st.Waiting)
+			t.Errorf("a new replica whose peers are silent is in cluster %q, and waits for %q", st.Cluster, st.Waiting)
 		}
 		for _, id := range old {
 			s.Begin(id)
@@ -234,8 +234,8 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 	})
 }
 
-// The record is needed when voters change, and not for leases.
-func TestRegistry_Away(t *testing.T) {
+// Changes of the voters need the registry, but leases do not.
+func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
@@ -268,32 +268,32 @@ func TestRegistry_Away(t *testing.T) {
 	})
 }
 
-// G6: a member that was down while another one took its vote has not heard of that one's
-// id. It asks the others, and does not refuse the id.
-func TestRegistry_TransferToOneThatJoinedMeanwhile(t *testing.T) {
+// G6: a member that was down while a new one took its vote does not know the new node's ID. It probes the other members
+// instead of rejecting the ID.
+func TestRegistry_TransferToMemberThatJoinedDuringDowntime(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Begin(id)
 		}
 		s.Ready()
 		s.Votes(3)
-		away := s.Follower()
-		s.Close(away)
+		restarted := s.Follower()
+		s.Close(restarted)
 		s.Begin("d")
 		s.Votes(3)
-		time.Sleep(time.Second) // it has said all that it has to say for now
-		away = s.Begin(away.ID())
+		time.Sleep(time.Second) // the new member has finished announcing itself
+		restarted = s.Begin(restarted.ID())
 		s.Ready()
-		if leader, err := away.Transfer(nodetest.Context(t), "d"); err != nil || leader != "d" {
+		if leader, err := restarted.Transfer(nodetest.Context(t), "d"); err != nil || leader != "d" {
 			t.Errorf("transfer to the new member: %q, %v", leader, err)
 		}
-		if _, err := away.Transfer(nodetest.Context(t), "stranger"); !errors.Is(err, lease.ErrInvalid) {
-			t.Errorf("transfer to a stranger: %v, want %v", err, lease.ErrInvalid)
+		if _, err := restarted.Transfer(nodetest.Context(t), "unknown"); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("transfer to a non-member: %v, want %v", err, lease.ErrInvalid)
 		}
 	})
 }
 
-// A member without a vote that restarts keeps its disk.
+// A standby that restarts keeps its server ID.
 func TestRegistry_StandbyKeepsItsDisk(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b"} {
@@ -310,8 +310,8 @@ func TestRegistry_StandbyKeepsItsDisk(t *testing.T) {
 	})
 }
 
-// G1: replicas begin with copies of a directory that was in no cluster yet, as in the image of
-// a machine. They would be one server in two places.
+// G1: replicas start with copies of a directory that was in no cluster yet, as in a machine image. They would run as
+// the same server twice.
 func TestRegistry_CopiesOfAnEmptyDisk(t *testing.T) {
 	for _, first := range []string{"first", "later"} {
 		t.Run(first, func(t *testing.T) {

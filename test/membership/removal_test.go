@@ -12,23 +12,23 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// A node says that it has come to join, and is removed while that round of greetings waits for somebody
-// else. Its answer must not bring it back.
-func TestNode_RemovedDuringARoundOfGreetings(t *testing.T) {
+// A node responds that it is joining, and is removed while that round of probes waits for another address. Its stale
+// response must not add it again.
+func TestNode_RemovedDuringProbeRound(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
-		calls := func(addr string) {
+		probeFrom := func(addr string) {
 			nodetest.Parts(leader).Members.Greet(membership.Probe{From: membership.Server{Address: addr}, Cluster: nodetest.Parts(leader).Members.Cluster()})
 		}
 		c.Network.SetLink(leader.ID(), "silent", memnet.Link{Cut: true})
-		calls("silent:1")
-		d := standby(c, "d")
+		probeFrom("silent:1")
+		d := startStandby(c, "d")
 		for len(nodetest.Parts(leader).Members.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
 		}
 		time.Sleep(50 * time.Millisecond)
-		for i := range 2000 { // they displace the silent one, so the removal does not wait for it
-			calls(fmt.Sprint("nobody:", i))
+		for i := range 2000 { // these evict the silent address, so the removal does not wait for it
+			probeFrom(fmt.Sprint("nobody:", i))
 		}
 		c.Network.Crash("d")
 		defer c.Close(d)
@@ -41,17 +41,17 @@ func TestNode_RemovedDuringARoundOfGreetings(t *testing.T) {
 	})
 }
 
-// A new leader has not yet heard the id of a member that it is asked to remove.
-func TestNode_RemovedByALeaderThatHasToAskWhoItIs(t *testing.T) {
+// A new leader does not know the node ID of the member that it has to remove yet.
+func TestNode_RemovedByLeaderThatLacksItsNodeID(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		old, next := c.Leader(), c.Follower()
 		for id, n := range c.Nodes {
-			if n != old && n != next { // so its rounds of greetings are slow
+			if n != old && n != next { // this slows its rounds of probes
 				c.Network.SetLink(next.ID(), id, memnet.Link{Cut: true})
 			}
 		}
 		time.Sleep(time.Second)
-		defer c.Close(standby(c, "d"))
+		defer c.Close(startStandby(c, "d"))
 		for len(nodetest.Parts(next).Members.Members()) < 4 {
 			time.Sleep(time.Millisecond)
 		}

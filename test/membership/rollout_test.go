@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// three starts the replicas a, b and c, and waits until all of them vote.
-func three(s *nodetest.Replicas) {
+// startThreeVoters starts the replicas a, b and c, and waits until all of them vote.
+func startThreeVoters(s *nodetest.Replicas) {
 	s.T.Helper()
 	for _, id := range nodetest.ABC {
 		s.Begin(id)
@@ -23,16 +23,16 @@ func three(s *nodetest.Replicas) {
 	s.Votes(3)
 }
 
-// part loses everything that is sent between host and the others.
-func part(s *nodetest.Replicas, host string, others ...string) {
+// partition drops all traffic between host and others.
+func partition(s *nodetest.Replicas, host string, others ...string) {
 	for _, other := range others {
 		s.Network.SetLink(host, other, memnet.Link{Cut: true})
 		s.Network.SetLink(other, host, memnet.Link{Cut: true})
 	}
 }
 
-// G5: three new replicas start, and when they are ready the three old ones are stopped. The registry
-// does not know that they will not come back, as a database never does.
+// G5: three new replicas start, and when they are ready the three old ones are stopped. The registry does not know that
+// the old ones will not return, which a database never knows.
 func TestRollout_AllVotersStop(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -43,15 +43,15 @@ func TestRollout_AllVotersStop(t *testing.T) {
 		dead  bool
 	}{
 		{name: "as soon as the new replicas are ready"},
-		{name: "while every round of greetings waits for a dead address", pause: 10 * time.Second, dead: true},
+		{name: "while every round of probes waits for a dead address", pause: 10 * time.Second, dead: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-				three(s)
+				startThreeVoters(s)
 				next := []string{"d", "e", "f"}
 				if c.dead {
 					s.Memory.Start("dead")
-					part(s, "dead", slices.Concat(nodetest.ABC, next)...)
+					partition(s, "dead", slices.Concat(nodetest.ABC, next)...)
 				}
 				time.Sleep(time.Second)
 				for _, id := range next {
@@ -81,10 +81,10 @@ func TestRollout_AllVotersStop(t *testing.T) {
 	}
 }
 
-// G5: a voter is stopped in a moment in which it knows no leader, as when the leader was stopped just before.
+// G5: a voter is stopped while it knows no leader, as happens when the leader was stopped just before.
 func TestRollout_VoterStopsBetweenTwoLeaders(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
+		startThreeVoters(s)
 		leader, n := s.Leader(), s.Follower()
 		s.Begin("d")
 		s.Ready()
@@ -99,54 +99,54 @@ func TestRollout_VoterStopsBetweenTwoLeaders(t *testing.T) {
 	})
 }
 
-// G5: a voter restarts just after the only stand-by has stopped. It keeps its vote: without it, the loss of
-// one more disk would end the cluster.
+// G5: a voter restarts just after the only standby has stopped. It keeps its vote, because otherwise the loss of one
+// more disk would end the cluster.
 func TestRollout_VoterStopsAfterTheStandby(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
+		startThreeVoters(s)
 		n, standby := s.Follower(), s.Begin("d")
 		s.Ready()
 		time.Sleep(6 * time.Second)
 		s.Close(standby)
 		s.Close(n)
 		if !nodetest.IsVoter(s.Leader(), n.ID()) {
-			t.Errorf("node %s has given its vote to nobody", n.ID())
+			t.Errorf("node %s gave up its vote without a successor", n.ID())
 		}
 	})
 }
 
-// G5: a rollout begins with two replicas at once, which have a wrong port or secret. That they reach
-// each other does not let it go on: it would replace every voter.
+// G5: a rollout starts two replicas at once, which have a wrong port or secret. They reach each other, but that must
+// not let the rollout continue, because it would replace every voter.
 func TestRollout_StopsAtReplicasThatReachOnlyEachOther(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
+		startThreeVoters(s)
 		for _, id := range []string{"d", "e"} {
-			part(s, id, nodetest.ABC...)
+			partition(s, id, nodetest.ABC...)
 			s.Begin(id)
 		}
 		time.Sleep(10 * time.Second)
 		if s.Nodes["d"].Started() == nil {
-			t.Errorf("a replica has started that says: %s", s.Nodes["d"].Status().Waiting)
+			t.Errorf("a replica counts as started while it reports: %s", s.Nodes["d"].Status().Waiting)
 		}
 	})
 }
 
-// G5: nor does a rollout go on when its new replica reaches every member but the leader.
+// G5: a rollout does not continue if its new replica reaches every member except the leader.
 func TestRollout_StopsAtAReplicaWithoutTheLeader(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
-		part(s, "d", s.Leader().ID())
+		startThreeVoters(s)
+		partition(s, "d", s.Leader().ID())
 		d := s.Begin("d")
 		time.Sleep(10 * time.Second)
 		if d.Started() == nil {
-			t.Error("a replica has started that is no member")
+			t.Error("a replica counts as started but is not a member")
 		}
 	})
 }
 
-// All disks were lost, and the next cluster waits for a ttl that is longer than a startup probe is patient. Its
-// replicas have started: the wait would begin anew at every restart.
-func TestRollout_GoesOnWhileTheNextClusterWaits(t *testing.T) {
+// All disks were lost, and the next cluster waits for a TTL that is longer than a startup probe allows. Its replicas
+// count as started, because every restart would begin the wait again.
+func TestRollout_ContinuesWhileNextClusterWaits(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		if _, err := s.Begin("a").Acquire(nodetest.Context(t), "job", "owner", time.Hour); err != nil {
 			t.Fatal(err)
@@ -162,14 +162,14 @@ func TestRollout_GoesOnWhileTheNextClusterWaits(t *testing.T) {
 	})
 }
 
-// G1: a new replica reaches no member and waits. Somebody deletes the record to help it. The
-// leader writes the record again before that replica forms a cluster.
+// G1: a new replica reaches no member and waits, and an operator deletes the record to unblock it. The leader rewrites
+// the record before that replica forms a cluster.
 func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
-		part(s, "d", nodetest.ABC...)
+		startThreeVoters(s)
+		partition(s, "d", nodetest.ABC...)
 		d := s.Begin("d")
-		for range 6 { // at every moment between two looks of the leader
+		for range 6 { // at different offsets between two of the leader's checks
 			time.Sleep(13 * time.Second)
 			s.Memory.SetRecord(cluster.Record{})
 		}
@@ -179,8 +179,8 @@ func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
 	})
 }
 
-// The first cluster of a service has no grants to wait for, whichever generation the date gives it. One that
-// forms while other replicas are silent may have: their record was lost (G1).
+// The first cluster of a service has no grants to wait for, whichever generation the date gives it. A cluster that
+// forms while other replicas are silent does wait, because their record may have been lost (G1).
 func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
@@ -197,16 +197,16 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 	})
 }
 
-// G5: the replica that began the next cluster restarts long after its wait, and does not reach the leader. Its
-// log is not applied yet, which is no reason for a rolling restart to go on.
+// G5: the replica that formed a replacement cluster restarts long after the wait for old grants, and cannot reach the
+// leader. It has not applied its log yet, which must not let a rolling restart continue.
 func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.Begin("lost")
 		s.Ready()
 		s.Lose("lost")
-		three(s)
+		startThreeVoters(s)
 		s.Close(s.Nodes["a"])
-		part(s, "a", s.Leader().ID())
+		partition(s, "a", s.Leader().ID())
 		time.Sleep(time.Second)
 		a := s.Begin("a")
 		time.Sleep(5 * time.Second)
@@ -216,10 +216,10 @@ func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
 	})
 }
 
-// G5: a voter restarts while the only stand-by is being stopped and waits for its job. The vote does not go to that one.
+// G5: a voter restarts while the only standby is stopping and waits for its job. That standby does not get the vote.
 func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
+		startThreeVoters(s)
 		n, standby := s.Follower(), s.Begin("d")
 		s.Ready()
 		var stopping sync.WaitGroup
@@ -237,16 +237,16 @@ func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 		s.Close(n)
 		stopping.Wait()
 		if nodetest.IsVoter(s.Leader(), "d") || !nodetest.IsVoter(s.Leader(), n.ID()) {
-			t.Errorf("the members are %+v, want the voters of before", s.Leader().Status().Members)
+			t.Errorf("the members are %+v, want the previous voters", s.Leader().Status().Members)
 		}
 	})
 }
 
-// G5: an operator goes from three replicas to one, soon after a stand-by has stopped. A database does not know that
-// the stand-by is gone. It is no reason to keep two voters, of which neither may stop.
+// G5: an operator scales from three replicas to one, soon after a standby has stopped. A database does not know that
+// the standby is gone. The cluster must not keep two voters because of it, since neither of them could stop.
 func TestRollout_DownToOneAfterAStandbyHasStopped(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		three(s)
+		startThreeVoters(s)
 		standby := s.Begin("d")
 		s.Ready()
 		s.Close(standby)

@@ -10,14 +10,14 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// cut cuts or mends the links between two nodes.
-func cut(network *memnet.Network, a, b *raftlease.Node, cut bool) {
+// setPartition cuts or restores the links between two nodes.
+func setPartition(network *memnet.Network, a, b *raftlease.Node, cut bool) {
 	network.SetLink(a.ID(), b.ID(), memnet.Link{Cut: cut})
 	network.SetLink(b.ID(), a.ID(), memnet.Link{Cut: cut})
 }
 
-// demote lets the leader append that a server loses its vote, which nobody commits.
-func demote(t *testing.T, lead, n *raftlease.Node) {
+// appendUncommittedDemotion makes the leader append the demotion of n, which must not be committed.
+func appendUncommittedDemotion(t *testing.T, lead, n *raftlease.Node) {
 	t.Helper()
 	basis, err := nodetest.Parts(lead).Replica.Committed()
 	if err != nil {
@@ -33,9 +33,9 @@ func demote(t *testing.T, lead, n *raftlease.Node) {
 	}
 }
 
-// G5: a change of the voters that was never committed keeps nobody from voting. a appends
-// that b loses its vote, and nobody hears of it; b leads, and then c is lost.
-func TestNode_VotesForWhomItsOwnLogDeniesTheVote(t *testing.T) {
+// G5: an uncommitted change of the voters never stops a server from voting. a appends the demotion of b, which no other
+// server receives. b becomes the leader, and then c is lost.
+func TestNode_VotesForCandidateDemotedInOwnLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		cluster := nodetest.OpenOn(t, network, "a", "b", "c")
@@ -46,9 +46,9 @@ func TestNode_VotesForWhomItsOwnLogDeniesTheVote(t *testing.T) {
 				c = n
 			}
 		}
-		cut(network, a, b, true)
-		cut(network, a, c, true)
-		demote(t, a, b)
+		setPartition(network, a, b, true)
+		setPartition(network, a, c, true)
+		appendUncommittedDemotion(t, a, b)
 		cluster.Eventually("b leads", func() bool {
 			ctx, cancel := nodetest.WithTimeout(time.Second)
 			defer cancel()
@@ -57,30 +57,30 @@ func TestNode_VotesForWhomItsOwnLogDeniesTheVote(t *testing.T) {
 		})
 		g := nodetest.Acquire(t, b, "job", "owner")
 		cluster.Lose(network, c)
-		cluster.Eventually("b leads no more", func() bool { return nodetest.Parts(b).Replica.Leader() == "" })
-		cut(network, a, b, false)
+		cluster.Eventually("b no longer leads", func() bool { return nodetest.Parts(b).Replica.Leader() == "" })
+		setPartition(network, a, b, false)
 		if r, err := a.Get(nodetest.Context(t), "job"); err != nil || r.Token != g.Token {
-			t.Errorf("two of three nodes are there, and what was granted is %+v, %v", r, err)
+			t.Errorf("two of three nodes are up, and the lease is %+v, %v", r, err)
 		}
 		cluster.CloseAll()
 	})
 }
 
-// G5: a server that is about to lose its vote does not hear of it before a majority has.
-// a appends that b loses its vote, c does not hear of it, and a is lost.
-func TestNode_LosesItsVoteOnlyByWhatIsCommitted(t *testing.T) {
+// G5: a server does not learn of its demotion before a majority has stored it. a appends the demotion of b, c does not
+// receive it, and a is lost.
+func TestNode_LearnsOfDemotionOnlyAfterCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		cluster := nodetest.OpenOn(t, network, "a", "b", "c")
 		a, b := cluster.Leader(), cluster.Follower()
 		for _, n := range cluster.Nodes {
 			if n != a && n != b {
-				cut(network, a, n, true)
+				setPartition(network, a, n, true)
 			}
 		}
-		demote(t, a, b)
+		appendUncommittedDemotion(t, a, b)
 		if _, voter := nodetest.Parts(b).Replica.Members().Has(nodetest.Parts(b).Members.Self()); !voter {
-			t.Error("b has stored that it has no vote, and nobody else has")
+			t.Error("b has stored that it has no vote, before a majority has")
 		}
 		cluster.Lose(network, a)
 		nodetest.Acquire(t, b, "job", "owner")

@@ -10,124 +10,126 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// onPlatform lives with a registry, while events come and go.
-func (y *year) onPlatform() error {
+// runWithRegistry applies random events to a service that uses a registry.
+func (y *yearSim) runWithRegistry() error {
 	for range 1 + y.rng.IntN(4) {
-		y.add()
+		y.addPod()
 	}
 	events := []struct {
-		name    string
-		happens func(y *year)
+		name  string
+		apply func(y *yearSim)
 	}{
-		{"scale", (*year).scale},
-		{"rolling update", (*year).update},
-		{"restart", (*year).restartOne},
-		{"disk lost", (*year).loseDisk},
-		{"all at once", (*year).allAtOnce},
-		{"registry away or slow", (*year).disturbRegistry},
-		{"network cut", (*year).cutNetwork},
-		{"mended", (*year).mend},
+		{"scale", (*yearSim).scale},
+		{"rolling update", (*yearSim).rollingUpdate},
+		{"restart", (*yearSim).restartOne},
+		{"disk lost", (*yearSim).loseDisk},
+		{"all at once", (*yearSim).restartOrReplaceAll},
+		{"registry unavailable or slow", (*yearSim).disturbRegistry},
+		{"network cut", (*yearSim).cutNetwork},
+		{"faults repaired", (*yearSim).repairFaults},
 	}
 	for range 5 + y.rng.IntN(15) {
-		y.pause([]time.Duration{time.Second, 4 * time.Second, 20 * time.Second}[y.rng.IntN(3)])
+		y.sleepUpTo([]time.Duration{time.Second, 4 * time.Second, 20 * time.Second}[y.rng.IntN(3)])
 		e := events[y.rng.IntN(len(events))]
-		y.tell("%s", e.name)
-		e.happens(y)
+		y.logf("%s", e.name)
+		e.apply(y)
 	}
 	time.Sleep(20 * time.Second)
-	y.tell("mended for good")
-	y.mend()
-	// All disks may be lost: the next cluster waits for the longest ttl.
-	return y.ready(80 * time.Second)
+	y.logf("all faults repaired permanently")
+	y.repairFaults()
+	// All disks may have been lost, and the next cluster then waits for the longest TTL.
+	return y.awaitReady(80 * time.Second)
 }
 
-func (y *year) pause(most time.Duration) { time.Sleep(time.Duration(y.rng.Int64N(int64(most)))) }
+func (y *yearSim) sleepUpTo(limit time.Duration) {
+	time.Sleep(time.Duration(y.rng.Int64N(int64(limit))))
+}
 
-func (y *year) coin() bool { return y.rng.IntN(2) == 0 }
+func (y *yearSim) flipCoin() bool { return y.rng.IntN(2) == 0 }
 
-func (y *year) one() *pod { return y.pods[y.rng.IntN(len(y.pods))] }
+func (y *yearSim) randomPod() *pod { return y.pods[y.rng.IntN(len(y.pods))] }
 
-func (y *year) scale() {
+func (y *yearSim) scale() {
 	size := 1 + 2*y.rng.IntN(3)
 	for len(y.pods) < size {
-		y.add()
+		y.addPod()
 	}
 	for len(y.pods) > size {
-		y.end(y.one(), false)
+		y.deletePod(y.randomPod(), false)
 	}
 }
 
-// update replaces one pod after the other. With a surge the new one comes first.
-func (y *year) update() {
-	surge := y.coin()
+// rollingUpdate replaces the pods one by one. With a surge, each new pod starts before the old one stops.
+func (y *yearSim) rollingUpdate() {
+	surge := y.flipCoin()
 	for _, old := range slices.Clone(y.pods) {
 		if !surge {
-			y.end(old, false)
+			y.deletePod(old, false)
 		}
-		y.started(y.add())
+		y.awaitStarted(y.addPod())
 		if surge {
-			y.end(old, false)
+			y.deletePod(old, false)
 		}
 	}
 }
 
-func (y *year) restartOne() { y.restart(y.one(), y.coin(), y.coin()) }
+func (y *yearSim) restartOne() { y.restart(y.randomPod(), y.flipCoin(), y.flipCoin()) }
 
-// restart stops a pod that keeps its disk, and may come back at another address.
-func (y *year) restart(p *pod, crash, moves bool) {
-	s := stop{crash: crash}
+// restart restarts a pod with its disk, possibly at a new address.
+func (y *yearSim) restart(p *pod, crash, moves bool) {
+	s := stopRequest{crash: crash}
 	if moves {
-		s.then = y.move(p)
+		s.beforeRestart = y.prepareMove(p)
 	}
 	p.stops <- s
 }
 
-func (y *year) loseDisk() {
-	y.end(y.one(), true)
-	y.add()
+func (y *yearSim) loseDisk() {
+	y.deletePod(y.randomPod(), true)
+	y.addPod()
 }
 
-func (y *year) allAtOnce() {
-	crash, disks, move := y.coin(), y.coin(), y.coin()
+func (y *yearSim) restartOrReplaceAll() {
+	crash, disks, move := y.flipCoin(), y.flipCoin(), y.flipCoin()
 	for _, p := range slices.Clone(y.pods) {
 		if disks {
-			y.end(p, crash)
-			y.add()
+			y.deletePod(p, crash)
+			y.addPod()
 		} else {
 			y.restart(p, crash, move)
 		}
 	}
 }
 
-func (y *year) disturbRegistry() {
-	link := clustertest.Link{Cut: y.coin(), Delay: time.Duration(y.rng.Int64N(int64(3 * time.Second)))}
-	all := y.coin()
+func (y *yearSim) disturbRegistry() {
+	link := clustertest.Link{Cut: y.flipCoin(), Delay: time.Duration(y.rng.Int64N(int64(3 * time.Second)))}
+	all := y.flipCoin()
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	y.disturbed = true
+	y.registryFaulty = true
 	for _, p := range y.pods {
-		if all || y.coin() {
+		if all || y.flipCoin() {
 			p.place.SetLink(link)
 		}
 	}
 }
 
-// cutNetwork cuts a pod off from all others, or from some.
-func (y *year) cutNetwork() {
-	alone, all := y.one(), y.coin()
+// cutNetwork partitions a pod from all other pods, or from some.
+func (y *yearSim) cutNetwork() {
+	alone, all := y.randomPod(), y.flipCoin()
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	for _, p := range y.pods {
-		if p != alone && (all || y.coin()) {
+		if p != alone && (all || y.flipCoin()) {
 			y.cuts = append(y.cuts, [2]string{alone.host, p.host})
 		}
 	}
 	for _, c := range y.cuts {
-		part(y.Replicas, c[0], c[1])
+		partition(y.Replicas, c[0], c[1])
 	}
 }
 
-func (y *year) mend() {
+func (y *yearSim) repairFaults() {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	for _, p := range y.pods {
@@ -137,61 +139,60 @@ func (y *year) mend() {
 		y.Network.SetLink(c[0], c[1], memnet.Link{})
 		y.Network.SetLink(c[1], c[0], memnet.Link{})
 	}
-	y.cuts, y.disturbed = nil, false
+	y.cuts, y.registryFaulty = nil, false
 }
 
-// withFounders lives on six hosts with a list of founders, which changes as
-// cluster.Founders allows.
-func (y *year) withFounders() error {
+// runWithFounders runs a service on six hosts with a list of founders, which changes as cluster.Founders allows.
+func (y *yearSim) runWithFounders() error {
 	hosts := []string{"p1:7400", "p2:7400", "p3:7400", "p4:7400", "p5:7400", "p6:7400"}
 	y.shuffle(hosts)
-	founders := 1 + y.rng.IntN(5) // the first of hosts
+	founders := 1 + y.rng.IntN(5) // the list is hosts[:founders]
 	for range hosts {
-		y.add(hosts[:founders]...)
+		y.addPod(hosts[:founders]...)
 	}
-	err := y.ready(nodetest.Patience)
+	err := y.awaitReady(nodetest.Patience)
 	for range 3 {
 		if err != nil {
 			break
 		}
-		leave := y.rng.IntN((founders-1)/2 + 1)
-		come := y.rng.IntN(len(hosts) - founders + 1)
-		mayLose := founders > 2 && leave == 0
-		hosts = slices.Concat(hosts[leave:], hosts[:leave])
-		founders += come - leave
+		removed := y.rng.IntN((founders-1)/2 + 1)
+		added := y.rng.IntN(len(hosts) - founders + 1)
+		mayLose := founders > 2 && removed == 0
+		hosts = slices.Concat(hosts[removed:], hosts[:removed])
+		founders += added - removed
 		y.shuffle(hosts[:founders])
 		y.shuffle(hosts[founders:])
-		y.changeList(hosts[:founders], mayLose)
-		err = y.ready(nodetest.Patience)
+		y.changeFounders(hosts[:founders], mayLose)
+		err = y.awaitReady(nodetest.Patience)
 	}
 	return err
 }
 
-func (y *year) shuffle(hosts []string) {
+func (y *yearSim) shuffle(hosts []string) {
 	y.rng.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 }
 
-// changeList restarts one node after the other with a new list. If it waits for each, one
-// of them may lose its disk.
-func (y *year) changeList(founders []string, mayLose bool) {
-	waits, loses := y.coin(), y.one()
-	mayLose = mayLose && waits && y.coin()
-	y.tell("founders %v; %s loses its disk: %t", founders, loses.id, mayLose)
+// changeFounders restarts the nodes one by one with a new list. If it waits for each to start, one of them may lose its
+// disk.
+func (y *yearSim) changeFounders(founders []string, mayLose bool) {
+	waits, victim := y.flipCoin(), y.randomPod()
+	mayLose = mayLose && waits && y.flipCoin()
+	y.logf("founders %v; %s loses its disk: %t", founders, victim.id, mayLose)
 	in := raftlease.Founders(founders...)
 	for _, i := range y.rng.Perm(len(y.pods)) {
 		p, stopped := y.pods[i], make(chan struct{})
-		p.stops <- stop{crash: y.rng.IntN(3) == 0, then: func() {
+		p.stops <- stopRequest{crash: y.rng.IntN(3) == 0, beforeRestart: func() {
 			close(stopped)
 			p.cluster = in
-			if mayLose && p == loses {
-				y.wipe(p)
+			if mayLose && p == victim {
+				y.wipeDisk(p)
 			}
 		}}
 		if waits {
 			<-stopped
-			y.started(p)
+			y.awaitStarted(p)
 		} else {
-			y.pause(3 * time.Second)
+			y.sleepUpTo(3 * time.Second)
 		}
 	}
 }

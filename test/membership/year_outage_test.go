@@ -11,23 +11,23 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// longestOutage is for how long no lease may be served while a majority of the voters is up and connected.
-const longestOutage = 5 * time.Second
+// maxOutage is how long lease calls may fail while a majority of the voters is up and connected.
+const maxOutage = 5 * time.Second
 
-// watch fails the test when the same majority has served nothing for longestOutage (G5). It ends with ctx.
-func (y *year) watch(ctx context.Context) {
+// watchAvailability fails the test if the same majority has served no call for maxOutage (G5). It ends with ctx.
+func (y *yearSim) watchAvailability(ctx context.Context) {
 	var majority []*raftlease.Node
 	var since time.Time
 	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 		y.mu.Lock()
-		if now := y.majority(); now == nil || !slices.Equal(now, majority) {
+		if now := y.connectedMajority(); now == nil || !slices.Equal(now, majority) {
 			majority, since = now, time.Now()
 		}
-		outage := min(time.Since(since), time.Since(y.served))
-		if y.outage = max(y.outage, outage); outage > longestOutage {
-			y.wrong("nothing was served for %v, while a majority of the voters was up and connected", longestOutage)
+		outage := min(time.Since(since), time.Since(y.lastServed))
+		if y.worstOutage = max(y.worstOutage, outage); outage > maxOutage {
+			y.failLocked("nothing was served for %v, while a majority of the voters was up and connected", maxOutage)
 			for _, n := range majority {
-				y.say("%+v", n.Status())
+				y.logfLocked("%+v", n.Status())
 			}
 			since = time.Now()
 		}
@@ -35,8 +35,8 @@ func (y *year) watch(ctx context.Context) {
 	}
 }
 
-// probe keeps a lease of its own until the node closes, and notes when it was served.
-func (y *year) probe(n *raftlease.Node) {
+// probe renews a lease of its own until the node closes, and records when a call last succeeded.
+func (y *yearSim) probe(n *raftlease.Node) {
 	var g lease.Grant
 	for {
 		select {
@@ -45,7 +45,7 @@ func (y *year) probe(n *raftlease.Node) {
 		case <-time.After(500 * time.Millisecond):
 		}
 		y.mu.Lock()
-		due := time.Since(y.served) >= 500*time.Millisecond
+		due := time.Since(y.lastServed) >= 500*time.Millisecond
 		y.mu.Unlock()
 		if !due {
 			continue
@@ -62,15 +62,16 @@ func (y *year) probe(n *raftlease.Node) {
 			continue
 		}
 		y.mu.Lock()
-		y.served = time.Now()
+		y.lastServed = time.Now()
 		y.mu.Unlock()
 	}
 }
 
-// majority returns the voters that are open and reach each other, if they are a majority by the latest log of the
-// latest cluster, and that cluster does not wait for the leases of the one before. The caller has the lock.
-func (y *year) majority() []*raftlease.Node {
-	open := slices.DeleteFunc(slices.Clone(y.all), func(p *pod) bool { return p.node == nil || nodetest.Parts(p.node).Running.Err() != nil })
+// connectedMajority returns the voters that are open and reach each other. It returns nil unless they are a majority
+// according to the latest log of the latest cluster, and that cluster is not waiting for the leases of its predecessor.
+// The caller must hold y.mu.
+func (y *yearSim) connectedMajority() []*raftlease.Node {
+	open := slices.DeleteFunc(slices.Clone(y.allPods), func(p *pod) bool { return p.node == nil || nodetest.Parts(p.node).Running.Err() != nil })
 	if len(open) == 0 {
 		return nil
 	}
@@ -89,9 +90,9 @@ func (y *year) majority() []*raftlease.Node {
 			voters = append(voters, m.Disk)
 		}
 	}
-	// Only the registry tells where a pod has moved to.
+	// Other nodes find a pod that has moved only through the registry.
 	up := slices.DeleteFunc(open, func(p *pod) bool {
-		return !slices.Contains(voters, nodetest.Parts(p.node).Members.Self()) || y.disturbed && p.host != p.id
+		return !slices.Contains(voters, nodetest.Parts(p.node).Members.Self()) || y.registryFaulty && p.host != p.id
 	})
 	var connected []*raftlease.Node
 	for _, p := range up {

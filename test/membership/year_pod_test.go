@@ -14,30 +14,29 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// pod is a replica that its platform keeps running: when its node has stopped, it is
-// opened again a second later.
+// pod is a replica that its platform keeps running: when its node stops, the platform reopens it a second later.
 type pod struct {
 	id    string
 	place *clustertest.Place
-	stops chan stop
+	stops chan stopRequest
 
-	// Guarded by year.mu.
+	// Guarded by yearSim.mu.
 	host    string
 	cluster raftlease.Cluster
 	node    *raftlease.Node // nil while none is open
 }
 
-// stop is how a platform stops a pod.
-type stop struct {
-	crash bool   // without a word
-	gone  bool   // for good, with its disk
-	then  func() // called under the lock before the pod starts again
+// stopRequest describes how the platform stops a pod.
+type stopRequest struct {
+	crash         bool   // without a graceful shutdown
+	gone          bool   // permanently, with its disk
+	beforeRestart func() // called under the lock before the pod starts again
 }
 
-// add starts another pod, with these founders or else with the registry.
-func (y *year) add(founders ...string) *pod {
-	y.added++
-	p := &pod{id: fmt.Sprint("p", y.added), stops: make(chan stop, 100)}
+// addPod starts a new pod with these founders or, if there are none, with the registry.
+func (y *yearSim) addPod(founders ...string) *pod {
+	y.lastNumber++
+	p := &pod{id: fmt.Sprint("p", y.lastNumber), stops: make(chan stopRequest, 100)}
 	p.host, p.place = p.id, y.Memory.Start(p.id)
 	p.cluster = cluster.Recorded(p.place)
 	if len(founders) > 0 {
@@ -45,36 +44,36 @@ func (y *year) add(founders ...string) *pod {
 	}
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	y.pods, y.all = append(y.pods, p), append(y.all, p)
-	y.running.Go(func() { y.run(p) })
+	y.pods, y.allPods = append(y.pods, p), append(y.allPods, p)
+	y.running.Go(func() { y.runPod(p) })
 	return p
 }
 
-// end stops a pod for good.
-func (y *year) end(p *pod, crash bool) {
+// deletePod stops a pod permanently.
+func (y *yearSim) deletePod(p *pod, crash bool) {
 	y.pods = slices.DeleteFunc(y.pods, func(other *pod) bool { return other == p })
-	p.stops <- stop{crash: crash, gone: true}
+	p.stops <- stopRequest{crash: crash, gone: true}
 }
 
-// move is what gives a stopped pod a new address.
-func (y *year) move(p *pod) func() {
-	y.added++
-	host := fmt.Sprint(p.id, "-", y.added)
+// prepareMove returns a function that gives a stopped pod a new address.
+func (y *yearSim) prepareMove(p *pod) func() {
+	y.lastNumber++
+	host := fmt.Sprint(p.id, "-", y.lastNumber)
 	return func() {
 		p.host = host
 		p.place.Move(host)
 	}
 }
 
-// wipe is what gives a stopped pod an empty disk.
-func (y *year) wipe(p *pod) { _ = os.RemoveAll(filepath.Join(y.Dir, p.id)) }
+// wipeDisk gives a stopped pod an empty disk.
+func (y *yearSim) wipeDisk(p *pod) { _ = os.RemoveAll(filepath.Join(y.Dir, p.id)) }
 
-// run keeps a node open until the pod is gone.
-func (y *year) run(p *pod) {
+// runPod keeps a node open until the pod is deleted.
+func (y *yearSim) runPod(p *pod) {
 	for {
-		n := y.open(p)
-		s := y.stopped(p, n)
-		y.stop(p, n, s)
+		n := y.openNode(p)
+		s := y.awaitStop(p, n)
+		y.stopNode(p, n, s)
 		if s.gone {
 			return
 		}
@@ -82,8 +81,8 @@ func (y *year) run(p *pod) {
 	}
 }
 
-// stopped waits until a pod is to be stopped, or has no node that runs.
-func (y *year) stopped(p *pod, n *raftlease.Node) (s stop) {
+// awaitStop waits until a stop is requested for the pod, or it has no running node.
+func (y *yearSim) awaitStop(p *pod, n *raftlease.Node) (s stopRequest) {
 	if n == nil {
 		select {
 		case s = <-p.stops:
@@ -94,34 +93,34 @@ func (y *year) stopped(p *pod, n *raftlease.Node) (s stop) {
 	select {
 	case s = <-p.stops:
 	case <-n.Done():
-		y.tell("%s stopped by itself: %v", p.id, n.Err())
+		y.logf("%s stopped by itself: %v", p.id, n.Err())
 	}
 	return s
 }
 
-// open opens the node of a pod, with a job; nil if it does not open.
-func (y *year) open(p *pod) *raftlease.Node {
+// openNode opens the node of a pod and starts its job. It returns nil if the node fails to open.
+func (y *yearSim) openNode(p *pod) *raftlease.Node {
 	y.mu.Lock()
 	host, in := p.host, p.cluster
 	y.mu.Unlock()
 	n, err := y.OpenAt(p.id, host, in)
 	if err != nil {
-		y.tell("%s does not open: %v", p.id, err)
+		y.logf("%s does not open: %v", p.id, err)
 		return nil
 	}
-	y.tell("%s is open at %s", p.id, host)
+	y.logf("%s is open at %s", p.id, host)
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	p.node = n
 	y.workers++
 	rng := rand.New(rand.NewPCG(y.seed, y.workers))
-	y.running.Go(func() { y.work(n, rng) })
+	y.running.Go(func() { y.runJob(n, rng) })
 	y.running.Go(func() { y.probe(n) })
 	return n
 }
 
-// stop closes the node of a pod, if one is open.
-func (y *year) stop(p *pod, n *raftlease.Node, s stop) {
+// stopNode closes the node of a pod, if one is open.
+func (y *yearSim) stopNode(p *pod, n *raftlease.Node, s stopRequest) {
 	if s.crash {
 		y.Network.Crash(p.host)
 	} else if s.gone {
@@ -132,28 +131,27 @@ func (y *year) stop(p *pod, n *raftlease.Node, s stop) {
 	y.mu.Unlock()
 	if n != nil {
 		err := n.Close()
-		y.tell("%s is closed; crash %t, gone %t, error %v", p.id, s.crash, s.gone, err)
+		y.logf("%s is closed; crash %t, gone %t, error %v", p.id, s.crash, s.gone, err)
 	}
 	if s.gone {
 		p.place.End()
 	}
-	if s.then != nil {
+	if s.beforeRestart != nil {
 		y.mu.Lock()
 		defer y.mu.Unlock()
-		s.then()
+		s.beforeRestart()
 	}
 }
 
-// nodeOf returns the node of a pod; nil while none is open.
-func (y *year) nodeOf(p *pod) *raftlease.Node {
+// nodeOf returns the node of a pod, or nil while none is open.
+func (y *yearSim) nodeOf(p *pod) *raftlease.Node {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return p.node
 }
 
-// work is the job of a replica, which wants the one lease until its node closes. It gives
-// the lease back, or forgets it.
-func (y *year) work(n *raftlease.Node, rng *rand.Rand) {
+// runJob competes for the shared lease until the node closes. It either releases each grant or lets it expire.
+func (y *yearSim) runJob(n *raftlease.Node, rng *rand.Rand) {
 	for i := 0; ; i++ {
 		select {
 		case <-n.Done():
@@ -163,12 +161,12 @@ func (y *year) work(n *raftlease.Node, rng *rand.Rand) {
 		ttl := 2 * time.Second << rng.IntN(5)
 		ctx, cancel := nodetest.WithTimeout(time.Minute)
 		g, err := n.AcquireWait(ctx, "job", fmt.Sprint(n.Owner(), "/", i), ttl)
-		for renewals := rng.IntN(4); err == nil && y.holds(g) && renewals > 0; renewals-- {
+		for renewals := rng.IntN(4); err == nil && y.checkGrant(g) && renewals > 0; renewals-- {
 			time.Sleep(ttl / 5)
 			g, err = n.Renew(ctx, g, ttl)
 		}
 		if err == nil && rng.IntN(4) > 0 {
-			y.gives(g)
+			y.recordRelease(g)
 			_ = n.Release(ctx, g)
 		}
 		cancel()

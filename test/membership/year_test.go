@@ -19,37 +19,37 @@ import (
 )
 
 var (
-	yearRuns = flag.Int("year.runs", 2, "services of each kind that live through ordinary operations")
-	yearSeed = flag.Uint64("year.seed", 1, "seed of the first one; 0 takes a random one")
+	yearRuns = flag.Int("year.runs", 2, "number of simulated services of each kind")
+	yearSeed = flag.Uint64("year.seed", 1, "seed of the first service; 0 chooses a random one")
 )
 
-// year is a service that lives through all that its platform does with it in a year, within
-// minutes. Its seed draws the plan, which does not depend on what comes of it.
-type year struct {
+// yearSim simulates, within minutes, the operations that a platform performs on a service in a year. The seed alone
+// determines the sequence of operations, whatever their results are.
+type yearSim struct {
 	*nodetest.Replicas
-	seed    uint64
-	rng     *rand.Rand // of the plan
-	pods    []*pod
-	added   int // pods and addresses
-	running sync.WaitGroup
-	began   time.Time
+	seed       uint64
+	rng        *rand.Rand // chooses the operations
+	pods       []*pod
+	lastNumber int // numbers new pods and addresses
+	running    sync.WaitGroup
+	began      time.Time
 
-	mu        sync.Mutex // guards everything below, and some of each pod
-	story     []string
-	all       []*pod        // also those that were ended
-	cuts      [][2]string   // a host that was cut off, and from which
-	disturbed bool          // the registry is away or slow for some
-	served    time.Time     // when a probe last had an answer
-	outage    time.Duration // the longest of a majority
-	workers   uint64
-	held      map[uint64]lease.Grant // by token, the latest of each
-	token     uint64                 // the largest one, and whose it was
-	owner     string
-	grants    int
+	mu             sync.Mutex // guards the fields below, and some fields of each pod
+	eventLog       []string
+	allPods        []*pod        // including the deleted ones
+	cuts           [][2]string   // pairs of hosts that are partitioned from each other
+	registryFaulty bool          // the registry is unavailable or slow for some pods
+	lastServed     time.Time     // when a probe's lease call last succeeded
+	worstOutage    time.Duration // the longest outage while a majority was connected
+	workers        uint64
+	held           map[uint64]lease.Grant // by token, the latest renewal of each grant
+	lastToken      uint64                 // the largest token so far; lastOwner holds it
+	lastOwner      string
+	grants         int
 }
 
-// G1, G2, G5: whatever a platform does in the ordinary course of things, in any order,
-// there are never two holders, tokens rise, a majority serves within 5 s, and once all is mended every replica is ready.
+// G1, G2, G5: under routine platform operations in any order, there are never two holders, tokens increase, a majority
+// serves within 5 s, and every replica becomes ready once all faults are repaired.
 func TestYear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -59,65 +59,65 @@ func TestYear(t *testing.T) {
 		first = rand.Uint64()
 	}
 	for _, kind := range []struct {
-		name string
-		live func(y *year) error
+		name     string
+		scenario func(y *yearSim) error
 	}{
-		{"pods with a registry", (*year).onPlatform},
-		{"founders whose list changes", (*year).withFounders},
+		{"pods with a registry", (*yearSim).runWithRegistry},
+		{"founders whose list changes", (*yearSim).runWithFounders},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
 			grants, outage := 0, time.Duration(0)
 			for i := range uint64(*yearRuns) {
-				y := liveAYear(t, first+i, kind.live) // which ends the test when something is wrong
-				grants, outage = grants+y.grants, max(outage, y.outage)
+				y := runYear(t, first+i, kind.scenario) // ends the test on a failure
+				grants, outage = grants+y.grants, max(outage, y.worstOutage)
 			}
 			t.Logf("%d from seed %d on: %d grants, a majority served within %v, nothing wrong", *yearRuns, first, grants, outage)
 		})
 	}
 }
 
-// liveAYear returns the year when it is over.
-func liveAYear(t *testing.T, seed uint64, live func(y *year) error) (y *year) {
+// runYear runs scenario with this seed, and returns the finished simulation.
+func runYear(t *testing.T, seed uint64, scenario func(y *yearSim) error) (y *yearSim) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.Memory = clustertest.NewMemory(seed)
-		y = &year{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
+		y = &yearSim{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
 		ctx, cancel := context.WithCancel(t.Context())
-		y.running.Go(func() { y.watch(ctx) })
-		err := live(y)
+		y.running.Go(func() { y.watchAvailability(ctx) })
+		err := scenario(y)
 		if cancel(); err != nil {
 			t.Errorf("%v; the record is %+v", err, s.Memory.Record())
 			for _, p := range y.pods {
 				if n := y.nodeOf(p); n != nil {
-					y.tell("%+v", n.Status())
+					y.logf("%+v", n.Status())
 				}
 			}
 		}
 		for _, p := range slices.Clone(y.pods) {
-			y.end(p, false)
+			y.deletePod(p, false)
 		}
 		y.running.Wait()
 		if t.Failed() || *yearRuns == 1 {
-			t.Logf("all that happened, and again by go test . -run 'TestYear$' -v -year.runs=1 -year.seed=%d:\n%s", seed, strings.Join(y.story, "\n"))
+			t.Logf("event log; reproduce with go test . -run 'TestYear$' -v -year.runs=1 -year.seed=%d:\n%s", seed, strings.Join(y.eventLog, "\n"))
 		}
 	})
 	return y
 }
 
-// ready waits until every pod is ready and sees the founders of its list vote, if it has one.
-func (y *year) ready(most time.Duration) error {
-	ctx, cancel := nodetest.WithTimeout(most)
+// awaitReady waits until every pod is ready and, if it has a list of founders, sees exactly those vote.
+func (y *yearSim) awaitReady(timeout time.Duration) error {
+	ctx, cancel := nodetest.WithTimeout(timeout)
 	defer cancel()
 	for _, p := range y.pods {
-		if err := y.until(ctx, p, func(n *raftlease.Node) error { return errors.Join(n.Ready(ctx), voted(n)) }); err != nil {
-			return fmt.Errorf("%s is not ready after %v: %w", p.id, most, err)
+		if err := y.awaitNode(ctx, p, func(n *raftlease.Node) error { return errors.Join(n.Ready(ctx), checkFoundersVote(n)) }); err != nil {
+			return fmt.Errorf("%s is not ready after %v: %w", p.id, timeout, err)
 		}
 	}
-	y.tell("all are ready")
+	y.logf("all are ready")
 	return nil
 }
 
-// voted returns an error until exactly the founders of the node's list vote.
-func voted(n *raftlease.Node) error {
+// checkFoundersVote returns an error unless exactly the founders in the node's list vote.
+func checkFoundersVote(n *raftlease.Node) error {
 	want, got := nodetest.Config(n).Cluster.Founders(), []string(nil)
 	for _, m := range n.Status().Members {
 		if m.Voter {
@@ -125,20 +125,20 @@ func voted(n *raftlease.Node) error {
 		}
 	}
 	if slices.Sort(got); want != nil && !slices.Equal(got, want) {
-		return fmt.Errorf("votes have %v, want %v", got, want)
+		return fmt.Errorf("the voters are %v, want %v", got, want)
 	}
 	return nil
 }
 
-// started waits for the startup probe of a pod, as a rolling update does, but not for ever.
-func (y *year) started(p *pod) {
+// awaitStarted waits for the startup probe of a pod, as a rolling update does, for at most 30 s.
+func (y *yearSim) awaitStarted(p *pod) {
 	ctx, cancel := nodetest.WithTimeout(30 * time.Second)
 	defer cancel()
-	_ = y.until(ctx, p, (*raftlease.Node).Started)
+	_ = y.awaitNode(ctx, p, (*raftlease.Node).Started)
 }
 
-// until waits until a pod has a node for which ok returns nil.
-func (y *year) until(ctx context.Context, p *pod, ok func(n *raftlease.Node) error) error {
+// awaitNode waits until a pod has a node for which ok returns nil.
+func (y *yearSim) awaitNode(ctx context.Context, p *pod, ok func(n *raftlease.Node) error) error {
 	for {
 		err := errors.New("no node is open")
 		if n := y.nodeOf(p); n != nil {
@@ -151,52 +151,52 @@ func (y *year) until(ctx context.Context, p *pod, ok func(n *raftlease.Node) err
 	}
 }
 
-// holds looks at a grant that has arrived, and reports whether its holder believes in it.
-// Then nobody else may, and nobody may have had its token or a larger one.
-func (y *year) holds(g lease.Grant) bool {
+// checkGrant reports whether a grant that has just arrived is still valid. If it is, no other grant may be valid, and
+// no other owner may have had this token or a larger one.
+func (y *yearSim) checkGrant(g lease.Grant) bool {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	if g.Check() != nil {
-		return false // it was under way for too long
+		return false // the response was in flight for too long
 	}
-	if g.Token < y.token || g.Token == y.token && y.owner != g.Owner {
-		y.wrong("%s has token %d after %s had %d", g.Owner, g.Token, y.owner, y.token)
+	if g.Token < y.lastToken || g.Token == y.lastToken && y.lastOwner != g.Owner {
+		y.failLocked("%s has token %d after %s had %d", g.Owner, g.Token, y.lastOwner, y.lastToken)
 	}
 	for token, other := range y.held {
 		if token != g.Token && other.Check() == nil {
-			y.wrong("%s has token %d, and %s still believes in %d", g.Owner, g.Token, other.Owner, token)
+			y.failLocked("%s has token %d, and %s still holds %d", g.Owner, g.Token, other.Owner, token)
 		}
 	}
-	if g.Token != y.token {
+	if g.Token != y.lastToken {
 		y.grants++
-		y.say("%s has token %d for %v", g.Owner, g.Token, g.TTL)
+		y.logfLocked("%s has token %d for %v", g.Owner, g.Token, g.TTL)
 	}
-	y.token, y.owner, y.held[g.Token] = g.Token, g.Owner, g
+	y.lastToken, y.lastOwner, y.held[g.Token] = g.Token, g.Owner, g
 	return true
 }
 
-// gives notes that the holder of a grant acts no more.
-func (y *year) gives(g lease.Grant) {
+// recordRelease records that the holder of a grant has stopped using it.
+func (y *yearSim) recordRelease(g lease.Grant) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	delete(y.held, g.Token)
 }
 
-// tell adds to the story, which is printed when something is wrong.
-func (y *year) tell(format string, args ...any) {
+// logf adds to the event log, which is printed if the test fails.
+func (y *yearSim) logf(format string, args ...any) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	y.say(format, args...)
+	y.logfLocked(format, args...)
 }
 
-// say is tell for those who have the lock.
-func (y *year) say(format string, args ...any) {
-	y.story = append(y.story, fmt.Sprintf("%8.3fs ", time.Since(y.began).Seconds())+fmt.Sprintf(format, args...))
+// logfLocked is logf for callers that hold y.mu.
+func (y *yearSim) logfLocked(format string, args ...any) {
+	y.eventLog = append(y.eventLog, fmt.Sprintf("%8.3fs ", time.Since(y.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// wrong fails the test. The caller has the lock.
-func (y *year) wrong(format string, args ...any) {
+// failLocked fails the test. The caller must hold y.mu.
+func (y *yearSim) failLocked(format string, args ...any) {
 	y.T.Helper()
 	y.T.Errorf(format, args...)
-	y.say("WRONG: "+format, args...)
+	y.logfLocked("WRONG: "+format, args...)
 }
