@@ -139,7 +139,10 @@ var mutants = []struct {
 	}},
 	{"returns a different place each time", "every replica has a unique and stable place", func(b *brokenRegistry) {
 		n := 0
-		b.place = func() string { n++; return fmt.Sprint(n) }
+		b.place = func() string {
+			n++
+			return fmt.Sprint(n)
+		}
 	}},
 	{"returns the same place for all replicas", "every replica has a unique and stable place", func(b *brokenRegistry) {
 		b.place = func() string { return "here" }

@@ -77,7 +77,8 @@ func TestNode_LateFounderJoins(t *testing.T) {
 		if err := errors.Join(store.Close(), os.RemoveAll(filepath.Join(c.Dir, "c"))); err != nil {
 			t.Fatal(err)
 		}
-		if store, err = raftstore.Open(raftstore.Directory(filepath.Join(c.Dir, "c")), raftstore.Options{Node: "c"}); err != nil {
+		store, err = raftstore.Open(raftstore.Directory(filepath.Join(c.Dir, "c")), raftstore.Options{Node: "c"})
+		if err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(store.SetIdentity(before), store.Close()); err != nil {

@@ -148,7 +148,8 @@ func TestRegistry_NextGeneration(t *testing.T) {
 			watched <- cl.Watch(nodetest.Context(t), "", 0, func(e lease.Event) error {
 				switch {
 				case e.Kind == lease.EventSynced:
-					if states++; states == 1 {
+					states++
+					if states == 1 {
 						close(begun)
 					}
 				case e.Record.Owner == "another" && states == 2:

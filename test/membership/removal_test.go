@@ -35,7 +35,8 @@ func TestNode_RemovedDuringProbeRound(t *testing.T) {
 		if err := leader.RemoveMember(nodetest.Context(t), "d"); err != nil {
 			t.Fatal(err)
 		}
-		if time.Sleep(3 * time.Second); len(nodetest.Parts(leader).Members.Members()) != 3 {
+		time.Sleep(3 * time.Second)
+		if len(nodetest.Parts(leader).Members.Members()) != 3 {
 			t.Errorf("the members are %+v", nodetest.Parts(leader).Members.Members())
 		}
 	})

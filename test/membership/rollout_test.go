@@ -191,7 +191,8 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 		}
 		s.Close(s.Nodes["a"])
 		s.Memory.SetRecord(cluster.Record{})
-		if nodetest.Acquire(t, s.Begin("b"), "job", "another"); g.Check() == nil {
+		nodetest.Acquire(t, s.Begin("b"), "job", "another")
+		if g.Check() == nil {
 			t.Error("two owners hold the lease")
 		}
 	})

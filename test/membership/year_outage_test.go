@@ -24,7 +24,8 @@ func (y *yearSim) watchAvailability(ctx context.Context) {
 			majority, since = now, time.Now()
 		}
 		outage := min(time.Since(since), time.Since(y.lastServed))
-		if y.worstOutage = max(y.worstOutage, outage); outage > maxOutage {
+		y.worstOutage = max(y.worstOutage, outage)
+		if outage > maxOutage {
 			y.failLocked("nothing was served for %v, while a majority of the voters was up and connected", maxOutage)
 			for _, n := range majority {
 				y.logfLocked("%+v", n.Status())
@@ -57,7 +58,8 @@ func (y *yearSim) probe(n *raftlease.Node) {
 		} else {
 			g, err = n.Renew(ctx, g, g.TTL)
 		}
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			g = lease.Grant{}
 			continue
 		}

@@ -84,7 +84,8 @@ func runYear(t *testing.T, seed uint64, scenario func(y *yearSim) error) (y *yea
 		ctx, cancel := context.WithCancel(t.Context())
 		y.running.Go(func() { y.watchAvailability(ctx) })
 		err := scenario(y)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			t.Errorf("%v; the record is %+v", err, s.Memory.Record())
 			for _, p := range y.pods {
 				if n := y.nodeOf(p); n != nil {
@@ -124,7 +125,8 @@ func checkFoundersVote(n *raftlease.Node) error {
 			got = append(got, m.Address)
 		}
 	}
-	if slices.Sort(got); want != nil && !slices.Equal(got, want) {
+	slices.Sort(got)
+	if want != nil && !slices.Equal(got, want) {
 		return fmt.Errorf("the voters are %v, want %v", got, want)
 	}
 	return nil
