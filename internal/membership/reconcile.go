@@ -104,7 +104,7 @@ func (rc *reconciler) reconcileMembers(
 		if rc.admitJoiners(ctx, r, basis, responses) || rc.moveVote(ctx, r, basis, responses) {
 			return true, nil
 		}
-		if now, settled := currentLeaderConfig(r); !settled || now.Index != basis.Index { // a change may yet take effect
+		if now, settled := currentLeaderConfig(r); !settled || now.Index != basis.Index { // a change may be in flight
 			return true, nil
 		}
 		return false, rc.record.refresh(ctx, basis.term)

@@ -35,7 +35,7 @@ type recordKeeper struct {
 	discovery *discovery
 
 	mu                 sync.Mutex
-	minOwnChange       uint64         // above every Record.Change at which this process saw the record name this cluster
+	minOwnChange       uint64         // above every Record.Change seen while the record named this cluster
 	nextChange         uint64         // above every Record.Change that this process has loaded as leader
 	lastRecord         cluster.Record // as this process last wrote or confirmed it; zero after an error
 	startToken         uint64         // the first token, if this process starts the cluster

@@ -68,7 +68,7 @@ func (rc *reconciler) removeIfLeader(ctx context.Context, node string) error {
 		return invalidError("id", node, "a node other than the last voter: stop that node instead")
 	}
 	for _, resp := range responses {
-		if resp.From.Disk == target.Disk && resp.Joins { // it has yet to learn that it is a member, and would join again
+		if resp.From.Disk == target.Disk && resp.Joins { // it does not know that it is a member, and would rejoin
 			return granter.ErrNotLeader
 		}
 	}

@@ -31,7 +31,7 @@ func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identi
 		rs.wait.set(fmt.Sprintf("cannot read the cluster record: %v", err))
 		return id, false, nil
 	}
-	responses := rs.discovery.probeAllUntil(ctx, untilLeaderOf(record.Cluster)) // with a leader, this node can only join
+	responses := rs.discovery.probeAllUntil(ctx, untilLeaderOf(record.Cluster)) // a leader rules out forming
 
 	ctx, cancel = context.WithTimeout(ctx, registryTimeout) // the registry is available, but may be slow
 	defer cancel()
@@ -165,7 +165,7 @@ func asRecordedFounder(
 	switch {
 	case anySilent: // silent replicas may have had a cluster whose record was lost or rolled back
 		id.Wait = record.TTL
-	case record.Origin != record.Cluster: // there was a predecessor; the generation also rises with time, so cannot show it
+	case record.Origin != record.Cluster: // a predecessor existed; Generation cannot show that, as it rises with time
 		id.Wait = max(previousTTL, id.Wait)
 	}
 	return id

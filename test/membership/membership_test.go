@@ -38,7 +38,7 @@ func startStandby(c *nodetest.Cluster, id string) *raftlease.Node {
 // founder that is removed from the list loses its vote.
 func TestNode_FoundersListDeterminesVoters(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		held := nodetest.Acquire(t, c.Nodes["a"], "held", "somebody")
+		held := nodetest.Acquire(t, c.Nodes["a"], "held", "holder")
 		d := startStandby(c, "d")
 		c.Eventually("the new node is a member", func() bool { return len(c.Leader().Status().Members) == 4 })
 		r, err := d.Get(nodetest.Context(t), "held")

@@ -49,7 +49,7 @@ func TestRegistry_RollingUpdateWithoutVolumes(t *testing.T) {
 				}
 				s.Ready()
 				s.Votes(n)
-				g := nodetest.Acquire(t, s.Leader(), "held", "somebody")
+				g := nodetest.Acquire(t, s.Leader(), "held", "holder")
 				for i := range n {
 					if err := s.Begin(fmt.Sprint("new", i)).Ready(nodetest.Context(t)); err != nil {
 						t.Fatal(err)
@@ -321,7 +321,7 @@ func TestRegistry_CopiesOfAnEmptyDisk(t *testing.T) {
 					s.Begin("a")
 					s.Ready()
 				}
-				n, err := s.OpenAt("image", "image", raftlease.Founders("image:7400", "nobody:7400"))
+				n, err := s.OpenAt("image", "image", raftlease.Founders("image:7400", "absent:7400"))
 				if err != nil {
 					t.Fatal(err)
 				}

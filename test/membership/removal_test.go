@@ -28,7 +28,7 @@ func TestNode_RemovedDuringProbeRound(t *testing.T) {
 		}
 		time.Sleep(50 * time.Millisecond)
 		for i := range 2000 { // these evict the silent address, so the removal does not wait for it
-			probeFrom(fmt.Sprint("nobody:", i))
+			probeFrom(fmt.Sprint("absent:", i))
 		}
 		c.Network.Crash("d")
 		defer c.Close(d)
