@@ -76,7 +76,10 @@ type Monitor struct {
 
 // New returns a Monitor. It records changes of leader and members only while Run runs.
 func New(cfg Config) *Monitor {
-	return &Monitor{Node: cfg.Node, cfg: cfg, viewRequestSlot: make(chan struct{}, 1), statuses: map[string]granter.Standing{}, missingSince: map[string]time.Time{}}
+	return &Monitor{
+		Node: cfg.Node, cfg: cfg, viewRequestSlot: make(chan struct{}, 1),
+		statuses: map[string]granter.Standing{}, missingSince: map[string]time.Time{},
+	}
 }
 
 // Run records changes of leader and missing members until ctx ends.

@@ -46,7 +46,10 @@ type Backend struct {
 func Config(b Backend) rpc.ServerConfig {
 	n := &guardedBackend{b}
 	members := &membersDigest{members: func() []cluster.Member { return b.Node.Status().Members }, closing: b.Closing}
-	return rpc.ServerConfig{Lease: leaseService{n}, Start: leaseService{n}.start, Cluster: clusterService{n, members}, Peer: peerService{b.Members}, ClusterID: b.Members.Origin}
+	return rpc.ServerConfig{
+		Lease: leaseService{n}, Start: leaseService{n}.start, Cluster: clusterService{n, members},
+		Peer: peerService{b.Members}, ClusterID: b.Members.Origin,
+	}
 }
 
 // defaultCallTimeout limits a call without a deadline, so that a client that forgot one cannot keep it open forever.
