@@ -180,6 +180,8 @@ func TestTerminal_CtrlZ(t *testing.T) {
 	tty.expect("Stopped")
 	tty.send("fg\nagain\n")
 	tty.expect("got again")
+	tty.send("echo code $?\n") // the command exits, and does not suspend itself again
+	tty.expect("code 0")
 }
 
 // A command that is suspended while it waits does not start its program.

@@ -212,7 +212,11 @@ func (f *front) handleMessage(m byte) {
 			f.send(byte(f.stopSignal))
 		}
 	case canBeResumed():
-		suspendSelf()
+		// SIGTTIN and SIGTTOU suspend the whole group, so this process may read the message only after "fg". If
+		// it suspended itself then, nothing would resume it.
+		if hasSuspendedDescendant() {
+			suspendSelf()
+		}
 	case s == unix.SIGTTIN || s == unix.SIGTTOU: // as the kernel does for an orphaned process group
 		f.send(byte(unix.SIGHUP))
 		f.send(byte(unix.SIGCONT))

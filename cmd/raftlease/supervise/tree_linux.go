@@ -13,8 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processStat holds the IDs from /proc/PID/stat.
-type processStat struct{ pid, parent, group, session int }
+// processStat holds the state and the IDs from /proc/PID/stat.
+type processStat struct {
+	state                       string // "T" if the process is suspended
+	pid, parent, group, session int
+}
 
 func readProcessStat(pid string) (processStat, error) {
 	text, err := os.ReadFile("/proc/" + pid + "/stat")
@@ -23,8 +26,7 @@ func readProcessStat(pid string) (processStat, error) {
 	}
 	// The name in parentheses may contain any character.
 	var p processStat
-	var state string
-	_, err = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &state, &p.parent, &p.group, &p.session)
+	_, err = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &p.state, &p.parent, &p.group, &p.session)
 	if err == nil {
 		p.pid, err = strconv.Atoi(pid)
 	}
@@ -80,6 +82,16 @@ func (t *processTree) descendants() ([]int, error) {
 		all = append(all, children[all[i]]...)
 	}
 	return all[1:], nil
+}
+
+// hasSuspendedDescendant reports whether a descendant of this process is suspended. If it cannot tell, it
+// returns true.
+func hasSuspendedDescendant() bool {
+	all, err := new(processTree).descendants()
+	return err != nil || slices.ContainsFunc(all, func(pid int) bool {
+		p, err := readProcessStat(strconv.Itoa(pid))
+		return err == nil && p.state == "T"
+	})
 }
 
 // becomeSubreaper makes this process the parent of all orphaned descendants, so that none escapes.
